@@ -201,10 +201,14 @@ impl Node {
 }
 
 impl Shards for Node {
-    fn write(&self, shard: ShardId, command: Command) -> Pending {
+    fn write(&self, shard: ShardId, mut command: Command) -> Pending {
         match self.0.gateway(shard) {
             Ok(gateway) => {
-                if let Err(error) = self.check_format(format::of_command(&command)) {
+                let checked = self.check_format(format::of_command(&command)).or_else(|_| {
+                    format::scans_without_types(&mut command);
+                    self.check_format(format::of_command(&command))
+                });
+                if let Err(error) = checked {
                     return Pending::ready(Err(error));
                 }
                 if let Some(low) = self.0.low_disk(shard, &command) {
@@ -219,10 +223,14 @@ impl Shards for Node {
         }
     }
 
-    fn read(&self, shard: ShardId, query: Query) -> Pending {
+    fn read(&self, shard: ShardId, mut query: Query) -> Pending {
         match self.0.gateway(shard) {
             Ok(gateway) => {
-                if let Err(error) = self.check_format(format::of_query(&query)) {
+                let checked = self.check_format(format::of_query(&query)).or_else(|_| {
+                    format::scan_without_types(&mut query);
+                    self.check_format(format::of_query(&query))
+                });
+                if let Err(error) = checked {
                     return Pending::ready(Err(error));
                 }
                 let (answer, pending) = Pending::new();

@@ -10,7 +10,9 @@ pub mod limits;
 pub mod policy;
 pub mod query;
 pub mod reply;
+pub mod string;
 
+pub(crate) mod key;
 pub(crate) mod read;
 mod reply_size;
 pub(crate) mod session;

@@ -20,5 +20,6 @@ mod retention;
 mod run;
 mod set;
 mod set_id;
+mod string;
 mod trim;
 mod watch;

@@ -15,3 +15,4 @@ pub(crate) mod resp_size;
 mod retention;
 pub(crate) mod steps;
 pub(crate) mod stream;
+pub(crate) mod string;

@@ -12,7 +12,9 @@ mod policies;
 pub(crate) mod primitives;
 mod query;
 mod reads;
+mod refusal;
 pub(crate) mod reply;
+mod strings;
 
 pub(crate) use keys::read_settings;
 pub(crate) use policies::{put_policy, put_retention, read_policy, read_retention};

@@ -34,9 +34,10 @@ mod machine;
 mod queries;
 mod shard;
 
+pub use api::key::KeyType;
 pub use api::session::{Admit, NotAdmitted, Origin, SEQUENCE_FIRST};
 pub use api::settings::ShardSettings;
-pub use api::{command, error, event, glob, id, limits, policy, query, reply};
+pub use api::{command, error, event, glob, id, limits, policy, query, reply, string};
 pub use checkpoint::load::Loader;
 pub use checkpoint::write::CheckpointParts;
 pub use data::block::{Block, Blocks, NoBlocks};

@@ -5,3 +5,4 @@ mod info;
 mod keys;
 mod lag;
 mod pending;
+mod string;

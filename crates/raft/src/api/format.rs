@@ -8,6 +8,7 @@
 //! | 1 | |
 //! | 2 | a batch marks where a gateway's sequence numbers were answered without a log entry |
 //! | 3 | policies of groups, retention of streams, `IFLAST` |
+//! | 4 | strings; deliveries with tokens, lists of streams and groups, redrive of a range |
 //!
 //! The version is never lowered, because entries in the newer format stay in the log.
 
@@ -16,6 +17,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use base::NodeId;
+use streams::KeyType;
 use streams::command::{Command, Step};
 use streams::query::Query;
 use topology::{Meta, MetaCommand};
@@ -24,7 +26,7 @@ use topology::{Meta, MetaCommand};
 pub const FIRST: u32 = 1;
 
 /// The newest format that this program supports.
-pub const KNOWN: u32 = 3;
+pub const KNOWN: u32 = 4;
 
 /// From this format on, a batch may skip sequence numbers, so group reads that find nothing need no
 /// log entry.
@@ -32,6 +34,9 @@ pub const SKIPS_NUMBERS: u32 = 2;
 
 /// From this format on, groups can have a policy and streams a retention, and XADD knows IFLAST.
 pub const POLICIES: u32 = 3;
+
+/// From this format on, a key can be a string.
+pub const STRINGS: u32 = 4;
 
 /// The format that a command needs.
 pub(crate) fn of_command(command: &Command) -> u32 {
@@ -43,6 +48,7 @@ pub(crate) fn of_command(command: &Command) -> u32 {
         | Command::Redrive { .. }
         | Command::GroupDue { .. }
         | Command::Retain { .. } => POLICIES,
+        Command::String(_) => STRINGS,
         Command::Transaction(transaction) => {
             let of_step = |step: &Step| match step {
                 Step::Command(command) => of_command(command),
@@ -56,7 +62,30 @@ pub(crate) fn of_command(command: &Command) -> u32 {
 
 /// The format that a query needs.
 pub(crate) fn of_query(query: &Query) -> u32 {
-    if matches!(query, Query::Policy { .. }) { POLICIES } else { FIRST }
+    match query {
+        Query::Policy { .. } => POLICIES,
+        Query::String { .. } | Query::Strings { .. } | Query::Scan { only: Some(_), .. } => STRINGS,
+        _ => FIRST,
+    }
+}
+
+/// Rewrites a scan for one type of keys for a cluster before [`STRINGS`], whose keys are all streams.
+pub(crate) fn scan_without_types(query: &mut Query) {
+    if let Query::Scan { position, only, .. } = query
+        && only.take() == Some(KeyType::String)
+    {
+        *position = u64::MAX;
+    }
+}
+
+/// [`scan_without_types`] for the steps of a transaction.
+pub(crate) fn scans_without_types(command: &mut Command) {
+    let Command::Transaction(transaction) = command else { return };
+    for step in &mut transaction.steps {
+        if let Step::Query(query) = step {
+            scan_without_types(query);
+        }
+    }
 }
 
 /// The format's name among the meta group's settings.

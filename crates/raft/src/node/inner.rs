@@ -9,6 +9,7 @@ use base::{NodeId, ShardId};
 use journal::guard::Identity;
 use parking_lot::Mutex;
 use streams::command::{Command, Step};
+use streams::string::StringCommand;
 use tokio::task::JoinHandle;
 use topology::{Addresses, NodeState};
 
@@ -243,6 +244,12 @@ fn needs_disk_space(command: &Command) -> bool {
             Step::Command(command) => needs_disk_space(command),
             Step::Query(_) => false,
         }),
+        Command::String(command) => matches!(
+            command,
+            StringCommand::Set { .. }
+                | StringCommand::Append { .. }
+                | StringCommand::Increment { .. }
+        ),
         command => matches!(
             command,
             Command::Add(_)

@@ -34,6 +34,9 @@ pub(crate) fn command_bytes(command: &Command) -> usize {
                 let streams: usize = read.streams.iter().map(|(key, _)| key.len() + ID).sum();
                 read.group.len() + read.consumer.len() + streams
             }
+            Command::String(command) => {
+                command.keys().into_iter().chain(command.values()).map(each).sum()
+            }
             Command::Remove { keys } | Command::Watch { keys } => sum(keys),
             Command::Transaction(transaction) => {
                 let watched = transaction.watched.iter().map(|(key, _)| key.len() + ID);

@@ -11,6 +11,10 @@ use base::{NodeId, ShardId};
 use raft::{NodeStatus, ProposeError, Shards};
 use rpc::v1;
 use streams::error::Refusal;
+use tonic::Code::{
+    AlreadyExists, DeadlineExceeded, FailedPrecondition, InvalidArgument, NotFound,
+    ResourceExhausted, Unavailable,
+};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
 
@@ -45,12 +49,12 @@ impl Failure {
 
     /// The request is invalid.
     pub(super) fn invalid(reason: &'static str, message: impl Into<String>) -> Self {
-        Self::new(Code::InvalidArgument, reason, message)
+        Self::new(InvalidArgument, reason, message)
     }
 
     /// The node is stopping and did not begin the call.
     pub(super) fn stopping() -> Self {
-        Self::new(Code::Unavailable, "STOPPING", "the node is stopping; retry at another one")
+        Self::new(Unavailable, "STOPPING", "the node is stopping; retry at another one")
             .with("outcome", "NONE")
     }
 
@@ -83,7 +87,7 @@ impl Failure {
     /// not the node's own timeout.
     pub(super) fn at_deadline(mut self, deadline: Option<Deadline>) -> Self {
         if self.reason == "NO_LEADER" && deadline.is_some_and(|deadline| deadline.is_near()) {
-            self.code = Code::DeadlineExceeded;
+            self.code = DeadlineExceeded;
         }
         self
     }
@@ -120,11 +124,20 @@ impl From<Failure> for v1::Failure {
 
 /// The error for a refusal by the state machine.
 pub(super) fn refusal_failure(refusal: &Refusal) -> Failure {
-    use Code::{
-        AlreadyExists, DeadlineExceeded, FailedPrecondition, InvalidArgument, NotFound,
-        ResourceExhausted, Unavailable,
-    };
-    let (code, reason, message) = match refusal {
+    let (code, reason, message) = describe(refusal);
+    let failure = Failure::new(code, reason, message);
+    match refusal {
+        Refusal::Stale => failure.with("outcome", "UNKNOWN"),
+        Refusal::TooManyKept => failure.with("outcome", "NONE").retry_after(RETRY_AFTER),
+        Refusal::Misplaced => failure.with("outcome", "NONE"),
+        Refusal::LastIdDiffers(last_id) => failure.with("last_id", last_id.to_string()),
+        _ => failure,
+    }
+}
+
+/// The code, the reason and the message of a refusal.
+fn describe(refusal: &Refusal) -> (Code, &'static str, &'static str) {
+    match refusal {
         Refusal::IdNotAbove => {
             (FailedPrecondition, "ID_NOT_ABOVE", "the id must be greater than the stream's last id")
         }
@@ -163,13 +176,22 @@ pub(super) fn refusal_failure(refusal: &Refusal) -> Failure {
             (FailedPrecondition, "NOT_COUNTED", "the server does not count key accesses")
         }
         Refusal::LastIdDiffers(_) => {
-            (FailedPrecondition, "LAST_ID_DIFFERS", "the last id is another")
+            (FailedPrecondition, "LAST_ID_DIFFERS", "the stream has a different last id")
         }
-        Refusal::DeadLetterIsSource | Refusal::DeadLetterElsewhere => {
-            (InvalidArgument, "DEAD_LETTER_ELSEWHERE", "it must be another stream in the same slot")
-        }
+        Refusal::DeadLetterIsSource | Refusal::DeadLetterElsewhere => (
+            InvalidArgument,
+            "DEAD_LETTER_ELSEWHERE",
+            "the dead-letter stream must be another one in the same slot, like {orders}:dead for orders",
+        ),
         Refusal::NoPolicy => (FailedPrecondition, "NO_POLICY", "the group has no policy"),
-        Refusal::IdsAreNoTimes => (FailedPrecondition, "IDS_ARE_NO_TIMES", "the ids are no times"),
+        Refusal::IdsAreNoTimes => (
+            FailedPrecondition,
+            "IDS_ARE_NO_TIMES",
+            "an age needs ids that are times in milliseconds",
+        ),
+        Refusal::WrongType | Refusal::String(_) => {
+            (FailedPrecondition, "WRONG_TYPE", "the key is a string, not a stream")
+        }
         Refusal::Stale => {
             (DeadlineExceeded, "STALE", "the write may have happened; its reply is lost")
         }
@@ -179,14 +201,6 @@ pub(super) fn refusal_failure(refusal: &Refusal) -> Failure {
         Refusal::Misplaced => {
             (Unavailable, "MISPLACED", "the shard does not own the stream's slot; retry")
         }
-    };
-    let failure = Failure::new(code, reason, message);
-    match refusal {
-        Refusal::Stale => failure.with("outcome", "UNKNOWN"),
-        Refusal::TooManyKept => failure.with("outcome", "NONE").retry_after(RETRY_AFTER),
-        Refusal::Misplaced => failure.with("outcome", "NONE"),
-        Refusal::LastIdDiffers(last_id) => failure.with("last_id", last_id.to_string()),
-        _ => failure,
     }
 }
 
@@ -226,14 +240,14 @@ pub(super) fn propose_failure(
     };
     let is_unknown = may_have_happened && effect == Effect::Write;
     let code = match error {
-        ProposeError::Overloaded(_) | ProposeError::DiskFull(_) => Code::ResourceExhausted,
-        ProposeError::NeedsFormat { .. } => Code::FailedPrecondition,
+        ProposeError::Overloaded(_) | ProposeError::DiskFull(_) => ResourceExhausted,
+        ProposeError::NeedsFormat { .. } => FailedPrecondition,
         // Not `UNAVAILABLE`: proxies retry that automatically.
-        _ if is_unknown => Code::DeadlineExceeded,
+        _ if is_unknown => DeadlineExceeded,
         ProposeError::NotLeader { .. }
         | ProposeError::Unknown
         | ProposeError::Expired
-        | ProposeError::Stopped => Code::Unavailable,
+        | ProposeError::Stopped => Unavailable,
     };
     let outcome = if is_unknown { "UNKNOWN" } else { "NONE" };
     let message = error.explained(error, || status.get().waits_for());

@@ -104,7 +104,8 @@ impl Groups {
         streams.retain(|key| led.contains(&shards.shard_of(key)));
         for shard in led {
             let position = cursors.get(shard).copied().unwrap_or(0);
-            let scan = Query::Scan { position, count: STREAMS_PER_REFRESH, pattern: None };
+            let scan =
+                Query::Scan { position, count: STREAMS_PER_REFRESH, pattern: None, only: None };
             if let Ok(Reply::Scanned { next, keys }) = shards.read_here(*shard, scan).await {
                 streams.extend(keys);
                 self.0.lock().cursors.insert(*shard, next);

@@ -28,7 +28,7 @@ pub(crate) mod slot_keys;
 pub(crate) mod watched;
 
 use blocking_read::{BlockingRead, StreamRead, Unblock};
-use fan_out::{FanOut, ShardAnswer, split, split_streams};
+use fan_out::{FanOut, ShardAnswer, part_of, split, split_streams};
 use group_read_probe::GroupReadProbe;
 use merge::Merge;
 use replica_wait::ReplicaWait;
@@ -65,11 +65,18 @@ impl PendingAnswer {
                     send(shard, Query::Exists { keys })
                 })
             }
+            Query::Strings { keys } => {
+                let parts = split(&**shards, keys.clone(), |key| key);
+                let order = keys.iter().map(|key| part_of(&**shards, &parts, key)).collect();
+                Self::of(parts, Merge::Strings(order), false, |shard, keys| {
+                    send(shard, Query::Strings { keys })
+                })
+            }
             Query::KeysCount => Self::read_all(shards, Merge::Sum, &query),
             Query::Keys { .. } => Self::read_all(shards, Merge::Keys, &query),
             Query::KeyAt { position } => Self::read_all(shards, Merge::AnyKey(position), &query),
-            Query::Scan { position, count, pattern } => {
-                Self::Scan(Scan::start(shards, position, count, pattern))
+            Query::Scan { position, count, pattern, only } => {
+                Self::Scan(Scan::start(shards, position, count, pattern, only))
             }
             query => {
                 let shard = shard_of(shards.as_ref(), query.keys());

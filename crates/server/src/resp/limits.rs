@@ -114,3 +114,7 @@ pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 const _: () = assert!(OUTPUT_BYTES_SOFT <= IN_FLIGHT_BYTES_MAX);
 const _: () = assert!(READ_BYTES < READ_BYTES_MAX);
+
+/// The most loaded scripts: comments give one script any number of hashes. At the limit the node
+/// forgets them all, and clients load theirs again after NOSCRIPT.
+pub(crate) const SCRIPTS_MAX: usize = 1024;

@@ -22,8 +22,10 @@ Each command names its cost beyond its own work:
 ";
 
 /// The groups in the order of the page, with their titles.
-const GROUPS: [(Group, &str); 7] = [
+const GROUPS: [(Group, &str); 9] = [
     (Group::Stream, "Streams"),
+    (Group::String, "Strings"),
+    (Group::Scripting, "Lock scripts"),
     (Group::Generic, "Keys"),
     (Group::Transactions, "Transactions"),
     (Group::PubSub, "Publish and subscribe"),
@@ -86,7 +88,9 @@ fn cost(handler: &Handler) -> &'static str {
         Handler::Local(_) | Handler::Container(_) => "none",
         Handler::Read(_) | Handler::ReadSlot(_) | Handler::WaitReplicas(_) => "read",
         Handler::ReadStreams(_) => "read; with BLOCK another one after each wake-up",
-        Handler::Write(_) | Handler::Transaction(Control::Exec | Control::Watch) => "write",
+        Handler::Write(_)
+        | Handler::Script(_)
+        | Handler::Transaction(Control::Exec | Control::Watch) => "write",
         Handler::ReadGroup(_) => "read, and write if entries are delivered",
         Handler::Transaction(_) => "none",
         Handler::Configure(_) => "none; for settings of the whole cluster one write in each shard",

@@ -3,4 +3,5 @@
 
 pub(crate) mod arguments;
 pub(crate) mod error;
+pub(crate) mod lock_script;
 pub(crate) mod reply;

@@ -12,6 +12,7 @@ pub(crate) mod output_memory;
 pub(crate) mod pause;
 pub(crate) mod port;
 pub(crate) mod redact;
+pub(crate) mod scripts;
 pub(crate) mod settings;
 pub(crate) mod slow_log;
 pub(crate) mod statistics;

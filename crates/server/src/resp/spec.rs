@@ -55,19 +55,44 @@ pub(crate) enum Keys {
     From(usize),
     /// The first half of the arguments behind STREAMS.
     Streams,
+    /// Every other argument, from the first on.
+    Pairs,
+    /// The number of keys is at position `at`. The keys follow, `step` arguments apart.
+    Counted {
+        at: usize,
+        step: usize,
+    },
 }
 
 impl Keys {
     /// The keys of a request.
-    pub(crate) fn of(self, args: &[Bytes]) -> &[Bytes] {
+    pub(crate) fn of(self, args: &[Bytes]) -> impl ExactSizeIterator<Item = &Bytes> + Clone {
+        let span = match self {
+            Self::None => None,
+            Self::At(at) => args.get(at..=at),
+            Self::Both(at) => args.get(at..at + 2),
+            Self::From(from) => args.get(from..),
+            Self::Streams => Some(keys_of_streams(args)),
+            Self::Pairs => args.get(1..),
+            Self::Counted { at, step } => counted(args, at, step),
+        };
+        span.unwrap_or_default().iter().step_by(self.step())
+    }
+
+    /// The distance from one key to the next.
+    pub(crate) fn step(self) -> usize {
         match self {
-            Self::None => &[],
-            Self::At(at) => args.get(at..=at).unwrap_or_default(),
-            Self::Both(at) => args.get(at..at + 2).unwrap_or_default(),
-            Self::From(from) => args.get(from..).unwrap_or_default(),
-            Self::Streams => keys_of_streams(args),
+            Self::Pairs => 2,
+            Self::Counted { step, .. } => step,
+            _ => 1,
         }
     }
+}
+
+/// The arguments that the number at position `at` announces; `None` if it is wrong.
+fn counted(args: &[Bytes], at: usize, step: usize) -> Option<&[Bytes]> {
+    let count = usize::try_from(resp::signed(args.get(at)?)?).ok()?;
+    args[at + 1..].get(..count.checked_mul(step)?)
 }
 
 /// The keys of XREAD and XREADGROUP.
@@ -119,8 +144,10 @@ pub(crate) enum Group {
     Connection,
     Generic,
     PubSub,
+    Scripting,
     Server,
     Stream,
+    String,
     Transactions,
 }
 
@@ -131,8 +158,10 @@ impl Group {
             Self::Connection => "connection",
             Self::Generic => "generic",
             Self::PubSub => "pubsub",
+            Self::Scripting => "scripting",
             Self::Server => "server",
             Self::Stream => "stream",
+            Self::String => "string",
             Self::Transactions => "transactions",
         }
     }

@@ -11,8 +11,9 @@ use crate::resp::commands::wait::WaitRequest;
 use crate::resp::commands::xread::MayBlock;
 use crate::resp::commands::{
     acl, client, cluster, config, connection, expire, info, keys, latency, multi, object, pubsub,
-    rename, scan, server, slowlog, wait, xack, xadd, xautoclaim, xcfgset, xclaim, xdel, xdelex,
-    xgroup, xgroup_policy, xinfo, xlen, xnack, xpending, xrange, xread, xsetid, xtrim,
+    rename, scan, script, server, set, slowlog, string, wait, xack, xadd, xautoclaim, xcfgset,
+    xclaim, xdel, xdelex, xgroup, xgroup_policy, xinfo, xlen, xnack, xpending, xrange, xread,
+    xsetid, xtrim,
 };
 use crate::resp::dispatch::slot_keys::SlotQuery;
 use crate::resp::protocol::arguments::Args;
@@ -38,6 +39,8 @@ pub(crate) enum Handler {
     Read(fn(Args<'_>) -> Result<Query, SyntaxError>),
     /// The shards apply a command from their log.
     Write(fn(Args<'_>) -> Result<Command, SyntaxError>),
+    /// EVAL and EVALSHA: a command that depends on the scripts that this node knows.
+    Script(fn(&PortState, Args<'_>) -> Result<Command, SyntaxError>),
     /// XREAD: a query that may block.
     ReadStreams(fn(Args<'_>) -> MayBlock<Query>),
     /// XREADGROUP: a command that may block, and that writes a log entry only if it delivers
@@ -99,13 +102,17 @@ const fn within<const N: usize>(container: &'static str, mut rows: [Row; N]) -> 
     rows
 }
 
-use Handler::{Configure, Container, Local, Read, Transaction, Write};
-use Keys::{At, Both, From, Streams};
+use Handler::{Configure, Container, Local, Read, Script, Transaction, Write};
+use Keys::{At, Both, From, Pairs, Streams};
+
+const OF_SCRIPT: Keys = Keys::Counted { at: 2, step: 1 };
+const OF_MSETEX: Keys = Keys::Counted { at: 1, step: 2 };
 
 #[rustfmt::skip]
 static COMMANDS: &[Row] = &[
     //  name         arity keys         flags     handler                     doc
     row("ACL",          -2, Keys::None, NONE,     Container(ACL),             &acl::DOC),
+    row("APPEND",        3, At(1),      FAST_OOM, Write(string::append),      &string::APPEND),
     row("ASKING",        1, Keys::None, FAST,     Local(cluster::asking),     &cluster::ASKING),
     row("AUTH",         -2, Keys::None, NO_AUTH,  Local(connection::auth),    &connection::AUTH),
     row("BGSAVE",       -1, Keys::None, ADMIN,    Local(server::save_in_background), &server::BGSAVE),
@@ -116,9 +123,15 @@ static COMMANDS: &[Row] = &[
     row("COPY",         -3, Both(1),    NONE,     Write(rename::copy),        &rename::COPY),
     row("DBSIZE",        1, Keys::None, FAST,     Read(keys::count),          &keys::DBSIZE),
     row("DEBUG",        -2, Keys::None, ADMIN,    Container(DEBUG),           &server::DEBUG),
+    row("DECR",          2, At(1),      FAST_OOM, Write(string::decrement),   &string::DECR),
+    row("DECRBY",        3, At(1),      FAST_OOM, Write(string::decrement),   &string::DECRBY),
     row("DEL",          -2, From(1),    NONE,     Write(keys::remove),        &keys::DEL),
+    row("DELEX",        -2, At(1),      FAST,     Write(string::delete_if),   &string::DELEX),
+    row("DIGEST",        2, At(1),      FAST,     Read(string::digest),       &string::DIGEST),
     row("DISCARD",       1, Keys::None, FAST,     Transaction(Control::Discard), &multi::DISCARD),
     row("ECHO",          2, Keys::None, FAST,     Local(connection::echo),    &connection::ECHO),
+    row("EVAL",         -3, OF_SCRIPT,  NONE,     Script(script::eval),       &script::EVAL),
+    row("EVALSHA",      -3, OF_SCRIPT,  NONE,     Script(script::eval_sha),   &script::EVALSHA),
     row("EXEC",          1, Keys::None, NONE,     Transaction(Control::Exec),    &multi::EXEC),
     row("EXISTS",       -2, From(1),    FAST,     Read(keys::exists),         &keys::EXISTS),
     row("EXPIRE",       -3, At(1),      FAST,     Write(expire::expire),      &expire::EXPIRE),
@@ -127,14 +140,24 @@ static COMMANDS: &[Row] = &[
     row("FLUSHALL",     -1, Keys::None, NONE,     Write(rename::flush),       &rename::FLUSHALL),
     row("FLUSHDB",      -1, Keys::None, NONE,     Write(rename::flush),       &rename::FLUSHDB),
     row("FUNCTION",     -2, Keys::None, NONE,     Container(FUNCTION),        &server::FUNCTION),
+    row("GET",           2, At(1),      FAST,     Read(string::get),          &string::GET),
+    row("GETDEL",        2, At(1),      FAST,     Write(string::get_delete),  &string::GETDEL),
+    row("GETEX",        -2, At(1),      FAST,     Write(string::get_expire),  &string::GETEX),
+    row("GETSET",        3, At(1),      FAST_OOM, Write(set::swap),           &set::GETSET),
     row("HELLO",        -1, Keys::None, NO_AUTH,  Local(connection::hello),   &connection::HELLO),
+    row("INCR",          2, At(1),      FAST_OOM, Write(string::increment),   &string::INCR),
+    row("INCRBY",        3, At(1),      FAST_OOM, Write(string::increment),   &string::INCRBY),
     row("INFO",         -1, Keys::None, NONE,     Local(info::info),          &info::DOC),
     row("KEYS",          2, Keys::None, NONE,     Read(scan::keys),           &scan::KEYS),
     row("LASTSAVE",      1, Keys::None, FAST,     Local(server::last_save),   &server::LASTSAVE),
     row("LATENCY",      -2, Keys::None, NONE,     Container(LATENCY),         &latency::DOC),
     row("MEMORY",       -2, Keys::None, NONE,     Container(MEMORY),          &object::MEMORY),
+    row("MGET",         -2, From(1),    FAST,     Read(string::get_many),     &string::MGET),
     row("MODULE",       -2, Keys::None, NONE,     Container(MODULE),          &server::MODULE),
     row("MONITOR",       1, Keys::None, ADMIN,    Local(server::monitor),     &server::MONITOR),
+    row("MSET",         -3, Pairs,      OOM,      Write(set::many),           &set::MSET),
+    row("MSETEX",       -4, OF_MSETEX,  OOM,      Write(set::many_expiring),  &set::MSETEX),
+    row("MSETNX",       -3, Pairs,      OOM,      Write(set::if_missing),     &set::MSETNX),
     row("MULTI",         1, Keys::None, FAST,     Transaction(Control::Multi),   &multi::MULTI),
     row("OBJECT",       -2, Keys::None, NONE,     Container(OBJECT),          &object::OBJECT),
     row("PERSIST",       2, At(1),      FAST,     Write(expire::persist),     &expire::PERSIST),
@@ -142,6 +165,7 @@ static COMMANDS: &[Row] = &[
     row("PEXPIREAT",    -3, At(1),      FAST,     Write(expire::expire_at_ms), &expire::PEXPIREAT),
     row("PEXPIRETIME",   2, At(1),      FAST,     Read(expire::time_ms),      &expire::PEXPIRETIME),
     row("PING",         -1, Keys::None, FAST,     Local(connection::ping),    &connection::PING),
+    row("PSETEX",        4, At(1),      OOM,      Write(set::for_ms),         &set::PSETEX),
     row("PSUBSCRIBE",   -2, Keys::None, NONE,     Local(pubsub::subscribe_by_pattern), &pubsub::PSUBSCRIBE),
     row("PTTL",          2, At(1),      FAST,     Read(expire::ttl_ms),       &expire::PTTL),
     row("PUBLISH",       3, Keys::None, FAST,     Local(pubsub::publish),     &pubsub::PUBLISH),
@@ -157,11 +181,16 @@ static COMMANDS: &[Row] = &[
     row("ROLE",          1, Keys::None, FAST,     Local(server::role),        &server::ROLE),
     row("SAVE",          1, Keys::None, ADMIN,    Local(server::save),        &server::SAVE),
     row("SCAN",         -2, Keys::None, NONE,     Read(scan::scan),           &scan::SCAN),
+    row("SCRIPT",       -2, Keys::None, NONE,     Container(SCRIPT),          &script::DOC),
     row("SELECT",        2, Keys::None, FAST,     Local(connection::select),  &connection::SELECT),
+    row("SET",          -3, At(1),      OOM,      Write(set::set),            &set::SET),
+    row("SETEX",         4, At(1),      OOM,      Write(set::for_seconds),    &set::SETEX),
+    row("SETNX",         3, At(1),      FAST_OOM, Write(set::if_missing),     &set::SETNX),
     row("SHUTDOWN",     -1, Keys::None, ADMIN,    Local(server::shut_down),   &server::SHUTDOWN),
     row("SLOWLOG",      -2, Keys::None, NONE,     Container(SLOWLOG),         &slowlog::DOC),
     row("SPUBLISH",      3, Keys::None, FAST,     Local(pubsub::publish_sharded), &pubsub::SPUBLISH),
     row("SSUBSCRIBE",   -2, Keys::None, NONE,     Local(pubsub::subscribe_sharded), &pubsub::SSUBSCRIBE),
+    row("STRLEN",        2, At(1),      FAST,     Read(string::length),       &string::STRLEN),
     row("SUBSCRIBE",    -2, Keys::None, NONE,     Local(pubsub::subscribe),   &pubsub::SUBSCRIBE),
     row("SUNSUBSCRIBE", -1, Keys::None, NONE,     Local(pubsub::unsubscribe_sharded), &pubsub::SUNSUBSCRIBE),
     row("TIME",          1, Keys::None, FAST,     Local(info::time),          &info::TIME),
@@ -318,6 +347,14 @@ static PUBSUB: &[Row] = &within("PUBSUB", [
 ]);
 
 #[rustfmt::skip]
+static SCRIPT: &[Row] = &within("SCRIPT", [
+    row("EXISTS",       -3, Keys::None, NONE,     Local(script::exists),      &script::EXISTS),
+    row("FLUSH",        -2, Keys::None, NONE,     Local(script::flush),       &script::FLUSH),
+    row("HELP",          2, Keys::None, NONE,     Local(script::help),        &HELP_DOC),
+    row("LOAD",          3, Keys::None, NONE,     Local(script::load),        &script::LOAD),
+]);
+
+#[rustfmt::skip]
 static SLOWLOG: &[Row] = &within("SLOWLOG", [
     row("GET",          -2, Keys::None, ADMIN,    Local(slowlog::get),        &slowlog::GET),
     row("HELP",          2, Keys::None, NONE,     Local(slowlog::help),       &HELP_DOC),
@@ -420,7 +457,8 @@ impl Row {
 
     /// Whether it changes something or sends messages to other clients.
     pub(crate) fn writes(&self) -> bool {
-        matches!(self.handler, Write(_) | Handler::ReadGroup(_)) || self.spec.publishes()
+        matches!(self.handler, Write(_) | Script(_) | Handler::ReadGroup(_))
+            || self.spec.publishes()
     }
 }
 

@@ -403,21 +403,17 @@ async fn redis_13958_the_lag_is_correct_after_a_trim() {
     assert!(groups.contains("'lag', :0"), "{groups}");
 }
 
-/// In Redis, XGROUP took a key of another type for a stream. Weir has no other types.
+/// In Redis, XGROUP took a key of another type for a stream.
 #[tokio::test]
 async fn cve_2018_12453_xgroup_accepts_only_streams() {
     let server = TestServer::open();
     let mut client = server.client().await;
-    for command in ["SET s v", "LPUSH s v", "HSET s f v", "SADD s v", "ZADD s 1 v", "PFADD s v"] {
-        let refused = client.call(command).await;
-        assert!(refused.starts_with("-ERR unknown command"), "{command}: {refused}");
-    }
-    assert_eq!(client.call("EXISTS s").await, ":0");
+    assert_eq!(client.call("SET s v").await, "+OK");
     for command in ["CREATE s g 0", "SETID s g 0", "DESTROY s g", "CREATECONSUMER s g c"] {
         let refused = client.call(&format!("XGROUP {command}")).await;
-        assert!(refused.starts_with("-ERR The XGROUP subcommand requires the key"), "{refused}");
+        assert!(refused.starts_with("-WRONGTYPE"), "{refused}");
     }
-    assert_eq!(client.call("EXISTS s").await, ":0");
+    assert_eq!(client.call("GETDEL s").await, "'v'");
     assert_eq!(client.call("XGROUP CREATE s g 0 MKSTREAM").await, "+OK");
     assert_eq!(client.call("TYPE s").await, "+stream");
 }

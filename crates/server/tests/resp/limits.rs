@@ -258,3 +258,11 @@ async fn large_answers_of_one_connection_come_one_after_the_other() {
         }
     }
 }
+
+#[tokio::test]
+async fn the_limit_for_an_entry_holds_with_iflast() {
+    let server = TestServer::open();
+    let half = "v".repeat(crate::test_server::ENTRY_BYTES_MAX / 2);
+    let refused = server.client().await.call(&format!("XADD s IFLAST 0 * a {half} b {half}")).await;
+    assert!(refused.starts_with("-ERR Elements are too large"), "{refused}");
+}

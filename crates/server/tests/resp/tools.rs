@@ -80,9 +80,9 @@ async fn unsupported_commands_get_an_error_with_the_reason() {
     let server = TestServer::open();
     let mut client = server.client().await;
     for (command, why) in [
-        ("SET k v", "'SET': Weir has no data types other than streams"),
-        ("hgetall h", "'hgetall': Weir has no data types other than streams"),
-        ("EVAL x 0", "'EVAL': Weir runs no scripts or functions"),
+        ("SETBIT k 1 1", "'SETBIT': Weir has only streams and the basic commands for strings"),
+        ("hgetall h", "'hgetall': Weir has only streams and the basic commands for strings"),
+        ("FCALL x 0", "'FCALL': Weir runs no functions, and only known lock scripts"),
         ("SWAPDB 0 1", "'SWAPDB': Weir has only database 0"),
         ("RESTORE k 0 x", "'RESTORE': Weir does not import or export keys as raw bytes"),
         ("REPLICAOF NO ONE", "'REPLICAOF': nodes replicate automatically"),
@@ -91,7 +91,7 @@ async fn unsupported_commands_get_an_error_with_the_reason() {
         assert_eq!(client.call(command).await, format!("-ERR unknown command {why}"));
     }
     for (command, why) in [
-        ("FUNCTION LOAD x", "'LOAD': Weir runs no scripts or functions"),
+        ("FUNCTION LOAD x", "'LOAD': Weir runs no functions, and only known lock scripts"),
         ("MODULE LOAD x", "'LOAD': Weir has no modules"),
         (
             "ACL SETUSER x",

@@ -6,7 +6,9 @@ use bytes::Bytes;
 use super::policy::{Policy, Retention};
 use super::query::Query;
 use super::settings::ShardSettings;
+use super::string::StringCommand;
 
+pub use super::key::{ExpireCondition, ExpireTime};
 pub use super::read::{ReadFrom, ReadGroup, ReadLimits};
 
 /// A change, ordered by the log. Whoever builds a command checks the rules that need no state:
@@ -69,6 +71,8 @@ pub enum Command {
     Claim(Claim),
     /// XAUTOCLAIM.
     AutoClaim(AutoClaim),
+    /// A change of strings. All keys belong to this shard.
+    String(StringCommand),
     /// DEL and UNLINK. All keys belong to this shard.
     Remove { keys: Vec<Bytes> },
     /// EXPIRE, PEXPIRE, EXPIREAT, PEXPIREAT.
@@ -133,21 +137,35 @@ impl Command {
                 (Some(key), std::slice::from_ref(to), &[])
             }
             Self::Remove { keys } | Self::Watch { keys } => (None, keys, &[]),
-            Self::Transaction(_) => (None, &[], &[]),
+            Self::Transaction(_) | Self::String(_) => (None, &[], &[]),
             Self::ReadGroup(read) => (None, &[], &read.streams),
             Self::Flush | Self::ExpireDue | Self::Set(_) | Self::Void | Self::Misplaced => {
                 (None, &[], &[])
             }
         };
-        let of_steps = match self {
+        let nested = match self {
             Self::Transaction(transaction) => transaction.keys(),
+            Self::String(command) => command.keys(),
             _ => Vec::new(),
         };
-        one.into_iter().chain(many).chain(read.iter().map(|(key, _)| key)).chain(of_steps)
+        one.into_iter().chain(many).chain(read.iter().map(|(key, _)| key)).chain(nested)
     }
-}
 
-impl Command {
+    /// Whether the command is refused if one of its keys is not a stream.
+    pub(crate) fn needs_streams(&self) -> bool {
+        !matches!(
+            self,
+            Self::String(_)
+                | Self::Remove { .. }
+                | Self::Expire { .. }
+                | Self::Persist { .. }
+                | Self::Rename { .. }
+                | Self::Copy { .. }
+                | Self::Watch { .. }
+                | Self::Transaction(_)
+        )
+    }
+
     /// The names of keys, groups and consumers that the command may create.
     pub(crate) fn new_names(&self) -> impl Iterator<Item = &Bytes> {
         let [one, two] = match self {
@@ -342,32 +360,6 @@ impl Step {
             Self::Query(query) => query.keys().collect(),
         }
     }
-}
-
-/// The time at which a key expires.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ExpireTime {
-    /// This many milliseconds from now; a negative number is in the past.
-    InMs(i64),
-    /// At this Unix time in milliseconds.
-    AtMs(i64),
-}
-
-/// The condition for setting a key's expiry.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum ExpireCondition {
-    #[default]
-    Always,
-    /// NX: the key has no expiry.
-    WithoutExpiry,
-    /// XX: the key has an expiry.
-    WithExpiry,
-    /// GT: the key has an earlier expiry.
-    Later,
-    /// LT: the key has a later expiry, or none.
-    Earlier,
-    /// XX LT: the key has a later expiry.
-    WithExpiryEarlier,
 }
 
 /// The leader's clock, added to commands before they enter the log.

@@ -59,8 +59,27 @@ pub enum Refusal {
     NoPolicy,
     /// XCFGSET KEEP-MS: the stream's last id is no time near the clock.
     IdsAreNoTimes,
+    /// A request for streams names a string, or one for strings names a stream.
+    WrongType,
+    /// A command on strings can't be applied.
+    String(StringRefusal),
     /// The shard doesn't own the keys: the node that routed the request has an outdated shard map.
     Misplaced,
+}
+
+/// Why a command on strings was refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StringRefusal {
+    /// The value to increment is no integer of 64 bits.
+    NotInteger,
+    /// The sum would be no integer of 64 bits.
+    Overflow,
+    /// The value would exceed [`STRING_BYTES_MAX`](crate::limits::STRING_BYTES_MAX).
+    TooLong,
+    /// The shard's strings would exceed [`STRINGS_BYTES_MAX`](crate::limits::STRINGS_BYTES_MAX).
+    Full,
+    /// DELEX with a condition names a stream.
+    ConditionOnStream,
 }
 
 impl Refusal {
@@ -98,6 +117,12 @@ pub(crate) enum Stop {
 impl From<Refusal> for Stop {
     fn from(refusal: Refusal) -> Self {
         Self::Refused(refusal)
+    }
+}
+
+impl From<StringRefusal> for Stop {
+    fn from(refusal: StringRefusal) -> Self {
+        Self::Refused(Refusal::String(refusal))
     }
 }
 

@@ -29,6 +29,12 @@ pub enum Event {
     PolicySet { key: Bytes, group: Bytes },
     /// XNACK released pending entries, or they were given back for a deleted consumer.
     Released { key: Bytes, group: Bytes },
+    /// A string got a new value.
+    StringSet { key: Bytes },
+    /// APPEND.
+    StringAppended { key: Bytes },
+    /// INCR and its relatives.
+    Incremented { key: Bytes },
     /// The key was removed.
     Removed { key: Bytes },
     /// The key was removed because it had expired.
@@ -62,6 +68,9 @@ impl Event {
             | Self::ConsumerDeleted { key, .. }
             | Self::PolicySet { key, .. }
             | Self::Released { key, .. }
+            | Self::StringSet { key }
+            | Self::StringAppended { key }
+            | Self::Incremented { key }
             | Self::Removed { key }
             | Self::Expired { key }
             | Self::Flushed { key }

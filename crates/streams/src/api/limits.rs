@@ -97,3 +97,12 @@ pub const POLICY_MS_MAX: u64 = 30 * 86_400_000;
 /// The most entries of deleted consumers that one command gives back, and the most pending entries
 /// that one tick examines: some 2 ms of work.
 pub const UPKEEP_ENTRIES_MAX: usize = 1000;
+
+/// The longest string. A checkpoint writes a changed string whole, and a kept reply contains it.
+pub const STRING_BYTES_MAX: usize = 1 << 20;
+
+/// The most memory that the strings of one shard take: all of them stay in memory.
+pub const STRINGS_BYTES_MAX: usize = 128 << 20;
+
+/// The memory that a string is charged in addition to its key and its value.
+pub const STRING_OVERHEAD_BYTES: usize = 1024;

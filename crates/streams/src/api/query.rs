@@ -3,7 +3,9 @@
 use base::EntryId;
 use bytes::Bytes;
 
+use super::key::KeyType;
 use super::read::{ReadGroup, ReadLimits};
+use super::string::StringAttribute;
 
 /// A read that changes nothing. Linearizable if it runs behind a read barrier.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,6 +38,10 @@ pub enum Query {
     Consumers { key: Bytes, group: Bytes },
     /// XGROUP GETPOLICY.
     Policy { key: Bytes, group: Bytes },
+    /// GET, STRLEN and DIGEST.
+    String { key: Bytes, attribute: StringAttribute },
+    /// MGET.
+    Strings { keys: Vec<Bytes> },
     /// EXISTS: how many of these keys exist. A key that is named twice counts twice.
     Exists { keys: Vec<Bytes> },
     /// TYPE.
@@ -47,7 +53,7 @@ pub enum Query {
     LastIds { keys: Vec<Bytes> },
     /// SCAN, for this shard: examines `count` keys from a position on, and all further keys at the
     /// last position, so that the next step misses none.
-    Scan { position: u64, count: u64, pattern: Option<Bytes> },
+    Scan { position: u64, count: u64, pattern: Option<Bytes>, only: Option<KeyType> },
     /// KEYS, for this shard: all keys that match the pattern.
     Keys { pattern: Bytes },
     /// RANDOMKEY, for this shard: the first key at or after the position, continuing at the start.
@@ -77,9 +83,12 @@ impl Query {
             | Self::Consumers { key, .. }
             | Self::Policy { key, .. }
             | Self::Type { key }
+            | Self::String { key, .. }
             | Self::Lifetime { key, .. }
             | Self::Object { key, .. } => (Some(key), &[], &[]),
-            Self::Exists { keys } | Self::LastIds { keys } => (None, keys, &[]),
+            Self::Exists { keys } | Self::LastIds { keys } | Self::Strings { keys } => {
+                (None, keys, &[])
+            }
             Self::Read { streams, .. } => (None, &[], streams),
             Self::KeysCount
             | Self::Scan { .. }
@@ -94,6 +103,20 @@ impl Query {
         let read = read.iter().map(|(key, _)| key);
         let group_read = group_read.iter().map(|(key, _)| key);
         one.into_iter().chain(many).chain(read).chain(group_read)
+    }
+
+    /// Whether the query is refused if one of its keys is not a stream.
+    pub(crate) fn needs_streams(&self) -> bool {
+        !matches!(
+            self,
+            Self::String { .. }
+                | Self::Strings { .. }
+                | Self::Exists { .. }
+                | Self::Type { .. }
+                | Self::LastIds { .. }
+                | Self::Lifetime { .. }
+                | Self::Object { .. }
+        )
     }
 }
 

@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use super::error::Refusal;
 use super::id::StreamNumber;
+use super::key::KeyType;
 use super::policy::Policy;
 use super::read::{ReadFrom, ReadGroup};
 
@@ -65,11 +66,13 @@ pub enum Reply<E> {
     Consumers(Vec<ConsumerInfo>),
     /// XGROUP GETPOLICY.
     Policy(Option<Box<Policy>>),
-    /// TYPE: whether the key is a stream.
-    Type { exists: bool },
-    /// OBJECT, MEMORY USAGE, RANDOMKEY: there is no such key.
+    /// TYPE; `None` if the key doesn't exist.
+    Type(Option<KeyType>),
+    /// MGET: the value of each key that is a string.
+    Strings(Vec<Option<Bytes>>),
+    /// GET, OBJECT, MEMORY USAGE, RANDOMKEY: there is no such key.
     NoKey,
-    /// TTL, PTTL, EXPIRETIME, PEXPIRETIME: a number that may be negative.
+    /// INCR, TTL, PTTL, EXPIRETIME, PEXPIRETIME: a number that may be negative.
     Signed(i64),
     /// WATCH: the number of each key; `None` if the key doesn't exist.
     Watched(Vec<Option<u64>>),
@@ -78,7 +81,7 @@ pub enum Reply<E> {
     /// A reply inside [`Reply::Transaction`] that contains its entries, because a later step may
     /// have removed them.
     Resolved(Box<Reply<Entry>>),
-    /// RANDOMKEY, OBJECT ENCODING: a text.
+    /// GET, RANDOMKEY, OBJECT ENCODING: a text.
     Text(Bytes),
     /// KEYS.
     Keys(Vec<Bytes>),

@@ -43,7 +43,7 @@ impl<E> Reply<E> {
             | Self::Count(_)
             | Self::Signed(_)
             | Self::Added(_)
-            | Self::Type { .. }
+            | Self::Type(_)
             | Self::Policy(None)
             | Self::Entries(_)
             | Self::Stream(_) => 0,
@@ -73,6 +73,9 @@ impl<E> Reply<E> {
                 ITEM_BYTES * (1 + policy.backoff_ms.len()) + dead_letter
             }
             Self::Text(text) => text.len(),
+            Self::Strings(values) => {
+                values.len() * ITEM_BYTES + values.iter().flatten().map(Bytes::len).sum::<usize>()
+            }
             Self::Keys(keys) | Self::Scanned { keys, .. } => named_items(keys.iter()),
             Self::Transaction(replies) => replies.iter().map(Self::listed_bytes).sum(),
             Self::Resolved(reply) => reply.approximate_bytes(),

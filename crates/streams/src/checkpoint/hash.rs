@@ -104,6 +104,11 @@ impl Hasher {
             self.buffer.put_raw(b"watched");
             self.buffer.put_number(number);
         }
+        if let Some(value) = &stream.string {
+            self.buffer.put_raw(b"string");
+            self.buffer.put_u64_le(xxh3_64(value));
+            self.drain();
+        }
         if stream.retention.is_set() {
             self.buffer.put_raw(b"retention");
             put_retention(&mut self.buffer, stream.retention);

@@ -145,6 +145,7 @@ impl Loader {
         }
         stream.sealed_bytes = stream.index.iter().map(|(_, meta)| u64::from(meta.bytes)).sum();
         let number = stream.number;
+        self.state.strings_bytes += stream.string_charge();
         if stream.needs_upkeep() {
             self.state.upkeep.insert(number);
         }

@@ -8,6 +8,7 @@
 //!                 | next block, group number | from 2 on: idempotence
 //!                 | in 3: retention
 //!   idempotence   duration ms? | ids a producer? | next number | added | duplicates | dropped
+//! string          4 | key | value; in the place of a stream
 //! producer chunk  1 | count | (number | added ms | producer | its id | entry id) ...
 //! index chunk     1 | count | block ...
 //!   block         base id | last id | number | entries | live | bytes | checksum u64 LE
@@ -42,7 +43,7 @@ use crate::api::settings::ShardSettings;
 use crate::data::block::{Block, OpenBlock};
 use crate::data::group::{Consumer, ConsumerNumber, Group, GroupNumber, Owner, Pending};
 use crate::data::idempotence::{Addition, Idempotence};
-use crate::data::stream::{BlockMeta, Deletions, Stream, Tail};
+use crate::data::stream::{BlockMeta, Changed, Deletions, Stream, Tail};
 use crate::encoding::primitives::{Put, Reader};
 use crate::encoding::reply::{put_reply, read_reply};
 use crate::encoding::{put_policy, put_retention, read_policy, read_retention, read_settings};
@@ -55,6 +56,9 @@ const VERSION_SETTINGS: u8 = 2;
 const VERSION_PRODUCERS: u8 = 2;
 /// The version of a stream with a retention. It describes producers, too.
 const VERSION_RETENTION: u8 = 3;
+
+/// The version of a stream part that describes a string.
+const VERSION_STRING: u8 = 4;
 /// The version of a group whose consumers are in chunks. In version 1 the group contains them.
 const VERSION_CHUNKED: u8 = 2;
 /// The version of a group with a policy, or with deleted consumers that have entries to give back.
@@ -100,6 +104,12 @@ pub(crate) fn read_header(value: &Bytes) -> Result<Header, Fault> {
 }
 
 pub(crate) fn put_stream(stream: &Stream) -> Bytes {
+    if let Some(value) = &stream.string {
+        let mut to = vec![VERSION_STRING];
+        to.put_bytes(&stream.key);
+        to.put_bytes(value);
+        return Bytes::from(to);
+    }
     let retention = stream.retention.is_set();
     let producers = retention || stream.idempotence.is_used();
     let mut to = vec![match (retention, producers) {
@@ -130,11 +140,18 @@ pub(crate) fn put_stream(stream: &Stream) -> Bytes {
 }
 
 pub(crate) fn read_stream(number: StreamNumber, value: &Bytes) -> Result<Stream, Fault> {
-    let version = version_of(value, VERSION_RETENTION);
+    let version = version_of(value, VERSION_STRING);
     Reader::decode(value, "stream", version, |from| {
+        let key = Bytes::copy_from_slice(&from.bytes()?);
+        let changed = Changed { stored: true, ..Changed::default() };
+        if version == VERSION_STRING {
+            let string = Some(Bytes::copy_from_slice(&from.bytes()?));
+            return Ok(Stream { number, key, changed, string, ..Stream::default() });
+        }
         let mut stream = Stream {
             number,
-            key: Bytes::copy_from_slice(&from.bytes()?),
+            key,
+            changed,
             length: from.number()?,
             last_id: from.id()?,
             max_deleted_id: from.id()?,
@@ -144,7 +161,6 @@ pub(crate) fn read_stream(number: StreamNumber, value: &Bytes) -> Result<Stream,
             group_next: from.number()?,
             ..Stream::default()
         };
-        stream.changed.stored = true;
         if version >= VERSION_PRODUCERS {
             stream.idempotence = read_idempotence(from)?;
         }

@@ -29,6 +29,9 @@ impl ApplyContext<'_> {
         if !replace && self.state.stream(to).is_some() {
             return Ok(Reply::Count(0));
         }
+        if let Some(value) = &stream.string {
+            self.check_room([(to, value.len())], 0)?;
+        }
         let copied = self.state.copied_bytes;
         // The blocks alone limit the first stream; a second one must fit with everything it
         // contains.
@@ -59,7 +62,7 @@ fn blocks_bytes(stream: &Stream) -> Option<u64> {
 
 /// The approximate size of everything in a stream except its blocks.
 fn other_bytes(stream: &Stream) -> u64 {
-    let mut bytes = stream.idempotence.bytes();
+    let mut bytes = stream.idempotence.bytes() + stream.string_charge() as u64;
     for (name, group) in &stream.groups {
         let names: usize = group.consumers.iter().map(|(_, consumer)| consumer.name.len()).sum();
         let count = 1 + group.pending.len() + group.consumers.len();

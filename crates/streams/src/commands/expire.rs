@@ -34,7 +34,7 @@ impl ApplyContext<'_> {
     }
 
     /// The absolute time; a negative one counts as 0.
-    fn at_ms(&self, time: ExpireTime) -> u64 {
+    pub(super) fn at_ms(&self, time: ExpireTime) -> u64 {
         match time {
             ExpireTime::InMs(ms) => self.now_ms.saturating_add_signed(ms),
             ExpireTime::AtMs(ms) => u64::try_from(ms).unwrap_or(0),

@@ -36,6 +36,11 @@ impl ApplyContext<'_> {
         if base::slot_of(key) != base::slot_of(to) && groups.any(names_dead_letter) {
             return Err(Refusal::DeadLetterElsewhere.into());
         }
+        if let Some(source) = self.state.stream(key)
+            && let Some(value) = &source.string
+        {
+            self.check_room([(to, value.len())], source.string_charge())?;
+        }
         self.state.drop_stream(to);
         self.state.rename_stream(key, to);
         self.events.push(Event::RenamedFrom { key: key.clone() });

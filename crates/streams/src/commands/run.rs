@@ -10,9 +10,7 @@ use super::context::{ApplyContext, Outcome};
 impl ApplyContext<'_> {
     /// Applies a command. A transaction does nothing here: the caller applies its steps.
     pub(crate) fn run(&mut self, command: &Command) -> Outcome {
-        if command.new_names().any(|name| name.len() > NAME_BYTES_MAX) {
-            return Err(Refusal::NameTooLong.into());
-        }
+        self.check_names(command)?;
         match command {
             Command::Add(add) => self.add(add),
             Command::AddIfLast { last_id, add } => self.add_if_last(*last_id, add),
@@ -56,6 +54,7 @@ impl ApplyContext<'_> {
             Command::Retain { key, retention, from } => self.retain(key, *retention, *from),
             Command::Claim(claim) => self.claim(claim),
             Command::AutoClaim(claim) => self.auto_claim(claim),
+            Command::String(command) => self.run_on_strings(command),
             Command::Remove { keys } => self.remove(keys),
             Command::Rename { key, to, only_new } => self.rename(key, to, *only_new),
             Command::Copy { key, to, replace } => self.copy(key, to, *replace),
@@ -67,6 +66,18 @@ impl ApplyContext<'_> {
             Command::Set(settings) => self.set(*settings),
             Command::Transaction(_) | Command::Void => Ok(Reply::Nil),
             Command::Misplaced => Err(Refusal::Misplaced.into()),
+        }
+    }
+
+    /// Refuses names that are too long, and keys of the wrong type.
+    fn check_names(&self, command: &Command) -> Result<(), Refusal> {
+        if command.new_names().any(|name| name.len() > NAME_BYTES_MAX) {
+            return Err(Refusal::NameTooLong);
+        }
+        let view = self.state.at(self.now_ms);
+        match command.needs_streams() && command.keys().any(|key| view.is_string(key)) {
+            true => Err(Refusal::WrongType),
+            false => Ok(()),
         }
     }
 }

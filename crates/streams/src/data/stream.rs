@@ -136,6 +136,8 @@ pub(crate) struct Stream {
     pub(crate) watched: Option<u64>,
     pub(crate) idempotence: Idempotence,
     pub(crate) retention: Retention,
+    /// The value, if the key is a string: see [`super::string`].
+    pub(crate) string: Option<Bytes>,
     /// The size of all sealed blocks, derived from the index.
     pub(crate) sealed_bytes: u64,
     pub(crate) changed: Changed,

@@ -13,10 +13,11 @@ use super::policies;
 use super::primitives::{Put, Reader};
 use super::query::{put_query, read_query};
 use super::reads::{put_tagged_read, read_group_read, read_limited_group_read};
+use super::strings;
 
 const VERSION: u8 = 1;
 
-/// The first byte of a command. A number is never reused; `keys` has those from 60 on,
+/// The first byte of a command. A number is never reused; `keys` has those from 60 to 79,
 /// `policies` those from 100 on.
 mod tag {
     pub(super) const ADD: u8 = 1;
@@ -41,6 +42,7 @@ mod tag {
     pub(super) const NACK: u8 = 43;
     pub(super) const CONFIGURE: u8 = 44;
     pub(super) const TRANSACTION: u8 = 67;
+    pub(super) const STRING: u8 = 80;
 }
 
 impl Command {
@@ -61,7 +63,7 @@ pub(super) fn put_command(to: &mut Vec<u8>, command: &Command) {
     match command {
         Command::Add(add) => put_add(to, add),
         Command::Configure { key, duration_ms, ids_max } => {
-            put_names(to, tag::CONFIGURE, &[key]);
+            to.put_tagged(tag::CONFIGURE, &[key]);
             to.put_option(*duration_ms, Put::put_number);
             to.put_option(*ids_max, Put::put_number);
         }
@@ -73,40 +75,44 @@ pub(super) fn put_command(to: &mut Vec<u8>, command: &Command) {
             to.put_option(*max_deleted_id, Put::put_id);
         }
         Command::GroupCreate { key, group, start, make_stream, entries_read } => {
-            put_names(to, tag::GROUP_CREATE, &[key, group]);
+            to.put_tagged(tag::GROUP_CREATE, &[key, group]);
             put_start(to, *start);
             to.put_bool(*make_stream);
             to.put_option(*entries_read, Put::put_number);
         }
         Command::GroupSetId { key, group, start, entries_read } => {
-            put_names(to, tag::GROUP_SET_ID, &[key, group]);
+            to.put_tagged(tag::GROUP_SET_ID, &[key, group]);
             put_start(to, *start);
             to.put_option(*entries_read, Put::put_number);
         }
-        Command::GroupDestroy { key, group } => put_names(to, tag::GROUP_DESTROY, &[key, group]),
+        Command::GroupDestroy { key, group } => to.put_tagged(tag::GROUP_DESTROY, &[key, group]),
         Command::ConsumerCreate { key, group, consumer } => {
-            put_names(to, tag::CONSUMER_CREATE, &[key, group, consumer]);
+            to.put_tagged(tag::CONSUMER_CREATE, &[key, group, consumer]);
         }
         Command::ConsumerDelete { key, group, consumer } => {
-            put_names(to, tag::CONSUMER_DELETE, &[key, group, consumer]);
+            to.put_tagged(tag::CONSUMER_DELETE, &[key, group, consumer]);
         }
         Command::ReadGroup(read) => {
             put_tagged_read(to, read, tag::READ_GROUP, tag::READ_GROUP_LIMITED);
         }
         Command::Ack { key, group, ids } => {
-            put_names(to, tag::ACK, &[key, group]);
+            to.put_tagged(tag::ACK, &[key, group]);
             to.put_list(ids, |to, id| to.put_id(*id));
         }
         Command::Nack(nack) => put_nack(to, nack),
         Command::Claim(claim) => put_claim(to, claim),
         Command::AutoClaim(claim) => {
-            put_names(to, tag::AUTO_CLAIM, &[&claim.key, &claim.group, &claim.consumer]);
+            to.put_tagged(tag::AUTO_CLAIM, &[&claim.key, &claim.group, &claim.consumer]);
             to.put_number(claim.min_idle_ms);
             to.put_id(claim.start);
             to.put_number(claim.count);
             to.put_bool(claim.just_id);
         }
         Command::Transaction(transaction) => put_transaction(to, transaction),
+        Command::String(command) => {
+            to.put_u8(tag::STRING);
+            strings::put_command(to, command);
+        }
         Command::Void => to.put_u8(tag::VOID),
         Command::Misplaced => to.put_u8(tag::MISPLACED),
         _ => put_deletion(to, command),
@@ -127,12 +133,12 @@ fn put_deletion(to: &mut Vec<u8>, command: &Command) {
             to.put_list(ids, |to, id| to.put_id(*id));
         }
         Command::DeleteWith { key, ids, references } => {
-            put_names(to, tag::DELETE_WITH, &[key]);
+            to.put_tagged(tag::DELETE_WITH, &[key]);
             to.put_list(ids, |to, id| to.put_id(*id));
             put_references(to, *references);
         }
         Command::AckDelete { key, group, ids, references } => {
-            put_names(to, tag::ACK_DELETE, &[key, group]);
+            to.put_tagged(tag::ACK_DELETE, &[key, group]);
             to.put_list(ids, |to, id| to.put_id(*id));
             put_references(to, *references);
         }
@@ -222,16 +228,10 @@ fn read_further_command(tag: u8, from: &mut Reader) -> Result<Command, Fault> {
         tag::NACK => Command::Nack(read_nack(from)?),
         tag::READ_GROUP_LIMITED => Command::ReadGroup(read_limited_group_read(from)?),
         tag::TRANSACTION => Command::Transaction(read_transaction(from)?),
+        tag::STRING => Command::String(strings::read_command(from)?),
         tag @ ..100 => return keys::read_command(tag, from),
         tag => return policies::read_command_of_policies(tag, from),
     })
-}
-
-fn put_names(to: &mut Vec<u8>, tag: u8, names: &[&Bytes]) {
-    to.put_u8(tag);
-    for name in names {
-        to.put_bytes(name);
-    }
 }
 
 /// The form of an automatic id with a producer's id (IDMP).
@@ -243,7 +243,7 @@ pub(super) fn put_add(to: &mut Vec<u8>, add: &Add) {
     match add.id {
         AddId::Auto => match &add.producer {
             None => to.put_u8(1),
-            Some(producer) => put_names(to, ADD_IDEMPOTENT, &[&producer.name, &producer.id]),
+            Some(producer) => to.put_tagged(ADD_IDEMPOTENT, &[&producer.name, &producer.id]),
         },
         AddId::Ms(ms) => {
             to.put_u8(2);
@@ -357,7 +357,7 @@ fn read_start(from: &mut Reader) -> Result<GroupStart, Fault> {
 }
 
 pub(super) fn put_nack(to: &mut Vec<u8>, nack: &Nack) {
-    put_names(to, tag::NACK, &[&nack.key, &nack.group]);
+    to.put_tagged(tag::NACK, &[&nack.key, &nack.group]);
     to.put_u8(match nack.mode {
         NackMode::Silent => 1,
         NackMode::Fail => 2,
@@ -385,7 +385,7 @@ fn read_nack(from: &mut Reader) -> Result<Nack, Fault> {
 }
 
 fn put_claim(to: &mut Vec<u8>, claim: &Claim) {
-    put_names(to, tag::CLAIM, &[&claim.key, &claim.group, &claim.consumer]);
+    to.put_tagged(tag::CLAIM, &[&claim.key, &claim.group, &claim.consumer]);
     to.put_number(claim.min_idle_ms);
     to.put_list(&claim.ids, |to, id| to.put_id(*id));
     match claim.delivered {

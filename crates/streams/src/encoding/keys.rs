@@ -3,6 +3,7 @@
 
 use crate::api::command::{Command, ExpireCondition, ExpireTime};
 use crate::api::error::Fault;
+use crate::api::key::KeyType;
 use crate::api::query::{KeyAttribute, Query};
 use crate::api::reply::Reply;
 use crate::api::settings::ShardSettings;
@@ -28,6 +29,8 @@ mod query_tag {
     pub(super) const KEY_AT: u8 = 62;
     pub(super) const OBJECT: u8 = 63;
     pub(super) const LIFETIME: u8 = 64;
+    pub(super) const SCAN_STREAMS: u8 = 65;
+    pub(super) const SCAN_STRINGS: u8 = 66;
 }
 
 /// The first byte of a reply. A number is never reused.
@@ -38,6 +41,7 @@ mod reply_tag {
     pub(super) const SCANNED: u8 = 63;
     pub(super) const SIGNED: u8 = 64;
     pub(super) const WATCHED: u8 = 65;
+    pub(super) const STRINGS: u8 = 68;
 }
 
 pub(super) fn put_command(to: &mut Vec<u8>, command: &Command) {
@@ -45,12 +49,7 @@ pub(super) fn put_command(to: &mut Vec<u8>, command: &Command) {
         Command::Expire { key, time, condition } => {
             to.put_u8(command_tag::EXPIRE);
             to.put_bytes(key);
-            let (tag, ms) = match time {
-                ExpireTime::InMs(ms) => (1, ms),
-                ExpireTime::AtMs(ms) => (2, ms),
-            };
-            to.put_u8(tag);
-            to.put_signed(*ms);
+            put_time(to, *time);
             to.put_u8(condition_tag(*condition));
         }
         Command::Persist { key } => {
@@ -87,11 +86,7 @@ pub(super) fn read_command(tag: u8, from: &mut Reader) -> Result<Command, Fault>
     Ok(match tag {
         command_tag::EXPIRE => Command::Expire {
             key: from.bytes()?,
-            time: match from.u8()? {
-                1 => ExpireTime::InMs(from.signed()?),
-                2 => ExpireTime::AtMs(from.signed()?),
-                _ => return Err(from.damaged("unknown time")),
-            },
+            time: read_time(from)?,
             condition: read_condition(from)?,
         },
         command_tag::PERSIST => Command::Persist { key: from.bytes()? },
@@ -115,6 +110,23 @@ pub(crate) fn read_settings(from: &mut Reader) -> Result<ShardSettings, Fault> {
         *number = from.number()?;
     }
     Ok(ShardSettings::from_numbers(numbers))
+}
+
+pub(super) fn put_time(to: &mut Vec<u8>, time: ExpireTime) {
+    let (tag, ms) = match time {
+        ExpireTime::InMs(ms) => (1, ms),
+        ExpireTime::AtMs(ms) => (2, ms),
+    };
+    to.put_u8(tag);
+    to.put_signed(ms);
+}
+
+pub(super) fn read_time(from: &mut Reader) -> Result<ExpireTime, Fault> {
+    match from.u8()? {
+        1 => from.signed().map(ExpireTime::InMs),
+        2 => from.signed().map(ExpireTime::AtMs),
+        _ => Err(from.damaged("unknown time")),
+    }
 }
 
 fn condition_tag(condition: ExpireCondition) -> u8 {
@@ -142,8 +154,12 @@ fn read_condition(from: &mut Reader) -> Result<ExpireCondition, Fault> {
 
 pub(super) fn put_query(to: &mut Vec<u8>, query: &Query) {
     match query {
-        Query::Scan { position, count, pattern } => {
-            to.put_u8(query_tag::SCAN);
+        Query::Scan { position, count, pattern, only } => {
+            to.put_u8(match only {
+                None => query_tag::SCAN,
+                Some(KeyType::Stream) => query_tag::SCAN_STREAMS,
+                Some(KeyType::String) => query_tag::SCAN_STRINGS,
+            });
             to.put_number(*position);
             to.put_number(*count);
             to.put_option(pattern.as_ref(), |to, pattern| to.put_bytes(pattern));
@@ -173,11 +189,9 @@ pub(super) fn put_query(to: &mut Vec<u8>, query: &Query) {
 
 pub(super) fn read_query(tag: u8, from: &mut Reader) -> Result<Query, Fault> {
     Ok(match tag {
-        query_tag::SCAN => Query::Scan {
-            position: from.number()?,
-            count: from.number()?,
-            pattern: from.option(Reader::bytes)?,
-        },
+        query_tag::SCAN => read_scan(from, None)?,
+        query_tag::SCAN_STREAMS => read_scan(from, Some(KeyType::Stream))?,
+        query_tag::SCAN_STRINGS => read_scan(from, Some(KeyType::String))?,
         query_tag::KEYS => Query::Keys { pattern: from.bytes()? },
         query_tag::KEY_AT => Query::KeyAt { position: from.number()? },
         query_tag::OBJECT => Query::Object { key: from.bytes()?, attribute: read_attribute(from)? },
@@ -186,6 +200,11 @@ pub(super) fn read_query(tag: u8, from: &mut Reader) -> Result<Query, Fault> {
         }
         _ => return Err(from.damaged("unknown query")),
     })
+}
+
+fn read_scan(from: &mut Reader, only: Option<KeyType>) -> Result<Query, Fault> {
+    let (position, count) = (from.number()?, from.number()?);
+    Ok(Query::Scan { position, count, pattern: from.option(Reader::bytes)?, only })
 }
 
 fn attribute_tag(attribute: KeyAttribute) -> u8 {
@@ -224,6 +243,10 @@ pub(super) fn put_reply<E>(to: &mut Vec<u8>, reply: &Reply<E>) {
             to.put_u8(reply_tag::TEXT);
             to.put_bytes(text);
         }
+        Reply::Strings(values) => {
+            to.put_u8(reply_tag::STRINGS);
+            to.put_list(values, |to, value| to.put_option(value.as_deref(), Put::put_bytes));
+        }
         Reply::Keys(keys) => {
             to.put_u8(reply_tag::KEYS);
             to.put_list(keys, |to, key| to.put_bytes(key));
@@ -243,6 +266,7 @@ pub(super) fn read_reply<E>(tag: u8, from: &mut Reader) -> Result<Reply<E>, Faul
         reply_tag::WATCHED => Reply::Watched(from.list(|from| from.option(Reader::number))?),
         reply_tag::SIGNED => Reply::Signed(from.signed()?),
         reply_tag::TEXT => Reply::Text(from.bytes()?),
+        reply_tag::STRINGS => Reply::Strings(from.list(|from| from.option(Reader::bytes))?),
         reply_tag::KEYS => Reply::Keys(from.list(Reader::bytes)?),
         reply_tag::SCANNED => {
             Reply::Scanned { next: from.number()?, keys: from.list(Reader::bytes)? }

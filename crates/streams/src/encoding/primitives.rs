@@ -40,6 +40,12 @@ pub(crate) trait Put {
         self.put_raw(bytes);
     }
 
+    /// A tag, and the byte strings that follow it.
+    fn put_tagged(&mut self, tag: u8, texts: &[&Bytes]) {
+        self.put_u8(tag);
+        texts.iter().for_each(|text| self.put_bytes(text));
+    }
+
     fn put_id(&mut self, id: EntryId) {
         self.put_number(id.ms);
         self.put_number(id.seq);
@@ -47,6 +53,11 @@ pub(crate) trait Put {
 
     fn put_u64_le(&mut self, value: u64) {
         self.put_raw(&value.to_le_bytes());
+    }
+
+    /// The position of a value among all `choices`, whose order therefore never changes.
+    fn put_choice<T: PartialEq>(&mut self, choices: &[T], value: &T) {
+        self.put_size(choices.iter().position(|it| it == value).expect("every value is listed"));
     }
 
     /// A flag, and the value if there is one.
@@ -187,6 +198,11 @@ impl Reader {
 
     pub(crate) fn id(&mut self) -> Result<EntryId, Fault> {
         Ok(EntryId { ms: self.number()?, seq: self.number()? })
+    }
+
+    /// Reads what [`Put::put_choice`] wrote.
+    pub(crate) fn choice<T: Copy>(&mut self, choices: &[T]) -> Result<T, Fault> {
+        choices.get(usize::from(self.u8()?)).copied().ok_or_else(|| self.damaged("unknown choice"))
     }
 
     pub(crate) fn option<T>(

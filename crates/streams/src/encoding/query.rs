@@ -5,6 +5,7 @@ use bytes::Bytes;
 use crate::api::error::Fault;
 use crate::api::query::{After, Query};
 use crate::api::read::ReadLimits;
+use crate::api::string::StringAttribute;
 
 use super::keys;
 use super::policies;
@@ -31,9 +32,14 @@ mod tag {
     pub(super) const KEYS_COUNT: u8 = 12;
     pub(super) const WOULD_DELIVER: u8 = 13;
     pub(super) const LAST_IDS: u8 = 80;
+    pub(super) const STRING: u8 = 81;
+    pub(super) const STRINGS: u8 = 82;
     pub(super) const READ_LIMITED: u8 = 40;
     pub(super) const WOULD_DELIVER_LIMITED: u8 = 41;
 }
+
+const STRING_ATTRIBUTES: [StringAttribute; 3] =
+    [StringAttribute::Value, StringAttribute::Length, StringAttribute::Digest];
 
 impl Query {
     /// Encodes the query.
@@ -50,14 +56,10 @@ impl Query {
 }
 
 pub(super) fn put_query(to: &mut Vec<u8>, query: &Query) {
-    let mut names = |tag: u8, names: &[&Bytes]| {
-        to.put_u8(tag);
-        names.iter().for_each(|name| to.put_bytes(name));
-    };
     match query {
-        Query::Length { key } => names(tag::LENGTH, &[key]),
+        Query::Length { key } => to.put_tagged(tag::LENGTH, &[key]),
         Query::Range { key, start, end, count, reverse } => {
-            names(tag::RANGE, &[key]);
+            to.put_tagged(tag::RANGE, &[key]);
             to.put_id(*start);
             to.put_id(*end);
             to.put_option(*count, Put::put_number);
@@ -75,31 +77,30 @@ pub(super) fn put_query(to: &mut Vec<u8>, query: &Query) {
                 put_read_limits(to, *limits);
             }
         }
-        Query::PendingSummary { key, group } => names(tag::PENDING_SUMMARY, &[key, group]),
+        Query::PendingSummary { key, group } => to.put_tagged(tag::PENDING_SUMMARY, &[key, group]),
         Query::PendingRange { key, group, min_idle_ms, start, end, count, consumer } => {
-            names(tag::PENDING_RANGE, &[key, group]);
+            to.put_tagged(tag::PENDING_RANGE, &[key, group]);
             to.put_number(*min_idle_ms);
             to.put_id(*start);
             to.put_id(*end);
             to.put_number(*count);
             to.put_option(consumer.as_ref(), |to, name| to.put_bytes(name));
         }
-        Query::Stream { key } => names(tag::STREAM, &[key]),
+        Query::Stream { key } => to.put_tagged(tag::STREAM, &[key]),
         Query::StreamFull { key, count } => {
-            names(tag::STREAM_FULL, &[key]);
+            to.put_tagged(tag::STREAM_FULL, &[key]);
             to.put_number(*count);
         }
-        Query::Groups { key } => names(tag::GROUPS, &[key]),
-        Query::Consumers { key, group } => names(tag::CONSUMERS, &[key, group]),
-        Query::Exists { keys } => {
-            to.put_u8(tag::EXISTS);
-            to.put_list(keys, |to, key| to.put_bytes(key));
-        }
-        Query::Type { key } => names(tag::TYPE, &[key]),
+        Query::Groups { key } => to.put_tagged(tag::GROUPS, &[key]),
+        Query::Consumers { key, group } => to.put_tagged(tag::CONSUMERS, &[key, group]),
+        Query::Exists { keys } => put_keys(to, tag::EXISTS, keys),
+        Query::Type { key } => to.put_tagged(tag::TYPE, &[key]),
         Query::KeysCount => to.put_u8(tag::KEYS_COUNT),
-        Query::LastIds { keys } => {
-            to.put_u8(tag::LAST_IDS);
-            to.put_list(keys, |to, key| to.put_bytes(key));
+        Query::LastIds { keys } => put_keys(to, tag::LAST_IDS, keys),
+        Query::Strings { keys } => put_keys(to, tag::STRINGS, keys),
+        Query::String { key, attribute } => {
+            to.put_tagged(tag::STRING, &[key]);
+            to.put_choice(&STRING_ATTRIBUTES, attribute);
         }
         Query::WouldDeliver(read) => {
             put_tagged_read(to, read, tag::WOULD_DELIVER, tag::WOULD_DELIVER_LIMITED);
@@ -107,6 +108,11 @@ pub(super) fn put_query(to: &mut Vec<u8>, query: &Query) {
         _ if policies::put_query_of_policies(to, query) => {}
         _ => keys::put_query(to, query),
     }
+}
+
+fn put_keys(to: &mut Vec<u8>, tag: u8, keys: &[Bytes]) {
+    to.put_u8(tag);
+    to.put_list(keys, |to, key| to.put_bytes(key));
 }
 
 pub(super) fn read_query(from: &mut Reader) -> Result<Query, Fault> {
@@ -151,6 +157,10 @@ pub(super) fn read_query(from: &mut Reader) -> Result<Query, Fault> {
         tag::LAST_IDS => Query::LastIds { keys: from.list(Reader::bytes)? },
         tag::WOULD_DELIVER => Query::WouldDeliver(read_group_read(from)?),
         tag::WOULD_DELIVER_LIMITED => Query::WouldDeliver(read_limited_group_read(from)?),
+        tag::STRING => {
+            Query::String { key: from.bytes()?, attribute: from.choice(&STRING_ATTRIBUTES)? }
+        }
+        tag::STRINGS => Query::Strings { keys: from.list(Reader::bytes)? },
         tag @ ..100 => return keys::read_query(tag, from),
         tag => return policies::read_query_of_policies(tag, from),
     })

@@ -3,8 +3,9 @@
 
 use bytes::Bytes;
 
-use crate::api::error::{Fault, Refusal};
+use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
+use crate::api::key::KeyType;
 use crate::api::reply::{
     Claimed, ConsumerFullInfo, ConsumerInfo, Deleted, Delivery, Entry, EntryRef, GroupFullInfo,
     GroupInfo, IdempotenceInfo, PendingDetail, PendingEntry, PendingSummary, PreviousDelivery,
@@ -14,6 +15,7 @@ use crate::api::reply::{
 use super::keys;
 use super::policies;
 use super::primitives::{Put, Reader};
+use super::refusal::{put_refusal, read_refusal};
 
 const VERSION: u8 = 1;
 
@@ -47,6 +49,8 @@ mod tag {
     pub(super) const TRANSACTION: u8 = 66;
     pub(super) const RESOLVED: u8 = 67;
 }
+
+const KEY_TYPES: [Option<KeyType>; 3] = [None, Some(KeyType::Stream), Some(KeyType::String)];
 
 /// An entry inside a reply: its name, or the entry with its fields.
 pub(crate) trait EncodedEntry: Sized {
@@ -242,9 +246,9 @@ fn put_description<E: EncodedEntry>(to: &mut Vec<u8>, reply: &Reply<E>) {
                 to.put_option(consumer.inactive_ms, Put::put_number);
             });
         }
-        Reply::Type { exists } => {
+        Reply::Type(found) => {
             to.put_u8(tag::TYPE);
-            to.put_bool(*exists);
+            to.put_choice(&KEY_TYPES, found);
         }
         Reply::Refused(refusal) => {
             to.put_u8(tag::REFUSED);
@@ -320,7 +324,7 @@ pub(crate) fn read_reply<E: EncodedEntry>(from: &mut Reader) -> Result<Reply<E>,
             Reply::Groups(groups)
         }
         tag::CONSUMERS => Reply::Consumers(from.list(read_consumer)?),
-        tag::TYPE => Reply::Type { exists: from.bool()? },
+        tag::TYPE => Reply::Type(from.choice(&KEY_TYPES)?),
         tag::REFUSED => Reply::Refused(read_refusal(from)?),
         tag => return read_nested(tag, from),
     })
@@ -497,74 +501,5 @@ fn read_detail(from: &mut Reader) -> Result<PendingDetail, Fault> {
         consumer: from.bytes()?,
         delivered_ms: from.number()?,
         deliveries: from.number()?,
-    })
-}
-
-fn put_refusal(to: &mut Vec<u8>, refusal: &Refusal) {
-    let (tag, names) = match refusal {
-        Refusal::IdNotAbove => (1, None),
-        Refusal::IdsExhausted => (2, None),
-        Refusal::NoKey => (3, None),
-        Refusal::GroupNeedsKey => (4, None),
-        Refusal::NoGroupForRead { key, group } => (5, Some((key, group))),
-        Refusal::NoGroup { key, group } => (6, Some((key, group))),
-        Refusal::NoGroupForKey { key, group } => (7, Some((key, group))),
-        Refusal::GroupExists => (8, None),
-        Refusal::SetIdBelowLast => (9, None),
-        Refusal::SetIdBelowDeleted => (10, None),
-        Refusal::SetIdBelowGivenDeleted => (11, None),
-        Refusal::SetIdAddedBelowLength => (12, None),
-        Refusal::Stale => (13, None),
-        Refusal::TooManyKept => (14, None),
-        Refusal::Misplaced => (15, None),
-        Refusal::NoFrequency => (60, None),
-        Refusal::TooBigToCopy => (61, None),
-        Refusal::TransactionReadsTooMuch => (62, None),
-        Refusal::NameTooLong => (63, None),
-        Refusal::AnswerTooLarge => (64, None),
-        Refusal::LastIdDiffers(last_id) => {
-            to.put_u8(100);
-            return to.put_id(*last_id);
-        }
-        Refusal::DeadLetterIsSource => (101, None),
-        Refusal::DeadLetterElsewhere => (102, None),
-        Refusal::NoPolicy => (103, None),
-        Refusal::IdsAreNoTimes => (104, None),
-    };
-    to.put_u8(tag);
-    if let Some((key, group)) = names {
-        to.put_bytes(key);
-        to.put_bytes(group);
-    }
-}
-
-fn read_refusal(from: &mut Reader) -> Result<Refusal, Fault> {
-    Ok(match from.u8()? {
-        1 => Refusal::IdNotAbove,
-        2 => Refusal::IdsExhausted,
-        3 => Refusal::NoKey,
-        4 => Refusal::GroupNeedsKey,
-        5 => Refusal::NoGroupForRead { key: from.bytes()?, group: from.bytes()? },
-        6 => Refusal::NoGroup { key: from.bytes()?, group: from.bytes()? },
-        7 => Refusal::NoGroupForKey { key: from.bytes()?, group: from.bytes()? },
-        8 => Refusal::GroupExists,
-        9 => Refusal::SetIdBelowLast,
-        10 => Refusal::SetIdBelowDeleted,
-        11 => Refusal::SetIdBelowGivenDeleted,
-        12 => Refusal::SetIdAddedBelowLength,
-        13 => Refusal::Stale,
-        14 => Refusal::TooManyKept,
-        15 => Refusal::Misplaced,
-        60 => Refusal::NoFrequency,
-        61 => Refusal::TooBigToCopy,
-        62 => Refusal::TransactionReadsTooMuch,
-        63 => Refusal::NameTooLong,
-        64 => Refusal::AnswerTooLarge,
-        100 => Refusal::LastIdDiffers(from.id()?),
-        101 => Refusal::DeadLetterIsSource,
-        102 => Refusal::DeadLetterElsewhere,
-        103 => Refusal::NoPolicy,
-        104 => Refusal::IdsAreNoTimes,
-        _ => return Err(from.damaged("unknown refusal")),
     })
 }

@@ -58,7 +58,8 @@ pub(crate) fn resolve(
         Reply::Groups(groups) => Reply::Groups(groups),
         Reply::Consumers(consumers) => Reply::Consumers(consumers),
         Reply::Policy(policy) => Reply::Policy(policy),
-        Reply::Type { exists } => Reply::Type { exists },
+        Reply::Type(found) => Reply::Type(found),
+        Reply::Strings(values) => Reply::Strings(values),
         Reply::Transaction(replies) => {
             let all = replies.into_iter().map(|reply| resolve(state, blocks, reply));
             Reply::Transaction(all.collect::<Result<_, Fault>>()?)

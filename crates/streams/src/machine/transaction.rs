@@ -83,6 +83,7 @@ fn names_entries(reply: &Reply<EntryRef>) -> bool {
 /// Whether the reply to a step may be long.
 fn reads(step: &Step) -> bool {
     match step {
+        Step::Command(Command::String(command)) => command.returns_value(),
         Step::Command(command) => {
             matches!(command, Command::ReadGroup(_) | Command::Claim(_) | Command::AutoClaim(_))
         }
@@ -114,6 +115,7 @@ fn removes_entries(step: &Step) -> bool {
                 | Command::Claim(_)
                 | Command::AutoClaim(_)
                 | Command::Persist { .. }
+                | Command::String(_)
         ),
     }
 }

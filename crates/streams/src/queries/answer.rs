@@ -15,10 +15,13 @@ use crate::data::range::RangeRead;
 use crate::data::stream::Stream;
 use crate::shard::view::View;
 
-use super::{info, keys, pending};
+use super::{info, keys, pending, string};
 
 /// Answers a query from a view of the state.
 pub(crate) fn answer(view: View<'_>, blocks: &dyn Blocks, query: &Query) -> Outcome {
+    if query.needs_streams() && query.keys().any(|key| view.is_string(key)) {
+        return Err(Refusal::WrongType.into());
+    }
     let stream_of = |key: &Bytes| view.stream(key).ok_or(Refusal::NoKey);
     let reply = match query {
         Query::Length { key } => Reply::Count(view.stream(key).map_or(0, |stream| stream.length)),
@@ -53,15 +56,17 @@ pub(crate) fn answer(view: View<'_>, blocks: &dyn Blocks, query: &Query) -> Outc
         Query::Exists { keys } => {
             Reply::Count(keys.iter().filter(|key| view.has(key)).count() as u64)
         }
-        Query::Type { key } => Reply::Type { exists: view.has(key) },
+        Query::Type { key } => Reply::Type(view.stream(key).map(Stream::key_type)),
+        Query::String { key, attribute } => string::one(view, key, *attribute)?,
+        Query::Strings { keys } => string::many(view, keys),
         Query::KeysCount => Reply::Count(view.keys_count()),
         Query::LastIds { keys } => {
             let last = |key: &Bytes| view.stream(key).map_or(EntryId::MIN, |one| one.last_id);
             Reply::Ids(keys.iter().map(last).collect())
         }
         Query::WouldDeliver(read) => Reply::Count(u64::from(would_deliver(view, read)?)),
-        Query::Scan { position, count, pattern } => {
-            keys::scan(view, *position, *count, pattern.as_deref())
+        Query::Scan { position, count, pattern, only } => {
+            keys::scan(view, *position, *count, pattern.as_deref(), *only)
         }
         Query::Keys { pattern } => keys::all(view, pattern),
         Query::KeyAt { position } => keys::at(view, *position),

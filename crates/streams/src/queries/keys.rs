@@ -6,9 +6,11 @@ use bytes::Bytes;
 
 use crate::api::error::Refusal;
 use crate::api::glob::{self, Case};
+use crate::api::key::KeyType;
 use crate::api::query::KeyAttribute;
 use crate::api::reply::{EntryRef, Reply};
 use crate::data::stream::Stream;
+use crate::data::string::integer;
 use crate::shard::scan_index::SCAN_POSITION_BITS;
 use crate::shard::view::View;
 
@@ -26,6 +28,7 @@ pub(super) fn scan(
     position: u64,
     count: u64,
     pattern: Option<&[u8]>,
+    only: Option<KeyType>,
 ) -> Reply<EntryRef> {
     let matches = |key: &[u8]| pattern.is_none_or(|it| glob::matches(it, key, Case::Sensitive));
     let mut keys = Vec::new();
@@ -37,7 +40,7 @@ pub(super) fn scan(
         }
         examined += 1;
         last = Some(position);
-        if matches(&stream.key) {
+        if only.is_none_or(|only| only == stream.key_type()) && matches(&stream.key) {
             keys.push(stream.key.clone());
         }
     }
@@ -75,13 +78,27 @@ pub(super) fn object(
 ) -> Result<Reply<EntryRef>, Refusal> {
     let Some(stream) = view.stream(key) else { return Ok(Reply::NoKey) };
     Ok(match attribute {
-        KeyAttribute::Encoding => Reply::Text(Bytes::from_static(b"stream")),
+        KeyAttribute::Encoding => Reply::Text(encoding(stream).into()),
         KeyAttribute::References => Reply::Count(1),
         // Accesses are not recorded.
         KeyAttribute::IdleTime => Reply::Count(0),
         KeyAttribute::Frequency => return Err(Refusal::NoFrequency),
+        KeyAttribute::Bytes if stream.string.is_some() => {
+            Reply::Count(stream.string_charge() as u64)
+        }
         KeyAttribute::Bytes => Reply::Count(bytes_of(stream)),
     })
+}
+
+/// The encoding that Redis 7 has after it set this value.
+fn encoding(record: &Stream) -> &'static str {
+    const EMBEDDED_BYTES_MAX: usize = 44;
+    match &record.string {
+        None => "stream",
+        Some(value) if value.len() > EMBEDDED_BYTES_MAX => "raw",
+        Some(value) if integer(value).is_some() => "int",
+        Some(_) => "embstr",
+    }
 }
 
 /// The approximate size of a stream: its entries, in memory or in the store, and everything in

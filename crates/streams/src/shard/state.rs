@@ -32,6 +32,8 @@ pub struct State {
     /// The streams with something that falls due without a command. May name others.
     pub(crate) upkeep: BTreeSet<StreamNumber>,
     pub(crate) stream_next: u64,
+    /// The charges of all strings, derived from `streams`.
+    pub(crate) strings_bytes: usize,
     pub(crate) settings: ShardSettings,
     pub(crate) sessions: Sessions,
     /// The streams that changed since the last checkpoint. May name one that no longer exists.
@@ -123,6 +125,7 @@ impl State {
     pub(crate) fn drop_stream(&mut self, key: &[u8]) -> bool {
         let Some(number) = self.remove_name(key) else { return false };
         if let Some(stream) = self.streams.remove(&number) {
+            self.strings_bytes -= stream.string_charge();
             if let Some(last_ms) = stream.expires_ms {
                 self.expiring.remove(&(last_ms, number));
             }
@@ -143,6 +146,7 @@ impl State {
         self.expiring.clear();
         self.upkeep.clear();
         self.streams.clear();
+        self.strings_bytes = 0;
         self.changed.clear();
         self.dropped_prefixes = vec![part_key::streams_prefix()];
         self.dirty.parts += 1;
@@ -155,9 +159,11 @@ impl State {
         // A copy: the argument is a slice of a whole batch.
         let to = Bytes::copy_from_slice(to);
         let Some(stream) = self.stream_mut(key) else { return };
+        let charge_before = stream.string_charge();
         stream.key = to.clone();
         stream.changed.meta = true;
-        let number = stream.number;
+        let (number, charge) = (stream.number, stream.string_charge());
+        self.strings_bytes = self.strings_bytes - charge_before + charge;
         self.remove_name(key);
         self.insert_name(to, number);
         self.dirty.bytes += 16;
@@ -176,6 +182,23 @@ impl State {
             self.expiring.insert((expires_ms, number));
         }
         **place = Stream { number, key, changed, ..stream };
+        self.strings_bytes += place.string_charge();
+    }
+
+    /// Replaces the value of a string by what `change` makes of it. A missing key begins empty.
+    pub(crate) fn change_string(&mut self, key: &[u8], change: impl FnOnce(Bytes) -> Bytes) {
+        let record = match self.stream_mut(key) {
+            Some(record) => record,
+            None => self.add_stream(key),
+        };
+        let charge_before = record.string_charge();
+        let value = change(record.string.take().unwrap_or_default());
+        let written = key.len() + value.len();
+        record.string = Some(value);
+        record.changed.meta = true;
+        let charge = record.string_charge();
+        self.strings_bytes = self.strings_bytes - charge_before + charge;
+        self.dirty.bytes += written;
     }
 
     /// Sets or removes the last millisecond of a key.

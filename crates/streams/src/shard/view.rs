@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 
+use crate::api::error::Refusal;
 use crate::api::id::StreamNumber;
 use crate::api::settings::ShardSettings;
 use crate::data::group::Consumer;
@@ -50,6 +51,16 @@ impl<'a> View<'a> {
 
     pub(crate) fn stream(&self, key: &[u8]) -> Option<&'a Stream> {
         self.state.stream(key).filter(|stream| !stream.is_expired(self.now_ms))
+    }
+
+    /// The value of a string; `None` if the key doesn't exist. Fails if it is a stream.
+    pub(crate) fn string(&self, key: &[u8]) -> Result<Option<&'a Bytes>, Refusal> {
+        self.stream(key).map(|record| record.string.as_ref().ok_or(Refusal::WrongType)).transpose()
+    }
+
+    pub(crate) fn is_string(&self, key: &[u8]) -> bool {
+        // Saves each request a lookup in shards without strings.
+        self.state.strings_bytes > 0 && self.stream(key).is_some_and(|it| it.string.is_some())
     }
 
     pub(crate) fn has(&self, key: &[u8]) -> bool {

@@ -135,7 +135,7 @@ fn a_decoded_batch_consists_of_slices_of_its_bytes() {
 }
 
 /// The checkpoints that must stay readable.
-const CHECKPOINTS: [&str; 7] = [
+const CHECKPOINTS: [&str; 8] = [
     "checkpoint.txt",
     // Version 1 of groups, which contains their consumers.
     "checkpoint_consumers_inside.txt",
@@ -144,6 +144,7 @@ const CHECKPOINTS: [&str; 7] = [
     "checkpoint_marked.txt",
     "checkpoint_settings.txt",
     "checkpoint_policies.txt",
+    "checkpoint_strings.txt",
 ];
 
 #[test]
@@ -154,6 +155,7 @@ fn checkpoints() {
     check_checkpoint("checkpoint_marked.txt", samples::state_marked());
     check_checkpoint("checkpoint_settings.txt", samples::keys::configured());
     check_checkpoint("checkpoint_policies.txt", samples::policies::state());
+    check_checkpoint("checkpoint_strings.txt", samples::strings::state());
 }
 
 fn check_checkpoint(name: &str, mut state: State) {

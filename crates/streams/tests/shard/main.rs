@@ -16,4 +16,5 @@ mod scripts;
 mod sequences;
 mod sessions;
 mod stored;
+mod strings;
 mod watch;

@@ -2,6 +2,7 @@
 
 pub(crate) mod keys;
 pub(crate) mod policies;
+pub(crate) mod strings;
 
 use base::{EntryId, Incarnation, NodeId};
 use bytes::Bytes;
@@ -45,7 +46,7 @@ fn add_once(name: Bytes, id: Bytes) -> Command {
 }
 
 pub(crate) fn commands() -> Vec<Command> {
-    [commands_of_batches(), policies::commands()].concat()
+    [commands_of_batches(), policies::commands(), strings::commands()].concat()
 }
 
 /// The commands in the golden batches, which must not change.
@@ -223,7 +224,7 @@ pub(crate) fn queries() -> Vec<Query> {
         },
         Query::WouldDeliver(claiming),
     ];
-    [first, keys::queries(), policies::queries()].concat()
+    [first, keys::queries(), policies::queries(), strings::queries()].concat()
 }
 
 pub(crate) fn entry_refs() -> Vec<EntryRef> {
@@ -373,7 +374,7 @@ pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
             idle_ms: 3,
             inactive_ms: None,
         }]),
-        Reply::Type { exists: true },
+        Reply::Type(Some(streams::KeyType::Stream)),
     ];
     let previous = |idle_ms, deliveries| Some(PreviousDelivery { idle_ms, deliveries });
     let deliveries = entries.iter().cloned().zip([previous(900, 3), None]);
@@ -388,6 +389,7 @@ pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
     replies.extend(keys::replies());
     replies.extend(extended_descriptions(entries));
     replies.extend(policies::replies());
+    replies.extend(strings::replies());
     replies
 }
 

@@ -38,7 +38,7 @@ fn a_scan_returns_every_key_that_exists_all_the_time_exactly_once() {
         let (mut position, mut calls) = (0, 0);
         loop {
             let count = 1 + random.below(20);
-            let scan = Query::Scan { position, count, pattern: None };
+            let scan = Query::Scan { position, count, pattern: None, only: None };
             let Reply::Scanned { next, keys } = shard.answer(NOW, &scan) else { panic!() };
             assert!(keys.len() as u64 >= count || next == 0);
             keys.into_iter().for_each(|key| *found.entry(key).or_default() += 1);

@@ -330,6 +330,7 @@ impl Words {
                     position,
                     count,
                     pattern: self.0.pop_front().map(Bytes::from),
+                    only: None,
                 };
             }
             "keys" => return Query::Keys { pattern: self.bytes() },
@@ -554,7 +555,10 @@ pub(crate) fn shown(reply: &Reply<Entry>) -> String {
             format!("{name} pending {pending} idle {idle} inactive {}", or_nil(one.inactive_ms))
         }),
         Reply::Policy(policy) => policies::shown(policy.as_deref()),
-        Reply::Type { exists } => if *exists { "stream" } else { "none" }.to_owned(),
+        Reply::Type(found) => {
+            found.map_or("none".to_owned(), |it| format!("{it:?}").to_lowercase())
+        }
+        Reply::Strings(values) => list(values, |value| or_nil(value.as_ref().map(text))),
         Reply::Watched(numbers) => list(numbers, |number| or_nil(*number)),
         Reply::Transaction(replies) => {
             let all: Vec<String> = replies.iter().map(shown).collect();

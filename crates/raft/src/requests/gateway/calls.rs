@@ -42,10 +42,14 @@ pub(super) async fn call_run(
 }
 
 fn may_return_entries(command: &Command) -> bool {
-    matches!(
-        command,
-        Command::ReadGroup(_) | Command::Claim(_) | Command::AutoClaim(_) | Command::Transaction(_)
-    )
+    match command {
+        Command::String(command) => command.returns_value(),
+        Command::ReadGroup(_)
+        | Command::Claim(_)
+        | Command::AutoClaim(_)
+        | Command::Transaction(_) => true,
+        _ => false,
+    }
 }
 
 /// Sends queries to the leader and returns the replies.

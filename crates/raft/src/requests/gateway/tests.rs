@@ -266,7 +266,7 @@ fn the_size_of_a_query_includes_every_name_in_it() {
             consumer: Some(consumer),
         },
         Query::Consumers { key: name(), group: name() },
-        Query::Scan { position: 0, count: 1, pattern: Some(name()) },
+        Query::Scan { position: 0, count: 1, pattern: Some(name()), only: None },
         Query::Keys { pattern: name() },
         Query::WouldDeliver(read),
     ] {

@@ -96,7 +96,8 @@ pub(crate) fn expire_at_ms(args: Args<'_>) -> Result<Command, SyntaxError> {
     set(args, |time| Some(ExpireTime::AtMs(time)), "pexpireat")
 }
 
-fn from_now(ms: i64) -> Option<ExpireTime> {
+/// A time to live; `None` if it is too long.
+pub(super) fn from_now(ms: i64) -> Option<ExpireTime> {
     (ms <= i64::MAX - CLOCK_MS_MAX).then_some(ExpireTime::InMs(ms))
 }
 

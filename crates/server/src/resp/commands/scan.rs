@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use streams::KeyType;
 use streams::query::Query;
 
 use crate::resp::protocol::arguments::{Args, integer, is_word, unsigned};
@@ -36,7 +37,7 @@ pub(crate) static RANDOMKEY: Doc = Doc {
 
 pub(crate) fn scan(args: Args<'_>) -> Result<Query, SyntaxError> {
     let position = unsigned(&args[1]).map_err(|_| SyntaxError::Cursor)?;
-    let (mut count, mut pattern, mut streams) = (COUNT_DEFAULT, None, true);
+    let (mut count, mut pattern, mut type_name) = (COUNT_DEFAULT, None, None);
     let mut options = &args[2..];
     while let [option, value, rest @ ..] = options {
         if is_word(option, "COUNT") {
@@ -47,18 +48,23 @@ pub(crate) fn scan(args: Args<'_>) -> Result<Query, SyntaxError> {
         } else if is_word(option, "MATCH") {
             pattern = Some(value.clone()).filter(|pattern| pattern != "*");
         } else if is_word(option, "TYPE") {
-            streams = is_word(value, "STREAM");
+            type_name = Some(value);
         } else {
             return Err(SyntaxError::Syntax);
         }
         options = rest;
     }
-    match (options.is_empty(), streams) {
-        (false, _) => Err(SyntaxError::Syntax),
-        (true, true) => Ok(Query::Scan { position, count, pattern }),
-        // There are no keys of other types: this cursor ends the scan.
-        (true, false) => Ok(Query::Scan { position: u64::MAX, count, pattern }),
+    if !options.is_empty() {
+        return Err(SyntaxError::Syntax);
     }
+    let (position, only) = match type_name {
+        None => (position, None),
+        Some(name) if is_word(name, "STREAM") => (position, Some(KeyType::Stream)),
+        Some(name) if is_word(name, "STRING") => (position, Some(KeyType::String)),
+        // There are no keys of other types: this cursor ends the scan.
+        Some(_) => (u64::MAX, None),
+    };
+    Ok(Query::Scan { position, count, pattern, only })
 }
 
 pub(crate) fn keys(args: Args<'_>) -> Result<Query, SyntaxError> {
@@ -88,13 +94,16 @@ mod tests {
     #[test]
     fn options_of_scan_come_in_any_order() {
         let query = |position, count, pattern: Option<&'static str>| {
-            Ok(Query::Scan { position, count, pattern: pattern.map(Bytes::from) })
+            Ok(Query::Scan { position, count, pattern: pattern.map(Bytes::from), only: None })
         };
+        let of_type =
+            |only| Ok(Query::Scan { position: 0, count: 10, pattern: None, only: Some(only) });
         for (line, expected) in [
             ("SCAN 0", query(0, 10, None)),
             ("SCAN 17 match a* count 5", query(17, 5, Some("a*"))),
-            ("SCAN 0 TYPE STREAM MATCH *", query(0, 10, None)),
-            ("SCAN 3 COUNT 2 TYPE string", query(u64::MAX, 2, None)),
+            ("SCAN 0 TYPE STREAM MATCH *", of_type(KeyType::Stream)),
+            ("SCAN 0 TYPE string", of_type(KeyType::String)),
+            ("SCAN 3 COUNT 2 TYPE list", query(u64::MAX, 2, None)),
             ("SCAN x", Err(SyntaxError::Cursor)),
             ("SCAN -1", Err(SyntaxError::Cursor)),
             ("SCAN 18446744073709551616", Err(SyntaxError::Cursor)),

@@ -200,7 +200,7 @@ mod tests {
         let limits = ReadLimits::default();
         let block = Some(Block { ms: 5 });
         assert_eq!(read(&args(line)), Ok((Query::Read { count: 2, limits, streams }, block)));
-        assert_eq!(Keys::Streams.of(&args(line)), args("a b a"));
+        assert!(Keys::Streams.of(&args(line)).eq(&args("a b a")));
         let negative = read(&args("XREAD COUNT -2 STREAMS a 0"));
         assert!(matches!(negative, Ok((Query::Read { count: 0, .. }, None))));
     }

@@ -176,7 +176,7 @@ impl ReplyQueue {
             Handler::Read(_) | Handler::ReadStreams(_) | Handler::ReadSlot(_) => {
                 self.writes == 0 && self.reads < self.reads_max
             }
-            Handler::Write(_) => may_write(),
+            Handler::Write(_) | Handler::Script(_) => may_write(),
             Handler::ReadGroup(_) if at_once => may_write(),
             // EXEC needs the revisions that WATCH asked for.
             Handler::ReadGroup(_) | Handler::Transaction(Control::Exec) => is_idle,

@@ -8,7 +8,7 @@ use base::ShardId;
 use bytes::Bytes;
 use futures::FutureExt;
 use resp::{Parsed, Writer};
-use streams::command::ReadFrom;
+use streams::command::{Command, ReadFrom};
 use tokio::io::AsyncReadExt;
 use tokio::time::Instant;
 
@@ -110,7 +110,7 @@ impl<S: Socket> Connection<S> {
     /// Whether the request in `args` is a group read that is proposed without a probe.
     fn proposes_at_once(&self, row: &Row) -> bool {
         matches!(row.handler, Handler::ReadGroup(_))
-            && proposes_at_once(&*self.port.shards, row.spec.keys.of(&self.args).iter())
+            && proposes_at_once(&*self.port.shards, row.spec.keys.of(&self.args))
     }
 
     /// Until when CLIENT PAUSE delays the request in `args`; `None` if it may start now.
@@ -236,11 +236,8 @@ impl<S: Socket> Connection<S> {
                 };
                 ShardRequest::read(answer, ReplyForm::NullArray)
             }
-            Handler::Write(parse) => {
-                let command = check_command(parse(args)?, &self.port)?;
-                let answer = PendingAnswer::write(shards, command);
-                ShardRequest::write(answer, ReplyForm::NullString, true)
-            }
+            Handler::Write(parse) => self.propose(parse(args)?)?,
+            Handler::Script(parse) => self.propose(parse(&self.port, args)?)?,
             Handler::ReadStreams(parse) => {
                 let (query, block) = parse(args)?;
                 let answer = match block {
@@ -284,6 +281,11 @@ impl<S: Socket> Connection<S> {
                 return Err(SyntaxError::Syntax);
             }
         }))
+    }
+
+    fn propose(&self, command: Command) -> Result<ShardRequest, SyntaxError> {
+        let answer = PendingAnswer::write(&self.port.shards, check_command(command, &self.port)?);
+        Ok(ShardRequest::write(answer, ReplyForm::NullString, true))
     }
 
     /// Queues a request that the shards have received until its answer arrives. Its arguments are
@@ -382,10 +384,13 @@ fn memory_of(args: &[Bytes]) -> usize {
 }
 
 /// The shards of these keys; every shard if there are none.
-fn shards_of(shards: &dyn raft::Shards, keys: &[Bytes]) -> Vec<ShardId> {
-    match keys {
-        [] => shards.shards(),
-        keys => keys.iter().map(|key| shards.shard_of(key)).collect(),
+fn shards_of<'a>(
+    shards: &dyn raft::Shards,
+    keys: impl ExactSizeIterator<Item = &'a Bytes>,
+) -> Vec<ShardId> {
+    match keys.len() {
+        0 => shards.shards(),
+        _ => keys.map(|key| shards.shard_of(key)).collect(),
     }
 }
 

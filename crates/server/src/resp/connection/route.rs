@@ -7,7 +7,7 @@
 use base::ShardId;
 use bytes::Bytes;
 use streams::command::Command;
-use topology::{SlotId, slot_of};
+use topology::slot_of;
 
 use crate::resp::commands::cluster::host_and_port;
 use crate::resp::protocol::error::SyntaxError;
@@ -43,9 +43,12 @@ pub(super) fn route(
         PortMode::Standalone => return Ok(Route::Leaders),
         PortMode::Cluster => {}
     }
-    let keys = row.spec.keys.of(args);
-    let Some(slot) = common_slot(keys)? else { return Ok(Route::Leaders) };
-    let shard = port.shards.shard_of(&keys[0]);
+    let mut keys = row.spec.keys.of(args);
+    let Some(first) = keys.next() else { return Ok(Route::Leaders) };
+    let (slot, shard) = (slot_of(first), port.shards.shard_of(first));
+    if keys.any(|key| slot_of(key) != slot) {
+        return Err(SyntaxError::CrossSlot);
+    }
     let Some(leader) = port.shards.leader(shard).filter(|it| *it != port.options.node) else {
         return Ok(Route::Leaders);
     };
@@ -68,14 +71,23 @@ pub(super) fn route(
     }
 }
 
-/// Refuses an entry above `entry_bytes_max`, and RENAME or COPY between shards.
+/// Refuses a command that is too large for the log, and an atomic one with keys of several shards.
 pub(super) fn check_command(command: Command, port: &PortState) -> Result<Command, SyntaxError> {
     match &command {
-        Command::Add(add) => {
+        Command::Add(add) | Command::AddIfLast { add, .. } => {
             let bytes_max = port.options.entry_bytes_max;
             if add.fields.iter().map(Bytes::len).sum::<usize>() > bytes_max {
                 return Err(SyntaxError::EntryTooBig { bytes_max });
             }
+        }
+        Command::String(strings) => {
+            // A script repeats its value for each key, so the command can be far larger than the request.
+            let texts = strings.keys().into_iter().chain(strings.values());
+            let bytes_max = port.transaction_bytes_max();
+            if texts.map(Bytes::len).sum::<usize>() > bytes_max {
+                return Err(SyntaxError::StringsTooBig { mib: bytes_max >> 20 });
+            }
+            common_placement(command.keys(), None, |key| placement_of(port, key))?;
         }
         Command::Rename { .. } | Command::Copy { .. } => {
             common_placement(command.keys(), None, |key| placement_of(port, key))?;
@@ -83,14 +95,4 @@ pub(super) fn check_command(command: Command, port: &PortState) -> Result<Comman
         _ => {}
     }
     Ok(command)
-}
-
-/// The slot that all keys share. `None` if there are no keys.
-fn common_slot(keys: &[Bytes]) -> Result<Option<SlotId>, SyntaxError> {
-    let mut slots = keys.iter().map(|key| slot_of(key));
-    let first = slots.next();
-    match slots.all(|slot| Some(slot) == first) {
-        true => Ok(first),
-        false => Err(SyntaxError::CrossSlot),
-    }
 }

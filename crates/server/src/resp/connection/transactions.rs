@@ -103,6 +103,9 @@ impl<S: Socket> Connection<S> {
             Handler::Write(parse) => {
                 parse(args).and_then(|command| check_command(command, &self.port)).map(write)
             }
+            Handler::Script(parse) => {
+                parse(&self.port, args).and_then(|it| check_command(it, &self.port)).map(write)
+            }
             Handler::Transaction(_) => {
                 let mut written = BytesMut::new();
                 Writer::new(&mut written, protocol).simple("OK");

@@ -134,6 +134,12 @@ pub(super) fn split<T>(
     parts
 }
 
+/// The index of the part into which [`split`] put a key.
+pub(super) fn part_of<T>(shards: &dyn Shards, parts: &[(ShardId, T)], key: &[u8]) -> usize {
+    let shard = shards.shard_of(key);
+    parts.iter().position(|(other, _)| *other == shard).unwrap_or(0)
+}
+
 /// The streams of a read, by shard.
 pub(super) type StreamParts<F> = Vec<(ShardId, Vec<(Bytes, F)>)>;
 
@@ -145,10 +151,6 @@ pub(super) fn split_streams<F>(
 ) -> (StreamParts<F>, Merge) {
     let keys: Vec<Bytes> = streams.iter().map(|(key, _)| key.clone()).collect();
     let parts = split(shards, streams, |(key, _)| key);
-    let part_of = |key: &Bytes| {
-        let shard = shards.shard_of(key);
-        parts.iter().position(|(other, _)| *other == shard).unwrap_or(0)
-    };
-    let order = keys.into_iter().map(|key| (part_of(&key), key)).collect();
+    let order = keys.into_iter().map(|key| (part_of(shards, &parts, &key), key)).collect();
     (parts, Merge::Streams(order, limits))
 }

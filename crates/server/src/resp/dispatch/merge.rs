@@ -14,6 +14,8 @@ pub(super) enum Merge {
     Keys,
     /// Take a key from any shard that has one. The number chooses the shard to start with.
     AnyKey(u64),
+    /// Return values in the order of the request. Each key has the index of its shard's part here.
+    Strings(Vec<usize>),
     /// Return streams in the order in which the request named them, each with the index of its
     /// shard's part; cut them to what one read may return.
     Streams(Vec<(usize, Bytes)>, ReadLimits),
@@ -33,6 +35,14 @@ impl Merge {
                     _ => None,
                 });
                 Reply::Keys(keys.flatten().collect())
+            }
+            Self::Strings(order) => {
+                let values = |reply| match reply {
+                    Reply::Strings(values) => values.into_iter(),
+                    _ => Vec::new().into_iter(),
+                };
+                let mut parts: Vec<_> = replies.into_iter().map(values).collect();
+                Reply::Strings(order.iter().map(|part| parts.get_mut(*part)?.next()?).collect())
             }
             Self::AnyKey(start) => {
                 let start = usize::try_from(start % replies.len().max(1) as u64).unwrap_or(0);

@@ -10,9 +10,9 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use raft::{Outcome, Pending, Shards};
-use streams::SCAN_POSITION_BITS;
 use streams::query::Query;
 use streams::reply::Reply;
+use streams::{KeyType, SCAN_POSITION_BITS};
 
 pub(crate) struct Scan {
     pending: Pending,
@@ -26,13 +26,14 @@ impl Scan {
         cursor: u64,
         count: u64,
         pattern: Option<Bytes>,
+        only: Option<KeyType>,
     ) -> Self {
         let all = shards.shards();
         let shard_index = cursor >> SCAN_POSITION_BITS;
         let position = cursor & ((1 << SCAN_POSITION_BITS) - 1);
         let shard = usize::try_from(shard_index).ok().and_then(|index| all.get(index));
         let pending = match shard {
-            Some(shard) => shards.read(*shard, Query::Scan { position, count, pattern }),
+            Some(shard) => shards.read(*shard, Query::Scan { position, count, pattern, only }),
             None => Pending::ready(Ok(Reply::Scanned { next: 0, keys: Vec::new() })),
         };
         Self { pending, shard_index, shards_count: all.len() as u64 }

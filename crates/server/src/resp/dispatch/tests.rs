@@ -337,7 +337,7 @@ fn an_error_of_one_shard_does_not_hide_what_another_delivered() {
 fn a_scan_continues_with_the_next_shard() {
     let (script, shards) = scripted();
     let scan = |cursor| {
-        let query = Query::Scan { position: cursor, count: 5, pattern: None };
+        let query = Query::Scan { position: cursor, count: 5, pattern: None, only: None };
         PendingAnswer::read(&shards, query)
     };
     let found = |next| Reply::Scanned { next, keys: keys("x") };

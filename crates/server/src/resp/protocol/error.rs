@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::fmt;
 
 use raft::ProposeError;
-use streams::error::Refusal;
+use streams::error::{Refusal, StringRefusal};
 
 /// Longest part of an argument that an error echoes, as in Redis.
 const ECHO_BYTES_MAX: usize = 128;
@@ -328,6 +328,34 @@ pub(crate) enum SyntaxError {
     ClaimUnknownOption(Echo),
     #[error("ERR COUNT must be > 0")]
     AutoClaimCount,
+
+    #[error("ERR must be exactly 16 hexadecimal characters")]
+    DigestLength,
+    #[error("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE")]
+    DeleteCondition,
+    #[error("ERR invalid numkeys value")]
+    PairsCountInvalid,
+    #[error("ERR wrong number of key-value pairs")]
+    PairsMissing,
+    #[error("ERR decrement would overflow")]
+    DecrementOverflow,
+    #[error("ERR the keys and values of one command have at most {mib} MiB")]
+    StringsTooBig { mib: usize },
+    #[error("NOSCRIPT No matching script. Please use EVAL.")]
+    NoScript,
+    #[error(
+        "ERR Weir is a store for streams and has no Lua: it runs only the lock scripts of redis-py \
+         and Redlock, and this is none of them (fingerprint {0})"
+    )]
+    UnknownScript(String),
+    #[error("ERR Number of keys can't be negative")]
+    ScriptKeysNegative,
+    #[error("ERR Number of keys can't be greater than number of args")]
+    ScriptKeysMissing,
+    #[error("ERR the lock script needs more keys or arguments")]
+    ScriptArguments,
+    #[error("ERR SCRIPT FLUSH only support SYNC|ASYNC option")]
+    ScriptFlushMode,
 }
 
 /// The error reply for a command that a shard refused.
@@ -378,6 +406,8 @@ pub(crate) fn refusal_text(refusal: &Refusal) -> Cow<'static, str> {
         Refusal::IdsAreNoTimes => {
             "ERR KEEP-MS needs ids that are times in milliseconds, such as those of XADD with *"
         }
+        Refusal::WrongType => "WRONGTYPE Operation against a key holding the wrong kind of value",
+        Refusal::String(refusal) => string_refusal_text(*refusal),
         Refusal::Stale => "UNKNOWN the write may have happened: its reply is no longer stored",
         Refusal::TooManyKept => "BUSY too many replies to this node are unconfirmed; retry later",
         Refusal::Misplaced => "TRYAGAIN the shard does not own the slot of this key",
@@ -387,6 +417,20 @@ pub(crate) fn refusal_text(refusal: &Refusal) -> Cow<'static, str> {
             return Cow::Owned(no_group_text(refusal));
         }
     })
+}
+
+fn string_refusal_text(refusal: StringRefusal) -> &'static str {
+    match refusal {
+        StringRefusal::NotInteger => "ERR value is not an integer or out of range",
+        StringRefusal::Overflow => "ERR increment or decrement would overflow",
+        StringRefusal::TooLong => "ERR string exceeds maximum allowed size (1 MiB)",
+        StringRefusal::Full => {
+            "OOM the strings of this shard would exceed 128 MiB; delete some or let them expire"
+        }
+        StringRefusal::ConditionOnStream => {
+            "ERR Key should be of string type if conditions are specified"
+        }
+    }
 }
 
 fn no_group_text(refusal: &Refusal) -> String {

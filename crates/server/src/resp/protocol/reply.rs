@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use base::EntryId;
 use bytes::Bytes;
 use resp::Writer;
+use streams::KeyType;
 use streams::policy::Policy;
 use streams::reply::{
     Claimed, ConsumerFullInfo, ConsumerInfo, Deleted, Delivery, Entry, GroupFullInfo, GroupInfo,
@@ -46,13 +47,7 @@ pub(crate) fn write(
         Reply::Added(added) => id(out, *added),
         Reply::Entries(found) => entries(out, found),
         Reply::Ids(found) => ids(out, found),
-        Reply::Deleted(done) => each(out, done, |out, done| {
-            out.integer(match done {
-                Deleted::Missing => -1,
-                Deleted::Done => 1,
-                Deleted::Kept => 2,
-            });
-        }),
+        Reply::Deleted(done) => each(out, done, deleted),
         Reply::Streams(streams) => write_streams(out, streams, entry),
         Reply::Deliveries(streams) => write_streams(out, streams, delivery),
         Reply::AutoClaimed { next, claimed, deleted } => {
@@ -75,7 +70,8 @@ pub(crate) fn write(
         Reply::Consumers(consumers) => each(out, consumers, consumer),
         Reply::Policy(None) => out.null(),
         Reply::Policy(Some(found)) => policy(out, found),
-        Reply::Type { exists } => out.simple(if *exists { "stream" } else { "none" }),
+        Reply::Type(found) => out.simple(type_name(*found)),
+        Reply::Strings(values) => each(out, values, |out, it| bulk_or_null(out, it.as_ref())),
         // A connection handles these before it writes: see `WatchedKeys` and `ExecReply`.
         Reply::Watched(_) | Reply::Transaction(_) => out.simple("OK"),
         Reply::Resolved(reply) => return write(out, reply, form),
@@ -95,6 +91,29 @@ pub(crate) fn write(
         }
     }
     None
+}
+
+fn type_name(found: Option<KeyType>) -> &'static str {
+    match found {
+        Some(KeyType::Stream) => "stream",
+        Some(KeyType::String) => "string",
+        None => "none",
+    }
+}
+
+fn deleted(out: &mut Writer<'_>, done: &Deleted) {
+    out.integer(match done {
+        Deleted::Missing => -1,
+        Deleted::Done => 1,
+        Deleted::Kept => 2,
+    });
+}
+
+fn bulk_or_null(out: &mut Writer<'_>, text: Option<&Bytes>) {
+    match text {
+        Some(text) => out.bulk(text),
+        None => out.null(),
+    }
 }
 
 fn each<T>(out: &mut Writer<'_>, items: &[T], write: impl Fn(&mut Writer<'_>, &T)) {
@@ -129,10 +148,7 @@ fn policy(out: &mut Writer<'_>, policy: &Policy) {
     each(out, backoff_ms, |out, step_ms| out.unsigned(*step_ms));
     number_or_null(out, "max-deliver", dead_letter.as_ref().map(|dead| dead.deliveries_max));
     out.bulk("dead-letter");
-    match dead_letter {
-        Some(dead) => out.bulk(&dead.key),
-        None => out.null(),
-    }
+    bulk_or_null(out, dead_letter.as_ref().map(|dead| &dead.key));
     out.bulk("protect");
     out.unsigned(u64::from(*protect));
 }
@@ -384,7 +400,7 @@ mod tests {
         check(Reply::Count(3), ":3", ":3");
         let max = "'18446744073709551615-18446744073709551615'";
         check(Reply::Added(EntryId::MAX), max, max);
-        check(Reply::Type { exists: true }, "+stream", "+stream");
+        check(Reply::Type(Some(KeyType::Stream)), "+stream", "+stream");
         check(Reply::Refused(Refusal::NoKey), "-ERR no such key", "-ERR no such key");
         let moved = "-TRYAGAIN the shard does not own the slot of this key";
         check(Reply::Refused(Refusal::Misplaced), moved, moved);

@@ -23,6 +23,7 @@ use super::options::Options;
 use super::output_memory::MemoryTotal;
 use super::pause::Pause;
 use super::redact;
+use super::scripts::Scripts;
 use super::settings::Settings;
 use super::slow_log::{SlowLog, SlowRequest};
 use super::statistics::Statistics;
@@ -45,6 +46,7 @@ pub(crate) struct PortState {
     pub(crate) slow_log: Arc<SlowLog>,
     pub(crate) latency: Arc<Latency>,
     pub(crate) pause: Arc<Pause>,
+    pub(crate) scripts: Arc<Scripts>,
     /// Replies that clients have yet to read.
     pub(crate) reply_memory: Arc<MemoryTotal>,
     /// Requests that the shards have yet to answer.
@@ -91,6 +93,7 @@ impl PortState {
             slow_log,
             latency,
             pause,
+            scripts: Arc::default(),
             reply_memory: Arc::default(),
             request_memory: Arc::default(),
             shutdown: CancellationToken::new(),

@@ -153,7 +153,11 @@ pub(crate) fn lookups(name: &str, keys_count: usize, reply: &Reply<Entry>) -> (u
             let hits = usize::try_from(*count).unwrap_or(usize::MAX).min(keys_count);
             (hits, keys_count - hits)
         }
-        Reply::Type { exists } => one(*exists),
+        Reply::Type(found) => one(found.is_some()),
+        Reply::Strings(values) => {
+            let hits = values.iter().flatten().count();
+            (hits, values.len() - hits)
+        }
         // TTL, PTTL, EXPIRETIME and PEXPIRETIME.
         Reply::Signed(number) => one(*number != -2),
         Reply::NoKey | Reply::Refused(Refusal::NoKey) => one(false),

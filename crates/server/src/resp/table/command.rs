@@ -122,7 +122,8 @@ fn describe(out: &mut Writer<'_>, row: &Row) {
     out.set(flags.len());
     flags.iter().for_each(|flag| out.simple(flag));
     let (first, last, step) = match spec.keys {
-        Keys::None | Keys::Streams => (0, 0, 0),
+        Keys::None | Keys::Streams | Keys::Counted { .. } => (0, 0, 0),
+        Keys::Pairs => (1, -1, 2),
         Keys::At(at) => (at, at as i64, 1),
         Keys::Both(at) => (at, at as i64 + 1, 1),
         Keys::From(from) => (from, -1, 1),
@@ -153,13 +154,18 @@ fn key_specifications(out: &mut Writer<'_>, row: &Row) {
     flags.iter().for_each(|flag| out.simple(flag));
     out.bulk("begin_search");
     out.map(2);
-    match keys {
-        Keys::At(at) | Keys::Both(at) | Keys::From(at) => {
+    let index = match keys {
+        Keys::At(at) | Keys::Both(at) | Keys::From(at) | Keys::Counted { at, .. } => Some(at),
+        Keys::Pairs => Some(1),
+        Keys::Streams | Keys::None => None,
+    };
+    match index {
+        Some(at) => {
             typed(out, "index", 1);
             out.bulk("index");
             out.unsigned(at as u64);
         }
-        Keys::Streams | Keys::None => {
+        None => {
             typed(out, "keyword", 2);
             out.bulk("keyword");
             out.bulk("STREAMS");
@@ -169,15 +175,18 @@ fn key_specifications(out: &mut Writer<'_>, row: &Row) {
     }
     out.bulk("find_keys");
     out.map(2);
-    typed(out, "range", 3);
+    let step = ("keystep", keys.step() as i64);
+    let range = |last, limit| ("range", [("lastkey", last), step, ("limit", limit)]);
     // The last key counts from the first; of the arguments behind STREAMS, one half are keys.
-    let (last, limit) = match keys {
-        Keys::At(_) => (0, 0),
-        Keys::Both(_) => (1, 0),
-        Keys::From(_) | Keys::None => (-1, 0),
-        Keys::Streams => (-1, 2),
+    let (kind, details) = match keys {
+        Keys::At(_) => range(0, 0),
+        Keys::Both(_) => range(1, 0),
+        Keys::From(_) | Keys::Pairs | Keys::None => range(-1, 0),
+        Keys::Streams => range(-1, 2),
+        Keys::Counted { .. } => ("keynum", [("keynumidx", 0), ("firstkey", 1), step]),
     };
-    for (name, value) in [("lastkey", last), ("keystep", 1), ("limit", limit)] {
+    typed(out, kind, details.len());
+    for (name, value) in details {
         out.bulk(name);
         out.integer(value);
     }
@@ -206,7 +215,7 @@ fn reads(row: &Row) -> bool {
 }
 
 fn writes(row: &Row) -> bool {
-    matches!(row.handler, Handler::Write(_) | Handler::ReadGroup(_))
+    matches!(row.handler, Handler::Write(_) | Handler::Script(_) | Handler::ReadGroup(_))
 }
 
 fn flags(row: &Row) -> Vec<&'static str> {
@@ -223,7 +232,7 @@ fn flags(row: &Row) -> Vec<&'static str> {
         (row.spec.doc.group == Group::PubSub, "pubsub"),
         (no_auth, "no_auth"),
         (fast, "fast"),
-        (row.spec.keys == Keys::Streams, "movablekeys"),
+        (matches!(row.spec.keys, Keys::Streams | Keys::Counted { .. }), "movablekeys"),
     ];
     flags.iter().filter(|(holds, _)| *holds).map(|(_, flag)| *flag).collect()
 }
@@ -234,6 +243,8 @@ fn categories(row: &Row) -> Vec<&'static str> {
         (reads(row) && row.spec.keys != Keys::None, "@read"),
         (writes(row), "@write"),
         (group == Group::Stream, "@stream"),
+        (group == Group::String, "@string"),
+        (group == Group::Scripting, "@scripting"),
         (group == Group::Generic, "@keyspace"),
         (group == Group::Connection, "@connection"),
         (group == Group::PubSub, "@pubsub"),
@@ -317,7 +328,7 @@ pub(crate) fn get_keys_and_flags(
 }
 
 /// The row of a request and its keys; an error if it has none.
-fn keys_of(request: &[Bytes]) -> Result<(&'static Row, &[Bytes]), SyntaxError> {
+fn keys_of(request: &[Bytes]) -> Result<(&'static Row, Vec<&Bytes>), SyntaxError> {
     let row = find(request).map_err(|error| match error {
         SyntaxError::Arity(_) => SyntaxError::KeysArity,
         _ => SyntaxError::KeysOfUnknown,
@@ -325,10 +336,8 @@ fn keys_of(request: &[Bytes]) -> Result<(&'static Row, &[Bytes]), SyntaxError> {
     if row.spec.keys == Keys::None {
         return Err(SyntaxError::KeysNone);
     }
-    match row.spec.keys.of(request) {
-        [] => Err(SyntaxError::KeysInvalid),
-        keys => Ok((row, keys)),
-    }
+    let keys: Vec<&Bytes> = row.spec.keys.of(request).collect();
+    if keys.is_empty() { Err(SyntaxError::KeysInvalid) } else { Ok((row, keys)) }
 }
 
 pub(crate) fn list(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(), SyntaxError> {

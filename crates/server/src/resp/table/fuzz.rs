@@ -223,6 +223,10 @@ impl<'a> Checker<'a> {
                 in_transaction(Step::Command(command.clone()));
                 (PendingAnswer::write(&self.shards, command), ReplyForm::NullString)
             }
+            Script(parse) => (
+                PendingAnswer::write(&self.shards, parse(&self.port, args)?),
+                ReplyForm::NullString,
+            ),
             Handler::ReadGroup(parse) => {
                 let (read, _) = parse(args)?;
                 in_transaction(Step::Command(Command::ReadGroup(read.clone())));

@@ -33,6 +33,7 @@ fn commands_for_shards_have_keys() {
             Read(_)
                 | Handler::ReadStreams(_)
                 | Write(_)
+                | Script(_)
                 | Handler::ReadGroup(_)
                 | Transaction(Control::Watch)
         );
@@ -49,7 +50,8 @@ fn the_smallest_request_includes_the_keys() {
         let args_min = spec.arity.unsigned_abs() as usize;
         assert!(args_min > usize::from(spec.container.is_some()), "{name}");
         let last = match spec.keys {
-            At(at) | From(at) => at,
+            At(at) | From(at) | Keys::Counted { at, .. } => at,
+            Pairs => 1,
             Both(at) => at + 1,
             Keys::None | Streams => 0,
         };

@@ -403,7 +403,9 @@ impl Model {
             Query::Exists { keys } => {
                 Reply::Count(keys.iter().filter(|key| self.keys.contains_key(*key)).count() as u64)
             }
-            Query::Type { key } => Reply::Type { exists: self.keys.contains_key(key) },
+            Query::Type { key } => {
+                Reply::Type(self.keys.get(key).map(|_| streams::KeyType::Stream))
+            }
             Query::KeysCount => Reply::Count(self.keys.len() as u64),
             Query::LastIds { keys } => {
                 let last =

@@ -51,8 +51,8 @@ fn expire(time: ExpireTime, condition: ExpireCondition) -> Command {
 pub(crate) fn queries() -> Vec<Query> {
     let attribute = |attribute| Query::Object { key: b("orders"), attribute };
     vec![
-        Query::Scan { position: 1 << 38, count: 10, pattern: None },
-        Query::Scan { position: 0, count: 1, pattern: Some(b("o*")) },
+        Query::Scan { position: 1 << 38, count: 10, pattern: None, only: None },
+        Query::Scan { position: 0, count: 1, pattern: Some(b("o*")), only: None },
         Query::Keys { pattern: b("*") },
         Query::KeyAt { position: 300 },
         attribute(KeyAttribute::Encoding),

@@ -1,0 +1,151 @@
+//! EVAL, EVALSHA and SCRIPT. There is no interpreter: a [`LockScript`] becomes the one command that
+//! does what the script does.
+
+use bytes::Bytes;
+use streams::command::Command;
+use streams::string::{Condition, Extension, SetReply, StringCommand};
+
+use super::help::write_help;
+use super::string_options::expiry_of;
+use crate::resp::protocol::arguments::{Args, integer, is_word};
+use crate::resp::protocol::error::SyntaxError;
+use crate::resp::protocol::lock_script::{LockAction, LockScript};
+use crate::resp::session::HandlerContext;
+use crate::resp::shared::port::PortState;
+use crate::resp::spec::{Doc, Group};
+
+pub(crate) static EVAL: Doc = Doc {
+    summary: "Runs a known lock script as one atomic command.",
+    group: Group::Scripting,
+    since: "2.6.0",
+    complexity: "O(1) for each key",
+};
+
+pub(crate) static EVALSHA: Doc = Doc {
+    summary: "Runs a known lock script by its SHA-1 hash.",
+    group: Group::Scripting,
+    since: "2.6.0",
+    complexity: "O(1) for each key",
+};
+
+pub(crate) static DOC: Doc = Doc {
+    summary: "The lock scripts that this node knows.",
+    group: Group::Scripting,
+    since: "2.6.0",
+    complexity: "Depends on the subcommand",
+};
+
+pub(crate) static EXISTS: Doc = Doc {
+    summary: "Returns for each hash whether this node knows its script.",
+    group: Group::Scripting,
+    since: "2.6.0",
+    complexity: "O(1) for each hash",
+};
+
+pub(crate) static FLUSH: Doc = Doc {
+    summary: "Forgets the scripts that were loaded at this node.",
+    group: Group::Scripting,
+    since: "2.6.0",
+    complexity: "O(N) in the number of scripts",
+};
+
+pub(crate) static LOAD: Doc = Doc {
+    summary: "Loads a known lock script at this node, and returns its hash.",
+    group: Group::Scripting,
+    since: "2.6.0",
+    complexity: "O(N) in the length of the script",
+};
+
+pub(crate) fn eval(port: &PortState, args: Args<'_>) -> Result<Command, SyntaxError> {
+    let (keys, values) = split(args)?;
+    let (_, script) = port.scripts.load(&args[1])?;
+    command(script, keys, values).map(Command::String)
+}
+
+pub(crate) fn eval_sha(port: &PortState, args: Args<'_>) -> Result<Command, SyntaxError> {
+    let (keys, values) = split(args)?;
+    let script = port.scripts.find(&args[1]).ok_or(SyntaxError::NoScript)?;
+    command(script, keys, values).map(Command::String)
+}
+
+/// The script's `KEYS` and `ARGV`.
+fn split(args: Args<'_>) -> Result<(Args<'_>, Args<'_>), SyntaxError> {
+    let count = usize::try_from(integer(&args[2])?).map_err(|_| SyntaxError::ScriptKeysNegative)?;
+    args[3..].split_at_checked(count).ok_or(SyntaxError::ScriptKeysMissing)
+}
+
+fn command(
+    script: LockScript,
+    keys: Args<'_>,
+    values: Args<'_>,
+) -> Result<StringCommand, SyntaxError> {
+    let value = |at: usize| values.get(script.owner_at + at).ok_or(SyntaxError::ScriptArguments);
+    let (key, owner) = (keys.first().ok_or(SyntaxError::ScriptArguments)?, value(0)?);
+    let set = |keys: &[Bytes], condition, reply| {
+        let pairs = keys.iter().map(|key| (key.clone(), owner.clone())).collect();
+        Ok(StringCommand::Set {
+            pairs,
+            condition,
+            expiry: expiry_of("set", "PX", value(1)?)?,
+            reply,
+        })
+    };
+    let extend = |extension| {
+        let ms = integer(value(1)?)?;
+        Ok(StringCommand::ExtendLock { key: key.clone(), owner: owner.clone(), ms, extension })
+    };
+    let unlock =
+        |keys: &[Bytes]| Ok(StringCommand::Unlock { keys: keys.to_vec(), owner: owner.clone() });
+    match script.action {
+        LockAction::Acquire => set(&keys[..1], Condition::Missing, SetReply::Ok),
+        LockAction::AcquireAll => set(keys, Condition::Missing, SetReply::Count),
+        LockAction::Release => unlock(&keys[..1]),
+        LockAction::ReleaseAll => unlock(keys),
+        LockAction::Renew => extend(Extension::Set),
+        LockAction::RenewAll => set(keys, Condition::Equal(owner.clone()), SetReply::Count),
+        LockAction::Extend => extend(Extension::Add),
+        LockAction::ExtendOrReplace if value(2).is_ok_and(|it| it == "0") => extend(Extension::Add),
+        LockAction::ExtendOrReplace => extend(Extension::Replace),
+        LockAction::Lifetime => {
+            Ok(StringCommand::LockLifetime { key: key.clone(), owner: owner.clone() })
+        }
+    }
+}
+
+pub(crate) fn load(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(), SyntaxError> {
+    let (hash, _) = context.port.scripts.load(&args[2])?;
+    context.out.bulk(hash);
+    Ok(())
+}
+
+pub(crate) fn exists(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(), SyntaxError> {
+    context.out.array(args.len() - 2);
+    for hash in &args[2..] {
+        context.out.unsigned(u64::from(context.port.scripts.find(hash).is_some()));
+    }
+    Ok(())
+}
+
+pub(crate) fn flush(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(), SyntaxError> {
+    match &args[2..] {
+        [] => {}
+        [mode] if is_word(mode, "ASYNC") || is_word(mode, "SYNC") => {}
+        _ => return Err(SyntaxError::ScriptFlushMode),
+    }
+    context.port.scripts.clear();
+    context.out.simple("OK");
+    Ok(())
+}
+
+pub(crate) fn help(context: &mut HandlerContext<'_>, _: Args<'_>) -> Result<(), SyntaxError> {
+    let lines = [
+        "EXISTS <sha1> [<sha1> ...]",
+        "    Return whether this node knows each script.",
+        "FLUSH [ASYNC|SYNC]",
+        "    Forget the scripts that were loaded at this node.",
+        "LOAD <script>",
+        "    Load a known lock script, and return its hash.",
+    ];
+    write_help(context, "SCRIPT", &lines);
+    Ok(())
+}

@@ -1,0 +1,34 @@
+//! What every key has: a type, and perhaps an expiry.
+
+/// The type of a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeyType {
+    Stream,
+    String,
+}
+
+/// The time at which a key expires.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ExpireTime {
+    /// This many milliseconds from now; a negative number is in the past.
+    InMs(i64),
+    /// At this Unix time in milliseconds.
+    AtMs(i64),
+}
+
+/// The condition for setting a key's expiry.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ExpireCondition {
+    #[default]
+    Always,
+    /// NX: the key has no expiry.
+    WithoutExpiry,
+    /// XX: the key has an expiry.
+    WithExpiry,
+    /// GT: the key has an earlier expiry.
+    Later,
+    /// LT: the key has a later expiry, or none.
+    Earlier,
+    /// XX LT: the key has a later expiry.
+    WithExpiryEarlier,
+}
