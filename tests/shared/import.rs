@@ -117,3 +117,19 @@ fn a_stream_that_grows_during_its_import_is_copied_and_passwords_are_sent() {
     let summary = import::run(source, &target, &mut |_| Ok(())).unwrap();
     assert_eq!(summary.entries, next - 1);
 }
+
+#[test]
+fn strings_that_match_are_imported_with_their_times_to_live() {
+    let (cluster, server) = (cluster(), Server::start(Kind::Redis).unwrap());
+    let (mut redis, mut weir) = (Client::open(&server.address()).unwrap(), cluster.client(0));
+    for line in
+        ["SET session:1 ann EX 1000", "SET session:2 bob", "SET cached page", "LPUSH session:all 1"]
+    {
+        redis.ask(line);
+    }
+    let (source, target) = (server.address(), cluster.nodes[0].resp());
+    assert_eq!(import::strings(&source, &target, "session:*", &mut |_| Ok(())).unwrap(), 2);
+    assert_eq!(weir.text("MGET session:1 session:2 cached"), "*3['ann', 'bob', nil]");
+    assert!(matches!(weir.ask("TTL session:1").as_integer(), Some(900..=1000)));
+    assert_eq!(weir.text("TTL session:2"), ":-1");
+}

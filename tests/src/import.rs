@@ -4,10 +4,12 @@
 mod copy;
 mod equal;
 mod side;
+mod strings;
 
 use std::fmt;
 
 use side::Side;
+pub use strings::strings;
 
 /// Totals of the streams that were compared and are equal.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -55,7 +57,7 @@ pub fn run<'a>(
 ) -> anyhow::Result<Summary> {
     let mut source = Side::open("source", source.into())?;
     let mut target = Side::open("target", target.into())?;
-    let keys = source.streams()?;
+    let keys = source.keys("stream", "*")?;
     for (at, key) in keys.iter().enumerate() {
         let name = format!("stream {} of {}, {}", at + 1, keys.len(), key.escape_ascii());
         copy::stream(&mut source, &mut target, key, &mut |what| {

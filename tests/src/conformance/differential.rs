@@ -1,10 +1,11 @@
-//! Sends random sequences of stream commands to a cluster and to reference servers, and compares the replies. A sequence that
+//! Sends random sequences of commands to a cluster and to reference servers, and compares the replies. A sequence that
 //! differs is shortened and printed with its seed.
 
 mod explained;
 mod generate;
 mod sequence;
 mod shrink;
+mod strings;
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -21,6 +22,8 @@ pub use explained::reasons;
 
 /// Random commands of a sequence; reads at its end compare the resulting state.
 const SEQUENCE_COMMANDS: usize = 100;
+/// One of this many sequences is about strings.
+const STRINGS_EVERY: u64 = 5;
 /// Sequences in parallel, each with keys of its own.
 const LANES: usize = 8;
 /// Attempts for a sequence that meets a moment without a leader.
@@ -179,7 +182,10 @@ impl Lane {
 
     /// Compares one sequence.
     fn compare(&mut self, seed: u64) -> anyhow::Result<Verdict> {
-        let requests = generate::sequence(seed, SEQUENCE_COMMANDS);
+        let requests = match seed.is_multiple_of(STRINGS_EVERY) {
+            true => strings::sequence(seed, SEQUENCE_COMMANDS),
+            false => generate::sequence(seed, SEQUENCE_COMMANDS),
+        };
         self.turn += 1;
         let node = self.turn % self.nodes.len();
         let protocol = 2 + u8::try_from(self.turn / self.nodes.len() % 2)?;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Options};
 use crate::wait;
 use list::List;
 
@@ -16,12 +16,15 @@ use list::List;
 const END_WAIT: Duration = Duration::from_secs(1_200);
 /// Units of the servers' suites.
 const UNITS: [&str; 2] = ["unit/type/stream", "unit/type/stream-cgroups"];
+/// Selects redis-py's tests of locks and strings.
+const OF_STRINGS: &str = "test_lock or test_set_ or test_setex or test_setnx or test_psetex \
+    or test_mset or test_mget or test_get_and_set or test_getdel or test_getex or test_getset or test_append \
+    or test_strlen or test_decr or test_delex or (test_incr and not float and not increx)";
 /// Excludes tests that need more than a plain server.
 const TAGS: &str = "-needs:debug -needs:repl";
 
 /// One suite. `tests/conformance/suites/NAME.txt` lists its tests.
 pub struct Suite {
-    /// Name in `tests/conformance/suites/install`.
     pub name: &'static str,
     kind: Kind,
     /// Versions of RESP that it supports.
@@ -30,7 +33,8 @@ pub struct Suite {
 
 #[derive(Clone, Copy)]
 enum Kind {
-    Pytest,
+    /// With the expression that selects the tests.
+    Pytest(&'static str),
     Libtest,
     Tcl,
 }
@@ -38,7 +42,8 @@ enum Kind {
 /// Every suite.
 #[rustfmt::skip]
 pub const SUITES: &[Suite] = &[
-    Suite { name: "redis-py", kind: Kind::Pytest, protocols: &[2, 3] },
+    Suite { name: "redis-py", kind: Kind::Pytest("test_x or stream"), protocols: &[2, 3] },
+    Suite { name: "redis-py-strings", kind: Kind::Pytest(OF_STRINGS), protocols: &[2, 3] },
     Suite { name: "redis-rs", kind: Kind::Libtest, protocols: &[2, 3] },
     Suite { name: "redis-7.2", kind: Kind::Tcl, protocols: &[2] },
     Suite { name: "valkey", kind: Kind::Tcl, protocols: &[2] },
@@ -66,7 +71,20 @@ enum Outcome {
 impl Suite {
     /// Whether it is installed below `dir`.
     pub fn is_installed(&self, dir: &Path) -> bool {
-        dir.join("installed").join(self.name).exists()
+        dir.join("installed").join(self.package()).exists()
+    }
+
+    /// Its name in `tests/conformance/suites/install`.
+    fn package(&self) -> &'static str {
+        self.name.trim_end_matches("-strings")
+    }
+
+    /// The cluster that it needs. The tests of MSET set keys without a common tag.
+    pub fn options(&self) -> Options {
+        match self.kind {
+            Kind::Pytest(OF_STRINGS) => Options::one_shard(),
+            _ => Options::default(),
+        }
     }
 
     fn list(&self) -> PathBuf {
@@ -85,7 +103,7 @@ impl Suite {
         }
         let log = dir.join(format!("{}-resp{protocol}.log", self.name));
         let file = File::create(&log)?;
-        let mut command = self.command(&dir.join(self.name), &address, protocol, &list);
+        let mut command = self.command(&dir.join(self.package()), &address, protocol, &list);
         command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file);
         let mut child = command.spawn()?;
         let ended = wait::until(self.name, END_WAIT, || match child.try_wait() {
@@ -106,7 +124,7 @@ impl Suite {
 
     fn command(&self, dir: &Path, address: &str, protocol: u8, list: &List) -> Command {
         match self.kind {
-            Kind::Pytest => pytest(dir, address, protocol),
+            Kind::Pytest(selection) => pytest(dir, selection, address, protocol),
             Kind::Libtest => libtest(dir, address, protocol),
             Kind::Tcl => tcl(dir, address, list),
         }
@@ -118,7 +136,7 @@ fn here() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("conformance/suites")
 }
 
-fn pytest(dir: &Path, address: &str, protocol: u8) -> Command {
+fn pytest(dir: &Path, selection: &str, address: &str, protocol: u8) -> Command {
     let mut command = Command::new(dir.join("venv/bin/python"));
     command.current_dir(dir.join("redis-8.1.0")).env("PYTHONPATH", here());
     command.env("PYTHONDONTWRITEBYTECODE", "1");
@@ -126,7 +144,8 @@ fn pytest(dir: &Path, address: &str, protocol: u8) -> Command {
     command.args(["-m", "pytest", "-q", "-c", "/dev/null", "--rootdir", ".", "-p", "redis_py"]);
     command.args(["-p", "no:cacheprovider", "-o", "asyncio_mode=auto", "-o", "timeout=60"]);
     command.args(["--redis-url", &format!("redis://{address}/0")]);
-    command.args(["--protocol", &protocol.to_string(), "-k", "test_x or stream"]);
+    command.args(["--protocol", &protocol.to_string(), "-k", selection]);
+    command.args(["tests/test_lock.py", "tests/test_asyncio/test_lock.py"]);
     command.args(["tests/test_commands.py", "tests/test_asyncio/test_commands.py"]);
     command
 }
@@ -162,7 +181,7 @@ impl Kind {
     /// The result that a line of output reports.
     fn outcome(self, line: &str) -> Option<(Outcome, String)> {
         match self {
-            Self::Pytest => marked(line, "[passed] ", "[failed] ", "[skipped] "),
+            Self::Pytest(_) => marked(line, "[passed] ", "[failed] ", "[skipped] "),
             Self::Libtest => {
                 let (name, how) = line.strip_prefix("test ")?.split_once(" ... ")?;
                 let how = match how {
@@ -200,7 +219,7 @@ mod tests {
             assert_eq!(kind.outcome(line), Some((how, name.to_owned())), "{line}");
         };
         check(
-            Kind::Pytest,
+            Kind::Pytest(""),
             "[failed] tests/a.py::A::test_x[one]",
             Outcome::Failed,
             "tests/a.py::A::test_x[one]",

@@ -73,12 +73,21 @@ impl Side {
         Ok(())
     }
 
-    /// Every key that is a stream, sorted.
-    pub(super) fn streams(&mut self) -> anyhow::Result<Vec<Bytes>> {
+    /// The keys of a type that match a pattern, sorted.
+    pub(super) fn keys(&mut self, of_type: &str, pattern: &str) -> anyhow::Result<Vec<Bytes>> {
         let mut keys = Vec::new();
         let mut cursor = Bytes::from_static(b"0");
         loop {
-            let words: [&[u8]; 6] = [b"SCAN", &cursor, b"TYPE", b"stream", b"COUNT", b"1000"];
+            let words: [&[u8]; 8] = [
+                b"SCAN",
+                &cursor,
+                b"TYPE",
+                of_type.as_bytes(),
+                b"MATCH",
+                pattern.as_bytes(),
+                b"COUNT",
+                b"1000",
+            ];
             let reply = self.ask(&words)?;
             let [next, found] = items(&reply)? else { bail!("SCAN: {reply}") };
             keys.extend(items(found)?.iter().filter_map(Value::as_bytes).cloned());

@@ -112,7 +112,7 @@ fn run_suites(dir: &Path) -> anyhow::Result<usize> {
             continue;
         }
         for protocol in suite.protocols {
-            let mut cluster = Cluster::start(&Options::default())?;
+            let mut cluster = Cluster::start(&suite.options())?;
             let verdict = suite.run(&cluster, dir, *protocol)?;
             cluster.stop()?;
             let (passed, left_out) = (verdict.passed, verdict.left_out);

@@ -18,6 +18,9 @@ pub(crate) struct Arguments {
     /// A RESP port of the cluster to copy to
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:6379")]
     to: String,
+    /// Also copy the strings whose keys match this pattern, such as 'session:*'; repeatable
+    #[arg(long, value_name = "PATTERN")]
+    strings: Vec<String>,
     /// File with the password of the Redis
     #[arg(long, value_name = "FILE")]
     from_password_file: Option<PathBuf>,
@@ -31,9 +34,13 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let target_password = password(arguments.to_password_file.as_ref())?;
     let source = Login { address: &arguments.from, password: source_password.as_deref() };
     let target = Login { address: &arguments.to, password: target_password.as_deref() };
-    let summary =
-        import::run(source, target, &mut |line| Ok(writeln!(std::io::stderr(), "{line}")?))?;
+    let mut progress = |line: &str| Ok(writeln!(std::io::stderr(), "{line}")?);
+    let summary = import::run(source, target, &mut progress)?;
     writeln!(std::io::stdout(), "equal: {summary}")?;
+    for pattern in &arguments.strings {
+        let count = import::strings(source, target, pattern, &mut progress)?;
+        writeln!(std::io::stdout(), "equal: {count} strings that match {pattern}")?;
+    }
     Ok(())
 }
 

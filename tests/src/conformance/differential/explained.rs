@@ -73,8 +73,11 @@ pub fn reasons() -> impl Iterator<Item = String> {
         Some(server) => format!("{server}: {}", it.reason),
         None => it.reason.to_owned(),
     });
-    lists.chain([NEWER, LAST, GREATEST, MALFORMED_FIRST, LAG].map(str::to_owned))
+    lists.chain([NEWER, LAST, GREATEST, MALFORMED_FIRST, LAG, SET].map(str::to_owned))
 }
+
+/// No typing error deletes a queue.
+const SET: &str = "SET and MSET over a stream are refused with WRONGTYPE: no sequence has them";
 
 /// Why Redis 7.0 gets only the sequences of even seeds, which use nothing that it lacks.
 const NEWER: &str = "Redis 7.0.15: XREAD knew no `+`, and XSETID went below what was deleted: it is \
