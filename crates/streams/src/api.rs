@@ -2,6 +2,7 @@
 //! and settings that bound them.
 
 pub mod command;
+pub mod delivery;
 pub mod error;
 pub mod event;
 pub mod glob;

@@ -9,6 +9,7 @@ pub(crate) mod context;
 mod copy;
 mod dead_letter;
 mod delete;
+mod delivery;
 mod expire;
 mod groups;
 mod keys;

@@ -7,8 +7,11 @@
 
 pub(crate) mod batch;
 mod command;
+mod deliveries;
+mod delivery_replies;
 mod keys;
 mod policies;
+mod policy_values;
 pub(crate) mod primitives;
 mod query;
 mod reads;
@@ -17,7 +20,7 @@ pub(crate) mod reply;
 mod strings;
 
 pub(crate) use keys::read_settings;
-pub(crate) use policies::{put_policy, put_retention, read_policy, read_retention};
+pub(crate) use policy_values::{put_policy, put_retention, read_policy, read_retention};
 
 #[cfg(test)]
 pub(crate) mod fuzz;

@@ -4,5 +4,6 @@ pub(crate) mod answer;
 mod info;
 mod keys;
 mod lag;
+mod pages;
 mod pending;
 mod string;

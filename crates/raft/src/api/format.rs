@@ -38,6 +38,9 @@ pub const POLICIES: u32 = 3;
 /// From this format on, a key can be a string.
 pub const STRINGS: u32 = 4;
 
+/// From this format on, deliveries can have tokens, and streams and groups can be listed in pages.
+pub const TOKENS: u32 = 4;
+
 /// The format that a command needs.
 pub(crate) fn of_command(command: &Command) -> u32 {
     match command {
@@ -49,6 +52,10 @@ pub(crate) fn of_command(command: &Command) -> u32 {
         | Command::GroupDue { .. }
         | Command::Retain { .. } => POLICIES,
         Command::String(_) => STRINGS,
+        Command::Fetch(_)
+        | Command::Settle { .. }
+        | Command::GroupEnsure { .. }
+        | Command::RedriveRange(_) => TOKENS,
         Command::Transaction(transaction) => {
             let of_step = |step: &Step| match step {
                 Step::Command(command) => of_command(command),
@@ -64,6 +71,7 @@ pub(crate) fn of_command(command: &Command) -> u32 {
 pub(crate) fn of_query(query: &Query) -> u32 {
     match query {
         Query::Policy { .. } => POLICIES,
+        Query::StreamPage { .. } | Query::GroupPage { .. } => TOKENS,
         Query::String { .. } | Query::Strings { .. } | Query::Scan { only: Some(_), .. } => STRINGS,
         _ => FIRST,
     }

@@ -256,6 +256,8 @@ fn needs_disk_space(command: &Command) -> bool {
                 | Command::AddIfLast { .. }
                 | Command::GroupDue { .. }
                 | Command::Redrive { .. }
+                | Command::RedriveRange(_)
+                | Command::GroupEnsure { .. }
                 | Command::Copy { .. }
                 | Command::GroupCreate { .. }
                 | Command::ConsumerCreate { .. }

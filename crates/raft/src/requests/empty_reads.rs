@@ -4,6 +4,7 @@
 //! needs a cluster of format 2. A read that delivers a stream entry or creates a consumer is always
 //! proposed.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -115,17 +116,18 @@ impl EmptyReads {
             return None;
         }
         let reads = run.commands.iter().map(|command| match command {
-            Command::ReadGroup(read) => Some(read),
+            Command::ReadGroup(read) => Some(Cow::Borrowed(read)),
+            Command::Fetch(fetch) => Some(Cow::Owned(fetch.as_read())),
             _ => None,
         });
-        let reads: Vec<&ReadGroup> = reads.collect::<Option<_>>()?;
+        let reads: Vec<Cow<'_, ReadGroup>> = reads.collect::<Option<_>>()?;
         let last_applied = self.last_applied(run);
         if run.first <= last_applied
             || run.first > self.answered(run).max(before).max(last_applied + 1)
         {
             return None;
         }
-        let ask = |read: &&ReadGroup| Query::WouldDeliver((*read).clone());
+        let ask = |read: &Cow<'_, ReadGroup>| Query::WouldDeliver(ReadGroup::clone(read));
         let queries: Vec<Query> = reads.iter().map(ask).collect();
         let answered = answer(&self.group, self.clock.stamp(), &queries).ok()?;
         let reply = |(read, found)| match found {
@@ -135,7 +137,7 @@ impl EmptyReads {
             }
             _ => None,
         };
-        reads.into_iter().zip(answered).map(reply).collect()
+        reads.iter().map(Cow::as_ref).zip(answered).map(reply).collect()
     }
 
     /// Whether a run that is about to be proposed skips sequence numbers. Everything that its

@@ -2,73 +2,93 @@
 
 use bytes::Bytes;
 use streams::command::{Command, Step};
+use streams::delivery::{Action, Fetch, Token};
+use streams::policy::{Policy, RedriveRange};
 use streams::query::Query;
+
+const OVERHEAD: usize = 64;
+const ID: usize = 16;
 
 /// The approximate size of a command in memory.
 pub(crate) fn command_bytes(command: &Command) -> usize {
-    const OVERHEAD: usize = 64;
-    const ID: usize = 16;
     // Many empty values take more memory than their text.
     let each = |part: &Bytes| part.len() + size_of::<Bytes>();
     let sum = |parts: &[Bytes]| parts.iter().map(each).sum::<usize>();
-    OVERHEAD
-        + match command {
-            Command::Add(add) | Command::AddIfLast { add, .. } => {
-                let once = add.producer.as_ref().map_or(0, |once| once.name.len() + once.id.len());
-                add.key.len() + sum(&add.fields) + once
-            }
-            Command::Delete { key, ids }
-            | Command::DeleteWith { key, ids, .. }
-            | Command::Redrive { key, ids, .. } => key.len() + ids.len() * ID,
-            Command::Ack { key, group, ids }
-            | Command::AckDelete { key, group, ids, .. }
-            | Command::GroupDue { key, group, ids } => key.len() + group.len() + ids.len() * ID,
-            Command::Claim(claim) => {
-                claim.key.len() + claim.group.len() + claim.consumer.len() + claim.ids.len() * ID
-            }
-            Command::Nack(nack) | Command::NackFor { nack, .. } => {
-                nack.key.len() + nack.group.len() + nack.ids.len() * ID
-            }
-            Command::AutoClaim(claim) => claim.key.len() + claim.group.len() + claim.consumer.len(),
-            Command::ReadGroup(read) => {
-                let streams: usize = read.streams.iter().map(|(key, _)| key.len() + ID).sum();
-                read.group.len() + read.consumer.len() + streams
-            }
-            Command::String(command) => {
-                command.keys().into_iter().chain(command.values()).map(each).sum()
-            }
-            Command::Remove { keys } | Command::Watch { keys } => sum(keys),
-            Command::Transaction(transaction) => {
-                let watched = transaction.watched.iter().map(|(key, _)| key.len() + ID);
-                watched.sum::<usize>() + transaction.steps.iter().map(step_bytes).sum::<usize>()
-            }
-            Command::Trim { key, .. }
-            | Command::SetId { key, .. }
-            | Command::Configure { key, .. }
-            | Command::SetRetention { key, .. }
-            | Command::Retain { key, .. } => key.len(),
-            Command::SetPolicy { key, group, policy } => {
-                let policy = policy.as_ref().map_or(0, |policy| {
-                    let dead_letter = policy.dead_letter.as_ref().map_or(0, |it| it.key.len());
-                    dead_letter + policy.backoff_ms.len() * size_of::<u64>()
-                });
-                key.len() + group.len() + policy
-            }
-            Command::GroupCreate { key, group, .. }
-            | Command::GroupSetId { key, group, .. }
-            | Command::GroupDestroy { key, group } => key.len() + group.len(),
-            Command::ConsumerCreate { key, group, consumer }
-            | Command::ConsumerDelete { key, group, consumer } => {
-                key.len() + group.len() + consumer.len()
-            }
-            Command::Expire { key, .. } | Command::Persist { key } => key.len(),
-            Command::Rename { key, to, .. } | Command::Copy { key, to, .. } => key.len() + to.len(),
-            Command::Flush
-            | Command::Set(_)
-            | Command::ExpireDue
-            | Command::Void
-            | Command::Misplaced => 0,
+    let bytes = match command {
+        Command::Add(add) | Command::AddIfLast { add, .. } => {
+            let once = add.producer.as_ref().map_or(0, |once| once.name.len() + once.id.len());
+            add.key.len() + sum(&add.fields) + once
         }
+        Command::Delete { key, ids }
+        | Command::DeleteWith { key, ids, .. }
+        | Command::Redrive { key, ids, .. } => key.len() + ids.len() * ID,
+        Command::Ack { key, group, ids }
+        | Command::AckDelete { key, group, ids, .. }
+        | Command::GroupDue { key, group, ids } => key.len() + group.len() + ids.len() * ID,
+        Command::Claim(claim) => {
+            claim.key.len() + claim.group.len() + claim.consumer.len() + claim.ids.len() * ID
+        }
+        Command::Nack(nack) | Command::NackFor { nack, .. } => {
+            nack.key.len() + nack.group.len() + nack.ids.len() * ID
+        }
+        Command::AutoClaim(claim) => claim.key.len() + claim.group.len() + claim.consumer.len(),
+        Command::ReadGroup(read) => {
+            let streams: usize = read.streams.iter().map(|(key, _)| key.len() + ID).sum();
+            read.group.len() + read.consumer.len() + streams
+        }
+        Command::String(command) => {
+            command.keys().into_iter().chain(command.values()).map(each).sum()
+        }
+        Command::Remove { keys } | Command::Watch { keys } => sum(keys),
+        Command::Transaction(transaction) => {
+            let watched = transaction.watched.iter().map(|(key, _)| key.len() + ID);
+            watched.sum::<usize>() + transaction.steps.iter().map(step_bytes).sum::<usize>()
+        }
+        Command::Trim { key, .. }
+        | Command::SetId { key, .. }
+        | Command::Configure { key, .. }
+        | Command::SetRetention { key, .. }
+        | Command::Retain { key, .. } => key.len(),
+        Command::SetPolicy { key, group, policy } => {
+            key.len() + group.len() + policy.as_deref().map_or(0, policy_bytes)
+        }
+        Command::GroupEnsure { key, group, policy, .. } => {
+            key.len() + group.len() + policy_bytes(policy)
+        }
+        Command::Settle { key, group, settlements } => {
+            key.len() + group.len() + settlements.iter().map(settlement_bytes).sum::<usize>()
+        }
+        Command::RedriveRange(range) => range_bytes(range),
+        Command::GroupCreate { key, group, .. }
+        | Command::GroupSetId { key, group, .. }
+        | Command::GroupDestroy { key, group } => key.len() + group.len(),
+        Command::ConsumerCreate { key, group, consumer }
+        | Command::Fetch(Fetch { key, group, consumer, .. })
+        | Command::ConsumerDelete { key, group, consumer } => {
+            key.len() + group.len() + consumer.len()
+        }
+        Command::Expire { key, .. } | Command::Persist { key } => key.len(),
+        Command::Rename { key, to, .. } | Command::Copy { key, to, .. } => key.len() + to.len(),
+        Command::Flush
+        | Command::Set(_)
+        | Command::ExpireDue
+        | Command::Void
+        | Command::Misplaced => 0,
+    };
+    OVERHEAD + bytes
+}
+
+fn policy_bytes(policy: &Policy) -> usize {
+    policy.dead_letter.as_ref().map_or(0, |it| it.key.len()) + size_of_val(&policy.backoff_ms[..])
+}
+
+fn settlement_bytes(settlement: &(Token, Action)) -> usize {
+    let reason = if let Action::DeadLetter { reason } = &settlement.1 { reason.len() } else { 0 };
+    size_of_val(settlement) + reason
+}
+
+fn range_bytes(range: &RedriveRange) -> usize {
+    range.key.len() + range.origin.as_ref().map_or(0, |(stream, group)| stream.len() + group.len())
 }
 
 fn step_bytes(step: &Step) -> usize {
@@ -81,7 +101,6 @@ fn step_bytes(step: &Step) -> usize {
 /// The approximate size of a query in a message. It includes all names, because clients may send
 /// megabytes of them in each query.
 pub(crate) fn query_bytes(query: &Query) -> usize {
-    const OVERHEAD: usize = 64;
     let names = match query {
         Query::PendingSummary { group, .. }
         | Query::Consumers { group, .. }
@@ -90,6 +109,8 @@ pub(crate) fn query_bytes(query: &Query) -> usize {
             group.len() + consumer.as_ref().map_or(0, Bytes::len)
         }
         Query::Scan { pattern: Some(pattern), .. } | Query::Keys { pattern } => pattern.len(),
+        Query::StreamPage { prefix, from, .. } => prefix.len() + from.len(),
+        Query::GroupPage { from, .. } => from.len(),
         Query::WouldDeliver(read) => read.group.len() + read.consumer.len(),
         _ => 0,
     };

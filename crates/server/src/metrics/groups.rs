@@ -14,8 +14,9 @@ use base::{EntryId, ShardId};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use raft::Shards;
+use streams::KeyType;
 use streams::query::Query;
-use streams::reply::{GroupInfo, Reply};
+use streams::reply::{GroupStatus, Reply};
 
 use super::text::label;
 
@@ -48,12 +49,17 @@ pub(super) struct Backlog {
     pub(super) lag: u64,
     /// Age of the oldest entry that is not acknowledged.
     pub(super) oldest_ms: u64,
+    /// The length of the dead-letter stream.
+    pub(super) dead_letters: u64,
+    /// Whether the dead-letter key has another type.
+    pub(super) is_blocked: bool,
 }
 
 /// A candidate for being shown.
 struct Found {
     name: Name,
-    lag: u64,
+    /// Without `oldest_ms`, which takes another query.
+    backlog: Backlog,
     pending: u64,
     last_delivered: EntryId,
 }
@@ -87,7 +93,7 @@ impl Groups {
         for group in found {
             let oldest = oldest_unacknowledged(shards, &group).await;
             let oldest_ms = oldest.map_or(0, |oldest| now_ms.saturating_sub(oldest.ms));
-            shown.insert(group.name, Backlog { lag: group.lag, oldest_ms });
+            shown.insert(group.name, Backlog { oldest_ms, ..group.backlog });
             tokio::task::yield_now().await;
         }
         self.0.lock().shown = shown;
@@ -104,8 +110,12 @@ impl Groups {
         streams.retain(|key| led.contains(&shards.shard_of(key)));
         for shard in led {
             let position = cursors.get(shard).copied().unwrap_or(0);
-            let scan =
-                Query::Scan { position, count: STREAMS_PER_REFRESH, pattern: None, only: None };
+            let scan = Query::Scan {
+                position,
+                count: STREAMS_PER_REFRESH,
+                pattern: None,
+                only: Some(KeyType::Stream),
+            };
             if let Ok(Reply::Scanned { next, keys }) = shards.read_here(*shard, scan).await {
                 streams.extend(keys);
                 self.0.lock().cursors.insert(*shard, next);
@@ -132,30 +142,40 @@ impl Groups {
 /// Keeps the [`GROUPS_MAX`] groups that are farthest behind. Ties go by name, so that the choice is
 /// stable.
 fn keep_farthest(found: &mut Vec<Found>) {
-    let behind = |group: &Found| Reverse(group.lag.saturating_add(group.pending));
+    let behind = |group: &Found| Reverse(group.backlog.lag.saturating_add(group.pending));
     found.sort_unstable_by(|a, b| (behind(a), &a.name).cmp(&(behind(b), &b.name)));
     found.truncate(GROUPS_MAX);
 }
 
 /// The groups of a stream. None where it was deleted.
 async fn groups_of(shards: &dyn Shards, key: &Bytes) -> Vec<Found> {
-    let query = Query::Groups { key: key.clone() };
-    let Ok(Reply::Groups(groups)) = shards.read_here(shards.shard_of(key), query).await else {
-        return Vec::new();
+    let describe = |group: GroupStatus| Found {
+        backlog: Backlog {
+            lag: group.info.lag.or(group.info.unread).unwrap_or(0),
+            oldest_ms: 0,
+            dead_letters: group.dead_letters_count,
+            is_blocked: group.is_dead_letter_blocked,
+        },
+        pending: group.info.pending_count,
+        last_delivered: group.info.last_delivered_id,
+        name: (key.clone(), group.info.name),
     };
-    let found = |group: GroupInfo| Found {
-        lag: group.lag.or(group.unread).unwrap_or(0),
-        pending: group.pending_count,
-        last_delivered: group.last_delivered_id,
-        name: (key.clone(), group.name),
-    };
-    groups.into_iter().map(found).collect()
+    let (mut found, mut next) = (Vec::new(), Some(Bytes::new()));
+    while let Some(from) = next {
+        let query = Query::GroupPage { key: key.clone(), from, count: u64::MAX };
+        let Ok(Reply::GroupPage(page)) = shards.read_here(shards.shard_of(key), query).await else {
+            break;
+        };
+        found.extend(page.items.into_iter().map(describe));
+        next = page.next;
+    }
+    found
 }
 
 /// The oldest pending entry of a group, or else the first undelivered one.
 async fn oldest_unacknowledged(shards: &dyn Shards, group: &Found) -> Option<EntryId> {
     let (key, name) = &group.name;
-    let query = match (group.pending > 0, group.lag) {
+    let query = match (group.pending > 0, group.backlog.lag) {
         (true, _) => Query::PendingSummary { key: key.clone(), group: name.clone() },
         (false, 0) => return None,
         (false, _) => {
@@ -179,7 +199,7 @@ mod tests {
     fn a_group_whose_worker_died_is_shown_among_thousands_that_nobody_reads() {
         let found = |number: usize, lag, pending| Found {
             name: (Bytes::from(format!("s{number:05}")), Bytes::from_static(b"g")),
-            lag,
+            backlog: Backlog { lag, ..Backlog::default() },
             pending,
             last_delivered: EntryId::default(),
         };

@@ -34,8 +34,10 @@ impl Shards for MeteredShards {
     }
 
     fn write(&self, shard: ShardId, command: Command) -> Pending {
-        if let Command::ReadGroup(read) = &command {
-            self.note_read(read);
+        match &command {
+            Command::ReadGroup(read) => self.note_read(read),
+            Command::Fetch(fetch) => self.groups.note(&fetch.key),
+            _ => {}
         }
         observe_write(self.shards.write(shard, command))
     }

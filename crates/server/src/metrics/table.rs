@@ -61,6 +61,16 @@ pub(super) static METRICS: &[Metric] = &[
         source: Source::Group(|group| group.oldest_ms),
     },
     Metric {
+        name: "weir_group_dead_letter_entries",
+        help: "Entries in the group's dead-letter stream.",
+        source: Source::Group(|group| group.dead_letters),
+    },
+    Metric {
+        name: "weir_group_dead_letter_blocked",
+        help: "1 while the dead-letter key is a string: entries to give up stay pending.",
+        source: Source::Group(|group| group.is_blocked.into()),
+    },
+    Metric {
         name: "weir_writes_refused_total",
         help: "Writes that certainly did not happen: no leader, overload, disk full, shutdown.",
         source: Source::Counter(&WRITES_REFUSED),

@@ -3,7 +3,8 @@
 use base::EntryId;
 use bytes::Bytes;
 
-use super::policy::{Policy, Retention};
+use super::delivery::{Action, Fetch, Token};
+use super::policy::{Policy, RedriveRange, Retention};
 use super::query::Query;
 use super::settings::ShardSettings;
 use super::string::StringCommand;
@@ -67,6 +68,15 @@ pub enum Command {
     SetPolicy { key: Bytes, group: Bytes, policy: Option<Box<Policy>> },
     /// Dead letters with these ids become pending again, for the groups that gave them up.
     Redrive { key: Bytes, ids: Vec<EntryId>, add_missing: bool },
+    /// As [`Command::Redrive`], for a range of ids.
+    RedriveRange(RedriveRange),
+    /// Creates a group with a policy, and its stream if that is missing. Returns 1, or 0 if the group
+    /// exists with this policy. Refused if it exists with another one.
+    GroupEnsure { key: Bytes, group: Bytes, start: GroupStart, policy: Box<Policy> },
+    /// Delivers entries with tokens.
+    Fetch(Fetch),
+    /// Settles deliveries by their tokens, one after the other.
+    Settle { key: Bytes, group: Bytes, settlements: Vec<(Token, Action)> },
     /// XCLAIM.
     Claim(Claim),
     /// XAUTOCLAIM.
@@ -128,6 +138,10 @@ impl Command {
             | Self::SetRetention { key, .. }
             | Self::SetPolicy { key, .. }
             | Self::Redrive { key, .. }
+            | Self::RedriveRange(RedriveRange { key, .. })
+            | Self::GroupEnsure { key, .. }
+            | Self::Fetch(Fetch { key, .. })
+            | Self::Settle { key, .. }
             | Self::GroupDue { key, .. }
             | Self::Retain { key, .. } => (Some(key), &[], &[]),
             Self::Nack(nack) | Self::NackFor { nack, .. } => (Some(&nack.key), &[], &[]),
@@ -174,7 +188,10 @@ impl Command {
                 let dead_letter = policy.as_ref().and_then(|policy| policy.dead_letter.as_ref());
                 [dead_letter.map(|dead_letter| &dead_letter.key), None]
             }
-            Self::GroupCreate { key, group, .. } => [Some(key), Some(group)],
+            Self::Fetch(fetch) => [Some(&fetch.consumer), None],
+            Self::GroupCreate { key, group, .. } | Self::GroupEnsure { key, group, .. } => {
+                [Some(key), Some(group)]
+            }
             Self::Rename { to, .. } | Self::Copy { to, .. } => [Some(to), None],
             Self::ConsumerCreate { consumer, .. } => [Some(consumer), None],
             Self::ReadGroup(read) => [Some(&read.consumer), None],

@@ -106,3 +106,9 @@ pub const STRINGS_BYTES_MAX: usize = 128 << 20;
 
 /// The memory that a string is charged in addition to its key and its value.
 pub const STRING_OVERHEAD_BYTES: usize = 1024;
+
+/// The most dead letters that one step of a redrive examines: each is read and deleted on its own.
+pub const REDRIVE_ENTRIES_MAX: u64 = 250;
+
+/// A page of streams or groups ends once its names have this many bytes, so that it fits a message.
+pub const PAGE_NAMES_BYTES: usize = 256 << 10;

@@ -1,6 +1,7 @@
 //! The policy of a consumer group: when pending entries are delivered again, and when the group
 //! gives them up. A group without a policy behaves as in Redis.
 
+use base::EntryId;
 use bytes::Bytes;
 
 /// What XGROUP SETPOLICY sets.
@@ -61,4 +62,27 @@ impl Retention {
             entries: change(self.entries, changes.entries),
         }
     }
+}
+
+/// One bounded step that redrives the dead letters from `start` to `end`, both included.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RedriveRange {
+    /// The dead-letter stream.
+    pub key: Bytes,
+    pub start: EntryId,
+    pub end: EntryId,
+    /// The stream and the group whose dead letters to redrive; `None` is all.
+    pub origin: Option<(Bytes, Bytes)>,
+    pub add_missing: bool,
+}
+
+/// The result of a [`RedriveRange`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Redriven {
+    pub done: u64,
+    /// Dead letters that stay, because their entry or their group no longer exists.
+    pub kept: u64,
+    /// The range of the next step, if one is needed. It leaves out later dead letters, so a redrive
+    /// ends even if its entries fail again at once.
+    pub rest: Option<(EntryId, EntryId)>,
 }

@@ -38,6 +38,10 @@ pub enum Query {
     Consumers { key: Bytes, group: Bytes },
     /// XGROUP GETPOLICY.
     Policy { key: Bytes, group: Bytes },
+    /// Up to `count` streams of this shard whose keys have a prefix, in byte order from the key `from` on.
+    StreamPage { prefix: Bytes, from: Bytes, count: u64 },
+    /// Up to `count` groups of a stream, in byte order from the name `from` on.
+    GroupPage { key: Bytes, from: Bytes, count: u64 },
     /// GET, STRLEN and DIGEST.
     String { key: Bytes, attribute: StringAttribute },
     /// MGET.
@@ -82,6 +86,7 @@ impl Query {
             | Self::Groups { key }
             | Self::Consumers { key, .. }
             | Self::Policy { key, .. }
+            | Self::GroupPage { key, .. }
             | Self::Type { key }
             | Self::String { key, .. }
             | Self::Lifetime { key, .. }
@@ -93,6 +98,7 @@ impl Query {
             Self::KeysCount
             | Self::Scan { .. }
             | Self::Keys { .. }
+            | Self::StreamPage { .. }
             | Self::KeyAt { .. }
             | Self::WouldDeliver(_) => (None, &[], &[]),
         };

@@ -7,10 +7,11 @@
 use base::EntryId;
 use bytes::Bytes;
 
+use super::delivery::{Fetched, Settled};
 use super::error::Refusal;
 use super::id::StreamNumber;
 use super::key::KeyType;
-use super::policy::Policy;
+use super::policy::{Policy, Redriven, Retention};
 use super::read::{ReadFrom, ReadGroup};
 
 /// An entry, named by its stream and id.
@@ -66,6 +67,16 @@ pub enum Reply<E> {
     Consumers(Vec<ConsumerInfo>),
     /// XGROUP GETPOLICY.
     Policy(Option<Box<Policy>>),
+    /// Deliveries with tokens, and the group's ACKWAIT.
+    Fetched { entries: Vec<Fetched<E>>, ack_wait_ms: Option<u64> },
+    /// The result of each settlement.
+    Settled(Vec<Settled>),
+    /// The redrive of a range.
+    Redriven(Redriven),
+    /// A part of the list of streams.
+    StreamPage(Page<StreamStatus>),
+    /// A part of the list of a stream's groups.
+    GroupPage(Page<GroupStatus>),
     /// TYPE; `None` if the key doesn't exist.
     Type(Option<KeyType>),
     /// MGET: the value of each key that is a string.
@@ -268,4 +279,35 @@ pub struct ConsumerInfo {
     pub idle_ms: u64,
     /// The time since an entry was last delivered to it; `None` if none ever was.
     pub inactive_ms: Option<u64>,
+}
+
+/// A part of a list that is ordered by name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Page<T> {
+    pub items: Vec<T>,
+    /// The name at which the next page begins; `None` at the end.
+    pub next: Option<Bytes>,
+}
+
+/// A stream in a list of streams.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StreamStatus {
+    pub key: Bytes,
+    pub length: u64,
+    /// The size of its blocks, which KEEP-BYTES limits.
+    pub bytes: u64,
+    pub last_id: EntryId,
+    pub groups_count: u64,
+    pub retention: Retention,
+}
+
+/// A group in a list of groups.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GroupStatus {
+    pub info: GroupInfo,
+    pub policy: Option<Policy>,
+    /// The length of the dead-letter stream.
+    pub dead_letters_count: u64,
+    /// Whether the dead-letter key is a string, so that the group can't give entries up.
+    pub is_dead_letter_blocked: bool,
 }

@@ -27,6 +27,7 @@ impl<E> Reply<E> {
                 let all = streams.iter().flat_map(|(_, deliveries)| deliveries);
                 all.map(|delivery| &delivery.entry).for_each(visit);
             }
+            Self::Fetched { entries, .. } => entries.iter().map(|it| &it.entry).for_each(visit),
             Self::Stream(info) => info.first.iter().chain(&info.last).for_each(visit),
             Self::StreamFull(info) => info.entries.iter().for_each(visit),
             Self::Transaction(replies) => replies.iter().for_each(|reply| reply.each_entry(visit)),
@@ -45,11 +46,16 @@ impl<E> Reply<E> {
             | Self::Added(_)
             | Self::Type(_)
             | Self::Policy(None)
+            | Self::Redriven(_)
             | Self::Entries(_)
             | Self::Stream(_) => 0,
             Self::Ids(ids) => ids.len() * ITEM_BYTES,
             Self::Watched(numbers) => numbers.len() * ITEM_BYTES,
             Self::Deleted(done) => done.len(),
+            Self::Settled(results) => results.len(),
+            Self::Fetched { entries, .. } => entries.len() * ITEM_BYTES,
+            Self::StreamPage(page) => named_items(page.items.iter().map(|it| &it.key)),
+            Self::GroupPage(page) => named_items(page.items.iter().map(|it| &it.info.name)),
             Self::AutoClaimed { claimed, deleted, .. } => {
                 let ids = if let Claimed::Ids(ids) = claimed { ids.len() } else { 0 };
                 (ids + deleted.len()) * ITEM_BYTES

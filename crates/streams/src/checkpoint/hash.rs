@@ -208,6 +208,10 @@ impl Hasher {
             if pending.entry_deleted {
                 to.put_number(NO_CONSUMER - 1);
             }
+            if let Some(token) = pending.token {
+                to.put_number(NO_CONSUMER - 2);
+                to.put_number(token.get());
+            }
             to.put_number(pending.delivered_ms);
             to.put_number(pending.deliveries);
             self.drain();

@@ -22,15 +22,17 @@
 //!   dead letter   greatest number of deliveries | key
 //! consumer chunk  1 | count | consumer ...
 //!   consumer      number | name | seen ms | active ms?
-//! pending chunk   1 or 2 | count | pending ...
-//!   pending       ms − previous | seq (− previous where ms is the same) | in 2: flags u8
+//! pending chunk   1 to 3 | count | pending ...
+//!   pending       ms − previous | seq (− previous where ms is the same) | from 2 on: flags u8
 //!                 | consumer, or turn if released | delivered ms | deliveries
+//!                 | in 3: the number in its token, or 0
 //!   flags         1: the entry was deleted; 2: XNACK released it. Version 1 has neither
 //! expiry          1 | the last millisecond
 //! watch           1 | number
 //! session         1 | incarnation count | random u64 LE | last sequence | count | kept reply ...
 //! ```
 
+use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use base::{EntryId, Incarnation};
@@ -65,6 +67,9 @@ const VERSION_CHUNKED: u8 = 2;
 const VERSION_POLICY: u8 = 3;
 /// The version of a pending chunk in which an entry has a flag.
 const VERSION_FLAGS: u8 = 2;
+
+/// The version of a pending chunk in which an entry has a token. It has flags, too.
+const VERSION_TOKENS: u8 = 3;
 
 /// The properties of the state as a whole.
 pub(crate) struct Header {
@@ -370,14 +375,19 @@ fn flags_of(pending: &Pending) -> u8 {
 }
 
 pub(crate) fn put_pending_chunk(chunk: &[(EntryId, Pending)]) -> Bytes {
-    let has_flags = chunk.iter().any(|(_, pending)| flags_of(pending) != 0);
-    let mut to = vec![if has_flags { VERSION_FLAGS } else { VERSION }];
+    let needed = |(_, pending): &(EntryId, Pending)| match (pending.token, flags_of(pending)) {
+        (Some(_), _) => VERSION_TOKENS,
+        (None, 0) => VERSION,
+        (None, _) => VERSION_FLAGS,
+    };
+    let version = chunk.iter().map(needed).max().unwrap_or(VERSION);
+    let mut to = vec![version];
     let mut previous = EntryId::MIN;
     to.put_list(chunk, |to, (id, pending)| {
         let ms = id.ms - previous.ms;
         to.put_number(ms);
         to.put_number(if ms == 0 { id.seq - previous.seq } else { id.seq });
-        if has_flags {
+        if version >= VERSION_FLAGS {
             to.put_u8(flags_of(pending));
         }
         to.put_number(match pending.owner {
@@ -386,14 +396,17 @@ pub(crate) fn put_pending_chunk(chunk: &[(EntryId, Pending)]) -> Bytes {
         });
         to.put_number(pending.delivered_ms);
         to.put_number(pending.deliveries);
+        if version >= VERSION_TOKENS {
+            to.put_number(pending.token.map_or(0, NonZeroU64::get));
+        }
         previous = *id;
     });
     Bytes::from(to)
 }
 
 pub(crate) fn read_pending_chunk(value: &Bytes) -> Result<Vec<(EntryId, Pending)>, Fault> {
-    let version = value.first().copied().filter(|version| *version == VERSION_FLAGS);
-    Reader::decode(value, "pending chunk", version.unwrap_or(VERSION), |from| {
+    let version = version_of(value, VERSION_TOKENS);
+    Reader::decode(value, "pending chunk", version, |from| {
         let mut previous = EntryId::MIN;
         let items = from.list(|from| {
             let (ms, seq) = (from.number()?, from.number()?);
@@ -401,7 +414,7 @@ pub(crate) fn read_pending_chunk(value: &Bytes) -> Result<Vec<(EntryId, Pending)
             let id = previous.ms.checked_add(ms).zip(base.checked_add(seq));
             let (ms, seq) = id.ok_or_else(|| from.damaged("id"))?;
             previous = EntryId { ms, seq };
-            let flags = if version.is_some() { from.u8()? } else { 0 };
+            let flags = if version >= VERSION_FLAGS { from.u8()? } else { 0 };
             if flags > DELETED + RELEASED {
                 return Err(from.damaged("flags of a pending entry"));
             }
@@ -414,6 +427,7 @@ pub(crate) fn read_pending_chunk(value: &Bytes) -> Result<Vec<(EntryId, Pending)
                 delivered_ms: from.number()?,
                 deliveries: from.number()?,
                 entry_deleted: flags & DELETED != 0,
+                token: NonZeroU64::new(if version >= VERSION_TOKENS { from.number()? } else { 0 }),
             };
             Ok((previous, pending))
         })?;

@@ -8,9 +8,12 @@ use bytes::Bytes;
 use crate::api::command::Add;
 use crate::api::error::{Fault, Stop};
 use crate::api::event::Event;
-use crate::api::limits::DELIVERIES_MAX;
+use crate::api::limits::{DELIVERIES_MAX, REDRIVE_ENTRIES_MAX};
+use crate::api::policy::{RedriveRange, Redriven};
 use crate::api::reply::{Deleted, Reply};
 use crate::data::block::Blocks;
+use crate::data::budget::ReadBudget;
+use crate::data::range::RangeRead;
 use crate::data::stream::Stream;
 
 use super::context::{ApplyContext, Outcome};
@@ -20,30 +23,31 @@ const STORY: [&str; 6] =
     ["weir-stream", "weir-id", "weir-group", "weir-consumer", "weir-deliveries", "weir-reason"];
 
 /// Why a group gave up an entry.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Reason {
     /// It was delivered as often as the policy allows.
     Deliveries,
-    /// XNACK FATAL.
-    Rejected,
+    /// Its consumer rejected it, with an explanation that may be empty.
+    Rejected(Bytes),
 }
 
 impl Reason {
     /// The reason that a delivery count shows.
     pub(super) fn of(deliveries: u64) -> Self {
-        if deliveries == DELIVERIES_MAX { Self::Rejected } else { Self::Deliveries }
+        if deliveries == DELIVERIES_MAX { Self::Rejected(Bytes::new()) } else { Self::Deliveries }
     }
 
-    fn text(self) -> &'static str {
+    fn text(&self) -> Bytes {
         match self {
-            Self::Deliveries => "max-deliveries",
-            Self::Rejected => "rejected",
+            Self::Deliveries => "max-deliveries".into(),
+            Self::Rejected(why) if why.is_empty() => "rejected".into(),
+            Self::Rejected(why) => [b"rejected: ", &why[..]].concat().into(),
         }
     }
 }
 
 /// A pending entry that a group gives up.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct GivenUp {
     pub(super) id: EntryId,
     pub(super) deliveries: u64,
@@ -85,7 +89,7 @@ impl ApplyContext<'_> {
                 name.clone(),
                 group.last_consumer_name(pending),
                 text(&entry.deliveries),
-                Bytes::from_static(entry.reason.text().as_bytes()),
+                entry.reason.text(),
             ];
             for (name, value) in STORY.into_iter().zip(story) {
                 fields.extend([Bytes::from_static(name.as_bytes()), value]);
@@ -116,21 +120,45 @@ impl ApplyContext<'_> {
     pub(super) fn redrive(&mut self, key: &Bytes, ids: &[EntryId], add_missing: bool) -> Outcome {
         let mut done = Vec::with_capacity(ids.len());
         for id in ids {
-            done.push(self.redrive_one(key, *id, add_missing)?);
+            done.push(self.redrive_one(key, *id, None, add_missing)?);
         }
         Ok(Reply::Deleted(done))
     }
 
+    pub(super) fn redrive_range(&mut self, range: &RedriveRange) -> Outcome {
+        let mut redriven = Redriven::default();
+        let Some(dead) = self.state.stream(&range.key) else {
+            return Ok(Reply::Redriven(redriven));
+        };
+        let end = range.end.min(dead.last_live_id());
+        let read = RangeRead::range(range.start, end, false, REDRIVE_ENTRIES_MAX);
+        for id in read.ids(dead, self.blocks, &mut ReadBudget::unbounded())? {
+            match self.redrive_one(&range.key, id, range.origin.as_ref(), range.add_missing) {
+                Ok(Deleted::Done) => redriven.done += 1,
+                Ok(Deleted::Missing) => {}
+                Ok(Deleted::Kept) | Err(Stop::Refused(_)) => redriven.kept += 1,
+                Err(fault) => return Err(fault),
+            }
+            redriven.rest = id.next().filter(|next| *next <= end).map(|next| (next, end));
+        }
+        Ok(Reply::Redriven(redriven))
+    }
+
+    /// A dead letter of another stream or group than `only` counts as missing.
     fn redrive_one(
         &mut self,
         key: &Bytes,
         id: EntryId,
+        only: Option<&(Bytes, Bytes)>,
         add_missing: bool,
     ) -> Result<Deleted, Stop> {
         let blocks = self.blocks;
         let Some(dead) = self.state.stream(key) else { return Ok(Deleted::Missing) };
         let Some(fields) = dead.fields(blocks, id)? else { return Ok(Deleted::Missing) };
         let Some(origin) = Origin::read(fields) else { return Ok(Deleted::Kept) };
+        if only.is_some_and(|(stream, group)| *stream != origin.stream || *group != origin.group) {
+            return Ok(Deleted::Missing);
+        }
         self.expire_key(&origin.stream);
         let stream = self.state.stream(&origin.stream);
         let Some(stream) = stream.filter(|stream| stream.groups.contains_key(&origin.group)) else {

@@ -98,7 +98,7 @@ impl ApplyContext<'_> {
         Ok(Reply::Count(dropped.unwrap_or(0)))
     }
 
-    fn group_of_key(&mut self, key: &Bytes, name: &Bytes) -> Result<&mut Group, Stop> {
+    pub(super) fn group_of_key(&mut self, key: &Bytes, name: &Bytes) -> Result<&mut Group, Stop> {
         let stream = self.state.stream_mut(key).ok_or(Refusal::GroupNeedsKey)?;
         stream.group_mut(name).ok_or_else(|| Refusal::no_group_for_key(key, name).into())
     }

@@ -29,9 +29,7 @@ impl ApplyContext<'_> {
         if key == to || (only_new && self.state.stream(to).is_some()) {
             return Ok(reply(false));
         }
-        let names_dead_letter = |group: &Group| {
-            group.policy.as_ref().is_some_and(|policy| policy.dead_letter.is_some())
-        };
+        let names_dead_letter = |group: &Group| group.dead_letter_key().is_some();
         let mut groups = self.state.stream(key).into_iter().flat_map(|it| it.groups.values());
         if base::slot_of(key) != base::slot_of(to) && groups.any(names_dead_letter) {
             return Err(Refusal::DeadLetterElsewhere.into());

@@ -1,6 +1,8 @@
 //! XNACK: pending entries are released, so that any consumer can claim them. A group with a policy
 //! delivers them again by itself, or gives them up after FATAL.
 
+use bytes::Bytes;
+
 use crate::api::command::{Nack, NackMode};
 use crate::api::error::{Fault, Refusal};
 use crate::api::event::Event;
@@ -52,7 +54,11 @@ impl ApplyContext<'_> {
             }
             if gives_up && nack.mode == NackMode::Fatal {
                 let deliveries = nack.deliveries.unwrap_or(before);
-                given_up.push(GivenUp { id: *id, deliveries, reason: Reason::Rejected });
+                given_up.push(GivenUp {
+                    id: *id,
+                    deliveries,
+                    reason: Reason::Rejected(Bytes::new()),
+                });
             }
             released += 1;
         }

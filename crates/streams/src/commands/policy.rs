@@ -3,9 +3,10 @@
 use base::EntryId;
 use bytes::Bytes;
 
+use crate::api::command::GroupStart;
 use crate::api::error::Refusal;
 use crate::api::event::Event;
-use crate::api::limits::UPKEEP_ENTRIES_MAX;
+use crate::api::limits::{NAME_BYTES_MAX, UPKEEP_ENTRIES_MAX};
 use crate::api::policy::{DeadLetter, Policy};
 use crate::api::reply::Reply;
 use crate::data::budget::BlockBudget;
@@ -24,12 +25,8 @@ impl ApplyContext<'_> {
     ) -> Outcome {
         let stream = self.state.stream_mut(key).ok_or(Refusal::GroupNeedsKey)?;
         let group = stream.group_mut(name).ok_or_else(|| Refusal::no_group_for_key(key, name))?;
-        let dead_letter = policy.and_then(|policy| policy.dead_letter.as_ref());
-        if dead_letter.is_some_and(|dead| dead.key == *key) {
-            return Err(Refusal::DeadLetterIsSource.into());
-        }
-        if dead_letter.is_some_and(|dead| base::slot_of(&dead.key) != base::slot_of(key)) {
-            return Err(Refusal::DeadLetterElsewhere.into());
+        if let Some(policy) = policy {
+            policy.check(key)?;
         }
         group.policy = policy.map(|policy| policy.compact().into());
         group.changed = true;
@@ -37,6 +34,23 @@ impl ApplyContext<'_> {
         self.state.update_upkeep(key);
         self.events.push(Event::PolicySet { key: key.clone(), group: name.clone() });
         Ok(Reply::Ok)
+    }
+
+    pub(super) fn group_ensure(
+        &mut self,
+        key: &Bytes,
+        name: &Bytes,
+        start: GroupStart,
+        policy: &Policy,
+    ) -> Outcome {
+        policy.check(key)?;
+        let group = self.state.stream(key).and_then(|stream| stream.groups.get(name));
+        if group.is_some_and(|group| group.policy.as_deref() == Some(policy)) {
+            return Ok(Reply::Count(0));
+        }
+        self.group_create(key, name, start, true, None)?;
+        self.set_policy(key, name, Some(policy))?;
+        Ok(Reply::Count(1))
     }
 
     /// Does what is due in a group, for up to [`UPKEEP_ENTRIES_MAX`] entries: gives back those of
@@ -75,6 +89,18 @@ impl ApplyContext<'_> {
 }
 
 impl Policy {
+    /// Checks the dead-letter stream for a group of the stream `key`.
+    fn check(&self, key: &Bytes) -> Result<(), Refusal> {
+        match self.dead_letter.as_ref().map(|dead| &dead.key) {
+            Some(dead) if dead.len() > NAME_BYTES_MAX => Err(Refusal::NameTooLong),
+            Some(dead) if dead == key => Err(Refusal::DeadLetterIsSource),
+            Some(dead) if base::slot_of(dead) != base::slot_of(key) => {
+                Err(Refusal::DeadLetterElsewhere)
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// A copy that doesn't share the memory of a whole batch.
     fn compact(&self) -> Self {
         let compact = |dead: &DeadLetter| DeadLetter {

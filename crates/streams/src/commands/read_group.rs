@@ -58,7 +58,7 @@ impl ApplyContext<'_> {
         })
     }
 
-    fn read_one(
+    pub(super) fn read_one(
         &mut self,
         read: &ReadGroup,
         key: &Bytes,

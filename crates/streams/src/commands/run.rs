@@ -52,6 +52,12 @@ impl ApplyContext<'_> {
             Command::Redrive { key, ids, add_missing } => self.redrive(key, ids, *add_missing),
             Command::GroupDue { key, group, ids } => self.group_due(key, group, ids),
             Command::Retain { key, retention, from } => self.retain(key, *retention, *from),
+            Command::RedriveRange(range) => self.redrive_range(range),
+            Command::GroupEnsure { key, group, start, policy } => {
+                self.group_ensure(key, group, *start, policy)
+            }
+            Command::Fetch(fetch) => self.fetch(fetch),
+            Command::Settle { key, group, settlements } => self.settle(key, group, settlements),
             Command::Claim(claim) => self.claim(claim),
             Command::AutoClaim(claim) => self.auto_claim(claim),
             Command::String(command) => self.run_on_strings(command),

@@ -2,6 +2,7 @@
 //! in which they can be claimed. The entries themselves are in the stream.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use base::EntryId;
@@ -39,13 +40,19 @@ pub(crate) struct Pending {
     /// Whether a read with CLAIM found that the stream no longer has the entry. It stays pending,
     /// but leaves the claim order.
     pub(crate) entry_deleted: bool,
+    /// The number in the valid token, if the last delivery had one.
+    pub(crate) token: Option<NonZeroU64>,
 }
 
 impl Pending {
     /// An entry that is pending for a consumer.
     pub(crate) fn of(consumer: ConsumerNumber, delivered_ms: u64, deliveries: u64) -> Self {
         let deliveries = deliveries.min(DELIVERIES_MAX);
-        Self { owner: Owner::Consumer(consumer), delivered_ms, deliveries, entry_deleted: false }
+        Self::new(Owner::Consumer(consumer), delivered_ms, deliveries)
+    }
+
+    fn new(owner: Owner, delivered_ms: u64, deliveries: u64) -> Self {
+        Self { owner, delivered_ms, deliveries, entry_deleted: false, token: None }
     }
 
     /// Whether a claim with this minimum idle time takes the entry. Released entries qualify at
@@ -213,7 +220,7 @@ impl Group {
     pub(crate) fn release(&mut self, id: EntryId, deliveries: u64) {
         let turn = self.claim_order.last_turn().map_or(0, |last| last.saturating_add(1));
         let (owner, delivered_ms) = (Owner::Released { turn }, 0);
-        self.set_pending(id, Pending { owner, delivered_ms, deliveries, entry_deleted: false });
+        self.set_pending(id, Pending::new(owner, delivered_ms, deliveries));
     }
 
     /// Releases an entry in a group with a policy, which delivers it again from `due_ms` on.
@@ -221,7 +228,7 @@ impl Group {
         let before = self.pending.get(&id).and_then(Pending::last_consumer);
         let (owner, delivered_ms) =
             (Owner::Released { turn: due_ms }, before.map_or(0, |number| number.0 + 1));
-        self.set_pending(id, Pending { owner, delivered_ms, deliveries, entry_deleted: false });
+        self.set_pending(id, Pending::new(owner, delivered_ms, deliveries));
     }
 
     /// The number of released entries.
@@ -229,6 +236,10 @@ impl Group {
         let named = self.consumers.iter().filter(|(number, _)| !self.leaving.contains(number));
         let owned: usize = named.map(|(_, consumer)| consumer.pending.len()).sum();
         (self.pending.len() - owned) as u64
+    }
+
+    pub(crate) fn dead_letter_key(&self) -> Option<&Bytes> {
+        Some(&self.policy.as_ref()?.dead_letter.as_ref()?.key)
     }
 
     /// The deadlines of the pending entries, if the group has a policy.

@@ -3,23 +3,26 @@
 use bytes::Bytes;
 
 use crate::api::command::{
-    Add, AddId, AutoClaim, Claim, Command, Delivered, GroupStart, Keep, Nack, NackMode, Producer,
-    References, Step, Transaction, Trim,
+    Add, AddId, AutoClaim, Claim, Command, Delivered, Keep, Nack, NackMode, Producer, References,
+    Step, Transaction, Trim,
 };
 use crate::api::error::Fault;
 
+use super::deliveries;
 use super::keys;
 use super::policies;
 use super::primitives::{Put, Reader};
 use super::query::{put_query, read_query};
-use super::reads::{put_tagged_read, read_group_read, read_limited_group_read};
+use super::reads::{
+    put_start, put_tagged_read, read_group_read, read_limited_group_read, read_start,
+};
 use super::strings;
 
 const VERSION: u8 = 1;
 
 /// The first byte of a command. A number is never reused; `keys` has those from 60 to 79,
-/// `policies` those from 100 on.
-mod tag {
+/// `policies` those from 100 on, `deliveries` those from 120 on.
+pub(super) mod tag {
     pub(super) const ADD: u8 = 1;
     pub(super) const TRIM: u8 = 2;
     pub(super) const DELETE: u8 = 3;
@@ -41,7 +44,7 @@ mod tag {
     pub(super) const ACK_DELETE: u8 = 42;
     pub(super) const NACK: u8 = 43;
     pub(super) const CONFIGURE: u8 = 44;
-    pub(super) const TRANSACTION: u8 = 67;
+    pub(crate) const TRANSACTION: u8 = 67;
     pub(super) const STRING: u8 = 80;
 }
 
@@ -147,6 +150,7 @@ fn put_deletion(to: &mut Vec<u8>, command: &Command) {
             to.put_list(keys, |to, key| to.put_bytes(key));
         }
         _ if policies::put_command_of_policies(to, command) => {}
+        _ if deliveries::put_command(to, command) => {}
         _ => keys::put_command(to, command),
     }
 }
@@ -229,6 +233,7 @@ fn read_further_command(tag: u8, from: &mut Reader) -> Result<Command, Fault> {
         tag::READ_GROUP_LIMITED => Command::ReadGroup(read_limited_group_read(from)?),
         tag::TRANSACTION => Command::Transaction(read_transaction(from)?),
         tag::STRING => Command::String(strings::read_command(from)?),
+        tag @ 120.. => return deliveries::read_command(tag, from),
         tag @ ..100 => return keys::read_command(tag, from),
         tag => return policies::read_command_of_policies(tag, from),
     })
@@ -336,24 +341,6 @@ fn read_trim(from: &mut Reader) -> Result<Trim, Fault> {
         _ => return Err(from.damaged("unknown trim")),
     };
     Ok(Trim { keep, approximate: from.bool()?, limit: from.option(Reader::number)?, references })
-}
-
-fn put_start(to: &mut Vec<u8>, start: GroupStart) {
-    match start {
-        GroupStart::Last => to.put_u8(1),
-        GroupStart::After(id) => {
-            to.put_u8(2);
-            to.put_id(id);
-        }
-    }
-}
-
-fn read_start(from: &mut Reader) -> Result<GroupStart, Fault> {
-    match from.u8()? {
-        1 => Ok(GroupStart::Last),
-        2 => Ok(GroupStart::After(from.id()?)),
-        _ => Err(from.damaged("unknown start")),
-    }
 }
 
 pub(super) fn put_nack(to: &mut Vec<u8>, nack: &Nack) {

@@ -3,12 +3,11 @@
 
 use crate::api::command::Command;
 use crate::api::error::Fault;
-use crate::api::limits::POLICY_STEPS_MAX;
-use crate::api::policy::{DeadLetter, Policy, Retention};
 use crate::api::query::Query;
 use crate::api::reply::Reply;
 
-use super::command::{put_add, put_nack, read_command};
+use super::command::{put_add, put_nack, read_command, tag::TRANSACTION};
+use super::policy_values::{put_policy, put_retention, read_policy, read_retention};
 use super::primitives::{Put, Reader};
 
 /// The first byte of a command. A number is never reused.
@@ -121,10 +120,10 @@ pub(super) fn read_command_of_policies(tag: u8, from: &mut Reader) -> Result<Com
     })
 }
 
-/// A command inside another one, which must not be one of this file: the input must not decide how
-/// deep the recursion goes.
+/// A command inside another one, which must contain none itself: the input must not decide how deep
+/// the recursion goes.
 fn read_inner(from: &mut Reader) -> Result<Command, Fault> {
-    if from.peek().is_none_or(|tag| tag >= command_tag::ADD_IF_LAST) {
+    if from.peek().is_none_or(|tag| tag >= TRANSACTION) {
         return Err(from.damaged("nested command"));
     }
     read_command(from)
@@ -157,39 +156,4 @@ pub(super) fn read_reply_of_policies<E>(tag: u8, from: &mut Reader) -> Result<Re
         POLICY => Ok(Reply::Policy(from.option(read_policy)?.map(Box::new))),
         _ => Err(from.damaged("unknown reply")),
     }
-}
-
-pub(crate) fn put_policy(to: &mut Vec<u8>, policy: &Policy) {
-    to.put_option(policy.ack_wait_ms, Put::put_number);
-    to.put_list(&policy.backoff_ms, |to, step_ms| to.put_number(*step_ms));
-    to.put_option(policy.dead_letter.as_ref(), |to, dead_letter| {
-        to.put_number(dead_letter.deliveries_max);
-        to.put_bytes(&dead_letter.key);
-    });
-    to.put_bool(policy.protect);
-}
-
-pub(crate) fn read_policy(from: &mut Reader) -> Result<Policy, Fault> {
-    let policy = Policy {
-        ack_wait_ms: from.option(Reader::number)?,
-        backoff_ms: from.list(Reader::number)?,
-        dead_letter: from
-            .option(|from| Ok(DeadLetter { deliveries_max: from.number()?, key: from.bytes()? }))?,
-        protect: from.bool()?,
-    };
-    match policy.backoff_ms.len() > POLICY_STEPS_MAX {
-        true => Err(from.damaged("steps of a policy")),
-        false => Ok(policy),
-    }
-}
-
-pub(crate) fn put_retention(to: &mut Vec<u8>, retention: Retention) {
-    for limit in [retention.age_ms, retention.bytes, retention.entries] {
-        to.put_option(limit, Put::put_number);
-    }
-}
-
-pub(crate) fn read_retention(from: &mut Reader) -> Result<Retention, Fault> {
-    let mut limit = || from.option(Reader::number);
-    Ok(Retention { age_ms: limit()?, bytes: limit()?, entries: limit()? })
 }

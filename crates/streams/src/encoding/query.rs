@@ -34,6 +34,8 @@ mod tag {
     pub(super) const LAST_IDS: u8 = 80;
     pub(super) const STRING: u8 = 81;
     pub(super) const STRINGS: u8 = 82;
+    pub(super) const STREAM_PAGE: u8 = 83;
+    pub(super) const GROUP_PAGE: u8 = 84;
     pub(super) const READ_LIMITED: u8 = 40;
     pub(super) const WOULD_DELIVER_LIMITED: u8 = 41;
 }
@@ -105,6 +107,14 @@ pub(super) fn put_query(to: &mut Vec<u8>, query: &Query) {
         Query::WouldDeliver(read) => {
             put_tagged_read(to, read, tag::WOULD_DELIVER, tag::WOULD_DELIVER_LIMITED);
         }
+        Query::StreamPage { prefix, from, count } => {
+            to.put_tagged(tag::STREAM_PAGE, &[prefix, from]);
+            to.put_number(*count);
+        }
+        Query::GroupPage { key, from, count } => {
+            to.put_tagged(tag::GROUP_PAGE, &[key, from]);
+            to.put_number(*count);
+        }
         _ if policies::put_query_of_policies(to, query) => {}
         _ => keys::put_query(to, query),
     }
@@ -161,6 +171,12 @@ pub(super) fn read_query(from: &mut Reader) -> Result<Query, Fault> {
             Query::String { key: from.bytes()?, attribute: from.choice(&STRING_ATTRIBUTES)? }
         }
         tag::STRINGS => Query::Strings { keys: from.list(Reader::bytes)? },
+        tag::STREAM_PAGE => {
+            Query::StreamPage { prefix: from.bytes()?, from: from.bytes()?, count: from.number()? }
+        }
+        tag::GROUP_PAGE => {
+            Query::GroupPage { key: from.bytes()?, from: from.bytes()?, count: from.number()? }
+        }
         tag @ ..100 => return keys::read_query(tag, from),
         tag => return policies::read_query_of_policies(tag, from),
     })

@@ -1,5 +1,6 @@
 //! The arguments of reads, as commands and queries encode them.
 
+use crate::api::command::GroupStart;
 use crate::api::error::Fault;
 use crate::api::read::{ReadFrom, ReadGroup, ReadLimits};
 
@@ -71,4 +72,23 @@ pub(super) fn read_group_read(from: &mut Reader) -> Result<ReadGroup, Fault> {
             Ok((key, wanted))
         })?,
     })
+}
+
+/// Writes where a group begins to read.
+pub(super) fn put_start(to: &mut Vec<u8>, start: GroupStart) {
+    match start {
+        GroupStart::Last => to.put_u8(1),
+        GroupStart::After(id) => {
+            to.put_u8(2);
+            to.put_id(id);
+        }
+    }
+}
+
+pub(super) fn read_start(from: &mut Reader) -> Result<GroupStart, Fault> {
+    match from.u8()? {
+        1 => Ok(GroupStart::Last),
+        2 => Ok(GroupStart::After(from.id()?)),
+        _ => Err(from.damaged("unknown start")),
+    }
 }

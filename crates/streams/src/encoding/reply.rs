@@ -12,6 +12,7 @@ use crate::api::reply::{
     Reply, StreamFullInfo, StreamInfo, StreamSummary,
 };
 
+use super::delivery_replies;
 use super::keys;
 use super::policies;
 use super::primitives::{Put, Reader};
@@ -255,6 +256,7 @@ fn put_description<E: EncodedEntry>(to: &mut Vec<u8>, reply: &Reply<E>) {
             put_refusal(to, refusal);
         }
         _ if policies::put_reply_of_policies(to, reply) => {}
+        _ if delivery_replies::put_reply(to, reply) => {}
         _ => keys::put_reply(to, reply),
     }
 }
@@ -341,6 +343,7 @@ fn read_nested<E: EncodedEntry>(tag: u8, from: &mut Reader) -> Result<Reply<E>, 
             let reply = read_inner(from, &[tag::TRANSACTION, tag::RESOLVED])?;
             Ok(Reply::Resolved(Box::new(reply)))
         }
+        tag @ 120.. => delivery_replies::read_reply(tag, from),
         tag @ ..100 => keys::read_reply(tag, from),
         tag => policies::read_reply_of_policies(tag, from),
     }
@@ -434,7 +437,7 @@ fn read_idempotence(from: &mut Reader) -> Result<IdempotenceInfo, Fault> {
     })
 }
 
-fn put_group(to: &mut Vec<u8>, group: &GroupInfo, extended: bool) {
+pub(super) fn put_group(to: &mut Vec<u8>, group: &GroupInfo, extended: bool) {
     to.put_bytes(&group.name);
     to.put_number(group.consumers_count);
     to.put_number(group.pending_count);
@@ -447,7 +450,7 @@ fn put_group(to: &mut Vec<u8>, group: &GroupInfo, extended: bool) {
     }
 }
 
-fn read_group(from: &mut Reader, extended: bool) -> Result<GroupInfo, Fault> {
+pub(super) fn read_group(from: &mut Reader, extended: bool) -> Result<GroupInfo, Fault> {
     Ok(GroupInfo {
         name: from.bytes()?,
         consumers_count: from.number()?,

@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 
+use crate::api::delivery::Fetched;
 use crate::api::error::Fault;
 use crate::api::reply::{Claimed, Delivery, Entry, EntryRef, Reply, StreamFullInfo, StreamInfo};
 use crate::data::block::Blocks;
@@ -24,8 +25,7 @@ pub(crate) fn resolve(
         Reply::Entries(entries) => Reply::Entries(existing(entries)?),
         Reply::Streams(streams) => Reply::Streams(by_stream(streams, |entry| finder.entry(entry))?),
         Reply::Deliveries(streams) => Reply::Deliveries(by_stream(streams, |delivery| {
-            let Delivery { entry, previous } = delivery;
-            Ok(Delivery { entry: finder.entry(entry)?, previous })
+            Ok(Delivery { entry: finder.entry(delivery.entry)?, previous: delivery.previous })
         })?),
         Reply::AutoClaimed { next, claimed, deleted } => {
             let claimed = match claimed {
@@ -47,6 +47,13 @@ pub(crate) fn resolve(
             let entries = existing(entries)?;
             Reply::StreamFull(Box::new(StreamFullInfo { summary, entries, groups }))
         }
+        Reply::Fetched { entries, ack_wait_ms } => {
+            Reply::Fetched { entries: fetched(&mut finder, entries)?, ack_wait_ms }
+        }
+        Reply::Settled(results) => Reply::Settled(results),
+        Reply::Redriven(redriven) => Reply::Redriven(redriven),
+        Reply::StreamPage(page) => Reply::StreamPage(page),
+        Reply::GroupPage(page) => Reply::GroupPage(page),
         Reply::Ok => Reply::Ok,
         Reply::Nil => Reply::Nil,
         Reply::Count(count) => Reply::Count(count),
@@ -73,6 +80,16 @@ pub(crate) fn resolve(
         Reply::Scanned { next, keys } => Reply::Scanned { next, keys },
         Reply::Refused(refusal) => Reply::Refused(refusal),
     })
+}
+
+fn fetched(
+    finder: &mut Finder<'_>,
+    entries: Vec<Fetched<EntryRef>>,
+) -> Result<Vec<Fetched<Entry>>, Fault> {
+    let one = |Fetched { entry, number, deliveries }| {
+        Ok(Fetched { entry: finder.entry(entry)?, number, deliveries })
+    };
+    entries.into_iter().map(one).collect()
 }
 
 fn by_stream<T, U>(

@@ -15,6 +15,7 @@ use crate::data::deadlines::Fate;
 use crate::data::group::Group;
 use crate::data::stream::Stream;
 use crate::shard::state::State;
+use crate::shard::view::View;
 
 /// The most streams that one search examines.
 const STREAMS_MAX: usize = 1000;
@@ -47,7 +48,7 @@ impl State {
         for number in self.upkeep.range(behind).chain(before).take(STREAMS_MAX) {
             position.0 = Some(*number);
             let Some(stream) = self.streams.get(number) else { continue };
-            let commands = stream.upkeep(blocks, now_ms, &mut entries_left)?;
+            let commands = stream.upkeep(blocks, self.at(now_ms), &mut entries_left)?;
             if !commands.is_empty() || entries_left == 0 {
                 return Ok(commands);
             }
@@ -60,15 +61,15 @@ impl Stream {
     fn upkeep(
         &self,
         blocks: &dyn Blocks,
-        now_ms: u64,
+        view: View<'_>,
         entries_left: &mut usize,
     ) -> Result<Vec<Command>, Fault> {
         let (key, retention) = (self.key.clone(), self.retention);
-        let cut = self.retention_cut(now_ms);
+        let cut = self.retention_cut(view.now_ms());
         let mut commands: Vec<Command> =
             cut.map(|from| Command::Retain { key, retention, from }).into_iter().collect();
         for (name, group) in &self.groups {
-            let ids = self.due_in(blocks, group, now_ms, entries_left)?;
+            let ids = self.due_in(blocks, group, view, entries_left)?;
             if !ids.is_empty() || !group.leaving.is_empty() {
                 let (key, group) = (self.key.clone(), name.clone());
                 commands.push(Command::GroupDue { key, group, ids });
@@ -83,12 +84,14 @@ impl Stream {
         &self,
         blocks: &dyn Blocks,
         group: &Group,
-        now_ms: u64,
+        view: View<'_>,
         entries_left: &mut usize,
     ) -> Result<Vec<EntryId>, Fault> {
         let Some(deadlines) = group.deadlines() else { return Ok(Vec::new()) };
+        let now_ms = view.now_ms();
+        let given_up_max = if view.is_dead_letter_blocked(group) { 0 } else { GIVEN_UP_MAX };
         let mut ids: Vec<EntryId> =
-            deadlines.due(Fate::GiveUp, now_ms).take(GIVEN_UP_MAX).collect();
+            deadlines.due(Fate::GiveUp, now_ms).take(given_up_max).collect();
         for id in deadlines.due(Fate::DeliverAgain, now_ms).take(*entries_left) {
             *entries_left -= 1;
             if ids.len() < GIVEN_UP_MAX && !self.still_contains(blocks, id)? {

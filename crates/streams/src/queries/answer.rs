@@ -15,7 +15,7 @@ use crate::data::range::RangeRead;
 use crate::data::stream::Stream;
 use crate::shard::view::View;
 
-use super::{info, keys, pending, string};
+use super::{info, keys, pages, pending, string};
 
 /// Answers a query from a view of the state.
 pub(crate) fn answer(view: View<'_>, blocks: &dyn Blocks, query: &Query) -> Outcome {
@@ -53,6 +53,10 @@ pub(crate) fn answer(view: View<'_>, blocks: &dyn Blocks, query: &Query) -> Outc
         Query::Groups { key } => info::groups(stream_of(key)?, blocks)?,
         Query::Consumers { key, group } => info::consumers(view, stream_of(key)?, key, group)?,
         Query::Policy { key, group } => info::policy(view, key, group)?,
+        Query::StreamPage { prefix, from, count } => pages::streams(view, prefix, from, *count),
+        Query::GroupPage { key, from, count } => {
+            pages::groups(view, stream_of(key)?, blocks, from, *count)?
+        }
         Query::Exists { keys } => {
             Reply::Count(keys.iter().filter(|key| view.has(key)).count() as u64)
         }

@@ -154,7 +154,12 @@ fn by_name(group: &Group) -> impl Iterator<Item = &Consumer> {
     group.names.values().filter_map(|number| group.consumers.get(number))
 }
 
-fn group_info(stream: &Stream, unread: &UnreadCounts, name: &Bytes, group: &Group) -> GroupInfo {
+pub(super) fn group_info(
+    stream: &Stream,
+    unread: &UnreadCounts,
+    name: &Bytes,
+    group: &Group,
+) -> GroupInfo {
     let lag = stream.lag(group);
     GroupInfo {
         name: name.clone(),

@@ -31,6 +31,7 @@ pub struct State {
     pub(crate) expiring: BTreeSet<(u64, StreamNumber)>,
     /// The streams with something that falls due without a command. May name others.
     pub(crate) upkeep: BTreeSet<StreamNumber>,
+    /// The next number for a stream, a watched key or a token. None is used twice.
     pub(crate) stream_next: u64,
     /// The charges of all strings, derived from `streams`.
     pub(crate) strings_bytes: usize,

@@ -1,12 +1,14 @@
 //! The state at a given time: keys that have expired by then are invisible, whether or not a
 //! command has removed them. Every query reads the state through such a view.
 
+use std::ops::Bound::{Included, Unbounded};
+
 use bytes::Bytes;
 
 use crate::api::error::Refusal;
 use crate::api::id::StreamNumber;
 use crate::api::settings::ShardSettings;
-use crate::data::group::Consumer;
+use crate::data::group::{Consumer, Group};
 use crate::data::stream::Stream;
 
 use super::state::State;
@@ -78,6 +80,22 @@ impl<'a> View<'a> {
             .iter()
             .filter(|(_, number)| self.number(**number).is_some())
             .map(|(k, _)| k)
+    }
+
+    /// The streams whose keys have a prefix, in byte order from the key `from` on. Leaves out strings.
+    pub(crate) fn streams_by_key(
+        &self,
+        prefix: &[u8],
+        from: &[u8],
+    ) -> impl Iterator<Item = &'a Stream> {
+        let names = self.state.names.range::<[u8], _>((Included(from.max(prefix)), Unbounded));
+        let names = names.take_while(move |(key, _)| key.starts_with(prefix));
+        names.filter_map(|(_, number)| self.number(*number)).filter(|it| it.string.is_none())
+    }
+
+    /// Whether the dead-letter key of a group is a string, so that the group can't give entries up.
+    pub(crate) fn is_dead_letter_blocked(&self, group: &Group) -> bool {
+        group.dead_letter_key().is_some_and(|key| self.is_string(key))
     }
 
     /// The streams from a SCAN position on, with their positions.

@@ -135,7 +135,7 @@ fn a_decoded_batch_consists_of_slices_of_its_bytes() {
 }
 
 /// The checkpoints that must stay readable.
-const CHECKPOINTS: [&str; 8] = [
+const CHECKPOINTS: [&str; 9] = [
     "checkpoint.txt",
     // Version 1 of groups, which contains their consumers.
     "checkpoint_consumers_inside.txt",
@@ -145,6 +145,7 @@ const CHECKPOINTS: [&str; 8] = [
     "checkpoint_settings.txt",
     "checkpoint_policies.txt",
     "checkpoint_strings.txt",
+    "checkpoint_tokens.txt",
 ];
 
 #[test]
@@ -156,6 +157,7 @@ fn checkpoints() {
     check_checkpoint("checkpoint_settings.txt", samples::keys::configured());
     check_checkpoint("checkpoint_policies.txt", samples::policies::state());
     check_checkpoint("checkpoint_strings.txt", samples::strings::state());
+    check_checkpoint("checkpoint_tokens.txt", samples::deliveries::state());
 }
 
 fn check_checkpoint(name: &str, mut state: State) {
@@ -234,4 +236,11 @@ fn damaged_checkpoints(name: &str) {
     for cut in 0..header.len() {
         assert!(State::load(&header[..cut], parts.clone()).is_err());
     }
+}
+
+#[test]
+fn the_input_does_not_decide_how_deep_commands_nest() {
+    // IFLAST 0-0 around a transaction whose only step is a command.
+    let nested = [100, 0, 0, 67, 0, 1, 1].repeat(100_000);
+    assert!(Command::decode(&[vec![1], nested].concat().into()).is_err());
 }

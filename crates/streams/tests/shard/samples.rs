@@ -1,5 +1,6 @@
 //! Samples of every type that is encoded.
 
+pub(crate) mod deliveries;
 pub(crate) mod keys;
 pub(crate) mod policies;
 pub(crate) mod strings;
@@ -46,7 +47,8 @@ fn add_once(name: Bytes, id: Bytes) -> Command {
 }
 
 pub(crate) fn commands() -> Vec<Command> {
-    [commands_of_batches(), policies::commands(), strings::commands()].concat()
+    [commands_of_batches(), policies::commands(), strings::commands(), deliveries::commands()]
+        .concat()
 }
 
 /// The commands in the golden batches, which must not change.
@@ -224,7 +226,8 @@ pub(crate) fn queries() -> Vec<Query> {
         },
         Query::WouldDeliver(claiming),
     ];
-    [first, keys::queries(), policies::queries(), strings::queries()].concat()
+    [first, keys::queries(), policies::queries(), strings::queries(), deliveries::queries()]
+        .concat()
 }
 
 pub(crate) fn entry_refs() -> Vec<EntryRef> {
@@ -390,6 +393,7 @@ pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
     replies.extend(extended_descriptions(entries));
     replies.extend(policies::replies());
     replies.extend(strings::replies());
+    replies.extend(deliveries::replies(entries));
     replies
 }
 

@@ -1,6 +1,7 @@
 //! Script lines to commands and queries, and replies to lines. The syntax is lenient: scripts test
 //! the state machine, not the parsing of arguments.
 
+mod deliveries;
 mod policies;
 
 use std::collections::VecDeque;
@@ -16,13 +17,19 @@ use streams::command::{
 use streams::error::Refusal;
 use streams::query::{After, KeyAttribute, Query};
 use streams::reply::{
-    Claimed, Delivery, Entry, GroupInfo, IdempotenceInfo, PendingDetail, PreviousDelivery, Reply,
-    StreamFullInfo, StreamSummary,
+    Claimed, Delivery, Entry, GroupInfo, IdempotenceInfo, PendingDetail, PendingSummary,
+    PreviousDelivery, Reply, StreamFullInfo, StreamSummary,
 };
 
 pub(crate) enum Request {
     Command(Command),
     Query(Query),
+}
+
+/// The command in a line.
+pub(crate) fn command(line: &str) -> Command {
+    let Request::Command(command) = Words::new(line).request() else { panic!("a query: {line}") };
+    command
 }
 
 pub(crate) struct Words(VecDeque<String>);
@@ -142,6 +149,8 @@ impl Words {
                 Some(last_id) => Command::AddIfLast { last_id, add: self.add(key) },
                 None => Command::Add(self.add(key)),
             },
+            "fetch" | "settle" | "ensure" | "redrive" => self.delivery_command(name, key),
+            "incr" => Command::String(streams::string::StringCommand::Increment { key, by: 1 }),
             "xretain" => self.retention(key),
             "xredrive" => {
                 let add_missing = self.take("addmissing");
@@ -531,12 +540,7 @@ pub(crate) fn shown(reply: &Reply<Entry>) -> String {
             };
             format!("next {next} claimed {claimed} deleted {}", list(deleted, EntryId::to_string))
         }
-        Reply::PendingSummary(summary) => {
-            let range = summary.range.map(|(first, last)| format!("{first} to {last}"));
-            let consumers =
-                list(&summary.consumers, |(name, count)| format!("{} {count}", text(name)));
-            format!("{} pending, {}, {consumers}", summary.total, or_nil(range))
-        }
+        Reply::PendingSummary(summary) => pending_summary(summary),
         Reply::Pending(pending) => list(pending, |one| {
             let consumer = text(&one.consumer);
             let idle = or_nil(one.idle_ms);
@@ -565,6 +569,11 @@ pub(crate) fn shown(reply: &Reply<Entry>) -> String {
             format!("({})", all.join(" | "))
         }
         Reply::Resolved(reply) => format!("resolved {}", shown(reply)),
+        Reply::Fetched { .. }
+        | Reply::Settled(_)
+        | Reply::Redriven(_)
+        | Reply::StreamPage(_)
+        | Reply::GroupPage(_) => deliveries::shown(reply),
         Reply::NoKey => "no key".to_owned(),
         Reply::Signed(number) => number.to_string(),
         Reply::Text(found) => text(found),
@@ -572,6 +581,12 @@ pub(crate) fn shown(reply: &Reply<Entry>) -> String {
         Reply::Scanned { next, keys } => format!("next {next} {}", list(keys, text)),
         Reply::Refused(refusal) => format!("refused: {}", refused(refusal)),
     }
+}
+
+fn pending_summary(summary: &PendingSummary) -> String {
+    let range = summary.range.map(|(first, last)| format!("{first} to {last}"));
+    let consumers = list(&summary.consumers, |(name, count)| format!("{} {count}", text(name)));
+    format!("{} pending, {}, {consumers}", summary.total, or_nil(range))
 }
 
 fn refused(refusal: &Refusal) -> String {

@@ -10,15 +10,10 @@ use streams::reply::{Entry, Reply};
 use streams::string::StringCommand;
 
 use super::samples;
-use super::script::{Request, Words};
+use super::script::command;
 use super::stored::Stored;
 
 const FULL: Reply<Entry> = Reply::Refused(Refusal::String(StringRefusal::Full));
-
-fn command(line: &str) -> Command {
-    let Request::Command(command) = Words::new(line).request() else { panic!("{line}") };
-    command
-}
 
 fn append(shard: &mut Stored, key: &str, bytes: usize) -> Reply<Entry> {
     let (key, suffix) = (Bytes::from(key.to_owned()), vec![b'v'; bytes].into());

@@ -45,6 +45,7 @@ fn may_return_entries(command: &Command) -> bool {
     match command {
         Command::String(command) => command.returns_value(),
         Command::ReadGroup(_)
+        | Command::Fetch(_)
         | Command::Claim(_)
         | Command::AutoClaim(_)
         | Command::Transaction(_) => true,

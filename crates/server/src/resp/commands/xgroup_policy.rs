@@ -4,11 +4,11 @@
 use bytes::Bytes;
 use streams::command::Command;
 use streams::limits::{POLICY_DELIVERIES_MAX, POLICY_MS_MAX, POLICY_STEPS_MAX};
-use streams::policy::{DeadLetter, Policy};
+use streams::policy::{DeadLetter, Policy, RedriveRange};
 use streams::query::Query;
 
 use super::xdelex::counted;
-use crate::resp::protocol::arguments::{Args, ids, integer, is_word};
+use crate::resp::protocol::arguments::{Args, ids, integer, interval_end, interval_start, is_word};
 use crate::resp::protocol::error::SyntaxError;
 use crate::resp::spec::{Doc, Group, ONLY_WEIR};
 
@@ -49,6 +49,18 @@ pub(crate) fn redrive(args: Args<'_>) -> Result<Command, SyntaxError> {
         [option, rest @ ..] if is_word(option, "ADDMISSING") => (true, rest),
         rest => (false, rest),
     };
+    if let [option, start, end] = rest
+        && is_word(option, "RANGE")
+    {
+        let (key, start, end) = (args[2].clone(), interval_start(start)?, interval_end(end)?);
+        return Ok(Command::RedriveRange(RedriveRange {
+            key,
+            start,
+            end,
+            origin: None,
+            add_missing,
+        }));
+    }
     let [option, count, list @ ..] = rest else { return Err(SyntaxError::Syntax) };
     let (found, behind) = counted(count, list)?;
     if !is_word(option, "IDS") || !behind.is_empty() {

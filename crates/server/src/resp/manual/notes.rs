@@ -133,7 +133,7 @@ static NOTES: &[(&str, &str, &str)] = &[
     ("XGROUP DELCONSUMER", "<key> <group> <consumer>", ""),
     ("XGROUP DESTROY", "<key> <group>", ""),
     ("XGROUP GETPOLICY", "<key> <group>", ""),
-    ("XGROUP REDRIVE", "<dead-letter-key> [ADDMISSING] IDS <numids> <id> [<id> ...]", ""),
+    ("XGROUP REDRIVE", "<dead-letter-key> [ADDMISSING] IDS <numids> <id> [<id> ...] | RANGE <start> <end>", ""),
     ("XGROUP SETID", "<key> <group> <id|$> [ENTRIESREAD <count>]", ""),
     ("XGROUP SETPOLICY", "<key> <group> [ACKWAIT <ms>] [BACKOFF <ms>[,<ms>...]] [MAXDELIVER <n> DEADLETTER <key>] [PROTECT]", ""),
     ("XINFO CONSUMERS", "<key> <group>", "only the leader records the seen-time, so a failover resets it."),

@@ -6,7 +6,7 @@ use base::EntryId;
 use bytes::Bytes;
 use resp::Writer;
 use streams::KeyType;
-use streams::policy::Policy;
+use streams::policy::{Policy, Redriven};
 use streams::reply::{
     Claimed, ConsumerFullInfo, ConsumerInfo, Deleted, Delivery, Entry, GroupFullInfo, GroupInfo,
     IdempotenceInfo, PendingDetail, PendingEntry, PendingSummary, PreviousDelivery, Reply,
@@ -74,6 +74,11 @@ pub(crate) fn write(
         Reply::Strings(values) => each(out, values, |out, it| bulk_or_null(out, it.as_ref())),
         // A connection handles these before it writes: see `WatchedKeys` and `ExecReply`.
         Reply::Watched(_) | Reply::Transaction(_) => out.simple("OK"),
+        Reply::Redriven(done) => redriven(out, done),
+        // No command of this port has these replies.
+        Reply::Fetched { .. } | Reply::Settled(_) | Reply::StreamPage(_) | Reply::GroupPage(_) => {
+            out.null()
+        }
         Reply::Resolved(reply) => return write(out, reply, form),
         Reply::NoKey => out.null(),
         Reply::Signed(number) => out.integer(*number),
@@ -91,6 +96,17 @@ pub(crate) fn write(
         }
     }
     None
+}
+
+/// `[redriven, kept, [start, end] of the next step or null]`.
+fn redriven(out: &mut Writer<'_>, redriven: &Redriven) {
+    out.array(3);
+    out.unsigned(redriven.done);
+    out.unsigned(redriven.kept);
+    match redriven.rest {
+        Some((start, end)) => ids(out, &[start, end]),
+        None => out.null(),
+    }
 }
 
 fn type_name(found: Option<KeyType>) -> &'static str {

@@ -1,0 +1,108 @@
+//! Fetching entries with tokens, and settling them.
+
+use std::num::NonZeroU64;
+
+use base::EntryId;
+use bytes::Bytes;
+
+use crate::api::delivery::{Action, Fetch, Fetched, Settled, Token};
+use crate::api::error::{Refusal, Stop};
+use crate::api::event::Event;
+use crate::api::limits::DELIVERIES_MAX;
+use crate::api::read::ReadFrom;
+use crate::api::reply::{EntryRef, Reply};
+use crate::data::budget::ReadBudget;
+use crate::data::group::{Group, Pending};
+
+use super::context::{ApplyContext, Outcome};
+use super::dead_letter::{GivenUp, Reason};
+
+impl ApplyContext<'_> {
+    pub(super) fn fetch(&mut self, fetch: &Fetch) -> Outcome {
+        let Fetch { key, group: name, .. } = fetch;
+        let stream = self.state.stream(key).ok_or(Refusal::GroupNeedsKey)?.number;
+        let read = fetch.as_read();
+        let delivered =
+            self.read_one(&read, key, ReadFrom::New, &mut ReadBudget::new(read.limits))?;
+        let first_number = self.state.stream_next;
+        self.state.stream_next += delivered.len() as u64;
+        self.state.dirty.bytes += 48 * delivered.len();
+        let group = self.group_of_key(key, name)?;
+        let with_token = |((id, _), number)| {
+            let pending = group.pending.get_mut(&id)?;
+            // Not 0: the stream's own number came before.
+            pending.token = NonZeroU64::new(number);
+            Some(Fetched { entry: EntryRef { stream, id }, number, deliveries: pending.deliveries })
+        };
+        let entries: Vec<_> =
+            delivered.into_iter().zip(first_number..).filter_map(with_token).collect();
+        let ack_wait_ms = group.policy.as_ref().and_then(|policy| policy.ack_wait_ms);
+        Ok(if entries.is_empty() { Reply::Nil } else { Reply::Fetched { entries, ack_wait_ms } })
+    }
+
+    pub(super) fn settle(
+        &mut self,
+        key: &Bytes,
+        name: &Bytes,
+        settlements: &[(Token, Action)],
+    ) -> Outcome {
+        let now_ms = self.now_ms;
+        let mut group = self.group_of_key(key, name)?;
+        let (mut results, mut has_released) = (Vec::with_capacity(settlements.len()), false);
+        for (token, action) in settlements {
+            let Some(pending) = group.delivery(*token) else {
+                results.push(Settled::NotYours);
+                continue;
+            };
+            let mut result = group.settle(token.id, pending, action, now_ms);
+            if let Action::DeadLetter { reason } = action {
+                let (deliveries, reason) = (pending.deliveries, Reason::Rejected(reason.clone()));
+                result = self.reject(key, name, GivenUp { id: token.id, deliveries, reason })?;
+                group = self.group_of_key(key, name)?;
+            }
+            has_released |= matches!(action, Action::Retry { .. } | Action::Release);
+            results.push(result);
+        }
+        if has_released {
+            self.events.push(Event::Released { key: key.clone(), group: name.clone() });
+        }
+        self.state.dirty.bytes += 16 * settlements.len();
+        Ok(Reply::Settled(results))
+    }
+
+    fn reject(&mut self, key: &Bytes, name: &Bytes, entry: GivenUp) -> Result<Settled, Stop> {
+        Ok(if self.give_up(key, name, &[entry])? > 0 { Settled::Done } else { Settled::Parked })
+    }
+}
+
+impl Group {
+    /// The pending entry of a token that is still valid.
+    fn delivery(&self, token: Token) -> Option<Pending> {
+        let pending = self.pending.get(&token.id)?;
+        (pending.token?.get() == token.number).then_some(*pending)
+    }
+
+    /// Changes the pending entry. The caller moves a dead letter afterwards.
+    fn settle(&mut self, id: EntryId, pending: Pending, action: &Action, now_ms: u64) -> Settled {
+        let (deliveries, delay_ms) = match action {
+            Action::Ack => {
+                self.drop_pending(id);
+                return Settled::Done;
+            }
+            Action::Extend => {
+                self.set_pending(id, Pending { delivered_ms: now_ms, ..pending });
+                return Settled::Done;
+            }
+            Action::Retry { delay_ms } => (pending.deliveries, *delay_ms),
+            Action::Release => (pending.deliveries.saturating_sub(1), Some(0)),
+            Action::DeadLetter { .. } => (DELIVERIES_MAX, Some(0)),
+        };
+        let Some(policy) = &self.policy else {
+            self.release(id, deliveries);
+            return Settled::Parked;
+        };
+        let delay_ms = delay_ms.unwrap_or_else(|| policy.backoff_ms(deliveries));
+        self.release_until(now_ms.saturating_add(delay_ms), id, deliveries);
+        Settled::Done
+    }
+}

@@ -1,0 +1,76 @@
+//! Lists of streams and of groups, page by page.
+
+use bytes::Bytes;
+
+use crate::api::error::Fault;
+use crate::api::limits::PAGE_NAMES_BYTES;
+use crate::api::reply::{EntryRef, GroupStatus, Page, Reply, StreamStatus};
+use crate::data::block::Blocks;
+use crate::data::stream::Stream;
+use crate::shard::view::View;
+
+use super::info::group_info;
+use super::lag::UnreadCounts;
+
+pub(super) fn streams(view: View<'_>, prefix: &[u8], from: &[u8], count: u64) -> Reply<EntryRef> {
+    let streams = view.streams_by_key(prefix, from).map(|stream| StreamStatus {
+        key: stream.key.clone(),
+        length: stream.length,
+        bytes: stream.blocks_bytes(),
+        last_id: stream.last_id,
+        groups_count: stream.groups.len() as u64,
+        retention: stream.retention,
+    });
+    Reply::StreamPage(Page::of_streams(streams, count))
+}
+
+pub(super) fn groups(
+    view: View<'_>,
+    stream: &Stream,
+    blocks: &dyn Blocks,
+    from: &Bytes,
+    count: u64,
+) -> Result<Reply<EntryRef>, Fault> {
+    let unread = UnreadCounts::new(stream, blocks)?;
+    let groups = stream.groups.range(from.clone()..).map(|(name, group)| {
+        let dead_letters = group.dead_letter_key().and_then(|key| view.stream(key));
+        let status = GroupStatus {
+            info: group_info(stream, &unread, name, group),
+            policy: group.policy.as_deref().cloned(),
+            dead_letters_count: dead_letters.map_or(0, |stream| stream.length),
+            is_dead_letter_blocked: view.is_dead_letter_blocked(group),
+        };
+        (name.clone(), group.dead_letter_key().map_or(0, Bytes::len), status)
+    });
+    Ok(Reply::GroupPage(first_page(groups, count)))
+}
+
+impl Page<StreamStatus> {
+    /// Merges the pages that several shards returned for the same query.
+    pub fn merge(pages: Vec<Self>, count: u64) -> Self {
+        // From the first key that a shard left out, the list may have gaps.
+        let end = pages.iter().filter_map(|page| page.next.clone()).min();
+        let mut streams: Vec<_> = pages.into_iter().flat_map(|page| page.items).collect();
+        streams.retain(|stream| end.as_ref().is_none_or(|end| stream.key < *end));
+        streams.sort_by(|one, other| one.key.cmp(&other.key));
+        let page = Self::of_streams(streams.into_iter(), count);
+        Self { items: page.items, next: page.next.or(end) }
+    }
+
+    fn of_streams(streams: impl Iterator<Item = StreamStatus>, count: u64) -> Self {
+        first_page(streams.map(|stream| (stream.key.clone(), 0, stream)), count)
+    }
+}
+
+/// The first page of a list. Each item comes with its name and the size of other names in it.
+fn first_page<T>(list: impl Iterator<Item = (Bytes, usize, T)>, count: u64) -> Page<T> {
+    let (mut items, mut bytes) = (Vec::new(), 0);
+    for (name, other_bytes, item) in list {
+        if items.len() as u64 >= count || bytes >= PAGE_NAMES_BYTES {
+            return Page { items, next: Some(name) };
+        }
+        bytes += name.len() + other_bytes;
+        items.push(item);
+    }
+    Page { items, next: None }
+}

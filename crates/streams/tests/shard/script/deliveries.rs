@@ -1,0 +1,69 @@
+//! Script lines about deliveries with tokens.
+
+use bytes::Bytes;
+use streams::command::Command;
+use streams::delivery::{Action, Fetch, Token};
+use streams::policy::RedriveRange;
+use streams::reply::{Entry, Reply};
+
+use super::{Words, entry, list, or_nil};
+
+impl Words {
+    pub(super) fn delivery_command(&mut self, name: &str, key: Bytes) -> Command {
+        match name {
+            "fetch" => Command::Fetch(Fetch {
+                key,
+                group: self.bytes(),
+                consumer: self.bytes(),
+                entries_max: self.number(),
+                bytes_max: self.after("bytes", Self::number).unwrap_or(u64::MAX),
+            }),
+            "settle" => Command::Settle {
+                key,
+                group: self.bytes(),
+                settlements: std::iter::from_fn(|| self.settlement()).collect(),
+            },
+            "ensure" => Command::GroupEnsure {
+                key,
+                group: self.bytes(),
+                start: self.start(),
+                policy: self.policy().unwrap_or_default(),
+            },
+            _ => Command::RedriveRange(RedriveRange {
+                key,
+                start: self.id(),
+                end: self.end_id(),
+                origin: self.after("of", |words| (words.bytes(), words.bytes())),
+                add_missing: self.take("addmissing"),
+            }),
+        }
+    }
+
+    /// An id, the number of its token, and an action.
+    fn settlement(&mut self) -> Option<(Token, Action)> {
+        let token = (!self.is_empty()).then(|| Token { id: self.id(), number: self.number() })?;
+        let action = match self.word().as_str() {
+            "ack" => Action::Ack,
+            "retry" => Action::Retry { delay_ms: self.after("after", Self::number) },
+            "release" => Action::Release,
+            "extend" => Action::Extend,
+            "dead" => Action::DeadLetter { reason: self.bytes() },
+            other => panic!("no such action: {other}"),
+        };
+        Some((token, action))
+    }
+}
+
+pub(super) fn shown(reply: &Reply<Entry>) -> String {
+    match reply {
+        Reply::Fetched { entries, .. } => list(entries, |it| {
+            format!("{} token {} delivery {}", entry(&it.entry), it.number, it.deliveries)
+        }),
+        Reply::Settled(results) => format!("{results:?}"),
+        Reply::Redriven(it) => {
+            let rest = it.rest.map(|(start, end)| format!("{start} {end}"));
+            format!("done {} kept {} rest {}", it.done, it.kept, or_nil(rest))
+        }
+        other => format!("{other:?}"),
+    }
+}
