@@ -39,6 +39,7 @@ pub use api::{format, settings};
 pub use node::world::{Driver, Pace, World};
 pub use node::{Node, SIMULATED_PANIC};
 pub use replica::repair::lost_checkpoint;
+pub use runtime::spawn;
 pub use transport::grpc::GrpcLink;
 pub use transport::link::Link;
 

@@ -60,9 +60,9 @@ pub(crate) fn panic_message(panic: &(dyn Any + Send)) -> &str {
     text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("the panic has no message")
 }
 
-/// Starts a task of this crate, behind the gate of the task that starts it. A panic is reported to
-/// the hook of [`on_panic`].
-pub(crate) fn spawn<F>(future: F) -> JoinHandle<F::Output>
+/// Starts a task of a node. In a simulation it is paused and killed with the node. A panic in it ends
+/// the node: see [`Node::end_on_panic`](crate::Node::end_on_panic).
+pub fn spawn<F>(future: F) -> JoinHandle<F::Output>
 where
     F: Future + Send + 'static,
     F::Output: Send + 'static,

@@ -35,7 +35,7 @@ pub(crate) fn reference() -> Result<String, Box<dyn Error>> {
     let mut files = Vec::new();
     collect(&root.join("weir/v1"), &mut files)?;
     let mut files = protox::compile(&files, [&root])?.file;
-    // `types`, `streams`, `cluster`.
+    // `types`, `streams`, `groups`, `cluster`.
     files.sort_by(|one, other| other.name().cmp(one.name()));
     Ok(page::of(&files))
 }

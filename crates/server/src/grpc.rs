@@ -7,12 +7,15 @@ mod accept;
 mod append_many;
 mod auth;
 mod authority;
+mod backend;
 mod cluster;
 mod convert;
 mod deadline;
 mod error;
+mod groups;
 mod health;
 pub mod limits;
+mod list;
 mod members;
 mod options;
 mod range;
@@ -38,6 +41,7 @@ use tonic::service::interceptor::{InterceptedService, InterceptorLayer};
 use tonic::transport::Server;
 
 use cluster::ClusterService;
+pub use groups::GroupsService;
 pub use members::{Members, NodeMembers, Progress, ReplaceError, Roster};
 pub use options::Options;
 pub use streams::StreamsService;
@@ -93,12 +97,17 @@ fn routes(
     let streams = v1::streams_server::StreamsServer::new(streams)
         .max_decoding_message_size(message_bytes_max)
         .max_encoding_message_size(usize::MAX);
+    let groups = GroupsService::new(Arc::clone(&shards), stopping.clone());
+    let groups = v1::groups_server::GroupsServer::new(groups)
+        .max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES)
+        .max_encoding_message_size(usize::MAX);
     let cluster = ClusterService::new(Arc::clone(&shards), members, stopping.clone());
     let cluster = v1::cluster_server::ClusterServer::new(cluster)
         .max_decoding_message_size(message_bytes_max);
     let health = health::service(shards, stopping);
     let auth = auth::Auth::new(options.password.clone());
     let routes = Routes::new(InterceptedService::new(streams, auth.clone()))
+        .add_service(InterceptedService::new(groups, auth.clone()))
         .add_service(InterceptedService::new(cluster, auth.clone()))
         .add_service(InterceptedService::new(reflection()?.build_v1()?, auth.clone()))
         .add_service(InterceptedService::new(reflection()?.build_v1alpha()?, auth))

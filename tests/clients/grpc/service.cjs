@@ -7,9 +7,9 @@ const grpc = require('@grpc/grpc-js')
 const loader = require('@grpc/proto-loader')
 
 const [proto, node, ...others] = process.argv.slice(2)
-const files = ['types', 'streams', 'cluster'].map((name) => `weir/v1/${name}.proto`)
+const files = ['types', 'streams', 'groups', 'cluster'].map((name) => `weir/v1/${name}.proto`)
 const options = { includeDirs: [proto], keepCase: true, longs: String, oneofs: true }
-const { Streams } = grpc.loadPackageDefinition(loader.loadSync(files, options)).weir.v1
+const { Streams, Groups } = grpc.loadPackageDefinition(loader.loadSync(files, options)).weir.v1
 const credentials = grpc.credentials.createInsecure()
 
 const append = (stream, value = 'v', more = {}) =>
@@ -60,11 +60,30 @@ async function alone (client) {
   assert.fail('nothing is ever certain')
 }
 
+async function consume (client) {
+  const [groups, names] = [new Groups(node, credentials), { stream: 'jobs', group: 'g' }]
+  await call(groups, 'CreateGroup', names)
+  await call(client, 'Append', append('jobs'))
+  const consuming = groups.Consume()
+  consuming.write({ ...names, credit_entries: 1 })
+  const counts = []
+  for await (const { deliveries = [] } of consuming) {
+    for (const { token, deliveries: count } of deliveries) {
+      counts.push(count)
+      if (count === '1') consuming.write({ settlements: [{ token, action: 'RETRY' }], credit_entries: 1 })
+      else consuming.end({ settlements: [{ token, action: 'ACK' }] })
+    }
+  }
+  assert.deepStrictEqual(counts, ['1', '2'])
+  assert.deepStrictEqual(await call(groups, 'ListPending', names), {})
+}
+
 async function main () {
   await severalAddresses()
   const client = new Streams(node, credentials)
   await largeEntries(client)
   await manyFailures(client)
+  await consume(client)
   console.log('alone')
   await once(process.stdin, 'data')
   await alone(client)

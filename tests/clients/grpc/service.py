@@ -1,5 +1,6 @@
 """A service on grpcio. See README.md here."""
 
+import queue
 import sys
 import tempfile
 import time
@@ -11,12 +12,14 @@ from grpc_tools import protoc
 
 PROTO, NODE, *OTHERS = sys.argv[1:]
 GENERATED = tempfile.TemporaryDirectory()
-FILES = [f"weir/v1/{name}.proto" for name in ("types", "streams", "cluster")]
+FILES = [f"weir/v1/{name}.proto" for name in ("types", "streams", "groups", "cluster")]
 assert protoc.main(["", f"-I{PROTO}", f"--python_out={GENERATED.name}", f"--grpc_python_out={GENERATED.name}", *FILES]) == 0
 sys.path.insert(0, GENERATED.name)
 
+from weir.v1 import groups_pb2 as groups  # noqa: E402
 from weir.v1 import streams_pb2 as v1  # noqa: E402
 from weir.v1 import types_pb2 as types  # noqa: E402
+from weir.v1.groups_pb2_grpc import GroupsStub  # noqa: E402
 from weir.v1.streams_pb2_grpc import StreamsStub  # noqa: E402
 
 
@@ -34,6 +37,25 @@ def failure(call):
         assert status and status.details[0].Unpack(info), error
         return error.code(), error.details(), info.reason, dict(info.metadata)
     raise AssertionError(f"answered: {answer}")
+
+
+def check_consume(channel):
+    """Entries that exceed the library's message limit together arrive, and the call ends in order."""
+    stub, names, requests = GroupsStub(channel), dict(stream="jobs", group="g"), queue.Queue()
+    assert stub.CreateGroup(groups.CreateGroupRequest(**names)).created
+    ids = [StreamsStub(channel).Append(append(b"jobs", b"v" * 2_000_000)).id for _ in range(3)]
+    requests.put(groups.ConsumeRequest(credit_entries=10, **names))
+    results = []
+    for response in stub.Consume(iter(requests.get, None), timeout=60):
+        results += response.results
+        for delivery in response.deliveries:
+            assert response.ack_wait_ms == 30_000
+            requests.put(groups.ConsumeRequest(settlements=[dict(token=delivery.token, action="ACK")]))
+            if delivery.entry.id == ids[-1]:
+                requests.put(None)
+    assert results == [groups.SETTLED] * 3, results
+    pages = StreamsStub(channel).Range(v1.RangeRequest(stream=b"jobs", after=ids[1]))
+    assert [entry.id for page in pages for entry in page.entries] == ids[2:]
 
 
 def check_several_addresses():
@@ -77,6 +99,7 @@ with grpc.insecure_channel(NODE) as channel:
     check_large_entries(streams)
     check_many_failures(streams)
     check_missing_method(channel)
+    check_consume(channel)
     print("alone", flush=True)
     sys.stdin.readline()
     check_alone(streams)

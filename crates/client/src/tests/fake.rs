@@ -377,20 +377,34 @@ impl Streams for Service {
         &self,
         _: Request<v1::TrimStreamRequest>,
     ) -> Result<Response<v1::TrimStreamResponse>, Status> {
-        Err(Status::unimplemented("the client doesn't call this"))
+        Err(Status::unimplemented("tests with real nodes cover this"))
     }
 
     async fn delete_entries(
         &self,
         _: Request<v1::DeleteEntriesRequest>,
     ) -> Result<Response<v1::DeleteEntriesResponse>, Status> {
-        Err(Status::unimplemented("the client doesn't call this"))
+        Err(Status::unimplemented("tests with real nodes cover this"))
+    }
+
+    async fn list_streams(
+        &self,
+        _: Request<v1::ListStreamsRequest>,
+    ) -> Result<Response<v1::ListStreamsResponse>, Status> {
+        Err(Status::unimplemented("tests with real nodes cover this"))
+    }
+
+    async fn set_retention(
+        &self,
+        _: Request<v1::SetRetentionRequest>,
+    ) -> Result<Response<v1::SetRetentionResponse>, Status> {
+        Err(Status::unimplemented("tests with real nodes cover this"))
     }
 
     async fn delete_stream(
         &self,
         _: Request<v1::DeleteStreamRequest>,
     ) -> Result<Response<v1::DeleteStreamResponse>, Status> {
-        Err(Status::unimplemented("the client doesn't call this"))
+        Err(Status::unimplemented("tests with real nodes cover this"))
     }
 }

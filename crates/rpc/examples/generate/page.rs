@@ -11,6 +11,8 @@ use prost_types::{
 
 /// Numbers of fields in `descriptor.proto`: they make up the paths of comments.
 const FILE_MESSAGE: i32 = 4;
+const FILE_ENUM: i32 = 5;
+const ENUM_VALUE: i32 = 2;
 const FILE_SERVICE: i32 = 6;
 const FILE_SYNTAX: i32 = 12;
 const MESSAGE_FIELD: i32 = 2;
@@ -66,6 +68,16 @@ pub(crate) fn of(files: &[FileDescriptorProto]) -> String {
         let comments = Comments::of(file);
         for (message, at) in file.message_type.iter().zip(0..) {
             show_message(&mut page, message, &comments, &[FILE_MESSAGE, at]);
+        }
+        for (choice, at) in file.enum_type.iter().zip(0..) {
+            add(
+                &mut page,
+                format_args!("\n### {}\n\n| value | meaning |\n|---|---|\n", choice.name()),
+            );
+            for (value, index) in choice.value.iter().zip(0..) {
+                let about = comments.cell(&[FILE_ENUM, at, ENUM_VALUE, index]);
+                add(&mut page, format_args!("| `{}` | {about} |\n", value.name()));
+            }
         }
     }
     page

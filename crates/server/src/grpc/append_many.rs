@@ -68,7 +68,7 @@ async fn results(
     appends: Vec<Result<(ShardId, Pending), Failure>>,
     deadline: Option<Deadline>,
 ) -> Vec<v1::AppendResult> {
-    let (mut details_left, status) = (DETAILS_BYTES_MAX, LazyStatus::of(&*service.shards));
+    let (mut details_left, status) = (DETAILS_BYTES_MAX, LazyStatus::of(&*service.backend.shards));
     let mut results = Vec::with_capacity(appends.len());
     for proposed in appends {
         let appended = match proposed {
@@ -105,7 +105,7 @@ async fn read(
     let failure = loop {
         let next = tokio::select! {
             biased;
-            () = service.stopping.cancelled() => Err(Failure::stopping().into()),
+            () = service.backend.stopping.cancelled() => Err(Failure::stopping().into()),
             () = batches.closed() => return,
             next = requests.message() => next,
         };

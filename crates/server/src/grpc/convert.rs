@@ -10,7 +10,7 @@ use streams::command::{Add, AddId, Command, Keep, Producer, References, Trim};
 use streams::reply::Entry;
 
 use super::error::Failure;
-use super::limits::APPEND_ROOM_BYTES;
+use super::limits::{APPEND_ROOM_BYTES, ITEMS_MAX};
 
 /// Converts an append into a command, or returns why it is invalid.
 pub(super) fn append(
@@ -63,14 +63,37 @@ fn producer(name: String, request_id: String, id: AddId) -> Result<Option<Produc
 
 /// The key of a stream that is given as text or as bytes.
 pub(super) fn either_key(text: String, bytes: Bytes) -> Result<Bytes, Failure> {
+    stream_key(either("stream", "TWO_STREAMS", text, bytes)?)
+}
+
+/// The name in the field `field` or in its twin for bytes. If both are set, the error has this `reason`.
+pub(super) fn either(
+    field: &str,
+    reason: &'static str,
+    text: String,
+    bytes: Bytes,
+) -> Result<Bytes, Failure> {
     match text.is_empty() {
-        true => stream_key(bytes),
+        // A slice would keep the whole received message in memory for as long as the call waits.
+        true => Ok(Bytes::copy_from_slice(&bytes)),
         false if bytes.is_empty() => Ok(text.into()),
         false => {
-            let message = "`stream` and `stream_bytes` are both set";
-            Err(Failure::invalid("TWO_STREAMS", message))
+            Err(Failure::invalid(reason, format!("`{field}` and `{field}_bytes` are both set")))
         }
     }
+}
+
+/// A name for a response: as text if it is UTF-8, otherwise as bytes.
+pub(super) fn text_or_bytes(name: Bytes) -> (String, Bytes) {
+    match std::str::from_utf8(&name) {
+        Ok(text) => (text.to_owned(), Bytes::new()),
+        Err(_) => (String::new(), name),
+    }
+}
+
+/// The number of items in a page of a list.
+pub(super) fn page_size(requested: u32) -> u64 {
+    u64::from(if requested == 0 { ITEMS_MAX } else { requested.min(ITEMS_MAX) })
 }
 
 /// Checks the key of a stream.
@@ -105,7 +128,7 @@ pub(super) fn append_bytes(request: &v1::AppendRequest) -> usize {
         + request.fields.len() * size_of::<v1::Field>()
 }
 
-fn fields_bytes(fields: &[v1::Field]) -> usize {
+pub(super) fn fields_bytes(fields: &[v1::Field]) -> usize {
     fields.iter().map(|field| field.name.len() + field.value.len()).sum()
 }
 

@@ -49,6 +49,11 @@ impl Deadline {
         request.extensions().get().copied()
     }
 
+    /// When a call that waits for entries returns without any.
+    pub(super) fn stop_waiting_at(&self) -> Instant {
+        self.withdraw_at
+    }
+
     /// Whether the time for giving up has come. Then a timeout is the caller's, not the node's.
     pub(super) fn is_near(&self) -> bool {
         Instant::now() >= self.withdraw_at

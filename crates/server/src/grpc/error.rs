@@ -152,7 +152,9 @@ fn describe(refusal: &Refusal) -> (Code, &'static str, &'static str) {
         | Refusal::NoGroupForKey { .. } => {
             (NotFound, "GROUP_NOT_FOUND", "the stream or group does not exist")
         }
-        Refusal::GroupExists => (AlreadyExists, "GROUP_EXISTS", "the group already exists"),
+        Refusal::GroupExists => {
+            (AlreadyExists, "GROUP_EXISTS", "the group exists with another policy")
+        }
         Refusal::SetIdBelowLast => {
             (FailedPrecondition, "ID_BELOW_LAST", "the id is smaller than the stream's last entry")
         }
@@ -250,7 +252,12 @@ pub(super) fn propose_failure(
         | ProposeError::Stopped => Unavailable,
     };
     let outcome = if is_unknown { "UNKNOWN" } else { "NONE" };
-    let message = error.explained(error, || status.get().waits_for());
+    let message = match error {
+        ProposeError::NeedsFormat { .. } => {
+            format!("{error}: upgrade all nodes, then run `weir upgrade finish`")
+        }
+        _ => error.explained(error, || status.get().waits_for()),
+    };
     let failure = Failure::new(code, reason, message)
         .with("outcome", outcome)
         .with("shard", shard.to_string());

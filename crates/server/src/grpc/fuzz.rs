@@ -18,6 +18,7 @@ use prost::Message;
 use raft::Member;
 use rpc::v1::append_request::Id;
 use rpc::v1::cluster_server::Cluster;
+use rpc::v1::groups_server::Groups;
 use rpc::v1::streams_server::Streams;
 use rpc::v1::trim::Keep;
 use tonic::{Request, Status};
@@ -53,6 +54,7 @@ impl Members for NoMembers {
 
 struct Checker {
     streams: StreamsService,
+    groups: GroupsService,
     cluster: ClusterService,
 }
 
@@ -73,6 +75,14 @@ fn checked<T>(response: Result<T, Status>) -> Option<T> {
     response.ok()
 }
 
+/// Calls a method if the bytes are its request. Returns whether it succeeded.
+fn unary<M: Message + Default, T, F: Future<Output = Result<T, Status>>>(
+    bytes: &[u8],
+    call: impl FnOnce(Request<M>) -> F,
+) -> bool {
+    M::decode(bytes).is_ok_and(|message| checked(ready(call(Request::new(message)))).is_some())
+}
+
 impl Checker {
     fn new() -> Self {
         let shards: Arc<dyn Shards> = SmallShard::new();
@@ -81,6 +91,7 @@ impl Checker {
         let stopping = CancellationToken::new();
         Self {
             streams: StreamsService::new(Arc::clone(&shards), &options, stopping.clone()),
+            groups: GroupsService::new(Arc::clone(&shards), stopping.clone()),
             cluster: ClusterService::new(shards, Arc::new(NoMembers), stopping),
         }
     }
@@ -89,27 +100,24 @@ impl Checker {
     /// whether the request succeeded.
     fn run(&self, input: &[u8]) -> bool {
         let Some((kind, bytes)) = input.split_first() else { return false };
-        match kind % 9 {
-            0 => v1::AppendRequest::decode(bytes).is_ok_and(|request| {
-                checked(ready(self.streams.append(Request::new(request)))).is_some()
-            }),
+        match kind % 18 {
             1 => v1::AppendManyRequest::decode(bytes).is_ok_and(|many| self.append_many(many)),
             2 => v1::RangeRequest::decode(bytes).is_ok_and(|request| self.range(request)),
-            3 => v1::DescribeRequest::decode(bytes).is_ok_and(|request| {
-                checked(ready(self.streams.describe(Request::new(request)))).is_some()
-            }),
-            4 => v1::TrimStreamRequest::decode(bytes).is_ok_and(|request| {
-                checked(ready(self.streams.trim_stream(Request::new(request)))).is_some()
-            }),
-            5 => v1::DeleteEntriesRequest::decode(bytes).is_ok_and(|request| {
-                checked(ready(self.streams.delete_entries(Request::new(request)))).is_some()
-            }),
-            6 => v1::DeleteStreamRequest::decode(bytes).is_ok_and(|request| {
-                checked(ready(self.streams.delete_stream(Request::new(request)))).is_some()
-            }),
-            7 => v1::TailRequest::decode(bytes).is_ok_and(|request| {
-                checked(ready(self.streams.tail(Request::new(request)))).is_some()
-            }),
+            0 => unary(bytes, |request| self.streams.append(request)),
+            3 => unary(bytes, |request| self.streams.describe(request)),
+            4 => unary(bytes, |request| self.streams.trim_stream(request)),
+            5 => unary(bytes, |request| self.streams.delete_entries(request)),
+            6 => unary(bytes, |request| self.streams.delete_stream(request)),
+            7 => unary(bytes, |request| self.streams.tail(request)),
+            9 => unary(bytes, |request| self.streams.list_streams(request)),
+            10 => unary(bytes, |request| self.streams.set_retention(request)),
+            11 => unary(bytes, |request| self.groups.create_group(request)),
+            12 => unary(bytes, |request| self.groups.update_group(request)),
+            13 => unary(bytes, |request| self.groups.seek_group(request)),
+            14 => unary(bytes, |request| self.groups.settle(request)),
+            15 => unary(bytes, |request| self.groups.list_pending(request)),
+            16 => unary(bytes, |request| self.groups.requeue(request)),
+            17 => unary(bytes, |request| self.groups.redrive(request)),
             _ => v1::ReplaceNodeRequest::decode(bytes).is_ok_and(|request| {
                 let steps = checked(ready(self.cluster.replace_node(Request::new(request))));
                 steps.is_some_and(|steps| {
@@ -125,7 +133,7 @@ impl Checker {
         let counted: usize = many.appends.iter().map(convert::append_bytes).sum();
         assert!(counted >= many.appends.len() * limits::APPEND_ROOM_BYTES);
         let succeeded = many.appends.into_iter().map(|append| {
-            let status = LazyStatus::of(&*self.streams.shards);
+            let status = LazyStatus::of(&*self.streams.backend.shards);
             let response = self.streams.propose(append).and_then(|(shard, pending)| {
                 self.streams.append_response(shard, ready(pending), &status)
             });

@@ -76,6 +76,26 @@ pub const PAGE_ENTRIES_FIRST: u64 = 16;
 /// The most entries in a later query of a `Range`, when the entries before were small.
 pub const PAGE_ENTRIES_MAX: u64 = 4096;
 
+/// The most deliveries, settlements or ids in a message, and the most items in a page of a list. A
+/// shard handles that many in about a millisecond.
+pub const ITEMS_MAX: u32 = 1000;
+
+/// The most bytes of entries in a response with several deliveries: well below
+/// [`CLIENT_MESSAGE_BYTES`].
+pub const DELIVERIES_BYTES_MAX: u64 = 1 << 20;
+
+/// The most unanswered requests with settlements of a `Consume`. At the limit the node stops reading
+/// the call. The gateway limits their bytes.
+pub const SETTLING_MAX: usize = 64;
+
+/// The longest reason in a dead letter. A longer one is cut, since refusing it would keep the entry
+/// in the queue.
+pub const REASON_BYTES_MAX: usize = 1024;
+
+/// How often a call that waits for entries reads again. The read fails on a node that has lost the
+/// majority, so the client continues at another one instead of waiting in vain.
+pub const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
+
 /// How long a client may stay silent after connecting. Then its connection is closed, so that
 /// unauthenticated clients cannot occupy all connections.
 pub const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -2,7 +2,6 @@
 //! the previous one, so a call holds the reply to one query at most.
 
 use std::collections::VecDeque;
-use std::time::Duration;
 
 use base::EntryId;
 use bytes::Bytes;
@@ -17,10 +16,6 @@ use super::convert;
 use super::error::Failure;
 use super::limits::{CLIENT_MESSAGE_BYTES, PAGE_BYTES, PAGE_ENTRIES_FIRST, PAGE_ENTRIES_MAX};
 use super::streams::StreamsService;
-
-/// How often a `Tail` call without new entries reads again. The read fails on a node that has lost the
-/// majority, so the client continues at another one instead of waiting in vain.
-const TAIL_CHECK: Duration = Duration::from_secs(10);
 
 /// The position of a `Range` or `Tail` call.
 #[derive(Clone, Debug)]
@@ -43,11 +38,17 @@ pub(super) struct Cursor {
 
 impl Cursor {
     pub(super) fn new(request: v1::RangeRequest) -> Result<Self, Failure> {
-        let start = request.start.map_or(EntryId::MIN, convert::entry_id);
+        let start = match (request.start, request.after) {
+            (start, None) => Some(start.map_or(EntryId::MIN, convert::entry_id)),
+            (None, Some(after)) => convert::entry_id(after).next(),
+            (Some(_), Some(_)) => {
+                return Err(Failure::invalid("TWO_STARTS", "`start` and `after` are both set"));
+            }
+        };
         let end = request.end.map_or(EntryId::MAX, convert::entry_id);
         Ok(Self {
             stream: convert::stream_key(request.stream)?,
-            left: (start <= end).then_some((start, end)),
+            left: start.filter(|start| *start <= end).map(|start| (start, end)),
             limit: if request.limit == 0 { u64::MAX } else { request.limit },
             reverse: request.reverse,
             follow: false,
@@ -66,8 +67,6 @@ impl Cursor {
         service: &StreamsService,
     ) -> Result<(Self, EntryId), Failure> {
         let stream = convert::either_key(request.stream, request.stream_bytes)?;
-        // A slice would keep the whole received message in memory for as long as the call waits.
-        let stream = Bytes::copy_from_slice(&stream);
         // Also shows that this node can read at all, before the call is accepted.
         let last = last_id(&stream, service).await?;
         let after = request.after.map_or(last, convert::entry_id);
@@ -77,19 +76,13 @@ impl Cursor {
         Ok((Self { left, follow: true, ..Self::new(range)? }, after))
     }
 
-    /// Waits until there may be an entry to read, until this node stops, or for [`TAIL_CHECK`].
-    async fn wait(&self, service: &StreamsService) {
-        let Some((start, _)) = self.left else { return };
+    /// Waits until there may be an entry to read, as `Backend::wait` does.
+    async fn wait(&self, service: &StreamsService) -> Result<(), Failure> {
+        let Some((start, _)) = self.left else { return Ok(()) };
         let after = After::Id(start.previous().unwrap_or(EntryId::MIN));
         let streams = vec![(self.stream.clone(), after)];
         let query = Query::Read { count: 1, limits: ReadLimits::default(), streams };
-        let shard = service.shards.shard_of(&self.stream);
-        let mut subscription = service.shards.notify_when(shard, query);
-        tokio::select! {
-            () = std::future::poll_fn(|context| subscription.poll_woken(context)) => {}
-            () = service.stopping.cancelled() => {}
-            () = tokio::time::sleep(TAIL_CHECK) => {}
-        }
+        service.backend.wait(&mut service.backend.subscribe(query)).await
     }
 
     /// Takes entries for the next response: up to [`PAGE_BYTES`], but at least one. Fails if the
@@ -118,9 +111,8 @@ impl Cursor {
                 return Ok(false);
             }
             let (key, reverse) = (self.stream.clone(), self.reverse);
-            let shard = service.shards.shard_of(&key);
             let query = Query::Range { key, start, end, count: Some(count), reverse };
-            let entries = match service.query(shard, query).await? {
+            let entries = match service.backend.read(query).await? {
                 Reply::Entries(entries) => entries,
                 Reply::Nil => Vec::new(),
                 _ => return Err(Failure::unexpected_reply("a range")),
@@ -147,8 +139,8 @@ impl Cursor {
 
 /// The last id of a stream; 0-0 if it doesn't exist.
 async fn last_id(stream: &Bytes, service: &StreamsService) -> Result<EntryId, Failure> {
-    let (shard, keys) = (service.shards.shard_of(stream), vec![stream.clone()]);
-    match service.query(shard, Query::LastIds { keys }).await? {
+    let keys = vec![stream.clone()];
+    match service.backend.read(Query::LastIds { keys }).await? {
         Reply::Ids(ids) => Ok(ids.first().copied().unwrap_or(EntryId::MIN)),
         _ => Err(Failure::unexpected_reply("the last id")),
     }
@@ -190,17 +182,14 @@ pub(super) fn responses(
 ) -> impl Stream<Item = Result<v1::RangeResponse, Status>> {
     futures::stream::try_unfold((service, cursor), |(service, mut cursor)| async move {
         if cursor.page.is_empty() {
-            if service.stopping.is_cancelled() {
+            if service.backend.stopping.is_cancelled() {
                 return Err(Status::from(Failure::stopping()));
             }
             while !cursor.read_page(&service).await? {
                 if !cursor.follow || cursor.left.is_none() {
                     return Ok(None);
                 }
-                cursor.wait(&service).await;
-                if service.stopping.is_cancelled() {
-                    return Err(Status::from(Failure::stopping()));
-                }
+                cursor.wait(&service).await?;
             }
         }
         let response = cursor.next_response()?;

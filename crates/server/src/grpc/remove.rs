@@ -1,13 +1,12 @@
-//! `TrimStream`, `DeleteEntries` and `DeleteStream`.
+//! `TrimStream`, `DeleteEntries`, `DeleteStream` and `SetRetention`.
 
-use bytes::Bytes;
 use rpc::v1;
 use streams::command::Command;
-use streams::reply::Reply;
+use streams::policy::Retention;
 
 use super::convert;
-use super::deadline::{Deadline, reply_before};
-use super::error::{Effect, Failure, LazyStatus, propose_failure, refusal_failure};
+use super::deadline::Deadline;
+use super::error::Failure;
 use super::streams::StreamsService;
 
 impl StreamsService {
@@ -18,7 +17,7 @@ impl StreamsService {
     ) -> Result<v1::TrimStreamResponse, Failure> {
         let key = convert::either_key(request.stream, request.stream_bytes)?;
         let trim = convert::trim(request.trim.unwrap_or_default())?;
-        let removed = self.count(&key, Command::Trim { key: key.clone(), trim }, deadline).await?;
+        let removed = self.backend.count(Command::Trim { key, trim }, deadline).await?;
         Ok(v1::TrimStreamResponse { removed })
     }
 
@@ -29,7 +28,7 @@ impl StreamsService {
     ) -> Result<v1::DeleteEntriesResponse, Failure> {
         let key = convert::either_key(request.stream, request.stream_bytes)?;
         let ids = request.ids.into_iter().map(convert::entry_id).collect();
-        let removed = self.count(&key, Command::Delete { key: key.clone(), ids }, deadline).await?;
+        let removed = self.backend.count(Command::Delete { key, ids }, deadline).await?;
         Ok(v1::DeleteEntriesResponse { removed })
     }
 
@@ -39,28 +38,26 @@ impl StreamsService {
         deadline: Option<Deadline>,
     ) -> Result<v1::DeleteStreamResponse, Failure> {
         let key = convert::either_key(request.stream, request.stream_bytes)?;
-        let removed =
-            self.count(&key, Command::Remove { keys: vec![key.clone()] }, deadline).await?;
+        let removed = self.backend.count(Command::Remove { keys: vec![key] }, deadline).await?;
         Ok(v1::DeleteStreamResponse { existed: removed > 0 })
     }
 
-    /// Proposes a command on one stream, and returns the count in its reply.
-    async fn count(
+    pub(super) async fn retain(
         &self,
-        key: &Bytes,
-        command: Command,
+        request: v1::SetRetentionRequest,
         deadline: Option<Deadline>,
-    ) -> Result<u64, Failure> {
-        let shard = self.shards.shard_of(key);
-        let outcome = reply_before(self.shards.write(shard, command), deadline).await;
-        let failure = match outcome {
-            Ok(Reply::Count(count)) => return Ok(count),
-            Ok(Reply::Refused(refusal)) => refusal_failure(&refusal),
-            Ok(_) => Failure::unexpected_reply("a removal"),
-            Err(error) => {
-                propose_failure(&error, Effect::Write, &LazyStatus::of(&*self.shards), shard)
-            }
-        };
-        Err(failure.at_deadline(deadline))
+    ) -> Result<v1::SetRetentionResponse, Failure> {
+        let key = convert::either_key(request.stream, request.stream_bytes)?;
+        let v1::Retention { age_ms, bytes, entries } = request.retention.unwrap_or_default();
+        let changes = Retention { age_ms, bytes, entries };
+        if changes == Retention::default() {
+            return Err(Failure::invalid(
+                "NO_RETENTION",
+                "`retention` sets no limit; 0 removes one",
+            ));
+        }
+        let command = Command::SetRetention { key, changes, duration_ms: None, ids_max: None };
+        self.backend.write(command, deadline).await?;
+        Ok(v1::SetRetentionResponse {})
     }
 }

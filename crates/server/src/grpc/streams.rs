@@ -14,10 +14,11 @@ use streams::reply::{GroupInfo, Reply};
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Request, Response, Status, Streaming};
 
+use super::backend::Backend;
 use super::deadline::{Deadline, reply_before};
 use super::error::{Effect, Failure, LazyStatus, propose_failure, refusal_failure};
 use super::options::Options;
-use super::{append_many, convert, range};
+use super::{append_many, convert, list, range};
 
 /// The response stream of a call.
 pub(super) type Responses<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
@@ -25,8 +26,7 @@ pub(super) type Responses<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Se
 /// The service. The gRPC server calls it, and the simulation does so directly.
 #[derive(Clone)]
 pub struct StreamsService {
-    pub(super) shards: Arc<dyn Shards>,
-    pub(super) stopping: CancellationToken,
+    pub(super) backend: Backend,
     pub(super) entry_bytes_max: usize,
 }
 
@@ -34,7 +34,7 @@ impl StreamsService {
     /// Creates the service on `shards`. When `stopping` is cancelled, it begins no more reads and
     /// `AppendMany` reads no more messages.
     pub fn new(shards: Arc<dyn Shards>, options: &Options, stopping: CancellationToken) -> Self {
-        Self { shards, stopping, entry_bytes_max: options.entry_bytes_max }
+        Self { backend: Backend { shards, stopping }, entry_bytes_max: options.entry_bytes_max }
     }
 
     /// Proposes an append without waiting for its result.
@@ -42,9 +42,9 @@ impl StreamsService {
         &self,
         request: v1::AppendRequest,
     ) -> Result<(ShardId, Pending), Failure> {
-        let shard = self.shards.shard_of(&request.stream);
+        let shard = self.backend.shards.shard_of(&request.stream);
         let command = convert::append(request, self.entry_bytes_max)?;
-        Ok((shard, self.shards.write(shard, command)))
+        Ok((shard, self.backend.shards.write(shard, command)))
     }
 
     /// Converts the outcome of an append into a response.
@@ -79,30 +79,14 @@ impl StreamsService {
         response.map_err(|failure| failure.at_deadline(deadline))
     }
 
-    /// Runs a query on the shard that owns its stream.
-    pub(super) async fn query(
-        &self,
-        shard: ShardId,
-        query: Query,
-    ) -> Result<Reply<streams::reply::Entry>, Failure> {
-        match self.shards.read(shard, query).await {
-            Ok(Reply::Refused(refusal)) => Err(refusal_failure(&refusal)),
-            Ok(reply) => Ok(reply),
-            Err(error) => {
-                let status = LazyStatus::of(&*self.shards);
-                Err(propose_failure(&error, Effect::Read, &status, shard))
-            }
-        }
-    }
-
     async fn description(&self, key: Bytes) -> Result<v1::DescribeResponse, Failure> {
         let key = convert::stream_key(key)?;
-        let shard = self.shards.shard_of(&key);
-        let info = self.query(shard, Query::Stream { key: key.clone() }).await?;
+        let shard = self.backend.shards.shard_of(&key);
+        let info = self.backend.read(Query::Stream { key: key.clone() }).await?;
         let Reply::Stream(info) = info else {
             return Err(Failure::unexpected_reply("a stream's description"));
         };
-        let groups = self.query(shard, Query::Groups { key }).await?;
+        let groups = self.backend.read(Query::Groups { key }).await?;
         let Reply::Groups(groups) = groups else {
             return Err(Failure::unexpected_reply("a description of groups"));
         };
@@ -140,7 +124,7 @@ impl Streams for StreamsService {
     ) -> Result<Response<v1::AppendResponse>, Status> {
         let deadline = Deadline::of(&request);
         let (shard, pending) = self.propose(request.into_inner())?;
-        let status = LazyStatus::of(&*self.shards);
+        let status = LazyStatus::of(&*self.backend.shards);
         Ok(Response::new(self.wait_for_append(shard, pending, deadline, &status).await?))
     }
 
@@ -171,7 +155,7 @@ impl Streams for StreamsService {
         &self,
         request: Request<v1::TailRequest>,
     ) -> Result<Response<Self::TailStream>, Status> {
-        if self.stopping.is_cancelled() {
+        if self.backend.stopping.is_cancelled() {
             return Err(Failure::stopping().into());
         }
         let (cursor, after) = range::Cursor::tail(request.into_inner(), self).await?;
@@ -189,6 +173,21 @@ impl Streams for StreamsService {
         request: Request<v1::DescribeRequest>,
     ) -> Result<Response<v1::DescribeResponse>, Status> {
         Ok(Response::new(self.description(request.into_inner().stream).await?))
+    }
+
+    async fn list_streams(
+        &self,
+        request: Request<v1::ListStreamsRequest>,
+    ) -> Result<Response<v1::ListStreamsResponse>, Status> {
+        Ok(Response::new(list::streams(&self.backend, request.into_inner()).await?))
+    }
+
+    async fn set_retention(
+        &self,
+        request: Request<v1::SetRetentionRequest>,
+    ) -> Result<Response<v1::SetRetentionResponse>, Status> {
+        let deadline = Deadline::of(&request);
+        Ok(Response::new(self.retain(request.into_inner(), deadline).await?))
     }
 
     async fn trim_stream(

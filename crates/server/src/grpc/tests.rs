@@ -4,6 +4,7 @@ mod authority;
 mod codes;
 mod deadlines;
 mod fake_shards;
+mod groups;
 mod known_bugs;
 mod limits;
 mod many;

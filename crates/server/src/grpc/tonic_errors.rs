@@ -15,6 +15,10 @@ const READS: &[&str] = &[
     "/weir.v1.Streams/Range",
     "/weir.v1.Streams/Tail",
     "/weir.v1.Streams/Describe",
+    "/weir.v1.Streams/ListStreams",
+    "/weir.v1.Groups/GetGroup",
+    "/weir.v1.Groups/ListGroups",
+    "/weir.v1.Groups/ListPending",
     "/weir.v1.Cluster/Status",
 ];
 
@@ -64,13 +68,17 @@ fn no_such_method(path: &str) -> Failure {
         (
             "weir.v1.Streams",
             "Consume" | "Ack" | "Nack" | "Claim" | "Pending" | "CreateGroup" | "DeleteGroup",
-        ) => "use consumer groups over the Redis protocol, at the address `resp` in Cluster.Status",
+        ) => "consumer groups are in the service weir.v1.Groups",
         ("weir.v1.Streams", _) => {
-            "the service has Append, AppendMany, Range, Tail, Describe, TrimStream, DeleteEntries and \
-             DeleteStream"
+            "the service has Append, AppendMany, Range, Tail, Describe, ListStreams, SetRetention, \
+             TrimStream, DeleteEntries and DeleteStream"
+        }
+        ("weir.v1.Groups", _) => {
+            "the service has Fetch, Consume, Settle, ListPending, Requeue, Redrive, CreateGroup, \
+             UpdateGroup, GetGroup, ListGroups, SeekGroup and DeleteGroup"
         }
         ("weir.v1.Cluster", _) => "the service has Status, ReplaceNode and FinishUpgrade",
-        _ => "there are weir.v1.Streams, weir.v1.Cluster, grpc.health.v1.Health and reflection",
+        _ => "there are weir.v1.Streams, weir.v1.Groups, weir.v1.Cluster, health and reflection",
     };
     let version = env!("CARGO_PKG_VERSION");
     // Unauthenticated clients choose the name, so its length is limited.

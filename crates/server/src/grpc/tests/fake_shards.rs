@@ -9,6 +9,7 @@ use futures::future::BoxFuture;
 use raft::{Member, NodeStatus, Outcome, PeerStatus, Pending, ShardStatus, Shards};
 use raft::{Subscriber, Subscription, SubscriptionChange};
 use streams::command::{Add, Command};
+use streams::delivery::{Action, Settled, Token};
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
 use tokio::sync::mpsc::UnboundedReceiver;
@@ -30,6 +31,8 @@ struct Inner {
     /// The entries requested by each range query.
     range_counts: Vec<u64>,
     status: NodeStatus,
+    /// The settlements of each command that had any.
+    settled: Vec<Vec<(Token, Action)>>,
     /// How often the status was read.
     status_reads: usize,
     replacements: Vec<(NodeId, Member)>,
@@ -147,6 +150,10 @@ impl FakeShards {
         self.with(|inner| inner.range_counts.clone())
     }
 
+    pub(super) fn settled(&self) -> Vec<Vec<(Token, Action)>> {
+        self.with(|inner| inner.settled.clone())
+    }
+
     pub(super) fn status_reads(&self) -> usize {
         self.with(|inner| inner.status_reads)
     }
@@ -191,6 +198,11 @@ impl Shards for FakeShards {
             let outcome = match (inner.script.pop_front(), command) {
                 (Some(outcome), _) => outcome,
                 (None, Command::Add(add)) => inner.add(add),
+                (None, Command::Settle { settlements, .. }) => {
+                    let results = vec![Settled::Done; settlements.len()];
+                    inner.settled.push(settlements);
+                    Ok(Reply::Settled(results))
+                }
                 (None, command) => panic!("no reply is scripted: {command:?}"),
             };
             if inner.is_delaying {

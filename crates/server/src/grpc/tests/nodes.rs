@@ -61,7 +61,7 @@ async fn the_error_for_an_unknown_method_names_an_alternative() {
     let mut raw = tonic::client::Grpc::new(server.channel().await);
     for (path, named) in [
         ("/weir.v1.Streams/Trim", "TrimStream"),
-        ("/weir.v1.Streams/Ack", "Redis protocol"),
+        ("/weir.v1.Streams/Ack", "weir.v1.Groups"),
         ("/weir.v1.Streams/Other", "AppendMany"),
         ("/weir.v1.Cluster/AddNode", "ReplaceNode"),
         ("/weir.v2.Streams/Append", "weir.v1.Streams"),
@@ -98,6 +98,7 @@ async fn reflection_lists_the_public_services_and_no_others() {
             "grpc.health.v1.Health",
             "grpc.reflection.v1.ServerReflection",
             "weir.v1.Cluster",
+            "weir.v1.Groups",
             "weir.v1.Streams"
         ]
     );

@@ -1,0 +1,96 @@
+//! `Backend`: the shards as the services use them. Every refusal and missing reply becomes a
+//! [`Failure`].
+
+use std::sync::Arc;
+
+use base::ShardId;
+use bytes::Bytes;
+use raft::{Outcome, Shards, Subscription};
+use streams::command::Command;
+use streams::query::Query;
+use streams::reply::{Entry, Reply};
+use tokio_util::sync::CancellationToken;
+
+use super::deadline::{Deadline, reply_before};
+use super::error::{Effect, Failure, LazyStatus, propose_failure, refusal_failure};
+use super::limits::RECHECK_INTERVAL;
+
+/// A reply that is no refusal, or the error of the call.
+pub(super) type Answer = Result<Reply<Entry>, Failure>;
+
+#[derive(Clone)]
+pub(super) struct Backend {
+    pub(super) shards: Arc<dyn Shards>,
+    /// Cancelled when the node begins to stop.
+    pub(super) stopping: CancellationToken,
+}
+
+impl Backend {
+    /// Runs a query on the shard of its first key.
+    pub(super) async fn read(&self, query: Query) -> Answer {
+        let shard = self.shard_of(query.keys().next());
+        self.read_at(shard, query).await
+    }
+
+    pub(super) async fn read_at(&self, shard: ShardId, query: Query) -> Answer {
+        self.answer(shard, Effect::Read, self.shards.read(shard, query).await)
+    }
+
+    /// Proposes a command to the shard of its first key, at once. The future waits for the reply until
+    /// shortly before the caller's deadline.
+    pub(super) fn write(
+        &self,
+        command: Command,
+        deadline: Option<Deadline>,
+    ) -> impl Future<Output = Answer> + Send + use<> {
+        let shard = self.shard_of(command.keys().next());
+        let (pending, backend) = (self.shards.write(shard, command), self.clone());
+        async move {
+            let answer =
+                backend.answer(shard, Effect::Write, reply_before(pending, deadline).await);
+            answer.map_err(|failure| failure.at_deadline(deadline))
+        }
+    }
+
+    /// [`Backend::write`] for a command that returns a count.
+    pub(super) async fn count(
+        &self,
+        command: Command,
+        deadline: Option<Deadline>,
+    ) -> Result<u64, Failure> {
+        match self.write(command, deadline).await? {
+            Reply::Count(count) => Ok(count),
+            _ => Err(Failure::unexpected_reply("a command that counts")),
+        }
+    }
+
+    /// Subscribes to a wake-up for a read of one stream.
+    pub(super) fn subscribe(&self, query: Query) -> Subscription {
+        let shard = self.shard_of(query.keys().next());
+        self.shards.notify_when(shard, query)
+    }
+
+    /// Waits for a wake-up, for [`RECHECK_INTERVAL`] at most. Fails when the node stops.
+    pub(super) async fn wait(&self, subscription: &mut Subscription) -> Result<(), Failure> {
+        tokio::select! {
+            biased;
+            () = self.stopping.cancelled() => Err(Failure::stopping()),
+            () = std::future::poll_fn(|context| subscription.poll_woken(context)) => Ok(()),
+            () = tokio::time::sleep(RECHECK_INTERVAL) => Ok(()),
+        }
+    }
+
+    fn shard_of(&self, key: Option<&Bytes>) -> ShardId {
+        self.shards.shard_of(key.map_or(&[], |key| key))
+    }
+
+    fn answer(&self, shard: ShardId, effect: Effect, outcome: Outcome) -> Answer {
+        match outcome {
+            Ok(Reply::Refused(refusal)) => Err(refusal_failure(&refusal)),
+            Ok(reply) => Ok(reply),
+            Err(error) => {
+                Err(propose_failure(&error, effect, &LazyStatus::of(&*self.shards), shard))
+            }
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! The service `weir.v1.Groups`.
+
+mod call;
+mod consume;
+mod deliver;
+mod manage;
+mod messages;
+mod pending;
+
+use std::mem::take;
+use std::sync::Arc;
+
+use futures::stream::BoxStream;
+use futures::{StreamExt, TryStreamExt};
+use raft::Shards;
+use rpc::v1;
+use rpc::v1::groups_server::Groups;
+use tokio_util::sync::CancellationToken;
+use tonic::{Request, Response, Status, Streaming};
+
+use super::backend::Backend;
+use super::deadline::Deadline;
+use super::error::Failure;
+use super::streams::Responses;
+use super::tonic_errors;
+use call::GroupCall;
+
+type Answer<T> = Result<Response<T>, Status>;
+
+/// The [`GroupCall`] that a request names, and the rest of its message. The messages have the same
+/// four fields for the names, but no common type.
+macro_rules! open {
+    ($service:expr, $request:expr) => {{
+        let (deadline, mut message) = (Deadline::of(&$request), $request.into_inner());
+        let stream = (take(&mut message.stream), take(&mut message.stream_bytes));
+        let group = (take(&mut message.group), take(&mut message.group_bytes));
+        (GroupCall::new(&$service.0, stream, group, deadline)?, message)
+    }};
+}
+
+/// The service. The gRPC server calls it, and the simulation does so directly.
+#[derive(Clone)]
+pub struct GroupsService(Backend);
+
+impl GroupsService {
+    /// Creates the service on `shards`. When `stopping` is cancelled, calls that wait for entries end.
+    pub fn new(shards: Arc<dyn Shards>, stopping: CancellationToken) -> Self {
+        Self(Backend { shards, stopping })
+    }
+
+    /// `Consume`, for requests from any source.
+    ///
+    /// # Errors
+    ///
+    /// If the first request is invalid, or its group can't be read.
+    pub async fn consume_from(
+        &self,
+        mut requests: BoxStream<'static, Result<v1::ConsumeRequest, Status>>,
+    ) -> Result<Responses<v1::ConsumeResponse>, Status> {
+        let first = self.0.stopping.run_until_cancelled(requests.try_next()).await;
+        // Without the deadline: only the client ends a streaming call.
+        let first = Request::new(first.ok_or_else(Failure::stopping)??.unwrap_or_default());
+        let (group, first) = open!(self, first);
+        Ok(consume::start(group, first, requests).await?.boxed())
+    }
+}
+
+#[tonic::async_trait]
+impl Groups for GroupsService {
+    async fn create_group(
+        &self,
+        request: Request<v1::CreateGroupRequest>,
+    ) -> Answer<v1::CreateGroupResponse> {
+        let (group, request) = open!(self, request);
+        Ok(Response::new(group.create(request).await?))
+    }
+
+    async fn update_group(
+        &self,
+        request: Request<v1::UpdateGroupRequest>,
+    ) -> Answer<v1::UpdateGroupResponse> {
+        let (group, request) = open!(self, request);
+        Ok(Response::new(group.update(request).await?))
+    }
+
+    async fn get_group(&self, request: Request<v1::GetGroupRequest>) -> Answer<v1::Group> {
+        let (group, _) = open!(self, request);
+        Ok(Response::new(messages::group(group.status().await?)))
+    }
+
+    async fn list_groups(
+        &self,
+        request: Request<v1::ListGroupsRequest>,
+    ) -> Answer<v1::ListGroupsResponse> {
+        Ok(Response::new(manage::list(&self.0, request.into_inner()).await?))
+    }
+
+    async fn delete_group(
+        &self,
+        request: Request<v1::DeleteGroupRequest>,
+    ) -> Answer<v1::DeleteGroupResponse> {
+        let (group, _) = open!(self, request);
+        Ok(Response::new(group.delete().await?))
+    }
+
+    async fn seek_group(
+        &self,
+        request: Request<v1::SeekGroupRequest>,
+    ) -> Answer<v1::SeekGroupResponse> {
+        let (group, request) = open!(self, request);
+        Ok(Response::new(group.seek(request).await?))
+    }
+
+    async fn fetch(&self, request: Request<v1::FetchRequest>) -> Answer<v1::FetchResponse> {
+        let (group, request) = open!(self, request);
+        Ok(Response::new(group.fetch(request).await?))
+    }
+
+    async fn settle(&self, request: Request<v1::SettleRequest>) -> Answer<v1::SettleResponse> {
+        let (group, request) = open!(self, request);
+        let results = group.settle(request.settlements)?.await?;
+        Ok(Response::new(v1::SettleResponse { results }))
+    }
+
+    async fn list_pending(
+        &self,
+        request: Request<v1::ListPendingRequest>,
+    ) -> Answer<v1::ListPendingResponse> {
+        let (group, request) = open!(self, request);
+        Ok(Response::new(group.pending(request).await?))
+    }
+
+    async fn requeue(&self, request: Request<v1::RequeueRequest>) -> Answer<v1::RequeueResponse> {
+        let (group, request) = open!(self, request);
+        Ok(Response::new(group.requeue(request).await?))
+    }
+
+    async fn redrive(&self, request: Request<v1::RedriveRequest>) -> Answer<v1::RedriveResponse> {
+        let (group, request) = open!(self, request);
+        Ok(Response::new(group.redrive(request).await?))
+    }
+
+    type ConsumeStream = Responses<v1::ConsumeResponse>;
+
+    async fn consume(
+        &self,
+        requests: Request<Streaming<v1::ConsumeRequest>>,
+    ) -> Answer<Self::ConsumeStream> {
+        let translate = |status| tonic_errors::translated(&status).map_or(status, Status::from);
+        self.consume_from(requests.into_inner().map_err(translate).boxed()).await.map(Response::new)
+    }
+}

@@ -1,0 +1,47 @@
+//! `GroupCall`: a call about one group.
+
+use bytes::Bytes;
+use streams::error::Refusal;
+use streams::query::Query;
+use streams::reply::{GroupStatus, Reply};
+
+use crate::grpc::backend::Backend;
+use crate::grpc::convert;
+use crate::grpc::deadline::Deadline;
+use crate::grpc::error::{Failure, refusal_failure};
+
+#[derive(Clone)]
+pub(super) struct GroupCall {
+    pub(super) backend: Backend,
+    pub(super) key: Bytes,
+    pub(super) group: Bytes,
+    pub(super) deadline: Option<Deadline>,
+}
+
+impl GroupCall {
+    /// Each name comes as text and as bytes, of which one must be set.
+    pub(super) fn new(
+        backend: &Backend,
+        stream: (String, Bytes),
+        group: (String, Bytes),
+        deadline: Option<Deadline>,
+    ) -> Result<Self, Failure> {
+        let key = convert::either_key(stream.0, stream.1)?;
+        let group = convert::either("group", "TWO_GROUPS", group.0, group.1)?;
+        if group.is_empty() {
+            return Err(Failure::invalid("NO_GROUP", "`group` is empty"));
+        }
+        Ok(Self { backend: backend.clone(), key, group, deadline })
+    }
+
+    /// The group's policy and state. Fails if it doesn't exist.
+    pub(super) async fn status(&self) -> Result<GroupStatus, Failure> {
+        let (key, group) = (self.key.clone(), self.group.clone());
+        let query = Query::GroupPage { key: key.clone(), from: group.clone(), count: 1 };
+        let Reply::GroupPage(mut page) = self.backend.read(query).await? else {
+            return Err(Failure::unexpected_reply("a group's description"));
+        };
+        let found = page.items.pop().filter(|found| found.info.name == group);
+        found.ok_or_else(|| refusal_failure(&Refusal::NoGroupForKey { key, group }))
+    }
+}

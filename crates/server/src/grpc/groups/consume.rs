@@ -1,0 +1,119 @@
+//! `Consume`: one fetch after the other while the client has credit, and its settlements beside them.
+//!
+//! The call keeps nothing but the credit. Who owns an entry is in the shard's state, so a client can
+//! continue at any node. The call advances only while tonic asks for responses: a client that reads
+//! none gets at most one more fetch.
+
+use std::mem::take;
+
+use bytes::Bytes;
+use futures::future::OptionFuture;
+use futures::stream::{BoxStream, FuturesOrdered};
+use futures::{Stream, StreamExt};
+use rpc::v1;
+use tonic::Status;
+
+use super::call::GroupCall;
+use super::deliver::{Fetching, Settling};
+use crate::grpc::convert::fields_bytes;
+use crate::grpc::error::Failure;
+use crate::grpc::limits::SETTLING_MAX;
+
+type Requests = BoxStream<'static, Result<v1::ConsumeRequest, Status>>;
+
+struct Consume {
+    group: GroupCall,
+    consumer: Bytes,
+    requests: Requests,
+    credit_entries: u64,
+    /// Negative after an entry has overdrawn it.
+    credit_bytes: i64,
+    fetching: Option<Fetching>,
+    settling: FuturesOrdered<Settling>,
+    /// How the call ends once the proposed settlements are answered.
+    end: Option<Result<(), Status>>,
+}
+
+/// The responses of a call that began with the request `first`.
+pub(super) async fn start(
+    group: GroupCall,
+    mut first: v1::ConsumeRequest,
+    requests: Requests,
+) -> Result<impl Stream<Item = Result<v1::ConsumeResponse, Status>>, Failure> {
+    // Also shows that this node reaches a majority, before the call is accepted.
+    let ack_wait_ms = group.status().await?.policy.and_then(|it| it.ack_wait_ms).unwrap_or(0);
+    let mut call = Consume {
+        group,
+        consumer: take(&mut first.consumer).into(),
+        requests,
+        credit_entries: 0,
+        credit_bytes: if first.credit_bytes == 0 { i64::MAX } else { 0 },
+        fetching: None,
+        settling: FuturesOrdered::new(),
+        end: None,
+    };
+    call.receive(first)?;
+    let accepted = v1::ConsumeResponse { ack_wait_ms, ..v1::ConsumeResponse::default() };
+    let rest = futures::stream::try_unfold(call, |mut call| async move {
+        Ok(call.next_response().await?.map(|response| (response, call)))
+    });
+    Ok(futures::stream::iter([Ok(accepted)]).chain(rest))
+}
+
+impl Consume {
+    async fn next_response(&mut self) -> Result<Option<v1::ConsumeResponse>, Status> {
+        while self.end.is_none() {
+            let may_fetch =
+                self.fetching.is_none() && self.credit_entries > 0 && self.credit_bytes > 0;
+            tokio::select! {
+                biased;
+                () = self.group.backend.stopping.cancelled() => self.end = Some(Err(Failure::stopping().into())),
+                Some(results) = self.settling.next() => return Ok(Some(settled(results?))),
+                Some(fetched) = OptionFuture::from(self.fetching.as_mut()) => match fetched {
+                    Ok(fetched) => return Ok(Some(self.deliver(fetched))),
+                    Err(failure) => self.end = Some(Err(failure.into())),
+                },
+                request = self.requests.next(), if self.settling.len() < SETTLING_MAX => match request {
+                    Some(request) => self.end = request.and_then(|it| Ok(self.receive(it)?)).err().map(Err),
+                    None => self.end = Some(Ok(())),
+                },
+                // Last, so that one fetch uses the credit of all requests that have arrived.
+                () = std::future::ready(()), if may_fetch => self.fetch(),
+            }
+        }
+        self.fetching = None;
+        match self.settling.next().await {
+            Some(results) => Ok(Some(settled(results?))),
+            None => self.end.take().transpose().map(|_| None),
+        }
+    }
+
+    fn receive(&mut self, request: v1::ConsumeRequest) -> Result<(), Failure> {
+        self.credit_entries = self.credit_entries.saturating_add(request.credit_entries.into());
+        self.credit_bytes = self.credit_bytes.saturating_add_unsigned(request.credit_bytes);
+        if !request.settlements.is_empty() {
+            self.settling.push_back(self.group.settle(request.settlements)?);
+        }
+        Ok(())
+    }
+
+    fn fetch(&mut self) {
+        let (entries, bytes) = (self.credit_entries, self.credit_bytes.unsigned_abs());
+        self.fetching =
+            Some(self.group.clone().start_fetch(self.consumer.clone(), entries, bytes, None));
+    }
+
+    fn deliver(&mut self, fetched: v1::FetchResponse) -> v1::ConsumeResponse {
+        let v1::FetchResponse { deliveries, ack_wait_ms } = fetched;
+        let entries = deliveries.iter().flat_map(|delivery| &delivery.entry);
+        let bytes: usize = entries.map(|entry| fields_bytes(&entry.fields)).sum();
+        self.fetching = None;
+        self.credit_entries -= deliveries.len() as u64;
+        self.credit_bytes = self.credit_bytes.saturating_sub_unsigned(bytes as u64);
+        v1::ConsumeResponse { deliveries, ack_wait_ms, results: Vec::new() }
+    }
+}
+
+fn settled(results: Vec<i32>) -> v1::ConsumeResponse {
+    v1::ConsumeResponse { results, ..v1::ConsumeResponse::default() }
+}

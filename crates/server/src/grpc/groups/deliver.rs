@@ -1,0 +1,144 @@
+//! Fetching and settling, for `Fetch`, `Settle` and `Consume`.
+//!
+//! A fetch runs in a task of its own. A proposed fetch can't be withdrawn, so the task outlives a
+//! cancelled call and releases the entries that nobody will receive.
+
+use std::mem::take;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use raft::Subscription;
+use rpc::v1;
+use streams::command::Command;
+use streams::delivery::{Action, Fetch, Fetched, Token};
+use streams::query::Query;
+use streams::reply::{Entry, Reply};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep_until};
+
+use super::call::GroupCall;
+use super::messages;
+use crate::grpc::error::Failure;
+use crate::grpc::limits::{DELIVERIES_BYTES_MAX, ITEMS_MAX};
+
+/// A fetch that is under way. Dropping it ends the wait, and releases what was delivered.
+pub(super) type Fetching = BoxFuture<'static, Result<v1::FetchResponse, Failure>>;
+
+/// Settlements that were proposed. Their results are numbers of [`v1::SettleResult`].
+pub(super) type Settling = BoxFuture<'static, Result<Vec<i32>, Failure>>;
+
+/// Deliveries that are in no response yet. Dropping them releases their entries.
+struct Unsent {
+    call: GroupCall,
+    entries: Vec<Fetched<Entry>>,
+    ack_wait_ms: Option<u64>,
+}
+
+type UnsentSender = oneshot::Sender<Result<Option<Unsent>, Failure>>;
+
+impl GroupCall {
+    pub(super) fn fetch(self, request: v1::FetchRequest) -> Fetching {
+        let until = Instant::now() + Duration::from_millis(request.wait_ms.into());
+        let until = self.deadline.map_or(until, |deadline| until.min(deadline.stop_waiting_at()));
+        let bytes = if request.bytes_max == 0 { u64::MAX } else { request.bytes_max };
+        self.start_fetch(request.consumer.into(), request.entries_max.into(), bytes, Some(until))
+    }
+
+    /// Fetches up to this many entries and bytes. Waits for the first entry `until` then, or for ever.
+    pub(super) fn start_fetch(
+        self,
+        consumer: Bytes,
+        entries: u64,
+        bytes: u64,
+        until: Option<Instant>,
+    ) -> Fetching {
+        let fetch = Fetch {
+            key: self.key.clone(),
+            group: self.group.clone(),
+            consumer: if consumer.is_empty() { "grpc".into() } else { consumer },
+            entries_max: entries.clamp(1, ITEMS_MAX.into()),
+            bytes_max: bytes.min(DELIVERIES_BYTES_MAX),
+        };
+        let (mut sender, receiver) = oneshot::channel();
+        raft::spawn(async move {
+            let fetched = self.wait_for_entries(&fetch, until, &mut sender).await;
+            drop(sender.send(fetched));
+        });
+        Box::pin(async move {
+            let unsent = receiver.await.map_err(|_| Failure::stopping())??;
+            Ok(unsent.map(Unsent::into_response).unwrap_or_default())
+        })
+    }
+
+    /// Repeats a fetch after each wake-up, until it delivers entries or the wait ends.
+    async fn wait_for_entries(
+        self,
+        fetch: &Fetch,
+        until: Option<Instant>,
+        sender: &mut UnsentSender,
+    ) -> Result<Option<Unsent>, Failure> {
+        let mut subscription: Option<Subscription> = None;
+        loop {
+            // Without the deadline: a late reply is needed to release its entries.
+            match self.backend.write(Command::Fetch(fetch.clone()), None).await? {
+                Reply::Fetched { entries, ack_wait_ms } => {
+                    return Ok(Some(Unsent { call: self, entries, ack_wait_ms }));
+                }
+                Reply::Nil if until.is_some_and(|until| until <= Instant::now()) => {
+                    return Ok(None);
+                }
+                Reply::Nil => {}
+                _ => return Err(Failure::unexpected_reply("a fetch")),
+            }
+            subscription.iter_mut().for_each(Subscription::resume);
+            let subscribe = || self.backend.subscribe(Query::WouldDeliver(fetch.as_read()));
+            tokio::select! {
+                biased;
+                () = sender.closed() => return Ok(None),
+                () = sleep_until(until.unwrap_or_else(Instant::now)), if until.is_some() => return Ok(None),
+                woken = self.backend.wait(subscription.get_or_insert_with(subscribe)) => woken?,
+            }
+        }
+    }
+
+    /// Proposes settlements at once. Fails, and proposes nothing, if one is invalid.
+    pub(super) fn settle(&self, settlements: Vec<v1::Settlement>) -> Result<Settling, Failure> {
+        messages::at_most("the number of settlements", settlements.len() as u64, ITEMS_MAX.into())?;
+        let settlements = settlements.into_iter().map(messages::settlement);
+        Ok(self.propose(settlements.collect::<Result<_, _>>()?))
+    }
+
+    fn propose(&self, settlements: Vec<(Token, Action)>) -> Settling {
+        if settlements.is_empty() {
+            // Polling workers settle after every fetch. That must not cost a log entry.
+            return std::future::ready(Ok(Vec::new())).boxed();
+        }
+        let (key, group) = (self.key.clone(), self.group.clone());
+        let answer = self.backend.write(Command::Settle { key, group, settlements }, self.deadline);
+        Box::pin(async move {
+            match answer.await? {
+                Reply::Settled(results) => Ok(results.into_iter().map(messages::result).collect()),
+                _ => Err(Failure::unexpected_reply("a settlement")),
+            }
+        })
+    }
+}
+
+impl Unsent {
+    fn into_response(mut self) -> v1::FetchResponse {
+        let deliveries =
+            take(&mut self.entries).into_iter().filter_map(messages::delivery).collect();
+        v1::FetchResponse { deliveries, ack_wait_ms: self.ack_wait_ms.unwrap_or(0) }
+    }
+}
+
+impl Drop for Unsent {
+    fn drop(&mut self) {
+        let release =
+            |it: &Fetched<Entry>| (Token { id: it.entry.id, number: it.number }, Action::Release);
+        // If this fails, the entries fall due after ACKWAIT.
+        drop(self.call.propose(self.entries.iter().map(release).collect()));
+    }
+}

@@ -1,0 +1,76 @@
+//! Creating, changing, listing and deleting groups.
+
+use base::EntryId;
+use rpc::v1;
+use rpc::v1::update_group_request::Change;
+use streams::command::{Command, GroupStart};
+use streams::query::Query;
+use streams::reply::Reply;
+
+use super::call::GroupCall;
+use super::messages;
+use crate::grpc::backend::Backend;
+use crate::grpc::convert;
+use crate::grpc::error::Failure;
+
+impl GroupCall {
+    pub(super) async fn create(
+        self,
+        request: v1::CreateGroupRequest,
+    ) -> Result<v1::CreateGroupResponse, Failure> {
+        let Self { backend, key, group, deadline } = self;
+        let policy = messages::policy(request.policy.unwrap_or_default())?;
+        let start =
+            request.position.map_or(Ok(GroupStart::After(EntryId::MIN)), messages::start)?;
+        let created = backend.count(Command::GroupEnsure { key, group, start, policy }, deadline);
+        Ok(v1::CreateGroupResponse { created: created.await? > 0 })
+    }
+
+    pub(super) async fn update(
+        self,
+        request: v1::UpdateGroupRequest,
+    ) -> Result<v1::UpdateGroupResponse, Failure> {
+        let Self { backend, key, group, deadline } = self;
+        let policy = match request.change {
+            Some(Change::Policy(policy)) => Some(messages::policy(policy)?),
+            Some(Change::RemovePolicy(true)) => None,
+            _ => return Err(Failure::invalid("NO_CHANGE", "set `policy` or `remove_policy`")),
+        };
+        backend.write(Command::SetPolicy { key, group, policy }, deadline).await?;
+        Ok(v1::UpdateGroupResponse {})
+    }
+
+    pub(super) async fn seek(
+        self,
+        request: v1::SeekGroupRequest,
+    ) -> Result<v1::SeekGroupResponse, Failure> {
+        let Self { backend, key, group, deadline } = self;
+        let start = messages::start(request.position.unwrap_or_default())?;
+        backend
+            .write(Command::GroupSetId { key, group, start, entries_read: None }, deadline)
+            .await?;
+        Ok(v1::SeekGroupResponse {})
+    }
+
+    pub(super) async fn delete(self) -> Result<v1::DeleteGroupResponse, Failure> {
+        let Self { backend, key, group, deadline } = self;
+        let removed = backend.count(Command::GroupDestroy { key, group }, deadline).await?;
+        Ok(v1::DeleteGroupResponse { existed: removed > 0 })
+    }
+}
+
+/// A page token is the name at which the page begins.
+pub(super) async fn list(
+    backend: &Backend,
+    request: v1::ListGroupsRequest,
+) -> Result<v1::ListGroupsResponse, Failure> {
+    let key = convert::either_key(request.stream, request.stream_bytes)?;
+    let (from, count) = (request.page_token, convert::page_size(request.page_size));
+    let Reply::GroupPage(page) = backend.read(Query::GroupPage { key, from, count }).await? else {
+        return Err(Failure::unexpected_reply("a list of groups"));
+    };
+    Ok(v1::ListGroupsResponse {
+        groups: page.items.into_iter().map(messages::group).collect(),
+        next_page_token: page.next.unwrap_or_default(),
+    })
+}

@@ -1,0 +1,177 @@
+//! Conversions between the messages of `Groups` and the types of `streams`.
+
+use base::EntryId;
+use bytes::Bytes;
+use rpc::v1;
+use rpc::v1::position::Position;
+use streams::command::GroupStart;
+use streams::delivery::{Action, Fetched, Settled, Token};
+use streams::limits::{POLICY_DELIVERIES_MAX, POLICY_MS_MAX, POLICY_STEPS_MAX};
+use streams::policy::{DeadLetter, Policy};
+use streams::reply::{Entry, GroupStatus};
+
+use crate::grpc::convert;
+use crate::grpc::error::Failure;
+use crate::grpc::limits::REASON_BYTES_MAX;
+
+/// Without a limit, the entries of a lost response would stay pending for ever.
+const ACK_WAIT_MS_DEFAULT: u64 = 30_000;
+
+/// Fails if `value` is above `max`. The error names `what`.
+pub(super) fn at_most(what: &str, value: u64, max: u64) -> Result<(), Failure> {
+    match value <= max {
+        true => Ok(()),
+        false => Err(Failure::invalid(
+            "ABOVE_LIMIT",
+            format!("{what} is {value}; at most {max} is allowed"),
+        )),
+    }
+}
+
+pub(super) fn policy(policy: v1::Policy) -> Result<Box<Policy>, Failure> {
+    let v1::Policy {
+        backoff_ms,
+        protect,
+        dead_letter_stream: text,
+        dead_letter_stream_bytes: bytes,
+        ..
+    } = policy;
+    let wait_ms = policy.ack_wait_ms.unwrap_or(ACK_WAIT_MS_DEFAULT);
+    let deliveries_max = u64::from(policy.deliveries_max);
+    at_most("`ack_wait_ms`", wait_ms, POLICY_MS_MAX)?;
+    at_most("`deliveries_max`", deliveries_max, POLICY_DELIVERIES_MAX)?;
+    at_most("the length of `backoff_ms`", backoff_ms.len() as u64, POLICY_STEPS_MAX as u64)?;
+    at_most("`backoff_ms`", backoff_ms.iter().copied().max().unwrap_or(0), POLICY_MS_MAX)?;
+    let key = convert::either("dead_letter_stream", "TWO_STREAMS", text, bytes)?;
+    if key.is_empty() != (deliveries_max == 0) {
+        let message = "`deliveries_max` and `dead_letter_stream` belong together";
+        return Err(Failure::invalid("DEAD_LETTER_INCOMPLETE", message));
+    }
+    let dead_letter = (deliveries_max > 0).then_some(DeadLetter { deliveries_max, key });
+    let ack_wait_ms = (wait_ms > 0).then_some(wait_ms);
+    Ok(Box::new(Policy { ack_wait_ms, backoff_ms, dead_letter, protect }))
+}
+
+fn policy_message(policy: Policy) -> v1::Policy {
+    let dead_letter = policy.dead_letter.map(|dead| (dead.deliveries_max, dead.key));
+    let (deliveries_max, key) = dead_letter.unwrap_or_default();
+    let (dead_letter_stream, dead_letter_stream_bytes) = convert::text_or_bytes(key);
+    v1::Policy {
+        ack_wait_ms: Some(policy.ack_wait_ms.unwrap_or(0)),
+        backoff_ms: policy.backoff_ms,
+        deliveries_max: u32::try_from(deliveries_max).unwrap_or(u32::MAX),
+        dead_letter_stream,
+        dead_letter_stream_bytes,
+        protect: policy.protect,
+    }
+}
+
+pub(super) fn group(status: GroupStatus) -> v1::Group {
+    let info = status.info;
+    let (name, name_bytes) = convert::text_or_bytes(info.name);
+    v1::Group {
+        name,
+        name_bytes,
+        policy: status.policy.map(policy_message),
+        consumers_count: info.consumers_count,
+        pending_count: info.pending_count,
+        lag: info.lag.or(info.unread).unwrap_or(0),
+        last_delivered_id: Some(convert::id_message(info.last_delivered_id)),
+        dead_letters_count: status.dead_letters_count,
+        dead_letter_blocked: status.is_dead_letter_blocked,
+    }
+}
+
+pub(super) fn start(position: v1::Position) -> Result<GroupStart, Failure> {
+    Ok(GroupStart::After(match position.position {
+        Some(Position::Start(true)) => EntryId::MIN,
+        Some(Position::End(true)) => return Ok(GroupStart::Last),
+        Some(Position::After(id)) => convert::entry_id(id),
+        Some(Position::TimeMs(ms)) => EntryId::new(ms, 0).previous().unwrap_or(EntryId::MIN),
+        _ => {
+            let message = "`position` needs `start`, `end`, `after` or `time_ms`";
+            return Err(Failure::invalid("NO_POSITION", message));
+        }
+    }))
+}
+
+/// The message for a delivery; `None` if its entry has been deleted since.
+pub(super) fn delivery(fetched: Fetched<Entry>) -> Option<v1::Delivery> {
+    let token = join([fetched.entry.id.ms, fetched.entry.id.seq, fetched.number]);
+    let entry = Some(convert::entry_message(fetched.entry)?);
+    Some(v1::Delivery { entry, token, deliveries: fetched.deliveries })
+}
+
+pub(super) fn settlement(settlement: v1::Settlement) -> Result<(Token, Action), Failure> {
+    let [ms, seq, number] = split(&settlement.token)
+        .ok_or_else(|| Failure::invalid("BAD_TOKEN", "`token` is not the token of a delivery"))?;
+    let action = match (settlement.action(), settlement.delay_ms) {
+        (v1::Action::Unspecified, _) => {
+            return Err(Failure::invalid(
+                "NO_ACTION",
+                "a settlement needs an `action`, such as ACK",
+            ));
+        }
+        (v1::Action::Retry, delay_ms) => {
+            at_most("`delay_ms`", delay_ms.unwrap_or(0), POLICY_MS_MAX)?;
+            Action::Retry { delay_ms }
+        }
+        (_, Some(_)) => {
+            return Err(Failure::invalid("DELAY_WITHOUT_RETRY", "`delay_ms` needs RETRY"));
+        }
+        (v1::Action::Ack, _) => Action::Ack,
+        (v1::Action::Extend, _) => Action::Extend,
+        (v1::Action::Release, _) => Action::Release,
+        (v1::Action::DeadLetter, _) => {
+            let end = settlement.reason.floor_char_boundary(REASON_BYTES_MAX);
+            Action::DeadLetter {
+                reason: Bytes::copy_from_slice(&settlement.reason.as_bytes()[..end]),
+            }
+        }
+    };
+    Ok((Token { id: EntryId::new(ms, seq), number }, action))
+}
+
+pub(super) fn result(settled: Settled) -> i32 {
+    i32::from(match settled {
+        Settled::Done => v1::SettleResult::Settled,
+        Settled::NotYours => v1::SettleResult::NotYours,
+        Settled::Parked => v1::SettleResult::Parked,
+    })
+}
+
+/// The page token for the ids that are left; empty if there are none.
+pub(super) fn page_token(rest: Option<(EntryId, EntryId)>) -> Bytes {
+    rest.map_or_else(Bytes::new, |(start, end)| join([start.ms, start.seq, end.ms, end.seq]).into())
+}
+
+/// The ids that a [`page_token`] names; all ids for the first page.
+pub(super) fn page_range(token: &[u8]) -> Result<(EntryId, EntryId), Failure> {
+    match std::str::from_utf8(token).ok().and_then(split) {
+        Some([ms, seq, end_ms, end_seq]) => {
+            Ok((EntryId::new(ms, seq), EntryId::new(end_ms, end_seq)))
+        }
+        None if token.is_empty() => Ok((EntryId::MIN, EntryId::MAX)),
+        None => Err(Failure::invalid("BAD_PAGE_TOKEN", "`page_token` is not from this method")),
+    }
+}
+
+/// The text of a token: its numbers with `-` between them.
+fn join<const N: usize>(numbers: [u64; N]) -> String {
+    let mut text = String::with_capacity(32);
+    for number in numbers {
+        text.push_str(itoa::Buffer::new().format(number));
+        text.push('-');
+    }
+    text.pop();
+    text
+}
+
+/// Reads what [`join`] wrote.
+fn split<const N: usize>(text: &str) -> Option<[u64; N]> {
+    let (mut parts, mut numbers) = (text.split('-'), [0; N]);
+    for number in &mut numbers {
+        *number = parts.next()?.parse().ok()?;
+    }
+    parts.next().is_none().then_some(numbers)
+}

@@ -1,0 +1,46 @@
+//! `ListStreams`. A page token is the key at which the page begins.
+
+use futures::future::try_join_all;
+use rpc::v1;
+use streams::policy::Retention;
+use streams::query::Query;
+use streams::reply::{Page, Reply, StreamStatus};
+
+use super::backend::Backend;
+use super::convert;
+use super::error::Failure;
+
+pub(super) async fn streams(
+    backend: &Backend,
+    request: v1::ListStreamsRequest,
+) -> Result<v1::ListStreamsResponse, Failure> {
+    let prefix = convert::either("prefix", "TWO_PREFIXES", request.prefix, request.prefix_bytes)?;
+    let count = convert::page_size(request.page_size);
+    let query = &Query::StreamPage { prefix, from: request.page_token, count };
+    let page_of = |shard| async move {
+        match backend.read_at(shard, query.clone()).await? {
+            Reply::StreamPage(page) => Ok(page),
+            _ => Err(Failure::unexpected_reply("a list of streams")),
+        }
+    };
+    let pages = try_join_all(backend.shards.shards().into_iter().map(page_of)).await?;
+    let page = Page::merge(pages, count);
+    Ok(v1::ListStreamsResponse {
+        streams: page.items.into_iter().map(message).collect(),
+        next_page_token: page.next.unwrap_or_default(),
+    })
+}
+
+fn message(status: StreamStatus) -> v1::StreamStatus {
+    let (stream, stream_bytes) = convert::text_or_bytes(status.key);
+    let Retention { age_ms, bytes, entries } = status.retention;
+    v1::StreamStatus {
+        stream,
+        stream_bytes,
+        length: status.length,
+        bytes: status.bytes,
+        last_id: Some(convert::id_message(status.last_id)),
+        groups_count: status.groups_count,
+        retention: Some(v1::Retention { age_ms, bytes, entries }),
+    }
+}

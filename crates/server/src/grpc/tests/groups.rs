@@ -1,0 +1,98 @@
+//! `Groups`: cancellation, deadlines, shutdown and invalid requests. Tests with real nodes cover the
+//! rest.
+
+use std::time::Duration;
+
+use base::EntryId;
+use rpc::v1;
+use rpc::v1::groups_client::GroupsClient;
+use rpc::v1::groups_server::Groups;
+use streams::delivery::{Action, Fetched, Token};
+use streams::reply::{Entry, Reply};
+use tonic::{Code, Request};
+
+use super::{TestServer, in_time, info};
+use crate::grpc::GroupsService;
+
+fn fetch() -> v1::FetchRequest {
+    v1::FetchRequest {
+        stream: "s".into(),
+        group: "g".into(),
+        wait_ms: 600_000,
+        ..Default::default()
+    }
+}
+
+#[tokio::test]
+async fn entries_fetched_for_a_cancelled_call_are_released() {
+    let server = TestServer::start().await;
+    let groups = GroupsService::new(server.shards.clone(), server.stopping.clone());
+    let token = Token { id: EntryId::new(1, 2), number: 3 };
+    let entry = Entry { id: token.id, fields: Some(vec!["n".into(), "v".into()]) };
+    let entries = vec![Fetched { entry, number: token.number, deliveries: 1 }];
+    server.shards.script(Ok(Reply::Fetched { entries, ack_wait_ms: None }));
+    server.shards.delay_writes();
+    tokio::select! {
+        _ = groups.fetch(Request::new(fetch())) => panic!("its reply is delayed"),
+        () = server.shards.wait_for_writes(1) => {}
+    }
+    server.shards.release();
+    in_time(server.shards.wait_for_writes(2)).await;
+    assert_eq!(server.shards.settled(), [[(token, Action::Release)]]);
+}
+
+#[tokio::test]
+async fn a_wait_ends_without_an_error_before_the_deadline() {
+    let server = TestServer::start().await;
+    server.shards.script(Ok(Reply::Nil));
+    let mut request = Request::new(fetch());
+    request.set_timeout(Duration::from_secs(5));
+    let response = GroupsClient::new(server.channel().await).fetch(request).await;
+    assert_eq!(response.unwrap().into_inner().deliveries, []);
+}
+
+#[tokio::test]
+async fn a_wait_ends_when_the_node_stops() {
+    let server = TestServer::start().await;
+    let mut groups = GroupsClient::new(server.channel().await);
+    server.shards.script(Ok(Reply::Nil));
+    let call = tokio::spawn(async move { groups.fetch(fetch()).await });
+    let _subscription = in_time(server.shards.subscription()).await;
+    server.stopping.cancel();
+    let status = in_time(call).await.unwrap().unwrap_err();
+    assert_eq!((status.code(), info(&status).reason.as_str()), (Code::Unavailable, "STOPPING"));
+}
+
+#[tokio::test]
+async fn one_invalid_settlement_refuses_its_whole_request() {
+    let server = TestServer::start().await;
+    let mut groups = GroupsClient::new(server.channel().await);
+    let one = |token: &str, action: v1::Action, delay_ms| v1::Settlement {
+        token: token.into(),
+        action: action.into(),
+        delay_ms,
+        reason: String::new(),
+    };
+    let valid = one("1-2-3", v1::Action::Ack, None);
+    for (others, reason) in [
+        (vec![one("1-2", v1::Action::Ack, None)], "BAD_TOKEN"),
+        (vec![one("1-2-3", v1::Action::Unspecified, None)], "NO_ACTION"),
+        (vec![one("1-2-3", v1::Action::Extend, Some(5))], "DELAY_WITHOUT_RETRY"),
+        (vec![one("1-2-3", v1::Action::Retry, Some(u64::MAX))], "ABOVE_LIMIT"),
+        (vec![valid.clone(); 1000], "ABOVE_LIMIT"),
+    ] {
+        let (stream, group) = ("s".into(), "g".into());
+        let settlements = [vec![valid.clone()], others].concat();
+        let request = v1::SettleRequest { stream, group, settlements, ..Default::default() };
+        assert_eq!(info(&in_time(groups.settle(request)).await.unwrap_err()).reason, reason);
+    }
+    assert_eq!(server.shards.writes_count(), 0);
+}
+
+#[tokio::test]
+async fn groups_need_the_password() {
+    let password = Some(crate::config::Password::new("secret"));
+    let server = TestServer::with(super::Options { password, ..super::options() }).await;
+    let status = GroupsClient::new(server.channel().await).fetch(fetch()).await.unwrap_err();
+    assert_eq!(status.code(), Code::Unauthenticated);
+}
