@@ -9,22 +9,24 @@ const LAYERS: &[&[&str]] = &[
     &["streams", "topology", "resp", "journal", "store", "fuzz"],
     &["rpc", "load", "checker"],
     &["raft"],
-    &["server", "client"],
-    &["weir", "sim"],
+    &["server", "weir-client"],
+    &["weir", "sim", "client"],
     &["tests"],
 ];
 
 /// Crates that must never reach something lower either: they are pure.
-const NEVER: &[(&str, &[&str])] =
-    &[("rpc", &["journal", "store", "resp"]), ("client", &["raft", "journal", "store", "streams"])];
+const NEVER: &[(&str, &[&str])] = &[
+    ("rpc", &["journal", "store", "resp"]),
+    ("weir-client", &["raft", "journal", "store", "streams"]),
+];
 
 /// Libraries with a fence, and who is inside.
 const FENCED: &[(&str, &[&str])] = &[
     ("sled", &["store"]),
     ("openraft", &["raft"]),
-    ("tonic", &["rpc", "raft", "server", "client", "sim"]),
+    ("tonic", &["rpc", "raft", "server", "weir-client", "sim"]),
     ("prost", &["rpc"]),
-    ("tokio", &["load", "raft", "server", "client", "weir", "sim", "tests"]),
+    ("tokio", &["load", "raft", "server", "weir-client", "weir", "sim", "tests"]),
     ("clap", &["weir", "sim", "tests"]),
 ];
 

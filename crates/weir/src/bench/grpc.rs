@@ -2,11 +2,11 @@
 
 use std::io;
 
-use client::{Append, Client, EntryId, Error};
 use futures::{Stream, StreamExt};
 use load::{Link, Step};
 use resp::Value;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+use weir_client::{Append, Client, EntryId, Error};
 
 use super::Appends;
 

@@ -9,8 +9,8 @@ mod record;
 use std::io::Write;
 use std::sync::mpsc::Receiver;
 
-use client::{Append, Client, EntryId, Error, Trim};
 use futures::{Stream, StreamExt};
+use weir_client::{Append, Client, EntryId, Error, Trim};
 
 use super::cluster;
 use super::progress::Progress;
@@ -219,7 +219,7 @@ mod tests {
         let args = cli::Cli::parse_from(["weir", "append", "--stream", "s"]);
         let cli::Command::Append(args) = args.command else { panic!("another command") };
         let detail =
-            |message: &str| client::Detail { message: message.into(), ..Default::default() };
+            |message: &str| weir_client::Detail { message: message.into(), ..Default::default() };
         let (big, gone) = (Error::Invalid(detail("too big")), Error::Unknown(detail("gone")));
         let mut summary = Summary::default();
         // The sixth line is blank.

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::pin::pin;
 use std::time::Duration;
 
-use client::{Client, Error, NodeStatus};
 use futures::future::{Either, join_all, select};
 use tokio::time::timeout;
+use weir_client::{Client, Error, NodeStatus};
 
 use crate::cli::Cluster;
 use crate::failed::Failed;
@@ -203,7 +203,7 @@ mod tests {
 
     #[test]
     fn a_wrong_password_and_a_missing_one_have_different_errors() {
-        let error = Error::Unauthenticated(client::Detail::default());
+        let error = Error::Unauthenticated(weir_client::Detail::default());
         let missing = failed(&args(&[]), &error).to_string();
         assert!(missing.contains("requires a password") && missing.contains("--password-file"));
         let wrong = failed(&args(&["--password-file", "/a/b"]), &error).to_string();
@@ -222,7 +222,7 @@ mod tests {
 
     #[test]
     fn the_obstacle_names_the_unreachable_nodes() {
-        let node = |id, connected| client::Node { id, connected, ..Default::default() };
+        let node = |id, connected| weir_client::Node { id, connected, ..Default::default() };
         let mut status = NodeStatus { node_id: 1, ..Default::default() };
         assert_eq!(obstacle_in(&status), "node 1 is not ready");
         status.nodes = vec![node(1, true), node(2, false), node(3, false)];

@@ -17,10 +17,10 @@ use std::fmt;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use client::{Entry, EntryId};
 use serde::de::{Deserialize, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use serde_json::value::RawValue;
+use weir_client::{Entry, EntryId};
 
 /// Names and values in the order of the entry.
 pub(super) type Fields = Vec<(Bytes, Bytes)>;

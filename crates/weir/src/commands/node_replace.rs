@@ -1,9 +1,9 @@
 //! `weir node replace`: replaces a lost node by a new one and shows the progress.
 
-use client::{Error, Node, Progress, Replacement};
 use futures::TryStreamExt;
 use indicatif::{ProgressBar, ProgressStyle};
 use server::config::Config;
+use weir_client::{Error, Node, Progress, Replacement};
 
 use super::cluster;
 use crate::cli::Replace;

@@ -3,8 +3,8 @@
 use std::io::{self, ErrorKind, Write};
 
 use bytes::Bytes;
-use client::{Client, Entry, EntryId, Error, Range};
 use futures::{FutureExt, StreamExt, TryStreamExt};
+use weir_client::{Client, Entry, EntryId, Error, Range};
 
 use super::progress::Progress;
 use super::{cluster, entry_json};
@@ -36,9 +36,9 @@ pub(crate) fn run(args: &cli::Read) -> Result<(), Failed> {
 fn id(text: &str, seq: u64) -> Result<EntryId, Failed> {
     match text.parse::<u64>() {
         Ok(ms) => Ok(EntryId::new(ms, seq)),
-        Err(_) => {
-            text.parse().map_err(|error: client::EntryIdError| Failed::request(error.to_string()))
-        }
+        Err(_) => text
+            .parse()
+            .map_err(|error: weir_client::EntryIdError| Failed::request(error.to_string())),
     }
 }
 

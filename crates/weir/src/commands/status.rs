@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use client::{Client, Error, NodeStatus, Shard};
 use serde::Serialize;
+use weir_client::{Client, Error, NodeStatus, Shard};
 
 use super::cluster;
 use crate::cli;
@@ -318,7 +318,7 @@ mod tests {
     #[test]
     fn the_notes_name_shards_without_a_leader_and_the_nodes_that_are_waited_for() {
         let shard = Shard { leaderless_ms: Some(12_345), ..replica(5, None, 90, 7) };
-        let node = |id| client::Node { id, ..client::Node::default() };
+        let node = |id| weir_client::Node { id, ..weir_client::Node::default() };
         let alone = NodeStatus {
             node_id: 1,
             nodes: vec![node(1), node(2), node(3)],

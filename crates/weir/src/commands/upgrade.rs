@@ -1,6 +1,6 @@
 //! `weir upgrade finish`: enables the features of a new version.
 
-use client::Error;
+use weir_client::Error;
 
 use super::cluster;
 use crate::cli::Finish;

@@ -3,9 +3,9 @@
 use std::io::{BufRead, BufReader, Read};
 
 use bytes::Bytes;
-use client::{Append, IdChoice};
 use futures::Stream;
 use tokio::sync::mpsc;
+use weir_client::{Append, IdChoice};
 
 use super::csv::Table;
 use super::decode::Decoded;

@@ -5,9 +5,9 @@
 
 use std::io::{self, BufRead, Read};
 
-use client::EntryId;
 use serde::Deserialize;
 use serde_json::value::RawValue;
+use weir_client::EntryId;
 
 use super::record::{ENTRY_BYTES_MAX, Place, Record, Records};
 use crate::commands::entry_json::{self, Parsed};

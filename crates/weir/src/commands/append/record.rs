@@ -1,6 +1,6 @@
 //! An entry of the input, and the trait of the readers of input formats.
 
-use client::EntryId;
+use weir_client::EntryId;
 
 use crate::commands::entry_json::Fields;
 
