@@ -1,14 +1,23 @@
 //! Unary calls: each is tried at one node after another until a node answers, the outcome is
 //! unknown, or the client's timeout has passed.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until, timeout_at};
-use tonic::{Response, Status};
+use tonic::{Request, Response, Status};
 
 use crate::connect::ChosenNode;
 use crate::error::{Effect, NextStep, next_step};
 use crate::{Append, Client, Description, Detail, EntryId, Error, limits};
+
+/// The closure that sends a request to one method of a node's service.
+macro_rules! method {
+    ($service:ident, $method:ident) => {
+        |node, request| async move { node.$service().$method(request).await }
+    };
+}
+pub(crate) use method;
 
 impl Client {
     /// Appends one entry and returns its id. The entry is then on disk on a majority of the
@@ -19,14 +28,7 @@ impl Client {
     /// [`Error::Unknown`]: the entry may have been appended. After any other error it was not.
     pub async fn append(&self, append: Append) -> Result<EntryId, Error> {
         let message = rpc::v1::AppendRequest::from(append);
-        let deadline = Instant::now() + self.0.timeout;
-        let response = self.call(Effect::Write, |node| {
-            let mut request = self.request(message.clone());
-            // The node gives up shortly before this timeout and reports whether the write may
-            // have happened.
-            request.set_timeout(deadline.saturating_duration_since(Instant::now()));
-            async move { node.streams().append(request).await }
-        });
+        let response = self.unary(Effect::Write, message, method!(streams, append));
         Ok(response.await?.id.unwrap_or_default().into())
     }
 
@@ -37,11 +39,55 @@ impl Client {
     /// [`Error::NotFound`] if the stream does not exist.
     pub async fn describe(&self, stream: impl Into<bytes::Bytes>) -> Result<Description, Error> {
         let message = rpc::v1::DescribeRequest { stream: stream.into() };
-        let response = self.call(Effect::Read, |node| {
-            let request = self.request(message.clone());
-            async move { node.streams().describe(request).await }
-        });
+        let response = self.unary(Effect::Read, message, method!(streams, describe));
         Ok(response.await?.into())
+    }
+
+    /// Sends a message until a node answers or the call must not be retried.
+    pub(crate) async fn unary<M: Clone, T, F>(
+        &self,
+        effect: Effect,
+        message: M,
+        send: impl Fn(ChosenNode, Request<M>) -> F,
+    ) -> Result<T, Error>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        let deadline = Instant::now() + self.0.timeout;
+        let attempt = |node| {
+            let mut request = self.request(message.clone());
+            if effect == Effect::Write {
+                // The node gives up shortly before this timeout and reports whether the write may
+                // have happened.
+                request.set_timeout(deadline.saturating_duration_since(Instant::now()));
+            }
+            send(node, request)
+        };
+        self.call(effect, attempt).await
+    }
+
+    /// Sends a write that does no harm twice. It is retried like a read, but if it finds no node, its
+    /// outcome is unknown.
+    pub(crate) async fn idempotent<M: Clone, T, F>(
+        &self,
+        message: M,
+        send: impl Fn(ChosenNode, Request<M>) -> F,
+    ) -> Result<T, Error>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        let attempts = AtomicUsize::new(0);
+        let counted = |node, request| {
+            attempts.fetch_add(1, Ordering::Relaxed);
+            send(node, request)
+        };
+        self.unary(Effect::Read, message, counted).await.map_err(|error| match error {
+            Error::Unavailable(detail) => Error::Unknown(detail),
+            Error::Exhausted(detail) if attempts.load(Ordering::Relaxed) > 1 => {
+                Error::Unknown(detail)
+            }
+            error => error,
+        })
     }
 
     /// Runs `attempt` until it succeeds or must not be retried.

@@ -1,15 +1,24 @@
 //! The cluster's status, its upgrade, and the replacement of a node.
 
+use std::sync::atomic::Ordering;
+
 use futures::Stream;
 use rpc::v1;
+use tonic::Status;
 use tonic::codec::Streaming;
 
 use crate::error::{Effect, NextStep, next_step};
-use crate::{Client, Error};
+use crate::{Client, Detail, Error};
 
 pub use rpc::v1::{
     Lag, Node, ReplaceNodeProgress as Progress, Shard, StatusResponse as NodeStatus,
 };
+
+/// The first format whose nodes know conditions of appends, and the methods that remove entries.
+pub(crate) const FORMAT_CONDITIONS: u32 = 3;
+
+/// The first format whose nodes have the service `Groups`, `ListStreams` and `SetRetention`.
+pub(crate) const FORMAT_GROUPS: u32 = 4;
 
 /// A request to replace a lost node by a new one.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -33,6 +42,32 @@ impl Client {
             async move { node.cluster().status(request).await }
         })
         .await
+    }
+
+    /// Fails unless the cluster uses at least this format. Older nodes would ignore the newer fields of
+    /// a request, and lack the newer methods.
+    pub(crate) async fn require_format(&self, needed: u32) -> Result<(), Error> {
+        if self.0.format.load(Ordering::Relaxed) >= needed {
+            return Ok(());
+        }
+        let status = self.unary(Effect::Read, v1::StatusRequest {}, |node, request| async move {
+            let status = node.cluster().status(request).await?;
+            // A node that is starting may not know the format yet.
+            match status.get_ref().ready || status.get_ref().format >= needed {
+                true => Ok(status),
+                false => Err(Status::unavailable("the node is not ready")),
+            }
+        });
+        let used = status.await?.format.max(1);
+        self.0.format.fetch_max(used, Ordering::Relaxed);
+        if used >= needed {
+            return Ok(());
+        }
+        let message = format!(
+            "the cluster's format is {used}, and this needs {needed}: upgrade all nodes, then run \
+             `weir upgrade finish`"
+        );
+        Err(Error::Refused(Detail { reason: "FORMAT_TOO_OLD".to_owned(), ..Detail::new(message) }))
     }
 
     /// Returns whether the current node reports itself ready.

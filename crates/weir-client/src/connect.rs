@@ -3,10 +3,12 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use rpc::v1::cluster_client::ClusterClient;
+use rpc::v1::groups_client::GroupsClient;
 use rpc::v1::streams_client::StreamsClient;
 use tonic::Request;
 use tonic::metadata::{Ascii, MetadataValue};
@@ -31,6 +33,8 @@ pub(crate) struct Inner {
     nodes: Mutex<Nodes>,
     authorization: Option<MetadataValue<Ascii>>,
     pub(crate) timeout: Duration,
+    /// The newest format that the cluster has reported. It is never lowered.
+    pub(crate) format: AtomicU32,
     builder: Builder,
 }
 
@@ -91,7 +95,13 @@ impl Builder {
         let authorization = self.password.as_ref().map(|password| bearer(password)).transpose()?;
         let timeout = self.timeout.unwrap_or(limits::TIMEOUT);
         let nodes = Mutex::new(Nodes { known, current: 0 });
-        Ok(Client(Arc::new(Inner { nodes, authorization, timeout, builder: self })))
+        Ok(Client(Arc::new(Inner {
+            nodes,
+            authorization,
+            timeout,
+            format: AtomicU32::new(0),
+            builder: self,
+        })))
     }
 }
 
@@ -192,6 +202,10 @@ impl ChosenNode {
     pub(crate) fn streams(&self) -> StreamsClient<Channel> {
         StreamsClient::new(self.channel.clone())
             .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
+    }
+
+    pub(crate) fn groups(&self) -> GroupsClient<Channel> {
+        GroupsClient::new(self.channel.clone()).max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
     }
 
     pub(crate) fn cluster(&self) -> ClusterClient<Channel> {

@@ -1,9 +1,10 @@
-//! The Rust client of Weir's gRPC API: it appends to streams, reads and describes them, and
-//! administers the cluster.
+//! The Rust client of Weir's gRPC API: it appends to streams and reads them, works in consumer
+//! groups with a [`Worker`] or a [`Consumer`], and administers the cluster.
 //!
 //! A [`Client`] takes the addresses of several nodes. If a node fails, the client continues at
 //! another one. It retries reads, and writes that certainly had no effect. It never repeats a write
 //! that may have happened: that write returns [`Error::Unknown`], and the caller decides.
+//! [`Client::append_once`] makes an append safe to repeat.
 //!
 //! ```no_run
 //! use weir_client::{Append, Client, Range};
@@ -24,20 +25,35 @@
 
 mod call;
 mod cluster;
+mod conditional;
 mod connect;
+mod consumer;
+mod delivery;
 mod entry;
 mod error;
+mod groups;
 mod id;
 pub mod limits;
 mod many;
+mod pages;
+mod policy;
 mod range;
+mod streams;
 mod tail;
 #[cfg(test)]
 mod tests;
+mod worker;
 
 pub use cluster::{Lag, Node, NodeStatus, Progress, Replacement, Shard};
+pub use conditional::Conditions;
 pub use connect::{Builder, Client};
+pub use consumer::{Consumer, ConsumerOptions};
+pub use delivery::{Delivery, Settled, Settling, Verdict};
 pub use entry::{Append, Description, Entry, Group, IdChoice, Trim};
 pub use error::{Detail, Error};
+pub use groups::{ConsumerGroup, GroupStatus, PendingEntry, Redriven};
 pub use id::{EntryId, EntryIdError};
+pub use policy::{Policy, Position};
 pub use range::Range;
+pub use streams::{Retention, StreamStatus};
+pub use worker::Worker;

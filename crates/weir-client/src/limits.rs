@@ -52,3 +52,19 @@ pub const WINDOW_BYTES: u32 = 1 << 20;
 /// The HTTP/2 flow-control window of a connection: the largest that HTTP/2 allows. All calls to a
 /// node share it, so with a smaller one a few unread streams would block every other reply.
 pub const CONNECTION_WINDOW_BYTES: u32 = (1 << 31) - 1;
+
+/// The most settlements or ids in one request: as many as a node accepts.
+pub const REQUEST_ITEMS: usize = 1000;
+
+/// The most ids in one request of a redrive: as many as a node accepts.
+pub const REDRIVE_IDS: usize = 250;
+
+/// The longest delay of a retry: as long as a node accepts.
+pub const DELAY_MAX: Duration = Duration::from_secs(30 * 86_400);
+
+/// The longest reason of a dead letter: as much as a node keeps.
+pub const REASON_BYTES: usize = 1024;
+
+/// How long a worker waits for its handlers at shutdown by default: within the 30 s that Kubernetes
+/// gives a pod.
+pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(25);

@@ -1,0 +1,75 @@
+//! Appends that happen at most once, or only behind a known entry.
+
+use rpc::v1;
+
+use crate::call::method;
+use crate::cluster::FORMAT_CONDITIONS;
+use crate::error::Effect;
+use crate::{Append, Client, Detail, EntryId, Error};
+
+/// The conditions of an append. The default has none.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Conditions {
+    last_id: Option<EntryId>,
+    request: Option<(String, String)>,
+}
+
+impl Conditions {
+    /// Appends only if this is the stream's last id, which is 0-0 for a missing stream.
+    #[must_use]
+    pub fn last_id(self, id: EntryId) -> Self {
+        Self { last_id: Some(id), ..self }
+    }
+
+    /// Appends only if the stream doesn't remember this request of this producer. Otherwise the append
+    /// returns the id of the earlier entry, whatever the last id is.
+    #[must_use]
+    pub fn once(self, producer: impl Into<String>, request_id: impl Into<String>) -> Self {
+        Self { request: Some((producer.into(), request_id.into())), ..self }
+    }
+}
+
+impl Client {
+    /// Appends an entry once, however often the request is repeated. The client therefore repeats it
+    /// by itself when a node fails.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Unknown`]: no node answered before the timeout. Repeat the call.
+    pub async fn append_once(
+        &self,
+        append: Append,
+        producer: impl Into<String>,
+        request_id: impl Into<String>,
+    ) -> Result<EntryId, Error> {
+        self.append_if(append, Conditions::default().once(producer, request_id)).await
+    }
+
+    /// Appends an entry if the conditions hold.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Refused`] with the reason `LAST_ID_DIFFERS` has the actual `last_id` in its metadata.
+    /// `FORMAT_TOO_OLD`: nodes of this cluster would ignore the conditions, so nothing was sent.
+    pub async fn append_if(
+        &self,
+        append: Append,
+        conditions: Conditions,
+    ) -> Result<EntryId, Error> {
+        self.require_format(FORMAT_CONDITIONS).await?;
+        let message =
+            v1::AppendRequest { last_id: conditions.last_id.map(Into::into), ..append.into() };
+        let response = match conditions.request {
+            None => self.unary(Effect::Write, message, method!(streams, append)).await,
+            // With an empty request id too, a node would take it for a plain append.
+            Some((producer, _)) if producer.is_empty() => {
+                Err(Error::Invalid(Detail::new("the producer's name is empty")))
+            }
+            Some((producer, request_id)) => {
+                let message = v1::AppendRequest { producer, request_id, ..message };
+                self.idempotent(message, method!(streams, append)).await
+            }
+        };
+        Ok(response?.id.unwrap_or_default().into())
+    }
+}

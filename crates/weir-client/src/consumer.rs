@@ -1,0 +1,95 @@
+//! `Consumer`: the deliveries of a group as a stream, limited by credit.
+
+mod task;
+
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use futures::Stream;
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+
+use crate::{ConsumerGroup, Delivery, Detail, Error};
+
+/// The name and the credit of a [`Consumer`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConsumerOptions {
+    name: String,
+    entries: u32,
+    bytes: u64,
+}
+
+impl Default for ConsumerOptions {
+    fn default() -> Self {
+        Self { name: String::new(), entries: 100, bytes: 16 << 20 }
+    }
+}
+
+impl ConsumerOptions {
+    /// Sets the name in lists and dead letters, `grpc` by default. Consumers may share one.
+    #[must_use]
+    pub fn name(self, name: impl Into<String>) -> Self {
+        Self { name: name.into(), ..self }
+    }
+
+    /// Sets the most unsettled deliveries, 100 by default. Their time to be settled runs also while
+    /// they wait in the consumer.
+    #[must_use]
+    pub fn credit(self, entries: u32) -> Self {
+        Self { entries: entries.max(1), ..self }
+    }
+
+    /// Sets the most bytes of unsettled deliveries, 16 MiB by default. One entry may exceed them.
+    #[must_use]
+    pub fn credit_bytes(self, bytes: u64) -> Self {
+        Self { bytes: bytes.max(1), ..self }
+    }
+}
+
+/// A stream of deliveries. If a node fails, the consumer continues at another one, and its deliveries
+/// stay valid. The stream ends after its first error.
+///
+/// Dropping the consumer releases the entries that it has not returned yet.
+#[derive(Debug)]
+pub struct Consumer {
+    /// Bounded by the credit.
+    deliveries: mpsc::UnboundedReceiver<Result<Delivery, Error>>,
+    task: JoinHandle<Result<(), Error>>,
+}
+
+impl ConsumerGroup {
+    /// Starts to receive deliveries.
+    ///
+    /// # Panics
+    ///
+    /// Outside a tokio runtime.
+    pub fn consume(&self, options: ConsumerOptions) -> Consumer {
+        let (sender, deliveries) = mpsc::unbounded_channel();
+        Consumer { deliveries, task: tokio::spawn(task::run(self.clone(), options, sender)) }
+    }
+}
+
+impl Consumer {
+    /// Takes no more deliveries. The future is ready once every delivery that the consumer returned is
+    /// settled or dropped, and a node has confirmed it.
+    ///
+    /// # Errors
+    ///
+    /// The consumer has failed. Entries whose settlements were lost fall due again.
+    pub fn close(self) -> impl Future<Output = Result<(), Error>> + Send {
+        let task = self.task;
+        async { task.await.map_err(|error| Error::Unknown(Detail::new(error.to_string())))? }
+    }
+}
+
+impl Stream for Consumer {
+    type Item = Result<Delivery, Error>;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let mut next = ready!(self.deliveries.poll_recv(context));
+        if let Some(Ok(delivery)) = &mut next {
+            delivery.lease.is_seen = true;
+        }
+        Poll::Ready(next)
+    }
+}

@@ -1,0 +1,200 @@
+//! The task behind a consumer. It keeps one `Consume` call open, grants credit as deliveries are
+//! settled, and repeats unanswered settlements at the next node.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use rpc::v1;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio_stream::wrappers::UnboundedReceiverStream;
+use tonic::{Response, Status, Streaming};
+
+use super::ConsumerOptions;
+use crate::call::Retries;
+use crate::connect::ChosenNode;
+use crate::delivery::{Lease, Settlement};
+use crate::error::{Effect, NextStep, next_step};
+use crate::groups::about;
+use crate::{ConsumerGroup, Delivery, Entry, Error, limits};
+
+struct Task {
+    group: ConsumerGroup,
+    options: ConsumerOptions,
+    /// Closed once the consumer takes no more deliveries.
+    deliveries: UnboundedSender<Result<Delivery, Error>>,
+    settlement_sender: UnboundedSender<Settlement>,
+    settlements: UnboundedReceiver<Settlement>,
+    /// The credit that unsettled deliveries use.
+    used: Credit,
+    /// Settlements without a result, in the order in which they were sent.
+    unanswered: VecDeque<Settlement>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Credit {
+    entries: i64,
+    bytes: i64,
+}
+
+struct Call {
+    node: ChosenNode,
+    /// Bounded by the credit: there are no settlements without deliveries.
+    requests: UnboundedSender<v1::ConsumeRequest>,
+    responses: Streaming<v1::ConsumeResponse>,
+    /// The credit that the node has left, as far as its responses have arrived.
+    granted: Credit,
+}
+
+pub(super) async fn run(
+    group: ConsumerGroup,
+    options: ConsumerOptions,
+    deliveries: UnboundedSender<Result<Delivery, Error>>,
+) -> Result<(), Error> {
+    let (settlement_sender, settlements) = unbounded_channel();
+    let (used, unanswered) = Default::default();
+    let mut task =
+        Task { group, options, deliveries, settlement_sender, settlements, used, unanswered };
+    task.run().await.inspect_err(|error| drop(task.deliveries.send(Err(error.clone()))))
+}
+
+impl Task {
+    async fn run(&mut self) -> Result<(), Error> {
+        // Limits the time in which calls fail without answering the oldest settlement.
+        let mut retries = None;
+        while !self.is_done() {
+            let call = tokio::select! {
+                call = self.start() => call?,
+                () = self.deliveries.closed(), if self.is_settled() => break,
+            };
+            let node = call.node.clone();
+            let Err(status) = self.serve(call).await else { continue };
+            let (error, leader, pause) = match next_step(&status, Effect::Read) {
+                NextStep::Fail(error) => return Err(error),
+                NextStep::Retry { error, leader, pause } => (error, leader, pause),
+            };
+            if self.unanswered.front().is_none_or(|oldest| !oldest.is_repeated) {
+                retries = None;
+            }
+            self.unanswered.iter_mut().for_each(|settlement| settlement.is_repeated = true);
+            self.group.client.leave(&node, leader.as_deref());
+            let retries = retries.get_or_insert_with(|| Retries::new(&self.group.client));
+            retries.pause(pause.or(Some(limits::PAUSE_FIRST)), error).await?;
+        }
+        Ok(())
+    }
+
+    fn is_settled(&self) -> bool {
+        self.used.entries == 0 && self.unanswered.is_empty()
+    }
+
+    fn is_done(&self) -> bool {
+        self.deliveries.is_closed() && self.is_settled()
+    }
+
+    /// Starts a call at the current node, or at another one if that fails. It has no credit for entries
+    /// yet, so an abandoned attempt delivers none.
+    async fn start(&self) -> Result<Call, Error> {
+        let client = self.group.checked().await?;
+        let attempt = |node: ChosenNode| async move {
+            // 0 bytes would mean no limit.
+            let (consumer, credit_bytes) = (self.options.name.clone(), 1);
+            let (requests, receiver) = unbounded_channel();
+            drop(requests.send(about!(self.group, ConsumeRequest { consumer, credit_bytes })));
+            let request = client.request(UnboundedReceiverStream::new(receiver));
+            let responses = node.groups().consume(request).await?.into_inner();
+            let granted = Credit { entries: 0, bytes: 1 };
+            Ok(Response::new(Call { node, requests, responses, granted }))
+        };
+        client.call(Effect::Read, attempt).await
+    }
+
+    /// Uses a call until it fails or the consumer is done.
+    async fn serve(&mut self, mut call: Call) -> Result<(), Status> {
+        self.send_from(0, &mut call);
+        let mut new = Vec::new();
+        while !self.is_done() {
+            let is_settled = self.is_settled();
+            tokio::select! {
+                response = call.responses.message() => {
+                    let response = response?.ok_or_else(|| Status::unavailable("the node ended the call"))?;
+                    self.receive(response, &mut call.granted);
+                }
+                _ = self.settlements.recv_many(&mut new, limits::REQUEST_ITEMS) => {
+                    let first_new = self.unanswered.len();
+                    new.drain(..).for_each(|settlement| self.queue(settlement));
+                    self.send_from(first_new, &mut call);
+                }
+                () = self.deliveries.closed(), if is_settled => {}
+            }
+        }
+        // Deliveries may cross the end of the requests. Another call then releases them.
+        drop(call.requests);
+        while let Some(response) = call.responses.message().await? {
+            self.receive(response, &mut call.granted);
+        }
+        Ok(())
+    }
+
+    fn queue(&mut self, settlement: Settlement) {
+        if let Some(bytes) = settlement.frees {
+            self.used.add(-1, -bytes.cast_signed());
+        }
+        self.unanswered.push_back(settlement);
+    }
+
+    /// Sends the unanswered settlements from this position on, and the credit that is free.
+    fn send_from(&self, position: usize, call: &mut Call) {
+        let mut unsent = self.unanswered.range(position..).map(|it| it.message.clone());
+        loop {
+            let free = self.free_credit(call.granted);
+            call.granted.add(free.entries, free.bytes);
+            // If the call has failed, its responses tell why.
+            drop(call.requests.send(v1::ConsumeRequest {
+                credit_entries: u32::try_from(free.entries).unwrap_or(u32::MAX),
+                credit_bytes: free.bytes.unsigned_abs(),
+                settlements: unsent.by_ref().take(limits::REQUEST_ITEMS).collect(),
+                ..v1::ConsumeRequest::default()
+            }));
+            if unsent.len() == 0 {
+                return;
+            }
+        }
+    }
+
+    /// The credit that is neither used nor granted.
+    fn free_credit(&self, granted: Credit) -> Credit {
+        if self.deliveries.is_closed() {
+            return Credit::default();
+        }
+        let bytes_max = i64::try_from(self.options.bytes).unwrap_or(i64::MAX);
+        Credit {
+            entries: (i64::from(self.options.entries) - self.used.entries - granted.entries).max(0),
+            bytes: (bytes_max - self.used.bytes).saturating_sub(granted.bytes).max(0),
+        }
+    }
+
+    fn receive(&mut self, response: v1::ConsumeResponse, granted: &mut Credit) {
+        let answered = self.unanswered.drain(..response.results.len().min(self.unanswered.len()));
+        answered.zip(response.results).for_each(|(settlement, result)| settlement.answer(result));
+        let ack_wait =
+            (response.ack_wait_ms > 0).then(|| Duration::from_millis(response.ack_wait_ms));
+        for v1::Delivery { entry, token, deliveries } in response.deliveries {
+            let entry = Entry::from(entry.unwrap_or_default());
+            let bytes: u64 =
+                entry.fields.iter().map(|(name, value)| (name.len() + value.len()) as u64).sum();
+            self.used.add(1, bytes.cast_signed());
+            granted.add(-1, -bytes.cast_signed());
+            let settlements = self.settlement_sender.clone();
+            let lease = Lease { token: Some(token), bytes, ack_wait, is_seen: false, settlements };
+            // If the consumer is gone, dropping the lease releases the entry.
+            drop(self.deliveries.send(Ok(Delivery { entry, deliveries, lease })));
+        }
+    }
+}
+
+impl Credit {
+    fn add(&mut self, entries: i64, bytes: i64) {
+        self.entries += entries;
+        self.bytes += bytes;
+    }
+}

@@ -1,0 +1,168 @@
+//! `Delivery`: an entry that a consumer has to settle.
+
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use rpc::v1::{self, Action};
+use tokio::sync::{mpsc, oneshot};
+
+use crate::policy::ms;
+use crate::{Detail, Entry, Error, limits};
+
+/// One delivery of an entry. Dropping it unsettled is [`Verdict::Retry`].
+#[derive(Debug)]
+pub struct Delivery {
+    pub entry: Entry,
+    /// The delivery count: 1 for the first delivery.
+    pub deliveries: u64,
+    pub(crate) lease: Lease,
+}
+
+/// What becomes of a delivered entry.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Verdict {
+    /// The entry is handled.
+    Ack,
+    /// The entry is delivered again after the policy's backoff.
+    Retry,
+    /// The entry is delivered again after this time, [`limits::DELAY_MAX`] at most.
+    RetryAfter(Duration),
+    /// The entry is delivered again at once, and this delivery doesn't count.
+    Release,
+    /// The entry moves to the dead-letter stream, with this reason.
+    DeadLetter(String),
+}
+
+/// The result of a settlement.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Settled {
+    /// It is on disk on a majority of the replicas.
+    Done,
+    /// The entry was settled or delivered again since. Nothing was changed.
+    NotYours,
+    /// The entry was given back, but is not delivered again: the group has no policy, or no
+    /// dead-letter stream that takes it.
+    Parked,
+}
+
+/// The result of a settlement that is under way. Dropping it doesn't cancel the settlement.
+#[derive(Debug)]
+pub struct Settling(oneshot::Receiver<Result<Settled, Error>>);
+
+/// The right to settle a delivery.
+#[derive(Debug)]
+pub(crate) struct Lease {
+    /// `None` once the delivery is settled.
+    pub(crate) token: Option<String>,
+    /// The credit that the entry uses.
+    pub(crate) bytes: u64,
+    pub(crate) ack_wait: Option<Duration>,
+    /// Whether the application has received the delivery.
+    pub(crate) is_seen: bool,
+    pub(crate) settlements: mpsc::UnboundedSender<Settlement>,
+}
+
+/// A settlement on its way to a node.
+#[derive(Debug)]
+pub(crate) struct Settlement {
+    pub(crate) message: v1::Settlement,
+    /// The credit in bytes that it frees; `None` if the delivery goes on.
+    pub(crate) frees: Option<u64>,
+    /// Whether it was sent on a call that failed.
+    pub(crate) is_repeated: bool,
+    result: oneshot::Sender<Result<Settled, Error>>,
+}
+
+impl Delivery {
+    /// Acknowledges the entry. Await the result to learn that this is durable.
+    pub fn ack(self) -> Settling {
+        self.settle(Verdict::Ack)
+    }
+
+    /// Settles the delivery. Await the result to learn that this is durable.
+    pub fn settle(mut self, verdict: Verdict) -> Settling {
+        self.lease.settle(verdict)
+    }
+
+    /// Starts the time to settle the delivery anew.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Unknown`] if the consumer has failed.
+    pub async fn extend(&self) -> Result<Settled, Error> {
+        self.lease.extend().await
+    }
+
+    /// The time to settle or extend the delivery; `None` is no limit.
+    pub fn ack_wait(&self) -> Option<Duration> {
+        self.lease.ack_wait
+    }
+}
+
+impl Lease {
+    pub(crate) fn settle(&mut self, verdict: Verdict) -> Settling {
+        let (action, delay_ms, mut reason) = match verdict {
+            Verdict::Ack => (Action::Ack, None, String::new()),
+            Verdict::Retry => (Action::Retry, None, String::new()),
+            Verdict::RetryAfter(delay) => {
+                (Action::Retry, Some(ms(delay.min(limits::DELAY_MAX))), String::new())
+            }
+            Verdict::Release => (Action::Release, None, String::new()),
+            Verdict::DeadLetter(reason) => (Action::DeadLetter, None, reason),
+        };
+        reason.truncate(reason.floor_char_boundary(limits::REASON_BYTES));
+        let token = self.token.take().unwrap_or_default();
+        self.send(
+            v1::Settlement { token, action: action.into(), delay_ms, reason },
+            Some(self.bytes),
+        )
+    }
+
+    pub(crate) fn extend(&self) -> Settling {
+        let (token, action) = (self.token.clone().unwrap_or_default(), Action::Extend.into());
+        self.send(v1::Settlement { token, action, ..v1::Settlement::default() }, None)
+    }
+
+    fn send(&self, message: v1::Settlement, frees: Option<u64>) -> Settling {
+        let (result, receiver) = oneshot::channel();
+        // If the consumer has failed, the dropped sender tells the receiver.
+        drop(self.settlements.send(Settlement { message, frees, is_repeated: false, result }));
+        Settling(receiver)
+    }
+}
+
+impl Drop for Lease {
+    fn drop(&mut self) {
+        if self.token.is_some() {
+            self.settle(if self.is_seen { Verdict::Retry } else { Verdict::Release });
+        }
+    }
+}
+
+impl Settlement {
+    /// Passes a node's result to whoever waits for it.
+    pub(crate) fn answer(self, result: i32) {
+        let result = match v1::SettleResult::try_from(result) {
+            Ok(v1::SettleResult::Settled) => Ok(Settled::Done),
+            Ok(v1::SettleResult::Parked) => Ok(Settled::Parked),
+            Ok(v1::SettleResult::NotYours) if self.is_repeated && self.frees.is_some() => Err(
+                Error::Unknown(Detail::new("a node failed, and may have used the token before")),
+            ),
+            Ok(v1::SettleResult::NotYours) => Ok(Settled::NotYours),
+            _ => Err(Error::Unexpected(Detail::new(format!("{result} is no known result")))),
+        };
+        drop(self.result.send(result));
+    }
+}
+
+impl Future for Settling {
+    type Output = Result<Settled, Error>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        let failed = |_| Err(Error::Unknown(Detail::new("the consumer has failed")));
+        Pin::new(&mut self.0).poll(context).map(|result| result.unwrap_or_else(failed))
+    }
+}

@@ -1,0 +1,262 @@
+//! `ConsumerGroup`: creating, inspecting and repairing one group.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::stream::BoxStream;
+use rpc::v1;
+use rpc::v1::update_group_request::Change;
+
+use crate::call::method;
+use crate::cluster::FORMAT_GROUPS;
+use crate::error::Effect;
+use crate::policy::ms;
+use crate::{Client, EntryId, Error, Policy, Position, limits, pages};
+
+/// A handle to a consumer group, from [`Client::group`]. Clones are cheap.
+#[derive(Clone, Debug)]
+pub struct ConsumerGroup {
+    pub(crate) client: Client,
+    pub(crate) stream: Bytes,
+    pub(crate) name: Bytes,
+}
+
+/// A request that names a group and has these fields besides.
+macro_rules! about {
+    ($group:expr, $message:ident { $($field:ident),* }) => {
+        v1::$message {
+            stream_bytes: $group.stream.clone(),
+            group_bytes: $group.name.clone(),
+            $($field,)*
+            ..Default::default()
+        }
+    };
+}
+pub(crate) use about;
+
+/// The policy and the state of a group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct GroupStatus {
+    pub name: Bytes,
+    pub policy: Option<Policy>,
+    pub consumers_count: u64,
+    /// The number of entries delivered and not yet acknowledged.
+    pub pending_count: u64,
+    /// The number of entries not yet delivered.
+    pub lag: u64,
+    pub last_delivered_id: EntryId,
+    /// The length of the dead-letter stream, which other groups may share.
+    pub dead_letters_count: u64,
+    /// The dead-letter key is a string. Entries to give up stay pending until it is deleted.
+    pub dead_letter_blocked: bool,
+}
+
+/// An entry that was delivered and not acknowledged.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PendingEntry {
+    pub id: EntryId,
+    /// Empty if the entry was given back.
+    pub consumer: Bytes,
+    /// The time since the last delivery; `None` if the entry was given back.
+    pub idle: Option<Duration>,
+    pub deliveries: u64,
+}
+
+/// The result of a redrive, or of one of its steps.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Redriven {
+    pub redriven: u64,
+    /// Dead letters that stay, because their entries were trimmed.
+    pub kept: u64,
+}
+
+impl Client {
+    /// Returns a handle to a group, which need not exist yet.
+    pub fn group(&self, stream: impl Into<Bytes>, name: impl Into<Bytes>) -> ConsumerGroup {
+        ConsumerGroup { client: self.clone(), stream: stream.into(), name: name.into() }
+    }
+
+    /// Lists the groups of a stream, ordered by name.
+    pub fn groups(
+        &self,
+        stream: impl Into<Bytes>,
+    ) -> BoxStream<'static, Result<GroupStatus, Error>> {
+        let (client, stream) = (self.clone(), stream.into());
+        pages::items(move |page_token| {
+            let (client, stream_bytes) = (client.clone(), stream.clone());
+            let message = v1::ListGroupsRequest { stream_bytes, page_token, ..Default::default() };
+            async move {
+                client.require_format(FORMAT_GROUPS).await?;
+                let page =
+                    client.unary(Effect::Read, message, method!(groups, list_groups)).await?;
+                Ok((page.groups, page.next_page_token))
+            }
+        })
+    }
+}
+
+impl ConsumerGroup {
+    /// Creates the group, and its stream if that is missing. Does nothing if the group exists with
+    /// this policy, so every worker may call it when it starts.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Exists`] if the group has another policy.
+    pub async fn create(&self, policy: Policy, position: Position) -> Result<(), Error> {
+        let (policy, position) = (Some(policy.into()), Some(position.into()));
+        let message = about!(self, CreateGroupRequest { policy, position });
+        self.checked().await?.idempotent(message, method!(groups, create_group)).await.map(drop)
+    }
+
+    /// Replaces the policy. Without one, the group delivers nothing again by itself.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::NotFound`] if the stream or the group does not exist.
+    pub async fn set_policy(&self, policy: Option<Policy>) -> Result<(), Error> {
+        let change =
+            Some(policy.map_or(Change::RemovePolicy(true), |it| Change::Policy(it.into())));
+        let message = about!(self, UpdateGroupRequest { change });
+        self.checked().await?.idempotent(message, method!(groups, update_group)).await.map(drop)
+    }
+
+    /// Returns the policy and the state of the group.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::NotFound`] if the stream or the group does not exist.
+    pub async fn status(&self) -> Result<GroupStatus, Error> {
+        let (client, message) = (self.checked().await?, about!(self, GetGroupRequest {}));
+        client.unary(Effect::Read, message, method!(groups, get_group)).await.map(Into::into)
+    }
+
+    /// Sets the position from which the group delivers new entries. Pending entries stay pending.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Unknown`]: the change may have happened.
+    pub async fn seek(&self, position: Position) -> Result<(), Error> {
+        let (client, position) = (self.checked().await?, Some(position.into()));
+        let message = about!(self, SeekGroupRequest { position });
+        client.unary(Effect::Write, message, method!(groups, seek_group)).await.map(drop)
+    }
+
+    /// Removes the group with its pending entries, and returns whether it existed.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Unknown`]: the change may have happened.
+    pub async fn delete(&self) -> Result<bool, Error> {
+        let (client, message) = (self.checked().await?, about!(self, DeleteGroupRequest {}));
+        Ok(client.unary(Effect::Write, message, method!(groups, delete_group)).await?.existed)
+    }
+
+    /// Lists the pending entries of one consumer or of all, ordered by id. Leaves out those that were
+    /// delivered less than `idle_min` ago.
+    pub fn pending(
+        &self,
+        consumer: Option<String>,
+        idle_min: Duration,
+    ) -> BoxStream<'static, Result<PendingEntry, Error>> {
+        let (group, idle_ms_min) = (self.clone(), ms(idle_min));
+        pages::items(move |page_token| {
+            let (group, consumer) = (group.clone(), consumer.clone().unwrap_or_default());
+            let message = about!(group, ListPendingRequest { consumer, idle_ms_min, page_token });
+            async move {
+                let client = group.checked().await?;
+                let page =
+                    client.unary(Effect::Read, message, method!(groups, list_pending)).await?;
+                Ok((page.entries, page.next_page_token))
+            }
+        })
+    }
+
+    /// Makes pending entries due at once, with delivery count 0, and returns how many were pending.
+    ///
+    /// # Errors
+    ///
+    /// Many ids take several requests. Those before an error have taken effect.
+    pub async fn requeue(&self, ids: &[EntryId]) -> Result<u64, Error> {
+        let (client, mut requeued) = (self.checked().await?, 0);
+        for ids in ids.chunks(limits::REQUEST_ITEMS) {
+            let ids = ids.iter().copied().map(Into::into).collect();
+            let message = about!(self, RequeueRequest { ids });
+            requeued +=
+                client.unary(Effect::Write, message, method!(groups, requeue)).await?.requeued;
+        }
+        Ok(requeued)
+    }
+
+    /// Makes dead letters pending again, by their ids in the dead-letter stream. `add_missing` appends
+    /// entries anew that were trimmed since; all groups of the stream then get them.
+    ///
+    /// # Errors
+    ///
+    /// Many ids take several requests. Those before an error have taken effect.
+    pub async fn redrive(&self, ids: &[EntryId], add_missing: bool) -> Result<Redriven, Error> {
+        let mut sum = Redriven::default();
+        for ids in ids.chunks(limits::REDRIVE_IDS) {
+            let ids = ids.iter().copied().map(Into::into).collect();
+            sum += self.redrive_step(about!(self, RedriveRequest { ids, add_missing })).await?.0;
+        }
+        Ok(sum)
+    }
+
+    /// [`ConsumerGroup::redrive`] for all dead letters that the group has now. Each item is one step,
+    /// which runs when the item is requested.
+    pub fn redrive_all(&self, add_missing: bool) -> BoxStream<'static, Result<Redriven, Error>> {
+        let group = self.clone();
+        pages::items(move |page_token| {
+            let (group, all) = (group.clone(), true);
+            let message = about!(group, RedriveRequest { all, add_missing, page_token });
+            async move { group.redrive_step(message).await.map(|(step, next)| (vec![step], next)) }
+        })
+    }
+
+    async fn redrive_step(&self, message: v1::RedriveRequest) -> Result<(Redriven, Bytes), Error> {
+        let step =
+            self.checked().await?.unary(Effect::Write, message, method!(groups, redrive)).await?;
+        Ok((Redriven { redriven: step.redriven, kept: step.kept }, step.next_page_token))
+    }
+
+    /// The client, once the cluster is known to have the service `Groups`.
+    pub(crate) async fn checked(&self) -> Result<&Client, Error> {
+        self.client.require_format(FORMAT_GROUPS).await?;
+        Ok(&self.client)
+    }
+}
+
+impl std::ops::AddAssign for Redriven {
+    fn add_assign(&mut self, step: Self) {
+        self.redriven += step.redriven;
+        self.kept += step.kept;
+    }
+}
+
+impl From<v1::Group> for GroupStatus {
+    fn from(group: v1::Group) -> Self {
+        Self {
+            name: pages::name(group.name, group.name_bytes),
+            policy: group.policy.map(Policy::from),
+            consumers_count: group.consumers_count,
+            pending_count: group.pending_count,
+            lag: group.lag,
+            last_delivered_id: group.last_delivered_id.unwrap_or_default().into(),
+            dead_letters_count: group.dead_letters_count,
+            dead_letter_blocked: group.dead_letter_blocked,
+        }
+    }
+}
+
+impl From<v1::PendingEntry> for PendingEntry {
+    fn from(entry: v1::PendingEntry) -> Self {
+        Self {
+            id: entry.id.unwrap_or_default().into(),
+            consumer: pages::name(entry.consumer, entry.consumer_bytes),
+            idle: entry.idle_ms.map(Duration::from_millis),
+            deliveries: entry.deliveries,
+        }
+    }
+}

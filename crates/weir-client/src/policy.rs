@@ -1,0 +1,116 @@
+//! The settings of a consumer group: its policy and its position.
+
+use std::time::{Duration, SystemTime};
+
+use bytes::Bytes;
+use rpc::v1;
+use rpc::v1::position::Position as Message;
+
+use crate::{EntryId, pages};
+
+/// When a group delivers pending entries again, and when it gives them up. By default it delivers
+/// them again after 30 s, without end.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Policy {
+    /// How long a consumer may take to settle a delivery; `None` is no limit.
+    pub ack_wait: Option<Duration>,
+    /// The delay added after the first delivery, the second, and so on. The last one repeats.
+    pub backoff: Vec<Duration>,
+    /// After how many deliveries an entry is given up, and the stream that it moves to.
+    pub dead_letter: Option<(u32, Bytes)>,
+    /// Retention keeps the entries that the group has yet to deliver or that are pending.
+    pub protect: bool,
+}
+
+impl Default for Policy {
+    fn default() -> Self {
+        let ack_wait = Some(Duration::from_secs(30));
+        Self { ack_wait, backoff: Vec::new(), dead_letter: None, protect: false }
+    }
+}
+
+impl Policy {
+    /// Sets how long a consumer may take to settle a delivery.
+    #[must_use]
+    pub fn ack_wait(self, wait: Duration) -> Self {
+        Self { ack_wait: Some(wait), ..self }
+    }
+
+    /// Sets the delays between deliveries.
+    #[must_use]
+    pub fn backoff(self, delays: impl Into<Vec<Duration>>) -> Self {
+        Self { backoff: delays.into(), ..self }
+    }
+
+    /// Moves an entry to `stream` after this many deliveries. That stream must share the slot of the
+    /// group's stream, as `{orders}:dead` does with `orders`.
+    #[must_use]
+    pub fn dead_letter(self, deliveries_max: u32, stream: impl Into<Bytes>) -> Self {
+        Self { dead_letter: Some((deliveries_max, stream.into())), ..self }
+    }
+
+    /// Keeps retention from removing entries that the group still needs.
+    #[must_use]
+    pub fn protect(self) -> Self {
+        Self { protect: true, ..self }
+    }
+}
+
+impl From<Policy> for v1::Policy {
+    fn from(policy: Policy) -> Self {
+        let (deliveries_max, dead_letter_stream_bytes) = policy.dead_letter.unwrap_or_default();
+        Self {
+            ack_wait_ms: Some(policy.ack_wait.map_or(0, ms)),
+            backoff_ms: policy.backoff.into_iter().map(ms).collect(),
+            deliveries_max,
+            dead_letter_stream: String::new(),
+            dead_letter_stream_bytes,
+            protect: policy.protect,
+        }
+    }
+}
+
+impl From<v1::Policy> for Policy {
+    fn from(policy: v1::Policy) -> Self {
+        let stream = pages::name(policy.dead_letter_stream, policy.dead_letter_stream_bytes);
+        Self {
+            ack_wait: policy.ack_wait_ms.filter(|ms| *ms > 0).map(Duration::from_millis),
+            backoff: policy.backoff_ms.into_iter().map(Duration::from_millis).collect(),
+            dead_letter: (policy.deliveries_max > 0).then_some((policy.deliveries_max, stream)),
+            protect: policy.protect,
+        }
+    }
+}
+
+/// The position from which a group delivers new entries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Position {
+    /// Before the first entry.
+    Start,
+    /// After the last entry.
+    End,
+    After(EntryId),
+    /// Before the first entry whose id has this time or a later one.
+    Time(SystemTime),
+}
+
+impl From<Position> for v1::Position {
+    fn from(position: Position) -> Self {
+        let position = match position {
+            Position::Start => Message::Start(true),
+            Position::End => Message::End(true),
+            Position::After(id) => Message::After(id.into()),
+            Position::Time(time) => {
+                let since = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+                Message::TimeMs(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
+            }
+        };
+        Self { position: Some(position) }
+    }
+}
+
+/// Whole milliseconds. Rounds up, since 0 often means no limit.
+pub(crate) fn ms(duration: Duration) -> u64 {
+    u64::try_from(duration.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
+}

@@ -1,0 +1,132 @@
+//! Listing streams, and removing their entries at once or by retention.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::stream::BoxStream;
+use rpc::v1;
+
+use crate::call::method;
+use crate::cluster::{FORMAT_CONDITIONS, FORMAT_GROUPS};
+use crate::error::Effect;
+use crate::policy::ms;
+use crate::{Client, EntryId, Error, Trim, pages};
+
+/// The cluster removes the oldest entries of a stream, in whole blocks, once any limit allows it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Retention {
+    /// The age of an entry by its id.
+    pub age: Option<Duration>,
+    /// The size of the newest entries that stay.
+    pub bytes: Option<u64>,
+    /// The number of newest entries that stay.
+    pub entries: Option<u64>,
+}
+
+/// A stream in the list of streams.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct StreamStatus {
+    pub stream: Bytes,
+    /// The number of entries.
+    pub length: u64,
+    /// The stored size of the entries on each replica.
+    pub bytes: u64,
+    pub last_id: EntryId,
+    pub groups_count: u64,
+    pub retention: Retention,
+}
+
+impl From<v1::StreamStatus> for StreamStatus {
+    fn from(status: v1::StreamStatus) -> Self {
+        let v1::Retention { age_ms, bytes, entries } = status.retention.unwrap_or_default();
+        Self {
+            stream: pages::name(status.stream, status.stream_bytes),
+            length: status.length,
+            bytes: status.bytes,
+            last_id: status.last_id.unwrap_or_default().into(),
+            groups_count: status.groups_count,
+            retention: Retention { age: age_ms.map(Duration::from_millis), bytes, entries },
+        }
+    }
+}
+
+impl Client {
+    /// Lists the streams whose keys begin with `prefix`, ordered by key.
+    pub fn streams(
+        &self,
+        prefix: impl Into<Bytes>,
+    ) -> BoxStream<'static, Result<StreamStatus, Error>> {
+        let (client, prefix) = (self.clone(), prefix.into());
+        pages::items(move |page_token| {
+            let (client, prefix_bytes) = (client.clone(), prefix.clone());
+            let message = v1::ListStreamsRequest { prefix_bytes, page_token, ..Default::default() };
+            async move {
+                client.require_format(FORMAT_GROUPS).await?;
+                let page =
+                    client.unary(Effect::Read, message, method!(streams, list_streams)).await?;
+                Ok((page.streams, page.next_page_token))
+            }
+        })
+    }
+
+    /// Changes the retention of a stream. A limit that is `None` stays as it is, and zero removes one.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Unknown`]: the change may have happened.
+    pub async fn set_retention(
+        &self,
+        stream: impl Into<Bytes>,
+        changes: Retention,
+    ) -> Result<(), Error> {
+        self.require_format(FORMAT_GROUPS).await?;
+        let Retention { age, bytes, entries } = changes;
+        let retention = Some(v1::Retention { age_ms: age.map(ms), bytes, entries });
+        let message = v1::SetRetentionRequest {
+            stream_bytes: stream.into(),
+            retention,
+            ..Default::default()
+        };
+        self.idempotent(message, method!(streams, set_retention)).await.map(drop)
+    }
+
+    /// Removes the oldest entries of a stream, and returns their number.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Unknown`]: the change may have happened.
+    pub async fn trim(&self, stream: impl Into<Bytes>, trim: Trim) -> Result<u64, Error> {
+        self.require_format(FORMAT_CONDITIONS).await?;
+        let (stream_bytes, trim) = (stream.into(), Some(trim.into()));
+        let message = v1::TrimStreamRequest { stream_bytes, trim, ..Default::default() };
+        Ok(self.unary(Effect::Write, message, method!(streams, trim_stream)).await?.removed)
+    }
+
+    /// Removes entries by their ids, and returns how many of them existed.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Unknown`]: the change may have happened.
+    pub async fn delete_entries(
+        &self,
+        stream: impl Into<Bytes>,
+        ids: &[EntryId],
+    ) -> Result<u64, Error> {
+        self.require_format(FORMAT_CONDITIONS).await?;
+        let (stream_bytes, ids) = (stream.into(), ids.iter().copied().map(Into::into).collect());
+        let message = v1::DeleteEntriesRequest { stream_bytes, ids, ..Default::default() };
+        Ok(self.unary(Effect::Write, message, method!(streams, delete_entries)).await?.removed)
+    }
+
+    /// Removes a stream with its entries and groups, and returns whether it existed.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Unknown`]: the change may have happened.
+    pub async fn delete_stream(&self, stream: impl Into<Bytes>) -> Result<bool, Error> {
+        self.require_format(FORMAT_CONDITIONS).await?;
+        let message = v1::DeleteStreamRequest { stream_bytes: stream.into(), ..Default::default() };
+        Ok(self.unary(Effect::Write, message, method!(streams, delete_stream)).await?.existed)
+    }
+}
