@@ -4,6 +4,8 @@
 
 mod clients;
 mod commands;
+mod group_commands;
+mod groups;
 mod grpc;
 mod import;
 mod pubsub;

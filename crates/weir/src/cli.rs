@@ -1,6 +1,9 @@
 //! The command line's arguments. The doc comments are the help texts.
 
 mod bench;
+pub(crate) mod group;
+pub(crate) mod stream;
+pub(crate) mod values;
 
 use std::path::PathBuf;
 
@@ -31,6 +34,12 @@ pub(crate) enum Command {
     Status(Status),
     Append(Append),
     Read(Read),
+    /// List streams, set their retention, trim them.
+    #[command(subcommand)]
+    Stream(stream::Command),
+    /// List consumer groups, set their policies, inspect and retry their entries.
+    #[command(subcommand)]
+    Group(group::Command),
     /// Change the members of a cluster.
     Node(Node),
     Upgrade(Upgrade),
@@ -119,6 +128,17 @@ pub(crate) struct Cluster {
     /// The timeout in seconds, retries included.
     #[arg(long, value_name = "SECONDS", default_value_t = 15)]
     pub(crate) timeout: u64,
+}
+
+/// The arguments of commands that connect to a cluster and print a table or lines of JSON.
+#[derive(Args, Debug)]
+#[command(next_display_order = 100)]
+pub(crate) struct Common {
+    #[command(flatten)]
+    pub(crate) cluster: Cluster,
+    /// Print a line of JSON for each result.
+    #[arg(long)]
+    pub(crate) json: bool,
 }
 
 /// Show nodes, shards and leaders.
@@ -213,10 +233,11 @@ pub(crate) struct Read {
     /// The stream's key.
     #[arg(long, short, value_name = "KEY")]
     pub(crate) stream: String,
-    /// Start at this id, inclusive. An id may be milliseconds alone.
+    /// Start here, inclusive: an id, milliseconds alone, an age such as 2h, or a UTC time such as
+    /// 2026-01-31T12:00:00Z.
     #[arg(long, value_name = "ID")]
     pub(crate) from: Option<String>,
-    /// End at this id, inclusive. An id may be milliseconds alone.
+    /// End here, inclusive. It takes the same forms as --from.
     #[arg(long, value_name = "ID")]
     pub(crate) to: Option<String>,
     /// Read at most this many entries.

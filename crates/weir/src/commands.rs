@@ -7,13 +7,16 @@ mod completions;
 mod demo;
 pub(crate) mod dev;
 mod entry_json;
+mod group;
 mod health;
+mod listing;
 mod node_replace;
 mod progress;
 mod read;
 mod repair;
 mod server;
 mod status;
+mod stream;
 mod upgrade;
 mod verify;
 
@@ -29,6 +32,8 @@ pub(crate) fn run(command: Command) -> Result<(), Failed> {
         Command::Status(args) => status::run(&args),
         Command::Append(args) => append::run(&args),
         Command::Read(args) => read::run(&args),
+        Command::Stream(command) => stream::run(&command),
+        Command::Group(command) => group::run(&command),
         Command::Node(args) => match args.command {
             NodeCommand::Replace(args) => node_replace::run(&args),
         },

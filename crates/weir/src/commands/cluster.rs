@@ -50,6 +50,16 @@ pub(super) async fn connect(args: &Cluster) -> Result<Client, Failed> {
     }
 }
 
+/// Connects, and does the whole work of a command with the client.
+pub(super) fn with_client(
+    args: &Cluster,
+    work: impl AsyncFnOnce(&Client) -> Result<(), Error>,
+) -> Result<(), Failed> {
+    crate::runtime::block_on(async {
+        work(&connect(args).await?).await.map_err(|error| failed(args, &error))
+    })
+}
+
 /// The error if the first call to a cluster fails.
 fn unreachable(args: &Cluster, error: &Error) -> Failed {
     match error {

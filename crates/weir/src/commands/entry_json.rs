@@ -88,7 +88,7 @@ fn names(fields: &[(Bytes, Bytes)]) -> Option<Vec<&str>> {
     (sorted.len() == names.len()).then_some(names)
 }
 
-struct Text<'a>(&'a Bytes);
+pub(super) struct Text<'a>(pub(super) &'a Bytes);
 
 impl Serialize for Text<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

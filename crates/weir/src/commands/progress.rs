@@ -37,6 +37,12 @@ impl Progress {
         }
     }
 
+    /// Sets the count, for work in large steps.
+    pub(super) fn set(&mut self, count: u64) {
+        self.count = count;
+        self.draw();
+    }
+
     /// Removes the bar and prints the count.
     pub(super) fn finish(self) {
         let Self { verb, count, began, bar, .. } = self;

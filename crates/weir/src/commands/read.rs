@@ -2,7 +2,6 @@
 
 use std::io::{self, ErrorKind, Write};
 
-use bytes::Bytes;
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use weir_client::{Client, Entry, EntryId, Error, Range};
 
@@ -10,6 +9,7 @@ use super::progress::Progress;
 use super::{cluster, entry_json};
 use crate::cli;
 use crate::failed::Failed;
+use crate::out::word;
 use crate::runtime::block_on;
 
 pub(crate) fn run(args: &cli::Read) -> Result<(), Failed> {
@@ -32,14 +32,8 @@ pub(crate) fn run(args: &cli::Read) -> Result<(), Failed> {
     })
 }
 
-/// Parses an id. Milliseconds alone get the sequence number `seq`.
 fn id(text: &str, seq: u64) -> Result<EntryId, Failed> {
-    match text.parse::<u64>() {
-        Ok(ms) => Ok(EntryId::new(ms, seq)),
-        Err(_) => text
-            .parse()
-            .map_err(|error: weir_client::EntryIdError| Failed::request(error.to_string())),
-    }
+    cli::values::position(text, seq).map_err(Failed::request)
 }
 
 async fn print(client: &Client, args: &cli::Read, range: Range) -> Result<(), Failed> {
@@ -138,17 +132,10 @@ fn text(entry: &Entry) -> String {
     text
 }
 
-fn word(bytes: &Bytes) -> String {
-    let plain = |byte: &u8| byte.is_ascii_graphic() && !matches!(byte, b'"' | b'=' | b'\\');
-    match std::str::from_utf8(bytes) {
-        Ok(text) if !text.is_empty() && bytes.iter().all(plain) => text.to_owned(),
-        Ok(text) => format!("{text:?}"),
-        Err(_) => format!("\"{}\"", bytes.escape_ascii()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+
     use super::*;
 
     #[test]

@@ -1,0 +1,140 @@
+//! The arguments of `weir group`.
+
+use std::time::Duration;
+
+use clap::builder::NonEmptyStringValueParser;
+use clap::{ArgGroup, Args, Subcommand};
+use weir_client::EntryId;
+
+use super::Common;
+use super::values::duration;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    Ls(List),
+    Policy(Policy),
+    Pending(Pending),
+    Requeue(Requeue),
+    Redrive(Redrive),
+}
+
+/// The group that a command is about.
+#[derive(Args, Debug)]
+pub(crate) struct Names {
+    /// The stream's key.
+    #[arg(long, short, value_name = "KEY")]
+    pub(crate) stream: String,
+    /// The group's name.
+    #[arg(long, short, value_name = "NAME")]
+    pub(crate) group: String,
+}
+
+/// List groups with their lag, pending entries and dead letters.
+#[derive(Args, Debug)]
+pub(crate) struct List {
+    /// Only the groups of this stream.
+    #[arg(long, short, value_name = "KEY")]
+    pub(crate) stream: Option<String>,
+    #[command(flatten)]
+    pub(crate) common: Common,
+}
+
+/// Show or change when a group delivers entries again, and when it gives them up.
+///
+/// Settings that are not named stay as they are. A new policy begins with --ack-wait 30s.
+#[derive(Args, Debug)]
+pub(crate) struct Policy {
+    #[command(flatten)]
+    pub(crate) names: Names,
+    #[command(flatten)]
+    pub(crate) changes: PolicyChanges,
+    /// Create the group, and its stream, if it is missing. It begins at the stream's first entry.
+    #[arg(long)]
+    pub(crate) create: bool,
+    /// Remove the policy: the group then delivers nothing again by itself.
+    #[arg(long, conflicts_with_all = ["PolicyChanges", "create"])]
+    pub(crate) remove: bool,
+    #[command(flatten)]
+    pub(crate) common: Common,
+}
+
+#[derive(Args, Debug, Default, PartialEq, Eq)]
+pub(crate) struct PolicyChanges {
+    /// Deliver an entry again that is not acknowledged in this time; 0 is never.
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    pub(crate) ack_wait: Option<Duration>,
+    /// The delays added after the first delivery, the second, and so on, such as 0,1s,1m.
+    #[arg(long, value_name = "DURATIONS", value_delimiter = ',', value_parser = duration)]
+    pub(crate) backoff: Option<Vec<Duration>>,
+    /// Give an entry up after this many deliveries; 0 is never.
+    #[arg(long, value_name = "COUNT")]
+    pub(crate) max_deliver: Option<u32>,
+    /// The stream for entries that are given up [default: {KEY}:dead].
+    #[arg(long, value_name = "KEY")]
+    pub(crate) dead_letter: Option<String>,
+    /// Keep retention from removing entries that the group still needs.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    pub(crate) protect: Option<bool>,
+}
+
+/// Selects pending entries.
+#[derive(Args, Debug)]
+pub(crate) struct Filter {
+    /// Only the entries of this consumer.
+    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) consumer: Option<String>,
+    /// Only entries that were delivered at least this long ago, such as 5m, or given back.
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    pub(crate) idle: Option<Duration>,
+}
+
+/// List the entries that were delivered and not acknowledged.
+#[derive(Args, Debug)]
+pub(crate) struct Pending {
+    #[command(flatten)]
+    pub(crate) names: Names,
+    #[command(flatten)]
+    pub(crate) filter: Filter,
+    /// List at most this many entries.
+    #[arg(long, short = 'n', value_name = "ENTRIES")]
+    pub(crate) limit: Option<usize>,
+    #[command(flatten)]
+    pub(crate) common: Common,
+}
+
+/// Deliver pending entries again at once, with delivery count 0.
+#[derive(Args, Debug)]
+#[command(group = ArgGroup::new("which").required(true).multiple(true).args(["ids", "all", "consumer", "idle"]))]
+pub(crate) struct Requeue {
+    #[command(flatten)]
+    pub(crate) names: Names,
+    /// Ids of pending entries.
+    #[arg(value_name = "ID", conflicts_with_all = ["all", "Filter"])]
+    pub(crate) ids: Vec<EntryId>,
+    /// All pending entries, also those that workers are handling.
+    #[arg(long)]
+    pub(crate) all: bool,
+    #[command(flatten)]
+    pub(crate) filter: Filter,
+    #[command(flatten)]
+    pub(crate) common: Common,
+}
+
+/// Return dead letters to the group that gave them up, with delivery count 0.
+#[derive(Args, Debug)]
+#[command(group = ArgGroup::new("which").required(true))]
+pub(crate) struct Redrive {
+    #[command(flatten)]
+    pub(crate) names: Names,
+    /// Ids in the dead-letter stream.
+    #[arg(value_name = "ID", group = "which")]
+    pub(crate) ids: Vec<EntryId>,
+    /// All dead letters that the group has now.
+    #[arg(long, group = "which")]
+    pub(crate) all: bool,
+    /// Append entries anew that were trimmed since. All groups of the stream then get them.
+    #[arg(long)]
+    pub(crate) add_missing: bool,
+    #[command(flatten)]
+    pub(crate) common: Common,
+}

@@ -1,0 +1,65 @@
+//! The arguments of `weir stream`.
+
+use std::time::Duration;
+
+use clap::{ArgGroup, Args, Subcommand};
+use weir_client::EntryId;
+
+use super::Common;
+use super::values::{duration, position, size};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    Ls(List),
+    Set(Set),
+    Trim(Trim),
+}
+
+/// List streams with their length, size and retention.
+#[derive(Args, Debug)]
+pub(crate) struct List {
+    /// Only keys that begin with this.
+    pub(crate) prefix: Option<String>,
+    #[command(flatten)]
+    pub(crate) common: Common,
+}
+
+/// Set the retention of a stream.
+///
+/// The cluster removes the oldest entries, in whole blocks, once any limit allows it. Limits that are
+/// not named stay as they are, and 0 removes one.
+#[derive(Args, Debug)]
+#[command(group = ArgGroup::new("limit").required(true).multiple(true))]
+pub(crate) struct Set {
+    /// The stream's key.
+    #[arg(long, short, value_name = "KEY")]
+    pub(crate) stream: String,
+    /// Keep entries for this long, such as 7d.
+    #[arg(long, value_name = "DURATION", group = "limit", value_parser = duration)]
+    pub(crate) keep_for: Option<Duration>,
+    /// Keep this size of the newest entries, such as 2GiB.
+    #[arg(long, value_name = "SIZE", group = "limit", value_parser = size)]
+    pub(crate) keep_bytes: Option<u64>,
+    /// Keep this many of the newest entries.
+    #[arg(long, value_name = "ENTRIES", group = "limit")]
+    pub(crate) keep_newest: Option<u64>,
+    #[command(flatten)]
+    pub(crate) common: Common,
+}
+
+/// Remove the oldest entries of a stream now, also those that groups have yet to handle.
+#[derive(Args, Debug)]
+#[command(group = ArgGroup::new("keep").required(true))]
+pub(crate) struct Trim {
+    /// The stream's key.
+    #[arg(long, short, value_name = "KEY")]
+    pub(crate) stream: String,
+    /// Keep this many of the newest entries.
+    #[arg(long, value_name = "ENTRIES", group = "keep")]
+    pub(crate) keep_newest: Option<u64>,
+    /// Remove the entries before an id, an age such as 2h, or a UTC time such as 2026-01-31T12:00:00Z.
+    #[arg(long, value_name = "ID", group = "keep", value_parser = |text: &str| position(text, 0))]
+    pub(crate) before: Option<EntryId>,
+    #[command(flatten)]
+    pub(crate) common: Common,
+}

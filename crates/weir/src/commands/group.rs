@@ -1,0 +1,144 @@
+//! `weir group`: lists groups and their pending entries, sets policies, requeues and redrives.
+
+mod rows;
+
+use std::future::ready;
+
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt};
+use weir_client::{Client, ConsumerGroup, Detail, Error, Policy, Position, Redriven, limits};
+
+use super::cluster::with_client;
+use super::listing;
+use super::progress::Progress;
+use crate::cli::group::{self as cli, Command};
+use crate::failed::Failed;
+use crate::out;
+
+pub(crate) fn run(command: &Command) -> Result<(), Failed> {
+    match command {
+        Command::Ls(args) => {
+            with_client(&args.common.cluster, async |client| list(client, args).await)
+        }
+        Command::Policy(args) => {
+            with_group(&args.common, &args.names, async |it| policy(it, args).await)
+        }
+        Command::Requeue(args) => {
+            with_group(&args.common, &args.names, async |it| requeue(it, args).await)
+        }
+        Command::Redrive(args) => {
+            with_group(&args.common, &args.names, async |it| redrive(it, args).await)
+        }
+        Command::Pending(args) => with_group(&args.common, &args.names, async |group| {
+            let cli::Filter { consumer, idle } = &args.filter;
+            let pending = group.pending(consumer.clone(), idle.unwrap_or_default());
+            listing::print(pending.take(args.limit.unwrap_or(usize::MAX)), args.common.json).await
+        }),
+    }
+}
+
+fn with_group(
+    common: &crate::cli::Common,
+    names: &cli::Names,
+    work: impl AsyncFnOnce(ConsumerGroup) -> Result<(), Error>,
+) -> Result<(), Failed> {
+    let cli::Names { stream, group } = names;
+    with_client(&common.cluster, async |client| {
+        work(client.group(stream.clone(), group.clone())).await
+    })
+    .map_err(|failed| failed.with_context(&format!("group {group} of {stream}")))
+}
+
+async fn list(client: &Client, args: &cli::List) -> Result<(), Error> {
+    let groups_of =
+        |stream: Bytes| client.groups(stream.clone()).map_ok(move |it| (stream.clone(), it));
+    if let Some(stream) = &args.stream {
+        return listing::print(groups_of(stream.clone().into()), args.common.json).await;
+    }
+    // The API can't name the stream with the empty key, which Redis clients can create.
+    let streams =
+        client.streams("").try_filter(|it| ready(it.groups_count > 0 && !it.stream.is_empty()));
+    let groups = streams.map_ok(|it| groups_of(it.stream)).try_flatten();
+    // A stream may be deleted after it was listed.
+    let groups = groups.filter(|group| ready(!matches!(group, Err(Error::NotFound(_)))));
+    listing::print(groups, args.common.json).await
+}
+
+async fn policy(group: ConsumerGroup, args: &cli::Policy) -> Result<(), Error> {
+    match group.status().await {
+        Err(Error::NotFound(_)) if args.create => {
+            group.create(changed(Policy::default(), args)?, Position::Start).await?
+        }
+        Err(error) => return Err(error),
+        Ok(_) if args.remove => group.set_policy(None).await?,
+        Ok(_) if args.changes == cli::PolicyChanges::default() => {}
+        Ok(status) => {
+            group.set_policy(Some(changed(status.policy.unwrap_or_default(), args)?)).await?
+        }
+    }
+    match group.status().await?.policy {
+        Some(policy) => listing::print_rows(&[policy], args.common.json),
+        None => out::print(if args.common.json { "null" } else { <Policy as listing::Row>::EMPTY }),
+    }
+    Ok(())
+}
+
+fn changed(mut policy: Policy, args: &cli::Policy) -> Result<Policy, Error> {
+    let changes = &args.changes;
+    policy.ack_wait = changes.ack_wait.or(policy.ack_wait).filter(|wait| !wait.is_zero());
+    policy.backoff = changes.backoff.clone().unwrap_or(policy.backoff);
+    policy.protect = changes.protect.unwrap_or(policy.protect);
+    let (count, stream) =
+        policy.dead_letter.unwrap_or_else(|| (0, dead_letter_key(&args.names.stream)));
+    policy.dead_letter = match (changes.max_deliver.unwrap_or(count), changes.dead_letter.clone()) {
+        (0, None) => None,
+        (0, Some(_)) => {
+            let message = "--dead-letter needs --max-deliver".to_owned();
+            return Err(Error::Invalid(Detail { message, ..Detail::default() }));
+        }
+        (count, named) => Some((count, named.map_or(stream, Bytes::from))),
+    };
+    Ok(policy)
+}
+
+/// A key in the slot of `stream`, which may have a tag in braces already.
+fn dead_letter_key(stream: &str) -> Bytes {
+    if stream.contains('}') { format!("{stream}:dead") } else { format!("{{{stream}}}:dead") }
+        .into()
+}
+
+async fn requeue(group: ConsumerGroup, args: &cli::Requeue) -> Result<(), Error> {
+    let mut requeued = group.requeue(&args.ids).await?;
+    if args.ids.is_empty() {
+        let cli::Filter { consumer, idle } = &args.filter;
+        // Without a limit, the command could follow busy workers for ever.
+        let limit = usize::try_from(group.status().await?.pending_count).unwrap_or(usize::MAX);
+        let pending = group.pending(consumer.clone(), idle.unwrap_or_default()).take(limit);
+        let mut chunks = pending.map_ok(|entry| entry.id).try_chunks(limits::REQUEST_ITEMS);
+        let mut progress = Progress::new("requeued", None);
+        while let Some(ids) = chunks.try_next().await.map_err(|error| error.1)? {
+            requeued += group.requeue(&ids).await?;
+            progress.set(requeued);
+        }
+    }
+    listing::print_counts(&[("requeued", requeued)], args.common.json);
+    Ok(())
+}
+
+async fn redrive(group: ConsumerGroup, args: &cli::Redrive) -> Result<(), Error> {
+    let mut sum = group.redrive(&args.ids, args.add_missing).await?;
+    if args.all {
+        let (mut steps, mut progress) =
+            (group.redrive_all(args.add_missing), Progress::new("redrove", None));
+        while let Some(step) = steps.try_next().await? {
+            sum += step;
+            progress.set(sum.redriven);
+        }
+    }
+    let Redriven { redriven, kept } = sum;
+    listing::print_counts(&[("redriven", redriven), ("kept", kept)], args.common.json);
+    if kept > 0 && !args.add_missing {
+        out::note("dead letters of trimmed entries are kept; --add-missing appends them anew");
+    }
+    Ok(())
+}

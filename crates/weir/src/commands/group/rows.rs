@@ -1,0 +1,115 @@
+//! Groups, policies and pending entries as rows of a table and as JSON.
+
+use bytes::Bytes;
+use serde_json::{Value, json};
+use weir_client::{GroupStatus, PendingEntry, Policy};
+
+use crate::cli::values::ms;
+use crate::commands::entry_json::Text;
+use crate::commands::listing::{Row, duration, or_dash};
+use crate::out::word;
+
+/// The delivery count of a rejected entry that no dead-letter stream took.
+const REJECTED: u64 = i64::MAX.unsigned_abs();
+
+/// A stream's key and one of its groups.
+impl Row for (Bytes, GroupStatus) {
+    const HEAD: &[&str] = &[
+        "stream",
+        "group",
+        "consumers",
+        "lag",
+        "pending",
+        "dead letters",
+        "ack wait",
+        "last delivered",
+    ];
+    const EMPTY: &str = "no groups";
+
+    fn cells(&self) -> Vec<String> {
+        let (stream, group) = self;
+        let policy = group.policy.as_ref();
+        let dead_letters = match policy.and_then(|policy| policy.dead_letter.as_ref()) {
+            Some((_, key)) if group.dead_letter_blocked => format!("{} is a string", word(key)),
+            dead_letter => or_dash(dead_letter.map(|_| group.dead_letters_count)),
+        };
+        vec![
+            word(stream),
+            word(&group.name),
+            group.consumers_count.to_string(),
+            group.lag.to_string(),
+            group.pending_count.to_string(),
+            dead_letters,
+            or_dash(policy.and_then(|policy| policy.ack_wait).map(duration)),
+            group.last_delivered_id.to_string(),
+        ]
+    }
+
+    fn json(&self) -> Value {
+        let (stream, group) = self;
+        json!({
+            "stream": Text(stream),
+            "group": Text(&group.name),
+            "consumers_count": group.consumers_count,
+            "lag": group.lag,
+            "pending_count": group.pending_count,
+            "dead_letters_count": group.dead_letters_count,
+            "dead_letter_blocked": group.dead_letter_blocked,
+            "last_delivered_id": group.last_delivered_id.to_string(),
+            "policy": group.policy.as_ref().map(Row::json),
+        })
+    }
+}
+
+impl Row for Policy {
+    const HEAD: &[&str] = &["ack wait", "backoff", "max deliver", "dead letter", "protect"];
+    const EMPTY: &str = "no policy";
+
+    fn cells(&self) -> Vec<String> {
+        let backoff: Vec<String> = self.backoff.iter().copied().map(duration).collect();
+        vec![
+            or_dash(self.ack_wait.map(duration)),
+            or_dash((!backoff.is_empty()).then(|| backoff.join(","))),
+            or_dash(self.dead_letter.as_ref().map(|(count, _)| count)),
+            or_dash(self.dead_letter.as_ref().map(|(_, key)| word(key))),
+            self.protect.to_string(),
+        ]
+    }
+
+    fn json(&self) -> Value {
+        json!({
+            "ack_wait_ms": self.ack_wait.map(ms),
+            "backoff_ms": self.backoff.iter().copied().map(ms).collect::<Vec<_>>(),
+            "deliveries_max": self.dead_letter.as_ref().map(|(count, _)| count),
+            "dead_letter_stream": self.dead_letter.as_ref().map(|(_, key)| Text(key)),
+            "protect": self.protect,
+        })
+    }
+}
+
+impl Row for PendingEntry {
+    const HEAD: &[&str] = &["id", "consumer", "idle", "deliveries"];
+    const EMPTY: &str = "no pending entries";
+
+    fn cells(&self) -> Vec<String> {
+        vec![
+            self.id.to_string(),
+            or_dash(self.idle.map(|_| word(&self.consumer))),
+            self.idle.map_or_else(|| "given back".to_owned(), duration),
+            if self.deliveries == REJECTED {
+                "rejected".to_owned()
+            } else {
+                self.deliveries.to_string()
+            },
+        ]
+    }
+
+    fn json(&self) -> Value {
+        json!({
+            "id": self.id.to_string(),
+            "consumer": self.idle.map(|_| Text(&self.consumer)),
+            "idle_ms": self.idle.map(ms),
+            "deliveries": self.deliveries,
+        })
+    }
+}

@@ -1,0 +1,78 @@
+//! `weir stream`: lists streams, sets their retention, trims them.
+
+use bytesize::ByteSize;
+use futures::StreamExt;
+use serde_json::{Value, json};
+use weir_client::{Retention, StreamStatus, Trim};
+
+use super::cluster::with_client;
+use super::entry_json::Text;
+use super::listing::{self, Row, duration, or_dash};
+use crate::cli::stream::Command;
+use crate::cli::values::ms;
+use crate::failed::Failed;
+use crate::out::word;
+
+pub(crate) fn run(command: &Command) -> Result<(), Failed> {
+    match command {
+        Command::Ls(args) => with_client(&args.common.cluster, async |client| {
+            let prefix = args.prefix.clone().unwrap_or_default();
+            listing::print(client.streams(prefix), args.common.json).await
+        }),
+        Command::Set(args) => with_client(&args.common.cluster, async |client| {
+            let changes =
+                Retention { age: args.keep_for, bytes: args.keep_bytes, entries: args.keep_newest };
+            client.set_retention(args.stream.clone(), changes).await?;
+            // A key is the first of those that begin with it.
+            listing::print(client.streams(args.stream.clone()).take(1), args.common.json).await
+        }),
+        Command::Trim(args) => with_client(&args.common.cluster, async |client| {
+            // Trimming a mistyped key would succeed.
+            client.describe(args.stream.clone()).await?;
+            let trim = args.keep_newest.map(Trim::Newest).or(args.before.map(Trim::From));
+            let trim = trim.expect("one of the two arguments is required");
+            let removed = client.trim(args.stream.clone(), trim).await?;
+            listing::print_counts(&[("removed", removed)], args.common.json);
+            Ok(())
+        }),
+    }
+}
+
+impl Row for StreamStatus {
+    const HEAD: &[&str] = &[
+        "stream",
+        "entries",
+        "size",
+        "last id",
+        "groups",
+        "keep for",
+        "keep bytes",
+        "keep newest",
+    ];
+    const EMPTY: &str = "no streams";
+
+    fn cells(&self) -> Vec<String> {
+        vec![
+            word(&self.stream),
+            self.length.to_string(),
+            ByteSize(self.bytes).to_string(),
+            self.last_id.to_string(),
+            self.groups_count.to_string(),
+            or_dash(self.retention.age.map(duration)),
+            or_dash(self.retention.bytes.map(ByteSize)),
+            or_dash(self.retention.entries),
+        ]
+    }
+
+    fn json(&self) -> Value {
+        let Retention { age, bytes, entries } = self.retention;
+        json!({
+            "stream": Text(&self.stream),
+            "length": self.length,
+            "bytes": self.bytes,
+            "last_id": self.last_id.to_string(),
+            "groups_count": self.groups_count,
+            "retention": { "age_ms": age.map(ms), "bytes": bytes, "entries": entries },
+        })
+    }
+}

@@ -1,0 +1,96 @@
+//! `weir stream`, `weir group`, and `weir read` from a time.
+
+use serde_json::{Value, json};
+use tests::client::http_get;
+use tests::cluster::{Cluster, READY_WAIT};
+use tests::shell::{printed, refused};
+use tests::wait;
+
+use crate::cluster;
+
+fn words(line: &str) -> Vec<&str> {
+    line.split(' ').collect()
+}
+
+/// The only line that a command prints with `--json`.
+fn json_of(cluster: &Cluster, line: &str) -> Value {
+    serde_json::from_str(&printed(cluster, &words(&format!("{line} --json")), "")).unwrap()
+}
+
+#[test]
+fn streams_are_listed_limited_and_trimmed() {
+    let cluster = cluster();
+    let run = |line| json_of(&cluster, line);
+    cluster
+        .client(0)
+        .ask_all(["1", "2", "*"].map(|id| format!("XADD by-hand {id} id {id}")))
+        .unwrap();
+    assert_eq!(run("read -s by-hand --from 2h")["fields"]["id"], "*");
+    run("stream set -s by-hand --keep-for 90d --keep-newest 500");
+    let changed = run("stream set -s by-hand --keep-bytes 1KiB --keep-newest 0");
+    assert_eq!(
+        changed["retention"],
+        json!({"age_ms": 7_776_000_000_u64, "bytes": 1024, "entries": null})
+    );
+    assert_eq!(run("stream trim -s by-hand --keep-newest 2"), json!({"removed": 1}));
+    assert_eq!(run("stream trim -s by-hand --before 1h"), json!({"removed": 1}));
+    assert_eq!(run("stream ls by-ha")["length"], 1);
+    assert!(printed(&cluster, &words("stream ls by-ha"), "").contains(" 90d "));
+    for (line, cause) in [
+        ("stream trim -s by-hnad --before 1h", "does not exist"),
+        ("stream set -s by-hand --keep-for 7", "with a unit"),
+    ] {
+        let (_, error) = refused(&cluster, &words(line), b"");
+        assert!(error.contains(cause), "{error}");
+    }
+}
+
+#[test]
+fn entries_of_a_group_are_inspected_requeued_and_redriven() {
+    let cluster = cluster();
+    let (run, mut client) = (
+        |line: &str| json_of(&cluster, &format!("group {line} -s chores -g g")),
+        cluster.client(0),
+    );
+    run("policy --create --max-deliver 3 --backoff 0,1s");
+    let expected = json!({
+        "ack_wait_ms": 3_600_000, "backoff_ms": [0, 1000], "deliveries_max": 3,
+        "dead_letter_stream": "{chores}:dead", "protect": true,
+    });
+    assert_eq!(run("policy --ack-wait 1h --protect"), expected);
+    for (id, consumer) in [(1, "ann"), (2, "bob"), (3, "bob")] {
+        client.ask(&format!("XADD chores {id} f v"));
+        client.ask(&format!("XREADGROUP GROUP g {consumer} STREAMS chores >"));
+    }
+    assert_eq!(run("pending --consumer bob -n 1")["id"], "2-0");
+    for (which, count) in [("--idle 1h", 0), ("--consumer bob", 2), ("1-0 9-0", 1), ("--all", 3)] {
+        assert_eq!(run(&format!("requeue {which}"))["requeued"], count, "{which}");
+    }
+    client.ask("XNACK chores g FATAL IDS 3 1 2 3");
+    client.ask("XDEL chores 3");
+    assert_eq!(json_of(&cluster, "group ls -s chores")["dead_letters_count"], 3);
+    let first = json_of(&cluster, "read -s {chores}:dead -n 1");
+    assert_eq!(run(&format!("redrive {}", first["id"].as_str().unwrap()))["redriven"], 1);
+    assert_eq!(run("redrive --all"), json!({"redriven": 1, "kept": 1}));
+    assert_eq!(run("redrive --all --add-missing"), json!({"redriven": 1, "kept": 0}));
+    assert_eq!(run("policy --remove"), Value::Null);
+}
+
+#[test]
+fn a_dead_letter_key_of_another_type_shows_in_the_list_and_in_a_metric() {
+    let cluster = cluster();
+    json_of(&cluster, "group policy -s stuck -g g --create --max-deliver 1");
+    // Metrics show the groups that are farthest behind.
+    cluster
+        .client(0)
+        .ask_all(["SET {stuck}:dead 1", "XADD stuck * f v"].map(String::from))
+        .unwrap();
+    assert!(printed(&cluster, &words("group ls"), "").contains("{stuck}:dead is a string"));
+    let line = r#"weir_group_dead_letter_blocked{stream="stuck",group="g"} 1"#;
+    wait::until("the metric", READY_WAIT, || {
+        let mut pages =
+            cluster.nodes.iter().map(|node| http_get(&node.http(), "/metrics").unwrap().1);
+        pages.find(|page| page.contains(line)).ok_or_else(|| "no node has it".to_owned())
+    })
+    .unwrap();
+}
