@@ -5,9 +5,12 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use resp::Value;
+use rpc::v1::FetchRequest;
+use rpc::v1::groups_client::GroupsClient;
 use serde_json::Value as Json;
 use tests::client::Client;
 use tests::cluster::{Cluster, Options, Ports, READY_WAIT, run, weir};
+use tests::grpc::{self, block_on};
 use tests::skips::skip;
 use tests::writers::{Plan, Writers};
 
@@ -87,7 +90,54 @@ fn data_of_a_released_version_is_read_completely() {
     }
     assert!(checked > 90, "{checked}");
     cluster.client(1).ask("XADD orders * f v");
+    assert_newer_requests_are_refused(&cluster, 0);
+    let (done, said) = finish(&cluster);
+    assert!(done, "{said}");
+    use_newer_requests(&cluster);
     cluster.stop().unwrap();
+}
+
+/// Requests that nodes of the released version couldn't apply, in an order in which they succeed.
+const NEWER: [&str; 4] = [
+    "XGROUP SETPOLICY jobs g ACKWAIT 1000",
+    "XGROUP REDRIVE jobs RANGE - +",
+    "SET value 1",
+    "GET value",
+];
+
+/// Checks a node of the new version before the upgrade is finished.
+fn assert_newer_requests_are_refused(cluster: &Cluster, index: usize) {
+    let mut client = cluster.client(index);
+    for request in NEWER {
+        let refused = client.text(request);
+        assert!(refused.contains("weir upgrade finish"), "{request}: {refused}");
+    }
+    // The released version had these, although it had no types.
+    assert_eq!(client.ask("SCAN 0 TYPE stream"), client.ask("SCAN 0"));
+    assert!(client.ask("SCAN 0 TYPE string").to_string().ends_with("*0[]]"));
+    block_on(async {
+        let mut groups =
+            GroupsClient::connect(format!("http://{}", cluster.nodes[index].grpc())).await.unwrap();
+        let fetch = FetchRequest { stream: "jobs".into(), group: "g".into(), ..Default::default() };
+        assert!(groups.fetch(fetch).await.unwrap_err().message().contains("weir upgrade finish"));
+        // The last node is the last to be upgraded. Until then it would ignore the request id.
+        let once =
+            grpc::client(cluster, 2).append_once(grpc::numbered("jobs", 1), "test", "1").await;
+        assert!(once.unwrap_err().to_string().contains("weir upgrade finish"));
+    });
+}
+
+fn use_newer_requests(cluster: &Cluster) {
+    let mut client = cluster.client(1);
+    tests::wait::until("the node to learn the format", READY_WAIT, || {
+        match client.text("GET value") {
+            reply if reply == "nil" => Ok(()),
+            reply => Err(reply),
+        }
+    })
+    .unwrap();
+    client.ask("XGROUP CREATE jobs g 0 MKSTREAM");
+    client.ask_all(NEWER.map(String::from)).unwrap();
 }
 
 /// The released program, if it was built.
@@ -136,6 +186,7 @@ fn nodes_are_upgraded_and_downgraded_one_by_one_under_load() {
         let (done, said) = if index > 0 { finish(&cluster) } else { (false, "upgrade it".into()) };
         assert!(!done && said.contains("upgrade it"), "{said}");
         switch(&mut cluster, index, &new, &writers);
+        assert_newer_requests_are_refused(&cluster, index);
     }
     for index in [2, 0, 1] {
         switch(&mut cluster, index, &old, &writers);
@@ -143,13 +194,9 @@ fn nodes_are_upgraded_and_downgraded_one_by_one_under_load() {
     for index in [1, 2, 0] {
         switch(&mut cluster, index, &new, &writers);
     }
-    // Nodes of the released version couldn't apply a policy.
-    cluster.client(0).ask("XGROUP CREATE jobs g 0 MKSTREAM");
-    let refused = cluster.client(1).text("XGROUP SETPOLICY jobs g ACKWAIT 1000");
-    assert!(refused.contains("weir upgrade finish"), "{refused}");
     let (done, said) = finish(&cluster);
     assert!(done, "{said}");
-    cluster.client(1).ask("XGROUP SETPOLICY jobs g ACKWAIT 1000");
+    use_newer_requests(&cluster);
     writers.wait_more(200, READY_WAIT).unwrap();
     cluster.restart(1).unwrap();
     writers.wait_more(200, READY_WAIT).unwrap();
@@ -199,4 +246,14 @@ fn a_released_version_started_by_mistake_on_all_nodes_does_no_harm() {
     }
     cluster.start_all().unwrap();
     assert_eq!(cluster.client(1).text("XLEN s"), ":20");
+}
+
+/// Clients look at the format before they use newer requests, and give up if it is too old.
+#[test]
+fn a_ready_node_of_a_new_cluster_reports_the_format_that_it_accepts() {
+    let cluster = Cluster::start(&Options::one_shard()).unwrap();
+    for index in 0..3 {
+        let status = block_on(async { grpc::client(&cluster, index).status().await }).unwrap();
+        assert_eq!(status.format, status.format_known);
+    }
 }

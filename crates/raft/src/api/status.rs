@@ -20,6 +20,8 @@ pub struct NodeStatus {
     pub unsaved_bytes: u64,
     /// The id that a replacement node would get.
     pub node_id_next: u64,
+    /// The format by which this node accepts or refuses requests.
+    pub format: u32,
     /// Whether the cluster has formed. Forming needs every node; after that a majority is enough.
     pub formed: bool,
 }

@@ -215,6 +215,7 @@ impl Inner {
             shards,
             unsaved_bytes: self.running().map_or(0, |running| running.dirty_bytes() as u64),
             node_id_next: meta.node_next().0,
+            format: crate::api::format::of(&meta),
             formed: self.context.is_formed() || self.formed_elsewhere.load(Ordering::Relaxed),
         }
     }

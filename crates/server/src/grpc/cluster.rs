@@ -47,7 +47,7 @@ impl Cluster for ClusterService {
             shards: status.shards.into_iter().map(shard_message).collect(),
             node_id_next: status.node_id_next,
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            format: self.shards.format(),
+            format: status.format,
             format_known: raft::format::KNOWN,
             waits_for,
         }))

@@ -69,6 +69,7 @@ impl FakeShards {
             peers: (1..=3).map(peer).collect(),
             shards: vec![shard],
             node_id_next: 4,
+            format: raft::format::FIRST,
             ..NodeStatus::default()
         };
         let inner = Inner { status, ..Inner::default() };
