@@ -47,6 +47,10 @@ bugs! {
     NeverGivenUp "never-given-up" "a group delivers entries more often than its policy allows"
     GivenUpTwice "given-up-twice" "an entry that became a dead letter stays pending"
     GivenUpLost "given-up-lost" "an entry that a group gives up is not in the dead-letter stream"
+    FormerOwnerSettles "former-owner-settles" "the token of an earlier delivery settles an entry"
+    DueEarly "due-early" "a group delivers an entry again before its time"
+    ProtectIgnored "protect-ignored" "retention removes entries that a group protects"
+    StringNotSaved "string-not-saved" "a checkpoint lacks the new value of a string"
 }
 
 #[cfg(feature = "planted")]

@@ -8,15 +8,18 @@
 //! 4 no phantom             8 blocked readers       12 groups never go back
 //! ```
 //!
-//! An operation with an unknown outcome may or may not have happened.
+//! An operation with an unknown outcome may or may not have happened. Groups with a policy and strings
+//! have their own histories: see [`queue`] and [`counter`].
 
 mod clock_order;
+pub mod counter;
 mod follow;
 mod groups;
 pub mod history;
 pub mod ledger;
 mod length;
 mod linear;
+pub mod queue;
 mod removals;
 pub mod replies;
 mod streams;

@@ -22,6 +22,7 @@ macro_rules! request {
     ($($part:expr),* $(,)?) => { vec![$(String::from($part)),*] };
 }
 
+mod counter;
 mod groups;
 mod jobs;
 mod workload;
@@ -55,7 +56,9 @@ pub(crate) struct Shared {
     delivered: Mutex<Vec<(Stream, Id)>>,
     /// Appends that were retried.
     pub(crate) retried: AtomicU64,
-    jobs: Mutex<jobs::Jobs>,
+    /// The histories of the queue and of the counter.
+    jobs: Mutex<Vec<checker::queue::Op>>,
+    counter: Mutex<Vec<checker::counter::Op>>,
 }
 
 impl Shared {
@@ -73,6 +76,7 @@ impl Shared {
             delivered: Mutex::default(),
             retried: AtomicU64::new(0),
             jobs: Mutex::default(),
+            counter: Mutex::default(),
         })
     }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use checker::history::{Group, Id, Outcome, Seen};
 use checker::replies;
+use futures::{StreamExt, stream};
 use resp::{ReplyParser, Value, write_request};
 use rpc::v1;
 use rpc::v1::streams_server::Streams;
@@ -93,7 +94,7 @@ pub(crate) async fn range(process: &Process, delay: &Delay, key: &str) -> Option
     let calling = async move {
         let mut pages = service.range(Request::new(request)).await.ok()?.into_inner();
         let mut entries = Vec::new();
-        while let Some(page) = next(&mut pages).await {
+        while let Some(page) = pages.next().await {
             entries.extend(page.ok()?.entries.iter().map(seen));
         }
         entries.into_iter().collect::<Option<Vec<Seen>>>()
@@ -120,11 +121,25 @@ pub(crate) async fn describe(process: &Process, delay: &Delay, key: &str) -> Opt
     description.groups.first().and_then(group)
 }
 
-async fn next<S: futures::Stream + Unpin>(stream: &mut S) -> Option<S::Item> {
-    std::future::poll_fn(|context| std::pin::Pin::new(&mut *stream).poll_next(context)).await
+/// Sends one request on a `Consume` call, and ends the call after `open_for`. Returns the responses that
+/// arrived.
+pub(crate) async fn consume(
+    process: &Process,
+    delay: &Delay,
+    request: v1::ConsumeRequest,
+    open_for: Duration,
+) -> Vec<v1::ConsumeResponse> {
+    let service = process.groups();
+    let calling = async move {
+        let idle = stream::pending().take_until(tokio::time::sleep(open_for));
+        let responses =
+            service.consume_from(stream::iter([Ok(request)]).chain(idle).boxed()).await.ok()?;
+        Some(responses.filter_map(|response| std::future::ready(response.ok())).collect().await)
+    };
+    call_node(process, delay, calling).await.flatten().unwrap_or_default()
 }
 
-fn seen(entry: &v1::Entry) -> Option<Seen> {
+pub(crate) fn seen(entry: &v1::Entry) -> Option<Seen> {
     let id = entry.id?;
     let text = |at: usize| std::str::from_utf8(&entry.fields.get(at)?.value).ok();
     Some(((id.ms, id.seq), value_of(text(0), text(1))))

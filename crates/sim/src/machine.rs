@@ -10,7 +10,7 @@ use base::{Entropy, NodeId, SeededEntropy, SimDisk};
 use parking_lot::Mutex;
 use raft::simulation::{Gate, SimClock, SimNet};
 use raft::{Driver, Failure, Node, Shards, World};
-use server::grpc::{self, StreamsService};
+use server::grpc::{self, GroupsService, StreamsService};
 use server::resp::{self, PortMode};
 use store::Memory;
 use tokio::time::Instant;
@@ -164,6 +164,11 @@ impl Process {
     /// Its gRPC service. Calls must run inside the process's gate.
     pub(crate) fn grpc(&self) -> StreamsService {
         self.grpc.clone()
+    }
+
+    /// Its gRPC service for groups. Calls must run inside the process's gate.
+    pub(crate) fn groups(&self) -> GroupsService {
+        GroupsService::new(self.node.clone(), self.stop.clone())
     }
 
     /// Stops in order, as after SIGTERM: hands leadership over, finishes pending requests and ends.

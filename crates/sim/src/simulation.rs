@@ -208,6 +208,7 @@ impl Simulation {
         self.ops.extend(client(self.cluster.options.clients + 100).drain().await);
         self.cluster.set_clocks();
         client(self.cluster.options.clients + 101).finish_jobs().await;
+        client(self.cluster.options.clients + 102).check_counter().await;
         let mut end = Final::default();
         for process in &processes {
             let seen = Client::at(usize::MAX, process, &self.shared).read_all().await;

@@ -221,9 +221,42 @@ fn corpus() -> Vec<Vec<u8>> {
     ]
 }
 
+fn corpus_of_groups() -> Vec<Vec<u8>> {
+    // Messages that follow each other are decoded as one, and these all name their group alike.
+    let input = |kind: u8, group: &str, fields: Vec<u8>| {
+        let names =
+            v1::GetGroupRequest { stream: "s".into(), group: group.into(), ..Default::default() };
+        [vec![kind], names.encode_to_vec(), fields].concat()
+    };
+    let policy = Some(v1::Policy {
+        backoff_ms: vec![0, 10],
+        deliveries_max: 2,
+        dead_letter_stream: "{s}d".into(),
+        ..Default::default()
+    });
+    let position = Some(v1::Position { position: Some(v1::position::Position::TimeMs(5)) });
+    let settlements = vec![v1::Settlement {
+        token: "1-1-1".into(),
+        action: v1::Action::DeadLetter.into(),
+        delay_ms: None,
+        reason: "é".into(),
+    }];
+    let page_token = "1-1-9-9".into();
+    vec![
+        input(
+            11,
+            "new",
+            v1::CreateGroupRequest { policy, position, ..Default::default() }.encode_to_vec(),
+        ),
+        input(13, "g", v1::SeekGroupRequest { position, ..Default::default() }.encode_to_vec()),
+        input(14, "g", v1::SettleRequest { settlements, ..Default::default() }.encode_to_vec()),
+        input(15, "g", v1::ListPendingRequest { page_token, ..Default::default() }.encode_to_vec()),
+    ]
+}
+
 #[test]
 fn fuzz_grpc() {
-    let corpus = corpus();
+    let corpus = [corpus(), corpus_of_groups()].concat();
     for (index, input) in corpus.iter().enumerate() {
         assert!(Checker::new().run(input), "request {index} of the corpus fails");
     }

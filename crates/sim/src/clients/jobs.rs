@@ -1,141 +1,201 @@
-//! A queue: a group with a policy, whose workers read, acknowledge, give back, or die silently. When
-//! all faults have ended, every job was handled or is a dead letter.
+//! A queue: a group with a policy on a stream with a retention. Its workers use RESP and gRPC. They
+//! acknowledge jobs, give them back, settle them late, redrive them, or forget them as if they had died.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use base::Entropy;
-use checker::history::{Id, Outcome, Seen};
+use checker::history::{Outcome, Seen};
+use checker::queue::{self, Action, Op, Policy, What};
 use checker::replies::{count_of, id_of, judge, text_of};
+use resp::Value;
+use rpc::v1;
 use tokio::time::{Instant, sleep};
 
 use super::{Client, GROUP};
-use crate::connection::{entries_of, first_of};
+use crate::connection::{self, entries_of};
 
 const JOBS: &str = "jobs";
 const DEAD_LETTERS: &str = "{jobs}:dead";
-const DELIVERIES_MAX: u64 = 4;
-
+const POLICY: Policy = Policy { ack_wait_ms: 1000, deliveries_max: 4 };
+const RETRY_DELAY_MS: u64 = 600;
+/// How long a worker waits for jobs.
+const WAIT_MS: u64 = 100;
 /// Time after which no job may be left, once there are no faults.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What the workers know of the jobs, by their values.
-#[derive(Default)]
-pub(crate) struct Jobs {
-    /// Jobs that were certainly added.
-    added: BTreeSet<u64>,
-    /// How often workers received each job.
-    deliveries: BTreeMap<u64, u64>,
-    /// Jobs that may have been acknowledged, and those that certainly were.
-    maybe_acknowledged: BTreeSet<u64>,
-    acknowledged: BTreeSet<u64>,
-}
+/// The jobs that a worker received over gRPC and has not settled, with their tokens.
+type Unsettled = Vec<(u64, String)>;
 
 impl Client {
     pub(super) async fn make_jobs(&mut self) {
         let create = request!["XGROUP", "CREATE", JOBS, GROUP, "0", "MKSTREAM"];
-        let mut policy = request!["XGROUP", "SETPOLICY", JOBS, GROUP, "ACKWAIT", "1000"];
-        policy.extend(request!["BACKOFF", "0,300", "MAXDELIVER", DELIVERIES_MAX.to_string()]);
-        policy.extend(request!["DEADLETTER", DEAD_LETTERS]);
-        for request in [create, policy] {
+        let mut policy = request!["XGROUP", "SETPOLICY", JOBS, GROUP, "PROTECT"];
+        policy.extend(request!["ACKWAIT", POLICY.ack_wait_ms.to_string(), "BACKOFF", "0,300"]);
+        policy.extend(request![
+            "MAXDELIVER",
+            POLICY.deliveries_max.to_string(),
+            "DEADLETTER",
+            DEAD_LETTERS
+        ]);
+        for request in [create, policy, request!["XCFGSET", JOBS, "KEEP-LEN", "1"]] {
             let reply = self.send(request).await;
             assert!(reply.as_ref().is_some_and(|it| it.as_error().is_none()), "{reply:?}");
         }
     }
 
-    /// Adds jobs and works on them until writing is stopped.
+    /// Adds jobs, works on them and counts until writing is stopped.
     pub(crate) async fn work_on_jobs(mut self) {
+        let mut unsettled = Unsettled::new();
         while self.shared.writes() {
-            sleep(Duration::from_millis(1 + self.entropy.below(400))).await;
+            sleep(Duration::from_millis(1 + self.entropy.below(300))).await;
             if !self.connect() {
                 continue;
             }
-            if self.entropy.below(2) == 0 {
-                self.add_job().await;
-            } else {
-                self.work_on_some().await;
+            match self.entropy.below(40) {
+                0..14 => self.add_job().await,
+                14..21 => self.work_over_resp().await,
+                21..33 => self.work_over_grpc(&mut unsettled).await,
+                33 => self.redrive_job().await,
+                number => drop(self.count(number % 3 > 0).await),
             }
         }
     }
 
+    fn note_job(&self, job: u64, call: Duration, what: What) {
+        self.shared.trace.note(format_args!("client {} job {job}: {what:?}", self.index));
+        self.shared.jobs.lock().push(Op { job, call, ret: self.now(), what });
+    }
+
     async fn add_job(&mut self) {
-        let value = self.value();
-        let mut request = self.add(0, value, None);
+        let (job, call) = (self.value(), self.now());
+        let mut request = self.add(0, job, None);
         JOBS.clone_into(&mut request[1]);
-        if let Outcome::Ok(_) = judge(self.send(request).await.as_ref(), id_of) {
-            self.shared.jobs.lock().added.insert(value);
+        if let Outcome::Ok((clock_ms, _)) = judge(self.send(request).await.as_ref(), id_of) {
+            self.note_job(job, call, What::Added { clock_ms });
         }
     }
 
-    async fn work_on_some(&mut self) {
-        let jobs = self.receive_jobs("3").await;
-        for (id, value) in jobs {
-            match self.entropy.below(10) {
-                0..=5 => self.acknowledge_job(id, value).await,
-                6 => self.give_back(id, "FAIL").await,
-                7 if self.entropy.below(4) == 0 => self.give_back(id, "FATAL").await,
-                // The worker forgets it, as if it had died.
+    async fn work_over_resp(&mut self) {
+        for (id, job) in self.receive_jobs("3").await {
+            let give_back =
+                |mode: &str| request!["XNACK", JOBS, GROUP, mode, "IDS", "1", text_of(id)];
+            match self.entropy.below(20) {
+                0..10 => self.acknowledge_job((id, job)).await,
+                10..13 => {
+                    self.settle_job(job, Action::Retry { delay_ms: 0 }, give_back("FAIL")).await
+                }
+                13 => self.settle_job(job, Action::DeadLetter, give_back("FATAL")).await,
                 _ => {}
             }
         }
     }
 
     async fn receive_jobs(&mut self, count: &str) -> Vec<Seen> {
-        let consumer = self.index.to_string();
+        let (consumer, call) = (self.index.to_string(), self.now());
         let mut request = request!["XREADGROUP", "GROUP", GROUP, consumer, "COUNT", count];
-        request.extend(request!["BLOCK", "100", "STREAMS", JOBS, ">"]);
+        request.extend(request!["BLOCK", WAIT_MS.to_string(), "STREAMS", JOBS, ">"]);
         let reply = self.send(request).await;
         let reply = reply.as_ref().filter(|it| it.as_error().is_none());
-        let jobs = reply.and_then(first_of).unwrap_or_default();
-        let mut known = self.shared.jobs.lock();
-        for (_, value) in &jobs {
-            let deliveries = known.deliveries.entry(*value).or_default();
-            *deliveries += 1;
-            assert!(*deliveries <= DELIVERIES_MAX, "job {value} comes {deliveries} times");
-        }
-        drop(known);
+        // A reply that is sent again lacks the fields of entries that retention has removed since.
+        let jobs = reply.and_then(connection::history_of).unwrap_or_default();
+        jobs.iter().for_each(|(_, job)| self.note_job(*job, call, What::Delivered { token: None }));
         jobs
     }
 
-    async fn acknowledge_job(&mut self, id: Id, value: u64) {
-        self.shared.jobs.lock().maybe_acknowledged.insert(value);
-        let reply = self.send(request!["XACK", JOBS, GROUP, text_of(id)]).await;
-        if judge(reply.as_ref(), count_of) == Outcome::Ok(1) {
-            self.shared.jobs.lock().acknowledged.insert(value);
+    async fn acknowledge_job(&mut self, (id, job): Seen) {
+        self.settle_job(job, Action::Ack, request!["XACK", JOBS, GROUP, text_of(id)]).await;
+    }
+
+    async fn redrive_job(&mut self) {
+        let newest = self.send(request!["XREVRANGE", DEAD_LETTERS, "+", "-", "COUNT", "1"]).await;
+        for (id, job) in newest.as_ref().and_then(entries_of).unwrap_or_default() {
+            let request =
+                request!["XGROUP", "REDRIVE", DEAD_LETTERS, "RANGE", text_of(id), text_of(id)];
+            self.settle_job(job, Action::Redrive, request).await;
         }
     }
 
-    async fn give_back(&mut self, id: Id, mode: &str) {
-        drop(self.send(request!["XNACK", JOBS, GROUP, mode, "IDS", "1", text_of(id)]).await);
+    /// Sends a request whose reply is the number of jobs that it changed, or begins with it.
+    async fn settle_job(&mut self, job: u64, action: Action, request: Vec<String>) {
+        let call = self.now();
+        let count =
+            |reply: &Value| count_of(reply).or_else(|| count_of(reply.as_items()?.first()?));
+        let outcome = match judge(self.send(request).await.as_ref(), count) {
+            Outcome::Ok(0) | Outcome::Fail => Outcome::Fail,
+            Outcome::Ok(_) => Outcome::Ok(()),
+            Outcome::Unknown => Outcome::Unknown,
+        };
+        self.note_job(job, call, What::Settled { token: None, action, outcome });
     }
 
-    /// Handles all jobs that are left when there are no faults, and checks what became of each.
+    /// One `Consume` call: settles some jobs of earlier calls, and receives more.
+    async fn work_over_grpc(&mut self, unsettled: &mut Unsettled) {
+        let Some((process, _)) = &self.at else { return };
+        let chosen = unsettled.extract_if(.., |_| self.entropy.below(3) > 0);
+        let chosen: Vec<_> =
+            chosen.map(|(job, token)| (job, self.some_settlement(token))).collect();
+        let request = v1::ConsumeRequest {
+            stream: JOBS.into(),
+            group: GROUP.into(),
+            credit_entries: 3,
+            settlements: chosen.iter().map(|(_, (_, message))| message.clone()).collect(),
+            ..v1::ConsumeRequest::default()
+        };
+        let (call, open_for) = (self.now(), Duration::from_millis(self.entropy.below(2 * WAIT_MS)));
+        let responses = connection::consume(process, &self.shared.delay, request, open_for).await;
+        let mut results = responses.iter().flat_map(v1::ConsumeResponse::results);
+        for (job, (action, message)) in chosen {
+            let outcome = match results.next() {
+                Some(v1::SettleResult::NotYours) => Outcome::Fail,
+                Some(_) => Outcome::Ok(()),
+                None => Outcome::Unknown,
+            };
+            if action == Action::Extend {
+                unsettled.push((job, message.token.clone()));
+            }
+            self.note_job(job, call, What::Settled { token: Some(message.token), action, outcome });
+        }
+        for delivery in responses.iter().flat_map(|response| &response.deliveries) {
+            let (_, job) =
+                delivery.entry.as_ref().and_then(connection::seen).expect("it has an entry");
+            self.note_job(job, call, What::Delivered { token: Some(delivery.token.clone()) });
+            unsettled.push((job, delivery.token.clone()));
+        }
+        if responses.is_empty() {
+            self.at = None;
+        }
+    }
+
+    fn some_settlement(&self, token: String) -> (Action, v1::Settlement) {
+        let (action, sent) = match self.entropy.below(12) {
+            0..6 => (Action::Ack, v1::Action::Ack),
+            6..8 => (Action::Retry { delay_ms: RETRY_DELAY_MS }, v1::Action::Retry),
+            8..10 => (Action::Extend, v1::Action::Extend),
+            10 => (Action::Release, v1::Action::Release),
+            _ => (Action::DeadLetter, v1::Action::DeadLetter),
+        };
+        let delay_ms = (sent == v1::Action::Retry).then_some(RETRY_DELAY_MS);
+        (action, v1::Settlement { token, action: sent.into(), delay_ms, reason: String::new() })
+    }
+
+    /// Handles all jobs that are left when there are no faults, and checks the queue's history.
     pub(crate) async fn finish_jobs(mut self) {
         let deadline = Instant::now() + FINISH_TIMEOUT;
         loop {
-            for (id, value) in self.receive_jobs("1000").await {
-                self.acknowledge_job(id, value).await;
+            for job in self.receive_jobs("1000").await {
+                self.acknowledge_job(job).await;
             }
-            let reply = self.send(request!["XPENDING", JOBS, GROUP]).await;
-            let pending = reply.as_ref().and_then(|it| it.as_items()?.first()?.as_integer());
-            let lag = self.send(request!["XINFO", "GROUPS", JOBS]).await;
-            let group = lag.as_ref().and_then(checker::replies::group_of);
-            if pending == Some(0) && group.is_some_and(|group| group.lag == 0) {
+            let reply = self.send(request!["XINFO", "GROUPS", JOBS]).await;
+            let group = reply.as_ref().and_then(checker::replies::group_of);
+            if group.is_some_and(|group| group.pending == 0 && group.lag == 0) {
                 break;
             }
-            assert!(Instant::now() < deadline, "jobs are left: {reply:?}, {lag:?}");
+            assert!(Instant::now() < deadline, "jobs are left: {reply:?}");
         }
         let reply = self.send(request!["XRANGE", DEAD_LETTERS, "-", "+"]).await;
         let dead = reply.as_ref().and_then(entries_of).expect("XRANGE succeeds without faults");
-        let known = self.shared.jobs.lock();
-        let mut given_up = BTreeSet::new();
-        for (_, value) in dead {
-            assert!(given_up.insert(value), "job {value} is given up twice");
-            assert!(!known.acknowledged.contains(&value), "job {value} was acknowledged");
-        }
-        let is_lost =
-            |value: &&u64| !given_up.contains(value) && !known.maybe_acknowledged.contains(value);
-        let lost: Vec<&u64> = known.added.iter().filter(is_lost).collect();
-        assert!(lost.is_empty(), "jobs that nobody handled: {lost:?}");
+        let dead: Vec<u64> = dead.into_iter().map(|(_, job)| job).collect();
+        let violations = queue::check(POLICY, &self.shared.jobs.lock(), &dead);
+        assert!(violations.is_empty(), "{}", violations.join("\n"));
     }
 }

@@ -3,6 +3,7 @@
 use std::num::NonZeroU64;
 
 use base::EntryId;
+use base::planted::{Bug, is_planted};
 use bytes::Bytes;
 
 use crate::api::delivery::{Action, Fetch, Fetched, Settled, Token};
@@ -79,7 +80,8 @@ impl Group {
     /// The pending entry of a token that is still valid.
     fn delivery(&self, token: Token) -> Option<Pending> {
         let pending = self.pending.get(&token.id)?;
-        (pending.token?.get() == token.number).then_some(*pending)
+        (pending.token?.get() == token.number || is_planted(Bug::FormerOwnerSettles))
+            .then_some(*pending)
     }
 
     /// Changes the pending entry. The caller moves a dead letter afterwards.

@@ -65,6 +65,9 @@ impl<'a> Deadlines<'a> {
         match kind {
             // The turn of a released entry is its deadline.
             Kind::Released => Some(0),
+            Kind::Delivered if is_planted(Bug::DueEarly) => {
+                self.policy.ack_wait_ms.map(|ms| ms / 2)
+            }
             Kind::Delivered => {
                 let backoff_ms = self.policy.backoff_ms(count.deliveries());
                 self.policy.ack_wait_ms.map(|wait_ms| wait_ms.saturating_add(backoff_ms))

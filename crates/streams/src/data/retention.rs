@@ -1,6 +1,7 @@
 //! What the retention of a stream removes: whole blocks from its head.
 
 use base::EntryId;
+use base::planted::{Bug, is_planted};
 
 use super::group::Group;
 use super::stream::Stream;
@@ -33,6 +34,9 @@ impl Stream {
 
     /// The first id that a group with PROTECT has yet to read or to acknowledge.
     pub(crate) fn protected_from(&self) -> EntryId {
+        if is_planted(Bug::ProtectIgnored) {
+            return EntryId::MAX;
+        }
         let needed_from = |group: &Group| {
             let pending = group.pending.first().map_or(EntryId::MAX, |(id, _)| *id);
             pending.min(group.last_id.next().unwrap_or(EntryId::MAX))

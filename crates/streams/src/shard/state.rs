@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use base::planted::{Bug, is_planted};
 use bytes::Bytes;
 
 use crate::api::command::Stamp;
@@ -196,7 +197,7 @@ impl State {
         let value = change(record.string.take().unwrap_or_default());
         let written = key.len() + value.len();
         record.string = Some(value);
-        record.changed.meta = true;
+        record.changed.meta |= !is_planted(Bug::StringNotSaved);
         let charge = record.string_charge();
         self.strings_bytes = self.strings_bytes - charge_before + charge;
         self.dirty.bytes += written;

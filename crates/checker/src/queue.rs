@@ -1,0 +1,196 @@
+//! Checks the history of a queue: a group with a policy, whose entries are jobs.
+//!
+//! * Every job is acknowledged, or in the dead-letter stream exactly once.
+//! * No job is delivered more often than the policy allows, or before it is due.
+//! * No token is used twice, and a former owner settles nothing.
+//!
+//! Deadlines go by the shard's clock, which may jump. The ids of added jobs are readings of it, and
+//! bound the time of every other operation.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crate::history::Outcome;
+
+/// The group's policy. Its backoff only makes entries later, so it is left out.
+#[derive(Clone, Copy, Debug)]
+pub struct Policy {
+    pub ack_wait_ms: u64,
+    pub deliveries_max: usize,
+}
+
+/// One operation on one job.
+#[derive(Clone, Debug)]
+pub struct Op {
+    pub job: u64,
+    pub call: Duration,
+    pub ret: Duration,
+    pub what: What,
+}
+
+#[derive(Clone, Debug)]
+pub enum What {
+    /// The job was certainly added, with an id of this time.
+    Added { clock_ms: u64 },
+    /// A worker received the job, over gRPC with a token.
+    Delivered { token: Option<String> },
+    /// The outcome is [`Outcome::Fail`] also if the job wasn't pending or the token wasn't valid.
+    Settled { token: Option<String>, action: Action, outcome: Outcome<()> },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Action {
+    Ack,
+    /// The job is due after this delay or later.
+    Retry {
+        delay_ms: u64,
+    },
+    Release,
+    Extend,
+    DeadLetter,
+    Redrive,
+}
+
+/// Returns the violations in a history after which nothing is pending or undelivered. `dead_letters`
+/// are the jobs in the dead-letter stream then.
+pub fn check(policy: Policy, ops: &[Op], dead_letters: &[u64]) -> Vec<String> {
+    let (mut jobs, mut tokens, mut violations) = (BTreeMap::new(), BTreeSet::new(), Vec::new());
+    for op in ops {
+        jobs.entry(op.job)
+            .or_insert_with(|| Job { policy, all: ops, ops: Vec::new() })
+            .ops
+            .push(op);
+        if let What::Delivered { token: Some(token) } = &op.what
+            && !tokens.insert(token)
+        {
+            violations.push(format!("the token {token} is used twice"));
+        }
+    }
+    for (number, job) in jobs {
+        let given_up = dead_letters.iter().filter(|dead| **dead == number).count();
+        let broken = job.broken_rules(given_up);
+        violations.extend(broken.map(|rule| format!("job {number} {rule}: {:?}", job.ops)));
+    }
+    violations
+}
+
+struct Job<'a> {
+    policy: Policy,
+    all: &'a [Op],
+    ops: Vec<&'a Op>,
+}
+
+impl Job<'_> {
+    fn broken_rules(&self, given_up: usize) -> impl Iterator<Item = &'static str> {
+        let possible = |action| self.possible_actions().filter(|it| *it == action).count();
+        let deliveries_max = self.policy.deliveries_max * (1 + possible(Action::Redrive))
+            + possible(Action::Release);
+        let acknowledged = self.ops.iter().filter(|op| op.is_done(Action::Ack)).count();
+        let rules = [
+            (given_up == 0 && possible(Action::Ack) == 0, "is forgotten"),
+            (given_up + acknowledged > 1, "is acknowledged or given up more than once"),
+            (self.deliveries().count() > deliveries_max, "is delivered too often"),
+            (self.comes_early(), "is delivered before it is due"),
+            (self.ops.iter().any(|op| self.is_by_former_owner(op)), "is settled by a former owner"),
+        ];
+        rules.into_iter().filter_map(|(is_broken, rule)| is_broken.then_some(rule))
+    }
+
+    fn deliveries(&self) -> impl Iterator<Item = &Op> {
+        self.ops.iter().copied().filter(|op| matches!(op.what, What::Delivered { .. }))
+    }
+
+    /// The settlements that may have happened.
+    fn possible_actions(&self) -> impl Iterator<Item = Action> {
+        self.ops.iter().filter_map(|op| match op.what {
+            What::Settled { action, outcome, .. } if outcome.is_possible() => Some(action),
+            _ => None,
+        })
+    }
+
+    /// Whether a delivery follows another one, or an extension, sooner than any settlement allows.
+    fn comes_early(&self) -> bool {
+        let delays = self.possible_actions().filter_map(|action| match action {
+            Action::Retry { delay_ms } => Some(delay_ms),
+            Action::Release | Action::Redrive => Some(0),
+            Action::Ack | Action::Extend | Action::DeadLetter => None,
+        });
+        let wait_ms = delays.fold(self.policy.ack_wait_ms, u64::min);
+        let extensions = self.ops.iter().copied().filter(|op| op.is_done(Action::Extend));
+        self.deliveries().chain(extensions).any(|first| {
+            let due_ms = self.readings(|op| op.ret < first.call).max().unwrap_or(0) + wait_ms;
+            let mut later = self.deliveries().filter(|later| later.call > first.ret);
+            later.any(|later| self.readings(|op| op.call > later.ret).any(|now_ms| now_ms < due_ms))
+        })
+    }
+
+    /// Readings of the shard's clock by the operations that `select` accepts.
+    fn readings(&self, select: impl Fn(&Op) -> bool) -> impl Iterator<Item = u64> {
+        self.all.iter().filter_map(move |op| match op.what {
+            What::Added { clock_ms } if select(op) => Some(clock_ms),
+            _ => None,
+        })
+    }
+
+    /// Whether a token has settled the job although another delivery came after its own.
+    fn is_by_former_owner(&self, op: &Op) -> bool {
+        let What::Settled { token: used @ Some(_), outcome: Outcome::Ok(()), .. } = &op.what else {
+            return false;
+        };
+        let own = self
+            .deliveries()
+            .find(|it| matches!(&it.what, What::Delivered { token } if token == used));
+        own.is_none_or(|own| self.deliveries().any(|it| own.ret < it.call && it.ret < op.call))
+    }
+}
+
+impl Op {
+    fn is_done(&self, wanted: Action) -> bool {
+        matches!(self.what, What::Settled { action, outcome: Outcome::Ok(()), .. } if action == wanted)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The violations of one job's operations. A number reads the clock, a letter delivers the job with
+    /// this token, and `ack:a` settles it.
+    fn violations(history: &str, dead_letters: &[u64]) -> Vec<String> {
+        let op = |(word, at): (&str, u64)| {
+            let settled = |action, token: &str| What::Settled {
+                token: Some(token.to_owned()),
+                action,
+                outcome: Outcome::Ok(()),
+            };
+            let what = match (word.parse(), word.split_once(':')) {
+                (Ok(clock_ms), _) => What::Added { clock_ms },
+                (_, None) => What::Delivered { token: Some(word.to_owned()) },
+                (_, Some(("ack", token))) => settled(Action::Ack, token),
+                (_, Some(("extend", token))) => settled(Action::Extend, token),
+                (_, Some((_, token))) => settled(Action::Release, token),
+            };
+            Op { job: 1, call: Duration::from_secs(at), ret: Duration::from_secs(at), what }
+        };
+        let ops: Vec<Op> = history.split(' ').zip(0..).map(op).collect();
+        check(Policy { ack_wait_ms: 100, deliveries_max: 2 }, &ops, dead_letters)
+    }
+
+    #[test]
+    fn each_rule_finds_its_violation_and_no_other() {
+        assert_eq!(violations("0 a release:a b 1 c 100 ack:c", &[]), [""; 0]);
+        for (history, dead_letters, rule) in [
+            ("0 a", &[][..], "forgotten"),
+            ("0 a", &[1, 1], "more than once"),
+            ("0 a ack:a", &[1], "more than once"),
+            ("0 a b c", &[1], "too often"),
+            ("0 a b 99", &[1], "before it is due"),
+            ("0 a 50 extend:a b 149", &[1], "before it is due"),
+            ("0 a b ack:a", &[], "former owner"),
+            ("0 a a", &[1], "used twice"),
+        ] {
+            let found = violations(history, dead_letters);
+            assert!(found.len() == 1 && found[0].contains(rule), "{history}: {found:?}");
+        }
+    }
+}
