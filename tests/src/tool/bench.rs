@@ -6,13 +6,13 @@ use std::time::Duration;
 use clap::ValueEnum;
 use tests::cluster::{Cluster, Options};
 use tests::redis::Redis;
-use tests::speed::{Plan, Side, Table, appends, commands, cycle, groups, range, wake};
+use tests::speed::{Plan, Side, Table, appends, commands, cycle, groups, queue, range, wake};
 
 /// Compare Weir with Redis: appends, queue cycles, wake-ups, ranges, many groups, and every stream command
 ///
 /// Redis runs as one primary and two replicas with `appendfsync always`, and each write is followed by its own
 /// `WAIT 1`, sent together with it. Weir runs as three nodes. Progress goes to stderr, tables to stdout. The exit code
-/// is 1 if appends are slower than required.
+/// is 1 if appends or queues are slower than required.
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     /// What to measure, separated by commas [default: all]
@@ -56,6 +56,8 @@ enum What {
     Appends,
     /// XADD, XREADGROUP COUNT 10, XACK.
     Cycle,
+    /// Four consumers that take and settle batches of 100, over RESP and gRPC, with and without a policy.
+    Queue,
     /// Time until a blocked reader has a new entry.
     Wake,
     /// Ranges of 100 entries.
@@ -91,6 +93,11 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
                 table
             }
             What::Cycle => cycle::run(&plan)?,
+            What::Queue => {
+                let (table, below) = queue::run(&plan, &cluster)?;
+                missed.extend(below);
+                table
+            }
             What::Wake => wake::run(&plan)?,
             What::Range => range::run(&plan)?,
             What::Groups => groups::run(&plan)?,
