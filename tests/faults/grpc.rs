@@ -14,6 +14,7 @@ use rpc::v1::{self, streams_client::StreamsClient};
 use tests::cluster::{Cluster, Node, Options, READY_WAIT};
 use tests::grpc::{block_on, client, numbered, read_numbered};
 use tests::{skips, wait};
+use weir_client::{ConsumerOptions, Policy, Position, Settled};
 
 /// Pause between two appends: the load lasts as long as the fault without filling the machine.
 const PACE: Duration = Duration::from_millis(2);
@@ -224,4 +225,37 @@ fn a_tail_goes_on_while_the_leader_is_killed() {
             assert_eq!(ids, [v1::EntryId { ms: 1, seq }]);
         }
     });
+}
+
+#[test]
+fn a_delivery_is_settled_at_another_node_after_its_own_has_gone() {
+    for is_killed in [true, false] {
+        let mut cluster = Cluster::start(&Options::one_shard()).unwrap();
+        let victim = cluster.leader_of_most().unwrap();
+        block_on(async {
+            let client =
+                Client::connect((0..3).map(|at| cluster.nodes[(victim + at) % 3].grpc())).unwrap();
+            let group = client.group("jobs", "g");
+            group
+                .create(Policy::default().ack_wait(10 * READY_WAIT), Position::Start)
+                .await
+                .unwrap();
+            let mut consumer = group.consume(ConsumerOptions::default());
+            client.append(numbered("jobs", 1)).await.unwrap();
+            let before = consumer.next().await.unwrap().unwrap();
+            if is_killed {
+                cluster.nodes[victim].kill()
+            } else {
+                cluster.nodes[victim].terminate()
+            }
+            wait::until("the node to be gone", READY_WAIT, || {
+                cluster.nodes[victim].client().err().ok_or_else(|| "it listens".to_owned())
+            })
+            .unwrap();
+            assert_eq!(before.ack().await, Ok(Settled::Done));
+            let id = client.append_once(numbered("jobs", 2), "test", "2").await.unwrap();
+            let after = tokio::time::timeout(READY_WAIT, consumer.next()).await.unwrap();
+            assert_eq!(after.unwrap().unwrap().entry.id, id);
+        });
+    }
 }

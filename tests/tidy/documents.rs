@@ -1,5 +1,5 @@
 //! Documents: links lead somewhere, and named files, scripts, packages and options exist. Never the
-//! commands of `weir`, which `tests/readme.rs` asks the program itself.
+//! commands of `weir`, which `tests/readme` asks the program itself.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

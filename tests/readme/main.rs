@@ -3,6 +3,8 @@
 //! others where `tests/clients/install` has installed their libraries. Also asks `weir` for each of its commands in documents.
 #![expect(clippy::unwrap_used, reason = "a test ends at what it did not expect")]
 
+mod queue;
+
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -56,9 +58,9 @@ struct Printed {
 
 impl Printed {
     /// The programs connect to node `first` before the others.
-    fn new(cluster: &Cluster, first: usize) -> Self {
+    fn new(cluster: &Cluster, first: usize, pages: [&str; 2]) -> Self {
         let read = |name| std::fs::read_to_string(top().join(name)).unwrap();
-        let mut text = read("README.md") + &read("docs/getting-started.md");
+        let mut text = pages.map(read).concat();
         for (at, printed) in ["6379", "6389", "6399"].into_iter().enumerate() {
             let address = cluster.nodes[(first + at) % 3].resp();
             text = text.replace(printed, address.rsplit_once(':').unwrap().1);
@@ -195,7 +197,7 @@ fn the_printed_programs_lose_and_double_nothing_though_their_leader_is_killed() 
     let mut cluster = Cluster::start(&Options { shards: 1, ..Options::default() }).unwrap();
     let leader = cluster.leader_of_most().unwrap();
     let mut client = cluster.nodes[(leader + 1) % 3].client().unwrap();
-    let printed = Printed::new(&cluster, leader);
+    let printed = Printed::new(&cluster, leader, ["README.md", "docs/getting-started.md"]);
     run_lines(&printed);
     let [producer, worker] = printed.blocks("python")[..] else { panic!("two programs") };
     let worker = printed.python("worker.py", worker);

@@ -1,0 +1,34 @@
+//! The Rust program of docs/grpc.md. A test checks that both are the same.
+#![expect(clippy::print_stdout, reason = "the program prints its results")]
+
+use std::time::Duration;
+
+use weir_client::{Append, Client, Entry, Error, Policy, Position, Verdict};
+
+async fn bill(order: Entry, deliveries: u64) -> Verdict {
+    let item = order.value("item").and_then(|item| str::from_utf8(item).ok()?.parse::<u64>().ok());
+    match item {
+        None => Verdict::DeadLetter("the item is no number".into()),
+        // Stands for a failure that passes.
+        Some(item) if item % 10 == 0 && deliveries == 1 => Verdict::Retry,
+        Some(item) => {
+            println!("billed {item}");
+            Verdict::Ack
+        }
+    }
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> Result<(), Error> {
+    let nodes = std::env::var("WEIR_NODE").expect("WEIR_NODE names the nodes");
+    let client = Client::connect(nodes.split(','))?;
+    let group = client.group("orders", "billing");
+    let policy = Policy::default().ack_wait(Duration::from_secs(5)).dead_letter(5, "{orders}:dead");
+    group.create(policy, Position::Start).await?;
+
+    for item in ["7", "10", "poison"] {
+        client.append_once(Append::to("orders").field("item", item), "shop", item).await?;
+    }
+
+    group.worker().name("rust").concurrency(8).run(bill, tokio::signal::ctrl_c()).await
+}
