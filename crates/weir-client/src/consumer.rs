@@ -86,7 +86,12 @@ impl Stream for Consumer {
     type Item = Result<Delivery, Error>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let mut next = ready!(self.deliveries.poll_recv(context));
+        // `poll_recv` alone yields after 128 operations of a task. That would split a response, and each
+        // part would be settled by a request of its own.
+        let mut next = match self.deliveries.try_recv() {
+            Ok(next) => Some(next),
+            Err(_) => ready!(self.deliveries.poll_recv(context)),
+        };
         if let Some(Ok(delivery)) = &mut next {
             delivery.lease.is_seen = true;
         }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use anyhow::{Context, ensure};
 use futures::StreamExt;
-use futures::future::try_join_all;
+
 use resp::Value;
 use weir_client::{ConsumerOptions, Settled};
 
@@ -54,7 +54,10 @@ pub fn run(plan: &Plan<'_>, cluster: &Cluster) -> anyhow::Result<(Table, Vec<Str
     }
     for round in 1..=plan.rounds {
         tell(&format!("queue, round {round} of {}", plan.rounds));
-        cases.iter_mut().try_for_each(|case| case.measure(entries))?;
+        // Each round begins with another case, so that periodic work such as checkpoints hits all alike.
+        let start = round % cases.len();
+        let (later, first) = cases.split_at_mut(start);
+        first.iter_mut().chain(later).try_for_each(|case| case.measure(entries))?;
     }
     plan.sides.iter().try_for_each(|side| prepare(side, 0, [format!("DEL {STREAM}")]))?;
     let title = format!(
@@ -143,9 +146,11 @@ async fn over_grpc(cluster: &Cluster, entries: usize) -> anyhow::Result<usize> {
                 let batch = batches.next().await.context("the consumer ended")?;
                 let acks: Result<Vec<_>, _> =
                     batch.into_iter().map(|it| it.map(|it| it.ack())).collect();
-                let results = try_join_all(acks?).await?;
-                ensure!(results.iter().all(|result| *result == Settled::Done), "{results:?}");
-                settled.fetch_add(results.len(), Ordering::Relaxed);
+                for ack in acks? {
+                    let result = ack.await?;
+                    ensure!(result == Settled::Done, "{result:?}");
+                    settled.fetch_add(1, Ordering::Relaxed);
+                }
             }
             Ok(settled.load(Ordering::Relaxed))
         })
