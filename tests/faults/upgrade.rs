@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use base::Clock;
 use resp::Value;
 use rpc::v1::FetchRequest;
 use rpc::v1::groups_client::GroupsClient;
@@ -11,11 +12,15 @@ use serde_json::Value as Json;
 use tests::client::Client;
 use tests::cluster::{Cluster, Options, Ports, READY_WAIT, run, weir};
 use tests::grpc::{self, block_on};
+use tests::machine::clock::Clocks;
 use tests::skips::skip;
 use tests::writers::{Plan, Writers};
 
 /// The first port of the stored cluster, whose addresses are part of its data.
 const STORED_PORT: u16 = 26_000;
+
+/// The Unix time an hour after the stored cluster was written.
+const STORED_AT_SECONDS: i64 = 1_797_899_400;
 
 /// The commit of the released version.
 const RELEASED: &str = "0deac5c";
@@ -62,6 +67,15 @@ fn reply_to(client: &mut Client, name: &str) -> Json {
     }
 }
 
+/// Sets the nodes' clocks to the time of the stored cluster, whose request ids expire after a day.
+fn set_clocks_back(cluster: &mut Cluster, clocks: &Clocks) {
+    let variables = clocks.variables(0).unwrap().into_iter();
+    let variables: Vec<_> = variables.map(|(name, value)| format!("{name}={value}")).collect();
+    let program: Vec<_> = ["env"].into_iter().chain(variables.iter().map(String::as_str)).collect();
+    cluster.nodes.iter_mut().for_each(|node| node.run_under(&program));
+    clocks.set(0, STORED_AT_SECONDS - base::SystemClock.wall_ms().cast_signed() / 1000).unwrap();
+}
+
 #[test]
 fn data_of_a_released_version_is_read_completely() {
     let _ports = Ports::take_at(STORED_PORT).unwrap();
@@ -77,7 +91,9 @@ fn data_of_a_released_version_is_read_completely() {
     assert!(unpacked.status.success(), "{unpacked:?}");
     let want = std::fs::read_to_string(dir.path().join("want.json")).unwrap();
     let want: serde_json::Map<String, Json> = serde_json::from_str(&want).unwrap();
+    let clocks = Clocks::find().expect("scripts/fault-tools installs it");
     let mut cluster = Cluster::of_files(dir.path(), STORED_PORT, 3);
+    set_clocks_back(&mut cluster, &clocks);
     cluster.start_all().unwrap();
     let mut checked = 0;
     for index in 0..3 {
