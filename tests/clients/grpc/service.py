@@ -79,7 +79,7 @@ def check_many_failures(streams):
 
 def check_missing_method(channel):
     code, message, _, _ = failure(lambda: channel.unary_unary("/weir.v1.Streams/Ack")(b"", timeout=10))
-    assert code == grpc.StatusCode.UNIMPLEMENTED and "Redis protocol" in message, (code, message)
+    assert code == grpc.StatusCode.UNIMPLEMENTED and "weir.v1.Groups" in message, (code, message)
 
 
 def check_alone(streams):

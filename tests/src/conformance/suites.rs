@@ -241,7 +241,7 @@ mod tests {
     fn every_suite_is_installed_by_the_script_and_has_its_list() {
         let script = std::fs::read_to_string(here().join("install")).unwrap();
         for suite in SUITES {
-            assert!(script.contains(suite.name), "{}", suite.name);
+            assert!(script.contains(suite.package()), "{}", suite.name);
             let list = List::read(&suite.list()).unwrap();
             assert!(list.passes() > 40, "{}: {}", suite.name, list.passes());
         }
