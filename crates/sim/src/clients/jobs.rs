@@ -180,6 +180,8 @@ impl Client {
 
     /// Handles all jobs that are left when there are no faults, and checks the queue's history.
     pub(crate) async fn finish_jobs(mut self) {
+        // Faults may have kept every job out, and a group that never read reports no position.
+        self.add_job().await;
         let deadline = Instant::now() + FINISH_TIMEOUT;
         loop {
             for job in self.receive_jobs("1000").await {
