@@ -32,7 +32,7 @@ impl ConsumerOptions {
         Self { name: name.into(), ..self }
     }
 
-    /// Sets the most unsettled deliveries, 100 by default. Their time to be settled runs also while
+    /// Sets the most unsettled deliveries, 100 by default. Their ack wait already runs while
     /// they wait in the consumer.
     #[must_use]
     pub fn credit(self, entries: u32) -> Self {

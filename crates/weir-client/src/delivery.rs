@@ -87,7 +87,7 @@ impl Delivery {
         self.lease.settle(verdict)
     }
 
-    /// Starts the time to settle the delivery anew.
+    /// Restarts the delivery's ack wait.
     ///
     /// # Errors
     ///

@@ -31,7 +31,7 @@ impl ApplyContext<'_> {
         let group = self.group_of_key(key, name)?;
         let with_token = |((id, _), number)| {
             let pending = group.pending.get_mut(&id)?;
-            // Not 0: the stream's own number came before.
+            // Never 0: the stream took an earlier number from the same counter.
             pending.token = NonZeroU64::new(number);
             Some(Fetched { entry: EntryRef { stream, id }, number, deliveries: pending.deliveries })
         };

@@ -59,7 +59,7 @@ pub(super) async fn run(
 
 impl Task {
     async fn run(&mut self) -> Result<(), Error> {
-        // Limits the time in which calls fail without answering the oldest settlement.
+        // The timeout runs on across failed calls while the same settlement stays unanswered.
         let mut retries = None;
         while !self.is_done() {
             let call = tokio::select! {
@@ -127,7 +127,7 @@ impl Task {
                 () = self.deliveries.closed(), if is_settled => {}
             }
         }
-        // Deliveries may cross the end of the requests. Another call then releases them.
+        // Deliveries may still arrive after the last request. The next call releases them.
         drop(call.requests);
         while let Some(response) = call.responses.message().await? {
             self.receive(response, &mut call.granted);

@@ -46,7 +46,7 @@ impl GroupCall {
         self.start_fetch(request.consumer.into(), request.entries_max.into(), bytes, Some(until))
     }
 
-    /// Fetches up to this many entries and bytes. Waits for the first entry `until` then, or for ever.
+    /// Fetches up to this many entries and bytes. `until` ends the wait for the first entry.
     pub(super) fn start_fetch(
         self,
         consumer: Bytes,

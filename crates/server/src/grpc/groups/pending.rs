@@ -1,4 +1,4 @@
-//! `ListPending`, `Requeue` and `Redrive`: the entries that a group could not get handled.
+//! `ListPending`, `Requeue` and `Redrive`: a group's pending entries and dead letters.
 
 use bytes::Bytes;
 use futures::future::join_all;
