@@ -75,7 +75,7 @@ fn a_node_that_replaced_another_starts_with_the_old_cluster_file() {
 #[test]
 fn a_security_key_without_an_implementation_is_refused() {
     let mut cluster = with_lines("[security]\npeer_ca = \"ca.pem\"\n");
-    cluster.refuses(0, 1, &["security.peer_ca: TLS is not built yet"]).unwrap();
+    cluster.refuses(0, 1, &["security.peer_ca: needs security.peer_cert, too"]).unwrap();
 }
 
 #[test]

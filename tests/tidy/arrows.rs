@@ -6,7 +6,7 @@ use std::process::Command;
 /// The crates by layer, lowest first; those of one layer don't use each other.
 const LAYERS: &[&[&str]] = &[
     &["base"],
-    &["streams", "topology", "resp", "journal", "store", "fuzz"],
+    &["streams", "topology", "resp", "journal", "store", "tls", "fuzz"],
     &["rpc", "load", "checker"],
     &["raft"],
     &["server", "weir-client"],
@@ -26,7 +26,8 @@ const FENCED: &[(&str, &[&str])] = &[
     ("openraft", &["raft"]),
     ("tonic", &["rpc", "raft", "server", "weir-client", "sim"]),
     ("prost", &["rpc"]),
-    ("tokio", &["load", "raft", "server", "weir-client", "weir", "sim", "tests"]),
+    ("rustls", &["tls"]),
+    ("tokio", &["tls", "load", "raft", "server", "weir-client", "weir", "sim", "tests"]),
     ("clap", &["weir", "sim", "tests"]),
 ];
 

@@ -1,11 +1,14 @@
 //! A RESP connection with pipelining.
 
+use std::future::poll_fn;
 use std::io;
+use std::pin::pin;
+use std::task::{Poll, ready};
 
 use bytes::BytesMut;
 use resp::{ReplyParser, Value, write_request};
+use tls::Connector;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 use crate::{Link, Step};
 
@@ -14,7 +17,7 @@ const READ_BYTES: usize = 64 * 1024;
 
 /// The client side of a RESP connection.
 pub struct Connection {
-    stream: TcpStream,
+    stream: tls::Stream,
     input: BytesMut,
     output: BytesMut,
     parser: ReplyParser,
@@ -26,8 +29,11 @@ impl Connection {
     /// # Errors
     /// The connection attempt failed.
     pub async fn open(address: &str) -> io::Result<Self> {
-        let stream = TcpStream::connect(address).await?;
-        stream.set_nodelay(true)?;
+        Self::open_with(address, None).await
+    }
+
+    pub(crate) async fn open_with(address: &str, tls: Option<&Connector>) -> io::Result<Self> {
+        let stream = Connector::dial(tls, address).await?;
         Ok(Self {
             stream,
             input: BytesMut::new(),
@@ -48,7 +54,8 @@ impl Connection {
     pub async fn flush(&mut self) -> io::Result<()> {
         let sent = self.stream.write_all(&self.output).await;
         self.output.clear();
-        sent
+        sent?;
+        self.stream.flush().await
     }
 
     /// Waits for the next reply.
@@ -82,16 +89,21 @@ impl Link for Connection {
 
     async fn exchange(&mut self) -> io::Result<()> {
         self.input.reserve(READ_BYTES);
-        let has_output = !self.output.is_empty();
-        let (mut reader, mut writer) = self.stream.split();
-        tokio::select! {
-            biased;
-            sent = writer.write_buf(&mut self.output), if has_output => sent.map(drop),
-            read = reader.read_buf(&mut self.input) => match read? {
+        poll_fn(|context| {
+            if !self.output.is_empty()
+                && let Poll::Ready(sent) =
+                    pin!(self.stream.write_buf(&mut self.output)).poll(context)
+            {
+                return Poll::Ready(sent.map(drop));
+            }
+            // TLS may still hold the end of the last write.
+            let _: Poll<()> = pin!(self.stream.flush()).poll(context)?;
+            Poll::Ready(match ready!(pin!(self.stream.read_buf(&mut self.input)).poll(context))? {
                 0 => Err(io::ErrorKind::UnexpectedEof.into()),
                 _ => Ok(()),
-            },
-        }
+            })
+        })
+        .await
     }
 
     fn buffered_reply(&mut self) -> io::Result<Option<Value>> {

@@ -76,6 +76,9 @@ pub struct Load {
     /// The servers. The connections are distributed among them in turn.
     pub addresses: Vec<String>,
     pub password: Option<String>,
+    /// The user of the password; `None` for `default`.
+    pub user: Option<String>,
+    pub tls: Option<tls::Connector>,
     pub connections: usize,
     /// The most unanswered turns of each connection.
     pub pipeline: usize,
@@ -99,9 +102,11 @@ impl Load {
     /// The server is unreachable or refuses the password.
     pub async fn open(&self, index: usize) -> io::Result<Connection> {
         let address = &self.addresses[index % self.addresses.len()];
-        let mut connection = Connection::open(address).await?;
+        let mut connection = Connection::open_with(address, self.tls.as_ref()).await?;
         if let Some(password) = &self.password {
-            let reply = connection.call(&["AUTH", password.as_str()]).await?;
+            let reply = connection
+                .call(&["AUTH", self.user.as_deref().unwrap_or("default"), password.as_str()])
+                .await?;
             reply.as_error().map_or(Ok(()), |error| Err(io::Error::other(error.to_owned())))?;
         }
         Ok(connection)

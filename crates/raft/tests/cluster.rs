@@ -33,7 +33,8 @@ impl Cluster {
         let mut members = BTreeMap::new();
         let mut links = BTreeMap::new();
         for id in 1..=3 {
-            let link = GrpcLink::bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
+            let link =
+                GrpcLink::bind("127.0.0.1:0".parse().unwrap(), tls::Policy::Plain).await.unwrap();
             let peer = link.address().to_string();
             members.insert(NodeId(id), Member { peer, ..Member::default() });
             links.insert(NodeId(id), link);
@@ -51,7 +52,7 @@ impl Cluster {
         let listen = self.members[&id].peer.parse().unwrap();
         // The port is free once the task of the node's previous run has ended.
         for _ in 0..500 {
-            if let Ok(link) = GrpcLink::bind(listen).await {
+            if let Ok(link) = GrpcLink::bind(listen, tls::Policy::Plain).await {
                 return self.start_with(id, link).await;
             }
             tokio::time::sleep(Duration::from_millis(10)).await;

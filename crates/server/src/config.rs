@@ -4,6 +4,7 @@
 //! what is allowed. The process's environment is handed in, never read here.
 
 mod document;
+mod files;
 #[cfg(test)]
 mod fuzz;
 mod keys;
@@ -21,11 +22,12 @@ use base::NodeId;
 
 pub use document::{ConfigError, Environment};
 use document::{Document, Section, nearest, variable};
+pub use files::TlsFiles;
 pub use keys::SHARDS_DEFAULT;
 use keys::{CLUSTER_FILE, NODE_FILE};
 pub(crate) use page::page;
 pub use passwords::{Password, PasswordFile};
-pub use security::Security;
+pub use security::{Security, Tls};
 
 /// Both files of a node.
 #[derive(Clone, Debug)]
@@ -236,8 +238,9 @@ impl Node {
         let listen = listen(&document.section(&keys::LISTEN)?)?;
         let checkpoint = document.section(&keys::CHECKPOINT)?;
         let read = document.section(&keys::READ)?;
+        let id = NodeId(node.get("id")?.number()?);
         Ok(Self {
-            id: NodeId(node.get("id")?.number()?),
+            id,
             data_dir: node.get("data_dir")?.path(base)?,
             listen,
             limits: limits(&document.section(&keys::LIMITS)?)?,
@@ -247,7 +250,7 @@ impl Node {
                 "lease" => Reads::Lease,
                 _ => Reads::Quorum,
             },
-            security: security::read(document, &listen, base)?,
+            security: security::read(document, id, &listen, base)?,
             log: log(&document.section(&keys::LOG)?)?,
         })
     }

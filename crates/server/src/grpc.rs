@@ -70,7 +70,7 @@ pub async fn serve(
     options: Options,
     stopping: CancellationToken,
 ) -> Result<(), Error> {
-    let incoming = accept::incoming(listener, options.connections_max)
+    let incoming = accept::incoming(listener, options.connections_max, options.tls.clone())
         .map(|connection| connection.map(authority::AnyAuthority::new));
     // The deadline counts from here. Layers inside the router run only when the call gets its turn.
     let router = limits::apply(Server::builder())

@@ -15,9 +15,11 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use base::Clock;
 use raft::{NodeStatus, Shards};
-use tokio::net::{TcpListener, TcpStream};
+use tls::{Policy, Protocol};
+use tokio::net::TcpListener;
 use tokio::runtime::Builder;
 use tokio::sync::oneshot;
+use tokio::task::JoinSet;
 
 use crate::descriptors::{ConnectionKind, leaves_reserve};
 use crate::failure::Failure;
@@ -25,6 +27,9 @@ use crate::metrics::{self, Groups, MeteredShards};
 
 /// How often the lag of consumer groups is read. The metrics are at most this old.
 const GROUPS_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How long a client of a port with a certificate may take for its first byte and the handshake.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The sources of the pages.
 #[derive(Clone)]
@@ -68,13 +73,17 @@ pub(crate) struct Server {
 
 impl Server {
     /// Starts the server.
-    pub(crate) fn start(listener: std::net::TcpListener, pages: Pages) -> Result<Self, Failure> {
+    pub(crate) fn start(
+        listener: std::net::TcpListener,
+        tls: Policy,
+        pages: Pages,
+    ) -> Result<Self, Failure> {
         let cannot =
             |error: std::io::Error| Failure::Machine(format!("cannot serve HTTP: {error}"));
         let runtime = Builder::new_current_thread().enable_all().build().map_err(cannot)?;
         let (stop, stopped) = oneshot::channel();
         let serve = move || {
-            if let Err(error) = runtime.block_on(serve(listener, pages, stopped)) {
+            if let Err(error) = runtime.block_on(serve(listener, tls, pages, stopped)) {
                 tracing::error!(%error, "the HTTP server failed");
             }
             runtime.shutdown_background();
@@ -93,10 +102,12 @@ impl Server {
 
 async fn serve(
     listener: std::net::TcpListener,
+    tls: Policy,
     pages: Pages,
     stopped: oneshot::Receiver<()>,
 ) -> std::io::Result<()> {
-    let listener = Bounded(TcpListener::from_std(listener)?);
+    let listener =
+        Listener { listener: TcpListener::from_std(listener)?, tls, handshakes: JoinSet::new() };
     let served = axum::serve(listener, router(pages.clone())).into_future();
     tokio::select! {
         served = served => served,
@@ -106,24 +117,39 @@ async fn serve(
 }
 
 /// A listener that closes new connections when the process runs out of file descriptors.
-struct Bounded(TcpListener);
+struct Listener {
+    listener: TcpListener,
+    tls: Policy,
+    handshakes: JoinSet<std::io::Result<(tls::Stream, SocketAddr)>>,
+}
 
-impl axum::serve::Listener for Bounded {
-    type Io = TcpStream;
+impl axum::serve::Listener for Listener {
+    type Io = tls::Stream;
     type Addr = SocketAddr;
 
-    async fn accept(&mut self) -> (TcpStream, SocketAddr) {
+    async fn accept(&mut self) -> (tls::Stream, SocketAddr) {
         loop {
-            // axum pauses after an error before it retries.
-            let accepted = axum::serve::Listener::accept(&mut self.0).await;
-            if leaves_reserve(&accepted.0, ConnectionKind::Monitoring) {
-                return accepted;
+            let (socket, from) = tokio::select! {
+                // axum pauses after an error before it retries.
+                accepted = axum::serve::Listener::accept(&mut self.listener) => accepted,
+                Some(ended) = self.handshakes.join_next() => match ended {
+                    Ok(Ok(opened)) => return opened,
+                    _ => continue,
+                },
+            };
+            if leaves_reserve(&socket, ConnectionKind::Monitoring) {
+                let tls = self.tls.clone();
+                self.handshakes.spawn(async move {
+                    let opened =
+                        tokio::time::timeout(OPEN_TIMEOUT, tls.accept(socket, Protocol::Http));
+                    Ok((opened.await??, from))
+                });
             }
         }
     }
 
     fn local_addr(&self) -> std::io::Result<SocketAddr> {
-        self.0.local_addr()
+        self.listener.local_addr()
     }
 }
 

@@ -12,6 +12,7 @@ mod text;
 pub(crate) use disk::TimedDisk;
 pub(crate) use groups::Groups;
 pub use metered::MeteredShards;
+pub(crate) use observations::CERTIFICATE_EXPIRY;
 pub use observations::{
     observe_connection_closed, observe_connection_opened, observe_connection_refused,
 };

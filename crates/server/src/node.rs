@@ -51,7 +51,11 @@ pub fn run(config: &Config, world: &World) -> Result<(), Failure> {
     warn_without_password(config);
     descriptors::raise(config.node.limits.connections_max);
     let pages = Pages::new(Arc::clone(&world.clock));
-    let http = http::Server::start(listeners.http, pages.clone())?;
+    let http = http::Server::start(
+        listeners.http,
+        config.node.security.clients.policy.clone(),
+        pages.clone(),
+    )?;
     let deadline = StopDeadline::watch(config.node.limits.request_timeout);
     let deadline = deadline.map_err(|error| cannot("start a thread", &error))?;
     let runtime = runtime()?;
@@ -91,9 +95,10 @@ async fn serve(
     let cannot_listen = |error| cannot("listen for signals", &error);
     let mut signals = Signals::listen().map_err(cannot_listen)?;
     let security = config.node.security.clone();
-    let hangup = signals::hangup(security.password_file.is_some()).map_err(cannot_listen)?;
-    tokio::spawn(rotation::follow(security, hangup));
-    let link = GrpcLink::bind(config.node.listen.peer).await;
+    let hangup = signals::hangup(security.has_files()).map_err(cannot_listen)?;
+    tokio::spawn(rotation::follow(security, Arc::clone(&world.clock), hangup));
+    let link =
+        GrpcLink::bind(config.node.listen.peer, config.node.security.peers.policy.clone()).await;
     let link = link.map_err(|error| ports::refused("peer", config.node.listen.peer, &error))?;
     let world_of_raft = options::world(world, Arc::new(link), config.node.limits.memory);
     let node = tokio::select! {

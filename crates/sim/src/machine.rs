@@ -103,6 +103,7 @@ impl Machine {
             mode: PortMode::Standalone,
             node: self.id,
             password: None,
+            tls: Default::default(),
             entry_bytes_max: 1 << 20,
             connections_max: 1_000,
             memory_bytes,
@@ -110,8 +111,12 @@ impl Machine {
         };
         let resp = resp::Handle::open(options, address(), shards.clone(), self.clock.clone());
         let stop = CancellationToken::new();
-        let options =
-            grpc::Options { entry_bytes_max: 1 << 20, connections_max: 1_000, password: None };
+        let options = grpc::Options {
+            entry_bytes_max: 1 << 20,
+            connections_max: 1_000,
+            password: None,
+            tls: Default::default(),
+        };
         let grpc = StreamsService::new(shards, &options, stop.clone());
         let connections = Arc::default();
         Process { id: self.id, began, gate: gate.clone(), node, resp, connections, grpc, stop }

@@ -193,7 +193,7 @@ impl Socket for PipeEnd {
         })
     }
 
-    fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
+    fn try_write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let Some(sender) = &self.sender else { return Err(io::ErrorKind::BrokenPipe.into()) };
         let count = {
             let mut state = self.outgoing.state();
@@ -242,7 +242,7 @@ impl AsyncRead for PipeEnd {
 
 impl AsyncWrite for PipeEnd {
     fn poll_write(
-        self: Pin<&mut Self>,
+        mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {

@@ -6,13 +6,15 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 use std::time::Duration;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use parking_lot::Mutex;
 use rpc::v1::cluster_client::ClusterClient;
 use rpc::v1::groups_client::GroupsClient;
 use rpc::v1::streams_client::StreamsClient;
 use tonic::Request;
 use tonic::metadata::{Ascii, MetadataValue};
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
 
 use crate::{Error, limits};
 
@@ -26,6 +28,8 @@ pub struct Client(pub(crate) Arc<Inner>);
 pub struct Builder {
     addresses: Vec<String>,
     password: Option<String>,
+    user: Option<String>,
+    tls: Option<ClientTlsConfig>,
     timeout: Option<Duration>,
 }
 
@@ -66,6 +70,29 @@ impl Builder {
         self
     }
 
+    /// Names the user of the password. Without it, the user is `default`.
+    #[must_use]
+    pub fn user(mut self, user: impl Into<String>) -> Self {
+        self.user = Some(user.into());
+        self
+    }
+
+    /// Connects with TLS, to nodes whose certificate one of these authorities (PEM) has signed.
+    #[must_use]
+    pub fn tls(mut self, authorities: impl AsRef<[u8]>) -> Self {
+        self.tls =
+            Some(self.tls.unwrap_or_default().ca_certificate(Certificate::from_pem(authorities)));
+        self
+    }
+
+    /// Sets a certificate and its key (PEM) for nodes that ask for one. Needs [`Builder::tls`], too.
+    #[must_use]
+    pub fn certificate(mut self, certificate: impl AsRef<[u8]>, key: impl AsRef<[u8]>) -> Self {
+        self.tls =
+            Some(self.tls.unwrap_or_default().identity(Identity::from_pem(certificate, key)));
+        self
+    }
+
     /// Sets the timeout of a call, retries included. The default is [`limits::TIMEOUT`].
     #[must_use]
     pub fn timeout(mut self, timeout: Duration) -> Self {
@@ -87,12 +114,19 @@ impl Builder {
         let known = self
             .addresses
             .iter()
-            .map(|address| Node::new(address))
+            .map(|address| Node::new(address, self.tls.clone()))
             .collect::<Result<Vec<_>, _>>()?;
         if known.is_empty() {
             return Err(Error::Address(String::new()));
         }
-        let authorization = self.password.as_ref().map(|password| bearer(password)).transpose()?;
+        let authorization = match (&self.user, self.password.as_deref()) {
+            (Some(user), password) => Some(format!(
+                "Basic {}",
+                STANDARD.encode(format!("{user}:{}", password.unwrap_or_default()))
+            )),
+            (None, password) => password.map(|password| format!("Bearer {password}")),
+        };
+        let authorization = authorization.as_deref().map(secret_header).transpose()?;
         let timeout = self.timeout.unwrap_or(limits::TIMEOUT);
         let nodes = Mutex::new(Nodes { known, current: 0 });
         Ok(Client(Arc::new(Inner {
@@ -105,21 +139,30 @@ impl Builder {
     }
 }
 
-fn bearer(password: &str) -> Result<MetadataValue<Ascii>, Error> {
+fn secret_header(text: &str) -> Result<MetadataValue<Ascii>, Error> {
     let invalid =
         |_| Error::Invalid(crate::Detail::new("the password must not contain control characters"));
-    let mut value = MetadataValue::<Ascii>::try_from(format!("Bearer {password}").as_bytes())
-        .map_err(invalid)?;
+    let mut value = MetadataValue::<Ascii>::try_from(text.as_bytes()).map_err(invalid)?;
     value.set_sensitive(true);
     Ok(value)
 }
 
 impl Node {
-    fn new(address: &str) -> Result<Self, Error> {
+    fn new(address: &str, tls: Option<ClientTlsConfig>) -> Result<Self, Error> {
         let invalid = || Error::Address(address.to_owned());
         let port = address.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
         port.ok_or_else(invalid)?;
-        let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(|_| invalid())?;
+        let scheme = if tls.is_some() { "https" } else { "http" };
+        let mut endpoint =
+            Endpoint::from_shared(format!("{scheme}://{address}")).map_err(|_| invalid())?;
+        if let Some(tls) = tls {
+            let host =
+                endpoint.uri().host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
+            endpoint = endpoint.tls_config(tls.domain_name(host)).map_err(|error| {
+                let cause = std::error::Error::source(&error).unwrap_or(&error);
+                Error::Invalid(crate::Detail::new(format!("invalid TLS settings: {cause}")))
+            })?;
+        }
         let channel = endpoint
             .connect_timeout(limits::CONNECT_TIMEOUT)
             .tcp_nodelay(true)

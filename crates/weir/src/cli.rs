@@ -2,6 +2,8 @@
 
 mod bench;
 pub(crate) mod group;
+mod login;
+pub(crate) mod setup;
 pub(crate) mod stream;
 pub(crate) mod values;
 
@@ -11,6 +13,7 @@ use clap::{Args, Parser, Subcommand};
 use encoding_rs::Encoding;
 
 pub(crate) use bench::{Bench, Protocol};
+pub(crate) use login::{Login, Tls};
 
 /// Redis-style streams on a replicated cluster. A write is acknowledged when it is on disk on a
 /// majority of the replicas.
@@ -31,6 +34,12 @@ pub(crate) enum Command {
     Demo(Demo),
     Dev(Dev),
     Server(Server),
+    /// Write the configuration files of a cluster's machines.
+    #[command(subcommand)]
+    Config(setup::ConfigCommand),
+    /// Create certificates for TLS.
+    #[command(subcommand)]
+    Certs(setup::CertsCommand),
     Status(Status),
     Append(Append),
     Read(Read),
@@ -122,9 +131,8 @@ pub(crate) struct Cluster {
         default_value = "127.0.0.1:6381"
     )]
     pub(crate) nodes: Vec<String>,
-    /// A file with the nodes' password.
-    #[arg(long, value_name = "FILE", env = "WEIR_PASSWORD_FILE")]
-    pub(crate) password_file: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) login: Login,
     /// The timeout in seconds, retries included.
     #[arg(long, value_name = "SECONDS", default_value_t = 15)]
     pub(crate) timeout: u64,
@@ -361,6 +369,8 @@ pub(crate) struct Health {
     /// The node's HTTP address.
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:6383")]
     pub(crate) http: String,
+    #[command(flatten)]
+    pub(crate) tls: Tls,
 }
 
 #[derive(Args, Debug)]

@@ -2,8 +2,10 @@
 
 mod append;
 mod bench;
+mod certs;
 mod cluster;
 mod completions;
+mod config;
 mod demo;
 pub(crate) mod dev;
 mod entry_json;
@@ -29,6 +31,8 @@ pub(crate) fn run(command: Command) -> Result<(), Failed> {
         Command::Demo(args) => demo::run(args),
         Command::Dev(args) => dev::run(&args),
         Command::Server(args) => server::run(&args),
+        Command::Config(command) => config::run(&command),
+        Command::Certs(command) => certs::run(&command),
         Command::Status(args) => status::run(&args),
         Command::Append(args) => append::run(&args),
         Command::Read(args) => read::run(&args),

@@ -5,7 +5,9 @@ mod cli;
 mod commands;
 mod demo;
 mod failed;
+mod files;
 mod local;
+mod login;
 #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
 mod names;
 mod out;

@@ -12,16 +12,15 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use base::NodeId;
-use futures::{Stream, StreamExt};
-use hyper_util::client::legacy::connect::HttpConnector;
+use futures::{Stream, StreamExt, TryFutureExt};
+use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use rpc::peer::Frame as WireFrame;
 use rpc::peer::peers_client::PeersClient;
 use rpc::peer::peers_server::{Peers, PeersServer};
-use socket2::SockRef;
-use tokio::net::{TcpListener, TcpStream};
+use tls::{Connector, Credentials, PeerCertificate, Policy};
+use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
-use tonic::transport::server::TcpIncoming;
 use tonic::transport::{Endpoint, Server, Uri};
 use tonic::{Request, Response, Status, Streaming};
 
@@ -30,6 +29,7 @@ use crate::transport::link::{Greeting, Lane, Link, LinkHandler, Message, SendErr
 mod connection;
 pub(super) mod frames;
 mod names;
+mod sockets;
 
 use connection::{Connection, Outgoing};
 use frames::Hello;
@@ -58,16 +58,8 @@ const PING_TIMEOUT: Duration = Duration::from_secs(4);
 /// hangs, this timeout detects it.
 const BUSY_PING_TIMEOUT: Duration = Duration::from_secs(64);
 
-/// A connection whose packets are not acknowledged for this long is closed, even if the other one
-/// of the pair works: a firewall may drop the state of a single one. Unlike a ping, an
-/// acknowledgement doesn't wait behind queued entries.
-const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(8);
-
-/// Timeout for the TCP connection to a peer.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for the connection and the greetings of all lanes, which take a round trip each.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(4);
-const ACCEPT_AGAIN: Duration = Duration::from_millis(100);
 const DIAL_AGAIN: Duration = Duration::from_millis(100);
 
 /// The peer transport over gRPC.
@@ -80,6 +72,7 @@ pub struct GrpcLink {
 struct Shared {
     handler: OnceLock<Arc<dyn LinkHandler>>,
     names: Names,
+    tls: Policy,
     connections: Mutex<BTreeMap<NodeId, Arc<Connection>>>,
     /// Accepted connections whose lanes are not all open yet.
     opening: Mutex<BTreeMap<(NodeId, u64), Arc<Connection>>>,
@@ -95,46 +88,30 @@ struct Dialling {
     task: Option<JoinHandle<()>>,
 }
 
-/// Sets up an accepted connection. Delays the next accept after an error: usually no file
-/// descriptor is left, and tonic would retry at once.
-async fn prepare_accepted(accepted: io::Result<TcpStream>) -> io::Result<TcpStream> {
-    match &accepted {
-        Ok(stream) => SockRef::from(stream).set_tcp_user_timeout(Some(UNACKNOWLEDGED_MAX))?,
-        Err(_) => tokio::time::sleep(ACCEPT_AGAIN).await,
-    }
-    accepted
-}
-
-/// The connector that tonic builds from an [`Endpoint`]'s settings, with one setting that tonic
-/// doesn't offer: the last one.
-fn connector() -> HttpConnector {
-    let mut connector = HttpConnector::new();
-    connector.enforce_http(false);
-    connector.set_nodelay(true);
-    connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
-    connector.set_tcp_user_timeout(Some(UNACKNOWLEDGED_MAX));
-    connector
-}
-
 impl GrpcLink {
     /// Binds the port for peers. Connections are accepted after [`Link::start`].
     ///
     /// # Errors
     /// The port is in use, or the address is not one of this machine.
-    pub async fn bind(listen: SocketAddr) -> io::Result<Self> {
-        Self::bind_with(listen, names::system()).await
+    pub async fn bind(listen: SocketAddr, tls: Policy) -> io::Result<Self> {
+        Self::bind_with(listen, tls, names::system()).await
     }
 
     /// Binds the port for peers, and uses `resolver` to look up peers' names.
     ///
     /// # Errors
     /// As [`GrpcLink::bind`].
-    pub(crate) async fn bind_with(listen: SocketAddr, resolver: Resolver) -> io::Result<Self> {
+    pub(crate) async fn bind_with(
+        listen: SocketAddr,
+        tls: Policy,
+        resolver: Resolver,
+    ) -> io::Result<Self> {
         let listener = TcpListener::bind(listen).await?;
         let address = listener.local_addr()?;
         let shared = Shared {
             handler: OnceLock::new(),
             names: Names::new(resolver),
+            tls,
             connections: Mutex::default(),
             opening: Mutex::default(),
             dialling: Mutex::default(),
@@ -157,7 +134,7 @@ impl Link for GrpcLink {
             return;
         }
         let Some(listener) = self.listener.lock().take() else { return };
-        let incoming = TcpIncoming::from(listener).with_nodelay(Some(true)).then(prepare_accepted);
+        let incoming = sockets::incoming(listener, self.shared.tls.clone());
         let service = PeersServer::new(PeersService(self.shared.clone()))
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
@@ -301,14 +278,19 @@ impl Shared {
         tokio::spawn(async move {
             let why = tokio::select! {
                 () = connection.closed() => "closed".to_owned(),
-                why = shared.deliver_frames(&mut frames, beats) => why,
+                why = shared.deliver_frames(connection.peer, &mut frames, beats) => why,
             };
             tracing::debug!(peer = %connection.peer, why, "closing the connection to a peer");
             shared.close(&connection);
         });
     }
 
-    async fn deliver_frames(&self, frames: &mut Streaming<WireFrame>, beats: bool) -> String {
+    async fn deliver_frames(
+        &self,
+        peer: NodeId,
+        frames: &mut Streaming<WireFrame>,
+        beats: bool,
+    ) -> String {
         loop {
             let received = match beats {
                 true => match next_before_silence(frames).await {
@@ -323,6 +305,9 @@ impl Shared {
                 Err(status) => return status.message().to_owned(),
             };
             let Some(frame) = frames::read(frame) else { return "a malformed frame".into() };
+            if frame.envelope.from != peer {
+                return "a frame in the name of another node".into();
+            }
             let Some(handler) = self.handler() else { return "stopping".into() };
             if let Err(why) = handler.frame(frame) {
                 tracing::warn!(why, "refused a peer's frame");
@@ -407,22 +392,48 @@ async fn reach(
 ) -> Result<Arc<Connection>, String> {
     let mut refused = String::new();
     for at in shared.names.find(address).await? {
-        let id = shared.next.fetch_add(1, Ordering::Relaxed);
-        let connection = Arc::new(Connection::new(peer, id));
-        let dialled = dial(shared, &connection, address, at);
-        let dialled = tokio::time::timeout(DIAL_TIMEOUT, dialled).await;
-        match dialled.unwrap_or_else(|_| Err("no answer".into())) {
-            Ok(()) => {
+        match connect(shared, peer, address, at).await {
+            Ok(connection) => {
                 shared.names.note_working(address, at);
                 return Ok(connection);
             }
-            Err(why) => {
-                shared.close(&connection);
-                refused = why;
-            }
+            Err(why) => refused = why,
         }
     }
     Err(refused)
+}
+
+/// Connects to one address of a peer, with TLS if possible.
+async fn connect(
+    shared: &Arc<Shared>,
+    peer: NodeId,
+    address: &str,
+    at: SocketAddr,
+) -> Result<Arc<Connection>, String> {
+    let attempt = |tls: Option<Connector>| async move {
+        let id = shared.next.fetch_add(1, Ordering::Relaxed);
+        let connection = Arc::new(Connection::new(peer, id));
+        let dialled =
+            tokio::time::timeout(DIAL_TIMEOUT, dial(shared, &connection, address, at, tls)).await;
+        dialled
+            .unwrap_or_else(|_| Err("no answer".into()))
+            .inspect_err(|_| shared.close(&connection))?;
+        Ok(connection)
+    };
+    let encrypted = || attempt(shared.tls.credentials().and_then(Credentials::connector));
+    let first: Result<_, String> = encrypted().await;
+    if first.is_ok() || !matches!(shared.tls, Policy::Both(_)) {
+        return first;
+    }
+    // The peer may have started just now. It must be there before a failure counts against TLS.
+    sockets::dial(peer, at, None).await.map_err(|error| error.to_string())?;
+    let why = match encrypted().await {
+        Ok(connection) => return Ok(connection),
+        Err(why) => why,
+    };
+    let plain = attempt(None).await.map_err(|plain| format!("{why}; without TLS: {plain}"))?;
+    tracing::warn!(%peer, why, "connected to a peer without TLS");
+    Ok(plain)
 }
 
 async fn dial(
@@ -430,7 +441,11 @@ async fn dial(
     connection: &Arc<Connection>,
     address: &str,
     at: SocketAddr,
+    tls: Option<Connector>,
 ) -> Result<(), String> {
+    let peer = connection.peer;
+    let connector =
+        tower::service_fn(move |_| sockets::dial(peer, at, tls.clone()).map_ok(TokioIo::new));
     let uri = |address: &str| format!("http://{address}").parse::<Uri>();
     let endpoint = Endpoint::from(uri(&at.to_string()).map_err(|error| error.to_string())?)
         .origin(uri(address).map_err(|error| error.to_string())?)
@@ -441,7 +456,7 @@ async fn dial(
         .keep_alive_while_idle(true);
     let connect = async |timeout| {
         let channel = endpoint.clone().keep_alive_timeout(timeout);
-        let channel = channel.connect_with_connector(connector()).await;
+        let channel = channel.connect_with_connector(connector.clone()).await;
         let client = PeersClient::new(channel.map_err(|error| with_causes(&error))?)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
@@ -492,12 +507,19 @@ impl Peers for PeersService {
         &self,
         request: Request<Streaming<WireFrame>>,
     ) -> Result<Response<Self::TalkStream>, Status> {
+        let certificate = request.extensions().get::<Option<PeerCertificate>>().cloned().flatten();
         let mut frames = request.into_inner();
         let first = tokio::time::timeout(DIAL_TIMEOUT, frames.message()).await;
         let first = first.map_err(|_| Status::deadline_exceeded("no greeting"))??;
         let hello = first.and_then(frames::hello);
         let hello = hello
             .ok_or_else(|| Status::invalid_argument("the first frame must contain a greeting"))?;
+        let from = hello.greeting.from;
+        if certificate.is_some_and(|certificate| !certificate.names(from)) {
+            return Err(Status::permission_denied(format!(
+                "the certificate does not name node {from}"
+            )));
+        }
         let outgoing = self.0.accept(&hello, frames)?;
         let outgoing = outgoing.map(Ok);
         Ok(Response::new(Box::pin(outgoing)))

@@ -4,7 +4,6 @@
 
 use Allowed::{
     Choice, Flag, Id, ListenAddress, Number, NumberPair, Path, PublicAddress, Size, Text,
-    Unsupported,
 };
 use Fallback::{Computed, Default, DefaultNumber, Required};
 
@@ -61,8 +60,6 @@ pub(super) enum Allowed {
     ListenAddress,
     /// `HOST:PORT` as others reach it.
     PublicAddress,
-    /// The name is reserved; setting the key is an error.
-    Unsupported,
 }
 
 /// What applies where a key is absent.
@@ -183,9 +180,9 @@ pub(super) static NODE: SectionSpec = SectionSpec {
 pub(super) static LISTEN: SectionSpec = SectionSpec {
     name: "listen",
     is_list: false,
-    doc: "The addresses on which this node listens. On other addresses than loopback, `resp`, \
-          `resp_cluster` and `grpc` need `security.password_file` or `security.insecure = true`; \
-          `peer` and `http` always need `security.insecure = true`.",
+    doc: "The addresses on which this node listens. On other addresses than loopback, `peer` \
+          needs `security.peer_cert` and `security.require`, and the other ports need \
+          `security.password_file`. `security.insecure = true` lifts both rules.",
     keys: &[
         key("resp", ListenAddress, Default("127.0.0.1:6379"), "Redis clients. Serves every key."),
         key(
@@ -328,15 +325,49 @@ pub(super) static SECURITY: SectionSpec = SectionSpec {
             "password_file",
             Path,
             Computed("no password"),
-            "Passwords for RESP and gRPC, one a line, 4,096 bytes at most. Read again on SIGHUP \
+            "Passwords of `default`, one a line, 4,096 bytes at most. Read again on SIGHUP \
              and when it changes. Refused where others may read it.",
         ),
-        key("client_cert", Unsupported, Computed(""), ""),
-        key("client_key", Unsupported, Computed(""), ""),
-        key("client_ca", Unsupported, Computed(""), ""),
-        key("peer_ca", Unsupported, Computed(""), ""),
-        key("peer_cert", Unsupported, Computed(""), ""),
-        key("peer_key", Unsupported, Computed(""), ""),
+        key(
+            "client_cert",
+            Path,
+            Computed("no TLS"),
+            "The certificate that the RESP, gRPC and HTTP ports show to clients. All TLS files are \
+             PEM, and are read again on SIGHUP and when they change.",
+        ),
+        key(
+            "client_key",
+            Path,
+            Computed("no TLS"),
+            "The key of `client_cert`. Refused where others may read it.",
+        ),
+        key(
+            "client_ca",
+            Path,
+            Computed("clients need no certificate"),
+            "RESP and gRPC clients with TLS must show a certificate of one of these authorities.",
+        ),
+        key("peer_ca", Path, Computed("no TLS"), "The authorities of the nodes' `peer_cert`."),
+        key(
+            "peer_cert",
+            Path,
+            Computed("no TLS"),
+            "The certificate that this node shows to its peers, as a server and as a client. For \
+             node 3 it has the DNS name `node-3.peer.weir`.",
+        ),
+        key(
+            "peer_key",
+            Path,
+            Computed("no TLS"),
+            "The key of `peer_cert`. Refused where others may read it.",
+        ),
+        key(
+            "require",
+            Flag,
+            Default("false"),
+            "`true`: ports with a certificate refuse connections without TLS. Otherwise they accept \
+             both kinds.",
+        ),
     ],
 };
 

@@ -12,7 +12,7 @@ pub(crate) fn page() -> String {
         for section in file.sections {
             add(&mut page, format_args!("\n### `{}`\n\n{}\n\n", section.heading(), section.doc));
             page.push_str("| key | value | default | meaning |\n|---|---|---|---|\n");
-            for key in section.keys.iter().filter(|key| key.allowed != Allowed::Unsupported) {
+            for key in section.keys {
                 let (name, allowed, fallback) = (key.name, allowed(key.allowed), fallback(key));
                 add(
                     &mut page,
@@ -40,7 +40,6 @@ fn allowed(allowed: Allowed) -> String {
         }
         Allowed::ListenAddress => "`\"IP:PORT\"`".to_owned(),
         Allowed::PublicAddress => "`\"HOST:PORT\"`".to_owned(),
-        Allowed::Unsupported => "none".to_owned(),
     }
 }
 

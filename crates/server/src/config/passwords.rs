@@ -2,17 +2,14 @@
 //! to all connections at once.
 
 use std::fmt;
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use parking_lot::RwLock;
 
 /// Enough for several long passwords. A larger file is a wrong one.
 const PASSWORDS_BYTES_MAX: usize = 4096;
-
-/// The type that statfs reports for a file system in memory (Linux's magic.h).
-const TMPFS: i64 = 0x0102_1994;
 
 /// The passwords of a node, each of which authenticates a client. Clones share them. Never shown by
 /// `Debug`, never logged.
@@ -39,19 +36,14 @@ impl Password {
         all.first().cloned().unwrap_or_default()
     }
 
-    /// Whether both have the same, in the same order.
-    pub(crate) fn is_same(&self, other: &Self) -> bool {
-        let all = |of: &Self| of.0.read().clone();
-        all(self) == all(other)
+    pub(crate) fn all(&self) -> Vec<Vec<u8>> {
+        self.0.read().clone()
     }
 
-    /// Replaces the passwords by those of `from`, here and in every clone. Returns whether they differ.
-    pub(crate) fn replace(&self, from: &Self) -> bool {
-        let new = from.0.read().clone();
-        let mut all = self.0.write();
-        let changes = *all != new;
-        *all = new;
-        changes
+    /// Replaces the passwords by those of `from`, here and in every clone.
+    pub(crate) fn replace(&self, from: &Self) {
+        let new = from.all();
+        *self.0.write() = new;
     }
 
     /// The passwords of a file: each line that is not blank, and the whole text, line ends and byte-order
@@ -75,6 +67,12 @@ impl Password {
     }
 }
 
+impl PartialEq for Password {
+    fn eq(&self, other: &Self) -> bool {
+        self.all() == other.all()
+    }
+}
+
 impl fmt::Debug for Password {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Password(..)")
@@ -90,34 +88,14 @@ impl PasswordFile {
         Self(path)
     }
 
-    pub(crate) fn path(&self) -> &Path {
-        &self.0
-    }
-
     /// Reads the passwords. The error is one line.
     pub(crate) fn read(&self) -> Result<Password, String> {
         let path = self.0.display();
-        let cannot = |error: std::io::Error| format!("{path} cannot be read: {error}");
-        let file = std::fs::metadata(&self.0).map_err(cannot)?;
-        let (others, may) = match file.uid() {
-            _ if self.is_in_memory() => (0o022, "change"),
-            // A group may read a file of root's: systemd and others pass secrets on like this.
-            0 => (0o037, "read"),
-            _ => (0o077, "read"),
-        };
-        if file.permissions().mode() & others != 0 {
-            return Err(format!("others may {may} {path}: run `chmod 600 {path}`"));
-        }
-        let bytes = std::fs::read(&self.0).map_err(cannot)?;
+        let bytes = super::files::read_secret(&self.0)?;
         if bytes.len() > PASSWORDS_BYTES_MAX + "\r\n".len() {
             return Err(format!("at most {PASSWORDS_BYTES_MAX} bytes"));
         }
         Password::of(&bytes).ok_or_else(|| format!("{path} is empty"))
-    }
-
-    /// Whether the file is on tmpfs, where container platforms mount secrets, readable for all.
-    fn is_in_memory(&self) -> bool {
-        rustix::fs::statfs(&self.0).is_ok_and(|on| on.f_type == TMPFS)
     }
 }
 
@@ -176,7 +154,7 @@ mod tests {
     #[test]
     fn a_file_that_others_may_read_is_accepted_on_tmpfs_alone() {
         // A machine without this directory skips the second case.
-        let memory = Path::new("/dev/shm");
+        let memory = std::path::Path::new("/dev/shm");
         let on_disk = std::env::current_exe().unwrap();
         let dirs = [on_disk.parent().unwrap(), memory].map(tempfile::tempdir_in);
         for dir in dirs.into_iter().flatten() {
@@ -197,10 +175,10 @@ mod tests {
     fn clones_share_passwords_that_are_read_again() {
         let (all, old) = (Password::new("old"), Password::new("old"));
         let clone = all.clone();
-        assert!(!all.replace(&old), "they are the same");
-        assert!(all.replace(&Password::of(b"new\nold\n").unwrap()));
+        assert_eq!(all, old);
+        all.replace(&Password::of(b"new\nold\n").unwrap());
         assert!(clone.matches(b"new") && clone.matches(b"old"));
-        assert!(all.replace(&Password::new("new")));
+        all.replace(&Password::new("new"));
         assert!(!clone.matches(b"old"));
     }
 }

@@ -1,12 +1,15 @@
 //! `[security]`: off loopback a node listens only with authentication, or where `insecure = true`
-//! allows everybody. Keys for TLS, which is not implemented, are refused, never ignored.
+//! allows everybody.
 
-use std::net::SocketAddr;
 use std::path::Path;
 
+use base::NodeId;
+use tls::Policy;
+
 use super::Listen;
-use super::document::{ConfigError, Document};
-use super::keys::{Allowed, SECURITY};
+use super::document::{ConfigError, Document, Section};
+use super::files::TlsFiles;
+use super::keys::SECURITY;
 use super::passwords::{Password, PasswordFile};
 
 /// `[security]`.
@@ -14,22 +17,41 @@ use super::passwords::{Password, PasswordFile};
 pub struct Security {
     /// Allows listeners off loopback without authentication.
     pub insecure: bool,
-    /// For RESP and gRPC. None: everybody who reaches a listener may read and write.
+    /// The passwords of the user `default`, until ACL changes them.
     pub password: Option<Password>,
     /// The file with the passwords.
     pub password_file: Option<PasswordFile>,
+    /// TLS of the RESP, gRPC and HTTP ports.
+    pub clients: Tls,
+    pub peers: Tls,
+}
+
+impl Security {
+    /// Whether there are files to read again.
+    pub(crate) fn has_files(&self) -> bool {
+        self.password_file.is_some() || self.clients.files.is_some() || self.peers.files.is_some()
+    }
+}
+
+/// The TLS of some ports, and the files that it was read from.
+#[derive(Clone, Debug, Default)]
+pub struct Tls {
+    pub policy: Policy,
+    pub files: Option<TlsFiles>,
 }
 
 pub(super) fn read(
     document: &Document<'_>,
+    node: NodeId,
     listen: &Listen,
     base: &Path,
 ) -> Result<Security, ConfigError> {
     let section = document.section(&SECURITY)?;
-    for key in SECURITY.keys.iter().filter(|key| key.allowed == Allowed::Unsupported) {
-        if let Some(found) = section.given(key.name) {
-            return Err(found.refuse("TLS is not built yet; leave the key out"));
-        }
+    let clients = tls(&section, "client", None, base)?;
+    let peers = tls(&section, "peer", Some(node), base)?;
+    let require = section.get("require")?;
+    if require.flag()? && clients.files.is_none() && peers.files.is_none() {
+        return Err(require.refuse("needs security.client_cert or security.peer_cert"));
     }
     let insecure = section.get("insecure")?.flag()?;
     let (mut password, mut password_file) = (None, None);
@@ -38,42 +60,67 @@ pub(super) fn read(
         password = Some(file.read().map_err(|why| found.refuse(why))?);
         password_file = Some(file);
     }
-    let security = Security { insecure, password, password_file };
+    let security = Security { insecure, password, password_file, clients, peers };
     check_listeners(document, listen, &security)?;
     Ok(security)
 }
 
-/// The password covers the ports for clients. Those for peers and HTTP have no authentication, so
-/// off loopback they need `insecure = true`.
+/// Reads the keys `SIDE_cert`, `SIDE_key` and `SIDE_ca`. `node` is set for the port for peers.
+fn tls(
+    section: &Section<'_>,
+    side: &str,
+    node: Option<NodeId>,
+    base: &Path,
+) -> Result<Tls, ConfigError> {
+    let given = |part| section.given(&format!("{side}_{part}"));
+    let Some(first) = ["cert", "key", "ca"].into_iter().find_map(given) else {
+        return Ok(Tls::default());
+    };
+    let path = |part| {
+        given(part)
+            .ok_or_else(|| first.refuse(format!("needs security.{side}_{part}, too")))?
+            .path(base)
+    };
+    let authorities = (node.is_some() || given("ca").is_some()).then(|| path("ca")).transpose()?;
+    let files = TlsFiles::new(path("cert")?, path("key")?, authorities, node);
+    let credentials = files.read().map_err(|why| first.refuse(why))?;
+    let policy = match section.get("require")?.flag()? {
+        true => Policy::Required(credentials),
+        false => Policy::Both(credentials),
+    };
+    Ok(Tls { policy, files: Some(files) })
+}
+
+/// Refuses listeners that other machines can use without authentication.
 fn check_listeners(
     document: &Document<'_>,
     listen: &Listen,
     security: &Security,
 ) -> Result<(), ConfigError> {
-    let with_password: [(&str, SocketAddr); 3] =
-        [("resp", listen.resp), ("resp_cluster", listen.resp_cluster), ("grpc", listen.grpc)];
-    let outside = [
-        listen.outside.resp_cluster.map(|it| ("outside_resp_cluster", it)),
-        listen.outside.grpc.map(|it| ("outside_grpc", it)),
+    let listeners = [
+        ("resp", Some(listen.resp)),
+        ("resp_cluster", Some(listen.resp_cluster)),
+        ("grpc", Some(listen.grpc)),
+        ("outside_resp_cluster", listen.outside.resp_cluster),
+        ("outside_grpc", listen.outside.grpc),
+        ("peer", Some(listen.peer)),
+        ("http", Some(listen.http)),
     ];
-    let without = [("peer", listen.peer), ("http", listen.http)];
-    let listeners = with_password
-        .into_iter()
-        .chain(outside.into_iter().flatten())
-        .map(|listener| (listener, security.password.is_some()))
-        .chain(without.into_iter().map(|listener| (listener, false)));
-    for ((name, address), authenticated) in listeners {
-        if address.ip().is_loopback() || authenticated || security.insecure {
-            continue;
-        }
-        let instead = match name {
-            "peer" | "http" => "it has no authentication yet: set security.insecure = true",
-            _ => "set security.password_file, or security.insecure = true",
+    for (name, address) in listeners {
+        let Some(address) = address.filter(|address| !address.ip().is_loopback()) else { continue };
+        let (authenticates, keys) = match name {
+            "peer" => {
+                (security.peers.policy.is_required(), "security.peer_cert and security.require")
+            }
+            _ => (security.password.is_some(), "security.password_file"),
         };
-        return Err(document.error(format!(
-            "listen.{name}: {address} is reachable from other machines; {instead} \
-             if everybody who can reach it may use it, or listen on 127.0.0.1"
-        )));
+        if !authenticates && !security.insecure {
+            return Err(document.error(format!(
+                "listen.{name}: {address} is reachable from other machines; set {keys}, or \
+                 security.insecure = true if everybody who can reach it may use it, or listen on \
+                 127.0.0.1"
+            )));
+        }
     }
     Ok(())
 }

@@ -277,11 +277,15 @@ fn a_password_file_that_others_may_read_is_refused() {
 }
 
 #[test]
-fn a_security_key_that_is_not_built_yet_is_refused() {
-    for key in ["client_cert", "peer_key"] {
+fn incomplete_tls_settings_are_refused() {
+    for (line, error) in [
+        ("client_cert = \"x\"", "client_cert: needs security.client_key, too"),
+        ("peer_key = \"x\"", "peer_key: needs security.peer_ca, too"),
+        ("require = true", "require: needs security.client_cert or security.peer_cert"),
+    ] {
         refused(
-            &format!("{NODE}[security]\n{key} = \"x.pem\"\n"),
-            &format!("node-1.toml:6: security.{key}: TLS is not built yet; leave the key out"),
+            &format!("{NODE}[security]\n{line}\n"),
+            &format!("node-1.toml:6: security.{error}"),
         );
     }
 }

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use futures::Stream;
+use futures::{Stream, StreamExt};
+use tls::{Policy, Protocol};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -27,20 +28,32 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub(super) fn incoming(
     listener: TcpListener,
     connections_max: usize,
+    tls: Policy,
 ) -> impl Stream<Item = io::Result<Connection>> {
     let places = Arc::new(Semaphore::new(connections_max));
-    futures::stream::unfold((listener, places), |(listener, places)| async move {
-        let connection = next(&listener, &places).await;
-        Some((Ok(connection), (listener, places)))
+    let sockets = futures::stream::unfold((listener, places), |(listener, places)| async move {
+        Some((next(&listener, &places).await, (listener, places)))
+    });
+    let handshakes =
+        sockets.map(move |(socket, place)| Connection::open(socket, place, tls.clone()));
+    // The places limit the handshakes.
+    handshakes.buffer_unordered(usize::MAX).filter_map(|opened| async {
+        opened
+            .inspect_err(|error| tracing::debug!(%error, "refused a gRPC connection"))
+            .ok()
+            .map(Ok)
     })
 }
 
-async fn next(listener: &TcpListener, places: &Arc<Semaphore>) -> Connection {
+async fn next(
+    listener: &TcpListener,
+    places: &Arc<Semaphore>,
+) -> (TcpStream, OwnedSemaphorePermit) {
     loop {
         match listener.accept().await {
             Ok((stream, from)) => match Arc::clone(places).try_acquire_owned() {
                 Ok(place) if leaves_reserve(&stream, ConnectionKind::Client) => {
-                    return Connection::new(stream, place);
+                    return (stream, place);
                 }
                 _ => warn!(%from, "too many gRPC connections: closed a new one"),
             },
@@ -55,7 +68,7 @@ async fn next(listener: &TcpListener, places: &Arc<Semaphore>) -> Connection {
 /// A client's connection, which counts against the limit until it is dropped.
 #[derive(Debug)]
 pub(super) struct Connection {
-    stream: TcpStream,
+    stream: tls::Stream,
     linger: Linger,
     /// When the client must have sent its first byte; `None` once it has.
     first_byte_deadline: Option<Pin<Box<Sleep>>>,
@@ -63,12 +76,14 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    fn new(stream: TcpStream, place: OwnedSemaphorePermit) -> Self {
+    async fn open(stream: TcpStream, place: OwnedSemaphorePermit, tls: Policy) -> io::Result<Self> {
         if let Err(error) = stream.set_nodelay(true) {
             warn!(%error, "cannot set TCP_NODELAY");
         }
         let first_byte_deadline = Some(Box::pin(tokio::time::sleep(FIRST_BYTE_TIMEOUT)));
-        Self { stream, linger: Linger::default(), first_byte_deadline, _place: place }
+        let stream =
+            tokio::time::timeout(FIRST_BYTE_TIMEOUT, tls.accept(stream, Protocol::Grpc)).await??;
+        Ok(Self { stream, linger: Linger::default(), first_byte_deadline, _place: place })
     }
 }
 
@@ -76,7 +91,7 @@ impl Connected for Connection {
     type ConnectInfo = TcpConnectInfo;
 
     fn connect_info(&self) -> TcpConnectInfo {
-        self.stream.connect_info()
+        self.stream.socket().connect_info()
     }
 }
 

@@ -86,8 +86,12 @@ fn unary<M: Message + Default, T, F: Future<Output = Result<T, Status>>>(
 impl Checker {
     fn new() -> Self {
         let shards: Arc<dyn Shards> = SmallShard::new();
-        let options =
-            Options { entry_bytes_max: ENTRY_BYTES_MAX, connections_max: 10, password: None };
+        let options = Options {
+            entry_bytes_max: ENTRY_BYTES_MAX,
+            connections_max: 10,
+            password: None,
+            tls: Default::default(),
+        };
         let stopping = CancellationToken::new();
         Self {
             streams: StreamsService::new(Arc::clone(&shards), &options, stopping.clone()),

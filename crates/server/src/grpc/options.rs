@@ -11,4 +11,5 @@ pub struct Options {
     pub connections_max: usize,
     /// If set, every call except health needs `authorization: Bearer <password>`.
     pub password: Option<Password>,
+    pub tls: tls::Policy,
 }

@@ -40,7 +40,12 @@ struct TestServer {
 }
 
 fn options() -> Options {
-    Options { entry_bytes_max: 1 << 20, connections_max: 100, password: None }
+    Options {
+        entry_bytes_max: 1 << 20,
+        connections_max: 100,
+        password: None,
+        tls: Default::default(),
+    }
 }
 
 impl TestServer {

@@ -21,6 +21,8 @@ pub(super) static WRITES_UNKNOWN: AtomicU64 = AtomicU64::new(0);
 pub(super) static CONNECTIONS: AtomicU64 = AtomicU64::new(0);
 pub(super) static CONNECTIONS_ACCEPTED: AtomicU64 = AtomicU64::new(0);
 pub(super) static CONNECTIONS_REFUSED: AtomicU64 = AtomicU64::new(0);
+/// Seconds since 1970; 0 without certificates.
+pub(crate) static CERTIFICATE_EXPIRY: AtomicU64 = AtomicU64::new(0);
 
 /// Durations, counted by upper bound, and their sum.
 #[derive(Debug)]

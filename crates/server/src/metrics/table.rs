@@ -8,8 +8,8 @@ use raft::{NodeStatus, ShardStatus};
 
 use super::groups::Backlog;
 use super::observations::{
-    APPEND_LATENCY, APPENDS, CONNECTIONS, CONNECTIONS_ACCEPTED, CONNECTIONS_REFUSED, Histogram,
-    JOURNAL_SYNCS, LATENCY_BOUNDS, WRITES_REFUSED, WRITES_UNKNOWN,
+    APPEND_LATENCY, APPENDS, CERTIFICATE_EXPIRY, CONNECTIONS, CONNECTIONS_ACCEPTED,
+    CONNECTIONS_REFUSED, Histogram, JOURNAL_SYNCS, LATENCY_BOUNDS, WRITES_REFUSED, WRITES_UNKNOWN,
 };
 use super::text::{Page, label};
 
@@ -49,6 +49,11 @@ pub(super) static METRICS: &[Metric] = &[
         name: "weir_journal_sync_seconds",
         help: "Duration of the journal's syncs.",
         source: Source::Histogram(&JOURNAL_SYNCS),
+    },
+    Metric {
+        name: "weir_certificate_expiry_timestamp_seconds",
+        help: "Unix time at which the first of this node's certificates expires; 0 without TLS.",
+        source: Source::Gauge(&CERTIFICATE_EXPIRY),
     },
     Metric {
         name: "weir_group_lag_entries",

@@ -111,6 +111,7 @@ fn resp_options(config: &Config, mode: PortMode) -> resp::Options {
         mode,
         node: config.node.id,
         password: config.node.security.password.clone(),
+        tls: config.node.security.clients.policy.clone(),
         entry_bytes_max: size(limits.entry_bytes_max),
         connections_max: limits.connections_max,
         memory_bytes: limits.memory,
@@ -124,5 +125,6 @@ fn grpc_options(config: &Config) -> grpc::Options {
         entry_bytes_max: usize::try_from(limits.entry_bytes_max).unwrap_or(usize::MAX),
         connections_max: limits.connections_max,
         password: config.node.security.password.clone(),
+        tls: config.node.security.clients.policy.clone(),
     }
 }

@@ -108,6 +108,7 @@ fn options(change: impl FnOnce(&mut Options)) -> Options {
         mode: PortMode::Standalone,
         node: NodeId(1),
         password: None,
+        tls: Default::default(),
         entry_bytes_max: ENTRY_BYTES_MAX,
         connections_max: 100,
         memory_bytes: 1 << 30,

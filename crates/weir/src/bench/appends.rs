@@ -7,6 +7,7 @@ use load::{Load, Report, Step, Turn};
 use resp::Value;
 
 use super::grpc;
+use crate::cli::Login;
 use crate::failed::Failed;
 
 /// The parameters of a benchmark.
@@ -30,9 +31,9 @@ impl Appends {
     }
 
     /// Runs the benchmark over gRPC. Its streams remain, because the gRPC API cannot delete them.
-    pub(crate) async fn run_grpc(&self) -> Result<Report, Failed> {
+    pub(crate) async fn run_grpc(&self, login: &Login) -> Result<Report, Failed> {
         let turn = self.turn(0);
-        let open = async |index| grpc::open(self, index);
+        let open = async |index| grpc::open(self, login, index);
         Ok(self.load.run_over(open, &|_, _| Some(Rc::clone(&turn))).await)
     }
 

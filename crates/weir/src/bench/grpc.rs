@@ -9,6 +9,7 @@ use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use weir_client::{Append, Client, EntryId, Error};
 
 use super::Appends;
+use crate::cli::Login;
 
 /// An `AppendMany` call. Every step of the load is one append.
 struct Call<S> {
@@ -19,12 +20,15 @@ struct Call<S> {
 }
 
 /// Opens the connection with this index.
-pub(super) fn open(appends: &Appends, index: usize) -> io::Result<impl Link + use<>> {
+pub(super) fn open(
+    appends: &Appends,
+    login: &Login,
+    index: usize,
+) -> io::Result<impl Link + use<>> {
     let addresses = &appends.load.addresses;
-    let mut builder = Client::builder([&addresses[index % addresses.len()]]);
-    if let Some(password) = &appends.load.password {
-        builder = builder.password(password);
-    }
+    let builder = login
+        .apply(Client::builder([&addresses[index % addresses.len()]]))
+        .map_err(io::Error::other)?;
     let client = builder.build().map_err(io::Error::other)?;
     let payload = "x".repeat(appends.payload_bytes);
     let append = Append::to(appends.stream_of(index)).field("data", payload);

@@ -1,7 +1,5 @@
 //! The arguments of `weir bench`. The doc comments are the help texts.
 
-use std::path::PathBuf;
-
 use clap::Args;
 
 /// Measure how fast a server appends entries.
@@ -43,9 +41,8 @@ pub(crate) struct Bench {
     /// with Weir.
     #[arg(long, value_name = "REPLICAS")]
     pub(crate) wait: Option<u32>,
-    /// A file with the server's password.
-    #[arg(long, value_name = "FILE")]
-    pub(crate) password_file: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) login: super::login::Login,
     /// Print a line of JSON.
     #[arg(long)]
     pub(crate) json: bool,

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use load::Load;
 
-use super::cluster;
 use crate::bench::{Appends, report};
 use crate::cli::{Bench, Protocol};
 use crate::failed::Failed;
@@ -24,8 +23,8 @@ pub(crate) fn run(args: &Bench) -> Result<(), Failed> {
     };
     block_on(async {
         for address in &load.addresses {
-            let wrong_port = ports::wrong_port(address, wanted).await;
-            wrong_port.map_or(Ok(()), |text| Err(Failed::request(text)))?;
+            let obstacle = ports::obstacle(address, wanted, load.tls.as_ref()).await;
+            obstacle.map_or(Ok(()), |text| Err(Failed::request(text)))?;
         }
         Ok(())
     })?;
@@ -42,7 +41,7 @@ pub(crate) fn run(args: &Bench) -> Result<(), Failed> {
     }
     let found = match args.protocol {
         Protocol::Resp => block_on(appends.run())?,
-        Protocol::Grpc => block_on(appends.run_grpc())?,
+        Protocol::Grpc => block_on(appends.run_grpc(&args.login))?,
     };
     out::print(if args.json { report::json(&found) } else { report::text(&found) });
     match found.errors_count() {
@@ -60,10 +59,11 @@ fn appends(args: &Bench) -> Result<Appends, Failed> {
         [] => vec![default.to_owned()],
         given => given.to_vec(),
     };
-    let password = args.password_file.as_deref().map(cluster::password).transpose()?;
     let load = Load {
         addresses,
-        password,
+        password: args.login.password()?,
+        user: args.login.user.clone(),
+        tls: args.login.tls.connector()?,
         connections: args.connections,
         pipeline: args.pipeline,
         rate: args.rate.map(|rate| rate as f64),

@@ -1,7 +1,6 @@
 //! Connects to a cluster as the arguments say, and turns the client's errors into those of a
 //! command.
 
-use std::path::Path;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -24,10 +23,7 @@ pub(super) const DELAY_REPORTED: Duration = Duration::from_secs(2);
 pub(super) async fn connect(args: &Cluster) -> Result<Client, Failed> {
     args.nodes.iter().try_for_each(|node| check(node))?;
     let limit = Duration::from_secs(args.timeout.max(1));
-    let mut builder = Client::builder(args.nodes.iter()).timeout(limit);
-    if let Some(path) = &args.password_file {
-        builder = builder.password(password(path)?);
-    }
+    let builder = args.login.apply(Client::builder(args.nodes.iter()).timeout(limit))?;
     let client = builder.build().map_err(|error| failed(args, &error))?;
     let mut answer = pin!(client.status());
     let answered = match timeout(PORT_CHECK_DELAY, &mut answer).await {
@@ -71,18 +67,6 @@ fn unreachable(args: &Cluster, error: &Error) -> Failed {
     }
 }
 
-/// Reads the password from the first line of a file. Nodes accept every line of theirs, so both can
-/// use the same file.
-pub(super) fn password(path: &Path) -> Result<String, Failed> {
-    let text = std::fs::read_to_string(path)
-        .map_err(|error| Failed::request(format!("{}: {error}", path.display())))?;
-    let mut lines = text.lines().filter(|line| !line.is_empty());
-    let first = lines.next().unwrap_or_default();
-    // For nodes of the first released version a byte-order mark is part of a single password.
-    let mark = if lines.next().is_some() { "\u{feff}" } else { "" };
-    Ok(first.strip_prefix(mark).unwrap_or(first).to_owned())
-}
-
 /// Checks the form of an address.
 fn check(node: &str) -> Result<(), Failed> {
     let invalid = |text: &str| Err(Failed::request(format!("--node {node}: {text}")));
@@ -99,7 +83,8 @@ fn check(node: &str) -> Result<(), Failed> {
 
 /// Fails if every address is known to be a port for something else than gRPC.
 async fn check_ports(args: &Cluster) -> Result<(), Failed> {
-    let checks = args.nodes.iter().map(|node| ports::wrong_port(node, Port::Grpc));
+    let tls = args.login.tls.connector()?;
+    let checks = args.nodes.iter().map(|node| ports::obstacle(node, Port::Grpc, tls.as_ref()));
     let found: Option<Vec<String>> = join_all(checks).await.into_iter().collect();
     found.map_or(Ok(()), |found| Err(Failed::request(found.join("; "))))
 }
@@ -145,7 +130,11 @@ fn obstacle_in(status: &NodeStatus) -> String {
 /// Turns a client's error into that of a command. The text tells what to do.
 pub(super) fn failed(args: &Cluster, error: &Error) -> Failed {
     match error {
-        Error::Unauthenticated(_) => Failed::request(match &args.password_file {
+        Error::Unauthenticated(_) => Failed::request(match &args.login.password_file {
+            Some(path) if let Some(user) = &args.login.user => format!(
+                "wrong user or password: {} does not have the password of {user}",
+                path.display()
+            ),
             Some(path) => format!(
                 "wrong password: {} does not have the password of {}",
                 path.display(),
@@ -218,16 +207,6 @@ mod tests {
         assert!(missing.contains("requires a password") && missing.contains("--password-file"));
         let wrong = failed(&args(&["--password-file", "/a/b"]), &error).to_string();
         assert!(wrong.starts_with("wrong password: /a/b does not have"), "{wrong}");
-    }
-
-    #[test]
-    fn the_first_line_of_a_password_file_is_the_password() {
-        let dir = tempfile::tempdir().unwrap();
-        let file = dir.path().join("password");
-        for text in ["new", "new\n", "new\r\nold\r\n", "\nnew\nold", "\u{feff}new\nold"] {
-            std::fs::write(&file, text).unwrap();
-            assert_eq!(password(&file), Ok("new".to_owned()), "{text:?}");
-        }
     }
 
     #[test]

@@ -11,10 +11,13 @@ use crate::runtime::block_on;
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) fn run(args: &Health) -> Result<(), Failed> {
+    let tls = args.tls.connector()?;
     block_on(async {
-        let response = tokio::time::timeout(REPLY_TIMEOUT, http::get(&args.http, "/readyz")).await;
-        if !matches!(response, Ok(Ok(_)))
-            && let Some(text) = ports::wrong_port(&args.http, Port::Http).await
+        let response =
+            tokio::time::timeout(REPLY_TIMEOUT, http::get(&args.http, "/readyz", tls.as_ref()))
+                .await;
+        if !matches!(&response, Ok(Ok(response)) if response.status != 400)
+            && let Some(text) = ports::obstacle(&args.http, Port::Http, tls.as_ref()).await
         {
             return Err(Failed::request(text));
         }

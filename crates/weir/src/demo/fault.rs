@@ -24,7 +24,7 @@ pub(super) async fn busiest_leader(cluster: &Rc<Mutex<Cluster>>) -> Result<usize
     let cluster = cluster.lock().await;
     for node in &cluster.nodes {
         let address = node.config.node.listen.http.to_string();
-        let Ok(response) = http::get(&address, "/metrics").await else { continue };
+        let Ok(response) = http::get(&address, "/metrics", None).await else { continue };
         let Some((shard, leader)) = busiest(&response.body) else { continue };
         let index = cluster.nodes.iter().position(|node| node.config.node.id.0 == leader);
         if let Some(index) = index {

@@ -110,7 +110,7 @@ impl Cluster {
 /// Why a node is not ready; `None` if it is.
 pub(crate) async fn not_ready(config: &Config) -> Option<String> {
     let address = config.node.listen.http.to_string();
-    match timeout(REPLY_TIMEOUT, http::get(&address, "/readyz")).await {
+    match timeout(REPLY_TIMEOUT, http::get(&address, "/readyz", None)).await {
         Ok(Ok(response)) if response.status == 200 => None,
         Ok(Ok(response)) => Some(response.body.trim().to_owned()),
         Ok(Err(_)) => {

@@ -2,7 +2,6 @@
 //! one directory. All addresses are loopback.
 
 use std::collections::BTreeSet;
-use std::fmt::Write;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
@@ -11,9 +10,12 @@ use server::config::{Config, SHARDS_DEFAULT};
 use crate::failed::Failed;
 
 /// The distance between the first ports of two nodes.
-const PORTS_OF_NODE: u16 = 10;
+pub(crate) const PORTS_OF_NODE: u16 = 10;
 /// The last port of a node, relative to its first.
-const OFFSET_MAX: u16 = 4;
+pub(crate) const OFFSET_MAX: u16 = 4;
+
+/// The keys of a node's ports, in the order of their numbers.
+const PORT_KEYS: [&str; 5] = ["resp", "resp_cluster", "grpc", "peer", "http"];
 
 /// The nodes and ports of a new cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,9 +55,7 @@ impl Plan {
 
 /// Writes the files into `dir`, and creates it if it is missing.
 pub(crate) fn write(dir: &Path, plan: &Plan) -> Result<(), Failed> {
-    let cannot = |path: &Path, error: std::io::Error| {
-        Failed::machine(format!("cannot write {}: {error}", path.display()))
-    };
+    let cannot = |path: &Path, error| crate::files::cannot_write(path, &error);
     std::fs::create_dir_all(dir).map_err(|error| cannot(dir, error))?;
     for id in 1..=plan.nodes {
         let path = node_file(dir, id);
@@ -118,14 +118,7 @@ fn cluster_text(plan: &Plan) -> String {
     );
     for id in 1..=plan.nodes {
         let port = plan.first_port(id);
-        let _ = write!(
-            text,
-            "\n[[node]]\nid = {id}\npeer = \"127.0.0.1:{}\"\nresp = \"127.0.0.1:{port}\"\n\
-             resp_cluster = \"127.0.0.1:{}\"\ngrpc = \"127.0.0.1:{}\"\n",
-            port + 3,
-            port + 1,
-            port + 2,
-        );
+        text += &member_text(id.into(), "127.0.0.1", port);
     }
     text
 }
@@ -135,14 +128,32 @@ fn node_text(plan: &Plan, id: u16) -> String {
     format!(
         "# Node {id}. Start it alone with: weir server --config node-{id}.toml\n\
          [node]\nid = {id}\ncluster = \"cluster.toml\"\ndata_dir = \"node-{id}\"\n\n\
-         [listen]\nresp = \"127.0.0.1:{port}\"\nresp_cluster = \"127.0.0.1:{}\"\n\
-         grpc = \"127.0.0.1:{}\"\npeer = \"127.0.0.1:{}\"\nhttp = \"127.0.0.1:{}\"\n{}",
-        port + 1,
-        port + 2,
-        port + 3,
-        port + 4,
+         {}{}",
+        listen_text("127.0.0.1", port),
         plan.extra,
     )
+}
+
+/// The `[[node]]` of a node whose ports begin at `port`.
+pub(crate) fn member_text(id: u64, host: &str, port: u16) -> String {
+    format!("\n[[node]]\nid = {id}\n{}", address_lines(&PORT_KEYS[..4], host, port))
+}
+
+/// The `[listen]` section of a node whose ports begin at `port`.
+pub(crate) fn listen_text(ip: &str, port: u16) -> String {
+    format!("[listen]\n{}", address_lines(&PORT_KEYS, ip, port))
+}
+
+fn address_lines(keys: &[&str], host: &str, first: u16) -> String {
+    keys.iter()
+        .zip(first..=u16::MAX)
+        .map(|(key, port)| format!("{key} = \"{}\"\n", address(host, port)))
+        .collect()
+}
+
+/// `HOST:PORT`, with brackets around an IPv6 address.
+pub(crate) fn address(host: &str, port: u16) -> String {
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
 #[cfg(test)]

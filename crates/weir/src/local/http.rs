@@ -2,8 +2,8 @@
 
 use std::io;
 
+use tls::Connector;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 /// The largest response. A node's pages are shorter; something else may listen at the address.
 const RESPONSE_BYTES_MAX: u64 = 16 * 1024 * 1024;
@@ -16,8 +16,12 @@ pub(crate) struct Response {
 }
 
 /// Gets `path` from `address` (`HOST:PORT`). There is no timeout; the caller sets one.
-pub(crate) async fn get(address: &str, path: &str) -> io::Result<Response> {
-    let mut stream = TcpStream::connect(address).await?;
+pub(crate) async fn get(
+    address: &str,
+    path: &str,
+    tls: Option<&Connector>,
+) -> io::Result<Response> {
+    let mut stream = Connector::dial(tls, address).await?;
     let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).await?;
     let mut text = String::new();

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use server::config::Listen;
+use tls::Connector;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -48,9 +49,41 @@ impl fmt::Display for Port {
     }
 }
 
+/// Says why a server at `address` cannot be used: its protocol or its TLS is not the expected one.
+pub(crate) async fn obstacle(
+    address: &str,
+    wanted: Port,
+    tls: Option<&Connector>,
+) -> Option<String> {
+    match wrong_port(address, wanted).await {
+        None => timeout(REPLY_TIMEOUT, wrong_tls(address, tls)).await.ok()?,
+        found => found,
+    }
+}
+
+async fn wrong_tls(address: &str, tls: Option<&Connector>) -> Option<String> {
+    let exchange = async {
+        let mut stream = Connector::dial(tls, address).await?;
+        stream.write_all(GRPC_OPENING).await?;
+        let mut reply = Vec::with_capacity(256);
+        stream.read_buf(&mut reply).await.map(|_| reply)
+    };
+    match exchange.await {
+        Ok(reply) => String::from_utf8_lossy(&reply)
+            .contains(tls::REFUSAL)
+            .then(|| format!("{address} requires TLS: name its authority with --tls-ca FILE")),
+        // rustls reports its own errors as invalid data.
+        Err(error) if error.kind() == std::io::ErrorKind::InvalidData => Some(format!(
+            "TLS with {address} fails: {error}; check --tls-ca, --tls-cert, and that the node has a \
+             certificate for this host"
+        )),
+        Err(_) => None,
+    }
+}
+
 /// Returns an error text such as `127.0.0.1:6379 is the Redis port; gRPC is 6381` if `address` is
 /// known to be a port for another protocol.
-pub(crate) async fn wrong_port(address: &str, wanted: Port) -> Option<String> {
+async fn wrong_port(address: &str, wanted: Port) -> Option<String> {
     if let Some(listen) = running::listening_at(address) {
         let port = address.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok())?;
         let listeners = ports_of(&listen);
@@ -89,7 +122,7 @@ async fn probe(address: &str) -> Option<Port> {
         [b'H', b'T', b'T', b'P'] => Some(Port::Http),
         // A SETTINGS frame. A node's HTTP port speaks HTTP/2, too, but only that port has
         // `/healthz`. A proxy in front of gRPC may answer HTTP/1.1 requests, but not this one.
-        [0, _, _, 4] => match timeout(REPLY_TIMEOUT, http::get(address, "/healthz")).await {
+        [0, _, _, 4] => match timeout(REPLY_TIMEOUT, http::get(address, "/healthz", None)).await {
             Ok(Ok(response)) if response.status == 200 => Some(Port::Http),
             _ => Some(Port::Grpc),
         },

@@ -10,7 +10,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::Connection;
+use super::{Connection, Ended};
 use crate::descriptors::{ConnectionKind, leaves_reserve};
 use crate::metrics;
 use crate::resp::connection::socket::{Socket, keep_alive};
@@ -106,7 +106,9 @@ impl Service {
             tracing::debug!(client = %address, %error, "cannot set TCP keepalive");
         }
         let local_address = stream.local_addr().unwrap_or(port.address);
-        connections.spawn(Handle { port }.serve(stream, address, local_address, stop));
+        let tls = port.options.tls.clone();
+        let opening = async move { tls.accept(stream, tls::Protocol::Resp).await };
+        connections.spawn(Handle { port }.serve_when_open(opening, address, local_address, stop));
     }
 
     /// Keeps the port open: in Redis, an error on one connection could stop all accepting
@@ -204,13 +206,27 @@ impl Handle {
         local_address: SocketAddr,
         stop: CancellationToken,
     ) -> impl Future<Output = ()> + Send + use<S> {
+        self.serve_when_open(std::future::ready(Ok(socket)), address, local_address, stop)
+    }
+
+    /// Serves a client after its TLS handshake. It counts against the limits from now on.
+    fn serve_when_open<S: Socket, F: Future<Output = io::Result<S>> + Send>(
+        &self,
+        opening: F,
+        address: SocketAddr,
+        local_address: SocketAddr,
+        stop: CancellationToken,
+    ) -> impl Future<Output = ()> + Send + use<S, F> {
         let port = Arc::clone(&self.port);
         let id = port.clients.next_id();
         let client = Arc::new(Client::new(id, address, local_address, port.now_ms()));
         let registration = Registration::new(Arc::clone(&port), Arc::clone(&client));
         let session = Session::new(&port, client);
         async move {
-            let ended = Connection::new(port, socket, session).run(stop).await;
+            let ended = match opened(opening, &session, &stop).await {
+                Ok(socket) => Connection::new(port, socket, session).run(stop).await,
+                Err(ended) => Err(ended),
+            };
             if let Err(reason) = ended {
                 tracing::debug!(client = %address, %reason, "connection closed");
             }
@@ -231,5 +247,28 @@ impl Handle {
     /// Counters of all RESP ports of the node.
     pub fn stats(&self) -> Stats {
         self.port.stats()
+    }
+}
+
+/// Waits for a client's handshake, or for its first byte without TLS. A client that needs no
+/// password may stay silent for any time, as those in a pool do.
+async fn opened<S>(
+    opening: impl Future<Output = io::Result<S>>,
+    session: &Session,
+    stop: &CancellationToken,
+) -> Result<S, Ended> {
+    let killed = async {
+        while session.client.inbox.close_reason().is_none() {
+            session.client.inbox.woken().await;
+        }
+    };
+    tokio::select! {
+        biased;
+        socket = opening => Ok(socket?),
+        () = killed => Err(Ended::Killed),
+        () = stop.cancelled() => Err(Ended::NotDrained),
+        () = tokio::time::sleep(limits::AUTHENTICATE_WITHIN), if !session.is_authenticated() => {
+            Err(Ended::NotAuthenticated)
+        }
     }
 }

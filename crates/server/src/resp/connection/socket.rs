@@ -19,7 +19,7 @@ pub trait Socket: AsyncRead + AsyncWrite + Unpin + Send + 'static {
     fn writable(&self) -> impl Future<Output = io::Result<()>> + Send;
 
     /// Writes what fits at once; `WouldBlock` if nothing does.
-    fn try_write(&self, bytes: &[u8]) -> io::Result<usize>;
+    fn try_write(&mut self, bytes: &[u8]) -> io::Result<usize>;
 
     /// Whether the client has closed the connection, even if some of its input is unread.
     fn has_ended(&self) -> bool;
@@ -28,26 +28,26 @@ pub trait Socket: AsyncRead + AsyncWrite + Unpin + Send + 'static {
     fn hold_for_the_end(&self) -> io::Result<()>;
 }
 
-impl Socket for TcpStream {
+impl Socket for tls::Stream {
     fn readable(&self) -> impl Future<Output = io::Result<()>> + Send {
         self.readable()
     }
 
     fn writable(&self) -> impl Future<Output = io::Result<()>> + Send {
-        self.writable()
+        self.socket().writable()
     }
 
-    fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
+    fn try_write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.try_write(bytes)
     }
 
     fn has_ended(&self) -> bool {
-        let ready = self.ready(Interest::READABLE).now_or_never();
+        let ready = self.socket().ready(Interest::READABLE).now_or_never();
         matches!(ready, Some(Ok(ready)) if ready.is_read_closed())
     }
 
     fn hold_for_the_end(&self) -> io::Result<()> {
-        SockRef::from(self).set_tcp_cork(true)
+        SockRef::from(self.socket()).set_tcp_cork(true)
     }
 }
 

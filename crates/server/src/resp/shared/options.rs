@@ -30,6 +30,7 @@ pub struct Options {
     pub node: NodeId,
     /// `None`: clients need no authentication.
     pub password: Option<Password>,
+    pub tls: tls::Policy,
     /// Field names and values of one entry together.
     pub entry_bytes_max: usize,
     pub connections_max: usize,

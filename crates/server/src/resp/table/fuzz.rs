@@ -154,6 +154,7 @@ impl<'a> Checker<'a> {
             mode: PortMode::Standalone,
             node: NodeId(1),
             password: None,
+            tls: Default::default(),
             entry_bytes_max: 1 << 20,
             connections_max: 10,
             memory_bytes: 1 << 30,

@@ -1,0 +1,130 @@
+//! The sockets between peers, and their TLS. A node with a certificate dials with TLS first. Unless
+//! TLS is required, it dials again without, because the peer may have no certificate yet.
+
+use std::io::{self, IoSlice};
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use base::NodeId;
+use futures::{Stream, StreamExt};
+use socket2::SockRef;
+use tls::{Connector, PeerCertificate, Policy, Protocol};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::timeout;
+use tonic::transport::server::{Connected, TcpIncoming};
+
+/// A connection whose packets are not acknowledged for this long is closed, even if the other one
+/// of the pair works: a firewall may drop the state of a single one. Unlike a ping, an
+/// acknowledgement doesn't wait behind queued entries.
+const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(8);
+
+/// Timeout for the TCP connection to a peer.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+
+const ACCEPT_AGAIN: Duration = Duration::from_millis(100);
+
+/// Handshakes that run at once, and how long one may take. Further connections wait in the kernel.
+const HANDSHAKES_MAX: usize = 256;
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// Connects to a peer, with TLS if there is a connector.
+pub(super) async fn dial(
+    peer: NodeId,
+    at: SocketAddr,
+    tls: Option<Connector>,
+) -> io::Result<tls::Stream> {
+    let socket = timeout(CONNECT_TIMEOUT, TcpStream::connect(at)).await??;
+    prepare(&socket)?;
+    match tls {
+        Some(tls) => tls.connect(&tls::peer_name(peer), socket).await,
+        None => Ok(tls::Stream::plain(socket)),
+    }
+}
+
+/// The connections that `policy` accepts.
+pub(super) fn incoming(
+    listener: TcpListener,
+    policy: Policy,
+) -> impl Stream<Item = io::Result<Accepted>> {
+    let sockets = TcpIncoming::from(listener).filter_map(|accepted| async {
+        if accepted.is_err() {
+            // Usually no file descriptor is left, and an immediate retry would fail again.
+            tokio::time::sleep(ACCEPT_AGAIN).await;
+        }
+        accepted.ok()
+    });
+    let handshakes = sockets.map(move |socket| accept(socket, policy.clone()));
+    handshakes.buffer_unordered(HANDSHAKES_MAX).filter_map(|accepted| async {
+        // A refused node logs the reason itself.
+        accepted
+            .inspect_err(
+                |error| tracing::debug!(%error, "refused a connection at the port for peers"),
+            )
+            .ok()
+            .map(Ok)
+    })
+}
+
+async fn accept(socket: TcpStream, policy: Policy) -> io::Result<Accepted> {
+    prepare(&socket)?;
+    timeout(HANDSHAKE_TIMEOUT, policy.accept(socket, Protocol::Grpc)).await?.map(Accepted)
+}
+
+fn prepare(socket: &TcpStream) -> io::Result<()> {
+    socket.set_nodelay(true)?;
+    SockRef::from(socket).set_tcp_user_timeout(Some(UNACKNOWLEDGED_MAX))
+}
+
+/// An accepted connection. tonic attaches its certificate to each call.
+pub(super) struct Accepted(tls::Stream);
+
+impl Connected for Accepted {
+    type ConnectInfo = Option<PeerCertificate>;
+
+    fn connect_info(&self) -> Self::ConnectInfo {
+        self.0.peer_certificate()
+    }
+}
+
+impl AsyncRead for Accepted {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_read(context, buffer)
+    }
+}
+
+impl AsyncWrite for Accepted {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.0).poll_write(context, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.0).poll_write_vectored(context, slices)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.0.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_shutdown(context)
+    }
+}

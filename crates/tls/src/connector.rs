@@ -1,0 +1,66 @@
+//! The dialling side of a TLS connection.
+
+use std::io;
+use std::sync::Arc;
+
+use rustls::ClientConfig;
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::ServerName;
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+
+use crate::pem::{self, KeyedCertificate};
+use crate::stream::Stream;
+
+/// Starts TLS with servers whose certificate one of some authorities has signed.
+#[derive(Clone, Debug)]
+pub struct Connector(Arc<ClientConfig>);
+
+impl Connector {
+    /// `own` is shown to servers that ask for a certificate.
+    ///
+    /// # Errors
+    /// One line that names the invalid file.
+    pub fn new(authorities: &[u8], own: Option<&KeyedCertificate>) -> Result<Self, String> {
+        let builder = ClientConfig::builder_with_provider(provider())
+            .with_safe_default_protocol_versions()
+            .map_err(pem::explain)?
+            .with_root_certificates(pem::roots(authorities)?);
+        let config = match own.map(KeyedCertificate::parse).transpose()? {
+            Some((chain, key)) => {
+                builder.with_client_auth_cert(chain, key).map_err(pem::explain)?
+            }
+            None => builder.with_no_client_auth(),
+        };
+        Ok(Self(Arc::new(config)))
+    }
+
+    /// Starts TLS on a socket. The server's certificate must be valid for `name`.
+    ///
+    /// # Errors
+    /// The handshake fails.
+    pub async fn connect(&self, name: &str, socket: TcpStream) -> io::Result<Stream> {
+        let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
+        let stream = TlsConnector::from(Arc::clone(&self.0)).connect(name, socket).await?;
+        Ok(Stream::encrypted(stream.into()))
+    }
+
+    /// Connects to `host:port`, with TLS if there is a connector.
+    ///
+    /// # Errors
+    /// The connection or the handshake fails.
+    pub async fn dial(connector: Option<&Self>, address: &str) -> io::Result<Stream> {
+        let socket = TcpStream::connect(address).await?;
+        socket.set_nodelay(true)?;
+        let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+        match connector {
+            Some(connector) => connector.connect(host.trim_matches(['[', ']']), socket).await,
+            None => Ok(Stream::plain(socket)),
+        }
+    }
+}
+
+/// The cryptography of all connections.
+pub(crate) fn provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::aws_lc_rs::default_provider())
+}

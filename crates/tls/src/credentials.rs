@@ -1,0 +1,109 @@
+//! A node's certificate and the authorities that it trusts. They can be replaced while the node
+//! runs: new connections use the new ones, and open connections continue.
+
+use std::sync::Arc;
+
+use base::NodeId;
+use parking_lot::RwLock;
+use rustls::ServerConfig;
+use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::ClientCertVerifier;
+
+use crate::connector::{Connector, provider};
+use crate::pem::{self, KeyedCertificate};
+
+/// A certificate and the authorities of those who may connect. Clones share them.
+#[derive(Clone, Debug)]
+pub struct Credentials(Arc<RwLock<Arc<Loaded>>>);
+
+#[derive(Debug)]
+pub(crate) struct Loaded {
+    pub(crate) resp: Arc<ServerConfig>,
+    pub(crate) grpc: Arc<ServerConfig>,
+    pub(crate) http: Arc<ServerConfig>,
+    connector: Option<Connector>,
+    expiry_s: u64,
+    source: (KeyedCertificate, Option<Vec<u8>>),
+}
+
+impl Credentials {
+    /// With `authorities`, the other side must show a certificate that one of them has signed. With
+    /// `node`, the own certificate must name this node.
+    ///
+    /// # Errors
+    /// One line that says what is wrong.
+    pub fn new(
+        own: KeyedCertificate,
+        authorities: Option<Vec<u8>>,
+        node: Option<NodeId>,
+    ) -> Result<Self, String> {
+        let (chain, key) = own.parse()?;
+        if let Some(node) = node.filter(|node| !pem::names(&chain[0], *node)) {
+            let name = pem::peer_name(node);
+            return Err(format!(
+                "the certificate does not name node {node}: it needs the DNS name {name}"
+            ));
+        }
+        let config = |verifier: Arc<dyn ClientCertVerifier>, protocol: Option<&[u8]>| {
+            let builder = ServerConfig::builder_with_provider(provider())
+                .with_safe_default_protocol_versions()
+                .map_err(pem::explain)?
+                .with_client_cert_verifier(verifier);
+            let mut config =
+                builder.with_single_cert(chain.clone(), key.clone_key()).map_err(pem::explain)?;
+            config.alpn_protocols.extend(protocol.map(<[u8]>::to_vec));
+            Ok::<_, String>(Arc::new(config))
+        };
+        let mut expiry_s = chain.iter().filter_map(pem::expiry_s).min().unwrap_or(u64::MAX);
+        let mut verifier = WebPkiClientVerifier::no_client_auth();
+        if let Some(authorities) = &authorities {
+            let builder = WebPkiClientVerifier::builder_with_provider(
+                Arc::new(pem::roots(authorities)?),
+                provider(),
+            );
+            verifier = builder.build().map_err(|error| error.to_string())?;
+            // While an authority is replaced, the file has the old and the new one.
+            let all = pem::certificates(authorities, "the authority's file")?;
+            expiry_s = expiry_s.min(all.iter().filter_map(pem::expiry_s).max().unwrap_or(u64::MAX));
+        }
+        let loaded = Loaded {
+            resp: config(Arc::clone(&verifier), None)?,
+            grpc: config(verifier, Some(b"h2"))?,
+            // Health probes have no certificate.
+            http: config(WebPkiClientVerifier::no_client_auth(), Some(b"http/1.1"))?,
+            connector: authorities
+                .as_ref()
+                .map(|all| Connector::new(all, Some(&own)))
+                .transpose()?,
+            expiry_s,
+            source: (own, authorities),
+        };
+        Ok(Self(Arc::new(RwLock::new(Arc::new(loaded)))))
+    }
+
+    /// Uses `new` from now on, here and in every clone.
+    pub fn replace(&self, new: &Self) {
+        let new = new.loaded();
+        *self.0.write() = new;
+    }
+
+    /// When the certificate or its authority expires, in seconds since 1970.
+    pub fn expiry_s(&self) -> u64 {
+        self.loaded().expiry_s
+    }
+
+    /// Dials with this certificate; `None` without authorities.
+    pub fn connector(&self) -> Option<Connector> {
+        self.loaded().connector.clone()
+    }
+
+    pub(crate) fn loaded(&self) -> Arc<Loaded> {
+        Arc::clone(&self.0.read())
+    }
+}
+
+impl PartialEq for Credentials {
+    fn eq(&self, other: &Self) -> bool {
+        self.loaded().source == other.loaded().source
+    }
+}

@@ -1,0 +1,19 @@
+//! TLS for every port of a node: certificates that can be replaced while it runs, ports that accept
+//! both TLS and plain connections, and a small certificate authority. The only crate that uses
+//! rustls. It reads no files and no clock of its own.
+
+mod authority;
+mod connector;
+mod credentials;
+mod pem;
+mod policy;
+mod stream;
+#[cfg(test)]
+mod tests;
+
+pub use authority::{Authority, Subject, Validity};
+pub use connector::Connector;
+pub use credentials::Credentials;
+pub use pem::{KeyedCertificate, peer_name, without_mark};
+pub use policy::{Policy, Protocol, REFUSAL};
+pub use stream::{PeerCertificate, Stream};

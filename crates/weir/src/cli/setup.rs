@@ -1,0 +1,132 @@
+//! The arguments of `weir config` and `weir certs`.
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand, value_parser};
+
+/// How long the certificates of nodes and clients are valid unless `--days` says otherwise.
+pub(crate) const CERTIFICATE_DAYS: u16 = 730;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ConfigCommand {
+    /// Write the files of a new cluster.
+    ///
+    /// Each machine gets a directory, DIR/node-N, to be copied to its /etc/weir. Keep DIR: it has
+    /// the password and the certificate authority, and `weir config add` needs it.
+    Init(Init),
+    /// Write the files of further machines, for `weir node add` or `weir node replace`.
+    Add(Machines),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Init {
+    #[command(flatten)]
+    pub(crate) machines: Machines,
+    /// Create certificates, and require TLS on every port.
+    #[arg(long)]
+    pub(crate) tls: bool,
+    /// The cluster's name.
+    #[arg(long, default_value = "weir", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub(crate) name: String,
+    /// The number of shards. It cannot change later. Only several shards can use more nodes than a
+    /// shard has replicas.
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u16).range(1..=256))]
+    pub(crate) shards: u16,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Machines {
+    /// The names under which nodes and clients reach the machines, separated by commas. A node uses
+    /// five ports, from 6379 or PORT on.
+    #[arg(long, value_name = "HOST[:PORT]", required = true, value_delimiter = ',', value_parser = host)]
+    pub(crate) hosts: Vec<Host>,
+    /// The directory for the files.
+    #[arg(long, value_name = "DIR", default_value = "weir-config")]
+    pub(crate) dir: PathBuf,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum CertsCommand {
+    /// Create or renew the certificates of nodes and clients.
+    ///
+    /// Creates an authority in DIR, unless there is one, and for each host the files ca.pem,
+    /// server.pem, server.key, peer.pem and peer.key in DIR/node-N. Existing ones are replaced.
+    Create(Create),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Create {
+    /// The names under which clients reach the nodes, in the order of their ids, separated by
+    /// commas.
+    #[arg(long, value_name = "HOST", required_unless_present = "client", value_delimiter = ',', value_parser = host)]
+    pub(crate) hosts: Vec<Host>,
+    /// The id of the first host's node.
+    #[arg(long, value_name = "ID", default_value_t = 1, value_parser = value_parser!(u32).range(1..))]
+    pub(crate) first_id: u32,
+    /// Create DIR/client-NAME.pem and DIR/client-NAME.key, for nodes with `security.client_ca`.
+    #[arg(long, value_name = "NAME", value_parser = name)]
+    pub(crate) client: Vec<String>,
+    /// How long the certificates are valid.
+    #[arg(long, default_value_t = CERTIFICATE_DAYS, value_parser = value_parser!(u16).range(1..))]
+    pub(crate) days: u16,
+    /// The directory for the files.
+    #[arg(long, value_name = "DIR", default_value = "weir-config")]
+    pub(crate) dir: PathBuf,
+}
+
+/// A machine, and the first port of a node on it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Host {
+    /// A host name or an IP address, without brackets.
+    pub(crate) name: String,
+    pub(crate) port: Option<u16>,
+}
+
+pub(crate) fn host(text: &str) -> Result<Host, String> {
+    let text = text.trim();
+    let ip = |text: &str| text.trim_matches(['[', ']']).parse::<IpAddr>().ok();
+    let (host, port) = match text.rsplit_once(':').filter(|_| ip(text).is_none()) {
+        Some((host, port)) => {
+            let port = port.parse().ok().filter(|port| (1..=65_531).contains(port));
+            (host, Some(port.ok_or("write HOST, or HOST:PORT with a port from 1 to 65531")?))
+        }
+        None => (text, None),
+    };
+    match ip(host) {
+        Some(ip) if ip.is_unspecified() => {
+            Err("nobody can connect to this address: name the machine".to_owned())
+        }
+        Some(ip) => Ok(Host { name: ip.to_string(), port }),
+        None => Ok(Host { name: name(host)?.to_ascii_lowercase(), port }),
+    }
+}
+
+fn name(text: &str) -> Result<String, String> {
+    match !text.is_empty()
+        && text.bytes().all(|it| it.is_ascii_alphanumeric() || b"-._".contains(&it))
+    {
+        true => Ok(text.to_owned()),
+        false => Err("a name consists of letters from a to z, digits, `-`, `_` and `.`".to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hosts_are_understood_as_people_type_them() {
+        for (text, name, port) in [
+            (" DB-1.example ", "db-1.example", None),
+            ("10.0.0.1:7000", "10.0.0.1", Some(7000)),
+            ("fd00::1", "fd00::1", None),
+            ("[fd00::1]:7000", "fd00::1", Some(7000)),
+        ] {
+            assert_eq!(host(text), Ok(Host { name: name.to_owned(), port }));
+        }
+        for text in ["", "a b", "a:", "a:65535", "redis://a", "0.0.0.0", "a\"b", "../a"] {
+            host(text).expect_err(text);
+        }
+    }
+}

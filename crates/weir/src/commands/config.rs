@@ -1,0 +1,169 @@
+//! `weir config init` and `weir config add`: a directory of files for each machine.
+
+use std::net::IpAddr;
+use std::path::Path;
+
+use base::NodeId;
+use server::config::Cluster;
+
+use super::certs::{self, Issuer};
+use crate::cli::setup::{self, CERTIFICATE_DAYS, ConfigCommand, Host, Init, Machines};
+use crate::failed::Failed;
+use crate::files::{self, Readers};
+use crate::local::files::{OFFSET_MAX, PORTS_OF_NODE, address, listen_text, member_text};
+use crate::{login, out};
+
+const FIRST_PORT: u16 = 6379;
+
+/// A node whose files are to be written.
+struct NewNode {
+    id: u64,
+    host: String,
+    port: u16,
+    /// Whether it gets the directories of the package: it is the first node of a remote machine.
+    is_packaged: bool,
+}
+
+pub(super) fn run(command: &ConfigCommand) -> Result<(), Failed> {
+    match command {
+        ConfigCommand::Init(args) => init(args),
+        ConfigCommand::Add(args) => add(args),
+    }
+}
+
+fn init(args: &Init) -> Result<(), Failed> {
+    let dir = &args.machines.dir;
+    if dir.join("cluster.toml").exists() {
+        return Err(Failed::request(format!(
+            "{} has the files of a cluster already: use `weir config add`, or another --dir",
+            dir.display()
+        )));
+    }
+    let nodes = place(&args.machines.hosts, Vec::new(), 1)?;
+    // A JSON string is a valid TOML string.
+    let (name, shards) = (serde_json::json!(args.name), args.shards);
+    let cluster = format!(
+        "# The same for every node. Change it only before the first start.\n\
+         [cluster]\nname = {name}\nshards = {shards}\n"
+    );
+    let password = dir.join("password");
+    if !password.exists() {
+        files::write(&password, login::new_password() + "\n", Readers::Owner)?;
+    }
+    write(dir, cluster, &nodes, args.tls)?;
+    let addresses: Vec<String> =
+        nodes.iter().map(|node| address(&node.host, node.port + 2)).collect();
+    out::print(format!(
+        "\nThen, for `weir status` and other commands:\n  export WEIR_NODE={}",
+        addresses.join(",")
+    ));
+    out::print(format!("  export WEIR_PASSWORD_FILE={}", shell_word(&password)));
+    match args.tls {
+        true => out::print(format!("  export WEIR_TLS_CA={}", shell_word(&dir.join("ca.pem")))),
+        false => out::note("Without --tls, a node trusts everyone who reaches its port for peers."),
+    }
+    Ok(())
+}
+
+fn add(args: &Machines) -> Result<(), Failed> {
+    let path = args.dir.join("cluster.toml");
+    let cluster = Cluster::load(&path, &[]).map_err(|error| {
+        Failed::request(format!("{error}; --dir must be the directory of `weir config init`"))
+    })?;
+    let taken =
+        cluster.members.iter().filter_map(|member| setup::host(&member.resp).ok()).collect();
+    let nodes = place(&args.hosts, taken, cluster.members.last().map_or(1, |last| last.id.0 + 1))?;
+    let text = String::from_utf8_lossy(&files::read(&path)?).into_owned();
+    write(&args.dir, text, &nodes, args.dir.join("ca.pem").exists())?;
+    let option = |node: &NewNode| {
+        format!(" --config {}", shell_word(&args.dir.join(format!("node-{}/node.toml", node.id))))
+    };
+    out::print(format!("\nThen:\n  weir node add{}", nodes.iter().map(option).collect::<String>()));
+    Ok(())
+}
+
+/// Gives each node an id, and ports that no other node of its machine has.
+fn place(hosts: &[Host], mut taken: Vec<Host>, first_id: u64) -> Result<Vec<NewNode>, Failed> {
+    let mut nodes = Vec::new();
+    for (id, Host { name, port }) in (first_id..).zip(hosts) {
+        let neighbours: Vec<u16> = taken
+            .iter()
+            .filter(|other| other.name == *name)
+            .filter_map(|other| other.port)
+            .collect();
+        let candidates = port.map_or(FIRST_PORT..=u16::MAX - OFFSET_MAX, |port| port..=port);
+        let is_free =
+            |port: &u16| neighbours.iter().all(|other| other.abs_diff(*port) > OFFSET_MAX);
+        let port = candidates.step_by(PORTS_OF_NODE.into()).find(is_free).ok_or_else(|| {
+            Failed::request(format!(
+                "--hosts: the ports of two nodes at {name} overlap; each needs five"
+            ))
+        })?;
+        let is_packaged = neighbours.is_empty() && loopback(name).is_none();
+        taken.push(Host { name: name.clone(), port: Some(port) });
+        nodes.push(NewNode { id, host: name.clone(), port, is_packaged });
+    }
+    Ok(nodes)
+}
+
+/// Adds the nodes to the text of `cluster.toml`, writes their files, and says how to start them.
+fn write(dir: &Path, mut cluster: String, nodes: &[NewNode], tls: bool) -> Result<(), Failed> {
+    cluster.extend(nodes.iter().map(|node| member_text(node.id, &node.host, node.port)));
+    let issuer = tls.then(|| Issuer::open(dir, CERTIFICATE_DAYS)).transpose()?;
+    let password = files::read(&dir.join("password"))?;
+    for node in nodes {
+        let dir = dir.join(format!("node-{}", node.id));
+        files::write(&dir.join("cluster.toml"), &cluster, Readers::All)?;
+        files::write(&dir.join("node.toml"), node_text(node, tls), Readers::All)?;
+        files::write(&dir.join("password"), &password, Readers::Owner)?;
+        if let Some(issuer) = &issuer {
+            issuer.write_node(&dir, NodeId(node.id), &node.host)?;
+        }
+        let next = match node.is_packaged {
+            true => format!("copy the files in {} to /etc/weir", dir.display()),
+            false => format!("weir server --config {}", shell_word(&dir.join("node.toml"))),
+        };
+        out::print(format!("node {} at {}: {next}", node.id, address(&node.host, node.port)));
+    }
+    if nodes.iter().any(|node| node.is_packaged) {
+        out::print("\nOn each machine:\n  chown -R weir /etc/weir && systemctl enable --now weir");
+    }
+    // Last, so that an interrupted command can be repeated.
+    files::write(&dir.join("cluster.toml"), cluster, Readers::All)
+}
+
+fn node_text(node: &NewNode, tls: bool) -> String {
+    let data_dir = if node.is_packaged { "/var/lib/weir" } else { "data" };
+    let loopback = loopback(&node.host);
+    let listen = listen_text(
+        loopback.unwrap_or(if node.host.contains(':') { "::" } else { "0.0.0.0" }),
+        node.port,
+    );
+    let security = match loopback {
+        _ if tls => format!("{}\nrequire = true\n", certs::SETTINGS),
+        None => "insecure = true   # the port for peers has no TLS: keep it private\n".to_owned(),
+        Some(_) => String::new(),
+    };
+    format!(
+        "[node]\nid = {}\ncluster = \"cluster.toml\"\ndata_dir = \"{data_dir}\"\n\n{listen}\n\
+         [security]\npassword_file = \"password\"\n{security}",
+        node.id
+    )
+}
+
+/// The IP address of a host that only this machine can reach.
+fn loopback(host: &str) -> Option<&str> {
+    match host {
+        "localhost" => Some("127.0.0.1"),
+        _ => host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback()).then_some(host),
+    }
+}
+
+/// A path as one word of a shell command.
+fn shell_word(path: &Path) -> String {
+    let text = path.display().to_string();
+    match text.bytes().all(|it| it.is_ascii_alphanumeric() || b"-._/".contains(&it)) {
+        true => text,
+        false => format!("'{}'", text.replace('\'', "'\\''")),
+    }
+}

@@ -1,0 +1,88 @@
+//! The passwords and certificates with which commands connect.
+
+use std::path::Path;
+
+use base::{Entropy, OsEntropy};
+use tls::{Connector, KeyedCertificate};
+use weir_client::Builder;
+
+use crate::cli::{Login, Tls};
+use crate::failed::Failed;
+use crate::files;
+
+impl Login {
+    pub(crate) fn password(&self) -> Result<Option<String>, Failed> {
+        self.password_file.as_deref().map(password).transpose()
+    }
+
+    /// Gives a client this user, password and TLS.
+    pub(crate) fn apply(&self, mut builder: Builder) -> Result<Builder, Failed> {
+        // This names an invalid file. The client would only fail to connect.
+        self.tls.connector()?;
+        if let Some(user) = &self.user {
+            builder = builder.user(user);
+        }
+        if let Some(password) = self.password()? {
+            builder = builder.password(password);
+        }
+        if let Some(path) = &self.tls.authorities {
+            builder = builder.tls(read_pem(path)?);
+        }
+        if let Some(own) = self.tls.own()? {
+            builder = builder.certificate(own.certificate, own.key);
+        }
+        Ok(builder)
+    }
+}
+
+impl Tls {
+    /// `None` without TLS.
+    pub(crate) fn connector(&self) -> Result<Option<Connector>, Failed> {
+        let Some(path) = &self.authorities else { return Ok(None) };
+        let connector = Connector::new(&read_pem(path)?, self.own()?.as_ref());
+        connector.map(Some).map_err(|why| Failed::request(format!("cannot use TLS: {why}")))
+    }
+
+    fn own(&self) -> Result<Option<KeyedCertificate>, Failed> {
+        let (Some(certificate), Some(key)) = (&self.certificate, &self.private_key) else {
+            return Ok(None);
+        };
+        Ok(Some(KeyedCertificate { certificate: read_pem(certificate)?, key: read_pem(key)? }))
+    }
+}
+
+fn read_pem(path: &Path) -> Result<Vec<u8>, Failed> {
+    Ok(tls::without_mark(&files::read(path)?).to_vec())
+}
+
+/// A password of 256 random bits.
+pub(crate) fn new_password() -> String {
+    (0..4).map(|_| format!("{:016x}", OsEntropy.next_u64())).collect()
+}
+
+/// Reads the password from the first line of a file. Nodes accept every line of theirs, so both can
+/// use the same file.
+pub(crate) fn password(path: &Path) -> Result<String, Failed> {
+    let text = std::fs::read_to_string(path)
+        .map_err(|error| Failed::request(format!("{}: {error}", path.display())))?;
+    let mut lines = text.lines().filter(|line| !line.is_empty());
+    let first = lines.next().unwrap_or_default();
+    // For nodes of the first released version a byte-order mark is part of a single password.
+    let mark = if lines.next().is_some() { "\u{feff}" } else { "" };
+    Ok(first.strip_prefix(mark).unwrap_or(first).to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_line_of_a_password_file_is_the_password() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("password");
+        for text in ["new", "new\n", "new\r\nold\r\n", "\nnew\nold", "\u{feff}new\nold"] {
+            std::fs::write(&file, text).unwrap();
+            assert_eq!(password(&file), Ok("new".to_owned()), "{text:?}");
+        }
+    }
+}
