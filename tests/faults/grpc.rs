@@ -2,7 +2,7 @@
 //! installed their libraries (`WEIR_TEST_GRPC` names another directory).
 
 use std::io::{BufRead, BufReader, Read, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,6 +13,7 @@ use futures::StreamExt;
 use rpc::v1::{self, streams_client::StreamsClient};
 use tests::cluster::{Cluster, Node, Options, READY_WAIT};
 use tests::grpc::{block_on, client, numbered, read_numbered};
+use tests::shell::installed;
 use tests::{skips, wait};
 use weir_client::{ConsumerOptions, Policy, Position, Settled};
 
@@ -149,12 +150,6 @@ fn a_write_without_a_majority_fails_in_time_and_certainly_never_happens() {
     cluster.start_all().unwrap();
     let found = block_on(async { read_numbered(&client(&cluster, order[0]), "s").await });
     assert_eq!(found, [(before, 0)]);
-}
-
-fn installed() -> PathBuf {
-    let cache =
-        || PathBuf::from(std::env::var_os("HOME").unwrap_or_default()).join(".cache/weir/clients");
-    std::env::var_os("WEIR_TEST_GRPC").map_or_else(cache, PathBuf::from)
 }
 
 /// Runs a program of `tests/clients/grpc`, which says `alone` when the other nodes are to be killed.

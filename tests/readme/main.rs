@@ -14,6 +14,7 @@ use std::time::Duration;
 use resp::Value;
 use tests::client::Client;
 use tests::cluster::{Cluster, Options, run};
+use tests::shell::installed;
 use tests::{skips, wait};
 
 /// Entries added by the lines for redis-cli, and by the producer.
@@ -138,13 +139,6 @@ impl Printed {
 /// The top of the project.
 fn top() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
-}
-
-/// The directory into which `scripts/conformance` installs the libraries.
-fn installed() -> PathBuf {
-    let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
-    let home = || PathBuf::from(std::env::var_os("HOME").unwrap_or_default()).join(".cache");
-    cache.unwrap_or_else(home).join("weir/clients")
 }
 
 /// The value of `name` in a flat list of names and values.

@@ -6,6 +6,7 @@ mod kept;
 mod node;
 mod ports;
 mod seat;
+mod site;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -18,6 +19,7 @@ pub use node::{Node, resident_bytes};
 use ports::PORTS_OF_NODE;
 pub use ports::Ports;
 pub use seat::Seat;
+pub use site::{Login, Site};
 
 use crate::client::{Client, http_get};
 use crate::machine::proxy::Proxy;

@@ -19,6 +19,7 @@ pub mod shell;
 pub mod skips;
 pub mod soak;
 pub mod speed;
+pub mod traffic;
 pub mod wait;
 pub mod workers;
 pub mod writers;

@@ -1,6 +1,7 @@
 //! Commands of `weir` against a cluster, run as from a shell.
 
 use std::io::Write;
+use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 
 use crate::cluster::{Cluster, weir};
@@ -39,4 +40,10 @@ pub fn refused(cluster: &Cluster, args: &[&str], stdin: &[u8]) -> (i32, String) 
     assert!(!output.status.success(), "{args:?}");
     let error = String::from_utf8(output.stderr).expect("errors are text");
     (output.status.code().expect("no signal ended it"), error)
+}
+
+pub fn installed() -> PathBuf {
+    let cache =
+        || PathBuf::from(std::env::var_os("HOME").unwrap_or_default()).join(".cache/weir/clients");
+    std::env::var_os("WEIR_TEST_GRPC").map_or_else(cache, PathBuf::from)
 }

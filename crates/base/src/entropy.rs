@@ -50,3 +50,11 @@ impl Entropy for SeededEntropy {
         z ^ (z >> 31)
     }
 }
+
+/// Hexadecimal digits from the machine's generator, for passwords.
+pub fn random_hex(digits: usize) -> String {
+    let mut text: String =
+        (0..digits.div_ceil(16)).map(|_| format!("{:016x}", OsEntropy.next_u64())).collect();
+    text.truncate(digits);
+    text
+}

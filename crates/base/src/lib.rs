@@ -18,7 +18,7 @@ mod threads;
 
 pub use clock::{Clock, ManualClock, SystemClock, thread_time};
 pub use disk::{Access, Disk, DiskFile, RealDisk, is_full};
-pub use entropy::{Entropy, OsEntropy, SeededEntropy};
+pub use entropy::{Entropy, OsEntropy, SeededEntropy, random_hex};
 pub use fields::Fields;
 pub use ids::{ClusterId, EntryId, Incarnation, NodeId, ShardId};
 pub use sim_disk::{SECTOR_BYTES, SimDisk};

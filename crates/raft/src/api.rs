@@ -13,3 +13,4 @@ pub mod settings;
 pub(crate) mod shards;
 pub(crate) mod status;
 pub(crate) mod subscription;
+pub(crate) mod users;

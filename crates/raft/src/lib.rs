@@ -35,6 +35,7 @@ pub use api::options::{Member, Options, Reads, Unset};
 pub use api::shards::{ReplicaCount, Shards};
 pub use api::status::{NodeStatus, PeerStatus, ShardStatus, reaches_majority};
 pub use api::subscription::{Subscriber, Subscription, SubscriptionChange};
+pub use api::users::KnownUsers;
 pub use api::{format, settings};
 pub use node::world::{Driver, Pace, World};
 pub use node::{Node, SIMULATED_PANIC};

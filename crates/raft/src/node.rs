@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use base::{NodeId, ShardId};
+use futures::FutureExt;
 use streams::command::Command;
 use streams::query::Query;
 use tokio::time::Instant;
-use topology::{MetaCommand, MetaReply};
+use topology::{MetaCommand, MetaReply, UserChanges};
 
 use crate::api::answer::{Pending, ProposeError};
 use crate::api::bus::Bus;
@@ -20,6 +21,7 @@ use crate::api::settings::Settings;
 use crate::api::shards::{ReplicaCount, Shards};
 use crate::api::status::NodeStatus;
 use crate::api::subscription::Subscription;
+use crate::api::users::KnownUsers;
 use crate::node::running::Running;
 use crate::node::world::World;
 use crate::requests::replica_acks;
@@ -29,6 +31,7 @@ mod early_requests;
 pub(crate) mod forming;
 mod host;
 pub(crate) mod inner;
+mod leases;
 mod refill;
 mod replace;
 pub(crate) mod running;
@@ -36,6 +39,7 @@ mod settings;
 mod supervisor;
 mod unlisted;
 mod upgrade;
+mod users;
 mod volume;
 pub(crate) mod world;
 
@@ -145,6 +149,27 @@ impl Node {
         upgrade::finish(&self.0, self.0.context.options.request_timeout).await
     }
 
+    /// The cluster's users, as far as this node knows them.
+    pub fn users(&self) -> &KnownUsers {
+        &self.0.users
+    }
+
+    /// Changes users, and returns once no node serves clients by the old ones. Returns false, and
+    /// changes nothing, if their revision is no longer `based_on`.
+    ///
+    /// # Errors
+    /// The change was refused, or its outcome is unknown.
+    pub async fn change_users(
+        &self,
+        based_on: u64,
+        changes: UserChanges,
+    ) -> Result<bool, ProposeError> {
+        self.check_format(format::USERS)?;
+
+        // Boxed: the type of this future is too deep for the compiler in callers.
+        users::change(&self.0, based_on, changes).boxed().await
+    }
+
     /// Bytes that this node's shards hold in memory because they aren't in the store yet.
     pub fn dirty_bytes(&self) -> usize {
         self.0.running().map_or(0, Running::dirty_bytes)
@@ -182,6 +207,7 @@ fn begin(node: &Arc<Inner>) {
         node.spawn(refill::run(node.clone()));
     }
     node.spawn(supervisor::run(node.clone()));
+    node.spawn(users::run(node.clone()));
     if !node.is_open() {
         node.spawn(inner::expire_early_requests(node.clone()));
     }

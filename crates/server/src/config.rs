@@ -130,10 +130,11 @@ pub enum Reads {
 }
 
 /// The program's log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Log {
     pub level: Level,
     pub json: bool,
+    pub audit_file: Option<PathBuf>,
 }
 
 /// The least severe messages that are written.
@@ -251,7 +252,7 @@ impl Node {
                 _ => Reads::Quorum,
             },
             security: security::read(document, id, &listen, base)?,
-            log: log(&document.section(&keys::LOG)?)?,
+            log: log(&document.section(&keys::LOG)?, base)?,
         })
     }
 }
@@ -367,14 +368,15 @@ fn journal(section: &Section<'_>) -> Result<Journal, ConfigError> {
     })
 }
 
-fn log(section: &Section<'_>) -> Result<Log, ConfigError> {
+fn log(section: &Section<'_>, base: &Path) -> Result<Log, ConfigError> {
     let level = match section.get("level")?.choice()? {
         "error" => Level::Error,
         "warn" => Level::Warn,
         "debug" => Level::Debug,
         _ => Level::Info,
     };
-    Ok(Log { level, json: section.get("format")?.choice()? == "json" })
+    let audit_file = section.given("audit_file").map(|found| found.path(base)).transpose()?;
+    Ok(Log { level, audit_file, json: section.get("format")?.choice()? == "json" })
 }
 
 fn bytes_if_given(section: &Section<'_>, key: &str) -> Result<Option<u64>, ConfigError> {

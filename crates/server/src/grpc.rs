@@ -22,6 +22,7 @@ mod range;
 mod remove;
 mod streams;
 mod tonic_errors;
+mod users;
 
 #[cfg(test)]
 mod fuzz;
@@ -30,14 +31,14 @@ mod tests;
 
 use std::sync::Arc;
 
-use axum::middleware::from_fn;
+use axum::middleware::{from_fn, from_fn_with_state};
 use futures::StreamExt;
 use raft::Shards;
 use rpc::v1;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
-use tonic::service::interceptor::{InterceptedService, InterceptorLayer};
+use tonic::service::interceptor::InterceptorLayer;
 use tonic::transport::Server;
 
 use cluster::ClusterService;
@@ -101,18 +102,20 @@ fn routes(
     let groups = v1::groups_server::GroupsServer::new(groups)
         .max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES)
         .max_encoding_message_size(usize::MAX);
-    let cluster = ClusterService::new(Arc::clone(&shards), members, stopping.clone());
+    let cluster = ClusterService::new(Arc::clone(&shards), members, options, stopping.clone());
     let cluster = v1::cluster_server::ClusterServer::new(cluster)
         .max_decoding_message_size(message_bytes_max);
     let health = health::service(shards, stopping);
-    let auth = auth::Auth::new(options.password.clone());
-    let routes = Routes::new(InterceptedService::new(streams, auth.clone()))
-        .add_service(InterceptedService::new(groups, auth.clone()))
-        .add_service(InterceptedService::new(cluster, auth.clone()))
-        .add_service(InterceptedService::new(reflection()?.build_v1()?, auth.clone()))
-        .add_service(InterceptedService::new(reflection()?.build_v1alpha()?, auth))
+    let routes = Routes::new(streams)
+        .add_service(groups)
+        .add_service(cluster)
+        .add_service(reflection()?.build_v1()?)
+        .add_service(reflection()?.build_v1alpha()?)
         .add_service(health);
-    let router = routes.into_axum_router().layer(from_fn(tonic_errors::translate));
+    let router = routes
+        .into_axum_router()
+        .layer(from_fn_with_state(Arc::clone(&options.access), auth::admit))
+        .layer(from_fn(tonic_errors::translate));
     Ok(Routes::from(router))
 }
 

@@ -9,10 +9,12 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::State;
-use axum::http::{StatusCode, header};
+use axum::extract::connect_info::Connected;
+use axum::extract::{ConnectInfo, State};
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use axum::serve::IncomingStream;
 use base::Clock;
 use raft::{NodeStatus, Shards};
 use tls::{Policy, Protocol};
@@ -21,6 +23,9 @@ use tokio::runtime::Builder;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
+use crate::access::Access;
+use crate::access::caller::{Caller, Rejection};
+use crate::config;
 use crate::descriptors::{ConnectionKind, leaves_reserve};
 use crate::failure::Failure;
 use crate::metrics::{self, Groups, MeteredShards};
@@ -31,18 +36,29 @@ const GROUPS_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a client of a port with a certificate may take for its first byte and the handshake.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 
+const OPENING: (StatusCode, &str) =
+    (StatusCode::SERVICE_UNAVAILABLE, "opening the data directory\n");
+
 /// The sources of the pages.
 #[derive(Clone)]
 pub(crate) struct Pages {
     /// Empty until the node has opened its data.
     shards: Arc<OnceLock<Arc<dyn Shards>>>,
     groups: Arc<Groups>,
+    pub(crate) access: Arc<Access>,
+    /// Whether `/metrics` needs no password as long as the cluster has no users. Monitoring that was
+    /// set up with only a password file relies on this.
+    is_trusted: bool,
     clock: Arc<dyn Clock>,
 }
 
 impl Pages {
-    pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
-        Self { shards: Arc::default(), groups: Arc::default(), clock }
+    pub(crate) fn new(config: &config::Node, clock: Arc<dyn Clock>) -> Self {
+        let security = &config.security;
+        let is_trusted = (security.insecure || config.listen.http.ip().is_loopback())
+            && !security.clients.policy.is_required();
+        let access = Arc::new(Access::new(security.password.clone(), Arc::clone(&clock)));
+        Self { access, is_trusted, shards: Arc::default(), groups: Arc::default(), clock }
     }
 
     /// Sets the shards once the node has opened its data.
@@ -108,7 +124,11 @@ async fn serve(
 ) -> std::io::Result<()> {
     let listener =
         Listener { listener: TcpListener::from_std(listener)?, tls, handshakes: JoinSet::new() };
-    let served = axum::serve(listener, router(pages.clone())).into_future();
+    let served = axum::serve(
+        listener,
+        router(pages.clone()).into_make_service_with_connect_info::<Client>(),
+    )
+    .into_future();
     tokio::select! {
         served = served => served,
         () = watch_groups(pages) => Ok(()),
@@ -166,7 +186,7 @@ fn router(pages: Pages) -> Router {
 
 async fn ready(State(pages): State<Pages>) -> Response {
     match pages.status().await {
-        None => (StatusCode::SERVICE_UNAVAILABLE, "opening the data directory\n").into_response(),
+        None => OPENING.into_response(),
         Some(status) if status.ready => "ready\n".into_response(),
         Some(status) => {
             (StatusCode::SERVICE_UNAVAILABLE, format!("{}\n", not_ready_reason(&status)))
@@ -194,7 +214,47 @@ fn not_ready_reason(status: &NodeStatus) -> String {
     }
 }
 
-async fn show_metrics(State(pages): State<Pages>) -> Response {
+/// The address of a request's client.
+#[derive(Clone)]
+struct Client(SocketAddr);
+
+impl Connected<IncomingStream<'_, Listener>> for Client {
+    fn connect_info(stream: IncomingStream<'_, Listener>) -> Self {
+        Self(*stream.remote_addr())
+    }
+}
+
+/// The reply to a client that may not read the metrics. They need the permission for INFO. The last
+/// known users count, because metrics matter most when the node is cut off.
+fn rejection(pages: &Pages, from: SocketAddr, headers: &HeaderMap) -> Option<Response> {
+    if pages.is_trusted && pages.access.revision() == 0 {
+        return None;
+    }
+    if pages.shards.get().is_none() {
+        return Some(OPENING.into_response());
+    }
+    let header = headers.get(header::AUTHORIZATION).map(|value| value.as_bytes());
+    let caller = Caller::authenticate(&pages.access, header, from.to_string(), "http");
+    let info = acl::Command::named("info").expect("INFO is a command");
+    Some(match caller.and_then(|caller| caller.check(info, [])).err()? {
+        Rejection::Denied(why) => (StatusCode::FORBIDDEN, why + "\n").into_response(),
+        Rejection::NoPassword | Rejection::WrongPassword => (
+            StatusCode::UNAUTHORIZED,
+            [(header::WWW_AUTHENTICATE, "Basic realm=\"weir\"")],
+            "send a valid user and password\n",
+        )
+            .into_response(),
+    })
+}
+
+async fn show_metrics(
+    State(pages): State<Pages>,
+    ConnectInfo(Client(from)): ConnectInfo<Client>,
+    headers: HeaderMap,
+) -> Response {
+    if let Some(rejection) = rejection(&pages, from, &headers) {
+        return rejection;
+    }
     let text = metrics::render(pages.status().await.as_ref(), &pages.groups);
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], text).into_response()
 }

@@ -3,6 +3,7 @@
 //! It sees the replicated shards only as a `raft::Shards`, and knows neither sled nor openraft.
 //! Arguments and the environment are passed in by the caller.
 
+pub mod access;
 pub mod config;
 mod descriptors;
 pub mod failure;

@@ -1,11 +1,16 @@
 //! The program's log: lines on stderr, as text or JSON. Only the level debug has lines per request.
 
+use std::fs::File;
+use std::path::Path;
+
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, fmt};
 
+use crate::access::audit;
 use crate::config::{Level, Log};
+use crate::failure::Failure;
 
 /// The library whose lines appear at level debug only.
 const LIBRARY: &str = "openraft";
@@ -14,7 +19,18 @@ const LIBRARY: &str = "openraft";
 const OWN: [&str; 5] = ["journal", "raft", "server", "store", "weir"];
 
 /// Starts logging. Later calls have no effect.
-pub fn start(log: Log) {
+///
+/// # Errors
+/// The file of the audit log cannot be opened.
+pub fn start(log: &Log) -> Result<(), Failure> {
+    let audit_file = log.audit_file.as_deref().map(open).transpose()?.map(|file| {
+        fmt::layer()
+            .json()
+            .flatten_event(true)
+            .with_writer(file)
+            .with_filter(Targets::new().with_target(audit::TARGET, LevelFilter::INFO))
+    });
+    let registry = tracing_subscriber::registry().with(audit_file);
     let level = match log.level {
         Level::Error => LevelFilter::ERROR,
         Level::Warn => LevelFilter::WARN,
@@ -26,15 +42,23 @@ pub fn start(log: Log) {
     let targets = Targets::new()
         .with_default(level.min(LevelFilter::INFO))
         .with_targets(OWN.map(|name| (name, level)))
-        .with_target(LIBRARY, library);
+        .with_target(LIBRARY, library)
+        .with_target(audit::TARGET, LevelFilter::INFO);
     let lines = fmt::layer().with_writer(std::io::stderr);
     let started = if log.json {
         let lines = lines.json().with_filter(targets);
-        tracing_subscriber::registry().with(lines).try_init()
+        registry.with(lines).try_init()
     } else {
         let colors = std::io::IsTerminal::is_terminal(&std::io::stderr());
         let lines = lines.with_target(false).with_ansi(colors).with_filter(targets);
-        tracing_subscriber::registry().with(lines).try_init()
+        registry.with(lines).try_init()
     };
     drop(started);
+    Ok(())
+}
+
+fn open(path: &Path) -> Result<File, Failure> {
+    File::options().append(true).create(true).open(path).map_err(|error| {
+        Failure::Machine(format!("log.audit_file: cannot open {}: {error}", path.display()))
+    })
 }

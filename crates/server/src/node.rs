@@ -17,6 +17,7 @@ use raft::GrpcLink;
 use raft::Shards;
 use tokio::runtime::{Builder, Runtime};
 
+use crate::access::Access;
 use crate::config::{Config, Listen, Outside};
 use crate::descriptors;
 use crate::failure::Failure;
@@ -48,9 +49,9 @@ pub struct World {
 /// Runs a node until SIGTERM, SIGINT, a client's SHUTDOWN or a failure.
 pub fn run(config: &Config, world: &World) -> Result<(), Failure> {
     let listeners = Listeners::bind(&config.node.listen)?;
-    warn_without_password(config);
+
     descriptors::raise(config.node.limits.connections_max);
-    let pages = Pages::new(Arc::clone(&world.clock));
+    let pages = Pages::new(&config.node, Arc::clone(&world.clock));
     let http = http::Server::start(
         listeners.http,
         config.node.security.clients.policy.clone(),
@@ -109,6 +110,8 @@ async fn serve(
         }
     };
     node.end_on_panic();
+    pages.access.attach(Arc::clone(&node));
+    warn_without_password(config, &pages.access);
     pages.open(Arc::<raft::Node>::clone(&node));
     let _watchdog = Watchdog::start().map_err(|error| cannot("start a thread", &error))?;
     let mut client_ports = ClientPorts::open(config, world, &node, pages, listeners)?;
@@ -222,8 +225,8 @@ fn runtime() -> Result<Runtime, Failure> {
     built.map_err(|error| cannot("start a runtime", &error))
 }
 
-fn warn_without_password(config: &Config) {
-    if config.node.security.password.is_none() {
+fn warn_without_password(config: &Config, access: &Access) {
+    if access.anonymous().is_some_and(|login| login.user.may_do_everything()) {
         let who = if config.node.security.insecure {
             "everyone who can reach the listeners"
         } else {

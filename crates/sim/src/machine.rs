@@ -102,7 +102,7 @@ impl Machine {
         let options = resp::Options {
             mode: PortMode::Standalone,
             node: self.id,
-            password: None,
+            access: Arc::default(),
             tls: Default::default(),
             entry_bytes_max: 1 << 20,
             connections_max: 1_000,
@@ -114,7 +114,7 @@ impl Machine {
         let options = grpc::Options {
             entry_bytes_max: 1 << 20,
             connections_max: 1_000,
-            password: None,
+            access: Arc::default(),
             tls: Default::default(),
         };
         let grpc = StreamsService::new(shards, &options, stop.clone());

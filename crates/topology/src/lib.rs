@@ -6,7 +6,9 @@
 
 mod map;
 pub mod meta;
+mod users;
 
 pub use base::{SLOTS_COUNT, SlotId, slot_of};
 pub use map::{SHARDS_MAX, ShardMap};
 pub use meta::{Addresses, ClusterSettings, Meta, MetaCommand, MetaReply, NodeState};
+pub use users::{StoredUser, UserChanges, Users};

@@ -1,33 +1,18 @@
 //! The meta group's state: the nodes and their addresses, running replacements, the number of shards
 //! and the cluster's settings. A small deterministic state machine with its own encoding. A setting is
 //! a name and a number here; the Raft crate gives it a meaning.
-//!
-//! ```text
-//! state    1 or 2, shards u16, next node u64, count u32, nodes by id: id u64, state, addresses
-//!          in 2, if there are settings: revision u64, count u32, settings by name: text, u64
-//! node     1 active | 2 joining, replaces u64 | 3 leaving, replaced by u64 | 4 gone
-//! command  1, tag: 1 form, shards u16, count u32, each: id u64, addresses
-//!                  2 replace, lost u64, addresses · 3 replaced, lost u64
-//!                  4 configure, count u32, each: text, u64
-//! reply    1, tag: 1 done · 2 node, id u64 · 3 refused, text · 4 configured, revision u64
-//! ```
-//!
-//! Addresses are the texts peer, resp, resp_cluster and grpc. A text is its length as u32 and its
-//! bytes. Numbers are little-endian.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use base::NodeId;
 use base::planted::{Bug, is_planted};
 use base::sum::crc32c;
 
 use crate::map::ShardMap;
+use crate::users::{UserChanges, Users};
 
 mod encoding;
-
-use encoding::{
-    Writer, finish, open, open_state, read_addresses, read_node_state, read_settings, read_text,
-};
 
 /// The addresses under which a node is reached.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -75,6 +60,7 @@ pub struct Meta {
     node_next: u64,
     nodes: BTreeMap<NodeId, Node>,
     settings: ClusterSettings,
+    users: Arc<Users>,
 }
 
 /// The settings that apply to all shards.
@@ -102,6 +88,8 @@ pub enum MetaCommand {
     Replaced { lost: NodeId },
     /// Changes these settings and leaves the others as they are.
     Configure { values: BTreeMap<String, u64> },
+    /// Changes users, if their revision is still `based_on`.
+    ChangeUsers { based_on: u64, changes: UserChanges },
 }
 
 /// The reply to a change.
@@ -114,6 +102,8 @@ pub enum MetaReply {
     Refused(String),
     /// The revision of the settings.
     Configured(u64),
+    /// Nothing was done: the state on which the command is based has changed.
+    Outdated,
 }
 
 /// The bytes do not decode; the field names what they should have been.
@@ -142,6 +132,11 @@ impl Meta {
         &self.settings
     }
 
+    /// The users.
+    pub fn users(&self) -> &Arc<Users> {
+        &self.users
+    }
+
     /// The running replacements: the lost node and its successor.
     pub fn replacements(&self) -> impl Iterator<Item = (NodeId, NodeId)> + '_ {
         self.nodes.iter().filter_map(|(lost, node)| match node.state {
@@ -157,7 +152,22 @@ impl Meta {
             MetaCommand::Replace { lost, addresses } => self.replace(lost, addresses),
             MetaCommand::Replaced { lost } => self.replaced(lost),
             MetaCommand::Configure { values } => self.settings.change(values),
+            MetaCommand::ChangeUsers { based_on, changes } => self.change_users(based_on, changes),
         }
+    }
+
+    fn change_users(&mut self, based_on: u64, changes: UserChanges) -> MetaReply {
+        if self.users.has(&changes) {
+            return MetaReply::Done;
+        }
+        if based_on != self.users.revision {
+            return MetaReply::Outdated;
+        }
+        let Some(users) = self.users.changed(changes) else {
+            return MetaReply::Refused("there is no room for more users or rules".into());
+        };
+        self.users = Arc::new(users);
+        MetaReply::Done
     }
 
     fn form(&mut self, shards: u16, nodes: BTreeMap<NodeId, Addresses>) -> MetaReply {
@@ -243,46 +253,6 @@ impl Meta {
         }
     }
 
-    /// Encodes the state.
-    pub fn encode(&self) -> Vec<u8> {
-        let ClusterSettings { revision, values } = &self.settings;
-        let mut out = if *revision > 0 { Writer::with_settings() } else { Writer::default() };
-        out.u16(self.shards);
-        out.u64(self.node_next);
-        out.count(self.nodes.len());
-        for (id, node) in &self.nodes {
-            out.u64(id.0);
-            out.state(node.state);
-            out.addresses(&node.addresses);
-        }
-        if *revision > 0 {
-            out.u64(*revision);
-            out.settings(values);
-        }
-        out.0
-    }
-
-    /// Decodes the result of [`Meta::encode`].
-    ///
-    /// # Errors
-    /// The bytes are anything else.
-    pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
-        let (mut from, has_settings) = open_state(bytes)?;
-        let (shards, node_next) = (from.u16()?, from.u64()?);
-        let mut meta = Self { shards, node_next, ..Self::default() };
-        for _ in 0..from.u32()? {
-            let id = NodeId(from.u64()?);
-            let state = read_node_state(&mut from)?;
-            meta.nodes.insert(id, Node { addresses: read_addresses(&mut from)?, state });
-        }
-        if has_settings {
-            let (revision, values) = (from.u64()?, read_settings(&mut from)?);
-            meta.settings = ClusterSettings { revision, values };
-        }
-        finish(&from)?;
-        Ok(meta)
-    }
-
     /// A hash that is equal on all replicas which applied the same commands.
     pub fn hash(&self) -> u64 {
         let bytes = self.encode();
@@ -303,102 +273,6 @@ impl ClusterSettings {
         self.values.extend(values);
         self.revision += u64::from(self.values != before);
         MetaReply::Configured(self.revision)
-    }
-}
-
-impl MetaCommand {
-    /// Encodes the command.
-    pub fn encode(&self) -> Vec<u8> {
-        let mut out = Writer::default();
-        match self {
-            Self::Form { shards, nodes } => {
-                out.u8(1);
-                out.u16(*shards);
-                out.count(nodes.len());
-                for (id, addresses) in nodes {
-                    out.u64(id.0);
-                    out.addresses(addresses);
-                }
-            }
-            Self::Replace { lost, addresses } => {
-                out.u8(2);
-                out.u64(lost.0);
-                out.addresses(addresses);
-            }
-            Self::Replaced { lost } => {
-                out.u8(3);
-                out.u64(lost.0);
-            }
-            Self::Configure { values } => {
-                out.u8(4);
-                out.settings(values);
-            }
-        }
-        out.0
-    }
-
-    /// Decodes the result of [`MetaCommand::encode`].
-    ///
-    /// # Errors
-    /// The bytes are anything else.
-    pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
-        let mut from = open(bytes, "a command")?;
-        let command = match from.u8()? {
-            1 => {
-                let shards = from.u16()?;
-                let mut nodes = BTreeMap::new();
-                for _ in 0..from.u32()? {
-                    nodes.insert(NodeId(from.u64()?), read_addresses(&mut from)?);
-                }
-                Self::Form { shards, nodes }
-            }
-            2 => Self::Replace { lost: NodeId(from.u64()?), addresses: read_addresses(&mut from)? },
-            3 => Self::Replaced { lost: NodeId(from.u64()?) },
-            4 => Self::Configure { values: read_settings(&mut from)? },
-            _ => return Err(from.end_error()),
-        };
-        finish(&from)?;
-        Ok(command)
-    }
-}
-
-impl MetaReply {
-    /// Encodes the reply.
-    pub fn encode(&self) -> Vec<u8> {
-        let mut out = Writer::default();
-        match self {
-            Self::Done => out.u8(1),
-            Self::Node(id) => {
-                out.u8(2);
-                out.u64(id.0);
-            }
-            Self::Refused(why) => {
-                out.u8(3);
-                out.text(why);
-            }
-            Self::Configured(revision) => {
-                out.u8(4);
-                out.u64(*revision);
-            }
-        }
-        out.0
-    }
-
-    /// Decodes the result of [`MetaReply::encode`].
-    ///
-    /// # Errors
-    /// The bytes are anything else.
-    pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
-        let mut from = open(bytes, "a reply")?;
-        let reply = match from.u8()? {
-            1 => Self::Done,
-            2 => Self::Node(NodeId(from.u64()?)),
-            3 => Self::Refused(read_text(&mut from)?),
-            4 => Self::Configured(from.u64()?),
-            _ => return Err(from.end_error()),
-        };
-        finish(&from)?;
-        Ok(reply)
     }
 }
 

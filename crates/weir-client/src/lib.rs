@@ -42,6 +42,7 @@ mod streams;
 mod tail;
 #[cfg(test)]
 mod tests;
+mod users;
 mod worker;
 
 pub use cluster::{Lag, Node, NodeStatus, Progress, Replacement, Shard};
@@ -56,4 +57,5 @@ pub use id::{EntryId, EntryIdError};
 pub use policy::{Policy, Position};
 pub use range::Range;
 pub use streams::{Retention, StreamStatus};
+pub use users::User;
 pub use worker::Worker;

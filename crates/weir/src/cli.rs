@@ -5,6 +5,7 @@ pub(crate) mod group;
 mod login;
 pub(crate) mod setup;
 pub(crate) mod stream;
+pub(crate) mod user;
 pub(crate) mod values;
 
 use std::path::PathBuf;
@@ -49,6 +50,9 @@ pub(crate) enum Command {
     /// List consumer groups, set their policies, inspect and retry their entries.
     #[command(subcommand)]
     Group(group::Command),
+    /// Add, list and remove users.
+    #[command(subcommand)]
+    User(user::Command),
     /// Change the members of a cluster.
     Node(Node),
     Upgrade(Upgrade),

@@ -20,6 +20,7 @@ mod server;
 mod status;
 mod stream;
 mod upgrade;
+mod user;
 mod verify;
 
 use crate::cli::{Command, NodeCommand, UpgradeCommand};
@@ -38,6 +39,7 @@ pub(crate) fn run(command: Command) -> Result<(), Failed> {
         Command::Read(args) => read::run(&args),
         Command::Stream(command) => stream::run(&command),
         Command::Group(command) => group::run(&command),
+        Command::User(command) => user::run(&command),
         Command::Node(args) => match args.command {
             NodeCommand::Replace(args) => node_replace::run(&args),
         },

@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use base::{Entropy, OsEntropy};
 use tls::{Connector, KeyedCertificate};
 use weir_client::Builder;
 
@@ -57,7 +56,7 @@ fn read_pem(path: &Path) -> Result<Vec<u8>, Failed> {
 
 /// A password of 256 random bits.
 pub(crate) fn new_password() -> String {
-    (0..4).map(|_| format!("{:016x}", OsEntropy.next_u64())).collect()
+    base::random_hex(64)
 }
 
 /// Reads the password from the first line of a file. Nodes accept every line of theirs, so both can

@@ -117,7 +117,7 @@ impl Node {
     }
 
     /// `HOST:PORT` that other nodes connect to.
-    pub(super) fn peer(&self) -> String {
+    pub fn peer(&self) -> String {
         self.seat.dialled.clone().unwrap_or_else(|| self.address(PEER))
     }
 

@@ -9,6 +9,7 @@
 //! | 2 | a batch marks where a gateway's sequence numbers were answered without a log entry |
 //! | 3 | policies of groups, retention of streams, `IFLAST` |
 //! | 4 | strings; deliveries with tokens, lists of streams and groups, redrive of a range |
+//! | 5 | users; nodes that are added, drained and removed, shards on some of the nodes; restore |
 //!
 //! The version is never lowered, because entries in the newer format stay in the log.
 
@@ -26,7 +27,7 @@ use topology::{Meta, MetaCommand};
 pub const FIRST: u32 = 1;
 
 /// The newest format that this program supports.
-pub const KNOWN: u32 = 4;
+pub const KNOWN: u32 = 5;
 
 /// From this format on, a batch may skip sequence numbers, so group reads that find nothing need no
 /// log entry.
@@ -40,6 +41,9 @@ pub const STRINGS: u32 = 4;
 
 /// From this format on, deliveries can have tokens, and streams and groups can be listed in pages.
 pub const TOKENS: u32 = 4;
+
+/// From this format on, the meta group stores users.
+pub const USERS: u32 = 5;
 
 /// The format that a command needs.
 pub(crate) fn of_command(command: &Command) -> u32 {

@@ -26,13 +26,7 @@ pub(crate) async fn serve(group: Group, transfers: Arc<Transfers>, call: Incomin
         Method::SnapshotBegin => transfers.begin(&group, from, &head),
         Method::SnapshotChunk => transfers.accept(group.shard, from, &content).await,
         Method::SnapshotEnd => transfers.finish(&group, from, &head).await,
-        Method::ReplicaAcks
-        | Method::Run
-        | Method::Read
-        | Method::Waits
-        | Method::Form
-        | Method::Refill
-        | Method::Meta => Err("not a Raft call".into()),
+        _ => Err("not a Raft call".into()),
     };
     responder.send_result(result);
 }

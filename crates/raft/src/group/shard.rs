@@ -148,6 +148,19 @@ impl Group {
         self.raft.server_metrics().borrow_watched().state == ServerState::Leader
     }
 
+    /// The current term, if this node leads in it.
+    pub(crate) fn leading_term(&self) -> Option<u64> {
+        let server = self.raft.server_metrics();
+        let server = server.borrow_watched();
+        (server.state == ServerState::Leader).then_some(server.vote.leader_id.term)
+    }
+
+    /// Waits until this replica no longer takes `leader` for the leader.
+    pub(crate) async fn leader_other_than(&self, leader: NodeId) {
+        let mut server = self.raft.server_metrics();
+        while self.leader() == Some(leader) && server.changed().await.is_ok() {}
+    }
+
     /// The error that ended the group, if it has ended. A panic leaves no other trace.
     pub(crate) async fn ended(&self) -> Option<Ended<TypeConfig>> {
         let mut metrics = self.raft.metrics();

@@ -81,6 +81,11 @@ impl EarlyRequests {
     /// Refuses all requests, because the node is about to stop. None of them has taken effect.
     pub(crate) fn close(&self) {
         self.waiting.lock().closed = true;
+        self.refuse_all();
+    }
+
+    /// Refuses the requests that wait now.
+    pub(super) fn refuse_all(&self) {
         self.take().into_iter().for_each(|early| refuse(early.request, ProposeError::Expired));
     }
 

@@ -257,6 +257,9 @@ async fn probe_peers(node: &Arc<Inner>) -> Result<String, Failure> {
 fn join(node: &Inner, cluster: ClusterId) -> Result<(), Failure> {
     let (disk, dir) = (&*node.context.world.disk, &node.context.options.data_dir);
     save_witness(disk, dir, &Witness::default())?;
+    // Requests that wait were accepted without the cluster's users.
+    node.users.doubt();
+    node.early_requests.refuse_all();
     node.set_identity(first_identity(node, cluster, Forming::Formed))
 }
 

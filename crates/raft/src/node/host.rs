@@ -11,8 +11,8 @@ use super::inner::Inner;
 use crate::api::notice::Notice;
 use crate::group::serve::serve;
 use crate::group::shard::Group;
+use crate::node::users;
 use crate::requests::gateway::codec::{decode_queries, encode_outcome};
-use crate::requests::meta;
 use crate::requests::queued::{QueuedRun, ReadRequest, RequestError, RunOutcome};
 use crate::requests::replica_acks;
 use crate::requests::shard::Shard;
@@ -30,7 +30,10 @@ impl Host for Inner {
             Method::Read => self.read(call),
             Method::Waits => self.wait(call),
             Method::Refill => self.refill(call),
-            Method::Meta => self.propose_change(call),
+            Method::Meta | Method::UsersLease => self.call_meta(call),
+            Method::UsersChanged => {
+                call.responder.send_result(users::receive(&self, &call.content.head))
+            }
             Method::ReplicaAcks => self.count_acks(call),
             _ => self.call_group(call),
         }
@@ -101,15 +104,13 @@ impl Inner {
         }
     }
 
-    /// Proposes a change of the cluster that another node has forwarded.
-    fn propose_change(&self, call: IncomingCall) {
-        let Some(group) = self.group(ShardId::META) else {
-            return call.responder.refuse("the meta group doesn't run here");
-        };
-        let router = self.context.router.clone();
+    /// Answers a call to the meta group's leader, on a task of its own.
+    fn call_meta(self: Arc<Self>, call: IncomingCall) {
         crate::runtime::spawn(async move {
-            let head = call.content.head;
-            call.responder.send_result(meta::propose_here(&router, &group, head).await);
+            call.responder.send_result(match call.method {
+                Method::UsersLease => users::grant(&self, call.from, &call.content.head).await,
+                _ => users::propose_here(&self, call.content.head).await,
+            });
         });
     }
 

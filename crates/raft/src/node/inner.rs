@@ -17,12 +17,14 @@ use crate::api::answer::ProposeError;
 use crate::api::failure::Failure;
 use crate::api::options::Options;
 use crate::api::status::{NodeStatus, PeerStatus, ShardStatus, reaches_majority};
+use crate::api::users::KnownUsers;
 use crate::group::refills::Refills;
 use crate::group::sessions::Sessions;
 use crate::group::shard::Group;
 use crate::group::snapshot_receive::Transfers;
 use crate::node::context::{Context, pending_bytes_max};
 use crate::node::early_requests::{Destination, EarlyRequests};
+use crate::node::leases::Leases;
 use crate::node::running::Running;
 use crate::node::world::World;
 
@@ -35,6 +37,8 @@ pub(crate) struct Inner {
     pub(crate) refills: Arc<Refills>,
     /// Whether another node has reported that its cluster is formed.
     pub(crate) formed_elsewhere: AtomicBool,
+    pub(super) users: KnownUsers,
+    pub(super) leases: Mutex<Leases>,
     running: OnceLock<Running>,
     tasks: Mutex<Vec<JoinHandle<()>>>,
 }
@@ -50,6 +54,8 @@ impl Inner {
             transfers: Arc::default(),
             refills: Arc::default(),
             formed_elsewhere: AtomicBool::new(false),
+            users: KnownUsers::default(),
+            leases: Mutex::default(),
             running: OnceLock::new(),
             tasks: Mutex::default(),
             context,
@@ -58,6 +64,10 @@ impl Inner {
             let running = Running::start(&inner.context, &witness, true).await;
             let running = running.map_err(|failure| inner.context.with_data_dir(failure))?;
             inner.check_map(&running)?;
+            inner.users.learn(Arc::clone(running.meta().unwrap_or_default().users()));
+            if inner.context.is_formed() {
+                inner.users.doubt();
+            }
             inner.set_running(running);
         }
         Ok(inner)
@@ -209,6 +219,7 @@ impl Inner {
             node: self.context.options.node,
             ready: self.context.is_formed()
                 && self.running().is_some_and(Running::is_whole)
+                && self.users.is_current()
                 && shards.iter().all(is_ready)
                 && reaches_majority(&peers),
             peers,

@@ -307,6 +307,7 @@ impl Checkpointer {
         let due = |watched: &Watched| {
             let dirty = watched.replica.dirty();
             dirty.bytes >= self.options.dirty_bytes
+                || watched.replica.is_checkpoint_requested()
                 || dirty.parts >= self.options.dirty_parts
                 || Some(watched.replica.shard()) == oldest
                 || now >= watched.checkpointed_at + self.options.age

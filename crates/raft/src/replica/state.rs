@@ -74,6 +74,8 @@ struct Inner {
     number_next: u64,
     staging_last: u64,
     closed: bool,
+    /// The next checkpoint is due at once.
+    is_requested: bool,
 }
 
 /// A replica's current checkpoint.
@@ -145,6 +147,7 @@ impl Replica {
             number_next: 1,
             staging_last: 0,
             closed: false,
+            is_requested: false,
         };
         let replica = Self {
             shard: setup.shard,
@@ -205,6 +208,15 @@ impl Replica {
     /// written.
     pub(crate) fn has_changes(&self) -> bool {
         self.inner.lock().may_freeze()
+    }
+
+    /// Has the checkpointer save everything that is applied now.
+    pub(crate) fn request_checkpoint(&self) {
+        self.inner.lock().is_requested = true;
+    }
+
+    pub(crate) fn is_checkpoint_requested(&self) -> bool {
+        self.inner.lock().is_requested
     }
 
     /// Stops writing to the store and abandons a checkpoint that is being written, so that another
@@ -299,6 +311,7 @@ impl Replica {
         let applied = inner.applied.filter(|_| inner.may_freeze())?;
         let number = CheckpointNumber(inner.number_next);
         inner.number_next += 1;
+        inner.is_requested = false;
         inner.in_progress = Some(number);
         inner.in_progress_bytes = inner.machine.dirty().bytes;
         let contents = inner.machine.checkpoint();

@@ -19,7 +19,7 @@ use crate::transport::router::Router;
 use crate::transport::router::call::Method;
 
 /// How long the meta group may take to commit a change before it is proposed again.
-const TIMEOUT: Duration = Duration::from_secs(4);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Pause between attempts.
 const RETRY: Duration = Duration::from_millis(50);
@@ -32,28 +32,44 @@ pub(crate) async fn propose(
     command: &MetaCommand,
     deadline: Duration,
 ) -> Result<MetaReply, String> {
+    let here = |command| propose_here(router, group, command);
+    match propose_with(router, group, command, deadline, here).await {
+        None => Err("no majority of the nodes answers: start them first".into()),
+        Some(MetaReply::Refused(why)) => Err(why),
+        Some(reply) => Ok(reply),
+    }
+}
+
+/// As [`propose`], with `here` for the case that this node leads. `None` if the outcome is unknown.
+pub(crate) async fn propose_with<F: Future<Output = Result<Bytes, String>>>(
+    router: &Router,
+    group: &Group,
+    command: &MetaCommand,
+    deadline: Duration,
+    here: impl Fn(Bytes) -> F,
+) -> Option<MetaReply> {
     let bytes = Bytes::from(command.encode());
     let attempts = async {
         loop {
-            match attempt(router, group, bytes.clone()).await {
+            match attempt(router, group, bytes.clone(), &here).await {
                 Ok(reply) => return reply,
                 Err(why) => tracing::debug!(why, "retrying the meta group"),
             }
             tokio::time::sleep(RETRY).await;
         }
     };
-    let late = || MetaReply::Refused("no majority of the nodes answers: start them first".into());
-    let reply = tokio::time::timeout(deadline, attempts).await;
-    match reply.unwrap_or_else(|_| late()) {
-        MetaReply::Refused(why) => Err(why),
-        reply => Ok(reply),
-    }
+    tokio::time::timeout(deadline, attempts).await.ok()
 }
 
-async fn attempt(router: &Router, group: &Group, command: Bytes) -> Result<MetaReply, String> {
+async fn attempt<F: Future<Output = Result<Bytes, String>>>(
+    router: &Router,
+    group: &Group,
+    command: Bytes,
+    here: &impl Fn(Bytes) -> F,
+) -> Result<MetaReply, String> {
     let leader = group.leader().ok_or("no leader is known")?;
     let reply = if leader == NodeId(*group.raft.node_id()) {
-        propose_here(router, group, command).await?
+        here(command).await?
     } else {
         let called = router.call(leader, ShardId::META, Method::Meta, command, TIMEOUT).await;
         called.map_err(|error| error.to_string())?.head

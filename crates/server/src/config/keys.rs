@@ -383,6 +383,13 @@ pub(super) static LOG: SectionSpec = SectionSpec {
             "The least severe messages that are written.",
         ),
         key("format", Choice(&["text", "json"]), Default("text"), "One line a message in both."),
+        key(
+            "audit_file",
+            Path,
+            Computed("only in the log"),
+            "A file to which the audit log is appended as lines of JSON. The program's log has these \
+             lines, too, at every `level`.",
+        ),
     ],
 };
 

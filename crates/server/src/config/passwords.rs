@@ -2,7 +2,6 @@
 //! to all connections at once.
 
 use std::fmt;
-use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 

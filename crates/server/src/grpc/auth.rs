@@ -1,49 +1,241 @@
-//! Authentication of gRPC calls by `authorization: Bearer <password>`. It never logs the header.
+//! Authenticates gRPC calls, and checks them by the rules for the Redis command that does the same.
 
-use tonic::service::Interceptor;
-use tonic::{Code, Request, Status};
+use std::sync::Arc;
 
+use acl::{Object, Permission};
+use axum::extract::{Request, State};
+use axum::middleware::Next;
+use axum::response::Response;
+use bytes::Bytes;
+use streams::command::Command;
+use tonic::transport::server::TcpConnectInfo;
+use tonic::{Code, Status};
+
+use super::deadline::Deadline;
 use super::error::Failure;
-use super::limits::PASSWORD_BYTES_MAX;
-use crate::config::Password;
+use crate::access::caller::{Caller, Rejection};
+use crate::access::{Access, CURRENT_WITHIN, audit};
 
-/// Accepts a call if it carries one of the node's passwords, or if none is set.
-#[derive(Clone, Debug)]
-pub(super) struct Auth(Option<Password>);
+/// The command whose permission each method of `weir.v1` needs. Status is open to every user.
+pub(super) const METHODS: &[(&str, &str)] = &[
+    ("Streams/Append", "xadd"),
+    ("Streams/AppendMany", "xadd"),
+    ("Streams/Range", "xrange"),
+    ("Streams/Tail", "xread"),
+    ("Streams/Describe", "xinfo|stream"),
+    ("Streams/ListStreams", "scan"),
+    ("Streams/SetRetention", "xcfgset"),
+    ("Streams/TrimStream", "xtrim"),
+    ("Streams/DeleteEntries", "xdel"),
+    ("Streams/DeleteStream", "del"),
+    ("Groups/Fetch", "xreadgroup"),
+    ("Groups/Consume", "xreadgroup"),
+    ("Groups/Settle", "xack"),
+    ("Groups/ListPending", "xpending"),
+    ("Groups/Requeue", "xnack"),
+    ("Groups/Redrive", "xgroup|redrive"),
+    ("Groups/CreateGroup", "xgroup|create"),
+    ("Groups/UpdateGroup", "xgroup|setpolicy"),
+    ("Groups/GetGroup", "xinfo|groups"),
+    ("Groups/ListGroups", "xinfo|groups"),
+    ("Groups/SeekGroup", "xgroup|setid"),
+    ("Groups/DeleteGroup", "xgroup|destroy"),
+    ("Cluster/ReplaceNode", "weir|node"),
+    ("Cluster/FinishUpgrade", "weir|upgrade"),
+    ("Cluster/SetUser", "acl|setuser"),
+    ("Cluster/ListUsers", "acl|list"),
+    ("Cluster/DeleteUser", "acl|deluser"),
+];
 
-impl Auth {
-    pub(super) fn new(password: Option<Password>) -> Self {
-        Self(password)
+/// The caller of a method, and the method's command. A call from inside the process has neither, and
+/// may do everything.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Permit(Option<(Arc<Caller>, &'static acl::Command)>);
+
+/// The layer in front of every service but health. It attaches a [`Permit`] to the call.
+pub(super) async fn admit(
+    State(access): State<Arc<Access>>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    let path = request.uri().path();
+    if path.starts_with("/grpc.health.") {
+        return next.run(request).await;
     }
-
-    fn allows(&self, sent: Option<&[u8]>) -> bool {
-        let Some(password) = &self.0 else { return true };
-        let Some(sent) = sent else { return false };
-        sent.len() <= PASSWORD_BYTES_MAX && password.matches(sent)
-    }
-}
-
-impl Interceptor for Auth {
-    fn call(&mut self, request: Request<()>) -> Result<Request<()>, Status> {
-        let sent =
-            request.metadata().get("authorization").and_then(|value| bearer(value.as_bytes()));
-        if self.allows(sent) {
-            return Ok(request);
-        }
-        let message = match sent {
-            None => {
-                "the call has no password: send the metadata `authorization: Bearer <password>`"
-            }
-            Some(_) => "wrong password",
+    let method = path.strip_prefix("/weir.v1.");
+    let command = METHODS.iter().find(|(name, _)| Some(*name) == method).map(|(_, it)| command(it));
+    let mut admitted = permit(&access, &request, command);
+    if admitted.is_err() && !access.is_current() {
+        let limit = request.extensions().get::<Deadline>().map_or(CURRENT_WITHIN, |it| {
+            CURRENT_WITHIN.min((it.end - tokio::time::Instant::now()) / 2)
+        });
+        admitted = match tokio::time::timeout(limit, access.current()).await {
+            Ok(()) => permit(&access, &request, command),
+            Err(_) => Err(not_current()),
         };
-        Err(Failure::new(Code::Unauthenticated, "UNAUTHENTICATED", message).into())
+    }
+    match admitted {
+        Ok(permit) => {
+            request.extensions_mut().insert(permit);
+            next.run(request).await
+        }
+        Err(failure) => Status::from(failure).into_http(),
     }
 }
 
-/// The password in an `authorization` header. The scheme's name is case-insensitive (RFC 9110,
-/// 11.1).
-fn bearer(value: &[u8]) -> Option<&[u8]> {
-    const SCHEME: &[u8] = b"bearer ";
-    let (scheme, rest) = value.split_at_checked(SCHEME.len())?;
-    scheme.eq_ignore_ascii_case(SCHEME).then_some(rest)
+/// Without a command the last known users count, so that Status can say why a node is cut off.
+fn permit(
+    access: &Arc<Access>,
+    request: &Request,
+    command: Option<&'static acl::Command>,
+) -> Result<Permit, Failure> {
+    let header = request.headers().get("authorization").map(|value| value.as_bytes());
+    let from = request.extensions().get().and_then(TcpConnectInfo::remote_addr);
+    let caller = Caller::authenticate(
+        access,
+        header,
+        from.map(|it| it.to_string()).unwrap_or_default(),
+        "grpc",
+    )?;
+    let permit = Permit(command.map(|command| (Arc::new(caller), command)));
+    permit.check(None, []).map(|()| permit)
+}
+
+fn command(name: &str) -> &'static acl::Command {
+    acl::Command::named(name).expect("the methods name known commands")
+}
+
+fn not_current() -> Failure {
+    Failure::new(
+        Code::Unavailable,
+        "NO_LEADER",
+        "this node cannot confirm the cluster's users; try another node",
+    )
+    .with("outcome", "NONE")
+}
+
+impl Permit {
+    pub(super) fn of<T>(request: &tonic::Request<T>) -> Self {
+        request.extensions().get().cloned().unwrap_or_default()
+    }
+
+    /// Checks the use of objects with a command, by default the method's. A call checks each of its
+    /// steps, because the rules may change while it runs.
+    pub(super) fn check<'a>(
+        &self,
+        other: Option<&str>,
+        objects: impl IntoIterator<Item = Object<'a>>,
+    ) -> Result<(), Failure> {
+        let Some((caller, own)) = &self.0 else { return Ok(()) };
+        if !caller.access.is_current() {
+            return Err(not_current());
+        }
+        Ok(caller.check(other.map_or(*own, command), objects)?)
+    }
+
+    /// Checks keys that are used as the method's command uses them.
+    pub(super) fn check_keys<'a>(
+        &self,
+        keys: impl Iterator<Item = &'a Bytes>,
+    ) -> Result<(), Failure> {
+        let Some((_, own)) = &self.0 else { return Ok(()) };
+        self.check(None, keys.map(|key| Object::Key(key, own.keys)))
+    }
+
+    /// Checks the keys of a command, and what else it changes.
+    pub(super) fn check_command(&self, command: &Command) -> Result<(), Failure> {
+        let written = |key| Object::Key(key, Permission::WRITE);
+        self.check_keys(command.keys())?;
+        match command {
+            Command::Settle { key, .. } => self.check(Some("xack"), [written(key)]),
+            // A group's creator may choose its timing. Dead letters and protection affect streams.
+            Command::GroupEnsure { policy, .. }
+                if policy.dead_letter.is_none() && !policy.protect =>
+            {
+                Ok(())
+            }
+            Command::GroupEnsure { key, policy, .. }
+            | Command::SetPolicy { key, policy: Some(policy), .. } => {
+                let dead = policy.dead_letter.as_ref().map(|dead| written(&dead.key));
+                self.check(Some("xgroup|setpolicy"), dead.into_iter().chain([written(key)]))
+            }
+            Command::RedriveRange(range) => self.check(
+                None,
+                [range
+                    .origin
+                    .as_ref()
+                    .map_or(Object::AllKeys(Permission::WRITE), |(key, _)| written(key))],
+            ),
+            _ => Ok(()),
+        }
+    }
+
+    /// Whether a list may show this key.
+    pub(super) fn sees(&self, key: &[u8]) -> bool {
+        self.0.as_ref().is_none_or(|(caller, _)| caller.sees(Object::Key(key, Permission::ANY)))
+    }
+
+    pub(super) fn audit(&self, action: &str, result: &str) {
+        if let Some((caller, _)) = &self.0 {
+            caller.audit(action, result);
+        }
+    }
+
+    /// Runs an action, with its start and its result in the audit log.
+    pub(super) async fn audited<T>(
+        &self,
+        action: &str,
+        work: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<T, Status> {
+        self.audit(action, audit::STARTED);
+        let result = work.await.map_err(Status::from);
+        self.audit(
+            action,
+            match &result {
+                Ok(_) => audit::OK,
+                // The message may repeat a password.
+                Err(status) if status.code() == Code::InvalidArgument => "invalid",
+                Err(status) => status.message(),
+            },
+        );
+        result
+    }
+}
+
+impl From<Rejection> for Failure {
+    fn from(rejection: Rejection) -> Self {
+        let unauthenticated = |text| Self::new(Code::Unauthenticated, "UNAUTHENTICATED", text);
+        match rejection {
+            Rejection::NoPassword => unauthenticated(
+                "the call has no password: send the metadata `authorization: Bearer <password>`",
+            ),
+            Rejection::WrongPassword => unauthenticated("wrong password"),
+            Rejection::Denied(why) => Self::new(Code::PermissionDenied, "NO_PERMISSION", why),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_method_but_status_needs_the_permission_for_a_command() {
+        let protos =
+            std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../proto/weir/v1")).unwrap();
+        let text: String =
+            protos.map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap()).collect();
+        let (mut service, mut open) = ("", Vec::new());
+        for line in text.lines() {
+            match line.trim().split([' ', '(']).collect::<Vec<_>>()[..] {
+                ["service", name, ..] => service = name,
+                ["rpc", name, ..] => open.push(format!("{service}/{name}")),
+                _ => {}
+            }
+        }
+        open.retain(|method| {
+            !METHODS.iter().any(|(name, it)| name == method && command(it).name == *it)
+        });
+        assert_eq!(open, ["Cluster/Status"]);
+    }
 }

@@ -11,6 +11,7 @@ use streams::query::Query;
 use streams::reply::{Entry, Reply};
 use tokio_util::sync::CancellationToken;
 
+use super::auth::Permit;
 use super::deadline::{Deadline, reply_before};
 use super::error::{Effect, Failure, LazyStatus, propose_failure, refusal_failure};
 use super::limits::RECHECK_INTERVAL;
@@ -23,9 +24,19 @@ pub(super) struct Backend {
     pub(super) shards: Arc<dyn Shards>,
     /// Cancelled when the node begins to stop.
     pub(super) stopping: CancellationToken,
+    pub(super) permit: Permit,
 }
 
 impl Backend {
+    pub(super) fn new(shards: Arc<dyn Shards>, stopping: CancellationToken) -> Self {
+        Self { shards, stopping, permit: Permit::default() }
+    }
+
+    /// The backend of one call, which checks the caller's permissions.
+    pub(super) fn of<T>(&self, request: &tonic::Request<T>) -> Self {
+        Self { permit: Permit::of(request), ..self.clone() }
+    }
+
     /// Runs a query on the shard of its first key.
     pub(super) async fn read(&self, query: Query) -> Answer {
         let shard = self.shard_of(query.keys().next());
@@ -33,6 +44,7 @@ impl Backend {
     }
 
     pub(super) async fn read_at(&self, shard: ShardId, query: Query) -> Answer {
+        self.permit.check_keys(query.keys())?;
         self.answer(shard, Effect::Read, self.shards.read(shard, query).await)
     }
 
@@ -44,10 +56,12 @@ impl Backend {
         deadline: Option<Deadline>,
     ) -> impl Future<Output = Answer> + Send + use<> {
         let shard = self.shard_of(command.keys().next());
-        let (pending, backend) = (self.shards.write(shard, command), self.clone());
+        let pending =
+            self.permit.check_command(&command).map(|()| self.shards.write(shard, command));
+        let backend = self.clone();
         async move {
             let answer =
-                backend.answer(shard, Effect::Write, reply_before(pending, deadline).await);
+                backend.answer(shard, Effect::Write, reply_before(pending?, deadline).await);
             answer.map_err(|failure| failure.at_deadline(deadline))
         }
     }

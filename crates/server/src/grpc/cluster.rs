@@ -4,30 +4,38 @@
 use std::sync::Arc;
 
 use base::NodeId;
-use futures::{Stream, StreamExt};
+use futures::{Stream, StreamExt, TryFutureExt};
 use raft::{PeerStatus, ShardStatus, Shards};
 use rpc::v1;
 use rpc::v1::cluster_server::Cluster;
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Request, Response, Status};
 
+use super::auth::Permit;
 use super::error::Failure;
 use super::members::{Members, Progress, ReplaceError};
+use super::options::Options;
 use super::streams::Responses;
+use super::users;
+use crate::access::{Access, audit};
 
 pub(super) struct ClusterService {
     shards: Arc<dyn Shards>,
     members: Arc<dyn Members>,
+    access: Arc<Access>,
     stopping: CancellationToken,
 }
+
+type Answer<T> = Result<Response<T>, Status>;
 
 impl ClusterService {
     pub(super) fn new(
         shards: Arc<dyn Shards>,
         members: Arc<dyn Members>,
+        options: &Options,
         stopping: CancellationToken,
     ) -> Self {
-        Self { shards, members, stopping }
+        Self { shards, members, access: Arc::clone(&options.access), stopping }
     }
 }
 
@@ -55,12 +63,42 @@ impl Cluster for ClusterService {
 
     async fn finish_upgrade(
         &self,
-        _: Request<v1::FinishUpgradeRequest>,
-    ) -> Result<Response<v1::FinishUpgradeResponse>, Status> {
-        match self.members.finish_upgrade().await {
-            Ok(format) => Ok(Response::new(v1::FinishUpgradeResponse { format })),
-            Err(reason) => Err(Failure::new(Code::FailedPrecondition, "REFUSED", reason).into()),
-        }
+        request: Request<v1::FinishUpgradeRequest>,
+    ) -> Answer<v1::FinishUpgradeResponse> {
+        let finished = self.members.finish_upgrade().map_err(refused);
+        let format = Permit::of(&request).audited("upgrade finish", finished).await?;
+        Ok(Response::new(v1::FinishUpgradeResponse { format }))
+    }
+
+    async fn set_user(&self, request: Request<v1::SetUserRequest>) -> Answer<v1::SetUserResponse> {
+        let user = request.get_ref();
+        let action = format!(
+            "user set {} {}",
+            user.name,
+            audit::words(&user.rules, |_, rule| acl::is_secret(rule))
+        );
+        Permit::of(&request)
+            .audited(&action, users::set(&self.access, &*self.shards, user))
+            .await
+            .map(Response::new)
+    }
+
+    async fn list_users(&self, _: Request<v1::ListUsersRequest>) -> Answer<v1::ListUsersResponse> {
+        Ok(Response::new(users::list(&self.access)))
+    }
+
+    async fn delete_user(
+        &self,
+        request: Request<v1::DeleteUserRequest>,
+    ) -> Answer<v1::DeleteUserResponse> {
+        let name = &request.get_ref().name;
+        Permit::of(&request)
+            .audited(
+                &format!("user delete {name}"),
+                users::delete(&self.access, &*self.shards, name),
+            )
+            .await
+            .map(Response::new)
     }
 
     type ReplaceNodeStream = Responses<v1::ReplaceNodeProgress>;
@@ -69,13 +107,15 @@ impl Cluster for ClusterService {
         &self,
         request: Request<v1::ReplaceNodeRequest>,
     ) -> Result<Response<Self::ReplaceNodeStream>, Status> {
-        let request = request.into_inner();
+        let (permit, request) = (Permit::of(&request), request.into_inner());
         let new = request.new_node.unwrap_or_default();
         if request.old_node_id == 0 || new.id == 0 || new.peer.is_empty() {
             let message = "the request needs `old_node_id`, and `id` and `peer` of `new_node`";
             return Err(Failure::invalid("INCOMPLETE", message).into());
         }
         let id = NodeId(new.id);
+        let action = format!("node replace {} by {id} at {}", request.old_node_id, new.peer);
+        permit.audit(&action, audit::STARTED);
         let new = raft::Member {
             resp: new.resp,
             resp_cluster: new.resp_cluster,
@@ -84,6 +124,11 @@ impl Cluster for ClusterService {
         };
         let stopping = self.stopping.clone();
         let steps = self.members.replace(NodeId(request.old_node_id), id, new);
+        let steps = steps.inspect(move |step| match step {
+            Ok(step) if step.shards_done < step.shards_count => {}
+            Ok(_) => permit.audit(&action, audit::OK),
+            Err(error) => permit.audit(&action, &error.to_string()),
+        });
         let steps = steps.map(|step| match step {
             Ok(step) => Ok(progress_message(step)),
             Err(error) => Err(replace_failure(&error).into()),
@@ -112,6 +157,10 @@ where
             }
         }
     })
+}
+
+fn refused(reason: String) -> Failure {
+    Failure::new(Code::FailedPrecondition, "REFUSED", reason)
 }
 
 fn replace_failure(error: &ReplaceError) -> Failure {

@@ -89,14 +89,14 @@ impl Checker {
         let options = Options {
             entry_bytes_max: ENTRY_BYTES_MAX,
             connections_max: 10,
-            password: None,
+            access: Arc::default(),
             tls: Default::default(),
         };
         let stopping = CancellationToken::new();
         Self {
             streams: StreamsService::new(Arc::clone(&shards), &options, stopping.clone()),
             groups: GroupsService::new(Arc::clone(&shards), stopping.clone()),
-            cluster: ClusterService::new(shards, Arc::new(NoMembers), stopping),
+            cluster: ClusterService::new(shards, Arc::new(NoMembers), &options, stopping),
         }
     }
 

@@ -31,10 +31,11 @@ type Answer<T> = Result<Response<T>, Status>;
 /// four fields for the names, but no common type.
 macro_rules! open {
     ($service:expr, $request:expr) => {{
+        let backend = $service.0.of(&$request);
         let (deadline, mut message) = (Deadline::of(&$request), $request.into_inner());
         let stream = (take(&mut message.stream), take(&mut message.stream_bytes));
         let group = (take(&mut message.group), take(&mut message.group_bytes));
-        (GroupCall::new(&$service.0, stream, group, deadline)?, message)
+        (GroupCall::new(&backend, stream, group, deadline)?, message)
     }};
 }
 
@@ -45,7 +46,7 @@ pub struct GroupsService(Backend);
 impl GroupsService {
     /// Creates the service on `shards`. When `stopping` is cancelled, calls that wait for entries end.
     pub fn new(shards: Arc<dyn Shards>, stopping: CancellationToken) -> Self {
-        Self(Backend { shards, stopping })
+        Self(Backend::new(shards, stopping))
     }
 
     /// `Consume`, for requests from any source.
@@ -59,7 +60,8 @@ impl GroupsService {
     ) -> Result<Responses<v1::ConsumeResponse>, Status> {
         let first = self.0.stopping.run_until_cancelled(requests.try_next()).await;
         // Without the deadline: only the client ends a streaming call.
-        let first = Request::new(first.ok_or_else(Failure::stopping)??.unwrap_or_default());
+        let mut first = Request::new(first.ok_or_else(Failure::stopping)??.unwrap_or_default());
+        first.extensions_mut().insert(self.0.permit.clone());
         let (group, first) = open!(self, first);
         Ok(consume::start(group, first, requests).await?.boxed())
     }
@@ -92,7 +94,7 @@ impl Groups for GroupsService {
         &self,
         request: Request<v1::ListGroupsRequest>,
     ) -> Answer<v1::ListGroupsResponse> {
-        Ok(Response::new(manage::list(&self.0, request.into_inner()).await?))
+        Ok(Response::new(manage::list(&self.0.of(&request), request.into_inner()).await?))
     }
 
     async fn delete_group(
@@ -147,6 +149,9 @@ impl Groups for GroupsService {
         requests: Request<Streaming<v1::ConsumeRequest>>,
     ) -> Answer<Self::ConsumeStream> {
         let translate = |status| tonic_errors::translated(&status).map_or(status, Status::from);
-        self.consume_from(requests.into_inner().map_err(translate).boxed()).await.map(Response::new)
+        Self(self.0.of(&requests))
+            .consume_from(requests.into_inner().map_err(translate).boxed())
+            .await
+            .map(Response::new)
     }
 }

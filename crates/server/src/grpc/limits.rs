@@ -119,9 +119,6 @@ pub const HEALTH_INTERVAL: Duration = Duration::from_millis(250);
 /// How long clients of an overloaded node should wait before they retry.
 pub const RETRY_AFTER: Duration = Duration::from_millis(100);
 
-/// The longest password that is compared. Longer ones are refused at once.
-pub const PASSWORD_BYTES_MAX: usize = 4096;
-
 /// Sets the limits of HTTP/2 connections.
 pub(super) fn apply(server: Server) -> Server {
     server

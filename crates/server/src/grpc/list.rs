@@ -26,7 +26,12 @@ pub(super) async fn streams(
     let pages = try_join_all(backend.shards.shards().into_iter().map(page_of)).await?;
     let page = Page::merge(pages, count);
     Ok(v1::ListStreamsResponse {
-        streams: page.items.into_iter().map(message).collect(),
+        streams: page
+            .items
+            .into_iter()
+            .filter(|it| backend.permit.sees(&it.key))
+            .map(message)
+            .collect(),
         next_page_token: page.next.unwrap_or_default(),
     })
 }

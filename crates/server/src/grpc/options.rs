@@ -1,6 +1,8 @@
 //! The settings of the gRPC port.
 
-use crate::config::Password;
+use std::sync::Arc;
+
+use crate::access::Access;
 
 /// The settings of a gRPC listener.
 #[derive(Clone, Debug)]
@@ -9,7 +11,6 @@ pub struct Options {
     pub entry_bytes_max: usize,
     /// The most concurrent connections. Further ones are closed at once.
     pub connections_max: usize,
-    /// If set, every call except health needs `authorization: Bearer <password>`.
-    pub password: Option<Password>,
+    pub access: Arc<Access>,
     pub tls: tls::Policy,
 }

@@ -34,7 +34,12 @@ impl StreamsService {
     /// Creates the service on `shards`. When `stopping` is cancelled, it begins no more reads and
     /// `AppendMany` reads no more messages.
     pub fn new(shards: Arc<dyn Shards>, options: &Options, stopping: CancellationToken) -> Self {
-        Self { backend: Backend { shards, stopping }, entry_bytes_max: options.entry_bytes_max }
+        Self { backend: Backend::new(shards, stopping), entry_bytes_max: options.entry_bytes_max }
+    }
+
+    /// The service for one call: see [`Backend::of`].
+    fn of<T>(&self, request: &Request<T>) -> Self {
+        Self { backend: self.backend.of(request), entry_bytes_max: self.entry_bytes_max }
     }
 
     /// Proposes an append without waiting for its result.
@@ -44,6 +49,7 @@ impl StreamsService {
     ) -> Result<(ShardId, Pending), Failure> {
         let shard = self.backend.shards.shard_of(&request.stream);
         let command = convert::append(request, self.entry_bytes_max)?;
+        self.backend.permit.check_command(&command)?;
         Ok((shard, self.backend.shards.write(shard, command)))
     }
 
@@ -123,7 +129,7 @@ impl Streams for StreamsService {
         request: Request<v1::AppendRequest>,
     ) -> Result<Response<v1::AppendResponse>, Status> {
         let deadline = Deadline::of(&request);
-        let (shard, pending) = self.propose(request.into_inner())?;
+        let (shard, pending) = self.of(&request).propose(request.into_inner())?;
         let status = LazyStatus::of(&*self.backend.shards);
         Ok(Response::new(self.wait_for_append(shard, pending, deadline, &status).await?))
     }
@@ -135,7 +141,7 @@ impl Streams for StreamsService {
         requests: Request<Streaming<v1::AppendManyRequest>>,
     ) -> Result<Response<Self::AppendManyStream>, Status> {
         let deadline = Deadline::of(&requests);
-        let responses = append_many::responses(self.clone(), requests.into_inner(), deadline);
+        let responses = append_many::responses(self.of(&requests), requests.into_inner(), deadline);
         Ok(Response::new(Box::pin(responses)))
     }
 
@@ -145,8 +151,9 @@ impl Streams for StreamsService {
         &self,
         request: Request<v1::RangeRequest>,
     ) -> Result<Response<Self::RangeStream>, Status> {
+        let service = self.of(&request);
         let cursor = range::Cursor::new(request.into_inner())?;
-        Ok(Response::new(Box::pin(range::responses(self.clone(), cursor))))
+        Ok(Response::new(Box::pin(range::responses(service, cursor))))
     }
 
     type TailStream = Responses<v1::TailResponse>;
@@ -158,9 +165,10 @@ impl Streams for StreamsService {
         if self.backend.stopping.is_cancelled() {
             return Err(Failure::stopping().into());
         }
-        let (cursor, after) = range::Cursor::tail(request.into_inner(), self).await?;
+        let service = self.of(&request);
+        let (cursor, after) = range::Cursor::tail(request.into_inner(), &service).await?;
         let first = v1::TailResponse { entries: vec![], after: Some(convert::id_message(after)) };
-        let pages = range::responses(self.clone(), cursor).map_ok(|page| {
+        let pages = range::responses(service, cursor).map_ok(|page| {
             let after = page.entries.last().and_then(|entry| entry.id);
             v1::TailResponse { entries: page.entries, after }
         });
@@ -172,14 +180,14 @@ impl Streams for StreamsService {
         &self,
         request: Request<v1::DescribeRequest>,
     ) -> Result<Response<v1::DescribeResponse>, Status> {
-        Ok(Response::new(self.description(request.into_inner().stream).await?))
+        Ok(Response::new(self.of(&request).description(request.into_inner().stream).await?))
     }
 
     async fn list_streams(
         &self,
         request: Request<v1::ListStreamsRequest>,
     ) -> Result<Response<v1::ListStreamsResponse>, Status> {
-        Ok(Response::new(list::streams(&self.backend, request.into_inner()).await?))
+        Ok(Response::new(list::streams(&self.backend.of(&request), request.into_inner()).await?))
     }
 
     async fn set_retention(
@@ -187,7 +195,7 @@ impl Streams for StreamsService {
         request: Request<v1::SetRetentionRequest>,
     ) -> Result<Response<v1::SetRetentionResponse>, Status> {
         let deadline = Deadline::of(&request);
-        Ok(Response::new(self.retain(request.into_inner(), deadline).await?))
+        Ok(Response::new(self.of(&request).retain(request.into_inner(), deadline).await?))
     }
 
     async fn trim_stream(
@@ -195,7 +203,7 @@ impl Streams for StreamsService {
         request: Request<v1::TrimStreamRequest>,
     ) -> Result<Response<v1::TrimStreamResponse>, Status> {
         let deadline = Deadline::of(&request);
-        Ok(Response::new(self.trim(request.into_inner(), deadline).await?))
+        Ok(Response::new(self.of(&request).trim(request.into_inner(), deadline).await?))
     }
 
     async fn delete_entries(
@@ -203,7 +211,7 @@ impl Streams for StreamsService {
         request: Request<v1::DeleteEntriesRequest>,
     ) -> Result<Response<v1::DeleteEntriesResponse>, Status> {
         let deadline = Deadline::of(&request);
-        Ok(Response::new(self.remove_entries(request.into_inner(), deadline).await?))
+        Ok(Response::new(self.of(&request).remove_entries(request.into_inner(), deadline).await?))
     }
 
     async fn delete_stream(
@@ -211,6 +219,6 @@ impl Streams for StreamsService {
         request: Request<v1::DeleteStreamRequest>,
     ) -> Result<Response<v1::DeleteStreamResponse>, Status> {
         let deadline = Deadline::of(&request);
-        Ok(Response::new(self.remove_stream(request.into_inner(), deadline).await?))
+        Ok(Response::new(self.of(&request).remove_stream(request.into_inner(), deadline).await?))
     }
 }

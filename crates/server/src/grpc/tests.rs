@@ -43,7 +43,7 @@ fn options() -> Options {
     Options {
         entry_bytes_max: 1 << 20,
         connections_max: 100,
-        password: None,
+        access: Arc::default(),
         tls: Default::default(),
     }
 }

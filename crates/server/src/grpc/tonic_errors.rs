@@ -7,6 +7,7 @@ use axum::response::Response;
 use tokio::time::timeout_at;
 use tonic::{Code, Status};
 
+use super::auth::METHODS;
 use super::deadline::Deadline;
 use super::error::Failure;
 
@@ -20,6 +21,7 @@ const READS: &[&str] = &[
     "/weir.v1.Groups/ListGroups",
     "/weir.v1.Groups/ListPending",
     "/weir.v1.Cluster/Status",
+    "/weir.v1.Cluster/ListUsers",
 ];
 
 /// Middleware that ends a call at its deadline and translates tonic's errors.
@@ -64,20 +66,15 @@ fn deadline_exceeded(path: &str) -> Failure {
 /// The error for an unknown method. It names an alternative.
 fn no_such_method(path: &str) -> Failure {
     let (service, method) = path.trim_start_matches('/').split_once('/').unwrap_or_default();
+    let prefix = format!("{}/", service.trim_start_matches("weir.v1."));
+    let all = METHODS.iter().map(|(name, _)| *name).chain(["Cluster/Status"]);
+    let methods: Vec<&str> = all.filter_map(|name| name.strip_prefix(&prefix)).collect();
     let alternative = match (service, method) {
         (
             "weir.v1.Streams",
             "Consume" | "Ack" | "Nack" | "Claim" | "Pending" | "CreateGroup" | "DeleteGroup",
         ) => "consumer groups are in the service weir.v1.Groups",
-        ("weir.v1.Streams", _) => {
-            "the service has Append, AppendMany, Range, Tail, Describe, ListStreams, SetRetention, \
-             TrimStream, DeleteEntries and DeleteStream"
-        }
-        ("weir.v1.Groups", _) => {
-            "the service has Fetch, Consume, Settle, ListPending, Requeue, Redrive, CreateGroup, \
-             UpdateGroup, GetGroup, ListGroups, SeekGroup and DeleteGroup"
-        }
-        ("weir.v1.Cluster", _) => "the service has Status, ReplaceNode and FinishUpgrade",
+        _ if !methods.is_empty() => &format!("the service has {}", methods.join(", ")),
         _ => "there are weir.v1.Streams, weir.v1.Groups, weir.v1.Cluster, health and reflection",
     };
     let version = env!("CARGO_PKG_VERSION");

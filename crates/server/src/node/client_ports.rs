@@ -11,6 +11,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::outside::OutsideAddresses;
 use super::{ClientListeners, World};
+use crate::access::Access;
 use crate::config::Config;
 use crate::failure::Failure;
 use crate::grpc::{self, NodeMembers};
@@ -43,18 +44,18 @@ impl ClientPorts {
             let Some(listener) = listener else { continue };
             let listener = TcpListener::from_std(listener).map_err(cannot)?;
             let members = Arc::new(NodeMembers(Arc::clone(node)));
-            let (shards, options) = (Arc::clone(shards), grpc_options(config));
+            let (shards, options) = (Arc::clone(shards), grpc_options(config, &pages.access));
             let serving = grpc::serve(listener, shards, members, options, stopping.clone());
             tasks.push(tokio::spawn(async move {
                 serving.await.map_err(|error| Failure::Machine(format!("gRPC ended: {error}")))
             }));
         }
         let (options, clock) =
-            (resp_options(config, PortMode::Standalone), Arc::clone(&world.clock));
+            (resp_options(config, &pages.access, PortMode::Standalone), Arc::clone(&world.clock));
         let any = resp::Service::new(listeners.resp, options, shards, clock).map_err(cannot)?;
         let resp = any.handle();
         let beside = |listener| {
-            let options = resp_options(config, PortMode::Cluster);
+            let options = resp_options(config, &pages.access, PortMode::Cluster);
             resp::Service::beside(&resp, listener, options).map_err(cannot)
         };
         let mut services = vec![any, beside(listeners.resp_cluster)?];
@@ -104,13 +105,13 @@ fn cannot(error: std::io::Error) -> Failure {
     Failure::Machine(format!("cannot listen: {error}"))
 }
 
-fn resp_options(config: &Config, mode: PortMode) -> resp::Options {
+fn resp_options(config: &Config, access: &Arc<Access>, mode: PortMode) -> resp::Options {
     let limits = &config.node.limits;
     let size = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
     resp::Options {
         mode,
         node: config.node.id,
-        password: config.node.security.password.clone(),
+        access: Arc::clone(access),
         tls: config.node.security.clients.policy.clone(),
         entry_bytes_max: size(limits.entry_bytes_max),
         connections_max: limits.connections_max,
@@ -119,12 +120,12 @@ fn resp_options(config: &Config, mode: PortMode) -> resp::Options {
     }
 }
 
-fn grpc_options(config: &Config) -> grpc::Options {
+fn grpc_options(config: &Config, access: &Arc<Access>) -> grpc::Options {
     let limits = &config.node.limits;
     grpc::Options {
         entry_bytes_max: usize::try_from(limits.entry_bytes_max).unwrap_or(usize::MAX),
         connections_max: limits.connections_max,
-        password: config.node.security.password.clone(),
+        access: Arc::clone(access),
         tls: config.node.security.clients.policy.clone(),
     }
 }

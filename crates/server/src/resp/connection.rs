@@ -31,6 +31,7 @@ mod requests;
 mod route;
 pub(crate) mod socket;
 mod transactions;
+mod users;
 
 use reply_queue::ReplyQueue;
 use socket::Socket;
@@ -89,6 +90,8 @@ struct Connection<S> {
     /// The input buffer may hold requests that had no room under the limits.
     has_buffered_requests: bool,
     unauthenticated_since: Option<Instant>,
+    /// Since when requests wait because this node's users are not current.
+    held_since: Option<Instant>,
     /// Since when the client has read nothing although there is output.
     output_stalled_since: Option<Instant>,
     /// The connection's part of [`PortState::reply_memory`].
@@ -112,6 +115,7 @@ impl<S: Socket> Connection<S> {
             drain_deadline: None,
             has_buffered_requests: false,
             unauthenticated_since: None,
+            held_since: None,
             output_stalled_since: None,
         }
     }
@@ -120,6 +124,7 @@ impl<S: Socket> Connection<S> {
     async fn run(mut self, stop: CancellationToken) -> Result<(), Ended> {
         let mut stopped = pin!(stop.cancelled());
         loop {
+            self.follow_users();
             self.end_blocking();
             self.advance().await;
             self.check_client()?;
@@ -222,6 +227,7 @@ impl<S: Socket> Connection<S> {
                 self.receive()?;
             }
             () = self.session.client.inbox.woken() => {}
+            () = self.port.options.access.current(), if self.held_since.is_some() => {}
             () = stopped, if self.drain_deadline.is_none() => self.drain(),
             () = tokio::time::sleep_until(at), if deadline.is_some() => {
                 if let Some((_, Some(ended))) = deadline {

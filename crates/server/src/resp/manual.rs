@@ -93,6 +93,7 @@ fn cost(handler: &Handler) -> &'static str {
         | Handler::Transaction(Control::Exec | Control::Watch) => "write",
         Handler::ReadGroup(_) => "read, and write if entries are delivered",
         Handler::Transaction(_) => "none",
+        Handler::Users(_) => "one write in the meta group, and a message to every node",
         Handler::Configure(_) => "none; for settings of the whole cluster one write in each shard",
     }
 }

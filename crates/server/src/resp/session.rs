@@ -5,6 +5,8 @@ use std::sync::Arc;
 use base::ShardId;
 use resp::{Protocol, Writer};
 
+use crate::access::Login;
+use crate::resp::protocol::error::SyntaxError;
 use crate::resp::shared::clients::Client;
 use crate::resp::shared::port::PortState;
 
@@ -27,7 +29,10 @@ pub(crate) enum ReplyMode {
 #[derive(Debug)]
 pub(crate) struct Session {
     pub(crate) protocol: Protocol,
-    authenticated: bool,
+    /// `None` until the client has authenticated.
+    login: Option<Login>,
+    /// The client connected while this node's users were not current.
+    pub(crate) is_provisional: bool,
     /// Set by QUIT and by errors of the protocol: further requests are ignored, and the connection
     /// closes once its replies are sent.
     pub(crate) is_quitting: bool,
@@ -47,7 +52,8 @@ impl Session {
     pub(crate) fn new(port: &PortState, client: Arc<Client>) -> Self {
         let mut session = Self {
             protocol: Protocol::Resp2,
-            authenticated: false,
+            login: None,
+            is_provisional: !port.options.access.is_current(),
             is_quitting: false,
             reply_mode: ReplyMode::On,
             reads_local_replica: false,
@@ -56,12 +62,16 @@ impl Session {
             transaction: TransactionQueue::default(),
             client,
         };
-        session.set_authenticated(port, port.options.password.is_none());
+        session.set_login(port, port.options.access.anonymous());
         session
     }
 
     pub(crate) fn is_authenticated(&self) -> bool {
-        self.authenticated
+        self.login.is_some()
+    }
+
+    pub(crate) fn login(&self) -> Option<&Login> {
+        self.login.as_ref()
     }
 
     pub(crate) fn add_written(&mut self, shards: impl Iterator<Item = ShardId>) {
@@ -90,9 +100,20 @@ impl Session {
         }
     }
 
-    pub(crate) fn set_authenticated(&mut self, port: &PortState, authenticated: bool) {
-        self.authenticated = authenticated;
-        port.clients.set_authenticated(&self.client, authenticated);
+    pub(crate) fn set_login(&mut self, port: &PortState, login: Option<Login>) {
+        port.clients.set_authenticated(&self.client, login.is_some());
+        // A closing connection keeps its name, for the audit log of its last requests.
+        if !self.is_quitting {
+            self.client
+                .update_info(|info| info.user = login.as_ref().map(|login| login.name.clone()));
+        }
+        self.login = login;
+    }
+
+    /// Records a denial or a failed login for ACL LOG.
+    pub(crate) fn record_denial(&self, port: &PortState, what: (&'static str, &[u8]), user: &[u8]) {
+        let context = if self.transaction.is_open() { "multi" } else { "toplevel" };
+        port.options.access.denials.record(what, context, user, self.client.line(port.now_ms()));
     }
 }
 
@@ -102,4 +123,14 @@ pub(crate) struct HandlerContext<'a> {
     pub(crate) port: &'a PortState,
     pub(crate) session: &'a mut Session,
     pub(crate) out: Writer<'a>,
+}
+
+impl HandlerContext<'_> {
+    /// Writes and counts a handler's error, if it has one, and returns its text.
+    pub(crate) fn write_error(&mut self, done: Result<(), SyntaxError>) -> Option<String> {
+        let text = done.err()?.to_string();
+        self.out.error(&text);
+        self.port.record_error(&text);
+        Some(text)
+    }
 }

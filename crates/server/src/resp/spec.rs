@@ -18,6 +18,11 @@ pub(crate) struct Spec {
 }
 
 impl Spec {
+    /// The command as rules of users know it; `None` for most containers.
+    pub(crate) fn for_acl(&self) -> Option<&'static acl::Command> {
+        acl::Command::named(&self.path())
+    }
+
     /// Whether a request may have this many arguments.
     pub(crate) fn accepts(&self, args_count: usize) -> bool {
         let wanted = self.arity.unsigned_abs() as usize;
@@ -125,6 +130,8 @@ pub(crate) struct Flags {
     pub(crate) no_auth: bool,
     /// Concerns the node, or other clients.
     pub(crate) admin: bool,
+    /// Each use is written to the audit log.
+    pub(crate) audited: bool,
 }
 
 /// What COMMAND DOCS and the manual say.

@@ -23,6 +23,7 @@ use crate::resp::shared::port::PortState;
 use crate::resp::spec::{Doc, Flags, Keys, Spec};
 
 mod command;
+pub(crate) mod permissions;
 mod unsupported;
 
 /// One command.
@@ -51,6 +52,8 @@ pub(crate) enum Handler {
     /// CONFIG SET: changes settings of this node, and through the meta group those of the whole
     /// cluster.
     Configure(fn(&PortState, Args<'_>) -> Result<SettingsChange, SyntaxError>),
+    /// Starts a change of the cluster's users.
+    Users(fn(&PortState, Args<'_>) -> Result<raft::Pending, SyntaxError>),
     /// Reads the keys of one slot.
     ReadSlot(fn(Args<'_>) -> Result<SlotQuery, SyntaxError>),
     /// MULTI, EXEC and their relatives: the connection's transaction.
@@ -72,9 +75,17 @@ pub(crate) enum Control {
     Unwatch,
 }
 
-const NONE: Flags =
-    Flags { fast: false, deny_oom: false, blocking: false, no_auth: false, admin: false };
+const NONE: Flags = Flags {
+    fast: false,
+    deny_oom: false,
+    blocking: false,
+    no_auth: false,
+    admin: false,
+    audited: false,
+};
 const ADMIN: Flags = Flags { admin: true, ..NONE };
+const AUDITED: Flags = Flags { audited: true, ..NONE };
+const MANAGES: Flags = Flags { audited: true, ..ADMIN };
 const FAST: Flags = Flags { fast: true, ..NONE };
 const OOM: Flags = Flags { deny_oom: true, ..NONE };
 const FAST_OOM: Flags = Flags { fast: true, ..OOM };
@@ -137,8 +148,8 @@ static COMMANDS: &[Row] = &[
     row("EXPIRE",       -3, At(1),      FAST,     Write(expire::expire),      &expire::EXPIRE),
     row("EXPIREAT",     -3, At(1),      FAST,     Write(expire::expire_at),   &expire::EXPIREAT),
     row("EXPIRETIME",    2, At(1),      FAST,     Read(expire::time),         &expire::EXPIRETIME),
-    row("FLUSHALL",     -1, Keys::None, NONE,     Write(rename::flush),       &rename::FLUSHALL),
-    row("FLUSHDB",      -1, Keys::None, NONE,     Write(rename::flush),       &rename::FLUSHDB),
+    row("FLUSHALL",     -1, Keys::None, AUDITED,  Write(rename::flush),       &rename::FLUSHALL),
+    row("FLUSHDB",      -1, Keys::None, AUDITED,  Write(rename::flush),       &rename::FLUSHDB),
     row("FUNCTION",     -2, Keys::None, NONE,     Container(FUNCTION),        &server::FUNCTION),
     row("GET",           2, At(1),      FAST,     Read(string::get),          &string::GET),
     row("GETDEL",        2, At(1),      FAST,     Write(string::get_delete),  &string::GETDEL),
@@ -154,7 +165,7 @@ static COMMANDS: &[Row] = &[
     row("MEMORY",       -2, Keys::None, NONE,     Container(MEMORY),          &object::MEMORY),
     row("MGET",         -2, From(1),    FAST,     Read(string::get_many),     &string::MGET),
     row("MODULE",       -2, Keys::None, NONE,     Container(MODULE),          &server::MODULE),
-    row("MONITOR",       1, Keys::None, ADMIN,    Local(server::monitor),     &server::MONITOR),
+    row("MONITOR",       1, Keys::None, MANAGES,  Local(server::monitor),     &server::MONITOR),
     row("MSET",         -3, Pairs,      OOM,      Write(set::many),           &set::MSET),
     row("MSETEX",       -4, OF_MSETEX,  OOM,      Write(set::many_expiring),  &set::MSETEX),
     row("MSETNX",       -3, Pairs,      OOM,      Write(set::if_missing),     &set::MSETNX),
@@ -186,7 +197,7 @@ static COMMANDS: &[Row] = &[
     row("SET",          -3, At(1),      OOM,      Write(set::set),            &set::SET),
     row("SETEX",         4, At(1),      OOM,      Write(set::for_seconds),    &set::SETEX),
     row("SETNX",         3, At(1),      FAST_OOM, Write(set::if_missing),     &set::SETNX),
-    row("SHUTDOWN",     -1, Keys::None, ADMIN,    Local(server::shut_down),   &server::SHUTDOWN),
+    row("SHUTDOWN",     -1, Keys::None, MANAGES,  Local(server::shut_down),   &server::SHUTDOWN),
     row("SLOWLOG",      -2, Keys::None, NONE,     Container(SLOWLOG),         &slowlog::DOC),
     row("SPUBLISH",      3, Keys::None, FAST,     Local(pubsub::publish_sharded), &pubsub::SPUBLISH),
     row("SSUBSCRIBE",   -2, Keys::None, NONE,     Local(pubsub::subscribe_sharded), &pubsub::SSUBSCRIBE),
@@ -232,18 +243,18 @@ static CLIENT: &[Row] = &within("CLIENT", [
     row("HELP",           2, Keys::None, NONE,    Local(client::help),             &HELP_DOC),
     row("ID",             2, Keys::None, FAST,    Local(client::id),               &client::ID),
     row("INFO",           2, Keys::None, NONE,    Local(client::info),             &client::INFO),
-    row("KILL",          -3, Keys::None, NONE,    Local(client::kill),             &client::KILL),
+    row("KILL",          -3, Keys::None, AUDITED, Local(client::kill),             &client::KILL),
     row("LIST",          -2, Keys::None, NONE,    Local(client::list),             &client::LIST),
     row("NO-EVICT",       3, Keys::None, FAST,    Local(client::on_off),           &client::NO_EVICT),
     row("NO-TOUCH",       3, Keys::None, FAST,    Local(client::on_off),           &client::NO_TOUCH),
-    row("PAUSE",         -3, Keys::None, NONE,    Local(client::pause),            &client::PAUSE),
+    row("PAUSE",         -3, Keys::None, AUDITED, Local(client::pause),            &client::PAUSE),
     row("REPLY",          3, Keys::None, FAST,    Local(client::reply),            &client::REPLY),
     row("SETINFO",        4, Keys::None, FAST,    Local(client::set_info),         &client::SETINFO),
     row("SETNAME",        3, Keys::None, FAST,    Local(client::set_name),         &client::SETNAME),
     row("TRACKING",      -3, Keys::None, NONE,    Local(client::tracking),         &client::TRACKING),
     row("TRACKINGINFO",   2, Keys::None, NONE,    Local(client::tracking_info),    &client::TRACKINGINFO),
-    row("UNBLOCK",       -3, Keys::None, NONE,    Local(client::unblock),          &client::UNBLOCK),
-    row("UNPAUSE",        2, Keys::None, NONE,    Local(client::unpause),          &client::UNPAUSE),
+    row("UNBLOCK",       -3, Keys::None, AUDITED, Local(client::unblock),          &client::UNBLOCK),
+    row("UNPAUSE",        2, Keys::None, AUDITED, Local(client::unpause),          &client::UNPAUSE),
 ]);
 
 #[rustfmt::skip]
@@ -276,9 +287,9 @@ static COMMAND: &[Row] = &within("COMMAND", [
 static CONFIG: &[Row] = &within("CONFIG", [
     row("GET",          -3, Keys::None, NONE,     Local(config::get),         &config::GET),
     row("HELP",          2, Keys::None, NONE,     Local(config::help),        &HELP_DOC),
-    row("RESETSTAT",     2, Keys::None, NONE,     Local(config::reset_statistics), &config::RESETSTAT),
+    row("RESETSTAT",     2, Keys::None, AUDITED,  Local(config::reset_statistics), &config::RESETSTAT),
     row("REWRITE",       2, Keys::None, NONE,     Local(config::rewrite),     &config::REWRITE),
-    row("SET",          -4, Keys::None, NONE,     Configure(config::set),        &config::SET),
+    row("SET",          -4, Keys::None, AUDITED,  Configure(config::set),        &config::SET),
 ]);
 
 #[rustfmt::skip]
@@ -299,10 +310,16 @@ static OBJECT: &[Row] = &within("OBJECT", [
 
 #[rustfmt::skip]
 static ACL: &[Row] = &within("ACL", [
-    row("CAT",          -2, Keys::None, NONE,     Local(command::acl_categories), &acl::CAT),
+    row("CAT",          -2, Keys::None, NONE,     Local(acl::categories),     &acl::CAT),
+    row("DELUSER",      -3, Keys::None, MANAGES,  Handler::Users(acl::delete_users), &acl::DELUSER),
+    row("DRYRUN",       -4, Keys::None, ADMIN,    Local(permissions::dry_run), &acl::DRYRUN),
+    row("GENPASS",      -2, Keys::None, NONE,     Local(acl::new_password),   &acl::GENPASS),
     row("GETUSER",       3, Keys::None, ADMIN,    Local(acl::get_user),       &acl::GETUSER),
     row("HELP",          2, Keys::None, NONE,     Local(acl::help),           &HELP_DOC),
     row("LIST",          2, Keys::None, ADMIN,    Local(acl::list),           &acl::LIST),
+    row("LOG",          -2, Keys::None, MANAGES,  Local(acl::log),            &acl::LOG),
+    row("SAVE",          2, Keys::None, ADMIN,    Local(acl::save),           &acl::SAVE),
+    row("SETUSER",      -3, Keys::None, MANAGES,  Handler::Users(permissions::set_user), &acl::SETUSER),
     row("USERS",         2, Keys::None, ADMIN,    Local(acl::users),          &acl::USERS),
     row("WHOAMI",        2, Keys::None, NONE,     Local(acl::who_am_i),       &acl::WHOAMI),
 ]);
@@ -310,7 +327,7 @@ static ACL: &[Row] = &within("ACL", [
 #[rustfmt::skip]
 static DEBUG: &[Row] = &within("DEBUG", [
     row("HELP",          2, Keys::None, NONE,     Local(server::debug_help),  &HELP_DOC),
-    row("SLEEP",         3, Keys::None, ADMIN,    Local(server::debug_sleep), &server::DEBUG_SLEEP),
+    row("SLEEP",         3, Keys::None, MANAGES,  Local(server::debug_sleep), &server::DEBUG_SLEEP),
 ]);
 
 #[rustfmt::skip]
@@ -327,7 +344,7 @@ static LATENCY: &[Row] = &within("LATENCY", [
     row("HISTOGRAM",    -2, Keys::None, ADMIN,    Local(latency::histogram),  &latency::HISTOGRAM),
     row("HISTORY",       3, Keys::None, ADMIN,    Local(latency::history),    &latency::HISTORY),
     row("LATEST",        2, Keys::None, ADMIN,    Local(latency::latest),     &latency::LATEST),
-    row("RESET",        -2, Keys::None, ADMIN,    Local(latency::reset),      &latency::RESET),
+    row("RESET",        -2, Keys::None, MANAGES,  Local(latency::reset),      &latency::RESET),
 ]);
 
 #[rustfmt::skip]
@@ -359,7 +376,7 @@ static SLOWLOG: &[Row] = &within("SLOWLOG", [
     row("GET",          -2, Keys::None, ADMIN,    Local(slowlog::get),        &slowlog::GET),
     row("HELP",          2, Keys::None, NONE,     Local(slowlog::help),       &HELP_DOC),
     row("LEN",           2, Keys::None, ADMIN,    Local(slowlog::count),      &slowlog::LEN),
-    row("RESET",         2, Keys::None, ADMIN,    Local(slowlog::reset),      &slowlog::RESET),
+    row("RESET",         2, Keys::None, MANAGES,  Local(slowlog::reset),      &slowlog::RESET),
 ]);
 
 #[rustfmt::skip]

@@ -314,7 +314,7 @@ async fn a_client_above_connections_max_gets_an_error() {
 async fn unauthenticated_clients_take_only_a_part_of_the_connections() {
     let server = TestServer::open_with(|options| {
         options.connections_max = 8;
-        options.password = Some(server::config::Password::new("secret"));
+        options.access = crate::test_server::access("secret");
     });
     let full = "-ERR max number of clients reached";
     let mut first = server.client().await;

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use base::{ManualClock, NodeId};
+use server::access::Access;
 use server::config::Password;
 use server::resp::{Handle, Options, PortMode, Service};
 use tokio::task::JoinHandle;
@@ -33,7 +34,7 @@ impl TestServer {
     }
 
     pub(crate) fn open_with_password(password: &str) -> Self {
-        Self::open_with(|options| options.password = Some(Password::new(password)))
+        Self::open_with(|options| options.access = access(password))
     }
 
     pub(crate) fn open_with(change: impl FnOnce(&mut Options)) -> Self {
@@ -107,7 +108,7 @@ fn options(change: impl FnOnce(&mut Options)) -> Options {
     let mut options = Options {
         mode: PortMode::Standalone,
         node: NodeId(1),
-        password: None,
+        access: Arc::default(),
         tls: Default::default(),
         entry_bytes_max: ENTRY_BYTES_MAX,
         connections_max: 100,
@@ -116,4 +117,8 @@ fn options(change: impl FnOnce(&mut Options)) -> Options {
     };
     change(&mut options);
     options
+}
+
+pub(crate) fn access(password: &str) -> Arc<Access> {
+    Arc::new(Access::new(Some(Password::new(password)), Arc::new(base::SystemClock)))
 }

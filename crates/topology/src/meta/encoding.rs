@@ -1,18 +1,39 @@
-//! The encoding of the meta group's state, commands and replies; [`super`] describes the bytes.
-//! Decoding accepts any input and fails with [`Malformed`].
+//! The encoding of the meta group's state, commands and replies. Decoding accepts any input and
+//! fails with [`Malformed`].
+//!
+//! ```text
+//! state    1, 2 or 3, shards u16, next node u64, count u32, nodes by id: id u64, node, addresses
+//!          from 2 on: revision u64, count u32, settings by name: text, u64
+//!          in 3: users
+//! node     1 active | 2 joining, replaces u64 | 3 leaving, replaced by u64 | 4 gone
+//! users    revision u64, count u32, by name: text, created u64, rules as text
+//! command  1, tag: 1 form, shards u16, count u32, each: id u64, addresses
+//!                  2 replace, lost u64, addresses · 3 replaced, lost u64
+//!                  4 configure, count u32, each: text, u64
+//!                  5 users, based on u64, count u32, each: text, 0 | 1 and rules as text
+//! reply    1, tag: 1 done · 2 node, id u64 · 3 refused, text · 4 configured, revision u64
+//!                  5 outdated
+//! ```
+//!
+//! Addresses are the texts peer, resp, resp_cluster and grpc. A text is its length as u32 and its
+//! bytes. Numbers are little-endian. A state has the lowest version that can hold it.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use base::{Fields, NodeId};
 
-use super::{Addresses, Malformed, NodeState};
+use super::{Addresses, ClusterSettings, Malformed, Meta, MetaCommand, MetaReply, Node, NodeState};
+use crate::users::{StoredUser, Users};
 
 const VERSION: u8 = 1;
 /// The version of a state that has settings.
 const VERSION_SETTINGS: u8 = 2;
+/// The version of a state that has users.
+const VERSION_USERS: u8 = 3;
 
 /// Appends fields to a buffer that begins with the version.
-pub(super) struct Writer(pub(super) Vec<u8>);
+struct Writer(Vec<u8>);
 
 impl Default for Writer {
     fn default() -> Self {
@@ -21,12 +42,7 @@ impl Default for Writer {
 }
 
 impl Writer {
-    /// A writer for a state that has settings.
-    pub(super) fn with_settings() -> Self {
-        Self(vec![VERSION_SETTINGS])
-    }
-
-    pub(super) fn settings(&mut self, values: &BTreeMap<String, u64>) {
+    fn settings(&mut self, values: &BTreeMap<String, u64>) {
         self.count(values.len());
         for (name, value) in values {
             self.text(name);
@@ -34,34 +50,44 @@ impl Writer {
         }
     }
 
-    pub(super) fn u8(&mut self, value: u8) {
+    fn u8(&mut self, value: u8) {
         self.0.push(value);
     }
 
-    pub(super) fn u16(&mut self, value: u16) {
+    fn u16(&mut self, value: u16) {
         self.0.extend_from_slice(&value.to_le_bytes());
     }
 
-    pub(super) fn u64(&mut self, value: u64) {
+    fn u64(&mut self, value: u64) {
         self.0.extend_from_slice(&value.to_le_bytes());
     }
 
-    pub(super) fn count(&mut self, count: usize) {
+    fn count(&mut self, count: usize) {
         let count = u32::try_from(count).expect("nodes and texts are far fewer");
         self.0.extend_from_slice(&count.to_le_bytes());
     }
 
-    pub(super) fn text(&mut self, text: &str) {
-        self.count(text.len());
-        self.0.extend_from_slice(text.as_bytes());
+    fn text(&mut self, text: impl AsRef<[u8]>) {
+        self.count(text.as_ref().len());
+        self.0.extend_from_slice(text.as_ref());
     }
 
-    pub(super) fn addresses(&mut self, addresses: &Addresses) {
+    fn users(&mut self, users: &Users) {
+        self.u64(users.revision);
+        self.count(users.by_name.len());
+        for (name, user) in &users.by_name {
+            self.text(name);
+            self.u64(user.created);
+            self.text(&user.rules);
+        }
+    }
+
+    fn addresses(&mut self, addresses: &Addresses) {
         let Addresses { peer, resp, resp_cluster, grpc } = addresses;
         [peer, resp, resp_cluster, grpc].into_iter().for_each(|text| self.text(text));
     }
 
-    pub(super) fn state(&mut self, state: NodeState) {
+    fn state(&mut self, state: NodeState) {
         match state {
             NodeState::Active => self.u8(1),
             NodeState::Joining { replaces } => {
@@ -77,41 +103,63 @@ impl Writer {
     }
 }
 
-pub(super) type Reader<'a> = Fields<'a, Malformed>;
+type Reader<'a> = Fields<'a, Malformed>;
 
 /// A reader behind the version of a command or reply; `what` names it in the error.
-pub(super) fn open<'a>(bytes: &'a [u8], what: &'static str) -> Result<Reader<'a>, Malformed> {
+fn open<'a>(bytes: &'a [u8], what: &'static str) -> Result<Reader<'a>, Malformed> {
     let mut reader = Fields::new(bytes, Malformed(what));
     if reader.u8()? == VERSION { Ok(reader) } else { Err(Malformed(what)) }
 }
 
-/// A reader behind the version of a state, and whether that state has settings.
-pub(super) fn open_state(bytes: &[u8]) -> Result<(Reader<'_>, bool), Malformed> {
-    const WHAT: &str = "the state";
-    match bytes.split_first() {
-        Some((&VERSION_SETTINGS, rest)) => Ok((Fields::new(rest, Malformed(WHAT)), true)),
-        _ => Ok((open(bytes, WHAT)?, false)),
-    }
-}
-
 /// Fails if bytes are left.
-pub(super) fn finish(from: &Reader<'_>) -> Result<(), Malformed> {
+fn finish(from: &Reader<'_>) -> Result<(), Malformed> {
     if from.rest().is_empty() { Ok(()) } else { Err(from.end_error()) }
 }
 
-pub(super) fn read_settings(from: &mut Reader<'_>) -> Result<BTreeMap<String, u64>, Malformed> {
-    let mut values = BTreeMap::new();
-    for _ in 0..from.u32()? {
-        values.insert(read_text(from)?, from.u64()?);
-    }
-    Ok(values)
+/// Reads a count, and as many items.
+fn read_all<T, C: FromIterator<T>>(
+    from: &mut Reader<'_>,
+    item: impl Fn(&mut Reader<'_>) -> Result<T, Malformed>,
+) -> Result<C, Malformed> {
+    (0..from.u32()?).map(|_| item(from)).collect()
 }
 
-pub(super) fn read_text(from: &mut Reader<'_>) -> Result<String, Malformed> {
+fn read_flag(from: &mut Reader<'_>) -> Result<bool, Malformed> {
+    match from.u8()? {
+        0 => Ok(false),
+        1 => Ok(true),
+        _ => Err(from.end_error()),
+    }
+}
+
+fn read_optional<T>(
+    from: &mut Reader<'_>,
+    item: impl Fn(&mut Reader<'_>) -> Result<T, Malformed>,
+) -> Result<Option<T>, Malformed> {
+    read_flag(from)?.then(|| item(from)).transpose()
+}
+
+fn read_bytes(from: &mut Reader<'_>) -> Result<Vec<u8>, Malformed> {
+    from.bytes().map(<[u8]>::to_vec)
+}
+
+fn read_settings(from: &mut Reader<'_>) -> Result<BTreeMap<String, u64>, Malformed> {
+    read_all(from, |from| Ok((read_text(from)?, from.u64()?)))
+}
+
+fn read_users(from: &mut Reader<'_>) -> Result<Users, Malformed> {
+    let revision = from.u64()?;
+    let by_name = read_all(from, |from| {
+        Ok((read_bytes(from)?, StoredUser { created: from.u64()?, rules: read_bytes(from)? }))
+    })?;
+    Ok(Users { revision, by_name })
+}
+
+fn read_text(from: &mut Reader<'_>) -> Result<String, Malformed> {
     String::from_utf8(from.bytes()?.to_vec()).map_err(|_| from.end_error())
 }
 
-pub(super) fn read_addresses(from: &mut Reader<'_>) -> Result<Addresses, Malformed> {
+fn read_addresses(from: &mut Reader<'_>) -> Result<Addresses, Malformed> {
     Ok(Addresses {
         peer: read_text(from)?,
         resp: read_text(from)?,
@@ -120,12 +168,199 @@ pub(super) fn read_addresses(from: &mut Reader<'_>) -> Result<Addresses, Malform
     })
 }
 
-pub(super) fn read_node_state(from: &mut Reader<'_>) -> Result<NodeState, Malformed> {
+fn read_node_state(from: &mut Reader<'_>) -> Result<NodeState, Malformed> {
     match from.u8()? {
         1 => Ok(NodeState::Active),
         2 => Ok(NodeState::Joining { replaces: NodeId(from.u64()?) }),
         3 => Ok(NodeState::Leaving { replaced_by: NodeId(from.u64()?) }),
         4 => Ok(NodeState::Gone),
         _ => Err(from.end_error()),
+    }
+}
+
+impl Meta {
+    /// Encodes the state.
+    pub fn encode(&self) -> Vec<u8> {
+        let ClusterSettings { revision, values } = &self.settings;
+        let version = match revision {
+            _ if self.users.revision > 0 => VERSION_USERS,
+            1.. => VERSION_SETTINGS,
+            0 => VERSION,
+        };
+        let mut out = Writer(vec![version]);
+        out.u16(self.shards);
+        out.u64(self.node_next);
+        out.count(self.nodes.len());
+        for (id, node) in &self.nodes {
+            out.u64(id.0);
+            out.state(node.state);
+            out.addresses(&node.addresses);
+        }
+        if version >= VERSION_SETTINGS {
+            out.u64(*revision);
+            out.settings(values);
+        }
+        if version >= VERSION_USERS {
+            out.users(&self.users);
+        }
+        out.0
+    }
+
+    /// Decodes the result of [`Meta::encode`].
+    ///
+    /// # Errors
+    /// The bytes are anything else.
+    pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
+        let mut from = Fields::new(bytes, Malformed("the state"));
+        let version @ VERSION..=VERSION_USERS = from.u8()? else { return Err(from.end_error()) };
+        let (shards, node_next) = (from.u16()?, from.u64()?);
+        let mut meta = Self { shards, node_next, ..Self::default() };
+        for _ in 0..from.u32()? {
+            let id = NodeId(from.u64()?);
+            let state = read_node_state(&mut from)?;
+            meta.nodes.insert(id, Node { addresses: read_addresses(&mut from)?, state });
+        }
+        if version >= VERSION_SETTINGS {
+            let (revision, values) = (from.u64()?, read_settings(&mut from)?);
+            meta.settings = ClusterSettings { revision, values };
+        }
+        if version >= VERSION_USERS {
+            meta.users = Arc::new(read_users(&mut from)?);
+        }
+        finish(&from)?;
+        Ok(meta)
+    }
+}
+
+impl MetaCommand {
+    /// Encodes the command.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut out = Writer::default();
+        match self {
+            Self::Form { shards, nodes } => {
+                out.u8(1);
+                out.u16(*shards);
+                out.count(nodes.len());
+                for (id, addresses) in nodes {
+                    out.u64(id.0);
+                    out.addresses(addresses);
+                }
+            }
+            Self::Replace { lost, addresses } => {
+                out.u8(2);
+                out.u64(lost.0);
+                out.addresses(addresses);
+            }
+            Self::Replaced { lost } => {
+                out.u8(3);
+                out.u64(lost.0);
+            }
+            Self::Configure { values } => {
+                out.u8(4);
+                out.settings(values);
+            }
+            Self::ChangeUsers { based_on, changes } => {
+                out.u8(5);
+                out.u64(*based_on);
+                out.count(changes.len());
+                for (name, rules) in changes {
+                    out.text(name);
+                    out.u8(rules.is_some().into());
+                    rules.iter().for_each(|rules| out.text(rules));
+                }
+            }
+        }
+        out.0
+    }
+
+    /// Decodes the result of [`MetaCommand::encode`].
+    ///
+    /// # Errors
+    /// The bytes are anything else.
+    pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
+        let mut from = open(bytes, "a command")?;
+        let command = match from.u8()? {
+            1 => {
+                let shards = from.u16()?;
+                let mut nodes = BTreeMap::new();
+                for _ in 0..from.u32()? {
+                    nodes.insert(NodeId(from.u64()?), read_addresses(&mut from)?);
+                }
+                Self::Form { shards, nodes }
+            }
+            2 => Self::Replace { lost: NodeId(from.u64()?), addresses: read_addresses(&mut from)? },
+            3 => Self::Replaced { lost: NodeId(from.u64()?) },
+            4 => Self::Configure { values: read_settings(&mut from)? },
+            5 => Self::ChangeUsers {
+                based_on: from.u64()?,
+                changes: read_all(&mut from, |from| {
+                    Ok((read_bytes(from)?, read_optional(from, read_bytes)?))
+                })?,
+            },
+            _ => return Err(from.end_error()),
+        };
+        finish(&from)?;
+        Ok(command)
+    }
+}
+
+impl MetaReply {
+    /// Encodes the reply.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut out = Writer::default();
+        match self {
+            Self::Done => out.u8(1),
+            Self::Outdated => out.u8(5),
+            Self::Node(id) => {
+                out.u8(2);
+                out.u64(id.0);
+            }
+            Self::Refused(why) => {
+                out.u8(3);
+                out.text(why);
+            }
+            Self::Configured(revision) => {
+                out.u8(4);
+                out.u64(*revision);
+            }
+        }
+        out.0
+    }
+
+    /// Decodes the result of [`MetaReply::encode`].
+    ///
+    /// # Errors
+    /// The bytes are anything else.
+    pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
+        let mut from = open(bytes, "a reply")?;
+        let reply = match from.u8()? {
+            1 => Self::Done,
+            2 => Self::Node(NodeId(from.u64()?)),
+            3 => Self::Refused(read_text(&mut from)?),
+            4 => Self::Configured(from.u64()?),
+            5 => Self::Outdated,
+            _ => return Err(from.end_error()),
+        };
+        finish(&from)?;
+        Ok(reply)
+    }
+}
+
+impl Users {
+    /// Encodes the users alone, behind a version.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut out = Writer::default();
+        out.users(self);
+        out.0
+    }
+
+    /// Decodes the result of [`Users::encode`].
+    ///
+    /// # Errors
+    /// The bytes are anything else.
+    pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
+        let mut from = open(bytes, "the list of users")?;
+        let users = read_users(&mut from)?;
+        finish(&from).map(|()| users)
     }
 }

@@ -17,7 +17,7 @@ pub(crate) fn run(args: &Server) -> Result<(), Failed> {
         .collect();
     let config = Config::load(&args.config, &environment)
         .map_err(|error| Failed::request(error.to_string()))?;
-    server::logging::start(config.node.log);
+    server::logging::start(&config.node.log)?;
     let world = World {
         clock: Arc::new(base::SystemClock),
         entropy: Arc::new(base::OsEntropy),

@@ -41,9 +41,13 @@ pub(crate) enum Method {
     Waits,
     /// Asks the leader how many followers have synced the acknowledged writes.
     ReplicaAcks,
+    /// Asks the meta group's leader for the users and a lease on them.
+    UsersLease,
+    /// Changed users, from the meta group's leader.
+    UsersChanged,
 }
 
-const METHODS: [Method; 13] = [
+const METHODS: [Method; 15] = [
     Method::Vote,
     Method::PreVote,
     Method::Transfer,
@@ -57,6 +61,8 @@ const METHODS: [Method; 13] = [
     Method::Meta,
     Method::Waits,
     Method::ReplicaAcks,
+    Method::UsersLease,
+    Method::UsersChanged,
 ];
 
 impl Method {

@@ -92,7 +92,9 @@ async fn one_invalid_settlement_refuses_its_whole_request() {
 #[tokio::test]
 async fn groups_need_the_password() {
     let password = Some(crate::config::Password::new("secret"));
-    let server = TestServer::with(super::Options { password, ..super::options() }).await;
+    let access =
+        crate::access::Access::new(password, std::sync::Arc::new(base::SystemClock)).into();
+    let server = TestServer::with(super::Options { access, ..super::options() }).await;
     let status = GroupsClient::new(server.channel().await).fetch(fetch()).await.unwrap_err();
     assert_eq!(status.code(), Code::Unauthenticated);
 }

@@ -1,5 +1,6 @@
 //! Limits on sizes, times and connections, and the password.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use rpc::v1;
@@ -11,6 +12,7 @@ use tonic_health::pb::health_client::HealthClient;
 
 use super::super::Options;
 use super::{TestServer, append, in_time, info, options};
+use crate::access::Access;
 use crate::config::Password;
 
 #[tokio::test]
@@ -90,7 +92,8 @@ async fn a_call_whose_deadline_passes_ends_and_the_connection_stays_open() {
 #[tokio::test]
 async fn without_the_password_only_health_checks_are_answered() {
     let password = Password::new("correct horse");
-    let server = TestServer::with(Options { password: Some(password.clone()), ..options() }).await;
+    let access = Arc::new(Access::new(Some(password.clone()), Arc::new(base::SystemClock)));
+    let server = TestServer::with(Options { access, ..options() }).await;
     let mut streams = server.streams().await;
     for (sent, taken) in [
         (None, false),

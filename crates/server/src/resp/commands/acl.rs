@@ -1,14 +1,24 @@
-//! ACL: describes Weir's only user. ACL CAT is in `table/command.rs`, since it lists the table.
+//! ACL: the users of the cluster. SETUSER and DRYRUN need the table of commands, and are beside it.
 
+use std::sync::Arc;
+
+use acl::{CATEGORIES, Command, RuleError, Selector};
+use bytes::Bytes;
+use raft::{Pending, ProposeError};
+use resp::Writer;
+use streams::reply::{Entry, Reply};
+use topology::UserChanges;
+
+use crate::access::{Access, ChangeError};
 use crate::resp::commands::help::write_help;
-use crate::resp::protocol::arguments::Args;
-use crate::resp::protocol::error::SyntaxError;
+use crate::resp::protocol::arguments::{Args, integer, is_word};
+use crate::resp::protocol::error::{Echo, SyntaxError};
 use crate::resp::session::HandlerContext;
+use crate::resp::shared::port::PortState;
 use crate::resp::spec::{Doc, Group};
 
 pub(crate) static DOC: Doc = Doc {
-    summary: "Container for commands about users. Weir has one user, `default`, who may run \
-              every command.",
+    summary: "Container for commands about users.",
     group: Group::Server,
     since: "6.0.0",
     complexity: "Depends on the subcommand",
@@ -21,6 +31,27 @@ pub(crate) static CAT: Doc = Doc {
     complexity: "O(N) in the number of commands",
 };
 
+pub(crate) static DELUSER: Doc = Doc {
+    summary: "Deletes users and closes their connections.",
+    group: Group::Server,
+    since: "6.0.0",
+    complexity: "O(N) in the number of users",
+};
+
+pub(crate) static DRYRUN: Doc = Doc {
+    summary: "Says whether a user may send a request.",
+    group: Group::Server,
+    since: "7.0.0",
+    complexity: "O(1)",
+};
+
+pub(crate) static GENPASS: Doc = Doc {
+    summary: "Returns a random password.",
+    group: Group::Server,
+    since: "6.0.0",
+    complexity: "O(1)",
+};
+
 pub(crate) static GETUSER: Doc =
     Doc { summary: "Describes a user.", group: Group::Server, since: "6.0.0", complexity: "O(1)" };
 
@@ -28,14 +59,35 @@ pub(crate) static LIST: Doc = Doc {
     summary: "Lists the users and their permissions.",
     group: Group::Server,
     since: "6.0.0",
+    complexity: "O(N) in the number of users",
+};
+
+pub(crate) static LOG: Doc = Doc {
+    summary: "Lists recent denials and failed logins.",
+    group: Group::Server,
+    since: "6.0.0",
     complexity: "O(1)",
+};
+
+pub(crate) static SAVE: Doc = Doc {
+    summary: "Does nothing: users are always on disk.",
+    group: Group::Server,
+    since: "6.0.0",
+    complexity: "O(1)",
+};
+
+pub(crate) static SETUSER: Doc = Doc {
+    summary: "Creates a user, or changes its rules.",
+    group: Group::Server,
+    since: "6.0.0",
+    complexity: "O(N) in the number of users",
 };
 
 pub(crate) static USERS: Doc = Doc {
     summary: "Lists the names of the users.",
     group: Group::Server,
     since: "6.0.0",
-    complexity: "O(1)",
+    complexity: "O(N) in the number of users",
 };
 
 pub(crate) static WHOAMI: Doc = Doc {
@@ -45,16 +97,25 @@ pub(crate) static WHOAMI: Doc = Doc {
     complexity: "O(1)",
 };
 
-/// The only user.
-const USER: &str = "default";
-
 static HELP: &[&str] = &[
     "CAT [<category>]",
     "    List the categories, or the commands of one category.",
+    "DELUSER <name> [<name> ...]",
+    "    Delete users.",
+    "DRYRUN <name> <command> [<argument> ...]",
+    "    Say whether a user may send a request.",
+    "GENPASS [<bits>]",
+    "    Return a random password, by default of 256 bits.",
     "GETUSER <name>",
     "    Describe a user.",
     "LIST",
     "    List the users and their permissions.",
+    "LOG [<count>|RESET]",
+    "    List recent denials and failed logins, or forget them.",
+    "SAVE",
+    "    Do nothing: users are always on disk.",
+    "SETUSER <name> [<rule> ...]",
+    "    Create a user, or change its rules.",
     "USERS",
     "    List the names of the users.",
     "WHOAMI",
@@ -67,20 +128,30 @@ pub(crate) fn help(context: &mut HandlerContext<'_>, _: Args<'_>) -> Result<(), 
 }
 
 pub(crate) fn who_am_i(context: &mut HandlerContext<'_>, _: Args<'_>) -> Result<(), SyntaxError> {
-    context.out.bulk(USER);
+    context.out.bulk(context.session.client.user());
+    Ok(())
+}
+
+pub(crate) fn save(context: &mut HandlerContext<'_>, _: Args<'_>) -> Result<(), SyntaxError> {
+    context.out.simple("OK");
     Ok(())
 }
 
 pub(crate) fn users(context: &mut HandlerContext<'_>, _: Args<'_>) -> Result<(), SyntaxError> {
-    context.out.array(1);
-    context.out.bulk(USER);
+    let all = context.port.options.access.all();
+    context.out.array(all.len());
+    all.iter().for_each(|login| context.out.bulk(&login.name));
     Ok(())
 }
 
 pub(crate) fn list(context: &mut HandlerContext<'_>, _: Args<'_>) -> Result<(), SyntaxError> {
-    let open = if context.port.options.password.is_none() { "nopass " } else { "" };
-    context.out.array(1);
-    context.out.bulk(format!("user {USER} on {open}~* &* +@all"));
+    let access = &context.port.options.access;
+    let all = access.all();
+    context.out.array(all.len());
+    for login in all {
+        let rules = access.with_passwords(&login).rules().join(&b' ');
+        context.out.bulk([b"user", &login.name[..], &rules].join(&b' '));
+    }
     Ok(())
 }
 
@@ -88,26 +159,141 @@ pub(crate) fn get_user(
     context: &mut HandlerContext<'_>,
     args: Args<'_>,
 ) -> Result<(), SyntaxError> {
-    if args[2] != USER {
-        context.out.null();
+    let (access, out) = (&context.port.options.access, &mut context.out);
+    let Some(user) = access.find(&args[2]).map(|login| access.with_passwords(&login)) else {
+        out.null();
         return Ok(());
-    }
-    let is_open = context.port.options.password.is_none();
-    let out = &mut context.out;
+    };
     out.map(6);
     out.bulk("flags");
-    out.set(1 + usize::from(is_open));
-    out.bulk("on");
-    if is_open {
-        out.bulk("nopass");
-    }
+    out.set(user.flags().len());
+    user.flags().iter().for_each(|flag| out.bulk(flag));
     out.bulk("passwords");
-    out.array(0);
-    for (name, value) in [("commands", "+@all"), ("keys", "~*"), ("channels", "&*")] {
-        out.bulk(name);
-        out.bulk(value);
-    }
+    out.array(user.hashes().len());
+    user.hashes().iter().for_each(|hash| out.bulk(hash));
+    user.selectors().take(1).for_each(|own| write_selector(out, own));
     out.bulk("selectors");
-    out.array(0);
+    out.array(user.selectors().count() - 1);
+    for selector in user.selectors().skip(1) {
+        out.map(3);
+        write_selector(out, selector);
+    }
     Ok(())
+}
+
+fn write_selector(out: &mut Writer<'_>, selector: &Selector) {
+    for (name, rules) in [
+        ("commands", selector.command_rules()),
+        ("keys", selector.key_rules()),
+        ("channels", selector.channel_rules()),
+    ] {
+        out.bulk(name);
+        out.bulk(rules.join(&b' '));
+    }
+}
+
+pub(crate) fn categories(
+    context: &mut HandlerContext<'_>,
+    args: Args<'_>,
+) -> Result<(), SyntaxError> {
+    let names = match optional(args)? {
+        None => CATEGORIES.to_vec(),
+        Some(wanted) => {
+            let category = CATEGORIES
+                .iter()
+                .find(|name| is_word(wanted, name))
+                .ok_or_else(|| SyntaxError::NoSuchCategory(Echo::new(wanted)))?;
+            Command::all().filter(|it| it.categories.contains(category)).map(|it| it.name).collect()
+        }
+    };
+    context.out.array(names.len());
+    names.iter().for_each(|name| context.out.bulk(name));
+    Ok(())
+}
+
+pub(crate) fn new_password(
+    context: &mut HandlerContext<'_>,
+    args: Args<'_>,
+) -> Result<(), SyntaxError> {
+    let bits @ 1..=4096 = optional(args)?.map_or(Ok(256), |bits| integer(bits))? else {
+        return Err(SyntaxError::PasswordBits);
+    };
+    context.out.bulk(base::random_hex(bits.unsigned_abs().div_ceil(4) as usize));
+    Ok(())
+}
+
+pub(crate) fn log(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(), SyntaxError> {
+    let (denials, out) = (&context.port.options.access.denials, &mut context.out);
+    let count = match optional(args)? {
+        Some(word) if is_word(word, "RESET") => {
+            denials.clear();
+            out.simple("OK");
+            return Ok(());
+        }
+        Some(count) => usize::try_from(integer(count)?).unwrap_or(0),
+        None => 10,
+    };
+    let (newest, now_ms) = (denials.newest(count), context.port.clock.wall_ms());
+    out.array(newest.len());
+    for denied in newest {
+        out.map(10);
+        out.bulk("count");
+        out.unsigned(denied.count);
+        for (name, text) in [
+            ("reason", denied.reason.as_bytes()),
+            ("context", denied.context.as_bytes()),
+            ("object", &denied.object),
+            ("username", &denied.user),
+        ] {
+            out.bulk(name);
+            out.bulk(text);
+        }
+        out.bulk("age-seconds");
+        out.double(now_ms.saturating_sub(denied.updated_ms) as f64 / 1000.0);
+        out.bulk("client-info");
+        out.bulk(denied.client.trim_end());
+        for (name, number) in [
+            ("entry-id", denied.id),
+            ("timestamp-created", denied.created_ms),
+            ("timestamp-last-updated", denied.updated_ms),
+        ] {
+            out.bulk(name);
+            out.unsigned(number);
+        }
+    }
+    Ok(())
+}
+
+/// The argument of a subcommand that takes at most one.
+fn optional(args: Args<'_>) -> Result<Option<&Bytes>, SyntaxError> {
+    match args.len() {
+        ..=3 => Ok(args.get(2)),
+        _ => Err(SyntaxError::SubcommandSyntax { container: "ACL", name: Echo::new(&args[1]) }),
+    }
+}
+
+pub(crate) fn delete_users(port: &PortState, args: Args<'_>) -> Result<Pending, SyntaxError> {
+    let names = args[2..].to_vec();
+    change(port, move |access| access.deletion(&names), |count| Reply::Count(count as u64))
+}
+
+/// Checks a change and starts it. `reply` gets the number of changed users.
+pub(crate) fn change(
+    port: &PortState,
+    calculate: impl Fn(&Access) -> Result<UserChanges, RuleError> + Send + Sync + 'static,
+    reply: fn(usize) -> Reply<Entry>,
+) -> Result<Pending, SyntaxError> {
+    let access = Arc::clone(&port.options.access);
+    calculate(&access)?;
+    let (answer, pending) = Pending::new();
+    tokio::spawn(async move {
+        drop(answer.send(match access.change(calculate).await {
+            Ok(count) => Ok(reply(count)),
+            Err(ChangeError::Propose(error)) => Err(error),
+            Err(ChangeError::Rule(_)) => {
+                Err(ProposeError::Overloaded("another client has just changed this user"))
+            }
+        }));
+    });
+    Ok(pending)
 }

@@ -270,7 +270,7 @@ pub(crate) fn kill(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(
     let by_address = args.len() == 3;
     let (wanted, skip_me) = match &args[2..] {
         [address] => (Filter::of_address(address), false),
-        options => Filter::of_kill(options)?,
+        options => Filter::of_kill(options, &context.port.options.access)?,
     };
     let now_ms = context.port.now_ms();
     let mut killed = 0;

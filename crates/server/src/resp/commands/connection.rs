@@ -3,14 +3,12 @@
 use resp::Protocol;
 
 use super::client::{check_text, set_name_to};
+use crate::access::denials::FAILED_LOGIN;
 use crate::resp::commands::pubsub;
 use crate::resp::protocol::arguments::{Args, integer, is_word};
 use crate::resp::protocol::error::{Echo, SyntaxError};
 use crate::resp::session::{HandlerContext, ReplyMode};
 use crate::resp::spec::{Doc, Group};
-
-/// The only user.
-const USER: &str = "default";
 
 pub(crate) static PING: Doc = Doc {
     summary: "Returns PONG, or the given message.",
@@ -48,7 +46,7 @@ pub(crate) static RESET: Doc = Doc {
 };
 
 pub(crate) static AUTH: Doc = Doc {
-    summary: "Authenticates the connection. The only user is `default`.",
+    summary: "Authenticates the connection, as a user or as `default`.",
     group: Group::Connection,
     since: "1.0.0",
     complexity: "O(1)",
@@ -99,7 +97,7 @@ pub(crate) fn reset(context: &mut HandlerContext<'_>, _: Args<'_>) -> Result<(),
     context.port.clients.set_monitor(&context.session.client, false);
     context.port.channels.unsubscribe_all(&context.session.client);
     context.session.client.inbox.clear();
-    context.session.set_authenticated(context.port, context.port.options.password.is_none());
+    context.session.set_login(context.port, context.port.options.access.anonymous());
     context.session.client.update_info(|info| {
         info.name.clear();
         info.resp3 = false;
@@ -113,10 +111,10 @@ pub(crate) fn reset(context: &mut HandlerContext<'_>, _: Args<'_>) -> Result<(),
 
 pub(crate) fn auth(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(), SyntaxError> {
     match args {
-        [_, _] if context.port.options.password.is_none() => {
+        [_, _] if context.port.options.access.anonymous().is_some() => {
             return Err(SyntaxError::NoPasswordSet);
         }
-        [_, password] => log_in(context, USER.as_bytes(), password)?,
+        [_, password] => log_in(context, acl::DEFAULT.as_bytes(), password)?,
         [_, user, password] => log_in(context, user, password)?,
         _ => return Err(SyntaxError::Syntax),
     }
@@ -131,17 +129,15 @@ fn log_in(
     user: &[u8],
     password: &[u8],
 ) -> Result<(), SyntaxError> {
-    let wanted = context.port.options.password.as_ref();
-    // The password is also compared for an unknown user, so that the time doesn't reveal which was
-    // wrong.
-    let is_password_right = wanted.is_none_or(|wanted| wanted.matches(password));
-    if !(is_password_right & (user == USER.as_bytes())) {
+    let login = context.port.options.access.log_in(user, Some(password));
+    if login.is_none() {
+        context.session.record_denial(context.port, FAILED_LOGIN, user);
         if context.port.counters.logins_failed.add_and_should_log() {
             tracing::warn!(client = %context.session.client.address, "wrong password or user");
         }
         return Err(SyntaxError::WrongPassword);
     }
-    context.session.set_authenticated(context.port, true);
+    context.session.set_login(context.port, login);
     Ok(())
 }
 

@@ -184,6 +184,11 @@ fn stats(text: &mut String, port: &PortState) -> std::fmt::Result {
         ("client_output_buffer_limit_disconnections", &counters.output_closed),
     ];
     shown.iter().try_for_each(|(name, counter)| write!(text, "{name}:{}\r\n", counter.get()))?;
+    for (name, reason) in
+        [("auth", "auth"), ("cmd", "command"), ("key", "key"), ("channel", "channel")]
+    {
+        write!(text, "acl_access_denied_{name}:{}\r\n", port.options.access.denials.total(reason))?;
+    }
     let (rate, commands) = (&counters.command_rate, counters.commands.get());
     write!(text, "instantaneous_ops_per_sec:{}\r\n", rate.update(commands, port.now_ms()))?;
     for (name, rate, bytes) in [

@@ -66,10 +66,16 @@ impl Service {
     /// drained.
     pub async fn run(self, stop: CancellationToken) {
         let connections = TaskTracker::new();
+        let access = &self.port.options.access;
+        let mut revision = access.revision();
         loop {
             // Clients that connected before the stop are still served.
             tokio::select! {
                 biased;
+                () = access.newer_than(revision) => {
+                    revision = access.revision();
+                    self.port.clients.wake_all();
+                }
                 accepted = self.listener.accept() => match accepted {
                     Ok((stream, address)) => {
                         self.serve(stream, address, &connections, stop.clone());

@@ -116,7 +116,7 @@ impl ReplyQueue {
     }
 
     /// Pending requests, if one of them is exclusive: only such requests can block.
-    fn requests_if_exclusive(&self) -> impl Iterator<Item = &PendingRequest> {
+    pub(super) fn requests_if_exclusive(&self) -> impl Iterator<Item = &PendingRequest> {
         self.replies.iter().filter(|_| self.has_exclusive()).filter_map(PendingReply::request)
     }
 
@@ -169,7 +169,7 @@ impl ReplyQueue {
         let is_idle = self.reads == 0 && self.writes == 0;
         let may_write = || self.reads == 0 && !self.is_probing();
         match &row.handler {
-            Handler::WaitReplicas(_) | Handler::Configure(_) => is_idle,
+            Handler::WaitReplicas(_) | Handler::Users(_) | Handler::Configure(_) => is_idle,
             // Whoever receives the message finds what was written before it.
             Handler::Local(_) if row.spec.publishes() => is_idle,
             Handler::Local(_) | Handler::Container(_) => true,
@@ -400,7 +400,8 @@ impl PendingRequest {
             false => port.clock.monotonic() - self.started_at,
         };
         let (spec, failed, args) = (self.spec, error.is_some(), &self.args);
-        port.record(&AnsweredRequest { spec, took, failed, args, client });
+        let result = error.as_deref().map_or(Ok("OK"), Err);
+        port.record(&AnsweredRequest { spec, took, result, args, client });
         if self.is_silent {
             output.truncate(before);
         }

@@ -16,6 +16,7 @@ use super::reply_queue::PendingRequest;
 use super::route::{Route, check_command, route};
 use super::socket::Socket;
 use super::{Connection, Phase, WaitingRequest};
+use crate::access::audit;
 use crate::resp::dispatch::blocking_read::StreamRead;
 use crate::resp::dispatch::{PendingAnswer, proposes_at_once};
 use crate::resp::limits;
@@ -83,13 +84,24 @@ impl<S: Socket> Connection<S> {
                 self.waiting = Some(WaitingRequest { row, paused_until: None });
                 break;
             }
-            if let Some(until) = self.paused_until(row) {
+            let is_current = self.follow_users();
+            if let Some(until) = self.held_until(is_current).or_else(|| self.paused_until(row)) {
                 self.waiting = Some(WaitingRequest { row, paused_until: Some(until) });
                 break;
             }
-            started += 1;
+
             self.session.client.update_info(|info| info.last_command = Some(&row.spec));
-            self.start(row);
+            match self.authorize(&row.spec, is_current) {
+                Ok(()) => {
+                    started += 1;
+                    self.start(row);
+                }
+                Err(error) => {
+                    self.record_rejected(&row.spec);
+                    self.session.transaction.abort();
+                    self.reply_error(&error.to_string());
+                }
+            }
             self.args.clear();
         }
         if self.args.is_empty() && self.args.capacity() > limits::IN_FLIGHT_COUNT_MAX {
@@ -115,7 +127,11 @@ impl<S: Socket> Connection<S> {
 
     /// Until when CLIENT PAUSE delays the request in `args`; `None` if it may start now.
     fn paused_until(&self, row: &Row) -> Option<Instant> {
-        let (end, mode) = self.port.pause.current()?;
+        let (end, mode) = self
+            .port
+            .pause
+            .current()
+            .filter(|_| self.session.is_authenticated() || row.spec.flags.no_auth)?;
         let is_paused = match (mode, &row.handler) {
             (PauseMode::All, _) => row.spec.name != "UNPAUSE",
             (PauseMode::Writes, Handler::Transaction(Control::Exec)) => {
@@ -153,13 +169,7 @@ impl<S: Socket> Connection<S> {
                     self.record_rejected(&row.spec);
                     self.reply_error(&SyntaxError::Listening(row.spec.path()).to_string());
                 }
-                Ok(row) if self.session.is_authenticated() || row.spec.flags.no_auth => {
-                    return Some(row);
-                }
-                Ok(row) => {
-                    self.record_rejected(&row.spec);
-                    self.reply_error(&SyntaxError::NoAuth.to_string());
-                }
+                Ok(row) => return Some(row),
                 Err(SyntaxError::UnknownCommand { .. }) if is_http(&self.args) => {
                     if self.port.counters.http.add_and_should_log() {
                         let client = self.session.client.address;
@@ -277,6 +287,11 @@ impl<S: Socket> Connection<S> {
                     ShardRequest::write(answer, ReplyForm::NullString, false)
                 }
             },
+            Handler::Users(start) => ShardRequest::write(
+                PendingAnswer::Settings(start(&self.port, args)?),
+                ReplyForm::NullString,
+                false,
+            ),
             Handler::Local(_) | Handler::Transaction(_) | Handler::Container(_) => {
                 return Err(SyntaxError::Syntax);
             }
@@ -292,6 +307,7 @@ impl<S: Socket> Connection<S> {
     /// in `args`.
     pub(super) fn send(&mut self, spec: &'static Spec, request: ShardRequest) {
         let ShardRequest { answer, kind, form, counts_as_change, exec } = request;
+        self.session.client.audit(spec, &self.args, Ok(audit::STARTED));
         if kind == RequestKind::Write {
             let written = shards_of(&*self.port.shards, spec.keys.of(&self.args));
             self.session.add_written(written.into_iter());
@@ -324,13 +340,9 @@ impl<S: Socket> Connection<S> {
         let out = Writer::new(tail, protocol);
         let mut context = HandlerContext { port: &self.port, session: &mut self.session, out };
         let done = run(&mut context, &self.args);
-        if let Err(error) = &done {
-            let text = error.to_string();
-            context.out.error(&text);
-            self.port.record_error(&text);
-        }
-        let failed = done.is_err();
-        self.record(spec, self.port.clock.monotonic() - started_at, failed);
+        let error = context.write_error(done);
+        let took = self.port.clock.monotonic() - started_at;
+        self.record(spec, &self.args, took, error.as_deref().map_or(Ok("OK"), Err));
         // CLIENT REPLY ON itself gets a reply.
         let turned_on = was_off && self.session.reply_mode == ReplyMode::On;
         if !wants_reply && !turned_on {
@@ -342,7 +354,7 @@ impl<S: Socket> Connection<S> {
     pub(super) fn reply_word(&mut self, spec: &'static Spec, reply: Result<&str, SyntaxError>) {
         match reply {
             Ok(word) => {
-                self.record(spec, Duration::ZERO, false);
+                self.record(spec, &self.args, Duration::ZERO, Ok(word));
                 if self.session.take_wants_reply() {
                     let protocol = self.session.protocol;
                     Writer::new(self.replies.tail(&mut self.output), protocol).simple(word);
@@ -354,8 +366,9 @@ impl<S: Socket> Connection<S> {
 
     /// Replies with an error to a request that no shard got.
     pub(super) fn reject(&mut self, spec: &'static Spec, error: &SyntaxError) {
-        self.record(spec, Duration::ZERO, true);
-        self.reply_error(&self.port.error_text(error));
+        let text = self.port.error_text(error);
+        self.record(spec, &self.args, Duration::ZERO, Err(&text));
+        self.reply_error(&text);
     }
 
     /// Counts an error, and replies with it if the client wants a reply.
@@ -368,9 +381,15 @@ impl<S: Socket> Connection<S> {
     }
 
     /// Adds the request in `args` to the statistics.
-    pub(super) fn record(&self, spec: &'static Spec, took: Duration, failed: bool) {
-        let (args, client) = (&self.args, &self.session.client);
-        self.port.record(&AnsweredRequest { spec, took, failed, args, client });
+    pub(super) fn record(
+        &self,
+        spec: &'static Spec,
+        args: &[Bytes],
+        took: Duration,
+        result: Result<&str, &str>,
+    ) {
+        let client = &self.session.client;
+        self.port.record(&AnsweredRequest { spec, took, result, args, client });
     }
 
     fn record_rejected(&self, spec: &'static Spec) {

@@ -77,7 +77,12 @@ impl<S: Socket> Connection<S> {
         self.args = detach(&self.args);
         let queued = route(&self.port, &self.session, row, &self.args).and_then(|_| {
             let request = self.queued_request(row);
-            self.session.transaction.push(request, bytes, self.port.transaction_bytes_max())
+            self.session.transaction.push(
+                (&row.spec, self.args.clone()),
+                request,
+                bytes,
+                self.port.transaction_bytes_max(),
+            )
         });
         if queued.is_err() {
             self.session.transaction.abort();
@@ -111,7 +116,9 @@ impl<S: Socket> Connection<S> {
                 Writer::new(&mut written, protocol).simple("OK");
                 Ok(QueuedRequest::Replied(written))
             }
-            Handler::WaitReplicas(_) | Handler::ReadSlot(_) => Err(SyntaxError::NotInMulti),
+            Handler::WaitReplicas(_) | Handler::Users(_) | Handler::ReadSlot(_) => {
+                Err(SyntaxError::NotInMulti)
+            }
             Handler::Container(_) => Err(SyntaxError::Syntax),
         };
         request.unwrap_or_else(|error| QueuedRequest::Replied(written_error(&error, protocol)))
@@ -131,6 +138,7 @@ impl<S: Socket> Connection<S> {
     }
 
     fn exec(&mut self, spec: &'static Spec) {
+        self.check_queued();
         let taken = self.session.transaction.take().and_then(|(requests, watched)| {
             let (steps, parts) = split(requests);
             let has_one_shard = self.port.shards.shards().len() == 1;
@@ -204,18 +212,14 @@ impl<S: Socket> Connection<S> {
             }),
             _ => return written,
         };
-        if let Err(error) = &done {
-            let text = error.to_string();
-            context.out.error(&text);
-            self.port.record_error(&text);
-        }
-        self.record(spec, Duration::ZERO, done.is_err());
+        let error = context.write_error(done);
+        self.record(spec, args, Duration::ZERO, error.as_deref().map_or(Ok("OK"), Err));
         written
     }
 
     /// Replies to an EXEC that no shard takes part in.
     fn reply_exec(&mut self, spec: &'static Spec, reply: &ExecReply) {
-        self.record(spec, Duration::ZERO, false);
+        self.record(spec, &self.args, Duration::ZERO, Ok("OK"));
         if self.session.take_wants_reply() {
             let protocol = self.session.protocol;
             let mut out = Writer::new(self.replies.tail(&mut self.output), protocol);

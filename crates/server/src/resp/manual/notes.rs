@@ -13,7 +13,12 @@ pub(super) struct Note {
 #[rustfmt::skip]
 static NOTES: &[(&str, &str, &str)] = &[
     ("ACL CAT", "[<category>]", ""),
-    ("ACL GETUSER", "<name>", ""),
+    ("ACL DELUSER", "<name> [<name> ...]", "it applies to the whole cluster, and cannot be in a transaction."),
+    ("ACL DRYRUN", "<name> <command> [<argument> ...]", ""),
+    ("ACL GENPASS", "[<bits>]", ""),
+    ("ACL GETUSER", "<name>", "passwords from `security.password_file` are not listed."),
+    ("ACL LOG", "[<count>|RESET]", "it has the last 128 denials of this node, those of gRPC and HTTP too."),
+    ("ACL SETUSER", "<name> [<rule> ...]", "it applies to the whole cluster, and cannot be in a transaction. See [users](security.md#users)."),
     ("APPEND", "<key> <value>", ""),
     ("AUTH", "[<user>] <password>", ""),
     ("BGSAVE", "[SCHEDULE]", ""),

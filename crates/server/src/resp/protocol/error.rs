@@ -154,6 +154,26 @@ pub(crate) enum SyntaxError {
     NoSuchClient,
     #[error("ERR No such user '{0}'")]
     NoSuchUser(Echo),
+    #[error("ERR {0}")]
+    Rule(#[from] acl::RuleError),
+    #[error("ERR User '{0}' not found")]
+    UserNotFound(Echo),
+    #[error("ERR Command '{0}' not found")]
+    CommandNotFound(Echo),
+    #[error("NOPERM {0}")]
+    NoPermission(String),
+    #[error(
+        "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC \
+         call. This command is no longer allowed for the following reason: no permission to {0}"
+    )]
+    NoLongerPermitted(&'static str),
+    #[error("CLUSTERDOWN this node cannot confirm the cluster's users, nothing was done")]
+    UsersNotCurrent,
+    #[error(
+        "ERR ACL GENPASS argument must be the number of bits for the output password, a positive \
+         number up to 4096"
+    )]
+    PasswordBits,
     #[error("ERR maxage is not an integer or out of range")]
     MaxAgeNotInteger,
     #[error("ERR maxage should be greater than 0")]

@@ -31,6 +31,8 @@ pub(crate) struct TransactionQueue {
     /// `None` outside MULTI.
     requests: Option<Vec<QueuedRequest>>,
     bytes: usize,
+    /// The requests as they were sent, to check their permissions again at EXEC.
+    sent: Vec<SentRequest>,
     /// A request could not be queued, so EXEC executes nothing.
     is_aborted: bool,
     watched: WatchedKeys,
@@ -50,7 +52,21 @@ pub(crate) enum QueuedRequest {
     Replied(BytesMut),
 }
 
+/// A command and all arguments of its request.
+type SentRequest = (&'static Spec, Vec<Bytes>);
+
 impl TransactionQueue {
+    pub(crate) fn sent(&self) -> &[SentRequest] {
+        &self.sent
+    }
+
+    /// Replaces a queued request by an error reply.
+    pub(crate) fn refuse(&mut self, at: usize, error: BytesMut) {
+        if let Some(requests) = &mut self.requests {
+            requests[at] = QueuedRequest::Replied(error);
+        }
+    }
+
     /// Whether MULTI was sent and neither EXEC nor DISCARD.
     pub(crate) fn is_open(&self) -> bool {
         self.requests.is_some()
@@ -73,6 +89,7 @@ impl TransactionQueue {
     /// Queues a request of `bytes`. All requests together may have `bytes_max`.
     pub(crate) fn push(
         &mut self,
+        sent: SentRequest,
         request: QueuedRequest,
         bytes: usize,
         bytes_max: usize,
@@ -81,7 +98,10 @@ impl TransactionQueue {
         let requests = self.requests.get_or_insert_default();
         let fits = self.bytes <= bytes_max && requests.len() < limits::TRANSACTION_REQUESTS_MAX;
         match fits {
-            true => requests.push(request),
+            true => {
+                requests.push(request);
+                self.sent.push(sent);
+            }
             false => return Err(SyntaxError::TransactionTooBig { mib: bytes_max >> 20 }),
         }
         Ok(())
@@ -91,6 +111,7 @@ impl TransactionQueue {
     pub(crate) fn abort(&mut self) {
         if self.is_open() {
             self.is_aborted = true;
+            self.sent.clear();
             self.requests = Some(Vec::new());
         }
     }

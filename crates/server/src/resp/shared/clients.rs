@@ -9,7 +9,9 @@ use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::inbox::{Inbox, PushMessage};
+use super::redact;
 use super::subscriptions::{Counts, Subscriptions};
+use crate::access::audit;
 use crate::resp::dispatch::blocking_read::{StreamRead, Unblock};
 use crate::resp::spec::Spec;
 
@@ -40,6 +42,8 @@ pub(crate) struct ClientInfo {
     pub(crate) library_name: String,
     pub(crate) library_version: String,
     pub(crate) resp3: bool,
+    /// `None` until the client has authenticated.
+    pub(crate) user: Option<Bytes>,
     pub(crate) last_command: Option<&'static Spec>,
     /// Requests since MULTI; `None` outside a transaction.
     pub(crate) queued_count: Option<usize>,
@@ -115,6 +119,23 @@ impl Client {
         change(&mut self.info.lock());
     }
 
+    /// The name of the client's user.
+    pub(crate) fn user(&self) -> Bytes {
+        self.info.lock().user.clone().unwrap_or(Bytes::from_static(acl::DEFAULT.as_bytes()))
+    }
+
+    pub(crate) fn is_monitor(&self) -> bool {
+        self.is_monitor.load(Ordering::Relaxed)
+    }
+
+    /// Writes a request to the audit log, if its command belongs there.
+    pub(crate) fn audit(&self, spec: &Spec, args: &[Bytes], result: Result<&str, &str>) {
+        if spec.flags.audited {
+            let (action, result) = redact::for_audit(spec, args, result);
+            audit::record(&self.user(), self.address, &action, result);
+        }
+    }
+
     /// The client's line of CLIENT LIST.
     pub(crate) fn line(&self, now_ms: u64) -> String {
         let info = self.info();
@@ -122,13 +143,14 @@ impl Client {
         let (age, flags) = (self.age_s(now_ms), self.flags(info.queued_count.is_some()));
         let multi = info.queued_count.map_or_else(|| "-1".to_owned(), |count| count.to_string());
         let watch = info.watched_count;
+        let user = String::from_utf8_lossy(&self.user()).into_owned();
         let idle = now_ms.saturating_sub(self.active_ms.load(Ordering::Relaxed)) / 1000;
         let Counts { channels, patterns, sharded } = self.subscriptions().counts();
         let command = last_command.map_or_else(|| "NULL".to_owned(), Spec::path);
         format!(
             "id={} addr={} laddr={} name={name} age={age} idle={idle} flags={flags} db=0 \
              sub={channels} psub={patterns} ssub={sharded} multi={multi} watch={watch} \
-             cmd={command} user=default redir=-1 resp={} lib-name={library_name} \
+             cmd={command} user={user} redir=-1 resp={} lib-name={library_name} \
              lib-ver={library_version}\n",
             self.id,
             self.address,

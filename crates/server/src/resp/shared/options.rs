@@ -1,8 +1,10 @@
 //! What a RESP port is configured with.
 
+use std::sync::Arc;
+
 use base::NodeId;
 
-use crate::config::Password;
+use crate::access::Access;
 
 /// How a port treats keys that other nodes lead. A node has one port of each mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,8 +30,7 @@ impl PortMode {
 pub struct Options {
     pub mode: PortMode,
     pub node: NodeId,
-    /// `None`: clients need no authentication.
-    pub password: Option<Password>,
+    pub access: Arc<Access>,
     pub tls: tls::Policy,
     /// Field names and values of one entry together.
     pub entry_bytes_max: usize,

@@ -61,8 +61,8 @@ pub(crate) struct PortState {
 pub(crate) struct AnsweredRequest<'a> {
     pub(crate) spec: &'static Spec,
     pub(crate) took: Duration,
-    /// The reply is an error.
-    pub(crate) failed: bool,
+    /// A word for the audit log, or the error.
+    pub(crate) result: Result<&'a str, &'a str>,
     pub(crate) args: &'a [Bytes],
     pub(crate) client: &'a Client,
 }
@@ -156,9 +156,9 @@ impl PortState {
     /// connections.
     pub(crate) fn has_room_for_client(&self) -> bool {
         let connections_max = size(self.settings.connections_max.get());
-        let unauthenticated_max = match self.options.password {
-            Some(_) => connections_max.div_ceil(limits::UNAUTHENTICATED_PART),
-            None => connections_max,
+        let unauthenticated_max = match self.options.access.anonymous() {
+            None => connections_max.div_ceil(limits::UNAUTHENTICATED_PART),
+            Some(_) => connections_max,
         };
         self.clients.count() < connections_max
             && self.clients.unauthenticated_count() < unauthenticated_max
@@ -172,9 +172,10 @@ impl PortState {
 
     /// Adds a request to the statistics, and to the slow log and LATENCY if it took long enough.
     pub(crate) fn record(&self, request: &AnsweredRequest<'_>) {
-        let AnsweredRequest { spec, took, failed, args, client } = request;
+        let AnsweredRequest { spec, took, result, args, client } = request;
+        client.audit(spec, args, *result);
         if let Some(counters) = self.statistics.of(spec) {
-            counters.record(*took, *failed);
+            counters.record(*took, result.is_err());
         }
         let (us, ms) = (took.as_micros(), took.as_millis());
         let settings = &self.settings;

@@ -5,13 +5,35 @@ use std::fmt::Write;
 
 use bytes::Bytes;
 
+use crate::access::audit;
 use crate::resp::limits;
 use crate::resp::spec::Spec;
 
 /// Whether other clients may see a request. Commands that are allowed before authentication may
 /// hold a password.
 pub(crate) fn may_show(spec: &Spec) -> bool {
-    !spec.flags.no_auth
+    !spec.flags.no_auth && spec.name != "SETUSER"
+}
+
+/// A request and its result without passwords.
+pub(crate) fn for_audit<'a>(
+    spec: &Spec,
+    args: &[Bytes],
+    result: Result<&'a str, &'a str>,
+) -> (String, &'a str) {
+    let sets_user = spec.name == "SETUSER";
+    let names_password = |name: &[u8]| {
+        let name = name.to_ascii_lowercase();
+        name.ends_with(b"pass") || name.ends_with(b"auth")
+    };
+    let action = audit::words(args, |at, word| {
+        at > 2 && if sets_user { acl::is_secret(word) } else { names_password(&args[at - 1]) }
+    });
+    match result {
+        // The error repeats the invalid rule.
+        Err(error) if sets_user && error.contains("modifier") => (action, "invalid"),
+        Ok(text) | Err(text) => (action, text),
+    }
 }
 
 /// Shortens the arguments for the slow log. The last one tells how many are missing.

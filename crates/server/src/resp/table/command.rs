@@ -1,15 +1,13 @@
 //! COMMAND and its subcommands, and ACL CAT: the table of commands as clients read it.
 
-use std::collections::BTreeSet;
-
 use bytes::Bytes;
 use resp::Writer;
 use streams::glob::{self, Case};
 
-use super::{Handler, Row, all, by_path, find, rows};
+use super::{Handler, Row, all, by_path, find};
 use crate::resp::commands::help::write_help;
 use crate::resp::protocol::arguments::{Args, is_word};
-use crate::resp::protocol::error::{Echo, SyntaxError};
+use crate::resp::protocol::error::SyntaxError;
 use crate::resp::session::HandlerContext;
 use crate::resp::spec::{Doc, Flags, Group, Keys};
 
@@ -219,7 +217,7 @@ fn writes(row: &Row) -> bool {
 }
 
 fn flags(row: &Row) -> Vec<&'static str> {
-    let Flags { fast, deny_oom, blocking, no_auth, admin } = row.spec.flags;
+    let Flags { fast, deny_oom, blocking, no_auth, admin, .. } = row.spec.flags;
     let needs_no_shard = matches!(row.handler, Handler::Local(_) | Handler::Configure(_));
     let flags = [
         (reads(row), "readonly"),
@@ -237,24 +235,13 @@ fn flags(row: &Row) -> Vec<&'static str> {
     flags.iter().filter(|(holds, _)| *holds).map(|(_, flag)| *flag).collect()
 }
 
-fn categories(row: &Row) -> Vec<&'static str> {
-    let (group, flags) = (row.spec.doc.group, row.spec.flags);
-    let categories = [
-        (reads(row) && row.spec.keys != Keys::None, "@read"),
-        (writes(row), "@write"),
-        (group == Group::Stream, "@stream"),
-        (group == Group::String, "@string"),
-        (group == Group::Scripting, "@scripting"),
-        (group == Group::Generic, "@keyspace"),
-        (group == Group::Connection, "@connection"),
-        (group == Group::PubSub, "@pubsub"),
-        (flags.blocking, "@blocking"),
-        (flags.admin, "@admin"),
-        (flags.admin, "@dangerous"),
-        (flags.fast, "@fast"),
-        (!flags.fast, "@slow"),
-    ];
-    categories.iter().filter(|(holds, _)| *holds).map(|(_, category)| *category).collect()
+fn categories(row: &Row) -> Vec<String> {
+    row.spec
+        .for_acl()
+        .map_or(&["slow"][..], |command| &command.categories)
+        .iter()
+        .map(|name| format!("@{name}"))
+        .collect()
 }
 
 /// Names that one request may list: several times as many as Redis has commands. The reply may have
@@ -372,29 +359,4 @@ fn filter(options: &[Bytes]) -> Result<Filter<'_>, SyntaxError> {
         }
         _ => Err(SyntaxError::Syntax),
     }
-}
-
-/// ACL CAT: the categories, or the commands of one category.
-pub(crate) fn acl_categories(
-    context: &mut HandlerContext<'_>,
-    args: Args<'_>,
-) -> Result<(), SyntaxError> {
-    let found: BTreeSet<String> = match &args[2..] {
-        [] => {
-            let names = rows().flat_map(categories);
-            names.map(|name| name.trim_start_matches('@').to_owned()).collect()
-        }
-        [wanted] => {
-            let is_wanted = |name: &&str| is_word(wanted, name.trim_start_matches('@'));
-            let has = |row: &&Row| categories(row).iter().any(&is_wanted);
-            rows().filter(has).map(|row| row.spec.path()).collect()
-        }
-        _ => return Err(SyntaxError::Arity("acl|cat".to_owned())),
-    };
-    if let (true, [wanted]) = (found.is_empty(), &args[2..]) {
-        return Err(SyntaxError::NoSuchCategory(Echo::new(wanted)));
-    }
-    context.out.array(found.len());
-    found.iter().for_each(|name| context.out.bulk(name));
-    Ok(())
 }

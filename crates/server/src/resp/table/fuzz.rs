@@ -153,7 +153,7 @@ impl<'a> Checker<'a> {
         let options = Options {
             mode: PortMode::Standalone,
             node: NodeId(1),
-            password: None,
+            access: Arc::default(),
             tls: Default::default(),
             entry_bytes_max: 1 << 20,
             connections_max: 10,
@@ -240,6 +240,9 @@ impl<'a> Checker<'a> {
             }
             Handler::ReadSlot(parse) => {
                 (PendingAnswer::read_slot(&self.shards, parse(args)?), ReplyForm::NullArray)
+            }
+            Handler::Users(start) => {
+                (PendingAnswer::Settings(start(&self.port, args)?), ReplyForm::NullArray)
             }
             Transaction(_) | Container(_) => return Ok(()),
         };

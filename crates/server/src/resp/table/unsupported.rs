@@ -9,7 +9,7 @@ enum Reason {
     RawBytes,
     Replication,
     Modules,
-    OneUser,
+    NoAclFile,
     FixedSlots,
     /// Replicas belong to shards: a node can lead some shards and follow for others.
     ShardReplicas,
@@ -27,7 +27,7 @@ impl Reason {
             Self::RawBytes => "Weir does not import or export keys as raw bytes",
             Self::Replication => "nodes replicate automatically",
             Self::Modules => "Weir has no modules",
-            Self::OneUser => "Weir has one user, whose password is set in the configuration",
+            Self::NoAclFile => "Weir keeps its users in the cluster, not in a file",
             Self::FixedSlots => "the cluster forms itself, and slots never move",
             Self::ShardReplicas => "shards have replicas, nodes do not; see CLUSTER SHARDS",
             Self::NoStatistics => "Weir has no such statistics; see INFO and the metrics",
@@ -75,8 +75,8 @@ static COMMANDS: &[(Reason, &[&str])] = &[
 /// Subcommands by container and reason; upper case and sorted.
 #[rustfmt::skip]
 static SUBCOMMANDS: &[(&str, Reason, &[&str])] = &[
-    ("ACL", Reason::OneUser, &[
-        "DELUSER", "DRYRUN", "GENPASS", "LOAD", "LOG", "SAVE", "SETUSER",
+    ("ACL", Reason::NoAclFile, &[
+        "LOAD",
     ]),
     ("CLUSTER", Reason::FixedSlots, &[
         "ADDSLOTS", "ADDSLOTSRANGE", "BUMPEPOCH", "DELSLOTS", "DELSLOTSRANGE", "FAILOVER",

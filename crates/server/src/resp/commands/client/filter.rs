@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
+use crate::access::Access;
 use crate::resp::protocol::arguments::is_word;
 use crate::resp::protocol::error::{Echo, SyntaxError};
 use crate::resp::shared::clients::{Client, ClientKind};
@@ -18,6 +19,7 @@ pub(super) struct Filter {
     local_address: Option<Bytes>,
     /// The connection is at least this old.
     age_s_min: Option<u64>,
+    user: Option<Bytes>,
 }
 
 impl Filter {
@@ -44,7 +46,7 @@ impl Filter {
 
     /// Parses the options of CLIENT KILL. The flag tells whether to spare the connection that sent
     /// it.
-    pub(super) fn of_kill(options: &[Bytes]) -> Result<(Self, bool), SyntaxError> {
+    pub(super) fn of_kill(options: &[Bytes], access: &Access) -> Result<(Self, bool), SyntaxError> {
         let mut filter = Self::default();
         let mut skip_me = true;
         let (pairs, rest) = options.as_chunks::<2>();
@@ -59,7 +61,9 @@ impl Filter {
                 it if is_word(it, "TYPE") => filter.kind = Some(kind(value)?),
                 it if is_word(it, "ADDR") => filter.address = Some(value.clone()),
                 it if is_word(it, "LADDR") => filter.local_address = Some(value.clone()),
-                it if is_word(it, "USER") && value == "default" => {}
+                it if is_word(it, "USER") && access.find(value).is_some() => {
+                    filter.user = Some(value.clone())
+                }
                 it if is_word(it, "USER") => {
                     return Err(SyntaxError::NoSuchUser(Echo::new(value)));
                 }
@@ -82,6 +86,7 @@ impl Filter {
         };
         self.ids.as_ref().is_none_or(|ids| ids.contains(&client.id))
             && self.kind.is_none_or(|kind| kind == Some(client.kind()))
+            && self.user.as_ref().is_none_or(|user| *user == client.user())
             && is(&self.address, client.address)
             && is(&self.local_address, client.local_address)
             && self.age_s_min.is_none_or(|age| client.age_s(now_ms) >= age)

@@ -1,0 +1,124 @@
+//! The commands that rules can name, with Redis's categories for them. The subcommands of `weir`
+//! are no RESP commands: they stand for the administration over gRPC.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use crate::request::Permission;
+
+/// Redis's categories, in its order. Some have no command in Weir; rules may name them all the same.
+#[rustfmt::skip]
+pub const CATEGORIES: [&str; 22] = [
+    "keyspace", "read", "write", "set", "sortedset", "list", "hash", "string", "array", "bitmap",
+    "hyperloglog", "geo", "stream", "pubsub", "admin", "fast", "slow", "blocking", "dangerous",
+    "connection", "transaction", "scripting",
+];
+
+/// Categories, the use of keys, and the commands that have both.
+#[rustfmt::skip]
+const TABLE: &[(&str, Permission, &str)] = &[
+    ("admin fast dangerous", Permission::ANY, "lastsave role"),
+    ("admin slow dangerous", Permission::ANY,
+        "acl|deluser acl|dryrun acl|getuser acl|list acl|load acl|log acl|save acl|setuser \
+         acl|users bgsave config|get config|resetstat config|rewrite config|set debug|help \
+         debug|sleep latency|doctor latency|histogram latency|history latency|latest \
+         latency|reset module|list monitor save shutdown slowlog|get slowlog|len slowlog|reset \
+         weir|node weir|upgrade"),
+    ("admin slow dangerous", Permission::READ, "weir|backup"),
+    ("admin slow dangerous", Permission::WRITE, "weir|restore"),
+    ("admin slow dangerous connection", Permission::ANY,
+        "client|kill client|list client|no-evict client|pause client|unblock client|unpause"),
+    ("fast", Permission::ANY, "time"),
+    ("fast connection", Permission::ANY,
+        "asking auth echo hello ping quit readonly readwrite reset select"),
+    ("fast transaction", Permission::ANY, "discard multi unwatch watch"),
+    ("keyspace read fast", Permission::ANY, "dbsize exists touch type"),
+    ("keyspace read fast", Permission::READ, "expiretime pexpiretime pttl ttl"),
+    ("keyspace read slow", Permission::ANY,
+        "object|encoding object|freq object|idletime object|refcount randomkey scan"),
+    ("keyspace read slow dangerous", Permission::ANY, "keys"),
+    ("keyspace slow", Permission::ANY, "object|help"),
+    ("keyspace write fast", Permission::BOTH, "renamenx"),
+    ("keyspace write fast", Permission::WRITE, "expire expireat persist pexpire pexpireat unlink"),
+    ("keyspace write slow", Permission::BOTH, "rename"),
+    ("keyspace write slow", Permission::READ, "copy"),
+    ("keyspace write slow", Permission::WRITE, "del"),
+    ("keyspace write slow dangerous", Permission::ANY, "flushall flushdb"),
+    ("pubsub fast", Permission::ANY, "publish spublish"),
+    ("pubsub slow", Permission::ANY,
+        "psubscribe pubsub|channels pubsub|numpat pubsub|numsub pubsub|shardchannels \
+         pubsub|shardnumsub punsubscribe ssubscribe subscribe sunsubscribe unsubscribe"),
+    ("read slow", Permission::ANY, "memory|usage"),
+    ("read stream fast", Permission::ANY, "xlen"),
+    ("read stream slow", Permission::READ,
+        "xgroup|getpolicy xinfo|consumers xinfo|groups xinfo|stream xpending xrange xrevrange"),
+    ("read stream slow blocking", Permission::READ, "xread"),
+    ("read string fast", Permission::ANY, "strlen"),
+    ("read string fast", Permission::READ, "digest get mget"),
+    ("slow", Permission::ANY,
+        "acl|cat acl|genpass acl|help acl|whoami cluster|countkeysinslot cluster|getkeysinslot \
+         cluster|help cluster|info cluster|keyslot cluster|links cluster|myid cluster|myshardid \
+         cluster|nodes cluster|shards cluster|slots config|help latency|help memory|doctor \
+         memory|help module|help pubsub|help slowlog|help"),
+    ("slow blocking connection", Permission::ANY, "wait waitaof"),
+    ("slow connection", Permission::ANY,
+        "client|caching client|getname client|getredir client|help client|id client|info \
+         client|no-touch client|reply client|setinfo client|setname client|tracking \
+         client|trackinginfo command command|count command|docs command|getkeys \
+         command|getkeysandflags command|help command|info command|list"),
+    ("slow dangerous", Permission::ANY, "info"),
+    ("slow scripting", Permission::ANY,
+        "function|help function|list script|exists script|flush script|help script|load"),
+    ("slow scripting", Permission::BOTH, "eval evalsha"),
+    ("slow transaction", Permission::ANY, "exec"),
+    ("stream slow", Permission::ANY, "xgroup|help xinfo|help"),
+    ("write slow scripting", Permission::ANY, "function|flush"),
+    ("write stream fast", Permission::WRITE,
+        "xack xackdel xadd xautoclaim xcfgset xclaim xdel xdelex xnack xsetid"),
+    ("write stream slow", Permission::BOTH, "xgroup|redrive"),
+    ("write stream slow", Permission::WRITE,
+        "xgroup|create xgroup|createconsumer xgroup|delconsumer xgroup|destroy xgroup|setid \
+         xgroup|setpolicy xtrim"),
+    ("write stream slow blocking", Permission::READ, "xreadgroup"),
+    ("write string fast", Permission::BOTH, "decr decrby getdel getex getset incr incrby"),
+    ("write string fast", Permission::WRITE, "append delex setnx"),
+    ("write string slow", Permission::WRITE, "mset msetex msetnx psetex set setex"),
+];
+
+static COMMANDS: LazyLock<BTreeMap<&str, Command>> = LazyLock::new(|| {
+    let commands = TABLE.iter().flat_map(|&(categories, keys, names)| {
+        names.split(' ').map(move |name| Command {
+            name,
+            categories: categories.split(' ').collect(),
+            keys,
+        })
+    });
+    commands.map(|command| (command.name, command)).collect()
+});
+
+/// A command or subcommand.
+#[derive(Debug)]
+pub struct Command {
+    /// In lower case: `xadd`, `xgroup|create`.
+    pub name: &'static str,
+    pub categories: Vec<&'static str>,
+    /// How it uses its keys, unless an option or the key's position says otherwise.
+    pub keys: Permission,
+}
+
+impl Command {
+    /// The command with this name in lower case.
+    pub fn named(name: &str) -> Option<&'static Self> {
+        COMMANDS.get(name)
+    }
+
+    /// All commands, by name.
+    pub fn all() -> impl Iterator<Item = &'static Self> {
+        COMMANDS.values()
+    }
+}
+
+/// Whether `name` is `container` or one of its subcommands.
+pub(crate) fn is_within(name: &str, container: &str) -> bool {
+    name.strip_prefix(container).is_some_and(|rest| rest.is_empty() || rest.starts_with('|'))
+}

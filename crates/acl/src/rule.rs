@@ -1,0 +1,92 @@
+//! The syntax of rules, and Redis's texts for invalid ones.
+
+use crate::command::{CATEGORIES, Command, is_within};
+
+pub(crate) const SYNTAX: &str = "Syntax error";
+const UNKNOWN: &str = "Unknown command or category name in ACL";
+
+/// The most bytes of a client's text that an error repeats.
+const SHOWN_BYTES_MAX: usize = 256;
+
+/// Why a user cannot be changed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RuleError {
+    #[error("Error in ACL SETUSER modifier '{rule}': {reason}")]
+    Invalid { rule: String, reason: &'static str },
+    #[error("Unmatched parenthesis in acl selector starting at '{0}'.")]
+    Unmatched(String),
+    #[error("Usernames can't contain spaces or null characters")]
+    Name,
+    #[error("The 'default' user cannot be removed")]
+    Default,
+    #[error("a user can have at most {0} bytes of rules")]
+    TooLong(usize),
+}
+
+/// Whether a rule may name a command that is not in the table.
+pub(crate) type AcceptsOther = fn(&str) -> bool;
+
+/// # Errors
+/// A user cannot have this name.
+pub fn check_name(name: &[u8]) -> Result<(), RuleError> {
+    if has_space(name) { Err(RuleError::Name) } else { Ok(()) }
+}
+
+/// Whether a rule must not be logged. An unknown word may be a password without its `>`.
+pub fn is_secret(rule: &[u8]) -> bool {
+    const WORDS: &str = "on off nopass reset resetpass allkeys resetkeys allchannels \
+        resetchannels allcommands nocommands clearselectors";
+    !rule.first().is_some_and(|first| b"+-~%&(".contains(first))
+        && !WORDS.split(' ').any(|word| rule.eq_ignore_ascii_case(word.as_bytes()))
+}
+
+pub(crate) fn has_space(text: &[u8]) -> bool {
+    text.iter().any(|byte| matches!(byte, 0 | b'\t'..=b'\r' | b' '))
+}
+
+/// A client's text as part of an error's single line.
+pub(crate) fn shown(text: &[u8]) -> String {
+    String::from_utf8_lossy(&text[..text.len().min(SHOWN_BYTES_MAX)]).replace(['\r', '\n'], " ")
+}
+
+/// Joins the arguments from `(` to `)` into one rule.
+pub(crate) fn join_selectors(arguments: &[impl AsRef<[u8]>]) -> Result<Vec<Vec<u8>>, RuleError> {
+    let (mut rules, mut arguments) = (Vec::new(), arguments.iter().map(AsRef::as_ref));
+    while let Some(first) = arguments.next() {
+        let mut rule = first.to_vec();
+        while rule.starts_with(b"(") && !rule.ends_with(b")") {
+            rule.push(b' ');
+            rule.extend(arguments.next().ok_or_else(|| RuleError::Unmatched(shown(first)))?);
+        }
+        rules.push(rule);
+    }
+    Ok(rules)
+}
+
+/// Checks what follows `+` or `-`: a category, a command, or an allowed first argument.
+pub(crate) fn check_target(
+    target: &str,
+    allows: bool,
+    accepts: AcceptsOther,
+) -> Result<(), &'static str> {
+    let is_known = |name: &str| Command::all().any(|it| is_within(it.name, name));
+    let is_container =
+        |name: &str| Command::all().any(|it| it.name != name && is_within(it.name, name));
+    if has_space(target.as_bytes()) {
+        return Err(UNKNOWN);
+    }
+    if is_known(target)
+        || accepts(target)
+        || target.strip_prefix('@').is_some_and(|name| CATEGORIES.contains(&name))
+    {
+        return Ok(());
+    }
+    match target.rsplit_once('|').filter(|(command, _)| allows && is_known(command)) {
+        Some((command, _)) if command.contains('|') => {
+            Err("Allowing first-arg of a subcommand is not supported")
+        }
+        Some((_, "")) => Err(SYNTAX),
+        Some((command, _)) if !is_container(command) => Ok(()),
+        _ => Err(UNKNOWN),
+    }
+}

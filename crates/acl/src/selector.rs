@@ -1,0 +1,156 @@
+//! A set of commands, keys and channels. One selector must allow all parts of a request.
+
+use streams::glob::{self, Case};
+
+use crate::command::is_within;
+use crate::request::{Object, Permission, Request};
+use crate::rule::{AcceptsOther, SYNTAX, check_target, has_space};
+
+const AFTER_ALL_KEYS: &str = "Adding a pattern after the * pattern (or the 'allkeys' flag) is not \
+    valid and does not have any effect. Try 'resetkeys' to start with an empty list of patterns";
+const AFTER_ALL_CHANNELS: &str = "Adding a pattern after the * pattern (or the 'allchannels' \
+    flag) is not valid and does not have any effect. Try 'resetchannels' to start with an empty \
+    list of channels";
+
+/// A set of commands, keys and channels; empty by default.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Selector {
+    all_commands: bool,
+    /// Whether a rule allows, and what it names. The last rule that matches decides.
+    commands: Vec<(bool, String)>,
+    all_keys: bool,
+    keys: Vec<(Vec<u8>, Permission)>,
+    all_channels: bool,
+    channels: Vec<Vec<u8>>,
+}
+
+impl Selector {
+    pub(crate) fn everything() -> Self {
+        Self { all_commands: true, all_keys: true, all_channels: true, ..Self::default() }
+    }
+
+    pub(crate) fn is_everything(&self) -> bool {
+        self.all_commands && self.commands.is_empty() && self.all_keys && self.all_channels
+    }
+
+    pub(crate) fn apply(&mut self, rule: &[u8], accepts: AcceptsOther) -> Result<(), &'static str> {
+        match &rule.to_ascii_lowercase()[..] {
+            b"allkeys" | b"~*" => (self.all_keys, self.keys) = (true, Vec::new()),
+            b"resetkeys" => (self.all_keys, self.keys) = (false, Vec::new()),
+            b"allchannels" | b"&*" => (self.all_channels, self.channels) = (true, Vec::new()),
+            b"resetchannels" => (self.all_channels, self.channels) = (false, Vec::new()),
+            b"allcommands" | b"+@all" => (self.all_commands, self.commands) = (true, Vec::new()),
+            b"nocommands" | b"-@all" => (self.all_commands, self.commands) = (false, Vec::new()),
+            [b'~' | b'%', ..] if self.all_keys => return Err(AFTER_ALL_KEYS),
+            [b'&', ..] if self.all_channels => return Err(AFTER_ALL_CHANNELS),
+            [b'~' | b'%' | b'&', ..] if has_space(rule) => return Err(SYNTAX),
+            [b'~', ..] => self.add_keys(&rule[1..], Permission::BOTH),
+            [b'%', rest @ ..] => {
+                let flags = rest.split(|byte| *byte == b'~').next().unwrap_or_default();
+                if flags.is_empty() || flags.iter().any(|flag| !b"rw".contains(flag)) {
+                    return Err(SYNTAX);
+                }
+                let permission =
+                    Permission { read: flags.contains(&b'r'), write: flags.contains(&b'w') };
+                self.add_keys(rule.get(flags.len() + 2..).unwrap_or_default(), permission);
+            }
+            [b'&', ..] if self.channels.iter().any(|known| *known == rule[1..]) => {}
+            [b'&', ..] => self.channels.push(rule[1..].to_vec()),
+            [sign @ (b'+' | b'-'), target @ ..] => {
+                let (allows, target) = (*sign == b'+', String::from_utf8_lossy(target));
+                check_target(&target, allows, accepts)?;
+                self.commands.retain(|(_, earlier)| !is_within(earlier, &target));
+                self.commands.push((allows, target.into_owned()));
+            }
+            _ => return Err(SYNTAX),
+        }
+        Ok(())
+    }
+
+    fn add_keys(&mut self, pattern: &[u8], permission: Permission) {
+        match self.keys.iter_mut().find(|(known, _)| known == pattern) {
+            Some((_, known)) => *known = known.with(permission),
+            None => self.keys.push((pattern.to_vec(), permission)),
+        }
+    }
+
+    pub(crate) fn allows_command(&self, request: &Request<'_>) -> bool {
+        let Request { command, first_argument, .. } = request;
+        let is_first_argument = |(name, first): (&str, &str)| {
+            name == command.name
+                && first_argument.is_some_and(|it| it.eq_ignore_ascii_case(first.as_bytes()))
+        };
+        let matches = |target: &str| match target.strip_prefix('@') {
+            Some(category) => command.categories.contains(&category),
+            None => {
+                is_within(command.name, target)
+                    || target.split_once('|').is_some_and(is_first_argument)
+            }
+        };
+        self.commands
+            .iter()
+            .rfind(|(_, target)| matches(target))
+            .map_or(self.all_commands, |(allows, _)| *allows)
+    }
+
+    pub(crate) fn allows(&self, object: Object<'_>) -> bool {
+        let matches = |pattern: &[u8], name| glob::matches(pattern, name, Case::Sensitive);
+        let patterns = |needed| {
+            self.keys
+                .iter()
+                .filter(move |(_, given)| given.covers(needed))
+                .map(|(pattern, _)| pattern)
+        };
+        match object {
+            Object::Key(key, needed) => {
+                self.all_keys || patterns(needed).any(|it| matches(it, key))
+            }
+            Object::AllKeys(needed) => self.all_keys || patterns(needed).any(|it| it == b"*"),
+            Object::Channel(name) => {
+                self.all_channels || self.channels.iter().any(|it| matches(it, name))
+            }
+            Object::ChannelPattern(pattern) => {
+                self.all_channels || self.channels.iter().any(|it| it == pattern)
+            }
+        }
+    }
+
+    /// The rules for commands.
+    pub fn command_rules(&self) -> Vec<Vec<u8>> {
+        let rule = |allows: bool, target: &str| {
+            format!("{}{target}", if allows { '+' } else { '-' }).into_bytes()
+        };
+        let others = self.commands.iter().map(|(allows, target)| rule(*allows, target));
+        std::iter::once(rule(self.all_commands, "@all")).chain(others).collect()
+    }
+
+    /// The rules for keys.
+    pub fn key_rules(&self) -> Vec<Vec<u8>> {
+        let rule = |(pattern, permission): &(Vec<u8>, Permission)| {
+            let prefix: &[u8] = match *permission {
+                Permission::READ => b"%R~",
+                Permission::WRITE => b"%W~",
+                // No pattern may follow `~*`, so the rules could not be applied again.
+                _ if pattern == b"*" && self.keys.len() > 1 => b"%RW~",
+                _ => b"~",
+            };
+            [prefix, pattern].concat()
+        };
+        self.keys.iter().map(rule).chain(self.all_keys.then(|| b"~*".to_vec())).collect()
+    }
+
+    /// The rules for channels.
+    pub fn channel_rules(&self) -> Vec<Vec<u8>> {
+        self.channels
+            .iter()
+            .map(|pattern| [b"&", &pattern[..]].concat())
+            .chain(self.all_channels.then(|| b"&*".to_vec()))
+            .collect()
+    }
+
+    /// The rules that create this selector, in the order of ACL LIST.
+    pub(crate) fn rules(&self) -> Vec<Vec<u8>> {
+        let reset = Vec::from_iter((!self.all_channels).then(|| b"resetchannels".to_vec()));
+        [self.key_rules(), reset, self.channel_rules(), self.command_rules()].concat()
+    }
+}

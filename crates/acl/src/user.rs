@@ -1,0 +1,213 @@
+//! A user: its passwords and selectors. It is stored as the rules that create it, one a line. A
+//! first line `password-file` says that its passwords are those in the node's file.
+
+use sha2::{Digest, Sha256};
+use subtle::{Choice, ConstantTimeEq};
+
+use crate::request::{Denial, Object, Request};
+use crate::rule::{AcceptsOther, RuleError, join_selectors, shown};
+use crate::selector::Selector;
+
+const FILE_LINE: &[u8] = b"password-file\n";
+
+/// Room for some hundred patterns. Each request of the user may be compared with all of them.
+const RULES_BYTES_MAX: usize = 16 << 10;
+
+const BAD_HASH: &str = "The password hash must be exactly 64 characters and contain only \
+    lowercase hexadecimal characters";
+const NO_SUCH_PASSWORD: &str = "The password you are trying to remove from the user does not exist";
+
+/// A user. A new one is off and may do nothing.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct User {
+    is_on: bool,
+    needs_no_password: bool,
+    /// SHA-256 in hexadecimal digits.
+    hashes: Vec<Vec<u8>>,
+    /// The passwords are those of the node's file: no rule has changed them.
+    follows_file: bool,
+    /// A flag for Redis's RESTORE. It has no effect, and is only reported if a rule has set it.
+    sanitize: Option<&'static str>,
+    root: Selector,
+    selectors: Vec<Selector>,
+}
+
+impl User {
+    /// The user `default` before any change.
+    pub fn initial() -> Self {
+        Self { is_on: true, follows_file: true, root: Selector::everything(), ..Self::default() }
+    }
+
+    /// This user on a node whose file has these passwords, or that has no file.
+    #[must_use]
+    pub fn with_file(&self, passwords: Option<&[Vec<u8>]>) -> Self {
+        let mut user = self.clone();
+        if user.follows_file {
+            user.needs_no_password = passwords.is_none();
+            user.hashes = passwords.unwrap_or_default().iter().map(|it| hash(it)).collect();
+        }
+        user
+    }
+
+    /// This user after the rules of an ACL SETUSER. `accepts` says whether a rule may name a command
+    /// that Weir does not have.
+    ///
+    /// # Errors
+    /// A rule is invalid.
+    pub fn changed(
+        mut self,
+        rules: &[impl AsRef<[u8]>],
+        accepts: AcceptsOther,
+    ) -> Result<Self, RuleError> {
+        let fits = |bytes| {
+            (bytes <= RULES_BYTES_MAX).then_some(()).ok_or(RuleError::TooLong(RULES_BYTES_MAX))
+        };
+        fits(rules.iter().map(|rule| rule.as_ref().len()).sum())?;
+        for rule in join_selectors(rules)? {
+            self.apply(&rule, accepts)
+                .map_err(|reason| RuleError::Invalid { rule: shown(&rule), reason })?;
+        }
+        fits(self.encode().len()).map(|()| self)
+    }
+
+    fn apply(&mut self, rule: &[u8], accepts: AcceptsOther) -> Result<(), &'static str> {
+        match &rule.to_ascii_lowercase()[..] {
+            b"" => {}
+            b"on" => self.is_on = true,
+            b"off" => self.is_on = false,
+            b"reset" => *self = Self::default(),
+            b"clearselectors" => self.selectors.clear(),
+            b"sanitize-payload" => self.sanitize = Some("sanitize-payload"),
+            b"skip-sanitize-payload" => self.sanitize = Some("skip-sanitize-payload"),
+            word @ (b"nopass" | b"resetpass") => {
+                (self.needs_no_password, self.follows_file) = (word == b"nopass", false);
+                self.hashes.clear();
+            }
+            [sign @ (b'>' | b'<'), ..] => self.change_password(*sign == b'>', hash(&rule[1..]))?,
+            [sign @ (b'#' | b'!'), ..] => {
+                let hash = &rule[1..];
+                if hash.len() != 64
+                    || !hash.iter().all(|it| matches!(it, b'0'..=b'9' | b'a'..=b'f'))
+                {
+                    return Err(BAD_HASH);
+                }
+                self.change_password(*sign == b'#', hash.to_vec())?;
+            }
+            [b'(', .., b')'] => {
+                let mut selector = Selector::default();
+                let rules = rule[1..rule.len() - 1].split(u8::is_ascii_whitespace);
+                rules
+                    .filter(|rule| !rule.is_empty())
+                    .try_for_each(|rule| selector.apply(rule, accepts))?;
+                self.selectors.push(selector);
+            }
+            _ => self.root.apply(rule, accepts)?,
+        }
+        Ok(())
+    }
+
+    fn change_password(&mut self, adds: bool, hash: Vec<u8>) -> Result<(), &'static str> {
+        match (adds, self.hashes.contains(&hash)) {
+            (true, true) => {}
+            (true, false) => self.hashes.push(hash),
+            (false, true) => self.hashes.retain(|known| *known != hash),
+            (false, false) => return Err(NO_SUCH_PASSWORD),
+        }
+        (self.needs_no_password, self.follows_file) = (false, false);
+        Ok(())
+    }
+
+    /// Whether a client with this password, or with none, may act as this user. The time taken does not
+    /// depend on which password matches.
+    pub fn admits(&self, password: Option<&[u8]>, file_admits: impl FnOnce() -> bool) -> bool {
+        if self.follows_file {
+            return file_admits() && self.is_on;
+        }
+        let matches = |given: Vec<u8>| {
+            self.hashes.iter().fold(Choice::from(0), |found, it| found | it.ct_eq(&given)).into()
+        };
+        (self.needs_no_password || password.map(hash).is_some_and(matches)) && self.is_on
+    }
+
+    /// Whether every request is allowed, so that none needs to be looked at.
+    pub fn may_do_everything(&self) -> bool {
+        self.root.is_everything()
+    }
+
+    /// # Errors
+    /// No selector allows the request. The denial is that of the selector that allows the most of it.
+    pub fn check(&self, request: &Request<'_>) -> Result<(), Denial> {
+        let mut denied = None;
+        for selector in self.selectors().filter(|selector| selector.allows_command(request)) {
+            let Some(at) = request.objects.iter().position(|object| !selector.allows(*object))
+            else {
+                return Ok(());
+            };
+            denied = denied.max(Some(at));
+        }
+        Err(match denied.map(|at| request.objects[at]) {
+            None => Denial::Command(request.command.name),
+            Some(Object::Key(key, _)) => Denial::Key(key.to_vec()),
+            Some(Object::AllKeys(_)) => Denial::Key(b"*".to_vec()),
+            Some(Object::Channel(name) | Object::ChannelPattern(name)) => {
+                Denial::Channel(name.to_vec())
+            }
+        })
+    }
+
+    /// Whether any selector allows a key or channel, with whichever command.
+    pub fn allows(&self, object: Object<'_>) -> bool {
+        self.selectors().any(|selector| selector.allows(object))
+    }
+
+    /// The user's own permissions, then those in parentheses.
+    pub fn selectors(&self) -> impl Iterator<Item = &Selector> {
+        std::iter::once(&self.root).chain(&self.selectors)
+    }
+
+    /// The flags, as ACL GETUSER lists them.
+    pub fn flags(&self) -> Vec<&'static str> {
+        [
+            Some(if self.is_on { "on" } else { "off" }),
+            self.needs_no_password.then_some("nopass"),
+            self.sanitize,
+        ]
+        .into_iter()
+        .flatten()
+        .collect()
+    }
+
+    /// The hashes of the passwords that rules have set. Those of a node's file are never shown.
+    pub fn hashes(&self) -> &[Vec<u8>] {
+        if self.follows_file { &[] } else { &self.hashes }
+    }
+
+    /// The rules that create this user, in the order of ACL LIST.
+    pub fn rules(&self) -> Vec<Vec<u8>> {
+        let flags = self.flags().into_iter().map(Vec::from);
+        let hashes = self.hashes().iter().map(|hash| [b"#", &hash[..]].concat());
+        let selectors =
+            self.selectors.iter().map(|it| [b"(", &it.rules().join(&b' ')[..], b")"].concat());
+        flags.chain(hashes).chain(self.root.rules()).chain(selectors).collect()
+    }
+
+    /// The stored form.
+    pub fn encode(&self) -> Vec<u8> {
+        let first = if self.follows_file { FILE_LINE } else { b"" };
+        [first, &self.with_file(Some(&[])).rules().join(&b'\n')].concat()
+    }
+
+    /// Decodes the stored form. It may name commands of a later version.
+    ///
+    /// # Errors
+    /// A rule is invalid.
+    pub fn decode(bytes: &[u8]) -> Result<Self, RuleError> {
+        let rest = bytes.strip_prefix(FILE_LINE);
+        let rules: Vec<&[u8]> = rest.unwrap_or(bytes).split(|byte| *byte == b'\n').collect();
+        Self { follows_file: rest.is_some(), ..Self::default() }.changed(&rules, |_| true)
+    }
+}
+
+fn hash(password: &[u8]) -> Vec<u8> {
+    format!("{:x}", Sha256::digest(password)).into_bytes()
+}

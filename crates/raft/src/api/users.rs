@@ -1,0 +1,79 @@
+//! The cluster's users as this node knows them, and whether it may serve clients by them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::Instant;
+use topology::Users;
+
+/// How long a node serves clients after the meta group's leader has confirmed its users. It covers
+/// a failover of that group, and is as long as a change waits for a node that has just been lost.
+/// All nodes must agree on it.
+pub(crate) const LEASE: Duration = Duration::from_secs(4);
+
+/// The users as this node knows them.
+#[derive(Debug, Default)]
+pub struct KnownUsers(watch::Sender<Known>);
+
+#[derive(Debug, Default)]
+struct Known {
+    users: Arc<Users>,
+    /// When the lease ends. A cluster without users needs none.
+    until: Option<Instant>,
+}
+
+impl Known {
+    fn is_current(&self) -> bool {
+        self.until.is_none_or(|until| Instant::now() < until)
+    }
+}
+
+impl KnownUsers {
+    /// The newest known users, current or not.
+    pub fn get(&self) -> Arc<Users> {
+        Arc::clone(&self.0.borrow().users)
+    }
+
+    /// The revision of [`KnownUsers::get`].
+    pub fn revision(&self) -> u64 {
+        self.0.borrow().users.revision
+    }
+
+    /// Whether they contain every change that has been acknowledged.
+    pub fn is_current(&self) -> bool {
+        self.0.borrow().is_current()
+    }
+
+    /// Waits until they are current.
+    pub async fn current(&self) {
+        drop(self.0.subscribe().wait_for(Known::is_current).await);
+    }
+
+    /// Waits for a later revision.
+    pub async fn newer_than(&self, revision: u64) {
+        drop(self.0.subscribe().wait_for(|known| known.users.revision > revision).await);
+    }
+
+    /// Adopts committed users, unless later ones are known.
+    pub(crate) fn learn(&self, users: Arc<Users>) {
+        self.0.send_if_modified(|known| {
+            let is_newer = users.revision > known.users.revision;
+            if is_newer {
+                known.users = users;
+                known.until.get_or_insert_with(|| Instant::now() + LEASE);
+            }
+            is_newer
+        });
+    }
+
+    /// Stops serving clients until the users are confirmed.
+    pub(crate) fn doubt(&self) {
+        self.0.send_modify(|known| known.until = Some(Instant::now()));
+    }
+
+    /// Records that the users were the newest at `at`.
+    pub(crate) fn confirm(&self, at: Instant) {
+        self.0.send_modify(|known| known.until = (known.users.revision > 0).then_some(at + LEASE));
+    }
+}

@@ -1,0 +1,103 @@
+//! The user of a gRPC call or an HTTP request, from its `authorization` header: `Basic` names a
+//! user, `Bearer <password>` is `default`. The header is never logged.
+
+use std::sync::Arc;
+
+use acl::{Command, DEFAULT, Object, Request};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+
+use super::audit;
+use super::denials::FAILED_LOGIN;
+use super::directory::{Access, Login};
+
+/// Why a call is not served.
+#[derive(Debug)]
+pub(crate) enum Rejection {
+    NoPassword,
+    WrongPassword,
+    /// The user may not do this, in words.
+    Denied(String),
+}
+
+/// An authenticated caller.
+#[derive(Debug)]
+pub(crate) struct Caller {
+    pub(crate) access: Arc<Access>,
+    login: Login,
+    from: String,
+    /// `grpc` or `http`.
+    port: &'static str,
+}
+
+impl Caller {
+    pub(crate) fn authenticate(
+        access: &Arc<Access>,
+        header: Option<&[u8]>,
+        from: String,
+        port: &'static str,
+    ) -> Result<Self, Rejection> {
+        let login = match header.and_then(credentials) {
+            None => access.anonymous().ok_or(Rejection::NoPassword)?,
+            Some((name, password)) => {
+                // A cluster without users and passwords ignores the header, which a proxy may have added.
+                let open = || access.anonymous().filter(|_| access.revision() == 0);
+                access.log_in(&name, Some(&password)).or_else(open).ok_or_else(|| {
+                    access.denials.record(FAILED_LOGIN, port, &name, format!("addr={from}"));
+                    Rejection::WrongPassword
+                })?
+            }
+        };
+        Ok(Self { access: Arc::clone(access), login, from, port })
+    }
+
+    /// Checks a request by the user's newest rules.
+    pub(crate) fn check<'a>(
+        &self,
+        command: &'static Command,
+        objects: impl IntoIterator<Item = Object<'a>>,
+    ) -> Result<(), Rejection> {
+        if self.login.user.may_do_everything() && !self.access.is_outdated(&self.login) {
+            return Ok(());
+        }
+        let Login { name, user, .. } =
+            self.access.refreshed(&self.login).ok_or(Rejection::WrongPassword)?;
+        let request =
+            Request { command, first_argument: None, objects: objects.into_iter().collect() };
+        user.check(&request).map_err(|denial| {
+            self.access.denials.record(
+                denial.parts(),
+                self.port,
+                &name,
+                format!("addr={}", self.from),
+            );
+            if command.categories.contains(&"admin") {
+                self.audit(command.name, audit::DENIED);
+            }
+            Rejection::Denied(denial.explain(&name))
+        })
+    }
+
+    /// Whether the user may use a key or channel at all.
+    pub(crate) fn sees(&self, object: Object<'_>) -> bool {
+        self.login.user.allows(object)
+    }
+
+    pub(crate) fn audit(&self, action: &str, result: &str) {
+        audit::record(&self.login.name, &self.from, action, result);
+    }
+}
+
+/// The user and the password in a header. The scheme's name is case-insensitive (RFC 9110, 11.1).
+fn credentials(header: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
+    let split = |text: &[u8], at: u8| {
+        let mut parts = text.splitn(2, |byte| *byte == at);
+        Some((parts.next()?.to_vec(), parts.next()?.to_vec()))
+    };
+    let (scheme, rest) = split(header, b' ')?;
+    match &scheme.to_ascii_lowercase()[..] {
+        b"bearer" => Some((DEFAULT.into(), rest)),
+        b"basic" => split(&STANDARD.decode(rest.trim_ascii()).ok()?, b':'),
+        _ => None,
+    }
+}

@@ -1,0 +1,102 @@
+//! The recent denials and failed logins at this node, for ACL LOG.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use base::Clock;
+use parking_lot::Mutex;
+
+/// Redis's default of `acllog-max-len`.
+pub(crate) const COUNT_MAX: usize = 128;
+
+/// As in Redis, a denial is counted with an equal one among the last ten, within a minute.
+const MERGED_AMONG: usize = 10;
+const MERGED_WITHIN_MS: u64 = 60_000;
+
+/// The most bytes that are kept of a name.
+const NAME_BYTES_MAX: usize = 1024;
+
+/// The reason and the object of a failed login.
+pub(crate) const FAILED_LOGIN: (&str, &[u8]) = ("auth", b"AUTH");
+
+/// Equal denials.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Denied {
+    pub(crate) id: u64,
+    pub(crate) count: u64,
+    pub(crate) reason: &'static str,
+    /// `toplevel`, `multi`, `grpc` or `http`.
+    pub(crate) context: &'static str,
+    pub(crate) object: Vec<u8>,
+    pub(crate) user: Vec<u8>,
+    pub(crate) client: String,
+    pub(crate) created_ms: u64,
+    pub(crate) updated_ms: u64,
+}
+
+pub(crate) struct Denials {
+    clock: Arc<dyn Clock>,
+    log: Mutex<Log>,
+}
+
+#[derive(Default)]
+struct Log {
+    newest_first: VecDeque<Denied>,
+    id_next: u64,
+    totals: BTreeMap<&'static str, u64>,
+}
+
+impl Denials {
+    pub(super) fn new(clock: Arc<dyn Clock>) -> Self {
+        Self { clock, log: Mutex::default() }
+    }
+
+    pub(crate) fn record(
+        &self,
+        (reason, object): (&'static str, &[u8]),
+        context: &'static str,
+        user: &[u8],
+        client: String,
+    ) {
+        let [object, user] =
+            [object, user].map(|name| name[..name.len().min(NAME_BYTES_MAX)].to_vec());
+        let (now_ms, mut log) = (self.clock.wall_ms(), self.log.lock());
+        *log.totals.entry(reason).or_default() += 1;
+        let equal = log.newest_first.iter().take(MERGED_AMONG).position(|it| {
+            (it.reason, it.context, &it.object, &it.user) == (reason, context, &object, &user)
+                && now_ms.abs_diff(it.updated_ms) <= MERGED_WITHIN_MS
+        });
+        let earlier = equal.and_then(|at| log.newest_first.remove(at)).unwrap_or_else(|| {
+            log.id_next += 1;
+            Denied {
+                id: log.id_next - 1,
+                reason,
+                context,
+                object,
+                user,
+                created_ms: now_ms,
+                ..Denied::default()
+            }
+        });
+        log.newest_first.push_front(Denied {
+            count: earlier.count + 1,
+            client,
+            updated_ms: now_ms,
+            ..earlier
+        });
+        log.newest_first.truncate(COUNT_MAX);
+    }
+
+    pub(crate) fn newest(&self, count: usize) -> Vec<Denied> {
+        self.log.lock().newest_first.iter().take(count).cloned().collect()
+    }
+
+    /// The denials for a reason since the node's start.
+    pub(crate) fn total(&self, reason: &str) -> u64 {
+        self.log.lock().totals.get(reason).copied().unwrap_or(0)
+    }
+
+    pub(crate) fn clear(&self) {
+        self.log.lock().newest_first.clear();
+    }
+}

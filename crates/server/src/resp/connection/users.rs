@@ -1,0 +1,116 @@
+//! Applies the rules of a connection's user: to each request, and, when the rules change, to what
+//! the connection has begun before.
+
+use acl::{Denial, Object, User};
+use bytes::Bytes;
+use tokio::time::Instant;
+
+use super::Connection;
+use super::socket::Socket;
+use crate::access::{CURRENT_WITHIN, audit};
+use crate::resp::dispatch::blocking_read::Unblock;
+use crate::resp::protocol::error::SyntaxError;
+use crate::resp::session::transaction::written_error;
+use crate::resp::shared::subscriptions::ChannelKind;
+use crate::resp::spec::Spec;
+use crate::resp::table::{by_path, permissions};
+
+impl<S: Socket> Connection<S> {
+    /// Adopts the newest rules of the connection's user. Returns whether they are current.
+    pub(super) fn follow_users(&mut self) -> bool {
+        let access = &self.port.options.access;
+        let is_current = access.is_current();
+        if is_current {
+            self.held_since = None;
+            if std::mem::take(&mut self.session.is_provisional) {
+                self.session.set_login(&self.port, access.anonymous());
+            }
+        }
+        let Some(old) = self.session.login().filter(|login| access.is_outdated(login)) else {
+            return is_current;
+        };
+        let login = access.refreshed(old).filter(|login| self.may_listen(&login.user));
+        match &login {
+            // The reply to a DELUSER of this very user is still sent.
+            None => {
+                self.port.clients.set_monitor(&self.session.client, false);
+                self.port.channels.unsubscribe_all(&self.session.client);
+                self.waiting = None;
+                self.quit();
+            }
+            // The client repeats its read, and is then denied.
+            Some(login)
+                if self
+                    .replies
+                    .requests_if_exclusive()
+                    .any(|it| permissions::check(&login.user, it.spec, &it.args).is_err()) =>
+            {
+                self.replies.unblock(Unblock::Timeout)
+            }
+            Some(_) => {}
+        }
+        self.session.set_login(&self.port, login);
+        is_current
+    }
+
+    /// Whether a user may go on receiving the messages that this connection has asked for.
+    fn may_listen(&self, user: &User) -> bool {
+        let client = &self.session.client;
+        let names = |kind| client.subscriptions().names(kind);
+        let monitor = by_path(b"monitor").filter(|_| client.is_monitor());
+        [ChannelKind::Channel, ChannelKind::Sharded]
+            .into_iter()
+            .flat_map(names)
+            .all(|name| user.allows(Object::Channel(&name)))
+            && names(ChannelKind::Pattern)
+                .iter()
+                .all(|name| user.allows(Object::ChannelPattern(name)))
+            && monitor
+                .is_none_or(|row| permissions::check(user, &row.spec, &[Bytes::new()]).is_ok())
+    }
+
+    /// Until when the next request waits for current users. Once that time has passed, requests are
+    /// refused without waiting.
+    pub(super) fn held_until(&mut self, is_current: bool) -> Option<Instant> {
+        let since = (!is_current).then(|| *self.held_since.get_or_insert_with(Instant::now))?;
+        Some(since + CURRENT_WITHIN).filter(|until| *until > Instant::now())
+    }
+
+    /// Checks whether the request in `args` may start.
+    pub(super) fn authorize(&self, spec: &Spec, is_current: bool) -> Result<(), SyntaxError> {
+        if !is_current && spec.name != "QUIT" {
+            return Err(SyntaxError::UsersNotCurrent);
+        }
+        if !self.session.is_authenticated() && !spec.flags.no_auth {
+            return Err(SyntaxError::NoAuth);
+        }
+        self.check(spec, &self.args).map_err(|denial| {
+            SyntaxError::NoPermission(match denial {
+                Denial::Command(_) => denial.explain(&self.session.client.user()),
+                _ => format!("No permissions to access a {}", denial.parts().0),
+            })
+        })
+    }
+
+    /// Refuses the requests of a transaction that are no longer allowed.
+    pub(super) fn check_queued(&mut self) {
+        for at in 0..self.session.transaction.sent().len() {
+            let (spec, args) = &self.session.transaction.sent()[at];
+            let error = SyntaxError::NoLongerPermitted(match self.check(spec, args) {
+                Ok(()) => continue,
+                Err(Denial::Command(_)) => "execute the command or subcommand",
+                Err(Denial::Key(_)) => "touch the specified keys",
+                Err(Denial::Channel(_)) => "access one of the channels used as arguments",
+            });
+            self.session.transaction.refuse(at, written_error(&error, self.session.protocol));
+        }
+    }
+
+    fn check(&self, spec: &Spec, args: &[Bytes]) -> Result<(), Denial> {
+        let Some(login) = self.session.login() else { return Ok(()) };
+        permissions::check(&login.user, spec, args).inspect_err(|denial| {
+            self.session.record_denial(&self.port, denial.parts(), &login.name);
+            self.session.client.audit(spec, args, Err(audit::DENIED));
+        })
+    }
+}

@@ -1,0 +1,90 @@
+//! The permissions that a request needs, and the subcommands of ACL that look commands up.
+
+use acl::{Denial, Object, Permission, Request, User};
+use bytes::Bytes;
+use raft::Pending;
+use streams::command::Command;
+use streams::reply::Reply;
+
+use super::{find, unsupported};
+use crate::resp::commands::acl::change;
+use crate::resp::commands::xgroup_policy;
+use crate::resp::protocol::arguments::{Args, is_word};
+use crate::resp::protocol::error::{Echo, SyntaxError};
+use crate::resp::session::HandlerContext;
+use crate::resp::shared::port::PortState;
+use crate::resp::spec::{Keys, Spec};
+
+/// Checks whether a user may send a request.
+pub(crate) fn check(user: &User, spec: &Spec, args: Args<'_>) -> Result<(), Denial> {
+    if user.may_do_everything() || spec.flags.no_auth {
+        return Ok(());
+    }
+    let command = spec.for_acl().ok_or(Denial::Command(spec.name))?;
+    let permission = |at| match command.name {
+        _ if at > 0 && matches!(spec.keys, Keys::Both(_)) => Permission::WRITE,
+        "set" if args[3..].iter().any(|option| is_word(option, "GET")) => Permission::BOTH,
+        _ => command.keys,
+    };
+    let keys = spec.keys.of(args).enumerate();
+    let mut objects: Vec<_> = keys.map(|(at, key)| Object::Key(key, permission(at))).collect();
+    let (arguments, dead) = (args[1..].iter().map(|arg| &arg[..]), dead_letter_key(spec, args));
+    match command.name {
+        "publish" | "spublish" => objects.push(Object::Channel(&args[1])),
+        "subscribe" | "ssubscribe" => objects.extend(arguments.map(Object::Channel)),
+        "psubscribe" => objects.extend(arguments.map(Object::ChannelPattern)),
+        // The dead letters name the streams that they return to, and a client can write any.
+        "xgroup|redrive" => objects.push(Object::AllKeys(Permission::WRITE)),
+        _ => objects.extend(dead.as_ref().map(|key| Object::Key(key, Permission::WRITE))),
+    }
+    user.check(&Request { command, first_argument: args.get(1).map(|arg| &arg[..]), objects })
+}
+
+fn dead_letter_key(spec: &Spec, args: Args<'_>) -> Option<Bytes> {
+    match (spec.name == "SETPOLICY").then(|| xgroup_policy::set(args))? {
+        Ok(Command::SetPolicy { policy, .. }) => Some(policy?.dead_letter?.key),
+        _ => None,
+    }
+}
+
+pub(super) fn set_user(port: &PortState, args: Args<'_>) -> Result<Pending, SyntaxError> {
+    // Rules that were written for Redis may name commands that Weir does not have.
+    let is_of_redis = |name: &str| match name.split_once('|') {
+        Some((container, name)) => {
+            unsupported::reason_of_subcommand(&container.to_ascii_uppercase(), name.as_bytes())
+                .is_some()
+        }
+        None => unsupported::reason(name.as_bytes()).is_some(),
+    };
+    let args = args.to_vec();
+    change(port, move |access| access.edit(&args[2], &args[3..], is_of_redis), |_| Reply::Ok)
+}
+
+pub(super) fn dry_run(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(), SyntaxError> {
+    let (name, request) = (&args[2], &args[3..]);
+    let login = context
+        .port
+        .options
+        .access
+        .find(name)
+        .ok_or_else(|| SyntaxError::UserNotFound(Echo::new(name)))?;
+    let row = find(request).map_err(|error| match error {
+        SyntaxError::Arity(_) => error,
+        _ => SyntaxError::CommandNotFound(Echo::new(&request[0])),
+    })?;
+    match check(&login.user, &row.spec, request) {
+        Ok(()) => context.out.simple("OK"),
+        Err(denial) => context.out.bulk(denial.explain(name)),
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn rules_know_every_command() {
+        for row in super::super::rows().filter(|row| row.subcommands().is_empty()) {
+            assert!(row.spec.for_acl().is_some(), "{}", row.spec.path());
+        }
+    }
+}

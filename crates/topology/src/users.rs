@@ -1,0 +1,50 @@
+//! The users of the cluster. Their rules are bytes here: the crate `acl` gives them a meaning, so
+//! that a change of it cannot make replicas differ.
+
+use std::collections::BTreeMap;
+
+/// All names and rules together. They are sent to every node at each change.
+const BYTES_MAX: usize = 4 << 20;
+
+/// Counted for each user beside its name and rules.
+const OVERHEAD_BYTES: usize = 256;
+
+/// New rules by the user's name; `None` deletes the user.
+pub type UserChanges = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
+
+/// The users that were ever set and not deleted.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Users {
+    /// Grows with each change; 0 before the first.
+    pub revision: u64,
+    pub by_name: BTreeMap<Vec<u8>, StoredUser>,
+}
+
+/// A user.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StoredUser {
+    /// The revision that created it. It tells the user from a deleted one of the same name.
+    pub created: u64,
+    pub rules: Vec<u8>,
+}
+
+impl Users {
+    /// Whether the changes are in effect already.
+    pub(crate) fn has(&self, changes: &UserChanges) -> bool {
+        changes
+            .iter()
+            .all(|(name, rules)| self.by_name.get(name).map(|it| &it.rules) == rules.as_ref())
+    }
+
+    /// The next revision; `None` if it would be too large.
+    pub(crate) fn changed(&self, changes: UserChanges) -> Option<Self> {
+        let (revision, mut by_name) = (self.revision + 1, self.by_name.clone());
+        for (name, rules) in changes {
+            let created = by_name.remove(&name).map_or(revision, |old| old.created);
+            by_name.extend(rules.map(|rules| (name, StoredUser { created, rules })));
+        }
+        let bytes =
+            by_name.iter().map(|(name, user)| name.len() + user.rules.len() + OVERHEAD_BYTES);
+        (bytes.sum::<usize>() <= BYTES_MAX).then_some(Self { revision, by_name })
+    }
+}

@@ -1,0 +1,133 @@
+//! `weir user`: users in plain words, translated into rules of Redis's ACL.
+
+use serde_json::{Value, json};
+use weir_client::User;
+
+use super::cluster;
+use super::listing::{self, Row};
+use crate::cli::user::{Add, Command, Remove};
+use crate::failed::Failed;
+use crate::runtime::block_on;
+use crate::{login, out};
+
+/// What a consumer needs beside reading. ACL counts these commands as writes to the stream.
+const CONSUMING: &str = "+xack +xnack +xclaim +xautoclaim +xgroup|create +xgroup|createconsumer \
+    +xgroup|delconsumer";
+
+pub(super) fn run(command: &Command) -> Result<(), Failed> {
+    match command {
+        Command::Add(args) => block_on(add(args)),
+        Command::Rm(args) => block_on(remove(args)),
+        Command::Ls(args) => cluster::with_client(&args.cluster, async |client| {
+            listing::print_rows(&client.users().await?, args.json);
+            Ok(())
+        }),
+    }
+}
+
+async fn add(args: &Add) -> Result<(), Failed> {
+    let (name, failed) = (&args.name, |error| cluster::failed(&args.cluster, &error));
+    let password = match &args.new_password_file {
+        Some(path) => login::password(path)?.trim_start_matches('\u{feff}').to_owned(),
+        None => login::new_password(),
+    };
+    if password.is_empty() {
+        return Err(Failed::request("--new-password-file: the file is empty"));
+    }
+    let client = cluster::connect(&args.cluster).await?;
+    let users = client.users().await.map_err(failed)?;
+    if !args.replace && users.iter().any(|user| user.name == *name) {
+        return Err(Failed::request(format!(
+            "the user {name} exists; --replace replaces its rights and its password"
+        )));
+    }
+    client.set_user(name, rules(args, &password)).await.map_err(failed)?;
+    match args.new_password_file {
+        Some(_) => out::note(format!("added the user {name}")),
+        None => {
+            out::note(format!("added the user {name}; its password is not shown again"));
+            out::print(password);
+        }
+    }
+    let is_open =
+        |user: &User| user.name == "default" && user.rules.iter().take(2).eq(["on", "nopass"]);
+    if name != "default" && users.iter().any(is_open) {
+        out::note(
+            "clients without a password still act as `default`: give it one with `weir user add \
+             default --admin --replace`",
+        );
+    } else if users.len() == 1 {
+        out::note("/metrics needs a user, too: `weir user add NAME --monitoring` adds one");
+    }
+    Ok(())
+}
+
+fn rules(args: &Add, password: &str) -> Vec<String> {
+    let commands = match args {
+        Add { admin: true, .. } => "~* &* +@all",
+        Add { monitoring: true, .. } => "+@connection -@dangerous +info",
+        // Clients send INFO when they connect.
+        _ => "+@all -@dangerous +info",
+    };
+    let mut rules = vec!["reset".to_owned(), "on".to_owned(), format!(">{password}")];
+    rules.extend(commands.split(' ').map(str::to_owned));
+    rules.extend(args.read.iter().map(|pattern| format!("%R~{pattern}")));
+    rules.extend(args.write.iter().map(|pattern| format!("%W~{pattern}")));
+    match args.channel.iter().any(|pattern| pattern == "*") {
+        true => rules.push("&*".to_owned()),
+        false => rules.extend(args.channel.iter().map(|pattern| format!("&{pattern}"))),
+    }
+    if !args.read.is_empty() {
+        let keys: String = args.read.iter().map(|pattern| format!("%RW~{pattern} ")).collect();
+        rules.push(format!("({keys}{CONSUMING})"));
+    }
+    rules
+}
+
+async fn remove(args: &Remove) -> Result<(), Failed> {
+    let (name, client) = (&args.name, cluster::connect(&args.cluster).await?);
+    if !client.delete_user(name).await.map_err(|error| cluster::failed(&args.cluster, &error))? {
+        return Err(Failed::request(format!("there is no user {name}; `weir user ls` lists them")));
+    }
+    out::print(format!("removed the user {name}"));
+    Ok(())
+}
+
+impl Row for User {
+    const HEAD: &[&str] = &["user", "login", "reads", "writes", "channels", "commands"];
+    const EMPTY: &str = "no users";
+
+    fn cells(&self) -> Vec<String> {
+        let joined =
+            |words: Vec<String>| listing::or_dash((!words.is_empty()).then(|| words.join(" ")));
+        let after = |prefixes: &[&str]| {
+            joined(
+                self.rules
+                    .iter()
+                    .filter_map(|rule| prefixes.iter().find_map(|it| rule.strip_prefix(it)))
+                    .map(|it| out::word(it.as_bytes()))
+                    .collect(),
+            )
+        };
+        let login =
+            ["off", "nopass"].into_iter().find(|flag| self.rules.iter().any(|rule| rule == flag));
+        let commands = self.rules.iter().filter(|rule| rule.starts_with(['+', '-', '(']));
+        let commands = commands.map(|rule| {
+            rule.replace(&format!("resetchannels -@all {CONSUMING}"), "as a consumer")
+                .escape_debug()
+                .to_string()
+        });
+        vec![
+            out::word(self.name.as_bytes()),
+            login.unwrap_or("password").to_owned(),
+            after(&["~", "%R~", "%RW~"]),
+            after(&["~", "%W~", "%RW~"]),
+            after(&["&"]),
+            joined(commands.collect()),
+        ]
+    }
+
+    fn json(&self) -> Value {
+        json!({"name": self.name, "rules": self.rules})
+    }
+}
