@@ -21,6 +21,7 @@ mod failover;
 mod grpc;
 mod keys;
 mod known_bugs;
+mod members;
 mod outside;
 mod policies;
 mod power_cut;

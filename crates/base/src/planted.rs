@@ -35,6 +35,7 @@ bugs! {
     TrimBeforeCommit "trim-before-commit" "entries are trimmed before the command is committed"
     TruncationForgotten "truncation-forgotten" "a truncation is not recorded: the next start has the truncated entries"
     NodeIdReused "node-id-reused" "a node that replaces a lost one gets the same id"
+    RemovedVotes "removed-node-votes" "a node that was removed stays a voter of its shards"
     RetryWithoutNumber "retry-without-number" "a command that is forwarded again gets a new sequence number"
     LeaderCountsUnsynced "leader-counts-unsynced" "a leader counts itself before its own sync"
     ClaimDropped "claim-dropped" "a claim is answered but not applied"

@@ -9,7 +9,7 @@ use futures::FutureExt;
 use streams::command::Command;
 use streams::query::Query;
 use tokio::time::Instant;
-use topology::{MetaCommand, MetaReply, UserChanges};
+use topology::{MemberChange, MetaCommand, MetaReply, UserChanges};
 
 use crate::api::answer::{Pending, ProposeError};
 use crate::api::bus::Bus;
@@ -32,10 +32,14 @@ pub(crate) mod forming;
 mod host;
 pub(crate) mod inner;
 mod leases;
+mod members;
+mod moves;
 mod refill;
-mod replace;
+mod replicas;
 pub(crate) mod running;
 mod settings;
+mod status;
+mod storage;
 mod supervisor;
 mod unlisted;
 mod upgrade;
@@ -149,6 +153,27 @@ impl Node {
         upgrade::finish(&self.0, self.0.context.options.request_timeout).await
     }
 
+    /// Records a change of the nodes in the meta group. The shards follow in the background: see
+    /// [`NodeStatus::placements`].
+    ///
+    /// # Errors
+    /// One line that says why not.
+    pub async fn change_members(&self, change: MemberChange) -> Result<(), String> {
+        self.check_format(format::MEMBERS).map_err(|error| {
+            format!("{error}: upgrade all nodes, then run `weir upgrade finish`")
+        })?;
+        self.0.change_members(change).boxed().await?;
+        // The change is committed in any case. This only makes the next status show it.
+        drop(self.0.current_meta().boxed().await);
+        Ok(())
+    }
+
+    /// Returns once this node is removed from its cluster and has handed everything over. It should then
+    /// be stopped.
+    pub async fn removed(&self) {
+        drop(self.0.is_removed.subscribe().wait_for(|is| *is).await);
+    }
+
     /// The cluster's users, as far as this node knows them.
     pub fn users(&self) -> &KnownUsers {
         &self.0.users
@@ -203,9 +228,9 @@ fn begin(node: &Arc<Inner>) {
     node.update_peers();
     node.context.router.start(node.clone());
     node.spawn(forming::run(node.clone()));
-    if node.running().is_some() {
-        node.spawn(refill::run(node.clone()));
-    }
+    node.spawn(replicas::run(node.clone()));
+    node.spawn(members::run(node.clone()));
+    node.spawn(members::report(node.clone()));
     node.spawn(supervisor::run(node.clone()));
     node.spawn(users::run(node.clone()));
     if !node.is_open() {
@@ -214,6 +239,19 @@ fn begin(node: &Arc<Inner>) {
 }
 
 impl Node {
+    /// Checks the format that a request needs, after rewriting it for older programs if necessary.
+    fn fit_format<R>(
+        &self,
+        request: &mut R,
+        needed: fn(&R) -> u32,
+        rewrite: fn(&mut R),
+    ) -> Result<(), ProposeError> {
+        self.check_format(needed(request)).or_else(|_| {
+            rewrite(request);
+            self.check_format(needed(request))
+        })
+    }
+
     /// Refuses what older programs in the cluster couldn't apply.
     fn check_format(&self, needed: u32) -> Result<(), ProposeError> {
         if needed <= self.format() {
@@ -230,11 +268,9 @@ impl Shards for Node {
     fn write(&self, shard: ShardId, mut command: Command) -> Pending {
         match self.0.gateway(shard) {
             Ok(gateway) => {
-                let checked = self.check_format(format::of_command(&command)).or_else(|_| {
-                    format::scans_without_types(&mut command);
-                    self.check_format(format::of_command(&command))
-                });
-                if let Err(error) = checked {
+                if let Err(error) =
+                    self.fit_format(&mut command, format::of_command, format::scans_without_types)
+                {
                     return Pending::ready(Err(error));
                 }
                 if let Some(low) = self.0.low_disk(shard, &command) {
@@ -252,11 +288,9 @@ impl Shards for Node {
     fn read(&self, shard: ShardId, mut query: Query) -> Pending {
         match self.0.gateway(shard) {
             Ok(gateway) => {
-                let checked = self.check_format(format::of_query(&query)).or_else(|_| {
-                    format::scan_without_types(&mut query);
-                    self.check_format(format::of_query(&query))
-                });
-                if let Err(error) = checked {
+                if let Err(error) =
+                    self.fit_format(&mut query, format::of_query, format::scan_without_types)
+                {
                     return Pending::ready(Err(error));
                 }
                 let (answer, pending) = Pending::new();
@@ -268,15 +302,14 @@ impl Shards for Node {
     }
 
     fn read_here(&self, shard: ShardId, query: Query) -> Pending {
-        let group = self.0.running().and_then(|running| running.group(shard));
-        Pending::ready(match group {
-            Some(group) => crate::requests::read::answer_here(&group, &query),
-            None => Err(ProposeError::Expired),
-        })
+        match self.0.running().and_then(|running| running.group(shard)) {
+            Some(group) => Pending::ready(crate::requests::read::answer_here(&group, &query)),
+            None => self.read(shard, query),
+        }
     }
 
     fn leader(&self, shard: ShardId) -> Option<NodeId> {
-        let leader = self.0.running()?.group(shard)?.leader()?;
+        let leader = self.0.running()?.leader(shard)?;
         let reached =
             leader == self.0.context.options.node || self.0.context.router.is_connected(leader);
         reached.then_some(leader)
@@ -312,7 +345,8 @@ impl Shards for Node {
         let node = Arc::clone(&self.0);
         let group = move || node.running()?.group(shard);
         let router = self.0.context.router.clone();
-        Box::pin(replica_acks::wait(router, group, wanted, deadline))
+        let voters = self.0.running().map_or(0, |running| running.voters(shard).len());
+        Box::pin(replica_acks::wait(router, shard, group, voters, wanted, deadline))
     }
 
     fn bus(&self) -> Option<&Bus> {
@@ -336,6 +370,6 @@ impl Shards for Node {
     }
 
     fn missing(&self) -> Option<String> {
-        self.0.status_with(Vec::new()).waits_for()
+        self.0.status_of_nodes().waits_for()
     }
 }

@@ -44,6 +44,7 @@ pub struct Cluster {
     pub name: String,
     /// Fixed once the cluster has formed.
     pub shards: u16,
+    pub replicas: u64,
     pub heartbeat: Duration,
     /// The shortest and the longest election timeout.
     pub election: (Duration, Duration),
@@ -106,6 +107,7 @@ pub struct Limits {
     /// Free bytes below which appends are refused. None: the node follows the size of its volume.
     pub disk_free_min: Option<u64>,
     pub request_timeout: Duration,
+    pub move_bytes_per_second: u64,
     pub connections_max: usize,
     /// Unread reply bytes of one connection, above which a client that reads nothing is disconnected.
     pub output_bytes_max: u64,
@@ -214,10 +216,15 @@ impl Cluster {
                 election_ms
             }
         };
+        let replicas = cluster.get("replicas")?;
+        if replicas.number()? % 2 == 0 {
+            return Err(replicas.refuse("must be odd: one fewer survives as many failures"));
+        }
         let shards = cluster.get("shards")?.number()?;
         Ok(Self {
             file: path.to_owned(),
             name: name.text()?,
+            replicas: replicas.number()?,
             shards: u16::try_from(shards).expect("the table's maximum fits"),
             heartbeat: Duration::from_millis(heartbeat_ms),
             election: (Duration::from_millis(election_ms.0), Duration::from_millis(election_ms.1)),
@@ -352,6 +359,7 @@ fn limits(section: &Section<'_>) -> Result<Limits, ConfigError> {
     let connections_max = section.get("connections_max")?.number()?;
     Ok(Limits {
         memory: section.get("memory")?.bytes()?,
+        move_bytes_per_second: section.get("move_bytes_per_second")?.bytes()?,
         entry_bytes_max: section.get("entry_bytes_max")?.bytes()?,
         disk_free_min: bytes_if_given(section, "disk_free_min")?,
         request_timeout: Duration::from_millis(section.get("request_timeout_ms")?.number()?),

@@ -197,11 +197,18 @@ async fn ready(State(pages): State<Pages>) -> Response {
 
 /// Why the node is not ready, in one line.
 fn not_ready_reason(status: &NodeStatus) -> String {
-    let listed = |keep: fn(&raft::ShardStatus) -> bool| -> Vec<String> {
-        status.shards.iter().filter(|shard| keep(shard)).map(|s| s.shard.to_string()).collect()
-    };
-    let leaderless = listed(|shard| shard.leader.is_none());
-    let behind = listed(|shard| shard.applied_index < shard.committed_index);
+    let leaderless: Vec<_> = status
+        .all_shards()
+        .iter()
+        .filter(|it| it.leader.is_none())
+        .map(|it| it.shard.to_string())
+        .collect();
+    let behind: Vec<_> = status
+        .shards
+        .iter()
+        .filter(|it| it.applied_index < it.committed_index)
+        .map(|it| it.shard.to_string())
+        .collect();
     let forming = || "the cluster is forming".to_owned();
     match status.waits_for() {
         Some(missing) if status.formed => {
@@ -210,6 +217,7 @@ fn not_ready_reason(status: &NodeStatus) -> String {
         Some(missing) => format!("{}: waiting for {missing}", forming()),
         None if !leaderless.is_empty() => format!("no leader: shard {}", leaderless.join(", ")),
         None if !behind.is_empty() => format!("catching up: shard {}", behind.join(", ")),
+        None if status.formed => "catching up with the cluster".to_owned(),
         None => forming(),
     }
 }

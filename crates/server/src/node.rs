@@ -125,6 +125,10 @@ async fn serve(
             tracing::info!("stopping: a client sent SHUTDOWN");
             None
         }),
+        () = node.removed() => {
+            tracing::info!("stopping: this node is removed, and its data directory may be deleted");
+            None
+        }
         failure = node.failed() => Some(Failure::from(failure)),
     };
     deadline.start(failed.as_ref());

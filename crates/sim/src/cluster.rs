@@ -22,6 +22,9 @@ const START_MS: u64 = 1_700_000_000_000;
 /// More than clocks ever jump together.
 const AHEAD_MS: i64 = 24 * 3_600_000;
 
+/// So slow that faults meet shards while they are copied.
+pub(crate) const MOVE_BYTES_PER_SECOND: u64 = 1 << 20;
+
 /// A node whose process ended by itself: its id, the process's generation, and the reason.
 pub(crate) type Ended = (NodeId, u64, Failure);
 
@@ -89,6 +92,8 @@ impl Cluster {
             data_dir: "/data".into(),
             members: self.members.clone(),
             shards: self.options.shards,
+            replicas: self.options.replicas,
+            move_bytes_per_second: MOVE_BYTES_PER_SECOND,
             disk_free_min: self.options.disk_free_min,
             segment_bytes: 64 << 10,
             ballast_bytes: self.options.ballast_bytes,
@@ -218,22 +223,28 @@ impl Cluster {
     /// Whether all running replicas have applied the same entries and have the same state.
     pub(crate) fn has_equal_replicas(&self) -> bool {
         let state = |shard: &ShardStatus| (shard.shard, shard.applied_index, shard.state_hash);
-        let states = |status: &NodeStatus| status.shards.iter().map(state).collect::<Vec<_>>();
-        let seen: BTreeSet<_> = self.statuses().iter().map(states).collect();
-        seen.len() == 1
+        let seen: BTreeSet<_> =
+            self.statuses().iter().flat_map(|it| &it.shards).map(state).collect();
+        seen.len() == usize::from(self.options.shards) + 1
     }
 
-    /// Whether every running node, the new one among them, sees the new node and not the lost one
-    /// as a voter of every shard.
+    /// Whether no group counts on the lost node any more, and its successor runs.
     pub(crate) fn has_replaced(&self, lost: NodeId, new: NodeId) -> bool {
         self.up().contains(&new)
-            && self.processes().all(|process| {
-                let shards = process.node.outline().shards;
-                shards.len() == usize::from(self.options.shards) + 1
-                    && shards
-                        .iter()
-                        .all(|shard| shard.voters.contains(&new) && !shard.voters.contains(&lost))
-            })
+            && self.processes().all(|process| is_gone(&process.node.outline(), lost))
+    }
+
+    /// Whether there is or was a machine with this id.
+    pub(crate) fn has_had(&self, id: NodeId) -> bool {
+        self.members.contains_key(&id)
+    }
+
+    /// Whether no running node knows of a node that joins or leaves, or of a shard that moves.
+    pub(crate) fn is_settled(&self) -> bool {
+        self.processes().map(|process| process.node.outline()).all(|status| {
+            status.peers.iter().all(|peer| peer.state.stays())
+                && status.placements.iter().all(|it| it.moving_to.is_none())
+        })
     }
 
     /// Whether every node is ready and sees exactly the current members.
@@ -244,7 +255,7 @@ impl Cluster {
                 let status = process.node.outline();
                 let shards = usize::from(self.options.shards) + 1;
                 status.ready
-                    && status.shards.len() == shards
+                    && status.placements.len() == shards
                     && status
                         .shards
                         .iter()
@@ -261,7 +272,7 @@ fn report_end(machine: &Machine, ended: &mpsc::UnboundedSender<Ended>) {
     tokio::spawn(async move { drop(ended.send((id, generation, node.failed().await))) });
 }
 
-fn member(id: NodeId) -> Member {
+pub(crate) fn member(id: NodeId) -> Member {
     Member { peer: format!("n{id}"), ..Member::default() }
 }
 
@@ -269,4 +280,9 @@ fn member(id: NodeId) -> Member {
 /// repeat it.
 pub(crate) fn replacement_of(lost: NodeId) -> Member {
     Member { peer: format!("in place of {lost}"), ..Member::default() }
+}
+
+/// Whether a node knows that another has left the cluster.
+pub(crate) fn is_gone(status: &NodeStatus, node: NodeId) -> bool {
+    node.0 < status.node_id_next && status.peers.iter().all(|peer| peer.node != node)
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use base::{NodeId, ShardId};
-use raft::ShardStatus;
+use raft::{ShardStatus, Shards};
 
 use crate::cluster::Cluster;
 use crate::invariants::Statuses;
@@ -44,7 +44,7 @@ impl CommitChecks {
         for (process, shard) in replicas() {
             self.compare(process, cluster.machines[&process.id].generation, shard);
         }
-        self.check_quorums(statuses, cluster.options.nodes);
+        self.check_quorums(statuses);
     }
 
     /// Leader completeness: the leader of a new term has everything committed before the last
@@ -85,7 +85,7 @@ impl CommitChecks {
 
     /// No majority lacks an entry that any node reports as committed. Skipped while the voters
     /// change, because two majorities count then.
-    fn check_quorums(&self, statuses: &Statuses<'_>, nodes: u64) {
+    fn check_quorums(&self, statuses: &Statuses<'_>) {
         for (id, known) in &self.shards {
             let replicas: Vec<_> = statuses
                 .iter()
@@ -93,17 +93,24 @@ impl CommitChecks {
                     Some((*process, shards.iter().find(|shard| shard.shard == *id)?))
                 })
                 .collect();
-            let voters = |shard: &ShardStatus| shard.voters.len() as u64 == nodes;
-            if !replicas.iter().all(|(_, shard)| voters(shard)) {
+            let placements = replicas.first().map(|(process, _)| process.node.outline().placements);
+            let Some(voters) =
+                placements.into_iter().flatten().find(|it| it.shard == *id).map(|it| it.voters)
+            else {
+                continue;
+            };
+            if replicas.iter().any(|(_, shard)| shard.voters != voters) {
                 continue;
             }
             let lacks = |(process, shard): &&(&Process, &ShardStatus)| {
-                process.began.elapsed() > RESYNC_TIME && !has(process, shard, known.committed_index)
+                voters.contains(&process.id)
+                    && process.began.elapsed() > RESYNC_TIME
+                    && !has(process, shard, known.committed_index)
             };
             let lacking: Vec<NodeId> =
                 replicas.iter().filter(lacks).map(|(process, _)| process.id).collect();
             assert!(
-                lacking.len() as u64 <= (nodes - 1) / 2,
+                lacking.len() <= (voters.len() - 1) / 2,
                 "{lacking:?} lack committed entry {} of shard {id}",
                 known.committed_index
             );

@@ -3,6 +3,7 @@
 
 mod damage;
 mod kind;
+mod members;
 mod replace;
 
 use std::collections::BTreeMap;
@@ -132,6 +133,7 @@ impl Faults {
             self.recover(cluster, recovery).await;
         }
         self.replace_lost(cluster).await;
+        self.follow_members(cluster);
     }
 
     /// Ends all faults and starts every node. Returns since when nothing has gone wrong.
@@ -155,12 +157,16 @@ impl Faults {
             sleep(TICK).await;
             self.step(cluster).await;
             self.check(cluster, invariants.check_all(cluster));
-            if !self.scheduled.is_empty() || !self.lost.is_empty() || !self.emptied.is_empty() {
+            if !self.scheduled.is_empty()
+                || !self.lost.is_empty()
+                || !self.emptied.is_empty()
+                || !cluster.is_settled()
+            {
                 calm_since = Instant::now();
             }
             assert!(
                 Instant::now() < deadline,
-                "{:?} not replaced in time: {:#?}",
+                "{:?} not replaced, or shards not moved, in time: {:#?}",
                 self.lost,
                 cluster.statuses()
             );
@@ -312,6 +318,9 @@ impl Faults {
                 cluster.trace.fault(format!("timers of {one} are fast by {permille} in 1000"));
                 cluster.process(one).gate.set_drift(permille);
                 self.schedule(cluster.below(20_000), Recovery::SteadyTimers(one));
+            }
+            Kind::AddNode | Kind::RemoveNode | Kind::DrainNode | Kind::MoveNode => {
+                self.change_members(cluster, kind, one)
             }
             Kind::Flip | Kind::OldFile | Kind::Wipe | Kind::Replace => {
                 self.damage(cluster, kind, one);

@@ -10,6 +10,7 @@ use base::{Entropy, NodeId, SeededEntropy, SimDisk};
 use parking_lot::Mutex;
 use raft::simulation::{Gate, SimClock, SimNet};
 use raft::{Driver, Failure, Node, Shards, World};
+use server::access::Access;
 use server::grpc::{self, GroupsService, StreamsService};
 use server::resp::{self, PortMode};
 use store::Memory;
@@ -99,10 +100,12 @@ impl Machine {
 
     fn process(&self, began: Instant, gate: &Gate, node: Arc<Node>, memory_bytes: u64) -> Process {
         let shards: Arc<dyn Shards> = node.clone();
+        let access = Arc::new(Access::new(None, self.clock.clone()));
+        access.attach(node.clone());
         let options = resp::Options {
             mode: PortMode::Standalone,
             node: self.id,
-            access: Arc::default(),
+            access: Arc::clone(&access),
             tls: Default::default(),
             entry_bytes_max: 1 << 20,
             connections_max: 1_000,
@@ -114,7 +117,7 @@ impl Machine {
         let options = grpc::Options {
             entry_bytes_max: 1 << 20,
             connections_max: 1_000,
-            access: Arc::default(),
+            access: Arc::clone(&access),
             tls: Default::default(),
         };
         let grpc = StreamsService::new(shards, &options, stop.clone());

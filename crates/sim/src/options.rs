@@ -15,6 +15,8 @@ pub(crate) struct Options {
     /// How long faults are injected, in simulated time.
     pub(crate) faults_for: Duration,
     pub(crate) nodes: u64,
+    /// The replicas of each data shard.
+    pub(crate) replicas: u64,
     pub(crate) shards: u16,
     pub(crate) clients: usize,
     /// Number of streams, each with its own workload.
@@ -68,6 +70,7 @@ impl Options {
         Self {
             seed,
             nodes,
+            replicas: if nodes >= 5 { one_of(&[3, 5]) } else { 3 },
             shards: one_of(&[1, 2, 2, 3]) as u16,
             clients: clients as usize,
             streams: 7 + entropy.below(4) as usize,
@@ -93,13 +96,14 @@ impl fmt::Display for Options {
         let kinds: Vec<&str> = self.kinds.iter().map(|kind| kind.name()).collect();
         write!(
             f,
-            "seed {}: {} nodes, {} shards, {} clients on {} streams, each with a request every \
+            "seed {}: {} nodes, {} replicas, {} shards, {} clients on {} streams, each with a request every \
              {:?} or \
              sooner, entries up to {} B; messages take {:?} to {:?}, syncs up to {:?}; {} KiB \
               of journal \
              kept, checkpoints at {} KiB; reads = {:?}; faults for {:?}, every {:?} or sooner: {}",
             self.seed,
             self.nodes,
+            self.replicas,
             self.shards,
             self.clients,
             self.streams,

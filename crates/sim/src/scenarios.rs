@@ -12,10 +12,12 @@ mod idempotence;
 mod large_replies;
 mod load;
 mod members;
+mod moves;
 mod polls;
 mod pressure;
 mod replacement;
 mod settings;
+mod users;
 mod waits;
 
 use std::panic::resume_unwind;
@@ -38,6 +40,7 @@ fn options(seed: u64) -> Options {
     Options {
         seed,
         nodes: 3,
+        replicas: 3,
         shards: 2,
         padding_max: 500,
         delay: (Duration::from_micros(100), Duration::from_millis(3)),

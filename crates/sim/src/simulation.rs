@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::clients::{Client, Shared, Workload};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, is_gone};
 use crate::faults::Faults;
 use crate::invariants::Invariants;
 use crate::machine::Process;
@@ -154,6 +154,12 @@ impl Simulation {
     async fn check_calm(&mut self, calm_since: Instant) {
         self.cluster.trace.note("all faults have ended");
         self.shared.stop_writing();
+        for status in self.cluster.statuses() {
+            let led = status.shards.iter().filter(|shard| shard.leader == Some(status.node));
+            let removed =
+                led.flat_map(|shard| &shard.voters).find(|voter| is_gone(&status, **voter));
+            assert_eq!(removed, None, "a removed node votes in a shard that {} leads", status.node);
+        }
         self.until("ready", CALM_TIMEOUT, Cluster::is_ready).await;
         let processes: Vec<_> = self.cluster.processes().cloned().collect();
         for process in &processes {

@@ -6,9 +6,12 @@
 
 mod map;
 pub mod meta;
+mod plan;
 mod users;
 
 pub use base::{SLOTS_COUNT, SlotId, slot_of};
 pub use map::{SHARDS_MAX, ShardMap};
+pub use meta::members::{MemberChange, Nodes, Placement};
 pub use meta::{Addresses, ClusterSettings, Meta, MetaCommand, MetaReply, NodeState};
+pub use plan::plan;
 pub use users::{StoredUser, UserChanges, Users};

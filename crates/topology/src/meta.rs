@@ -5,14 +5,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use base::NodeId;
 use base::planted::{Bug, is_planted};
 use base::sum::crc32c;
+use base::{NodeId, ShardId};
 
 use crate::map::ShardMap;
 use crate::users::{UserChanges, Users};
 
 mod encoding;
+pub(crate) mod members;
+
+use members::{MemberChange, Placement};
 
 /// The addresses under which a node is reached.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -26,22 +29,48 @@ pub struct Addresses {
 }
 
 /// A node's place in the cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum NodeState {
-    /// It has a replica of every shard.
+    /// It has joined, and gets its share of replicas and leaderships.
+    #[default]
     Active,
     /// It is taking the place of a lost node.
     Joining { replaces: NodeId },
     /// It is lost, and another node is taking its place.
     Leaving { replaced_by: NodeId },
-    /// It was replaced. Its id is never used again.
+    /// It was replaced or removed. Its id is never used again.
     Gone,
+    /// It may join with an empty disk, and has never voted.
+    Added,
+    /// It gives up its leaderships, and the replicas that other nodes can take.
+    Draining,
+    /// It gives up all replicas, to its successor if it has one, and then leaves.
+    Removing { successor: Option<NodeId> },
 }
 
 impl NodeState {
-    /// Whether the node was replaced or is being replaced.
+    /// Whether the other nodes ignore the node.
     pub fn is_lost(self) -> bool {
         matches!(self, Self::Leaving { .. } | Self::Gone)
+    }
+
+    /// Whether the node has yet to join.
+    pub fn is_new(self) -> bool {
+        matches!(self, Self::Joining { .. } | Self::Added)
+    }
+
+    /// Whether the node has joined and is not on its way out.
+    pub fn stays(self) -> bool {
+        matches!(self, Self::Active | Self::Draining)
+    }
+
+    /// The node that is taking this one's place.
+    pub fn successor(self) -> Option<NodeId> {
+        match self {
+            Self::Leaving { replaced_by } => Some(replaced_by),
+            Self::Removing { successor } => successor,
+            _ => None,
+        }
     }
 }
 
@@ -61,6 +90,8 @@ pub struct Meta {
     nodes: BTreeMap<NodeId, Node>,
     settings: ClusterSettings,
     users: Arc<Users>,
+    /// Empty before format 5: every node then has a replica of every shard.
+    placements: BTreeMap<ShardId, Placement>,
 }
 
 /// The settings that apply to all shards.
@@ -70,6 +101,14 @@ pub struct ClusterSettings {
     pub revision: u64,
     pub values: BTreeMap<String, u64>,
 }
+
+/// The settings that this crate reads itself: the cluster's format, and the replicas of a shard.
+pub const FORMAT_SETTING: &str = "format";
+pub const REPLICAS_SETTING: &str = "replicas";
+/// The first format with placements.
+pub const PLACING_FORMAT: u32 = 5;
+/// Each replica slows writes down, and nine survive the loss of four.
+pub const REPLICAS_MAX: u64 = 9;
 
 /// The most settings the state stores; far more than any version knows.
 const SETTINGS_MAX: usize = 64;
@@ -90,6 +129,8 @@ pub enum MetaCommand {
     Configure { values: BTreeMap<String, u64> },
     /// Changes users, if their revision is still `based_on`.
     ChangeUsers { based_on: u64, changes: UserChanges },
+    /// Changes the nodes, or where the replicas are.
+    Members(MemberChange),
 }
 
 /// The reply to a change.
@@ -147,13 +188,18 @@ impl Meta {
 
     /// Applies a change.
     pub fn apply(&mut self, command: MetaCommand) -> MetaReply {
-        match command {
+        let reply = match command {
             MetaCommand::Form { shards, nodes } => self.form(shards, nodes),
             MetaCommand::Replace { lost, addresses } => self.replace(lost, addresses),
             MetaCommand::Replaced { lost } => self.replaced(lost),
             MetaCommand::Configure { values } => self.settings.change(values),
             MetaCommand::ChangeUsers { based_on, changes } => self.change_users(based_on, changes),
-        }
+            MetaCommand::Members(change) => {
+                self.change_members(change).map_or_else(MetaReply::Refused, |()| MetaReply::Done)
+            }
+        };
+        self.begin_placing();
+        reply
     }
 
     fn change_users(&mut self, based_on: u64, changes: UserChanges) -> MetaReply {
@@ -194,19 +240,12 @@ impl Meta {
             }
             NodeState::Gone => return MetaReply::Refused(format!("node {lost} is gone already")),
             NodeState::Joining { replaces } => {
-                // It was lost while it joined: the new node takes both places.
                 let new = self.add(replaces, addresses);
-                for node in self.nodes.values_mut() {
-                    if node.state == (NodeState::Leaving { replaced_by: lost }) {
-                        node.state = NodeState::Leaving { replaced_by: new };
-                    }
-                }
-                self.set_state(lost, NodeState::Leaving { replaced_by: new });
-                return MetaReply::Node(new);
+                return self.hand_on(lost, new);
             }
-            NodeState::Active => {}
+            _ => {}
         }
-        if self.replacements().next().is_some() {
+        if self.placements.is_empty() && self.replacements().next().is_some() {
             return MetaReply::Refused("another node is being replaced: wait for it".into());
         }
         if is_planted(Bug::NodeIdReused) {
@@ -215,6 +254,19 @@ impl Meta {
             return MetaReply::Node(lost);
         }
         let new = self.add(lost, addresses);
+        self.hand_on(lost, new)
+    }
+
+    /// Gives `new` the place of a lost node, and the places that the lost node was about to take.
+    fn hand_on(&mut self, lost: NodeId, new: NodeId) -> MetaReply {
+        for node in self.nodes.values_mut() {
+            if let NodeState::Leaving { replaced_by: successor }
+            | NodeState::Removing { successor: Some(successor) } = &mut node.state
+                && *successor == lost
+            {
+                *successor = new;
+            }
+        }
         self.set_state(lost, NodeState::Leaving { replaced_by: new });
         MetaReply::Node(new)
     }
@@ -237,7 +289,9 @@ impl Meta {
 
     fn replaced(&mut self, lost: NodeId) -> MetaReply {
         let state = self.nodes.get(&lost).map(|node| node.state);
-        if let Some(NodeState::Leaving { replaced_by }) = state {
+        if let Some(NodeState::Leaving { replaced_by }) = state
+            && self.placements.is_empty()
+        {
             self.set_state(lost, NodeState::Gone);
             // The successor may be taking the place of a second lost node, too.
             if self.replacements().all(|(_, new)| new != replaced_by) {

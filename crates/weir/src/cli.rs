@@ -3,6 +3,7 @@
 mod bench;
 pub(crate) mod group;
 mod login;
+pub(crate) mod node;
 pub(crate) mod setup;
 pub(crate) mod stream;
 pub(crate) mod user;
@@ -53,8 +54,9 @@ pub(crate) enum Command {
     /// Add, list and remove users.
     #[command(subcommand)]
     User(user::Command),
-    /// Change the members of a cluster.
-    Node(Node),
+    /// Add, drain, remove and replace nodes.
+    #[command(subcommand)]
+    Node(node::Command),
     Upgrade(Upgrade),
     Bench(Bench),
     /// Check every checksum and reference in the data of a stopped node, without changing it.
@@ -267,42 +269,6 @@ pub(crate) struct Read {
     /// Print only this field's value, unescaped. Entries without the field are skipped.
     #[arg(long, value_name = "NAME", conflicts_with = "json")]
     pub(crate) field: Option<String>,
-}
-
-#[derive(Args, Debug)]
-pub(crate) struct Node {
-    #[command(subcommand)]
-    pub(crate) command: NodeCommand,
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum NodeCommand {
-    Replace(Replace),
-}
-
-/// Replace a lost node by a new one.
-///
-/// 1. Stop the old node for good.
-///
-/// 2. Write a configuration file for the new node with the next free id, which `weir status`
-///    prints, and an empty `data_dir`. In the cluster.toml that it names, replace the old node's id
-///    by the new one, or add a `[[node]]` if the new node has other addresses.
-///
-/// 3. Start the new node with `weir server --config FILE`.
-///
-/// 4. Run this command with --node and the address of a running node.
-///
-/// Writes continue meanwhile. After an interruption, run the command again.
-#[derive(Args, Debug)]
-pub(crate) struct Replace {
-    #[command(flatten)]
-    pub(crate) cluster: Cluster,
-    /// The id of the lost node.
-    #[arg(value_name = "OLD")]
-    pub(crate) old: u64,
-    /// The new node's configuration file.
-    #[arg(long, value_name = "FILE")]
-    pub(crate) config: PathBuf,
 }
 
 /// Finish the upgrade to a new version.

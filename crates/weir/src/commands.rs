@@ -12,7 +12,7 @@ mod entry_json;
 mod group;
 mod health;
 mod listing;
-mod node_replace;
+mod node;
 mod progress;
 mod read;
 mod repair;
@@ -23,7 +23,7 @@ mod upgrade;
 mod user;
 mod verify;
 
-use crate::cli::{Command, NodeCommand, UpgradeCommand};
+use crate::cli::{Command, UpgradeCommand};
 use crate::failed::Failed;
 
 /// Runs one command to its end.
@@ -40,9 +40,7 @@ pub(crate) fn run(command: Command) -> Result<(), Failed> {
         Command::Stream(command) => stream::run(&command),
         Command::Group(command) => group::run(&command),
         Command::User(command) => user::run(&command),
-        Command::Node(args) => match args.command {
-            NodeCommand::Replace(args) => node_replace::run(&args),
-        },
+        Command::Node(command) => node::run(&command),
         Command::Upgrade(args) => match args.command {
             UpgradeCommand::Finish(args) => upgrade::finish(&args),
         },

@@ -8,6 +8,7 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use streams::event::Event;
+use tokio::sync::Notify;
 
 use crate::api::notice::Notice;
 
@@ -21,6 +22,11 @@ pub trait BusListener: Send + Sync {
 
     /// Whether the listener wants key events.
     fn wants_events(&self) -> bool;
+
+    /// The notices that tell a node without a replica of these events.
+    fn notices_of(&self, _events: &[Event]) -> Vec<Notice> {
+        Vec::new()
+    }
 }
 
 type SendToPeers = Box<dyn Fn(&Notice) + Send + Sync>;
@@ -32,6 +38,10 @@ pub struct Bus {
     listeners: Mutex<Vec<Weak<dyn BusListener>>>,
     /// Set while any listener wants key events.
     events_wanted: Arc<AtomicBool>,
+    /// Another node wants events of shards that it has no replica of.
+    peers_want_events: AtomicBool,
+    /// Notified when the listeners may want something else.
+    pub(crate) refreshed: Notify,
 }
 
 impl Bus {
@@ -42,7 +52,13 @@ impl Bus {
 
     /// A bus that reaches only the listeners of this node. For tests of the client ports.
     pub fn alone() -> Self {
-        Self { send_to_peers: None, listeners: Mutex::default(), events_wanted: Arc::default() }
+        Self {
+            send_to_peers: None,
+            listeners: Mutex::default(),
+            events_wanted: Arc::default(),
+            peers_want_events: AtomicBool::new(false),
+            refreshed: Notify::new(),
+        }
     }
 
     /// Registers a listener for as long as it lives.
@@ -53,8 +69,21 @@ impl Bus {
 
     /// Asks every listener again whether it wants key events.
     pub fn refresh(&self) {
-        let wanted = self.live_listeners().iter().any(|listener| listener.wants_events());
-        self.events_wanted.store(wanted, Ordering::SeqCst);
+        self.set_peers_want_events(self.peers_want_events.load(Ordering::SeqCst));
+        self.refreshed.notify_one();
+    }
+
+    pub(crate) fn set_peers_want_events(&self, want: bool) {
+        self.peers_want_events.store(want, Ordering::SeqCst);
+        self.events_wanted.store(want || self.listeners_want_events(), Ordering::SeqCst);
+    }
+
+    pub(crate) fn listeners_want_events(&self) -> bool {
+        self.live_listeners().iter().any(|listener| listener.wants_events())
+    }
+
+    pub(crate) fn notices_of(&self, events: &[Event]) -> Vec<Notice> {
+        self.live_listeners().iter().flat_map(|listener| listener.notices_of(events)).collect()
     }
 
     /// Delivers a notice to the listeners on every connected node.

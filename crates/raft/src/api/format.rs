@@ -21,6 +21,7 @@ use base::NodeId;
 use streams::KeyType;
 use streams::command::{Command, Step};
 use streams::query::Query;
+use topology::meta::{FORMAT_SETTING, PLACING_FORMAT};
 use topology::{Meta, MetaCommand};
 
 /// The format of a program that announces none.
@@ -44,6 +45,9 @@ pub const TOKENS: u32 = 4;
 
 /// From this format on, the meta group stores users.
 pub const USERS: u32 = 5;
+
+/// From this format on, the number of nodes can change, and a node need not have every shard.
+pub const MEMBERS: u32 = PLACING_FORMAT;
 
 /// The format that a command needs.
 pub(crate) fn of_command(command: &Command) -> u32 {
@@ -100,9 +104,6 @@ pub(crate) fn scans_without_types(command: &mut Command) {
     }
 }
 
-/// The format's name among the meta group's settings.
-const NAME: &str = "format";
-
 /// The format in use, as far as this node knows. Clones share it.
 #[derive(Clone, Debug)]
 pub(crate) struct InUse(Arc<AtomicU32>);
@@ -148,14 +149,14 @@ impl InUse {
 
 /// The format that the meta group's settings name.
 pub(crate) fn of(meta: &Meta) -> u32 {
-    let value = meta.settings().values.get(NAME).copied();
+    let value = meta.settings().values.get(FORMAT_SETTING).copied();
     value.map_or(FIRST, |value| u32::try_from(value).unwrap_or(u32::MAX))
 }
 
 /// The format that this command sets, if it sets one.
 pub(crate) fn raised_by(command: &MetaCommand) -> Option<u64> {
     let MetaCommand::Configure { values: numbers } = command else { return None };
-    numbers.get(NAME).copied()
+    numbers.get(FORMAT_SETTING).copied()
 }
 
 /// The nodes that must support a new format: every member that is not lost.
@@ -165,7 +166,9 @@ pub(crate) fn members(meta: &Meta) -> impl Iterator<Item = NodeId> + '_ {
 
 /// The command that sets the cluster's format.
 pub(crate) fn command(format: u32) -> MetaCommand {
-    MetaCommand::Configure { values: BTreeMap::from([(NAME.to_owned(), u64::from(format))]) }
+    MetaCommand::Configure {
+        values: BTreeMap::from([(FORMAT_SETTING.to_owned(), u64::from(format))]),
+    }
 }
 
 #[cfg(test)]
@@ -184,9 +187,9 @@ mod tests {
         let used = InUse::default();
         assert_eq!(used.follow(&meta(&[("stream-node-max-entries", 9)])), Ok(()));
         assert_eq!(used.get(), FIRST);
-        assert_eq!(used.follow(&meta(&[(NAME, 2)])), Ok(()));
+        assert_eq!(used.follow(&meta(&[(FORMAT_SETTING, 2)])), Ok(()));
         assert_eq!(used.get(), 2);
-        let newer = used.follow(&meta(&[(NAME, u64::from(KNOWN) + 1)]));
+        let newer = used.follow(&meta(&[(FORMAT_SETTING, u64::from(KNOWN) + 1)]));
         assert!(newer.unwrap_err().contains("start the version"));
         assert_eq!(used.get(), 2);
     }

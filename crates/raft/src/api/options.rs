@@ -29,6 +29,10 @@ pub struct Options {
     pub members: BTreeMap<NodeId, Member>,
     /// Number of data shards that a new cluster gets.
     pub shards: u16,
+    /// Number of replicas that each data shard of a new cluster gets.
+    pub replicas: u64,
+    /// The rate at which this node copies the replicas that move to it.
+    pub move_bytes_per_second: u64,
     /// Checksum of the `[cluster]` section: peers must agree on it.
     pub cluster_checksum: u32,
     pub heartbeat: Duration,
@@ -79,6 +83,8 @@ impl Default for Options {
             data_dir: PathBuf::new(),
             members: BTreeMap::new(),
             shards: 1,
+            replicas: 3,
+            move_bytes_per_second: 64 << 20,
             cluster_checksum: 0,
             heartbeat: Duration::from_millis(100),
             election: (Duration::from_millis(400), Duration::from_millis(800)),

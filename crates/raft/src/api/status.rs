@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use base::{ClusterId, NodeId, ShardId};
+use topology::NodeState;
 
 /// A node's view of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -14,8 +15,12 @@ pub struct NodeStatus {
     pub ready: bool,
     /// Replaced nodes are not listed.
     pub peers: Vec<PeerStatus>,
-    /// Includes the meta group.
+    /// This node's replicas, that of the meta group included.
     pub shards: Vec<ShardStatus>,
+    /// Where every shard is. Empty if every node has every shard, as before format 5.
+    pub placements: Vec<ShardPlacement>,
+    /// The replicas that a data shard gets if there are enough nodes.
+    pub replicas: usize,
     /// Bytes that this node's shards hold in memory because no checkpoint has them yet.
     pub unsaved_bytes: u64,
     /// The id that a replacement node would get.
@@ -27,10 +32,24 @@ pub struct NodeStatus {
 }
 
 impl NodeStatus {
+    /// Where every shard is, in any format.
+    pub fn all_shards(&self) -> Vec<ShardPlacement> {
+        let of_replica = |it: &ShardStatus| ShardPlacement {
+            shard: it.shard,
+            leader: it.leader,
+            voters: it.voters.clone(),
+            moving_to: None,
+        };
+        match self.placements.is_empty() {
+            true => self.shards.iter().map(of_replica).collect(),
+            false => self.placements.clone(),
+        }
+    }
+
     /// Describes the nodes that this one must reach before shards can have leaders; `None` if it
     /// reaches enough.
     pub fn waits_for(&self) -> Option<String> {
-        let members: Vec<_> = self.peers.iter().filter(|peer| peer.replaced_by.is_none()).collect();
+        let members: Vec<_> = self.peers.iter().filter(|peer| peer.counts()).collect();
         let missing: Vec<_> = members.iter().filter(|peer| !peer.connected).collect();
         let needed = if self.formed { members.len() / 2 + 1 } else { members.len() };
         let lacks = (needed + missing.len()).saturating_sub(members.len());
@@ -48,7 +67,7 @@ impl NodeStatus {
 /// Whether a majority of the nodes is connected, this one included. Nodes with a replacement don't
 /// count.
 pub fn reaches_majority(peers: &[PeerStatus]) -> bool {
-    let members = || peers.iter().filter(|peer| peer.replaced_by.is_none());
+    let members = || peers.iter().filter(|peer| peer.counts());
     members().filter(|peer| peer.connected).count() * 2 > members().count()
 }
 
@@ -70,6 +89,26 @@ pub struct PeerStatus {
     pub clock_offset_ms: Option<i64>,
     /// The node's replacement, if the node is lost.
     pub replaced_by: Option<NodeId>,
+    pub state: NodeState,
+    /// It has no vote in the meta group, and takes no voter's place.
+    pub is_learner: bool,
+}
+
+impl PeerStatus {
+    /// Whether the node counts towards a majority of the nodes.
+    fn counts(&self) -> bool {
+        self.replaced_by.is_none() && !self.is_learner
+    }
+}
+
+/// Where a shard is, whether this node has a replica of it or not.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ShardPlacement {
+    pub shard: ShardId,
+    pub leader: Option<NodeId>,
+    pub voters: Vec<NodeId>,
+    /// The voters after a move that has begun or, in a full status, is about to.
+    pub moving_to: Option<Vec<NodeId>>,
 }
 
 /// One replica of one shard, as this node sees it.

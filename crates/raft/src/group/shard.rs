@@ -148,6 +148,19 @@ impl Group {
         self.raft.server_metrics().borrow_watched().state == ServerState::Leader
     }
 
+    /// The leader by this replica, unless a peer has reported a later term: a replica that is joining
+    /// or leaving its group hears nothing from it.
+    pub(crate) fn leader_or(
+        group: Option<&Self>,
+        reported: Option<(u64, NodeId)>,
+    ) -> Option<NodeId> {
+        let Some(group) = group else { return reported.map(|(_, leader)| leader) };
+        let server = group.raft.server_metrics();
+        let server = server.borrow_watched();
+        let later = reported.filter(|(term, _)| *term > server.vote.leader_id.term);
+        later.map(|(_, leader)| leader).or(server.current_leader.map(NodeId))
+    }
+
     /// The current term, if this node leads in it.
     pub(crate) fn leading_term(&self) -> Option<u64> {
         let server = self.raft.server_metrics();

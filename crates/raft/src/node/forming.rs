@@ -18,6 +18,7 @@ use base::{ClusterId, Entropy, Incarnation, NodeId, ShardId};
 use journal::Witness;
 use journal::guard::{Forming, GuardError, Identity, save_witness};
 use openraft::errors::{InitializeError, RaftError};
+use topology::meta::{FORMAT_SETTING, REPLICAS_SETTING};
 use topology::{MetaCommand, NodeState};
 
 use crate::api::failure::Failure;
@@ -75,10 +76,8 @@ fn status_for(node: &Inner, to: NodeId) -> FormingReply {
         // A voter of any group may have cast votes already, even if the meta group still lists it
         // as joining.
         Some(NodeState::Joining { .. }) if is_voter(node, to) => RequesterState::Member,
-        Some(NodeState::Joining { .. }) => RequesterState::Joining,
-        Some(NodeState::Active | NodeState::Leaving { .. } | NodeState::Gone) => {
-            RequesterState::Member
-        }
+        Some(state) if state.is_new() => RequesterState::Joining,
+        Some(_) => RequesterState::Member,
         None => RequesterState::Unknown,
     };
     FormingReply { stage, cluster: node.context.router.me().cluster, requester }
@@ -96,7 +95,10 @@ fn is_voter(node: &Inner, of: NodeId) -> bool {
 /// cast.
 async fn is_current(node: &Inner) -> bool {
     let Some(running) = node.running().filter(|running| running.is_whole()) else { return false };
-    let groups = running.groups();
+    let mut groups = running.groups();
+    // With placements, no node votes before the meta group has recorded that it has joined.
+    let is_placed = running.meta().is_some_and(|meta| !meta.placements().is_empty());
+    groups.retain(|group| group.shard.is_meta() || !is_placed);
     let all = futures::future::try_join_all(
         groups.iter().map(|it| replica_acks::catch_up(&node.context.router, it)),
     );
@@ -227,7 +229,7 @@ async fn probe_peers(node: &Arc<Inner>) -> Result<String, Failure> {
     }
     if let Some((peer, _)) = formed(RequesterState::Unknown) {
         return Ok(format!(
-            "the cluster of node {peer} has formed and does not know this node: add it with `weir node replace`"
+            "the cluster of node {peer} has formed and does not know this node: run `weir node add`, or `weir node replace`"
         ));
     }
     let others = node.context.options.members.len().saturating_sub(1);
@@ -340,7 +342,13 @@ async fn finish(node: &Arc<Inner>) -> bool {
     // earlier version to return to.
     let members = node.context.options.members.keys().copied();
     if meta::check_format_known(&node.context.router, members, u64::from(format::KNOWN)).is_ok() {
-        let command = format::command(format::KNOWN);
+        let values = [
+            (FORMAT_SETTING, format::KNOWN.into()),
+            (REPLICAS_SETTING, node.context.options.replicas),
+        ];
+        let command = MetaCommand::Configure {
+            values: values.map(|(name, value)| (name.to_owned(), value)).into(),
+        };
         if meta::propose(&node.context.router, &meta, &command, TIMEOUT).await.is_err() {
             return false;
         }

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use base::{NodeId, ShardId};
+use bytes::Bytes;
 use streams::Batch;
 use tokio::sync::oneshot;
 
@@ -11,6 +12,7 @@ use super::inner::Inner;
 use crate::api::notice::Notice;
 use crate::group::serve::serve;
 use crate::group::shard::Group;
+use crate::node::running::Running;
 use crate::node::users;
 use crate::requests::gateway::codec::{decode_queries, encode_outcome};
 use crate::requests::queued::{QueuedRun, ReadRequest, RequestError, RunOutcome};
@@ -29,6 +31,10 @@ impl Host for Inner {
             Method::Run => self.run(call),
             Method::Read => self.read(call),
             Method::Waits => self.wait(call),
+            Method::Members => {
+                let meta = self.running().and_then(Running::meta).unwrap_or_default();
+                call.responder.send(Bytes::from(meta.encode()));
+            }
             Method::Refill => self.refill(call),
             Method::Meta | Method::UsersLease => self.call_meta(call),
             Method::UsersChanged => {

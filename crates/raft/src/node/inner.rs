@@ -1,7 +1,7 @@
 //! The parts of a node, once its data directory is open. Groups are in `running`.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -10,13 +10,13 @@ use journal::guard::Identity;
 use parking_lot::Mutex;
 use streams::command::{Command, Step};
 use streams::string::StringCommand;
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use topology::{Addresses, NodeState};
+use topology::{MemberChange, Meta, MetaCommand};
 
 use crate::api::answer::ProposeError;
 use crate::api::failure::Failure;
 use crate::api::options::Options;
-use crate::api::status::{NodeStatus, PeerStatus, ShardStatus, reaches_majority};
 use crate::api::users::KnownUsers;
 use crate::group::refills::Refills;
 use crate::group::sessions::Sessions;
@@ -27,6 +27,7 @@ use crate::node::early_requests::{Destination, EarlyRequests};
 use crate::node::leases::Leases;
 use crate::node::running::Running;
 use crate::node::world::World;
+use crate::requests::{meta, replica_acks};
 
 /// A node with an open data directory.
 pub(crate) struct Inner {
@@ -39,6 +40,10 @@ pub(crate) struct Inner {
     pub(crate) formed_elsewhere: AtomicBool,
     pub(super) users: KnownUsers,
     pub(super) leases: Mutex<Leases>,
+    /// The meta group's state as a peer has sent it, until this node's own replica knows this node.
+    pub(super) introduction: Mutex<Option<Arc<Meta>>>,
+    /// The node was removed, and has handed everything over.
+    pub(super) is_removed: watch::Sender<bool>,
     running: OnceLock<Running>,
     tasks: Mutex<Vec<JoinHandle<()>>>,
 }
@@ -56,6 +61,8 @@ impl Inner {
             formed_elsewhere: AtomicBool::new(false),
             users: KnownUsers::default(),
             leases: Mutex::default(),
+            introduction: Mutex::default(),
+            is_removed: watch::Sender::new(false),
             running: OnceLock::new(),
             tasks: Mutex::default(),
             context,
@@ -112,6 +119,23 @@ impl Inner {
         self.send_early_requests();
     }
 
+    /// The meta group's state with everything that was committed before this call.
+    pub(super) async fn current_meta(&self) -> Result<Arc<Meta>, String> {
+        let group = self.meta_group()?;
+        let caught_up = replica_acks::catch_up(&self.context.router, &group);
+        tokio::time::timeout(CATCH_UP_TIMEOUT, caught_up)
+            .await
+            .map_err(|_| "this node is behind")??;
+        Ok(crate::replica::meta::view(&group.replica))
+    }
+
+    pub(super) async fn change_members(&self, change: MemberChange) -> Result<(), String> {
+        let (group, command) = (self.meta_group()?, MetaCommand::Members(change));
+        meta::propose(&self.context.router, &group, &command, self.context.options.request_timeout)
+            .await
+            .map(drop)
+    }
+
     /// Whether this node's shards accept requests.
     pub(crate) fn is_open(&self) -> bool {
         self.context.is_formed() && self.running().is_some()
@@ -156,6 +180,9 @@ impl Inner {
     /// lost, including this one.
     pub(crate) fn update_peers(&self) -> Vec<NodeId> {
         let meta = self.running().and_then(Running::meta);
+        let knows_me =
+            meta.as_ref().is_some_and(|meta| meta.state_of(self.context.options.node).is_some());
+        let meta = self.introduction.lock().clone().filter(|_| !knows_me).or(meta);
         let mut peers: BTreeMap<NodeId, String> = match &meta {
             Some(meta) if meta.map().is_some() => {
                 let all = meta.nodes().iter();
@@ -175,62 +202,6 @@ impl Inner {
         members
     }
 
-    pub(crate) fn status(&self, hashed: bool) -> NodeStatus {
-        self.status_with(self.running().map(|running| running.status(hashed)).unwrap_or_default())
-    }
-
-    /// This node's status, with the given status of its shards.
-    pub(crate) fn status_with(&self, shards: Vec<ShardStatus>) -> NodeStatus {
-        let meta = self.running().and_then(Running::meta).unwrap_or_default();
-        let (known_peers, now) =
-            (self.context.router.peers(), self.context.world.clock.monotonic());
-        let peer = |(id, at): (NodeId, Addresses)| {
-            let known = known_peers.get(&id);
-            let here = id == self.context.options.node;
-            PeerStatus {
-                node: id,
-                resp: at.resp,
-                resp_cluster: at.resp_cluster,
-                grpc: at.grpc,
-                peer: at.peer,
-                connected: here || known.is_some_and(|known| known.connected),
-                silent: known.map_or(Duration::ZERO, |known| known.silent(now)),
-                leaving: known.is_some_and(|known| known.leaving),
-                clock_offset_ms: if here {
-                    Some(0)
-                } else {
-                    known.and_then(|one| self.context.clock.offset_ms(one))
-                },
-                replaced_by: meta
-                    .replacements()
-                    .find_map(|(lost, new)| (lost == id).then_some(new)),
-            }
-        };
-        let nodes: Vec<(NodeId, Addresses)> = if meta.map().is_some() {
-            let there = meta.nodes().iter().filter(|(_, node)| node.state != NodeState::Gone);
-            there.map(|(id, node)| (*id, node.addresses.clone())).collect()
-        } else {
-            let members = self.context.options.members.iter();
-            members.map(|(id, member)| (*id, member.clone().into())).collect()
-        };
-        let peers: Vec<PeerStatus> = nodes.into_iter().map(peer).collect();
-        NodeStatus {
-            cluster: self.context.router.me().cluster,
-            node: self.context.options.node,
-            ready: self.context.is_formed()
-                && self.running().is_some_and(Running::is_whole)
-                && self.users.is_current()
-                && shards.iter().all(is_ready)
-                && reaches_majority(&peers),
-            peers,
-            shards,
-            unsaved_bytes: self.running().map_or(0, |running| running.dirty_bytes() as u64),
-            node_id_next: meta.node_next().0,
-            format: crate::api::format::of(&meta),
-            formed: self.context.is_formed() || self.formed_elsewhere.load(Ordering::Relaxed),
-        }
-    }
-
     pub(crate) async fn stop(&self) {
         let tasks = std::mem::take(&mut *self.tasks.lock());
         tasks.iter().for_each(JoinHandle::abort);
@@ -242,13 +213,8 @@ impl Inner {
     }
 }
 
-/// A replica counts as caught up if it has fewer than this many committed log entries left to
-/// apply: log entries are batches, and some are always in flight.
-const BEHIND_MAX: u64 = 64;
-
-fn is_ready(shard: &ShardStatus) -> bool {
-    shard.leader.is_some() && shard.committed_index.saturating_sub(shard.applied_index) < BEHIND_MAX
-}
+/// How long this node may take to apply what the meta group has committed.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(4);
 
 fn needs_disk_space(command: &Command) -> bool {
     match command {

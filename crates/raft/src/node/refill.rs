@@ -1,61 +1,32 @@
-//! Refills damaged shards: each gets a peer's checkpoint over the link before its group starts.
-//! Until then, the shard's replica on this node neither votes nor acknowledges log entries. Intact
-//! shards are left alone.
+//! Copies a peer's checkpoint of a shard whose group does not run here, because its store is damaged
+//! or because the shard is moving to this node.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use base::{NodeId, ShardId};
-use journal::Journal;
-use store::Store;
+use tokio::time::Instant;
 
 use crate::group::refills::encode_request;
 use crate::node::inner::Inner;
+use crate::node::running::Running;
 use crate::replica::repair::{self, RepairError};
 use crate::transport::router::call::Method;
 
 /// Timeout for one chunk. The peer may have to make a checkpoint first.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Time between two rounds through the peers.
-const EVERY: Duration = Duration::from_secs(1);
-
-/// Refills every damaged shard, one after another, and starts it. Asks the peers in turn until one
-/// provides a checkpoint. Finally deletes what damage has left behind, even if no shard needed a
-/// refill.
-pub(crate) async fn run(node: Arc<Inner>) {
-    let Some(running) = node.running() else { return };
-    for (shard, why) in &running.damaged() {
-        tracing::warn!(%shard, %why, "a store is damaged: a peer's checkpoint is fetched");
-        while let Err(error) = from_any_peer(&node, running.store(), &running.journal, *shard).await
-        {
-            if let RepairError::Broken(broken) = &error {
-                let (disk, dir) = (&*node.context.world.disk, &node.context.options.data_dir);
-                return node.context.fail(repair::record_damage(disk, dir, *shard, broken));
-            }
-            tracing::debug!(%shard, %error, "no peer has sent a checkpoint yet");
-            tokio::time::sleep(EVERY).await;
-        }
-        if let Err(failure) = running.restart_shard(*shard).await {
-            return node.context.fail(failure);
-        }
-        tracing::info!(%shard, "the shard is refilled and started");
-    }
-    if let Err(failure) = running.forget_damage() {
-        node.context.fail(failure);
-    }
-}
-
-async fn from_any_peer(
-    node: &Arc<Inner>,
-    store: &Arc<dyn Store>,
-    journal: &Journal,
+/// Asks the peers in turn, the leader first: the sender keeps the log entries after its checkpoint.
+pub(super) async fn from_any_peer(
+    node: &Inner,
+    running: &Running,
     shard: ShardId,
+    bytes_per_second: u64,
 ) -> Result<(), RepairError> {
     let mut last = RepairError::Peer("no peer is connected".to_owned());
-    let peers = node.context.router.peers();
-    for (peer, _) in peers.into_iter().filter(|(_, peer)| peer.connected) {
-        match from_peer(node, store, journal, shard, peer).await {
+    let mut peers = Vec::from_iter(node.context.router.connected_peers());
+    peers.sort_by_key(|peer| Some(*peer) != running.leader(shard));
+    for peer in peers {
+        match from_peer(node, running, shard, peer, bytes_per_second).await {
             Ok(()) => return Ok(()),
             Err(error @ RepairError::Broken(_)) => return Err(error),
             Err(error) => last = error,
@@ -65,12 +36,13 @@ async fn from_any_peer(
 }
 
 async fn from_peer(
-    node: &Arc<Inner>,
-    store: &Arc<dyn Store>,
-    journal: &Journal,
+    node: &Inner,
+    running: &Running,
     shard: ShardId,
     peer: NodeId,
+    bytes_per_second: u64,
 ) -> Result<(), RepairError> {
+    let (store, journal) = (running.store(), &running.journal);
     let purged = journal.log_state(shard).purged.map_or(0, |purged| purged.index);
     let request = async |number| {
         let content = encode_request(number, purged);
@@ -81,14 +53,20 @@ async fn from_peer(
     // The old data is deleted only once a peer has sent the first chunk of its replacement.
     let mut chunk = request(0).await?;
     let mut writer = repair::begin(store.clone(), shard)?;
-    if let Some(running) = node.running() {
-        running.sweep_while_refilled(shard);
-    }
+    running.sweep_while_refilled(shard);
     let mut number = 0;
     while let Some(next) = chunk {
+        let due = Instant::now()
+            + Duration::from_micros(1_000_000 * next.len() as u64 / bytes_per_second);
         writer.accept(&next)?;
+        if running.meta().is_some_and(|meta| !meta.holds(node.context.options.node, shard)) {
+            return Err(RepairError::Peer("the shard moves elsewhere".to_owned()));
+        }
         number += 1;
         chunk = request(number).await?;
+        if due > Instant::now() {
+            tokio::time::sleep_until(due).await;
+        }
     }
     let staged = writer.finish()?;
     repair::install(store, journal, shard, staged).await

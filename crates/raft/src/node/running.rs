@@ -3,14 +3,12 @@
 
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use base::{NodeId, ShardId};
-use journal::guard::{
-    DamagedPart, Identity, JOURNAL_DIR, STORE_DIR, damaged_parts, forget_damaged,
-};
+use journal::guard::{Identity, STORE_DIR, damaged_parts, forget_damaged};
 use journal::{Committer, Journal, Witness};
 use parking_lot::Mutex;
 use store::Store;
@@ -26,6 +24,7 @@ use crate::api::status::ShardStatus;
 use crate::api::subscription::Subscriber;
 use crate::group::shard::{Group, GroupSetup, Times};
 use crate::node::context::{Context, ballast, bytes};
+use crate::node::storage::{open_journal, open_store};
 use crate::node::world::{Driver, Pace};
 use crate::replica::checkpoint::{self, Checkpointer, CheckpointerHandle, Step};
 use crate::replica::machine::data::{BlockCache, Data, EventReceiver};
@@ -43,13 +42,12 @@ use crate::requests::shard::Shard;
 use crate::requests::waits;
 use crate::requests::waits::subscriptions::{Subscriptions, SubscriptionsSetup};
 use crate::requests::{read, upkeep};
+use crate::transport::router::Router;
 
 mod stop;
 
-/// Divisors of the memory limit, for the block cache with its dirty blocks, and for the cache of
-/// recent log entries.
+/// The divisor of the memory limit for the block cache with its dirty blocks.
 const BLOCKS_PART: u64 = 2;
-const LOG_PART: u64 = 8;
 
 /// How often a simulated checkpointer looks for work.
 const STEP_EVERY: Duration = Duration::from_millis(50);
@@ -82,8 +80,22 @@ struct LocalShard {
     gateway: Option<Handle>,
     /// None for the meta group.
     subscriber: Option<Subscriber>,
-    /// Why this shard's data in the store is damaged. `None` if it is intact.
-    damage: Option<String>,
+    presence: Mutex<Presence>,
+}
+
+/// What this node has of a shard.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Presence {
+    /// Its group runs, or is being rebuilt.
+    Started,
+    /// Its data is intact, and its group is stopped.
+    Stopped,
+    /// The node has never had a log entry of it.
+    Empty,
+    /// The store lacks its data, for this reason. After a restart, a released shard looks like this.
+    Damaged(String),
+    /// The node has deleted its replica.
+    Released,
 }
 
 impl Running {
@@ -146,7 +158,7 @@ impl Running {
             let setup = GatewaySetup {
                 origin: Origin { node: self.identity.node, incarnation: self.identity.incarnation },
                 shard,
-                route: Route::new(self.identity.node, running.subscribe(), context.router.clone()),
+                route: Route::new(shard, running.subscribe(), context.router.clone()),
                 router: context.router.clone(),
                 budget: context.budget.clone(),
                 timeout: context.options.request_timeout,
@@ -160,28 +172,32 @@ impl Running {
             let setup = SubscriptionsSetup {
                 shard,
                 epoch: self.identity.incarnation.random,
-                route: Route::new(self.identity.node, running.subscribe(), context.router.clone()),
+                route: Route::new(shard, running.subscribe(), context.router.clone()),
                 router: context.router.clone(),
                 changes,
             };
             self.spawn(Subscriptions::new(setup).run());
             subscriber
         });
-        self.shards.insert(shard, LocalShard { running, gateway, subscriber, damage });
+        // Only the meta group can tell whether a node of a formed cluster gets this shard.
+        let is_empty = !shard.is_meta()
+            && context.is_formed()
+            && self.journal.log_state(shard).last.is_none()
+            && matches!(self.store.root(shard), Ok(None));
+        let intact = if is_empty { Presence::Empty } else { Presence::Stopped };
+        let presence = Mutex::new(damage.map_or(intact, Presence::Damaged));
+        self.shards.insert(shard, LocalShard { running, gateway, subscriber, presence });
     }
 
     /// Starts a shard's group. If the shard's data is damaged, records the reason instead.
     async fn try_start_shard(&mut self, shard: ShardId, restarted: bool) -> Result<(), Failure> {
-        let Some(local) = self.shards.get(&shard) else { return Ok(()) };
-        if local.damage.is_some() {
+        if self.presence(shard) != Presence::Stopped {
             return Ok(());
         }
         let replica = match self.open_replica(shard) {
             Ok(replica) => replica,
             Err(broken) if damaged_part(shard, &broken).is_some() => {
-                if let Some(local) = self.shards.get_mut(&shard) {
-                    local.damage = Some(broken.to_string());
-                }
+                self.set_presence(shard, Presence::Damaged(broken.to_string()));
                 return Ok(());
             }
             Err(broken) => return Err(failure_of(&broken)),
@@ -201,16 +217,30 @@ impl Running {
     /// Rebuilds a group whose core panicked, from its last checkpoint. Everything that its log
     /// received is synced first, and the new group doesn't vote until old leases have expired.
     pub(crate) async fn rebuild(&self, shard: ShardId) -> Result<(), Failure> {
-        let Some(local) = self.shards.get(&shard) else { return Ok(()) };
-        let Some(old) = local.running.send_replace(None) else { return Ok(()) };
-        // The core has ended already: this waits for its remaining tasks.
+        match self.close_group(shard).await? {
+            true => self.restart_shard(shard).await,
+            false => Ok(()),
+        }
+    }
+
+    /// Ends a shard's group and frees its memory. Returns false if none runs.
+    pub(super) async fn close_group(&self, shard: ShardId) -> Result<bool, Failure> {
+        let Some(old) = self.shards[&shard].running.send_replace(None) else { return Ok(false) };
         drop(old.group.raft.shutdown().await);
         let guard = old.group.feed.stop();
         drop(tokio::time::timeout(REMAINS_TIMEOUT, guard.drained()).await);
         let synced = crate::replica::log::sync(&self.journal).await;
         synced.map_err(|error| Failure::Refused(error.to_string()))?;
         old.group.replica.close().map_err(|broken| failure_of(&broken))?;
-        self.restart_shard(shard).await
+        if !shard.is_meta() {
+            old.group.replica.clear(Box::new(Data::new(
+                shard,
+                self.store.clone(),
+                self.cache.clone(),
+            )));
+            self.cache.forget(shard);
+        }
+        Ok(true)
     }
 
     async fn start_group(&self, replica: Arc<Replica>, restarted: bool) -> Result<(), Failure> {
@@ -240,17 +270,22 @@ impl Running {
         if !shard.is_meta() {
             let events = group.replica.with::<Data, _>(Data::events);
             self.spawn(waits::serve::serve(group.clone(), clock.clone(), events, waiting));
+        }
+        let local = &self.shards[&shard];
+        let started = Arc::new(Shard { group, proposer, reader, waits });
+        if let Some(gateway) = &local.gateway {
             let wanted = context.bus.events_wanted();
-            let events = group.replica.with(|data: &mut Data| data.events_while(wanted));
-            self.spawn(forward_events(context.bus.clone(), events));
+            let events = started.group.replica.with(|data: &mut Data| data.events_while(wanted));
+            self.spawn(forward_events(
+                context.bus.clone(),
+                context.router.clone(),
+                Arc::downgrade(&started),
+                events,
+            ));
+            self.spawn(upkeep::run(Arc::downgrade(&started), clock, gateway.clone()));
         }
-        if let Some(local) = self.shards.get(&shard) {
-            let shard = Arc::new(Shard { group, proposer, reader, waits });
-            if let Some(gateway) = &local.gateway {
-                self.spawn(upkeep::run(Arc::downgrade(&shard), clock, gateway.clone()));
-            }
-            local.running.send_replace(Some(shard));
-        }
+        local.running.send_replace(Some(started));
+        self.set_presence(shard, Presence::Started);
         Ok(())
     }
 
@@ -273,19 +308,24 @@ impl Running {
         })
     }
 
-    /// The damaged shards, each with the reason.
-    pub(crate) fn damaged(&self) -> BTreeMap<ShardId, String> {
-        let damage =
-            |(shard, local): (&ShardId, &LocalShard)| Some((*shard, local.damage.clone()?));
-        self.shards.iter().filter_map(damage).collect()
+    pub(super) fn presence(&self, shard: ShardId) -> Presence {
+        self.shards[&shard].presence.lock().clone()
+    }
+
+    pub(super) fn set_presence(&self, shard: ShardId, presence: Presence) {
+        *self.shards[&shard].presence.lock() = presence;
+    }
+
+    pub(super) fn has_damage(&self) -> bool {
+        self.shards.values().any(|local| matches!(*local.presence.lock(), Presence::Damaged(_)))
     }
 
     /// Deletes the damage notes and the store that was set aside. Call it once every damaged shard
     /// has been refilled.
-    pub(crate) fn forget_damage(&self) -> Result<(), Failure> {
+    pub(crate) fn forget_damage(&self, had_damage: bool) -> Result<(), Failure> {
         let context = &self.context;
         let dir = &context.options.data_dir;
-        if !self.damaged().is_empty() {
+        if had_damage {
             forget_damaged(&*context.world.disk, dir)?;
         }
         let removed = context.world.stores.remove_set_aside(&dir.join(STORE_DIR));
@@ -298,7 +338,9 @@ impl Running {
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         let task = crate::runtime::spawn(task);
-        self.tasks.lock().push(task);
+        let mut tasks = self.tasks.lock();
+        tasks.retain(|task| !task.is_finished());
+        tasks.push(task);
     }
 
     /// Starts the committer, on a thread or as a task.
@@ -388,9 +430,24 @@ impl Running {
         self.shards.keys().filter_map(|shard| self.group(*shard)).collect()
     }
 
-    /// Whether every shard's group runs.
-    pub(crate) fn is_whole(&self) -> bool {
-        self.shards.values().all(|local| local.running.borrow().is_some())
+    /// Whether every group runs that may count on this node's vote.
+    pub(super) fn is_whole(&self) -> bool {
+        let Some(meta) = self.meta() else { return false };
+        self.shards.iter().all(|(shard, local)| {
+            local.running.borrow().is_some() || !meta.keeps_vote(self.identity.node, *shard)
+        })
+    }
+
+    /// A shard's leader, by this node's replica or by the reports of its peers.
+    pub(super) fn leader(&self, shard: ShardId) -> Option<NodeId> {
+        Group::leader_or(self.group(shard).as_ref(), self.context.router.reported_leader(shard))
+    }
+
+    /// A shard's voters, by this node's replica or by the meta group.
+    pub(super) fn voters(&self, shard: ShardId) -> Vec<NodeId> {
+        let placed =
+            || Some(self.meta()?.placements().get(&shard)?.voters.iter().copied().collect());
+        self.group(shard).map(|group| group.voters()).or_else(placed).unwrap_or_default()
     }
 
     pub(crate) fn gateway(&self, shard: ShardId) -> Option<&Handle> {
@@ -406,7 +463,7 @@ impl Running {
     }
 
     /// The cluster's state, as applied on this node.
-    pub(crate) fn meta(&self) -> Option<Meta> {
+    pub(crate) fn meta(&self) -> Option<Arc<Meta>> {
         self.group(ShardId::META).map(|group| crate::replica::meta::view(&group.replica))
     }
 
@@ -435,7 +492,6 @@ impl Running {
         if router.disk_free_lowest() >= free_min {
             return None;
         }
-        let group = self.group(shard)?;
         let (me, peers) = (self.identity.node, router.peers());
         let free = |voter: NodeId| {
             if voter == me {
@@ -443,11 +499,11 @@ impl Running {
             }
             peers.get(&voter).and_then(|peer| peer.disk_free).unwrap_or(u64::MAX)
         };
-        let voters: Vec<NodeId> = group.voters();
+        let voters: Vec<NodeId> = self.voters(shard);
         let low: Vec<NodeId> = voters.iter().copied().filter(|one| free(*one) < free_min).collect();
         let room = voters.len() - low.len();
         if room * 2 > voters.len() {
-            return low.into_iter().find(|voter| Some(*voter) == group.leader());
+            return low.into_iter().find(|voter| Some(*voter) == self.leader(shard));
         }
         low.into_iter().next()
     }
@@ -465,10 +521,26 @@ impl Running {
 }
 
 /// Forwards a shard's events to the subscribers on this node, until the shard's state machine is
-/// gone.
-async fn forward_events(bus: Arc<Bus>, mut events: EventReceiver) {
+/// gone. The leader also sends them to nodes that want them and have no replica.
+async fn forward_events(
+    bus: Arc<Bus>,
+    router: Arc<Router>,
+    shard: Weak<Shard>,
+    mut events: EventReceiver,
+) {
     while let Some(events) = events.next().await {
         bus.deliver_events(&events);
+        let Some(led) = shard.upgrade().filter(|shard| shard.group.leads()) else { continue };
+        let lacking: Vec<NodeId> = router
+            .reports
+            .borrow()
+            .iter()
+            .filter(|(_, it)| it.wants_events && !it.replicas.contains_key(&led.group.shard))
+            .map(|(peer, _)| *peer)
+            .collect();
+        for peer in lacking {
+            bus.notices_of(&events).iter().for_each(|notice| router.notify(peer, notice));
+        }
     }
 }
 
@@ -482,85 +554,6 @@ async fn pace_disk(pace: &Pace) {
 
 fn stopping() -> Failure {
     Failure::Refused("stopping".into())
-}
-
-fn open_journal(
-    context: &Arc<Context>,
-    witness: &Witness,
-    corrections: &Arc<SpaceCorrections>,
-) -> Result<(Journal, Committer), Failure> {
-    let (options, world) = (&context.options, &context.world);
-    let journal_options = journal::Options {
-        segment_bytes: options.segment_bytes,
-        kept_bytes: options.kept_bytes,
-        cache_bytes: bytes(options.memory_bytes / LOG_PART),
-        salt: world.entropy.next_u64(),
-        ..journal::Options::default()
-    };
-    let dir = options.data_dir.join(JOURNAL_DIR);
-    let opened = journal::open(world.disk.clone(), &dir, journal_options, witness);
-    let (journal, mut committer) = opened.map_err(|error| match error.exit_code() {
-        2 => Failure::Untrusted(error.to_string()),
-        _ => Failure::Refused(error.to_string()),
-    })?;
-    committer.keep_witness(&options.data_dir, world.clock.clone())?;
-    let ballast = ballast(options, world);
-    let (corrections, disk) = (corrections.clone(), world.disk.clone());
-    let (dir, ballast_bytes) = (options.data_dir.clone(), options.ballast_bytes);
-    let note_full = move || corrections.note(disk.free_bytes(&dir).unwrap_or(0), ballast_bytes);
-    if !ballast.allocate()? {
-        tracing::warn!(
-            "no disk space for the ballast file: recovery from a full disk will be harder"
-        );
-        note_full();
-    }
-    committer.when_full(Box::new(move || {
-        note_full();
-        ballast.release().unwrap_or(false)
-    }));
-    Ok((journal, committer))
-}
-
-/// Opens the store. An unreadable store is set aside: its intact shards are copied to a new one,
-/// and peers refill the others. A store whose damage was recorded while it ran is set aside too,
-/// because opening it doesn't check every page. The damage notes are then deleted: they describe
-/// the old store.
-fn open_store(
-    context: &Arc<Context>,
-    notes: &mut Vec<DamagedPart>,
-) -> Result<Arc<dyn Store>, Failure> {
-    let (dir, disk) = (&context.options.data_dir, &*context.world.disk);
-    let (store_dir, stores) = (dir.join(STORE_DIR), &context.world.stores);
-    let opened = match notes.iter().any(repair::is_whole_store) {
-        true => Err(store::Error::Unreadable("damage was recorded while it ran".to_owned())),
-        false => stores.open(&store_dir),
-    };
-    let opened = match opened {
-        Err(store::Error::Unreadable(why)) => {
-            let aside = stores.set_aside(&store_dir).map_err(store::Error::from);
-            let aside = aside.map_err(|error| failure_of(&Broken::Store(error)))?;
-            let name = aside.as_ref().map(|aside| tracing::field::display(aside.display()));
-            tracing::warn!(%why, aside = name, "the store is damaged and set aside");
-            forget_damaged(disk, dir)?;
-            notes.clear();
-            stores.open(&store_dir).and_then(|store| {
-                if let Some(aside) = aside {
-                    let shards = context.map.shards().chain([ShardId::META]);
-                    let kept = store::salvage(&**stores, &aside, &*store, shards)?;
-                    if !kept.is_empty() {
-                        let kept: Vec<_> = kept.iter().map(ToString::to_string).collect();
-                        tracing::info!(
-                            shards = kept.join(","),
-                            "kept the intact shards of the damaged store"
-                        );
-                    }
-                }
-                Ok(store)
-            })
-        }
-        opened => opened,
-    };
-    opened.map_err(|error| failure_of(&Broken::Store(error)))
 }
 
 /// Returns the handler for a broken replica: it records the damage and ends the node.

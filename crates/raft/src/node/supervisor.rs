@@ -1,7 +1,6 @@
 //! Supervises the groups of a node, in rounds. It rebuilds groups whose core panicked, moves
 //! leaderships that commit nothing, balances leaders between nodes, and gives up leaderships if
-//! this node's clock is off. It also carries out replacements of nodes, follows changes of the
-//! peers' addresses, and sends new settings to the shards. It never decides who leads: it only
+//! this node's clock is off. It also follows changes of the peers' addresses, and sends new settings to the shards. It never decides who leads: it only
 //! requests leadership transfers.
 
 use std::collections::BTreeMap;
@@ -11,6 +10,7 @@ use std::time::Duration;
 use base::{NodeId, ShardId};
 use openraft::errors::Fatal;
 use tokio::time::Instant;
+use topology::{Meta, NodeState};
 
 use crate::api::failure::Failure;
 use crate::api::limits::time_on_slowest_line;
@@ -80,8 +80,8 @@ pub(crate) async fn run(node: Arc<Inner>) {
         let groups = running.groups();
         lease_warnings
             .log(groups.iter().filter_map(|group| Some((group.shard, group.expired_lease()?))));
-        let known = |group: &Group| group.leadership.observe(&group.metrics()).0;
-        let leaders: Leaders = groups.iter().map(|group| (group.shard, known(group))).collect();
+        let leaders: Leaders =
+            node.status(false).all_shards().iter().map(|it| (it.shard, it.leader)).collect();
         if leaders != seen {
             log_leaders(&seen, &leaders);
             seen = leaders;
@@ -98,7 +98,6 @@ pub(crate) async fn run(node: Arc<Inner>) {
         if let Err(failure) = crate::node::settings::follow(&node, running) {
             return node.context.fail(failure);
         }
-        crate::node::replace::step(&node, running).await;
     }
 }
 
@@ -260,11 +259,13 @@ async fn balance(
 ) -> bool {
     let me = node.context.options.node;
     let led = |who: NodeId| leaders.values().filter(|leader| **leader == Some(who)).count();
-    let mine = led(me);
+    let (mine, meta) = (led(me), running.meta().unwrap_or_default());
     for group in running.groups().iter().filter(|group| group.leads()) {
         let followers = caught_up(node, group).into_iter();
         let may_lead = |follower: &NodeId| node.context.clock.nearest(&[*follower]).is_some();
-        let followers = followers.filter(|it| accepts_entries(node, *it) && may_lead(it));
+        let followers = followers.filter(|it| {
+            accepts_entries(node, *it) && may_lead(it) && should_lead(&meta, *it, group.shard)
+        });
         let least = followers.min_by_key(|follower| (led(*follower), *follower));
         // The next leader would have to resend a large log entry that is still in flight.
         if let Some(to) = least.filter(|to| led(*to) + 2 <= mine)
@@ -277,6 +278,13 @@ async fn balance(
         }
     }
     false
+}
+
+/// Whether a node may keep or get a shard's leadership: it is not drained, and the shard stays there.
+pub(super) fn should_lead(meta: &Meta, node: NodeId, shard: ShardId) -> bool {
+    meta.placements().get(&shard).is_none_or(|it| {
+        it.wanted.contains(&node) && meta.state_of(node) == Some(NodeState::Active)
+    })
 }
 
 async fn transfer_one(node: &Arc<Inner>, running: &Running) {
@@ -295,7 +303,7 @@ async fn transfer_one(node: &Arc<Inner>, running: &Running) {
 }
 
 /// Voters that are connected, not about to stop, and have almost all log entries.
-fn caught_up(node: &Inner, group: &Group) -> Vec<NodeId> {
+pub(super) fn caught_up(node: &Inner, group: &Group) -> Vec<NodeId> {
     let metrics = group.metrics();
     let last = metrics.last_log_index.unwrap_or(0);
     let Some(replication) = &metrics.replication else { return Vec::new() };

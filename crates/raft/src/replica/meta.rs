@@ -1,5 +1,7 @@
 //! The meta group's state machine. Its state is small: a checkpoint's header contains all of it.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use topology::meta::Malformed;
 use topology::{Meta, MetaCommand};
@@ -11,7 +13,7 @@ use crate::runtime::types::{DecodeError, Outcomes};
 /// The meta group's state machine.
 #[derive(Debug, Default)]
 pub(crate) struct MetaMachine {
-    meta: Meta,
+    meta: Arc<Meta>,
     changed: bool,
 }
 
@@ -29,7 +31,7 @@ impl From<Malformed> for Broken {
 
 impl Machine for MetaMachine {
     fn apply(&mut self, proposal: &Bytes, _answer: bool) -> Result<Outcomes, Broken> {
-        let reply = self.meta.apply(MetaCommand::decode(proposal)?);
+        let reply = Arc::make_mut(&mut self.meta).apply(MetaCommand::decode(proposal)?);
         self.changed = true;
         Ok(Outcomes { meta: reply.encode().into(), ..Outcomes::default() })
     }
@@ -52,7 +54,8 @@ impl Machine for MetaMachine {
     }
 
     fn load(&mut self, header: &[u8], _parts: &mut Parts<'_>) -> Result<(), Broken> {
-        self.meta = if header.is_empty() { Meta::default() } else { Meta::decode(header)? };
+        self.meta =
+            if header.is_empty() { Arc::default() } else { Arc::new(Meta::decode(header)?) };
         self.changed = false;
         Ok(())
     }
@@ -63,6 +66,6 @@ impl Machine for MetaMachine {
 }
 
 /// The cluster's state as this node's replica of the meta group has applied it.
-pub(crate) fn view(replica: &Replica) -> Meta {
+pub(crate) fn view(replica: &Replica) -> Arc<Meta> {
     replica.with::<MetaMachine, _>(|machine| machine.meta.clone())
 }

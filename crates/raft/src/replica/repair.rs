@@ -5,17 +5,19 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use base::{Disk, ShardId};
+use base::{Disk, NodeId, ShardId};
 use journal::guard::{DamagedPart, note_damaged};
 use journal::{Journal, Witness};
 use store::Store;
 use streams::error::Fault;
+use topology::Meta;
 
 use crate::api::failure::Failure;
 use crate::replica::log::{restart_after, sync, to_journal};
 use crate::replica::machine::Broken;
 use crate::replica::snapshot::{SnapshotError, SnapshotWriter, Staged};
 use crate::replica::state::RootMeta;
+use crate::runtime::types::log_id;
 
 /// The damage to record in the data directory (`journal::guard::note_damaged`) before the process
 /// ends, because the shard's store is incomplete. `None` if the store is not the cause.
@@ -153,6 +155,29 @@ pub fn lost_checkpoint(
 pub(crate) fn begin(store: Arc<dyn Store>, shard: ShardId) -> Result<SnapshotWriter, Broken> {
     store.forget(shard)?;
     Ok(SnapshotWriter::without_replica(store, shard))
+}
+
+/// Whether a checkpoint of the meta group says that a node needs no replica of a shard.
+pub fn is_placed_elsewhere(meta: &store::Root, node: NodeId, shard: ShardId) -> bool {
+    let meta = RootMeta::decode(&meta.meta).ok().and_then(|root| Meta::decode(&root.header).ok());
+    meta.is_some_and(|meta| !meta.holds(node, shard))
+}
+
+/// Deletes a replica that has not counted since a committed log entry. The vote is kept, and the log
+/// begins after that entry. The shard thus looks as if its store were lost, and can start again only
+/// from a peer's checkpoint that has everything this node has ever helped to commit.
+pub(crate) async fn release(
+    store: &dyn Store,
+    journal: &Journal,
+    shard: ShardId,
+    since: (u64, u64),
+) -> Result<(), RepairError> {
+    let root = store.root(shard).ok().flatten().and_then(|root| RootMeta::decode(&root.meta).ok());
+    let (log, saved) = (journal.log_state(shard), root.and_then(|root| root.snapshot.last_log_id));
+    let committed = [log.purged, log.committed, saved.map(to_journal)].into_iter().flatten();
+    let (term, index) = committed.map(|id| (id.term, id.index)).fold(since, Ord::max);
+    restart_after(journal, shard, log_id(term, index)).await?;
+    Ok(store.forget(shard).map_err(Broken::from)?)
 }
 
 /// Why a peer's checkpoint can't be used.

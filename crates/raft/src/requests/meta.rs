@@ -6,7 +6,7 @@ use std::time::Duration;
 use base::{NodeId, ShardId};
 use bytes::Bytes;
 use openraft::errors::{ClientWriteError, RaftError};
-use topology::{MetaCommand, MetaReply};
+use topology::{MemberChange, MetaCommand, MetaReply, NodeState};
 
 use crate::api::format;
 use crate::api::format::KNOWN;
@@ -90,7 +90,7 @@ pub(crate) fn check_lost(router: &Router, node: NodeId) -> Result<(), String> {
     match node == router.me().node || router.is_connected(node) {
         true => Err(format!(
             "node {node} answers, and only a lost node can be replaced: stop it for good, then wait some seconds until \
-             the other nodes notice"
+             the other nodes notice; or move it with --living"
         )),
         false => Ok(()),
     }
@@ -102,6 +102,24 @@ fn node_to_replace(group: &Group, command: &MetaCommand) -> Option<NodeId> {
     let meta = view(&group.replica);
     let is_lost = meta.nodes().get(lost).is_some_and(|node| node.state.is_lost());
     (!is_lost).then_some(*lost)
+}
+
+/// Refuses to drain or remove a node that a majority depends on.
+fn check_majority(router: &Router, group: &Group, command: &MetaCommand) -> Result<(), String> {
+    let meta = view(&group.replica);
+    match *command {
+        MetaCommand::Members(MemberChange::Drain(node))
+            if meta.state_of(node) == Some(NodeState::Active) =>
+        {
+            meta.check_drain(node, &router.connected())
+        }
+        MetaCommand::Members(MemberChange::Remove(node))
+            if meta.state_of(node).is_some_and(NodeState::stays) =>
+        {
+            meta.check_removal(node, &router.connected())
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Proposes a command to the group, if this node leads it.
@@ -116,9 +134,14 @@ pub(crate) async fn propose_here(
         // Otherwise a node that returns while the command waits for a majority would help to commit
         // its own replacement.
         barrier(group, Reads::Quorum).await.map_err(|_| "no majority follows this node")?;
-        if let Err(why) = check_lost(router, lost) {
+        if let Err(why) = check_lost(router, lost)
+            .and_then(|()| view(&group.replica).check_loss(lost, &router.connected()))
+        {
             return Ok(MetaReply::Refused(why).encode().into());
         }
+    }
+    if let Err(why) = check_majority(router, group, &change) {
+        return Ok(MetaReply::Refused(why).encode().into());
     }
     if let Some(format) = format::raised_by(&change) {
         let meta = view(&group.replica);

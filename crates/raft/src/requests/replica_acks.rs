@@ -12,6 +12,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use base::ShardId;
 use bytes::{BufMut, Bytes, BytesMut};
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::Instant;
@@ -48,25 +49,23 @@ pub(crate) struct Acks {
 /// `group` returns the shard's group on this node, which may be replaced meanwhile.
 pub(crate) async fn wait(
     router: Arc<Router>,
+    shard: ShardId,
     group: impl Fn() -> Option<Group> + Send + Sync,
+    voters: usize,
     wanted: usize,
     deadline: Option<Instant>,
 ) -> usize {
     let mut known = 0;
     loop {
         let left = deadline.map_or(ROUND, |at| at.saturating_duration_since(Instant::now()));
-        if let Some(group) = group() {
-            match attempt(&router, &group, wanted, left.min(ROUND)).await {
-                Ok(acks) if acks.followers >= wanted => return acks.followers,
-                Ok(acks) => known = known.max(acks.followers),
-                Err(why) => {
-                    tracing::debug!(shard = %group.shard, why, "retrying the leader");
-                }
-            }
+        match attempt(&router, shard, group().as_ref(), wanted, left.min(ROUND)).await {
+            Ok(acks) if acks.followers >= wanted => return acks.followers,
+            Ok(acks) => known = known.max(acks.followers),
+            Err(why) => tracing::debug!(%shard, why, "retrying the leader"),
         }
         if deadline.is_some_and(|at| Instant::now() >= at) {
             // Acknowledged writes are on a majority, whichever node leads.
-            return known.max(group().map_or(0, |group| group.voters().len() / 2));
+            return known.max(voters / 2);
         }
         tokio::time::sleep(RETRY).await;
     }
@@ -75,7 +74,7 @@ pub(crate) async fn wait(
 /// Waits until this node has applied what the shard's leader had committed when it received the
 /// request. Has no timeout.
 pub(crate) async fn catch_up(router: &Router, group: &Group) -> Result<(), String> {
-    let committed = attempt(router, group, 0, Duration::ZERO).await?.index;
+    let committed = attempt(router, group.shard, Some(group), 0, Duration::ZERO).await?.index;
     let mut metrics = group.raft.metrics();
     loop {
         drop(metrics.borrow_and_update());
@@ -88,17 +87,18 @@ pub(crate) async fn catch_up(router: &Router, group: &Group) -> Result<(), Strin
 
 async fn attempt(
     router: &Router,
-    group: &Group,
+    shard: ShardId,
+    group: Option<&Group>,
     wanted: usize,
     timeout: Duration,
 ) -> Result<Acks, String> {
-    let leader = group.leader().ok_or("no leader is known")?;
-    if leader == router.me().node {
+    let leader =
+        Group::leader_or(group, router.reported_leader(shard)).ok_or("no leader is known")?;
+    if let Some(group) = group.filter(|_| leader == router.me().node) {
         return count(group, wanted, timeout).await;
     }
     let request = encode_request(wanted, timeout);
-    let called =
-        router.call(leader, group.shard, Method::ReplicaAcks, request, timeout + SLACK).await;
+    let called = router.call(leader, shard, Method::ReplicaAcks, request, timeout + SLACK).await;
     decode_reply(&called.map_err(|error| error.to_string())?.head).map_err(|e| e.to_string())
 }
 

@@ -1,17 +1,20 @@
-//! Finds the node that receives this node's requests for a shard: the leader that its own replica
-//! knows, or else the one that a refusal named. After a refusal the next request waits a moment.
+//! Finds the node that receives this node's requests for a shard: the leader that its own replica knows or a peer has reported, or else the one that a
+//! refusal named. After a refusal the next request waits a moment.
 //! The shard's group decides who leads; a route only follows it.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::NodeId;
+use base::{NodeId, ShardId};
 use openraft::async_runtime::watch::{Watch, WatchReceiver};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::group::shard::Group;
 use crate::requests::shard::Shard;
 use crate::transport::router::Router;
+use crate::transport::router::report::Report;
 
 /// Pause after a leader refused a request or didn't answer.
 const RETRY: Duration = Duration::from_millis(20);
@@ -42,6 +45,9 @@ pub(crate) struct Route {
     /// The shard's group on this node, while it runs.
     current: watch::Receiver<Option<Arc<Shard>>>,
     here: Option<Arc<Shard>>,
+    shard: ShardId,
+    reports: watch::Receiver<BTreeMap<NodeId, Report>>,
+    reported: Option<(u64, NodeId)>,
     leaders: Option<Leaders>,
     target: Option<NodeId>,
     /// The leader that a refusal named. Used while the replica on this node knows none.
@@ -54,29 +60,44 @@ pub(crate) struct Route {
 }
 
 impl Route {
-    /// A route from `node`, where `current` is the shard's group.
+    /// A route to a shard. `current` is its group on this node.
     pub(crate) fn new(
-        node: NodeId,
+        shard: ShardId,
         mut current: watch::Receiver<Option<Arc<Shard>>>,
         router: Arc<Router>,
     ) -> Self {
         current.mark_changed();
         let (here, leaders, target, hint) = (None, None, None, None);
         let (not_before, majority) = (Instant::now(), (None, true));
-        Self { node, current, here, leaders, target, hint, router, not_before, majority }
+        let (node, reports, reported) =
+            (router.me().node, router.reports.subscribe(), router.reported_leader(shard));
+        Self {
+            node,
+            current,
+            shard,
+            reports,
+            reported,
+            here,
+            leaders,
+            target,
+            hint,
+            router,
+            not_before,
+            majority,
+        }
     }
 
     /// Determines the current leader. Returns `true` if it has changed.
     pub(crate) fn update_target(&mut self) -> bool {
-        if self.here.is_none() && self.hint.is_none() {
-            // While its peers restore the shard's data, this node has no group for it. Any peer may
+        if self.here.is_none() && self.reported.is_none() && self.hint.is_none() {
+            // This node has no replica of the shard. Any peer may
             // know the leader.
             self.hint = self.next_peer();
             if self.hint.is_none() {
                 self.pause();
             }
         }
-        let known = self.here.as_ref().and_then(|here| here.group.leader());
+        let known = Group::leader_or(self.here.as_ref().map(|here| &here.group), self.reported);
         if known == Some(self.node) && !self.reaches_majority() {
             // A leader without a majority commits nothing now, but the entries in its log may be
             // committed later. A request that waits here instead is certainly not executed.
@@ -138,12 +159,18 @@ impl Route {
         tokio::select! {
             biased;
             () = leader_changed(&mut self.leaders) => Change::Leader,
+            Ok(()) = self.reports.changed() => {
+                self.reported = self.router.reported_leader(self.shard);
+                Change::Leader
+            }
             changed = self.current.changed() => {
                 if changed.is_err() {
                     return Change::End;
                 }
                 self.here = self.current.borrow_and_update().clone();
                 self.leaders = self.here.as_ref().map(|here| here.group.raft.server_metrics());
+                // A refusal may have named this node.
+                self.hint = None;
                 Change::Group
             }
         }
@@ -170,7 +197,8 @@ mod tests {
     #[tokio::test]
     async fn a_node_without_a_group_for_the_shard_finds_the_leader_through_its_peers() {
         let (_here, current) = watch::channel(None);
-        let mut route = Route::new(NodeId(1), current, crate::rig::hearing(Arc::default(), [2, 3]));
+        let mut route =
+            Route::new(ShardId(0), current, crate::rig::hearing(Arc::default(), [2, 3]));
         assert!(route.update_target());
         assert_eq!(route.target(), Some(NodeId(2)));
         assert!(!route.update_target(), "the target stays the same");

@@ -7,6 +7,7 @@ pub(crate) mod host;
 pub(crate) mod kind;
 mod notice;
 pub(crate) mod peer;
+pub(crate) mod report;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,9 +15,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use base::{Clock, ClusterId, Incarnation, NodeId, ShardId};
+use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
-use tokio::sync::{mpsc, oneshot};
-use topology::Meta;
+use tokio::sync::{mpsc, oneshot, watch};
+use topology::{Meta, Nodes};
 
 use crate::api::format::{self, InUse};
 use crate::api::notice::Notice;
@@ -28,6 +30,7 @@ use crate::transport::router::call::{
 };
 use crate::transport::router::host::{AppendSession, Host, IncomingAppend};
 use crate::transport::router::peer::Peer;
+use crate::transport::router::report::Report;
 use crate::transport::wire;
 use crate::transport::wire::Appended;
 
@@ -65,6 +68,10 @@ pub(crate) struct Router {
     /// The cluster's format version.
     pub(crate) format: InUse,
     peers: Mutex<BTreeMap<NodeId, Peer>>,
+    /// The last report of each peer. Counts as changed, too, when a peer connects or disconnects.
+    pub(crate) reports: watch::Sender<BTreeMap<NodeId, Report>>,
+    /// The report that each peer has received on its current connection.
+    reported: Mutex<BTreeMap<NodeId, Bytes>>,
     /// Nodes that were replaced or are being replaced. Their frames are refused.
     replaced: Mutex<BTreeSet<NodeId>>,
     /// The next number for calls and sessions. Incarnations of this node share no numbers: a peer
@@ -93,6 +100,8 @@ impl Router {
             leaving: AtomicBool::new(false),
             format: InUse::default(),
             peers: Mutex::default(),
+            reports: watch::Sender::default(),
+            reported: Mutex::default(),
             replaced: Mutex::default(),
             next: AtomicU64::new(first_number(me.incarnation)),
             calls: Mutex::default(),
@@ -217,11 +226,41 @@ impl Router {
     /// Sends a notice to every connected peer. It uses the lane of snapshots, so that no vote and
     /// no log entry waits behind notices. A peer whose lane is full misses the notice.
     pub(crate) fn broadcast(&self, notice: &Notice) {
-        let connected = |(id, peer): (&NodeId, &Peer)| peer.connected.then_some(*id);
-        let peers: Vec<NodeId> = self.peers.lock().iter().filter_map(connected).collect();
-        for peer in peers {
-            drop(self.link.send(peer, Lane::Bulk, notice::to_message(notice)));
+        self.connected_peers().into_iter().for_each(|peer| self.notify(peer, notice));
+    }
+
+    /// Sends a notice to one peer, as [`Router::broadcast`] does.
+    pub(crate) fn notify(&self, peer: NodeId, notice: &Notice) {
+        drop(self.link.send(peer, Lane::Bulk, notice::to_message(notice)));
+    }
+
+    pub(crate) fn connected_peers(&self) -> Nodes {
+        self.peers.lock().iter().filter(|(_, peer)| peer.connected).map(|(id, _)| *id).collect()
+    }
+
+    /// The connected peers and this node.
+    pub(crate) fn connected(&self) -> Nodes {
+        &self.connected_peers() | &[self.me().node].into()
+    }
+
+    /// Sends this node's report to the peers that don't have it.
+    pub(crate) fn report(&self, report: &Report) {
+        let message = Message { kind: kind::REPORT, head: report.encode(), ..Message::default() };
+        for peer in self.connected_peers() {
+            let has_it = self.reported.lock().get(&peer) == Some(&message.head);
+            if !has_it && self.link.send(peer, Lane::Urgent, message.clone()).is_ok() {
+                self.reported.lock().insert(peer, message.head.clone());
+            }
         }
+    }
+
+    /// The highest term in which a connected peer says that it leads a shard, and that peer.
+    pub(crate) fn reported_leader(&self, shard: ShardId) -> Option<(u64, NodeId)> {
+        let reports = self.reports.borrow();
+        let leaders = reports
+            .iter()
+            .filter_map(|(peer, report)| Some(((*report.replicas.get(&shard)?)?, *peer)));
+        leaders.filter(|(_, peer)| self.is_connected(*peer)).max()
     }
 
     /// Opens a session for append requests. Returns its number and the receiver of its replies.
@@ -255,6 +294,7 @@ impl Router {
         if let Some(peer) = self.peers.lock().get_mut(&peer) {
             peer.connected = false;
         }
+        self.reports.send_modify(|_| ());
         self.mailboxes.lock().retain(|_, mailbox| mailbox.peer != peer);
         let calls: Vec<PendingCall> = {
             let mut calls = self.calls.lock();
@@ -285,7 +325,10 @@ impl Router {
         }
         // A replaced node with an empty disk learns that it was replaced, and ends.
         if !unformed && self.replaced.lock().contains(&envelope.from) {
-            return Err(format!("node {} was replaced: switch it off for good", envelope.from));
+            return Err(format!(
+                "node {} was replaced or removed: switch it off for good",
+                envelope.from
+            ));
         }
         Ok(())
     }
@@ -308,6 +351,11 @@ impl Router {
             kind::REFUSAL => {
                 let why = String::from_utf8_lossy(&message.head).into_owned();
                 self.deliver_answer(from, message.number, Err(CallError::Refused(why)));
+                Ok(())
+            }
+            kind::REPORT => {
+                let report = Report::decode(&message.head).ok_or("a malformed report")?;
+                self.reports.send_modify(|all| drop(all.insert(from, report)));
                 Ok(())
             }
             kind::NOTICE => self.deliver_notice(envelope, message),
@@ -467,6 +515,8 @@ impl LinkHandler for Router {
         // connected, and its clock is ignored.
         let counts = !self.replaced.lock().contains(&peer);
         self.peers.lock().entry(peer).or_default().connected = counts;
+        self.reported.lock().remove(&peer);
+        self.reports.send_modify(|_| ());
         if let Some(host) = self.host() {
             host.connected(peer, true);
         }

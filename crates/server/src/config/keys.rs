@@ -94,8 +94,8 @@ pub(super) static NODE_FILE: FileSpec = FileSpec {
 pub(super) static CLUSTER: SectionSpec = SectionSpec {
     name: "cluster",
     is_list: false,
-    doc: "Fixed once the cluster has formed. Peers compare a checksum of this section and refuse \
-          each other where it differs.",
+    doc: "Fixed once the cluster has formed. Peers compare `name` and `shards`, and refuse \
+          each other where they differ.",
     keys: &[
         key("name", Text, Required, "Names the cluster. Not empty."),
         key(
@@ -103,6 +103,13 @@ pub(super) static CLUSTER: SectionSpec = SectionSpec {
             Number(1, SHARDS_MAX),
             DefaultNumber(SHARDS_DEFAULT),
             "Raft groups that share the keys. More than one does not raise throughput today.",
+        ),
+        key(
+            "replicas",
+            Number(1, topology::meta::REPLICAS_MAX),
+            DefaultNumber(3),
+            "The nodes that keep each shard, an odd number. With 3 a shard survives the loss of one \
+             node, with 5 of two. Read when the cluster forms; `weir node replicas` changes it.",
         ),
     ],
 };
@@ -240,6 +247,13 @@ pub(super) static LIMITS: SectionSpec = SectionSpec {
             Size(0, 64 * TIB),
             Computed("a tenth of the volume, at most 2 GiB"),
             "Below this much free disk, appends are answered `-DISKFULL`.",
+        ),
+        key(
+            "move_bytes_per_second",
+            Size(MIB, TIB),
+            Default("64MiB"),
+            "The rate at which this node copies shards that move to it. Repairs, and the replacement \
+             of a lost node, are not limited.",
         ),
         key(
             "request_timeout_ms",

@@ -100,6 +100,8 @@ impl PasswordFile {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
     use super::*;
 
     #[track_caller]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use base::NodeId;
 use futures::{Stream, StreamExt, TryFutureExt};
-use raft::{PeerStatus, ShardStatus, Shards};
+use raft::{MemberChange, NodeState, PeerStatus, ShardPlacement, ShardStatus, Shards};
 use rpc::v1;
 use rpc::v1::cluster_server::Cluster;
 use tokio_util::sync::CancellationToken;
@@ -13,7 +13,7 @@ use tonic::{Code, Request, Response, Status};
 
 use super::auth::Permit;
 use super::error::Failure;
-use super::members::{Members, Progress, ReplaceError};
+use super::members::{Members, Progress, ReplaceError, check_reachable};
 use super::options::Options;
 use super::streams::Responses;
 use super::users;
@@ -37,6 +37,16 @@ impl ClusterService {
     ) -> Self {
         Self { shards, members, access: Arc::clone(&options.access), stopping }
     }
+
+    async fn change(
+        &self,
+        permit: Permit,
+        action: String,
+        change: MemberChange,
+    ) -> Answer<v1::NodeChange> {
+        permit.audited(&action, self.members.change(change).map_err(refused)).await?;
+        Ok(Response::new(v1::NodeChange {}))
+    }
 }
 
 #[tonic::async_trait]
@@ -51,6 +61,9 @@ impl Cluster for ClusterService {
             cluster_id: status.cluster.to_string(),
             node_id: status.node.0,
             ready: status.ready && !self.stopping.is_cancelled(),
+            node_states: status.peers.iter().map(state_message).collect(),
+            placements: status.placements.into_iter().map(placement_message).collect(),
+            replicas: u32::try_from(status.replicas).unwrap_or(u32::MAX),
             nodes: status.peers.into_iter().map(node_message).collect(),
             shards: status.shards.into_iter().map(shard_message).collect(),
             node_id_next: status.node_id_next,
@@ -101,6 +114,53 @@ impl Cluster for ClusterService {
             .map(Response::new)
     }
 
+    async fn add_node(&self, request: Request<v1::AddNodeRequest>) -> Answer<v1::NodeChange> {
+        let v1::AddNodeRequest { node, replaces_node_id } = request.get_ref().clone();
+        let new = node.filter(|it| it.id != 0 && !it.peer.is_empty()).ok_or_else(|| {
+            Failure::invalid("INCOMPLETE", "the request needs `id` and `peer` of `node`")
+        })?;
+        if replaces_node_id == Some(0) {
+            return Err(replace_failure(&ReplaceError::NotAMember(NodeId(0))).into());
+        }
+        let (node, new, replaces) = (NodeId(new.id), member(new), replaces_node_id.map(NodeId));
+        check_reachable(node, &new).map_err(|error| replace_failure(&error))?;
+        let verb = replaces.map_or("add".to_owned(), |old| format!("replace {old} by"));
+        self.change(
+            Permit::of(&request),
+            format!("node {verb} {node} at {}", new.peer),
+            MemberChange::Add { node, addresses: new.into(), replaces },
+        )
+        .await
+    }
+
+    async fn remove_node(&self, request: Request<v1::RemoveNodeRequest>) -> Answer<v1::NodeChange> {
+        let node = NodeId(request.get_ref().node_id);
+        self.change(Permit::of(&request), format!("node remove {node}"), MemberChange::Remove(node))
+            .await
+    }
+
+    async fn drain_node(&self, request: Request<v1::DrainNodeRequest>) -> Answer<v1::NodeChange> {
+        let node = NodeId(request.get_ref().node_id);
+        let (verb, change) = match request.get_ref().undo {
+            true => ("undrain", MemberChange::Undrain(node)),
+            false => ("drain", MemberChange::Drain(node)),
+        };
+        self.change(Permit::of(&request), format!("node {verb} {node}"), change).await
+    }
+
+    async fn set_replicas(
+        &self,
+        request: Request<v1::SetReplicasRequest>,
+    ) -> Answer<v1::NodeChange> {
+        let count = request.get_ref().replicas;
+        self.change(
+            Permit::of(&request),
+            format!("node replicas {count}"),
+            MemberChange::Replicas(count.into()),
+        )
+        .await
+    }
+
     type ReplaceNodeStream = Responses<v1::ReplaceNodeProgress>;
 
     async fn replace_node(
@@ -116,12 +176,7 @@ impl Cluster for ClusterService {
         let id = NodeId(new.id);
         let action = format!("node replace {} by {id} at {}", request.old_node_id, new.peer);
         permit.audit(&action, audit::STARTED);
-        let new = raft::Member {
-            resp: new.resp,
-            resp_cluster: new.resp_cluster,
-            grpc: new.grpc,
-            peer: new.peer,
-        };
+        let new = member(new);
         let stopping = self.stopping.clone();
         let steps = self.members.replace(NodeId(request.old_node_id), id, new);
         let steps = steps.inspect(move |step| match step {
@@ -213,5 +268,32 @@ fn progress_message(step: Progress) -> v1::ReplaceNodeProgress {
         shards_done: count(step.shards_done),
         shards_total: count(step.shards_count),
         message: step.message,
+    }
+}
+
+fn member(node: v1::Node) -> raft::Member {
+    let v1::Node { resp, resp_cluster, grpc, peer, .. } = node;
+    raft::Member { peer, resp, resp_cluster, grpc }
+}
+
+fn state_message(peer: &PeerStatus) -> v1::NodeState {
+    let state = match peer.state {
+        NodeState::Active => "active",
+        NodeState::Added | NodeState::Joining { .. } => "joining",
+        NodeState::Draining => "drained",
+        NodeState::Removing { .. } => "leaving",
+        NodeState::Leaving { .. } | NodeState::Gone => "lost",
+    };
+    v1::NodeState { node_id: peer.node.0, state: state.to_owned() }
+}
+
+fn placement_message(placed: ShardPlacement) -> v1::Placement {
+    let ids = |nodes: Vec<NodeId>| nodes.into_iter().map(|node| node.0).collect();
+    v1::Placement {
+        shard: placed.shard.0.into(),
+        meta: placed.shard.is_meta(),
+        leader: placed.leader.map(|node| node.0),
+        voters: ids(placed.voters),
+        moving_to: ids(placed.moving_to.unwrap_or_default()),
     }
 }

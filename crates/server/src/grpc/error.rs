@@ -277,7 +277,7 @@ pub(super) fn propose_failure(
 
 /// Adds the shard's leader to the metadata if the node knows one.
 fn with_known_leader(failure: Failure, status: &NodeStatus, shard: ShardId) -> Failure {
-    match status.shards.iter().find(|of| of.shard == shard).and_then(|of| of.leader) {
+    match status.all_shards().iter().find(|of| of.shard == shard).and_then(|of| of.leader) {
         Some(leader) => with_leader(failure, status, leader),
         None => failure,
     }

@@ -47,6 +47,10 @@ impl Members for NoMembers {
         stream::once(async move { Err(ReplaceError::NotAMember(old)) }).boxed()
     }
 
+    fn change(&self, _: raft::MemberChange) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(std::future::ready(Err("the members are fixed".to_owned())))
+    }
+
     fn finish_upgrade(&self) -> BoxFuture<'_, Result<u32, String>> {
         Box::pin(std::future::ready(Err("no members".to_owned())))
     }

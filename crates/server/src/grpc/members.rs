@@ -7,7 +7,7 @@ use std::time::Duration;
 use base::NodeId;
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, StreamExt};
-use raft::{Member, NodeStatus, Shards};
+use raft::{Member, MemberChange, NodeStatus, Shards};
 
 use crate::config::names_nobody;
 
@@ -59,6 +59,9 @@ pub trait Members: Send + Sync + 'static {
         member: Member,
     ) -> BoxStream<'static, Result<Progress, ReplaceError>>;
 
+    /// Records a change of the nodes, or says in one line why not. The shards follow by themselves.
+    fn change(&self, change: MemberChange) -> BoxFuture<'_, Result<(), String>>;
+
     /// Enables the newest format that this node knows. Returns the format then in use, or the
     /// reason for a refusal in one line.
     fn finish_upgrade(&self) -> BoxFuture<'_, Result<u32, String>>;
@@ -68,6 +71,9 @@ pub trait Members: Send + Sync + 'static {
 pub trait Roster: Shards {
     /// Commits the replacement in the meta group. Returns the new node's id.
     fn begin(&self, old: NodeId, member: Member) -> BoxFuture<'_, Result<NodeId, String>>;
+
+    /// Implements [`Members::change`].
+    fn change(&self, change: MemberChange) -> BoxFuture<'_, Result<(), String>>;
 
     /// Implements [`Members::finish_upgrade`].
     fn finish_upgrade(&self) -> BoxFuture<'_, Result<u32, String>>;
@@ -80,6 +86,10 @@ impl Roster for raft::Node {
 
     fn finish_upgrade(&self) -> BoxFuture<'_, Result<u32, String>> {
         Box::pin(self.finish_upgrade())
+    }
+
+    fn change(&self, change: MemberChange) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(self.change_members(change))
     }
 }
 
@@ -103,6 +113,10 @@ impl<R: Roster> Members for NodeMembers<R> {
 
     fn finish_upgrade(&self) -> BoxFuture<'_, Result<u32, String>> {
         self.0.finish_upgrade()
+    }
+
+    fn change(&self, change: MemberChange) -> BoxFuture<'_, Result<(), String>> {
+        self.0.change(change)
     }
 }
 
@@ -155,12 +169,7 @@ impl<R: Roster> Replacement<R> {
             None if is_known && self.old.0 < status.node_id_next => return Ok(()),
             None => return Err(ReplaceError::NotAMember(self.old)),
         }
-        let Member { peer, resp, resp_cluster, grpc } = &member;
-        if let Some(address) =
-            [peer, resp, resp_cluster, grpc].into_iter().find(|it| names_nobody(it))
-        {
-            return Err(ReplaceError::Unreachable(self.id, address.clone()));
-        }
+        check_reachable(self.id, &member)?;
         let wrong_id = |next| ReplaceError::WrongId { given: self.id, next };
         if self.id.0 != status.node_id_next {
             return Err(wrong_id(NodeId(status.node_id_next)));
@@ -173,16 +182,31 @@ impl<R: Roster> Replacement<R> {
     }
 
     fn progress(&self, status: &NodeStatus) -> Progress {
-        let replaced = |voters: &[NodeId]| voters.contains(&self.id) && !voters.contains(&self.old);
-        let done = status.shards.iter().filter(|shard| replaced(&shard.voters)).count();
+        let has_joined = !status.placements.is_empty()
+            && status.peers.iter().any(|peer| peer.node == self.id && !peer.state.is_new());
+        let replaced = |voters: &[NodeId]| {
+            (has_joined || voters.contains(&self.id)) && !voters.contains(&self.old)
+        };
+        let shards = status.all_shards();
+        let done = shards.iter().filter(|shard| replaced(&shard.voters)).count();
         let is_connected = status.peers.iter().any(|peer| peer.node == self.id && peer.connected);
         let message = match is_connected {
-            _ if done == status.shards.len() => {
+            _ if done == shards.len() && shards.iter().any(|it| !it.voters.contains(&self.id)) => {
+                format!("node {} has the shards of node {}", self.id, self.old)
+            }
+            _ if done == shards.len() => {
                 format!("node {} is a member of every shard", self.id)
             }
             true => format!("node {} is catching up", self.id),
             false => format!("waiting for node {}: start it with `weir server`", self.id),
         };
-        Progress { shards_done: done, shards_count: status.shards.len(), message }
+        Progress { shards_done: done, shards_count: shards.len(), message }
     }
+}
+
+/// Refuses addresses like `0.0.0.0`.
+pub(super) fn check_reachable(id: NodeId, member: &Member) -> Result<(), ReplaceError> {
+    let Member { peer, resp, resp_cluster, grpc } = member;
+    let address = [peer, resp, resp_cluster, grpc].into_iter().find(|it| names_nobody(it));
+    address.map_or(Ok(()), |address| Err(ReplaceError::Unreachable(id, address.clone())))
 }

@@ -51,6 +51,13 @@ pub(super) static METRICS: &[Metric] = &[
         source: Source::Histogram(&JOURNAL_SYNCS),
     },
     Metric {
+        name: "weir_moving_shards",
+        help: "Shards of the cluster whose replicas are moving between nodes.",
+        source: Source::Node(|status| {
+            status.placements.iter().filter(|it| it.moving_to.is_some()).count() as u64
+        }),
+    },
+    Metric {
         name: "weir_certificate_expiry_timestamp_seconds",
         help: "Unix time at which the first of this node's certificates expires; 0 without TLS.",
         source: Source::Gauge(&CERTIFICATE_EXPIRY),

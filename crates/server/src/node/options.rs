@@ -40,6 +40,8 @@ pub(super) fn for_shards(config: &Config) -> Options {
         data_dir: node.data_dir.clone(),
         members,
         shards: config.cluster.shards,
+        replicas: config.cluster.replicas,
+        move_bytes_per_second: node.limits.move_bytes_per_second,
         cluster_checksum: config.cluster.checksum(),
         heartbeat: config.cluster.heartbeat,
         election: config.cluster.election,

@@ -40,10 +40,10 @@ impl Faults {
     /// Plans damage to a node's disk, or declares a node lost for good.
     pub(super) fn damage(&mut self, cluster: &mut Cluster, kind: Kind, one: NodeId) {
         // A node that is still joining isn't a member yet, so it couldn't be replaced itself.
-        if self.is_joining(one) {
+        if !self.has_joined(cluster, one) {
             return;
         }
-        let may = (cluster.all().len() - 1) / 2;
+        let may = cluster.options.replicas as usize / 2;
         let (again, busy) = (self.damaged.contains(&one), self.damaged.len() >= may);
         if kind == Kind::Replace {
             // Prefer a damaged node that still runs.
@@ -137,7 +137,7 @@ fn has_all(cluster: &Cluster, one: NodeId) -> bool {
         let durable = shard.synced_index.max(shard.checkpoint_index);
         committed.get(&shard.shard).is_some_and(|committed| durable >= *committed)
     };
-    mine.ready && mine.shards.len() == committed.len() && mine.shards.iter().all(has)
+    mine.ready && mine.shards.iter().all(has)
 }
 
 fn choose_damage(cluster: &Cluster, kind: Kind, one: NodeId) -> Option<(Plan, String)> {

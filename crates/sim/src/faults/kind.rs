@@ -47,4 +47,8 @@ kinds! {
     OldFile "old-file"
     Wipe "wipe"
     Replace "replace"
+    AddNode "add-node"
+    RemoveNode "remove-node"
+    DrainNode "drain-node"
+    MoveNode "move-node"
 }

@@ -51,7 +51,7 @@ fn only_members_that_reach_a_majority_admit_a_new_node() {
 #[test]
 fn a_member_that_was_away_admits_nodes_only_once_it_has_caught_up() {
     for seed in 1..=8 {
-        run(Options { nodes: 5, ..options(seed) }, async |mut cluster| {
+        run(Options { nodes: 5, replicas: 5, ..options(seed) }, async |mut cluster| {
             let (away, lost) = (NodeId(2), NodeId(5));
             cluster.form().await;
             cluster.crash(lost);

@@ -4,13 +4,20 @@
 //! ```text
 //! state    1, 2 or 3, shards u16, next node u64, count u32, nodes by id: id u64, node, addresses
 //!          from 2 on: revision u64, count u32, settings by name: text, u64
-//!          in 3: users
-//! node     1 active | 2 joining, replaces u64 | 3 leaving, replaced by u64 | 4 gone
+//!          in 3: users, count u32, placements by shard: shard u16, revision u64, voters, wanted
+//!          and holders as ids, term u64, index u64
+//! node     1 active | 2 joining, replaces u64 | 3 leaving, replaced by u64 | 4 gone | 5 added
+//!          | 6 draining | 7 removing, successor u64 or 0
+//! ids      count u32, each: id u64
 //! users    revision u64, count u32, by name: text, created u64, rules as text
 //! command  1, tag: 1 form, shards u16, count u32, each: id u64, addresses
 //!                  2 replace, lost u64, addresses · 3 replaced, lost u64
 //!                  4 configure, count u32, each: text, u64
 //!                  5 users, based on u64, count u32, each: text, 0 | 1 and rules as text
+//!                  6 add, id u64, addresses, replaces u64 or 0
+//!                  7 joined · 8 drain · 9 undrain · 10 remove · 11 gone, each with id u64
+//!                  12 replicas, u64 · 13 move, shard u16, revision u64, ids
+//!                  14 moved, shard u16, revision u64, term u64, index u64
 //! reply    1, tag: 1 done · 2 node, id u64 · 3 refused, text · 4 configured, revision u64
 //!                  5 outdated
 //! ```
@@ -21,15 +28,16 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use base::{Fields, NodeId};
+use base::{Fields, NodeId, ShardId};
 
+use super::members::{MemberChange, Nodes, Placement};
 use super::{Addresses, ClusterSettings, Malformed, Meta, MetaCommand, MetaReply, Node, NodeState};
 use crate::users::{StoredUser, Users};
 
 const VERSION: u8 = 1;
 /// The version of a state that has settings.
 const VERSION_SETTINGS: u8 = 2;
-/// The version of a state that has users.
+/// The version of a state that has users or placements.
 const VERSION_USERS: u8 = 3;
 
 /// Appends fields to a buffer that begins with the version.
@@ -99,6 +107,46 @@ impl Writer {
                 self.u64(replaced_by.0);
             }
             NodeState::Gone => self.u8(4),
+            NodeState::Added => self.u8(5),
+            NodeState::Draining => self.u8(6),
+            NodeState::Removing { successor } => self.tagged(7, successor.map_or(0, |it| it.0)),
+        }
+    }
+
+    fn tagged(&mut self, tag: u8, number: u64) {
+        self.u8(tag);
+        self.u64(number);
+    }
+
+    fn nodes(&mut self, nodes: &Nodes) {
+        self.count(nodes.len());
+        nodes.iter().for_each(|node| self.u64(node.0));
+    }
+
+    fn member_change(&mut self, change: &MemberChange) {
+        match change {
+            MemberChange::Add { node, addresses, replaces } => {
+                self.tagged(6, node.0);
+                self.addresses(addresses);
+                self.u64(replaces.map_or(0, |it| it.0));
+            }
+            MemberChange::Joined(node) => self.tagged(7, node.0),
+            MemberChange::Drain(node) => self.tagged(8, node.0),
+            MemberChange::Undrain(node) => self.tagged(9, node.0),
+            MemberChange::Remove(node) => self.tagged(10, node.0),
+            MemberChange::Gone(node) => self.tagged(11, node.0),
+            MemberChange::Replicas(count) => self.tagged(12, *count),
+            MemberChange::Move { shard, revision, wanted } => {
+                self.u8(13);
+                self.u16(shard.0);
+                self.u64(*revision);
+                self.nodes(wanted);
+            }
+            MemberChange::Moved { shard, revision, since } => {
+                self.u8(14);
+                self.u16(shard.0);
+                [*revision, since.0, since.1].into_iter().for_each(|number| self.u64(number));
+            }
         }
     }
 }
@@ -168,12 +216,60 @@ fn read_addresses(from: &mut Reader<'_>) -> Result<Addresses, Malformed> {
     })
 }
 
+fn read_node(from: &mut Reader<'_>) -> Result<NodeId, Malformed> {
+    from.u64().map(NodeId)
+}
+
+fn read_node_or_none(from: &mut Reader<'_>) -> Result<Option<NodeId>, Malformed> {
+    Ok(Some(read_node(from)?).filter(|node| node.0 != 0))
+}
+
+fn read_placement(from: &mut Reader<'_>) -> Result<Placement, Malformed> {
+    Ok(Placement {
+        revision: from.u64()?,
+        voters: read_all(from, read_node)?,
+        wanted: read_all(from, read_node)?,
+        holders: read_all(from, read_node)?,
+        since: (from.u64()?, from.u64()?),
+    })
+}
+
+fn read_member_change(tag: u8, from: &mut Reader<'_>) -> Result<MemberChange, Malformed> {
+    Ok(match tag {
+        6 => MemberChange::Add {
+            node: read_node(from)?,
+            addresses: read_addresses(from)?,
+            replaces: read_node_or_none(from)?,
+        },
+        7 => MemberChange::Joined(read_node(from)?),
+        8 => MemberChange::Drain(read_node(from)?),
+        9 => MemberChange::Undrain(read_node(from)?),
+        10 => MemberChange::Remove(read_node(from)?),
+        11 => MemberChange::Gone(read_node(from)?),
+        12 => MemberChange::Replicas(from.u64()?),
+        13 => MemberChange::Move {
+            shard: ShardId(from.u16()?),
+            revision: from.u64()?,
+            wanted: read_all(from, read_node)?,
+        },
+        14 => MemberChange::Moved {
+            shard: ShardId(from.u16()?),
+            revision: from.u64()?,
+            since: (from.u64()?, from.u64()?),
+        },
+        _ => return Err(from.end_error()),
+    })
+}
+
 fn read_node_state(from: &mut Reader<'_>) -> Result<NodeState, Malformed> {
     match from.u8()? {
         1 => Ok(NodeState::Active),
         2 => Ok(NodeState::Joining { replaces: NodeId(from.u64()?) }),
         3 => Ok(NodeState::Leaving { replaced_by: NodeId(from.u64()?) }),
         4 => Ok(NodeState::Gone),
+        5 => Ok(NodeState::Added),
+        6 => Ok(NodeState::Draining),
+        7 => Ok(NodeState::Removing { successor: read_node_or_none(from)? }),
         _ => Err(from.end_error()),
     }
 }
@@ -183,7 +279,7 @@ impl Meta {
     pub fn encode(&self) -> Vec<u8> {
         let ClusterSettings { revision, values } = &self.settings;
         let version = match revision {
-            _ if self.users.revision > 0 => VERSION_USERS,
+            _ if self.users.revision > 0 || !self.placements.is_empty() => VERSION_USERS,
             1.. => VERSION_SETTINGS,
             0 => VERSION,
         };
@@ -202,6 +298,16 @@ impl Meta {
         }
         if version >= VERSION_USERS {
             out.users(&self.users);
+            out.count(self.placements.len());
+            for (shard, it) in &self.placements {
+                out.u16(shard.0);
+                out.u64(it.revision);
+                [&it.voters, &it.wanted, &it.holders]
+                    .into_iter()
+                    .for_each(|nodes| out.nodes(nodes));
+                out.u64(it.since.0);
+                out.u64(it.since.1);
+            }
         }
         out.0
     }
@@ -226,6 +332,8 @@ impl Meta {
         }
         if version >= VERSION_USERS {
             meta.users = Arc::new(read_users(&mut from)?);
+            meta.placements =
+                read_all(&mut from, |from| Ok((ShardId(from.u16()?), read_placement(from)?)))?;
         }
         finish(&from)?;
         Ok(meta)
@@ -259,6 +367,7 @@ impl MetaCommand {
                 out.u8(4);
                 out.settings(values);
             }
+            Self::Members(change) => out.member_change(change),
             Self::ChangeUsers { based_on, changes } => {
                 out.u8(5);
                 out.u64(*based_on);
@@ -297,7 +406,7 @@ impl MetaCommand {
                     Ok((read_bytes(from)?, read_optional(from, read_bytes)?))
                 })?,
             },
-            _ => return Err(from.end_error()),
+            tag => Self::Members(read_member_change(tag, &mut from)?),
         };
         finish(&from)?;
         Ok(command)

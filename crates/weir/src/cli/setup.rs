@@ -33,6 +33,9 @@ pub(crate) struct Init {
     /// shard has replicas.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u16).range(1..=256))]
     pub(crate) shards: u16,
+    /// On how many nodes each shard is kept. With 3 it survives the loss of one, with 5 of two.
+    #[arg(long, value_name = "N", default_value = "3", value_parser = ["1", "3", "5", "7", "9"])]
+    pub(crate) replicas: String,
 }
 
 #[derive(Debug, Args)]

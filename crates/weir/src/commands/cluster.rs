@@ -22,16 +22,15 @@ pub(super) const DELAY_REPORTED: Duration = Duration::from_secs(2);
 /// Creates a client for the nodes in the arguments, and waits until one of them answers.
 pub(super) async fn connect(args: &Cluster) -> Result<Client, Failed> {
     args.nodes.iter().try_for_each(|node| check(node))?;
-    let limit = Duration::from_secs(args.timeout.max(1));
-    let builder = args.login.apply(Client::builder(args.nodes.iter()).timeout(limit))?;
-    let client = builder.build().map_err(|error| failed(args, &error))?;
+
+    let client = client(args, args.nodes.iter().cloned())?;
     let mut answer = pin!(client.status());
     let answered = match timeout(PORT_CHECK_DELAY, &mut answer).await {
         Ok(answered) => answered,
         Err(_) => {
             check_ports(args).await?;
             let nodes = args.nodes.join(", ");
-            let delay = format!("waiting up to {} s for a reply from {nodes}", limit.as_secs());
+            let delay = format!("waiting up to {} s for a reply from {nodes}", args.timeout.max(1));
             report_delay(&mut answer, async { delay }).await
         }
     };
@@ -68,7 +67,7 @@ fn unreachable(args: &Cluster, error: &Error) -> Failed {
 }
 
 /// Checks the form of an address.
-fn check(node: &str) -> Result<(), Failed> {
+pub(super) fn check(node: &str) -> Result<(), Failed> {
     let invalid = |text: &str| Err(Failed::request(format!("--node {node}: {text}")));
     if let Some((scheme, rest)) = node.split_once("://") {
         let rest = rest.split('/').next().unwrap_or_default();
@@ -164,6 +163,15 @@ pub(super) fn failed(args: &Cluster, error: &Error) -> Failed {
         | Error::Address(_)
         | Error::Unexpected(_) => Failed::request(error.to_string()),
     }
+}
+
+/// A client for these nodes, with the login and the timeout of `args`.
+pub(super) fn client(
+    args: &Cluster,
+    nodes: impl Iterator<Item = String>,
+) -> Result<Client, Failed> {
+    let builder = Client::builder(nodes).timeout(Duration::from_secs(args.timeout.max(1)));
+    args.login.apply(builder)?.build().map_err(|error| failed(args, &error))
 }
 
 #[cfg(test)]

@@ -44,7 +44,8 @@ fn init(args: &Init) -> Result<(), Failed> {
     let (name, shards) = (serde_json::json!(args.name), args.shards);
     let cluster = format!(
         "# The same for every node. Change it only before the first start.\n\
-         [cluster]\nname = {name}\nshards = {shards}\n"
+         [cluster]\nname = {name}\nshards = {shards}\nreplicas = {}\n",
+        args.replicas
     );
     let password = dir.join("password");
     if !password.exists() {

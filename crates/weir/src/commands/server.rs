@@ -1,5 +1,6 @@
 //! `weir server`: runs a node with the machine's clock, randomness and disk.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use server::config::Config;
@@ -12,11 +13,7 @@ pub(crate) fn run(args: &Server) -> Result<(), Failed> {
     if let Some(parent) = args.parent {
         end_with(parent)?;
     }
-    let environment: Vec<(String, String)> = std::env::vars_os()
-        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
-        .collect();
-    let config = Config::load(&args.config, &environment)
-        .map_err(|error| Failed::request(error.to_string()))?;
+    let config = load(&args.config)?;
     server::logging::start(&config.node.log)?;
     let world = World {
         clock: Arc::new(base::SystemClock),
@@ -36,4 +33,12 @@ fn end_with(parent: i32) -> Result<(), Failed> {
         Some(found) if found.as_raw_nonzero().get() == parent => Ok(()),
         _ => Err(Failed::machine("the parent process has ended")),
     }
+}
+
+/// Reads a node's files, with the overrides in this process's environment.
+pub(super) fn load(path: &Path) -> Result<Config, Failed> {
+    let environment: Vec<(String, String)> = std::env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+        .collect();
+    Config::load(path, &environment).map_err(|error| Failed::request(error.to_string()))
 }

@@ -83,6 +83,8 @@ struct NodeView {
     refuses_password: bool,
     ready: bool,
     leads: usize,
+    /// `joining`, `active`, `drained`, `leaving` or `lost`.
+    membership: String,
     version: Option<String>,
     /// The difference to the clock of the node that the command connected to.
     clock_offset_ms: Option<i64>,
@@ -98,6 +100,8 @@ struct ShardView {
     leaderless_ms: Option<u64>,
     term: u64,
     voters: Vec<u64>,
+    /// The voters after a move; empty if the shard stays where it is.
+    moving_to: Vec<u64>,
     replicas: Vec<ReplicaView>,
     /// Replicas with the same applied index have different states, which is a bug.
     differ: bool,
@@ -128,7 +132,22 @@ impl View {
                 replicas.entry((!shard.meta, shard.id)).or_default().push((*node, shard));
             }
         }
-        let shards: Vec<ShardView> = replicas.values().map(|of| ShardView::new(of)).collect();
+        let mut shards: BTreeMap<_, _> =
+            replicas.iter().map(|(key, of)| (*key, ShardView::new(of))).collect();
+        for placed in &first.placements {
+            let unanswered = || ShardView {
+                shard: placed.shard.to_string(),
+                leader: placed.leader,
+                voters: placed.voters.clone(),
+                ..ShardView::new(&[])
+            };
+            shards
+                .entry((!placed.meta, placed.shard))
+                .or_insert_with(unanswered)
+                .moving_to
+                .clone_from(&placed.moving_to);
+        }
+        let shards: Vec<ShardView> = shards.into_values().collect();
         let nodes: Vec<NodeView> = first
             .nodes
             .iter()
@@ -142,6 +161,9 @@ impl View {
                     peer: node.peer.clone(),
                     answered: answer.is_some(),
                     refuses_password: false,
+                    membership: super::node::state_of(first, node.id)
+                        .unwrap_or("active")
+                        .to_owned(),
                     ready: answer.is_some_and(|answer| answer.ready),
                     leads: shards.iter().filter(|shard| shard.leader == Some(node.id)).count(),
                     version: answer.map(|answer| answer.version.clone()),
@@ -208,7 +230,17 @@ impl View {
         let waiting = self.nodes.iter().filter_map(|node| {
             Some(format!("node {} is waiting for {}", node.id, node.waits_for.as_ref()?))
         });
-        leaderless.chain(waiting).chain(upgrade).collect()
+        let ids = |nodes: &[u64]| nodes.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
+        let placed = self.shards.iter().filter_map(|it| match it.replicas.is_empty() {
+            true => Some(format!(
+                "shard {} is on nodes {}, which do not answer",
+                it.shard,
+                ids(&it.voters)
+            )),
+            false => (!it.moving_to.is_empty())
+                .then(|| format!("shard {} is moving to nodes {}", it.shard, ids(&it.moving_to))),
+        });
+        leaderless.chain(placed).chain(waiting).chain(upgrade).collect()
     }
 }
 
@@ -227,7 +259,11 @@ impl NodeView {
             self.resp.clone(),
             self.grpc.clone(),
             self.peer.clone(),
-            state.to_owned(),
+            if self.membership == "active" {
+                state.to_owned()
+            } else {
+                format!("{state}, {}", self.membership)
+            },
             self.leads.to_string(),
             clock,
             version,
@@ -258,6 +294,7 @@ impl ShardView {
             },
             term: shard.term,
             voters: shard.voters,
+            moving_to: Vec::new(),
             differ: differ(replicas),
             replicas: replicas
                 .iter()

@@ -22,11 +22,11 @@ pub(crate) fn run(args: &Verify) -> Result<(), Failed> {
     }
     // A running node would change the data during the check.
     let _lock = DataLock::take_if_used(&RealDisk, dir)?;
-    let witness = witness_of(dir)?;
+    let (node, witness) = witness_of(dir)?;
     let mut damage = Vec::new();
     let logs = check_journal(dir, &witness, &mut damage)?;
     match check_store(dir, args.scratch.as_deref(), &mut damage) {
-        Ok(stored) => check_checkpoints(&witness, &logs, &stored, &mut damage),
+        Ok(stored) => check_checkpoints(node, &witness, &logs, &stored, &mut damage),
         Err(failed) if damage.is_empty() => return Err(failed),
         // Report the damage found so far, too.
         Err(failed) => damage.push(failed.to_string()),
@@ -46,11 +46,11 @@ pub(crate) fn run(args: &Verify) -> Result<(), Failed> {
 }
 
 /// Reads the witness of a node's data directory. A missing file is damage, as at a node's start.
-fn witness_of(dir: &Path) -> Result<Witness, Failed> {
+fn witness_of(dir: &Path) -> Result<(NodeId, Witness), Failed> {
     let identity = Identity::load(&RealDisk, dir)?;
     let node = identity.map_or(NodeId(0), |identity| identity.node);
     match guard::inspect(&RealDisk, dir, node)? {
-        Found::Data { witness, .. } => Ok(witness),
+        Found::Data { witness, .. } => Ok((node, witness)),
         Found::Nothing => {
             let dir = dir.display();
             Err(Failed::request(format!("{dir}: not a node's data directory (no identity)")))
@@ -125,6 +125,7 @@ fn check_store(
 /// Checks that the store has each shard's newest checkpoint, which an intact store may lack.
 /// Damaged shards are skipped, because they have been reported.
 fn check_checkpoints(
+    node: NodeId,
     witness: &Witness,
     logs: &Logs,
     stored: &store::Report,
@@ -134,7 +135,10 @@ fn check_checkpoints(
         return;
     }
     let shards: BTreeSet<_> = witness.checkpoints.keys().chain(logs.keys()).collect();
-    for shard in shards {
+    let meta = stored.shards.iter().find(|it| it.shard.is_meta()).and_then(|it| it.root.as_ref());
+    let is_here =
+        |shard: &&_| !meta.is_some_and(|meta| raft::is_placed_elsewhere(meta, node, **shard));
+    for shard in shards.into_iter().filter(is_here) {
         let report = stored.shards.iter().find(|report| report.shard == *shard);
         if report.is_some_and(|report| report.damage_count > 0) {
             continue;
@@ -177,7 +181,7 @@ mod tests {
             witness.checkpoints.insert(ShardId(shard), journal::LogId { term: 3, index: 40 });
         }
         let mut damage = Vec::new();
-        check_checkpoints(&witness, &Logs::new(), &stored, &mut damage);
+        check_checkpoints(NodeId(1), &witness, &Logs::new(), &stored, &mut damage);
         let [one] = damage.as_slice() else { panic!("{damage:?}") };
         assert!(one.starts_with("shard 2: the store was at a checkpoint and lost it"), "{one}");
     }

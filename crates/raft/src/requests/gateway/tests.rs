@@ -157,7 +157,7 @@ fn alone() -> Gateway {
     Gateway::new(GatewaySetup {
         origin: Origin::default(),
         shard: ShardId(0),
-        route: Route::new(NodeId(1), current, router.clone()),
+        route: Route::new(ShardId(0), current, router.clone()),
         router,
         budget: Budget::new(1 << 20),
         timeout: Duration::from_secs(10),

@@ -290,7 +290,7 @@ mod tests {
     async fn many_large_waits_are_sent_in_several_messages() {
         let router = crate::rig::alone();
         let (_here, current) = tokio::sync::watch::channel(None);
-        let route = Route::new(NodeId(1), current, router.clone());
+        let route = Route::new(ShardId(0), current, router.clone());
         let (subscriber, changes) = Subscriber::new();
         let setup = SubscriptionsSetup { shard: ShardId(0), epoch: 1, route, router, changes };
         let mut subscriptions = Subscriptions::new(setup);

@@ -45,9 +45,11 @@ pub(crate) enum Method {
     UsersLease,
     /// Changed users, from the meta group's leader.
     UsersChanged,
+    /// Asks for the meta group's state, to learn the addresses of all nodes.
+    Members,
 }
 
-const METHODS: [Method; 15] = [
+const METHODS: [Method; 16] = [
     Method::Vote,
     Method::PreVote,
     Method::Transfer,
@@ -63,6 +65,7 @@ const METHODS: [Method; 15] = [
     Method::ReplicaAcks,
     Method::UsersLease,
     Method::UsersChanged,
+    Method::Members,
 ];
 
 impl Method {

@@ -10,3 +10,5 @@ pub(crate) const ANSWER: u8 = 6;
 pub(crate) const REFUSAL: u8 = 7;
 /// A notice for listeners; it gets no reply.
 pub(crate) const NOTICE: u8 = 8;
+/// The sender's replicas and leaderships; it gets no reply.
+pub(crate) const REPORT: u8 = 9;

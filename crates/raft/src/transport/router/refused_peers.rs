@@ -112,7 +112,7 @@ fn frames_from_a_replaced_node_are_refused() {
     router.frame(frame(Vec::new())).unwrap();
     router.set_replaced([NodeId(2)].into());
     let refused = router.frame(frame(Vec::new())).unwrap_err();
-    assert_eq!(refused, "node 2 was replaced: switch it off for good");
+    assert_eq!(refused, "node 2 was replaced or removed: switch it off for good");
     // A node that has lost its data may ask who it is.
     let mut unformed = frame(Vec::new());
     unformed.envelope.cluster = ClusterId(0);

@@ -267,6 +267,10 @@ impl Roster for FakeShards {
         })
     }
 
+    fn change(&self, _: raft::MemberChange) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(std::future::ready(Err("the members are fixed".to_owned())))
+    }
+
     fn finish_upgrade(&self) -> BoxFuture<'_, Result<u32, String>> {
         Box::pin(std::future::ready(Ok(raft::format::KNOWN)))
     }

@@ -101,13 +101,15 @@ struct Range<'a> {
 fn ranges<'a>(context: &HandlerContext<'_>, status: &'a NodeStatus) -> Vec<Range<'a>> {
     let shards = context.port.shards.shards();
     let map = u16::try_from(shards.len()).ok().and_then(ShardMap::new);
+    let placements = status.all_shards();
     let range = |shard: ShardId| {
         let (first, last) = map?.slots_of(shard)?;
         let peer = |id: NodeId| status.peers.iter().find(|peer| peer.node == id);
         let known = status.shards.iter().find(|it| it.shard == shard);
-        let leader = known.and_then(|it| it.leader).and_then(peer).filter(|it| it.connected);
+        let placed = placements.iter().find(|it| it.shard == shard);
+        let leader = placed.and_then(|it| it.leader).and_then(peer).filter(|it| it.connected);
         let primary = leader.or_else(|| peer(status.node))?;
-        let voters = known.map_or(&[][..], |it| &it.voters);
+        let voters = placed.map_or(&[][..], |it| &it.voters);
         let replicas = voters.iter().filter(|id| **id != primary.node).filter_map(|id| peer(*id));
         let (replicas, has_leader) = (replicas.collect(), leader.is_some());
         Some(Range { first: first.0, last: last.0, primary, replicas, status: known, has_leader })

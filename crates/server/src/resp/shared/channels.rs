@@ -20,6 +20,8 @@ use super::subscriptions::{Added, ChannelKind};
 /// Classes of notices between nodes, on the wire.
 const CLASS_CHANNEL: u8 = 1;
 const CLASS_SHARDED: u8 = 2;
+/// A keyspace event; the notice's channel is the key.
+const CLASS_EVENT: u8 = 3;
 
 /// The connected subscribers by subscription, then by the client's id.
 type Subscribers = BTreeMap<(ChannelKind, Bytes), BTreeMap<u64, Arc<Client>>>;
@@ -163,6 +165,12 @@ impl BusListener for Channels {
     fn on_notice(&self, notice: &Notice) {
         match notice.class {
             CLASS_CHANNEL => self.deliver(false, &notice.channel, &notice.payload),
+            CLASS_EVENT => keyspace::messages_of_encoded(
+                Classes::from_bits(self.events.get()),
+                &notice.channel,
+                &notice.payload,
+            )
+            .for_each(|(channel, payload)| self.deliver(false, &channel, &payload)),
             CLASS_SHARDED => self.deliver(true, &notice.channel, &notice.payload),
             // Sent by a newer version of Weir.
             _ => {}
@@ -175,6 +183,17 @@ impl BusListener for Channels {
             keyspace::messages(wanted, event)
                 .for_each(|(channel, payload)| self.deliver(false, &channel, &payload));
         }
+    }
+
+    fn notices_of(&self, events: &[Event]) -> Vec<Notice> {
+        let notice = |event: &Event| {
+            Some(Notice {
+                class: CLASS_EVENT,
+                payload: keyspace::encode(event)?,
+                channel: Bytes::copy_from_slice(event.key()),
+            })
+        };
+        events.iter().filter_map(notice).collect()
     }
 
     fn wants_events(&self) -> bool {

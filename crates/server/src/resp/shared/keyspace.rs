@@ -53,12 +53,33 @@ fn bit(letter: u8) -> Option<u64> {
 
 /// The messages for an event, each with channel and payload.
 pub(crate) fn messages(wanted: Classes, event: &Event) -> impl Iterator<Item = (Bytes, Bytes)> {
-    let key = event.key();
-    let name = described(event).filter(|(class, _)| wanted.has(*class)).map(|(_, name)| name);
-    let of_key = name.filter(|_| wanted.has(b'K'));
-    let of_key = of_key.map(|name| (joined(b"__keyspace@0__:", key), Bytes::from(name)));
+    messages_of(wanted, event.key(), described(event).map(|(class, name)| (class, name.into())))
+}
+
+/// An event's class and name, for a node that has no replica of its shard.
+pub(crate) fn encode(event: &Event) -> Option<Bytes> {
+    described(event).map(|(class, name)| joined(&[class], name.as_bytes()))
+}
+
+/// As [`messages`], for the result of [`encode`].
+pub(crate) fn messages_of_encoded(
+    wanted: Classes,
+    key: &Bytes,
+    event: &Bytes,
+) -> impl Iterator<Item = (Bytes, Bytes)> {
+    messages_of(wanted, key, event.first().map(|class| (*class, event.slice(1..))))
+}
+
+fn messages_of(
+    wanted: Classes,
+    key: &Bytes,
+    event: Option<(u8, Bytes)>,
+) -> impl Iterator<Item = (Bytes, Bytes)> {
+    let name = event.filter(|(class, _)| wanted.has(*class)).map(|(_, name)| name);
+    let of_key = name.clone().filter(|_| wanted.has(b'K'));
+    let of_key = of_key.map(|name| (joined(b"__keyspace@0__:", key), name));
     let of_event = name.filter(|_| wanted.has(b'E'));
-    let of_event = of_event.map(|name| (joined(b"__keyevent@0__:", name.as_bytes()), key.clone()));
+    let of_event = of_event.map(|name| (joined(b"__keyevent@0__:", &name), key.clone()));
     of_key.into_iter().chain(of_event)
 }
 

@@ -1,0 +1,75 @@
+//! The lease under which a node serves clients by the users that it knows.
+
+use std::time::Duration;
+
+use base::{Entropy, NodeId, ShardId};
+use tokio::time::sleep;
+
+use super::{scenario, scenario_with};
+use crate::cluster::Cluster;
+
+impl Cluster {
+    /// Changes a user through a node. Returns the new revision if the change was acknowledged.
+    async fn change_user(&self, on: NodeId) -> Option<u64> {
+        self.call(on, async |node| {
+            let based_on = node.users().revision();
+            let changes = [(b"user".to_vec(), Some(format!("~{based_on}").into_bytes()))].into();
+            matches!(node.change_users(based_on, changes).await, Ok(true)).then_some(based_on + 1)
+        })
+        .await
+    }
+}
+
+#[test]
+fn once_a_change_is_answered_no_node_serves_clients_by_older_users() {
+    scenario_with(
+        |options| options.nodes = 5,
+        async |cluster| {
+            cluster.change_user(NodeId(1)).await.unwrap();
+            let (mut answered, mut behind) = (0, 0);
+            for _ in 0..60 {
+                let any = || cluster.one_of(&cluster.all()).unwrap();
+                let leader =
+                    cluster.known_leader(ShardId::META).filter(|_| cluster.entropy.below(2) == 0);
+                let (cut, on) = (leader.unwrap_or_else(any), any());
+                for other in cluster.all_but(cut) {
+                    cluster.net.block(other, cut);
+                }
+                sleep(cluster.below(1_000)).await;
+                if let Some(revision) = cluster.change_user(on).await {
+                    answered += 1;
+                    for process in
+                        cluster.processes().filter(|it| it.node.users().revision() < revision)
+                    {
+                        behind += 1;
+                        assert!(
+                            !process.node.users().is_current(),
+                            "seed {}: node {}",
+                            cluster.seed(),
+                            process.id
+                        );
+                    }
+                }
+                cluster.net.heal();
+                cluster.ready().await;
+            }
+            assert!(answered > 15 && behind > 10, "{answered} {behind}");
+        },
+    );
+}
+
+#[test]
+fn the_lease_outlasts_a_failover_of_the_meta_group() {
+    scenario(async |cluster| {
+        cluster.change_user(NodeId(1)).await.unwrap();
+        sleep(Duration::from_secs(10)).await;
+        let leader = cluster.leader(ShardId::META);
+        cluster.process(leader).gate.close();
+        for _ in 0..200 {
+            sleep(Duration::from_millis(50)).await;
+            assert!(
+                cluster.all_but(leader).iter().all(|id| cluster.node(*id).users().is_current())
+            );
+        }
+    });
+}

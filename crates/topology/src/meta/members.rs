@@ -1,0 +1,319 @@
+//! Changes of the nodes, and the record of which nodes have a shard's replicas. Which moves are
+//! good is decided outside the state machine, by [`plan`](crate::plan).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use base::{NodeId, ShardId};
+
+use super::{
+    Addresses, FORMAT_SETTING, Meta, Node, NodeState, PLACING_FORMAT, REPLICAS_MAX,
+    REPLICAS_SETTING,
+};
+
+/// Every node has a connection to every other one.
+const NODES_MAX: usize = 100;
+
+/// Some nodes.
+pub type Nodes = BTreeSet<NodeId>;
+
+/// Where the replicas of a shard are.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Placement {
+    /// Grows when `wanted` changes.
+    pub revision: u64,
+    /// The voters after the last finished move.
+    pub voters: Nodes,
+    pub wanted: Nodes,
+    /// Every node that may be a voter now: those of `voters`, and all that were wanted since.
+    pub holders: Nodes,
+    /// Term and index of a committed log entry from which on only the holders count.
+    pub since: (u64, u64),
+}
+
+impl Placement {
+    /// Whether the shard's leader has a move to finish.
+    pub fn is_moving(&self) -> bool {
+        self.voters != self.wanted || self.holders != self.wanted
+    }
+}
+
+/// A change of nodes or placements. Each may be applied twice.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MemberChange {
+    /// Admits a node under the next free id. It may take the place of a living one.
+    Add {
+        node: NodeId,
+        addresses: Addresses,
+        replaces: Option<NodeId>,
+    },
+    /// A new node has stored its identity. From now on it may vote, and must not lose its data.
+    Joined(NodeId),
+    Drain(NodeId),
+    Undrain(NodeId),
+    Remove(NodeId),
+    /// A node that is on its way out holds no replica any more.
+    Gone(NodeId),
+    /// Sets the number of replicas of each data shard.
+    Replicas(u64),
+    /// Begins a move, if the placement still has this revision.
+    Move {
+        shard: ShardId,
+        revision: u64,
+        wanted: Nodes,
+    },
+    /// The shard's committed voters are those that this revision wants.
+    Moved {
+        shard: ShardId,
+        revision: u64,
+        since: (u64, u64),
+    },
+}
+
+impl Meta {
+    /// The placement of each shard and of the meta group; empty before format 5.
+    pub fn placements(&self) -> &BTreeMap<ShardId, Placement> {
+        &self.placements
+    }
+
+    /// The state of a node, if it is known.
+    pub fn state_of(&self, node: NodeId) -> Option<NodeState> {
+        self.nodes.get(&node).map(|node| node.state)
+    }
+
+    /// The nodes whose state meets a condition.
+    pub fn nodes_that(&self, meet: impl Fn(NodeState) -> bool) -> Nodes {
+        self.nodes.iter().filter(|(_, node)| meet(node.state)).map(|(id, _)| *id).collect()
+    }
+
+    /// The replicas that a data shard gets if there are enough nodes.
+    pub fn replicas(&self) -> usize {
+        // A cluster that has never chosen tolerates as many failures as it did with all its nodes.
+        let chosen =
+            self.settings.values.get(REPLICAS_SETTING).and_then(|it| usize::try_from(*it).ok());
+        chosen.unwrap_or_else(|| self.nodes_that(|state| !state.is_lost()).len().max(3) | 1)
+    }
+
+    /// Whether a node is to keep a replica of a shard. Every node has one of the meta group.
+    pub fn holds(&self, node: NodeId, shard: ShardId) -> bool {
+        shard.is_meta() || self.placements.get(&shard).is_none_or(|it| it.holders.contains(&node))
+    }
+
+    /// Whether a node is a voter of a shard, and no move is to change that.
+    pub fn keeps_vote(&self, node: NodeId, shard: ShardId) -> bool {
+        self.placements
+            .get(&shard)
+            .is_none_or(|it| it.voters.contains(&node) && it.wanted.contains(&node))
+    }
+
+    /// Whether any group may count on a node's vote.
+    pub fn needs(&self, node: NodeId) -> bool {
+        self.placements.is_empty() || self.placements.values().any(|it| it.holders.contains(&node))
+    }
+
+    /// Records that every node has every shard, once the format allows placements and that is true.
+    pub(super) fn begin_placing(&mut self) {
+        let is_allowed = self.settings.values.get(FORMAT_SETTING) >= Some(&PLACING_FORMAT.into());
+        let Some(map) = self.map().filter(|_| {
+            is_allowed && self.placements.is_empty() && self.replacements().next().is_none()
+        }) else {
+            return;
+        };
+        let all = self.nodes_that(NodeState::stays);
+        let everywhere = Placement {
+            voters: all.clone(),
+            wanted: all.clone(),
+            holders: all,
+            ..Placement::default()
+        };
+        self.placements =
+            map.shards().chain([ShardId::META]).map(|shard| (shard, everywhere.clone())).collect();
+        self.settings.values.insert(REPLICAS_SETTING.to_owned(), self.replicas() as u64);
+    }
+
+    pub(super) fn change_members(&mut self, change: MemberChange) -> Result<(), String> {
+        if self.placements.is_empty() {
+            return Err("a replacement that began before the upgrade must finish first".into());
+        }
+        match change {
+            MemberChange::Add { node, addresses, replaces } => {
+                self.admit(node, addresses, replaces)?
+            }
+            MemberChange::Joined(node) if self.known(node)?.is_new() => {
+                self.set_state(node, NodeState::Active)
+            }
+            MemberChange::Gone(node) if self.has_left(node) => {
+                self.set_state(node, NodeState::Gone)
+            }
+            MemberChange::Joined(_) | MemberChange::Gone(_) => {}
+            MemberChange::Drain(node) => self.change_staying(node, NodeState::Draining)?,
+            MemberChange::Undrain(node) => self.change_staying(node, NodeState::Active)?,
+            MemberChange::Remove(node) => self.remove(node)?,
+            MemberChange::Replicas(count) if count % 2 == 0 || count > REPLICAS_MAX => {
+                return Err(format!(
+                    "the number of replicas must be odd, from 1 to {REPLICAS_MAX}"
+                ));
+            }
+            MemberChange::Replicas(count) => {
+                self.settings.values.insert(REPLICAS_SETTING.to_owned(), count);
+            }
+            MemberChange::Move { shard, revision, wanted } => {
+                let staying = self.nodes_that(NodeState::stays);
+                let placement = self.placement_at(shard, revision)?;
+                if wanted.is_empty() || !(&wanted - &placement.wanted).is_subset(&staying) {
+                    return Err("the nodes have changed".into());
+                }
+                placement.holders.extend(&wanted);
+                (placement.wanted, placement.revision) = (wanted, revision + 1);
+            }
+            MemberChange::Moved { shard, revision, since } => {
+                let placement = self.placement_at(shard, revision)?;
+                (placement.voters, placement.holders) =
+                    (placement.wanted.clone(), placement.wanted.clone());
+                placement.since = since.max(placement.since);
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a node is on its way out, and nothing is left to hand over.
+    pub fn has_left(&self, node: NodeId) -> bool {
+        let Some(state @ (NodeState::Leaving { .. } | NodeState::Removing { .. })) =
+            self.state_of(node)
+        else {
+            return false;
+        };
+        !self.needs(node)
+            && !state.successor().and_then(|it| self.state_of(it)).is_some_and(NodeState::is_new)
+    }
+
+    fn known(&self, node: NodeId) -> Result<NodeState, String> {
+        self.state_of(node)
+            .ok_or_else(|| format!("there is no node {node}; `weir status` lists the nodes"))
+    }
+
+    fn placement_at(
+        &mut self,
+        shard: ShardId,
+        revision: u64,
+    ) -> Result<&mut Placement, &'static str> {
+        self.placements
+            .get_mut(&shard)
+            .filter(|it| it.revision == revision)
+            .ok_or("the placement has changed")
+    }
+
+    fn admit(
+        &mut self,
+        node: NodeId,
+        addresses: Addresses,
+        replaces: Option<NodeId>,
+    ) -> Result<(), String> {
+        if let Some(known) =
+            self.nodes.get(&node).filter(|it| it.state.is_new() || it.state.stays())
+        {
+            let is_under_way = |old| {
+                self.state_of(old)
+                    .is_some_and(|it| it.successor() == Some(node) || it == NodeState::Gone)
+            };
+            let is_repeated = known.addresses == addresses && replaces.is_none_or(is_under_way);
+            return is_repeated.then_some(()).ok_or_else(|| {
+                format!("node {node} is a member already; the next free id is {}", self.node_next)
+            });
+        }
+        if node != self.node_next() {
+            return Err(format!(
+                "the new node's id must be {}, the next free one, not {node}",
+                self.node_next
+            ));
+        }
+        let present = self.nodes_that(|state| !state.is_lost());
+        if let Some(other) =
+            present.iter().find(|id| self.nodes[id].addresses.peer == addresses.peer)
+        {
+            return Err(format!("node {other} has the address {} already", addresses.peer));
+        }
+        if present.len() >= NODES_MAX {
+            return Err(format!("a cluster has at most {NODES_MAX} nodes"));
+        }
+        if let Some(old) = replaces {
+            self.change_staying(old, NodeState::Removing { successor: Some(node) })?;
+        }
+        self.nodes.insert(node, Node { addresses, state: NodeState::Added });
+        self.node_next += 1;
+        Ok(())
+    }
+
+    fn change_staying(&mut self, node: NodeId, to: NodeState) -> Result<(), String> {
+        match self.known(node)? {
+            state if state.is_new() => return Err(format!("node {node} has not joined yet")),
+            state if !state.stays() => return Err(format!("node {node} is removed or replaced")),
+            _ => self.set_state(node, to),
+        }
+        Ok(())
+    }
+
+    fn remove(&mut self, node: NodeId) -> Result<(), String> {
+        let state = self.known(node)?;
+        if !state.stays() && !state.is_new() {
+            return Ok(());
+        }
+        if let Some(old) = self.nodes_that(|it| it.successor() == Some(node)).first() {
+            return Err(format!(
+                "node {node} is taking the place of node {old}: wait, or use `weir node replace`"
+            ));
+        }
+        let (others, replicas) =
+            (self.nodes_that(NodeState::stays).len().saturating_sub(1), self.replicas());
+        if state.stays() && others < replicas {
+            return Err(format!(
+                "without node {node}, too few nodes are left for {replicas} replicas of each \
+                 shard: add a node first, or use `weir node replace`"
+            ));
+        }
+        self.set_state(node, NodeState::Removing { successor: None });
+        Ok(())
+    }
+
+    /// Checks that removing a node, which may be down, costs no group its majority.
+    ///
+    /// # Errors
+    /// One line that names the nodes to start first.
+    pub fn check_removal(&self, node: NodeId, connected: &Nodes) -> Result<(), String> {
+        let groups = self.placements.values().map(|it| &it.voters).filter(|it| it.contains(&node));
+        let rest = &self.nodes_that(NodeState::stays) - &[node].into();
+        groups.chain([&rest]).try_for_each(|of| check_majority(of, connected, node))
+    }
+
+    /// Checks that every group has a majority without a node, which is about to be declared lost.
+    ///
+    /// # Errors
+    /// As [`Meta::check_removal`].
+    pub fn check_loss(&self, node: NodeId, connected: &Nodes) -> Result<(), String> {
+        let groups = self.placements.values().flat_map(|it| [&it.voters, &it.wanted]);
+        groups
+            .filter(|it| it.contains(&node))
+            .try_for_each(|of| check_majority(of, connected, node))
+    }
+
+    /// Checks that a majority would be left if this node and all drained ones were stopped.
+    ///
+    /// # Errors
+    /// As [`Meta::check_removal`].
+    pub fn check_drain(&self, node: NodeId, connected: &Nodes) -> Result<(), String> {
+        let active = &self.nodes_that(|it| it == NodeState::Active) & connected;
+        check_majority(&self.nodes_that(NodeState::stays), &(&active - &[node].into()), node)
+    }
+}
+
+fn check_majority(of: &Nodes, available: &Nodes, node: NodeId) -> Result<(), String> {
+    if of.intersection(available).count() * 2 > of.len() {
+        return Ok(());
+    }
+    let missing: Vec<String> =
+        of.difference(available).filter(|it| **it != node).map(|it| format!("node {it}")).collect();
+    let next = match missing.is_empty() {
+        true => "add nodes".to_owned(),
+        false => format!("bring back {}", missing.join(", ")),
+    };
+    Err(format!("no majority would be left without node {node}: {next} first"))
+}

@@ -1,0 +1,61 @@
+//! Changes of a cluster's nodes. Each method returns when the change is recorded; the shards then
+//! move in the background, as [`Client::status`] shows.
+
+use rpc::v1;
+pub use rpc::v1::{NodeState, Placement};
+
+use crate::call::method;
+use crate::cluster::FORMAT_OPERATIONS;
+use crate::{Client, Error, Node};
+
+impl Client {
+    /// Admits a new node, which may take the place of a living one.
+    ///
+    /// # Errors
+    /// The cluster refuses the change, or the call fails.
+    pub async fn add_node(&self, node: Node, replaces: Option<u64>) -> Result<(), Error> {
+        self.require_format(FORMAT_OPERATIONS).await?;
+        self.idempotent(
+            v1::AddNodeRequest { node: Some(node), replaces_node_id: replaces },
+            method!(cluster, add_node),
+        )
+        .await
+        .map(drop)
+    }
+
+    /// Moves a node's replicas to other nodes, and then stops it.
+    ///
+    /// # Errors
+    /// The cluster refuses the change, or the call fails.
+    pub async fn remove_node(&self, node_id: u64) -> Result<(), Error> {
+        self.require_format(FORMAT_OPERATIONS).await?;
+        self.idempotent(v1::RemoveNodeRequest { node_id }, method!(cluster, remove_node))
+            .await
+            .map(drop)
+    }
+
+    /// Begins or ends the drain of a node.
+    ///
+    /// # Errors
+    /// The cluster refuses the change, or the call fails.
+    pub async fn set_drained(&self, node_id: u64, drained: bool) -> Result<(), Error> {
+        self.require_format(FORMAT_OPERATIONS).await?;
+        self.idempotent(
+            v1::DrainNodeRequest { node_id, undo: !drained },
+            method!(cluster, drain_node),
+        )
+        .await
+        .map(drop)
+    }
+
+    /// Sets the number of replicas of each shard.
+    ///
+    /// # Errors
+    /// The cluster refuses the change, or the call fails.
+    pub async fn set_replicas(&self, replicas: u32) -> Result<(), Error> {
+        self.require_format(FORMAT_OPERATIONS).await?;
+        self.idempotent(v1::SetReplicasRequest { replicas }, method!(cluster, set_replicas))
+            .await
+            .map(drop)
+    }
+}

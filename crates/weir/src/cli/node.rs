@@ -1,0 +1,95 @@
+//! The arguments of `weir node`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+
+use super::Cluster;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Add nodes, and wait until they have their share of the shards.
+    ///
+    /// `weir config add` writes a new node's files. Start it with an empty data directory, before or
+    /// after this command. After an interruption the cluster goes on; run the command again to watch.
+    Add(Add),
+    /// Move a node's leaderships away, then the replicas that other nodes can take.
+    ///
+    /// The node still serves clients. It stays drained across restarts, until --undo.
+    Drain(Drain),
+    /// Move a node's replicas to the other nodes, and remove it.
+    ///
+    /// A running node then stops by itself. Its id is never used again.
+    Remove(Remove),
+    /// Replace a lost node by a new one, or with --living a running one.
+    ///
+    /// 1. Without --living: stop the old node for good.
+    ///
+    /// 2. Write the new node's files with `weir config add`. By hand: give it the next free id, which
+    ///    `weir status` prints, and an empty `data_dir`. In the cluster.toml that it names, replace the
+    ///    old node's id by the new one, or add a `[[node]]` if the new node has other addresses.
+    ///
+    /// 3. Start the new node with `weir server --config FILE`.
+    ///
+    /// 4. Run this command with --node and the address of a running node.
+    ///
+    /// Writes continue meanwhile. After an interruption, run the command again.
+    Replace(Replace),
+    /// Set on how many nodes each shard is kept.
+    Replicas(Replicas),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Add {
+    /// A new node's configuration file. May be repeated.
+    #[arg(long, value_name = "FILE", required = true)]
+    pub(crate) config: Vec<PathBuf>,
+    #[command(flatten)]
+    pub(crate) cluster: Cluster,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Drain {
+    /// The node's id.
+    pub(crate) id: u64,
+    /// Wait until everything has moved.
+    #[arg(long)]
+    pub(crate) wait: bool,
+    /// Give the node its share again.
+    #[arg(long)]
+    pub(crate) undo: bool,
+    #[command(flatten)]
+    pub(crate) cluster: Cluster,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Remove {
+    /// The node's id.
+    pub(crate) id: u64,
+    #[command(flatten)]
+    pub(crate) cluster: Cluster,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Replace {
+    /// The id of the old node.
+    #[arg(value_name = "OLD")]
+    pub(crate) old: u64,
+    /// The new node's configuration file.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: PathBuf,
+    /// The old node runs. It votes until the new one has its replicas, and then stops by itself.
+    #[arg(long)]
+    pub(crate) living: bool,
+    #[command(flatten)]
+    pub(crate) cluster: Cluster,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Replicas {
+    /// An odd number. With 3 a shard survives the loss of one node, with 5 of two, with 1 of none.
+    #[arg(value_name = "N")]
+    pub(crate) count: u32,
+    #[command(flatten)]
+    pub(crate) cluster: Cluster,
+}

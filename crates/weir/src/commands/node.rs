@@ -1,0 +1,224 @@
+//! `weir node`: records a change of the nodes, and shows how the shards follow.
+
+use std::path::Path;
+use std::time::Duration;
+
+use futures::TryStreamExt;
+use indicatif::{ProgressBar, ProgressStyle};
+use weir_client::{Client, Error, Node, NodeStatus, Progress, Replacement};
+
+use super::{cluster, server};
+use crate::cli::Cluster;
+use crate::cli::node::{Add, Command, Drain, Replace};
+use crate::failed::Failed;
+use crate::out;
+use crate::runtime::block_on;
+
+/// How often the status is read while shards move.
+const WATCH_EVERY: Duration = Duration::from_millis(500);
+
+pub(super) fn run(command: &Command) -> Result<(), Failed> {
+    match command {
+        Command::Add(args) => add(args),
+        Command::Drain(args) => drain(args),
+        Command::Replace(args) => replace(args),
+        Command::Remove(args) => change(&args.cluster, async |client| {
+            client.remove_node(args.id).await?;
+            watch(client, |status| leaving(status, args.id)).await?;
+            Ok(format!("node {} is removed; its data directory may be deleted", args.id))
+        }),
+        Command::Replicas(args) => change(&args.cluster, async |client| {
+            client.set_replicas(args.count).await?;
+            let status = watch(client, |status| {
+                absent(status).or_else(|| (status.replicas != args.count).then(String::new))
+            })
+            .await?;
+            let reached = status.placements.first().map_or(0, |it| it.voters.len());
+            Ok(format!("each shard has {reached} of {} replicas", args.count))
+        }),
+    }
+}
+
+/// Runs a change, and prints its result.
+fn change(
+    args: &Cluster,
+    work: impl AsyncFnOnce(&Client) -> Result<String, Error>,
+) -> Result<(), Failed> {
+    block_on(async {
+        let known = cluster::connect(args)
+            .await?
+            .status()
+            .await
+            .map_err(|error| cluster::failed(args, &error))?;
+        // The named node may be the one that leaves.
+        let others = known
+            .nodes
+            .into_iter()
+            .map(|node| node.grpc)
+            .filter(|it| cluster::check(it).is_ok() && !args.nodes.contains(it));
+        let client = cluster::client(args, args.nodes.iter().cloned().chain(others))?;
+        work(&client).await.map(out::print).map_err(|error| match error {
+            Error::Unknown(detail) => Failed::machine(format!(
+                "interrupted: {detail}; run the same command again to continue"
+            )),
+            error => cluster::failed(args, &error),
+        })
+    })
+}
+
+fn new_node(config: &Path) -> Result<Node, Failed> {
+    let new = server::load(config)?.advertised();
+    Ok(Node {
+        id: new.id.0,
+        resp: new.resp,
+        resp_cluster: new.resp_cluster,
+        grpc: new.grpc,
+        peer: new.peer,
+        ..Node::default()
+    })
+}
+
+fn add(args: &Add) -> Result<(), Failed> {
+    let mut nodes = args.config.iter().map(|path| new_node(path)).collect::<Result<Vec<_>, _>>()?;
+    nodes.sort_by_key(|node| node.id);
+    change(&args.cluster, async |client| {
+        for node in &nodes {
+            client.add_node(node.clone(), None).await?;
+        }
+        let status = watch(client, |status| {
+            nodes.iter().find_map(|node| joining(status, node.id)).or_else(|| absent(status))
+        })
+        .await?;
+        Ok(nodes
+            .iter()
+            .map(|node| format!("node {} is a member, {}", node.id, share(&status, node.id)))
+            .collect::<Vec<_>>()
+            .join("\n"))
+    })
+}
+
+fn drain(args: &Drain) -> Result<(), Failed> {
+    let (id, state) = (args.id, if args.undo { "active" } else { "drained" });
+    change(&args.cluster, async |client| {
+        client.set_drained(id, !args.undo).await?;
+        if !args.wait {
+            return Ok(format!(
+                "node {id} is marked as {state}; `weir status` shows what still moves"
+            ));
+        }
+        let status = watch(client, |status| {
+            let leads = !args.undo
+                && status.placements.iter().any(|it| it.leader.is_none_or(|it| it == id));
+            (leads || state_of(status, id) != Some(state))
+                .then(|| format!("node {id} is handing over its leaderships"))
+        })
+        .await?;
+        Ok(format!("node {id} is {state}, {}", share(&status, id)))
+    })
+}
+
+fn replace(args: &Replace) -> Result<(), Failed> {
+    let new = new_node(&args.config)?;
+    let (old, id) = (args.old, new.id);
+    change(&args.cluster, async |client| {
+        if args.living {
+            client.add_node(new, Some(old)).await?;
+            watch(client, |status| joining(status, id).or_else(|| leaving(status, old))).await?;
+        } else {
+            let (mut steps, bar) = (client.replace_node(Replacement { old, new }).await?, bar());
+            while let Some(step) = steps.try_next().await? {
+                show(&bar, &step);
+            }
+            bar.finish_and_clear();
+        }
+        Ok(format!("node {id} has replaced node {old} in every shard"))
+    })
+}
+
+/// Shows the progress until no shard moves and `waits_for` names nothing. Returns the last status.
+async fn watch(
+    client: &Client,
+    waits_for: impl Fn(&NodeStatus) -> Option<String>,
+) -> Result<NodeStatus, Error> {
+    let (bar, mut shown) = (bar(), None);
+    loop {
+        let status = client.status().await?;
+        let moving = status.placements.iter().filter(|it| !it.moving_to.is_empty()).count();
+        let Some(mut message) =
+            waits_for(&status).or((moving > 0).then(|| "replicas are moving".to_owned()))
+        else {
+            bar.finish_and_clear();
+            return Ok(status);
+        };
+        if let Some(absent) = absent(&status).filter(|it| *it != message) {
+            message = format!("{message}; {absent}");
+        }
+        let count = |count| u32::try_from(count).unwrap_or(u32::MAX);
+        let total = status.placements.len();
+        let has_begun = !status.node_states.iter().any(|it| it.state == "joining") || moving > 0;
+        let step = Progress {
+            shards_done: if has_begun { count(total - moving) } else { 0 },
+            shards_total: count(total),
+            message,
+        };
+        if shown.as_ref() != Some(&step) {
+            show(&bar, shown.insert(step));
+        }
+        tokio::time::sleep(WATCH_EVERY).await;
+    }
+}
+
+/// A node's place in the cluster; `None` if it is no member, or if the answering version doesn't say.
+pub(super) fn state_of(status: &NodeStatus, id: u64) -> Option<&str> {
+    status.node_states.iter().find(|it| it.node_id == id).map(|it| it.state.as_str())
+}
+
+fn joining(status: &NodeStatus, id: u64) -> Option<String> {
+    let is_connected = status.nodes.iter().any(|node| node.id == id && node.connected);
+    state_of(status, id).is_none_or(|state| state == "joining").then(|| match is_connected {
+        true => format!("node {id} is joining"),
+        false => format!("waiting for node {id}: start it with `weir server`"),
+    })
+}
+
+fn leaving(status: &NodeStatus, id: u64) -> Option<String> {
+    (status.node_states.is_empty() || state_of(status, id).is_some())
+        .then(|| format!("node {id} is leaving"))
+}
+
+/// Names an active node that is down. Shards are not spread anew meanwhile.
+fn absent(status: &NodeStatus) -> Option<String> {
+    let node = status
+        .nodes
+        .iter()
+        .find(|node| !node.connected && state_of(status, node.id) == Some("active"))?;
+    Some(format!("node {} does not answer: start, replace or remove it", node.id))
+}
+
+fn share(status: &NodeStatus, id: u64) -> String {
+    let shards = || status.placements.iter().filter(|it| !it.meta);
+    format!(
+        "with replicas of {} of {} shards",
+        shards().filter(|it| it.voters.contains(&id)).count(),
+        shards().count()
+    )
+}
+
+/// Shows a step: in the progress bar on a terminal, otherwise as a line of its own.
+fn show(bar: &ProgressBar, step: &Progress) {
+    if bar.is_hidden() {
+        out::note(format!(
+            "{} of {} shards: {}",
+            step.shards_done, step.shards_total, step.message
+        ));
+        return;
+    }
+    bar.set_length(u64::from(step.shards_total));
+    bar.set_position(u64::from(step.shards_done));
+    bar.set_message(step.message.clone());
+}
+
+fn bar() -> ProgressBar {
+    let style = ProgressStyle::with_template("{bar:30} {pos} of {len} shards, {msg}");
+    ProgressBar::new(1).with_style(style.expect("the template is valid"))
+}

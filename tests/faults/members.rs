@@ -1,0 +1,82 @@
+//! `weir node` on real nodes, and what clients get from a node without a replica.
+
+use tests::client::Client;
+use tests::cluster::{READY_WAIT, Site};
+use tests::traffic::Traffic;
+use tests::wait;
+
+#[test]
+fn nodes_are_drained_moved_and_removed_while_every_client_goes_on() {
+    let mut site = Site::start(3, "--shards 4").unwrap();
+    let traffic = Traffic::start(&site.nodes, &site.login(), "s");
+    site.assert_refused("node remove 3", "too few nodes are left for 3 replicas");
+    site.assert_refused("node drain 9", "there is no node 9");
+    assert_eq!(
+        site.run("node drain 1 --wait").unwrap(),
+        "node 1 is drained, with replicas of 4 of 4 shards\n"
+    );
+    site.assert_refused("node drain 2", "no majority would be left without node 2");
+    site.start_nodes(2, "add").unwrap();
+    site.assert_refused("node add --config node-5/node.toml", "must be 4");
+    site.assert_refused("node replace 2 --config node-4/node.toml", "node 2 answers");
+    for (line, printed) in [
+        (
+            "node replace 2 --living --config node-4/node.toml",
+            "node 4 has replaced node 2 in every shard\n",
+        ),
+        (
+            "node add --config node-5/node.toml",
+            "node 5 is a member, with replicas of 4 of 4 shards\n",
+        ),
+        ("node drain 1 --undo --wait", "node 1 is active, with replicas of 3 of 4 shards\n"),
+        ("node remove 1", "node 1 is removed; its data directory may be deleted\n"),
+    ] {
+        assert_eq!(site.run(line).unwrap(), printed);
+        assert_eq!(site.run(line).unwrap(), printed, "it is safe to repeat");
+        traffic.wait_more().unwrap();
+    }
+    for node in &mut site.nodes[..2] {
+        assert_eq!(node.wait_end(READY_WAIT).unwrap(), Some(0), "{}", node.log_end());
+    }
+    let written = traffic.finish().unwrap();
+    site.nodes[2].kill();
+    written.check(&site.nodes[4], &site.login()).unwrap();
+}
+
+#[test]
+fn a_node_without_a_replica_serves_everything() {
+    let mut site = Site::start(4, "").unwrap();
+    site.wait_logged(3, "deleted a shard that has moved").unwrap();
+    let open = |address: String| {
+        let mut client = Client::open(&address).unwrap();
+        client.ask(&format!("AUTH {}", site.login().password.unwrap()));
+        client
+    };
+    let [mut client, mut subscriber, mut reader] = [(); 3].map(|()| open(site.nodes[3].resp()));
+    client.ask("CONFIG SET notify-keyspace-events KEA");
+    subscriber.ask("SUBSCRIBE __keyspace@0__:s");
+    reader.send_line("XREAD BLOCK 0 STREAMS s 0").unwrap();
+    assert_eq!(client.text("XADD s 1-1 f v"), "'1-1'");
+    assert_eq!(client.text("WAIT 2 0"), ":2");
+    assert!(reader.reply().unwrap().to_string().contains("1-1"));
+    let mut aware = open(site.nodes[3].resp_cluster());
+    wait::until("the leader's report", READY_WAIT, || {
+        Some(aware.text("XLEN s")).filter(|it| !it.starts_with("-MOVED")).map_or(Ok(()), Err)
+    })
+    .unwrap();
+    assert_eq!(aware.text("CLUSTER SLOTS").matches("127.0.0.1").count(), 3);
+    aware.ask("READONLY");
+    assert_eq!(aware.text("XLEN s"), ":1");
+    open(site.nodes[1].resp()).ask("DEL s");
+    for event in ["xadd", "del"] {
+        assert_eq!(
+            subscriber.reply().unwrap().to_string(),
+            format!("*3['message', '__keyspace@0__:s', '{event}']")
+        );
+    }
+    site.nodes[3].stop().unwrap();
+    site.run("verify node-4/data").unwrap();
+    site.nodes[3].start().unwrap();
+    assert_eq!(site.run("node replicas 5").unwrap(), "each shard has 4 of 5 replicas\n");
+    assert!(!site.nodes[3].log_text().contains("damaged"));
+}
