@@ -2,6 +2,7 @@
 //! tests on the same cluster would notice.
 #![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
 
+mod backup;
 mod bad_config;
 mod bad_data;
 mod bad_input;
@@ -25,6 +26,7 @@ mod members;
 mod outside;
 mod policies;
 mod power_cut;
+mod production;
 mod repair;
 mod replace;
 mod settings;

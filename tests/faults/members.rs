@@ -1,6 +1,5 @@
 //! `weir node` on real nodes, and what clients get from a node without a replica.
 
-use tests::client::Client;
 use tests::cluster::{READY_WAIT, Site};
 use tests::traffic::Traffic;
 use tests::wait;
@@ -47,11 +46,7 @@ fn nodes_are_drained_moved_and_removed_while_every_client_goes_on() {
 fn a_node_without_a_replica_serves_everything() {
     let mut site = Site::start(4, "").unwrap();
     site.wait_logged(3, "deleted a shard that has moved").unwrap();
-    let open = |address: String| {
-        let mut client = Client::open(&address).unwrap();
-        client.ask(&format!("AUTH {}", site.login().password.unwrap()));
-        client
-    };
+    let open = |address: String| site.client(&address).unwrap();
     let [mut client, mut subscriber, mut reader] = [(); 3].map(|()| open(site.nodes[3].resp()));
     client.ask("CONFIG SET notify-keyspace-events KEA");
     subscriber.ask("SUBSCRIBE __keyspace@0__:s");

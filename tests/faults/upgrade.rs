@@ -10,10 +10,12 @@ use rpc::v1::FetchRequest;
 use rpc::v1::groups_client::GroupsClient;
 use serde_json::Value as Json;
 use tests::client::Client;
-use tests::cluster::{Cluster, Options, Ports, READY_WAIT, run, weir};
+use tests::cluster::{Cluster, Login, Options, Ports, READY_WAIT, run, weir};
 use tests::grpc::{self, block_on};
 use tests::machine::clock::Clocks;
+use tests::shell::printed;
 use tests::skips::skip;
+use tests::traffic::Traffic;
 use tests::writers::{Plan, Writers};
 
 /// The first port of the stored cluster, whose addresses are part of its data.
@@ -76,35 +78,68 @@ fn set_clocks_back(cluster: &mut Cluster, clocks: &Clocks) {
     clocks.set(0, STORED_AT_SECONDS - base::SystemClock.wall_ms().cast_signed() / 1000).unwrap();
 }
 
+/// The data directories that the released version has stored, and what it answered.
+struct Stored {
+    dir: tempfile::TempDir,
+    want: serde_json::Map<String, Json>,
+    clocks: Clocks,
+    _ports: Ports,
+}
+
+impl Stored {
+    fn unpack() -> Self {
+        let ports = Ports::take_at(STORED_PORT).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("released").join(RELEASED);
+        let python = std::env::var("WEIR_TEST_PYTHON").unwrap_or_else(|_| "python3".into());
+        let unpack = ["-m", "tarfile", "-e"].map(str::to_owned);
+        let unpacked = Command::new(python)
+            .args(unpack)
+            .args([&archive.join("data.tar.xz"), dir.path()])
+            .output()
+            .unwrap();
+        assert!(unpacked.status.success(), "{unpacked:?}");
+        let want = std::fs::read_to_string(dir.path().join("want.json")).unwrap();
+        let want: serde_json::Map<String, Json> = serde_json::from_str(&want).unwrap();
+        let clocks = Clocks::find().expect("scripts/fault-tools installs it");
+        Self { dir, want, clocks, _ports: ports }
+    }
+
+    fn cluster(&self) -> Cluster {
+        let mut cluster = Cluster::of_files(self.dir.path(), STORED_PORT, 3);
+        set_clocks_back(&mut cluster, &self.clocks);
+        cluster
+    }
+
+    fn check(&self, cluster: &Cluster) {
+        let mut checked = 0;
+        for index in 0..3 {
+            let mut client = cluster.client(index);
+            for (name, want) in self.want.iter().filter(|(name, _)| *name != "version") {
+                let got = reply_to(&mut client, name);
+                assert!(got == *want, "node {}: {name}: {got}\nis not\n{want}", index + 1);
+                checked += 1;
+            }
+        }
+        assert!(checked > 90, "{checked}");
+    }
+}
+
 #[test]
 fn data_of_a_released_version_is_read_completely() {
-    let _ports = Ports::take_at(STORED_PORT).unwrap();
-    let dir = tempfile::tempdir().unwrap();
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("released").join(RELEASED);
-    let python = std::env::var("WEIR_TEST_PYTHON").unwrap_or_else(|_| "python3".into());
-    let unpack = ["-m", "tarfile", "-e"].map(str::to_owned);
-    let unpacked = Command::new(python)
-        .args(unpack)
-        .args([&archive.join("data.tar.xz"), dir.path()])
-        .output()
-        .unwrap();
-    assert!(unpacked.status.success(), "{unpacked:?}");
-    let want = std::fs::read_to_string(dir.path().join("want.json")).unwrap();
-    let want: serde_json::Map<String, Json> = serde_json::from_str(&want).unwrap();
-    let clocks = Clocks::find().expect("scripts/fault-tools installs it");
-    let mut cluster = Cluster::of_files(dir.path(), STORED_PORT, 3);
-    set_clocks_back(&mut cluster, &clocks);
+    let stored = Stored::unpack();
+    let mut cluster = stored.cluster();
     cluster.start_all().unwrap();
-    let mut checked = 0;
-    for index in 0..3 {
-        let mut client = cluster.client(index);
-        for (name, want) in want.iter().filter(|(name, _)| *name != "version") {
-            let got = reply_to(&mut client, name);
-            assert!(got == *want, "node {}: {name}: {got}\nis not\n{want}", index + 1);
-            checked += 1;
-        }
-    }
-    assert!(checked > 90, "{checked}");
+    stored.check(&cluster);
+    let (backup, mut restored) = (
+        cluster.dir().join("backup").display().to_string(),
+        Cluster::prepare(&Options::default()).unwrap(),
+    );
+    printed(&cluster, &["backup", &backup], "");
+    set_clocks_back(&mut restored, &stored.clocks);
+    restored.start_all().unwrap();
+    printed(&restored, &["restore", &backup], "");
+    stored.check(&restored);
     cluster.client(1).ask("XADD orders * f v");
     assert_newer_requests_are_refused(&cluster, 0);
     let (done, said) = finish(&cluster);
@@ -114,7 +149,8 @@ fn data_of_a_released_version_is_read_completely() {
 }
 
 /// Requests that nodes of the released version couldn't apply, in an order in which they succeed.
-const NEWER: [&str; 4] = [
+const NEWER: [&str; 5] = [
+    "ACL SETUSER someone",
     "XGROUP SETPOLICY jobs g ACKWAIT 1000",
     "XGROUP REDRIVE jobs RANGE - +",
     "SET value 1",
@@ -169,12 +205,16 @@ fn released() -> Option<PathBuf> {
 
 /// Restarts a node with another program while the writers go on.
 fn switch(cluster: &mut Cluster, index: usize, program: &Path, writers: &Writers) {
+    restart_as(cluster, index, program);
+    writers.wait_more(200, READY_WAIT).unwrap();
+}
+
+fn restart_as(cluster: &mut Cluster, index: usize, program: &Path) {
     let node = &mut cluster.nodes[index];
     node.stop().unwrap();
     node.set_program(program.to_owned());
     node.start().unwrap();
     cluster.wait_ready(READY_WAIT).unwrap();
-    writers.wait_more(200, READY_WAIT).unwrap();
 }
 
 /// Runs `weir upgrade finish` for all nodes. Returns whether it succeeded, and its output.
@@ -272,4 +312,44 @@ fn a_ready_node_of_a_new_cluster_reports_the_format_that_it_accepts() {
         let status = block_on(async { grpc::client(&cluster, index).status().await }).unwrap();
         assert_eq!(status.format, status.format_known);
     }
+}
+
+#[test]
+fn released_data_is_upgraded_and_downgraded_under_clients_of_every_port() {
+    let Some(old) = released() else { return };
+    let (stored, login) = (Stored::unpack(), Login::default());
+    let mut cluster = stored.cluster();
+    cluster.nodes.iter_mut().for_each(|node| node.set_program(old.clone()));
+    cluster.start_all().unwrap();
+    let traffic = Traffic::start(&cluster.nodes, &login, "traffic");
+    for program in [weir().unwrap(), old, weir().unwrap()] {
+        for index in 0..3 {
+            restart_as(&mut cluster, index, &program);
+            traffic.wait_more().unwrap();
+        }
+    }
+    assert!(finish(&cluster).0);
+    printed(&cluster, &["node", "drain", "1", "--wait"], "");
+    let written = traffic.finish().unwrap();
+    written.check(&cluster.nodes[0], &login).unwrap();
+    cluster.client(0).ask_all(written.0.iter().map(|(stream, _)| format!("DEL {stream}"))).unwrap();
+    stored.check(&cluster);
+}
+
+#[test]
+fn a_lost_node_is_replaced_before_the_upgrade_is_finished() {
+    let stored = Stored::unpack();
+    let mut cluster = stored.cluster();
+    cluster.start_all().unwrap();
+    cluster.nodes[2].stop().unwrap();
+    cluster.nodes[2].become_node(4).unwrap();
+    cluster.nodes[2].start().unwrap();
+    printed(
+        &cluster,
+        &["node", "replace", "3", "--config", cluster.nodes[2].file.to_str().unwrap()],
+        "",
+    );
+    cluster.wait_ready(READY_WAIT).unwrap();
+    assert_eq!(cluster.status().unwrap()["format"], 1);
+    stored.check(&cluster);
 }

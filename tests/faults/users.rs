@@ -273,9 +273,9 @@ fn administration_is_audited_without_passwords() {
         "ACL SETUSER u secret",
         "XADD s * f v",
     ] {
-        admin.ask(line);
+        admin.text(line);
     }
-    log_in(&cluster, 0, "u").ask("FLUSHALL");
+    log_in(&cluster, 0, "u").text("FLUSHALL");
     tests::shell::printed(&cluster, &["user", "rm", "u"], "");
     let text = std::fs::read_to_string(cluster.dir().join("audit")).unwrap();
     let lines: Vec<_> = text

@@ -7,7 +7,7 @@ use std::process::Command;
 const LAYERS: &[&[&str]] = &[
     &["base"],
     &["streams", "topology", "resp", "journal", "store", "tls", "fuzz"],
-    &["rpc", "acl", "load", "checker"],
+    &["rpc", "acl", "backup", "load", "checker"],
     &["raft"],
     &["server", "weir-client"],
     &["weir", "sim", "client"],

@@ -23,6 +23,7 @@ const ORDERS: &[(&str, &[&str])] = &[
             "linger",
             "config",
             "failure",
+            "access",
             "logging",
             "ports",
             "metrics",

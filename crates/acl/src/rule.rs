@@ -6,7 +6,7 @@ pub(crate) const SYNTAX: &str = "Syntax error";
 const UNKNOWN: &str = "Unknown command or category name in ACL";
 
 /// The most bytes of a client's text that an error repeats.
-const SHOWN_BYTES_MAX: usize = 256;
+const SHOWN_BYTES_MAX: usize = 128;
 
 /// Why a user cannot be changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -37,6 +37,7 @@ pub use api::status::{NodeStatus, PeerStatus, ShardPlacement, ShardStatus, reach
 pub use api::subscription::{Subscriber, Subscription, SubscriptionChange};
 pub use api::users::KnownUsers;
 pub use api::{format, settings};
+pub use node::backup::ShardBackup;
 pub use node::world::{Driver, Pace, World};
 pub use node::{Node, SIMULATED_PANIC};
 pub use replica::repair::{is_placed_elsewhere, lost_checkpoint};

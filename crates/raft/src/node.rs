@@ -1,15 +1,16 @@
 //! A node with all its shards. It opens the data directory, joins or forms the cluster, runs a Raft
 //! group for each shard, and answers requests for any shard. It has no sockets for clients.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use base::{NodeId, ShardId};
+use bytes::Bytes;
 use futures::FutureExt;
 use streams::command::Command;
 use streams::query::Query;
 use tokio::time::Instant;
-use topology::{MemberChange, MetaCommand, MetaReply, UserChanges};
+use topology::{MemberChange, Meta, MetaCommand, MetaReply, UserChanges};
 
 use crate::api::answer::{Pending, ProposeError};
 use crate::api::bus::Bus;
@@ -26,6 +27,7 @@ use crate::node::running::Running;
 use crate::node::world::World;
 use crate::requests::replica_acks;
 
+pub(crate) mod backup;
 mod context;
 mod early_requests;
 pub(crate) mod forming;
@@ -164,7 +166,7 @@ impl Node {
         })?;
         self.0.change_members(change).boxed().await?;
         // The change is committed in any case. This only makes the next status show it.
-        drop(self.0.current_meta().boxed().await);
+        drop(self.current_meta().await);
         Ok(())
     }
 
@@ -172,6 +174,27 @@ impl Node {
     /// be stopped.
     pub async fn removed(&self) {
         drop(self.0.is_removed.subscribe().wait_for(|is| *is).await);
+    }
+
+    /// Pins a shard with every write that was acknowledged before this call. `only` names the keys to
+    /// read, or is empty for all.
+    ///
+    /// # Errors
+    /// One line that says why another replica should be asked.
+    pub async fn back_up(
+        &self,
+        shard: ShardId,
+        only: BTreeSet<Bytes>,
+    ) -> Result<backup::ShardBackup, String> {
+        backup::begin(&self.0, shard, only).boxed().await
+    }
+
+    /// The meta group's state with every change that was acknowledged before this call.
+    ///
+    /// # Errors
+    /// One line that says why another node should be asked.
+    pub async fn current_meta(&self) -> Result<Arc<Meta>, String> {
+        self.0.current_meta().boxed().await
     }
 
     /// The cluster's users, as far as this node knows them.

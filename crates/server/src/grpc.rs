@@ -8,6 +8,7 @@ mod append_many;
 mod auth;
 mod authority;
 mod backend;
+mod backup;
 mod cluster;
 mod convert;
 mod deadline;
@@ -20,6 +21,7 @@ mod members;
 mod options;
 mod range;
 mod remove;
+mod restore;
 mod streams;
 mod tonic_errors;
 mod users;
@@ -104,7 +106,7 @@ fn routes(
         .max_encoding_message_size(usize::MAX);
     let cluster = ClusterService::new(Arc::clone(&shards), members, options, stopping.clone());
     let cluster = v1::cluster_server::ClusterServer::new(cluster)
-        .max_decoding_message_size(message_bytes_max);
+        .max_decoding_message_size(message_bytes_max + limits::RESTORE_ROOM_BYTES);
     let health = health::service(shards, stopping);
     let routes = Routes::new(streams)
         .add_service(groups)

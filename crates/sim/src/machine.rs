@@ -115,6 +115,7 @@ impl Machine {
         let resp = resp::Handle::open(options, address(), shards.clone(), self.clock.clone());
         let stop = CancellationToken::new();
         let options = grpc::Options {
+            node: None,
             entry_bytes_max: 1 << 20,
             connections_max: 1_000,
             access: Arc::clone(&access),

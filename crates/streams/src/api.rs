@@ -16,5 +16,6 @@ pub mod string;
 pub(crate) mod key;
 pub(crate) mod read;
 mod reply_size;
+pub mod restore;
 pub(crate) mod session;
 pub(crate) mod settings;

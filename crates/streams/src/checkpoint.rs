@@ -1,7 +1,9 @@
 //! Checkpoints of a shard's state: what is written, its encoding, and loading it. The hash by which
 //! replicas compare their states is here too.
 
+pub(crate) mod export;
 mod hash;
+pub(crate) mod import;
 pub(crate) mod load;
 mod values;
 pub(crate) mod write;

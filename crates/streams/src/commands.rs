@@ -17,6 +17,7 @@ mod nack;
 mod policy;
 pub(crate) mod read_group;
 mod references;
+mod restore;
 mod retention;
 mod run;
 mod set;

@@ -24,3 +24,4 @@ pub(crate) use policy_values::{put_policy, put_retention, read_policy, read_rete
 
 #[cfg(test)]
 pub(crate) mod fuzz;
+pub(crate) mod restore;

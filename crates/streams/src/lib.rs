@@ -37,7 +37,10 @@ mod shard;
 pub use api::key::KeyType;
 pub use api::session::{Admit, NotAdmitted, Origin, SEQUENCE_FIRST};
 pub use api::settings::ShardSettings;
-pub use api::{command, delivery, error, event, glob, id, limits, policy, query, reply, string};
+pub use api::{
+    command, delivery, error, event, glob, id, limits, policy, query, reply, restore, string,
+};
+pub use checkpoint::export::{Exporter, names_dead_letter};
 pub use checkpoint::load::Loader;
 pub use checkpoint::write::CheckpointParts;
 pub use data::block::{Block, Blocks, NoBlocks};

@@ -1,5 +1,6 @@
 //! The state of one shard: its streams by key, and the sessions of gateways.
 
+pub(crate) mod restoring;
 pub(crate) mod scan_index;
 pub(crate) mod session;
 pub(crate) mod state;

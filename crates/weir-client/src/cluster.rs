@@ -116,16 +116,18 @@ impl Client {
                 async move { node.cluster().replace_node(request).await }
             })
             .await?;
-        Ok(Box::pin(futures::stream::try_unfold(steps, next_progress)))
+        Ok(Box::pin(futures::stream::try_unfold(steps, |steps| next_message(steps, Effect::Write))))
     }
 }
 
-async fn next_progress(
-    mut steps: Streaming<Progress>,
-) -> Result<Option<(Progress, Streaming<Progress>)>, Error> {
-    match steps.message().await {
-        Ok(step) => Ok(step.map(|step| (step, steps))),
-        Err(status) => match next_step(&status, Effect::Write) {
+/// The next message of a call that is not repeated after an error, and the rest of the call.
+pub(crate) async fn next_message<T>(
+    mut call: Streaming<T>,
+    effect: Effect,
+) -> Result<Option<(T, Streaming<T>)>, Error> {
+    match call.message().await {
+        Ok(message) => Ok(message.map(|message| (message, call))),
+        Err(status) => match next_step(&status, effect) {
             NextStep::Fail(error) | NextStep::Retry { error, .. } => Err(error),
         },
     }

@@ -23,6 +23,7 @@
 //! # }
 //! ```
 
+pub mod backup;
 mod call;
 mod cluster;
 mod conditional;

@@ -1,8 +1,9 @@
 //! The command line's arguments. The doc comments are the help texts.
 
+pub(crate) mod backup;
 mod bench;
+mod connection;
 pub(crate) mod group;
-mod login;
 pub(crate) mod node;
 pub(crate) mod setup;
 pub(crate) mod stream;
@@ -15,7 +16,7 @@ use clap::{Args, Parser, Subcommand};
 use encoding_rs::Encoding;
 
 pub(crate) use bench::{Bench, Protocol};
-pub(crate) use login::{Login, Tls};
+pub(crate) use connection::{Cluster, Common, Login, Tls};
 
 /// Redis-style streams on a replicated cluster. A write is acknowledged when it is on disk on a
 /// majority of the replicas.
@@ -57,6 +58,8 @@ pub(crate) enum Command {
     /// Add, drain, remove and replace nodes.
     #[command(subcommand)]
     Node(node::Command),
+    Backup(backup::Backup),
+    Restore(backup::Restore),
     Upgrade(Upgrade),
     Bench(Bench),
     /// Check every checksum and reference in the data of a stopped node, without changing it.
@@ -123,36 +126,6 @@ pub(crate) struct Server {
     /// Stop when the process with this id ends. `weir dev` sets this.
     #[arg(long, value_name = "PID", hide = true)]
     pub(crate) parent: Option<i32>,
-}
-
-/// The arguments of every command that connects to a cluster.
-#[derive(Args, Clone, Debug)]
-pub(crate) struct Cluster {
-    /// A node's gRPC address. Name several nodes, separated by commas, to continue when one fails.
-    #[arg(
-        long = "node",
-        value_name = "HOST:PORT",
-        env = "WEIR_NODE",
-        value_delimiter = ',',
-        default_value = "127.0.0.1:6381"
-    )]
-    pub(crate) nodes: Vec<String>,
-    #[command(flatten)]
-    pub(crate) login: Login,
-    /// The timeout in seconds, retries included.
-    #[arg(long, value_name = "SECONDS", default_value_t = 15)]
-    pub(crate) timeout: u64,
-}
-
-/// The arguments of commands that connect to a cluster and print a table or lines of JSON.
-#[derive(Args, Debug)]
-#[command(next_display_order = 100)]
-pub(crate) struct Common {
-    #[command(flatten)]
-    pub(crate) cluster: Cluster,
-    /// Print a line of JSON for each result.
-    #[arg(long)]
-    pub(crate) json: bool,
 }
 
 /// Show nodes, shards and leaders.

@@ -1,6 +1,8 @@
 //! The commands, one file each.
 
 mod append;
+mod backup;
+mod backup_files;
 mod bench;
 mod certs;
 mod cluster;
@@ -16,6 +18,7 @@ mod node;
 mod progress;
 mod read;
 mod repair;
+mod restore;
 mod server;
 mod status;
 mod stream;
@@ -44,6 +47,8 @@ pub(crate) fn run(command: Command) -> Result<(), Failed> {
         Command::Upgrade(args) => match args.command {
             UpgradeCommand::Finish(args) => upgrade::finish(&args),
         },
+        Command::Backup(args) => backup::run(&args),
+        Command::Restore(args) => restore::run(&args),
         Command::Bench(args) => bench::run(&args),
         Command::Verify(args) => verify::run(&args),
         Command::Repair(args) => repair::run(&args),

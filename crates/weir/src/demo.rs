@@ -17,6 +17,7 @@ use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
+use server::config::SHARDS_DEFAULT;
 use tokio::sync::watch;
 use tokio::task::LocalSet;
 use tokio::time::{Instant, sleep, timeout};
@@ -68,7 +69,7 @@ fn free_plan(base_port: u16) -> Result<Plan, Failed> {
     // Temporary directories are often small file systems in memory.
     let extra = "\n[journal]\nsegment_bytes = \"16MiB\"\nballast_bytes = \"16MiB\"\n\
                  [limits]\ndisk_free_min = \"64MiB\"\n";
-    let plan = Plan { nodes: 3, base_port, extra: extra.to_owned() };
+    let plan = Plan { nodes: 3, shards: SHARDS_DEFAULT, base_port, extra: extra.to_owned() };
     plan.check()?;
     let in_use = cluster::ports_in_use(plan.ports());
     let Some(port) = in_use.first() else { return Ok(plan) };

@@ -45,6 +45,12 @@ impl Failed {
         self
     }
 
+    /// Adds what to do next.
+    pub(crate) fn with_hint(mut self, hint: &str) -> Self {
+        self.text = format!("{}; {hint}", self.text);
+        self
+    }
+
     pub(crate) fn exit_code(&self) -> u8 {
         self.code
     }

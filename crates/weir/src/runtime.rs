@@ -39,3 +39,23 @@ impl StopSignals {
         }
     }
 }
+
+/// As [`block_on`], for work that blocks on files or pipes. Its connections run on another thread,
+/// so that they answer the nodes' pings meanwhile.
+pub(crate) fn block_on_with_io<T>(
+    work: impl Future<Output = Result<T, Failed>>,
+) -> Result<T, Failed> {
+    let (done, ended) = tokio::sync::oneshot::channel::<()>();
+    let (started, handle) = std::sync::mpsc::channel();
+    let thread = std::thread::spawn(move || {
+        block_on(async {
+            drop(started.send(tokio::runtime::Handle::current()));
+            drop(ended.await);
+            Ok(())
+        })
+    });
+    let result = handle.recv().map(|handle| handle.block_on(work));
+    drop(done);
+    thread.join().expect("the thread only waits")?;
+    result.expect("the runtime has started")
+}

@@ -12,10 +12,11 @@ use super::binary::weir;
 use super::node::Node;
 use super::ports::Ports;
 use super::seat::Seat;
+use crate::client::Client;
 use crate::wait;
 
 /// The most nodes that a site gets, removed ones included.
-const NODES_MAX: u64 = 7;
+const NODES_MAX: u64 = 6;
 
 const WAIT: std::time::Duration = std::time::Duration::from_secs(60);
 
@@ -116,6 +117,13 @@ impl Site {
             password: Some(read("password").trim().to_owned()),
             authority: self.uses_tls.then(|| read("ca.pem").into()),
         }
+    }
+
+    /// A connection of `default` to a RESP port, without TLS.
+    pub fn client(&self, address: &str) -> Result<Client> {
+        let mut client = Client::open(address)?;
+        client.call(&["AUTH", &self.login().password.unwrap_or_default()])?;
+        Ok(client)
     }
 
     /// Runs `weir user add`.

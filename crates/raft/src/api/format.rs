@@ -46,6 +46,9 @@ pub const TOKENS: u32 = 4;
 /// From this format on, the meta group stores users.
 pub const USERS: u32 = 5;
 
+/// From this format on, keys can be restored from a backup.
+pub const RESTORE: u32 = 5;
+
 /// From this format on, the number of nodes can change, and a node need not have every shard.
 pub const MEMBERS: u32 = PLACING_FORMAT;
 
@@ -60,6 +63,7 @@ pub(crate) fn of_command(command: &Command) -> u32 {
         | Command::GroupDue { .. }
         | Command::Retain { .. } => POLICIES,
         Command::String(_) => STRINGS,
+        Command::Restore { .. } => RESTORE,
         Command::Fetch(_)
         | Command::Settle { .. }
         | Command::GroupEnsure { .. }

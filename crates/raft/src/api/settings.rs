@@ -63,3 +63,7 @@ impl Settings {
         }
     }
 }
+
+/// The names of all settings.
+pub const ALL: [&str; 5] =
+    [BLOCK_ENTRIES, BLOCK_BYTES, IDEMPOTENCE_SECONDS, IDEMPOTENCE_IDS, COMPATIBILITY];

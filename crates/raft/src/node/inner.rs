@@ -235,6 +235,7 @@ fn needs_disk_space(command: &Command) -> bool {
                 | Command::GroupDue { .. }
                 | Command::Redrive { .. }
                 | Command::RedriveRange(_)
+                | Command::Restore { .. }
                 | Command::GroupEnsure { .. }
                 | Command::Copy { .. }
                 | Command::GroupCreate { .. }

@@ -289,7 +289,9 @@ pub(super) fn should_lead(meta: &Meta, node: NodeId, shard: ShardId) -> bool {
 
 async fn transfer_one(node: &Arc<Inner>, running: &Running) {
     for group in running.groups().iter().filter(|group| group.leads()) {
-        if let Some(to) = node.context.clock.nearest(&caught_up(node, group)) {
+        let (mut others, meta) = (caught_up(node, group), running.meta().unwrap_or_default());
+        others.retain(|it| should_lead(&meta, *it, group.shard));
+        if let Some(to) = node.context.clock.nearest(&others) {
             tracing::warn!(
                 shard = %group.shard,
                 %to,

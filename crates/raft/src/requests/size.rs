@@ -58,6 +58,7 @@ pub(crate) fn command_bytes(command: &Command) -> usize {
         Command::Settle { key, group, settlements } => {
             key.len() + group.len() + settlements.iter().map(settlement_bytes).sum::<usize>()
         }
+        Command::Restore { piece, .. } => piece.bytes(),
         Command::RedriveRange(range) => range_bytes(range),
         Command::GroupCreate { key, group, .. }
         | Command::GroupSetId { key, group, .. }

@@ -106,7 +106,8 @@ impl Access {
 
     pub(crate) async fn current(&self) {
         if let Some(known) = self.known() {
-            known.current().await;
+            // Boxed: every idle connection would carry this rare future.
+            Box::pin(known.current()).await;
         }
     }
 

@@ -1,5 +1,5 @@
-//! The service `weir.v1.Cluster`: a node's status, replacing a node, finishing an upgrade.
-//! [`Members`] decides about changes.
+//! The service `weir.v1.Cluster`: status and administration. It writes the audit log, and leaves
+//! the work to the modules beside it.
 
 use std::sync::Arc;
 
@@ -12,18 +12,20 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Code, Request, Response, Status};
 
 use super::auth::Permit;
+use super::backend::Backend;
+use super::backup::Backups;
 use super::error::Failure;
 use super::members::{Members, Progress, ReplaceError, check_reachable};
 use super::options::Options;
 use super::streams::Responses;
-use super::users;
+use super::{restore, users};
 use crate::access::{Access, audit};
 
 pub(super) struct ClusterService {
-    shards: Arc<dyn Shards>,
+    backend: Backend,
     members: Arc<dyn Members>,
     access: Arc<Access>,
-    stopping: CancellationToken,
+    backups: Backups,
 }
 
 type Answer<T> = Result<Response<T>, Status>;
@@ -35,7 +37,12 @@ impl ClusterService {
         options: &Options,
         stopping: CancellationToken,
     ) -> Self {
-        Self { shards, members, access: Arc::clone(&options.access), stopping }
+        Self {
+            backend: Backend::new(shards, stopping),
+            members,
+            access: Arc::clone(&options.access),
+            backups: Backups::new(options.node.clone()),
+        }
     }
 
     async fn change(
@@ -55,12 +62,12 @@ impl Cluster for ClusterService {
         &self,
         _: Request<v1::StatusRequest>,
     ) -> Result<Response<v1::StatusResponse>, Status> {
-        let status = self.shards.status();
+        let status = self.backend.shards.status();
         let waits_for = status.waits_for();
         Ok(Response::new(v1::StatusResponse {
             cluster_id: status.cluster.to_string(),
             node_id: status.node.0,
-            ready: status.ready && !self.stopping.is_cancelled(),
+            ready: status.ready && !self.backend.stopping.is_cancelled(),
             node_states: status.peers.iter().map(state_message).collect(),
             placements: status.placements.into_iter().map(placement_message).collect(),
             replicas: u32::try_from(status.replicas).unwrap_or(u32::MAX),
@@ -91,7 +98,7 @@ impl Cluster for ClusterService {
             audit::words(&user.rules, |_, rule| acl::is_secret(rule))
         );
         Permit::of(&request)
-            .audited(&action, users::set(&self.access, &*self.shards, user))
+            .audited(&action, users::set(&self.access, &*self.backend.shards, user))
             .await
             .map(Response::new)
     }
@@ -108,7 +115,7 @@ impl Cluster for ClusterService {
         Permit::of(&request)
             .audited(
                 &format!("user delete {name}"),
-                users::delete(&self.access, &*self.shards, name),
+                users::delete(&self.access, &*self.backend.shards, name),
             )
             .await
             .map(Response::new)
@@ -161,6 +168,31 @@ impl Cluster for ClusterService {
         .await
     }
 
+    async fn backup_cluster(
+        &self,
+        request: Request<v1::BackupClusterRequest>,
+    ) -> Answer<v1::ClusterData> {
+        Permit::of(&request)
+            .audited("backup users and settings", self.backups.cluster())
+            .await
+            .map(Response::new)
+    }
+
+    type BackupStream = Responses<v1::BackupResponse>;
+
+    async fn backup(&self, request: Request<v1::BackupRequest>) -> Answer<Self::BackupStream> {
+        Ok(Response::new(self.backups.shard(self.backend.of(&request), request.into_inner())?))
+    }
+
+    async fn restore(&self, request: Request<v1::RestoreRequest>) -> Answer<v1::RestoreResponse> {
+        let (backend, action) = (self.backend.of(&request), restore::action(request.get_ref()));
+        let work = restore::run(&backend, &self.access, request.into_inner());
+        Ok(Response::new(match action {
+            Some(action) => backend.permit.audited(&action, work).await?,
+            None => work.await?,
+        }))
+    }
+
     type ReplaceNodeStream = Responses<v1::ReplaceNodeProgress>;
 
     async fn replace_node(
@@ -177,7 +209,7 @@ impl Cluster for ClusterService {
         let action = format!("node replace {} by {id} at {}", request.old_node_id, new.peer);
         permit.audit(&action, audit::STARTED);
         let new = member(new);
-        let stopping = self.stopping.clone();
+        let stopping = self.backend.stopping.clone();
         let steps = self.members.replace(NodeId(request.old_node_id), id, new);
         let steps = steps.inspect(move |step| match step {
             Ok(step) if step.shards_done < step.shards_count => {}

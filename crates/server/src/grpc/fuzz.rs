@@ -95,6 +95,7 @@ impl Checker {
             connections_max: 10,
             access: Arc::default(),
             tls: Default::default(),
+            node: None,
         };
         let stopping = CancellationToken::new();
         Self {

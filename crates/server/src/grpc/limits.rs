@@ -131,3 +131,15 @@ pub(super) fn apply(server: Server) -> Server {
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
 }
+
+/// Backups that a node serves at once. Each reads the disk as fast as its client receives.
+pub const BACKUPS_MAX: usize = 4;
+
+/// How long a backup waits for a client that receives nothing. Its checkpoint stays on disk so long.
+pub const BACKUP_STALL: Duration = Duration::from_secs(600);
+
+/// Pieces in a request to restore. Each is a command.
+pub const RESTORE_PIECES_MAX: usize = 1000;
+
+/// What a request to restore may have beside the largest entry: its block, or all users.
+pub const RESTORE_ROOM_BYTES: usize = 16 << 20;

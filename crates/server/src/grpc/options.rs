@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::access::Access;
 
 /// The settings of a gRPC listener.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Options {
     /// The largest entry: names and values together, in bytes. The RESP port counts the same way.
     pub entry_bytes_max: usize,
@@ -13,4 +13,6 @@ pub struct Options {
     pub connections_max: usize,
     pub access: Arc<Access>,
     pub tls: tls::Policy,
+    /// The node whose replicas backups read. Without one, they are refused.
+    pub node: Option<Arc<raft::Node>>,
 }

@@ -45,6 +45,7 @@ fn options() -> Options {
         connections_max: 100,
         access: Arc::default(),
         tls: Default::default(),
+        node: None,
     }
 }
 

@@ -21,6 +21,8 @@ const READS: &[&str] = &[
     "/weir.v1.Groups/ListGroups",
     "/weir.v1.Groups/ListPending",
     "/weir.v1.Cluster/Status",
+    "/weir.v1.Cluster/Backup",
+    "/weir.v1.Cluster/BackupCluster",
     "/weir.v1.Cluster/ListUsers",
 ];
 

@@ -44,7 +44,7 @@ impl ClientPorts {
             let Some(listener) = listener else { continue };
             let listener = TcpListener::from_std(listener).map_err(cannot)?;
             let members = Arc::new(NodeMembers(Arc::clone(node)));
-            let (shards, options) = (Arc::clone(shards), grpc_options(config, &pages.access));
+            let (shards, options) = (Arc::clone(shards), grpc_options(config, &pages.access, node));
             let serving = grpc::serve(listener, shards, members, options, stopping.clone());
             tasks.push(tokio::spawn(async move {
                 serving.await.map_err(|error| Failure::Machine(format!("gRPC ended: {error}")))
@@ -120,9 +120,10 @@ fn resp_options(config: &Config, access: &Arc<Access>, mode: PortMode) -> resp::
     }
 }
 
-fn grpc_options(config: &Config, access: &Arc<Access>) -> grpc::Options {
+fn grpc_options(config: &Config, access: &Arc<Access>, node: &Arc<raft::Node>) -> grpc::Options {
     let limits = &config.node.limits;
     grpc::Options {
+        node: Some(Arc::clone(node)),
         entry_bytes_max: usize::try_from(limits.entry_bytes_max).unwrap_or(usize::MAX),
         connections_max: limits.connections_max,
         access: Arc::clone(access),

@@ -128,6 +128,13 @@ impl PendingAnswer {
         Self::Settings(shards.configure(settings))
     }
 
+    /// Runs a change of users to its end, even if the client disconnects.
+    pub(crate) fn change_users(change: impl Future<Output = Outcome> + Send + 'static) -> Self {
+        let (answer, pending) = Pending::new();
+        tokio::spawn(async move { drop(answer.send(change.await)) });
+        Self::Settings(pending)
+    }
+
     /// Reads as a consumer of a group.
     ///
     /// If all streams are in one shard, the read is proposed at once. Otherwise each shard is first

@@ -52,8 +52,8 @@ pub(crate) enum Handler {
     /// CONFIG SET: changes settings of this node, and through the meta group those of the whole
     /// cluster.
     Configure(fn(&PortState, Args<'_>) -> Result<SettingsChange, SyntaxError>),
-    /// Starts a change of the cluster's users.
-    Users(fn(&PortState, Args<'_>) -> Result<raft::Pending, SyntaxError>),
+    /// Parses a change of the cluster's users.
+    Users(fn(&PortState, Args<'_>) -> Result<acl::Change, SyntaxError>),
     /// Reads the keys of one slot.
     ReadSlot(fn(Args<'_>) -> Result<SlotQuery, SyntaxError>),
     /// MULTI, EXEC and their relatives: the connection's transaction.

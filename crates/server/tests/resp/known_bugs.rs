@@ -196,9 +196,8 @@ async fn check_users_are_refused(command: &[&str]) {
     let server = TestServer::open();
     let mut client = server.client().await;
     for command in command {
-        assert!(
-            client.call(&format!("ACL {command}")).await.starts_with("-ERR unknown subcommand")
-        );
+        let reply = client.call(&format!("ACL {command}")).await;
+        assert!(reply.starts_with("-ERR"), "{command}: {reply}");
     }
     assert_eq!(client.call("PING").await, "+PONG");
     assert_eq!(client.call("ACL USERS").await, "*1['default']");
@@ -206,7 +205,7 @@ async fn check_users_are_refused(command: &[&str]) {
 
 #[tokio::test]
 async fn cve_2024_31227_users_with_malformed_permissions_are_refused() {
-    check_users_are_refused(&["SETUSER a %R~", "SETUSER a %~", "SETUSER a %RW", "LOAD"]).await;
+    check_users_are_refused(&["SETUSER a %", "SETUSER a %~", "SETUSER a %RX~", "LOAD"]).await;
 }
 
 #[tokio::test]

@@ -93,10 +93,7 @@ async fn unsupported_commands_get_an_error_with_the_reason() {
     for (command, why) in [
         ("FUNCTION LOAD x", "'LOAD': Weir runs no functions, and only known lock scripts"),
         ("MODULE LOAD x", "'LOAD': Weir has no modules"),
-        (
-            "ACL SETUSER x",
-            "'SETUSER': Weir has one user, whose password is set in the configuration",
-        ),
+        ("ACL LOAD", "'LOAD': Weir keeps its users in the cluster, not in a file"),
         ("MEMORY PURGE", "'PURGE': unused memory is freed automatically; see INFO memory"),
     ] {
         let container = command.split(' ').next().unwrap();

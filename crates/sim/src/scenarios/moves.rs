@@ -55,6 +55,8 @@ fn a_grown_cluster_has_balanced_replicas_and_leaders_and_five_meta_voters() {
             let leads = |it: &NodeStatus| {
                 it.shards.iter().filter(|shard| shard.leader == Some(it.node)).count()
             };
+            // The clocks of new machines are behind, and a node with a wrong clock does not lead.
+            cluster.set_clocks();
             cluster
                 .until("balanced", Duration::from_secs(200), |it| {
                     it.statuses().iter().all(|it| (1..=3).contains(&leads(it)))
@@ -66,11 +68,11 @@ fn a_grown_cluster_has_balanced_replicas_and_leaders_and_five_meta_voters() {
 
 #[test]
 fn a_shard_returns_to_a_node_that_had_deleted_it() {
-    scenario_with(
-        |options| (options.nodes, options.shards) = (4, 4),
-        async |cluster| {
-            let one = NodeId(2);
-            for restarts in [false, true] {
+    for restarts in [false, true] {
+        scenario_with(
+            |options| (options.nodes, options.shards) = (4, 4),
+            async |cluster| {
+                let one = NodeId(2);
                 let away_and_back = async |cluster: &mut Cluster| {
                     cluster.change(MemberChange::Drain(one)).await;
                     cluster.finish_moves().await;
@@ -91,9 +93,9 @@ fn a_shard_returns_to_a_node_that_had_deleted_it() {
                 cluster.load_during(&[NodeId(1)], away_and_back).await.without_errors(cluster);
                 assert_eq!(cluster.statuses()[1].shards.len(), 4);
                 cluster.agree().await;
-            }
-        },
-    );
+            },
+        );
+    }
 }
 
 #[test]

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use super::delivery::{Action, Fetch, Token};
 use super::policy::{Policy, RedriveRange, Retention};
 use super::query::Query;
+use super::restore::Piece;
 use super::settings::ShardSettings;
 use super::string::StringCommand;
 
@@ -70,6 +71,9 @@ pub enum Command {
     Redrive { key: Bytes, ids: Vec<EntryId>, add_missing: bool },
     /// As [`Command::Redrive`], for a range of ids.
     RedriveRange(RedriveRange),
+    /// Adds a piece to a key that appears, whole, with its last piece. The reply is 1, or 0 if the key
+    /// exists. `attempt` is the same for all pieces, and tells them from those of another restore.
+    Restore { attempt: u64, piece: Piece },
     /// Creates a group with a policy, and its stream if that is missing. Returns 1, or 0 if the group
     /// exists with this policy. Refused if it exists with another one.
     GroupEnsure { key: Bytes, group: Bytes, start: GroupStart, policy: Box<Policy> },
@@ -142,6 +146,7 @@ impl Command {
             | Self::GroupEnsure { key, .. }
             | Self::Fetch(Fetch { key, .. })
             | Self::Settle { key, .. }
+            | Self::Restore { piece: Piece { key, .. }, .. }
             | Self::GroupDue { key, .. }
             | Self::Retain { key, .. } => (Some(key), &[], &[]),
             Self::Nack(nack) | Self::NackFor { nack, .. } => (Some(&nack.key), &[], &[]),
@@ -176,6 +181,7 @@ impl Command {
                 | Self::Rename { .. }
                 | Self::Copy { .. }
                 | Self::Watch { .. }
+                | Self::Restore { .. }
                 | Self::Transaction(_)
         )
     }
@@ -188,6 +194,7 @@ impl Command {
                 let dead_letter = policy.as_ref().and_then(|policy| policy.dead_letter.as_ref());
                 [dead_letter.map(|dead_letter| &dead_letter.key), None]
             }
+            Self::Restore { piece, .. } => [Some(&piece.key), None],
             Self::Fetch(fetch) => [Some(&fetch.consumer), None],
             Self::GroupCreate { key, group, .. } | Self::GroupEnsure { key, group, .. } => {
                 [Some(key), Some(group)]

@@ -112,3 +112,11 @@ pub const REDRIVE_ENTRIES_MAX: u64 = 250;
 
 /// A page of streams or groups ends once its names have this many bytes, so that it fits a message.
 pub const PAGE_NAMES_BYTES: usize = 256 << 10;
+
+/// The size above which a key is cut into pieces for a backup. A piece must fit into a log entry
+/// without delaying other commands; only a single part can exceed this.
+pub const PIECE_BYTES: usize = 256 << 10;
+
+/// How long the pieces of an interrupted restore are kept. A stream with dead letters waits for the
+/// rest of its shard, so this exceeds the time that the largest shard takes.
+pub const RESTORE_KEPT_MS: u64 = 24 * 3_600_000;

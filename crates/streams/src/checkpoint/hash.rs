@@ -42,6 +42,11 @@ impl State {
                 hasher.drain();
             }
         }
+        for restoring in self.restoring.values() {
+            hasher.buffer.put_number(restoring.blocks.number.0);
+            restoring.pieces.iter().for_each(|piece| hasher.buffer.put_u64_le(xxh3_64(piece)));
+            hasher.drain();
+        }
         hasher.finish()
     }
 }

@@ -55,12 +55,30 @@ impl Loader {
         Ok(Self { state, open: None, open_group: None })
     }
 
+    /// Starts without a header, for the parts of single streams.
+    pub(super) fn of_streams() -> Self {
+        Self {
+            state: State { stream_next: u64::MAX, ..State::default() },
+            open: None,
+            open_group: None,
+        }
+    }
+
     /// Adds a part, whose key must be above the previous one. Ignores sealed blocks. Fails if the
     /// part is damaged or out of order.
     pub fn part(&mut self, key: &Bytes, value: &Bytes) -> Result<(), Fault> {
         let part = PartKey::decode(key).ok_or_else(|| damaged("unknown key"))?;
         match part {
             PartKey::Block(_) => {}
+            PartKey::Piece(number, _) => {
+                let (touched_ms, attempt, piece) = values::read_restored(value)?;
+                let restoring =
+                    self.state.restoring.entry(Bytes::copy_from_slice(&piece.key)).or_default();
+                restoring.pieces.push(value.clone());
+                (restoring.attempt, restoring.touched_ms, restoring.stored) =
+                    (attempt, touched_ms, restoring.pieces.len());
+                (restoring.blocks.number, restoring.blocks.changed.stored) = (number, true);
+            }
             PartKey::Session(node) => {
                 let session = values::read_session(value)?;
                 self.state.sessions.by_node.insert(node, session);

@@ -41,6 +41,7 @@ use bytes::Bytes;
 use crate::api::error::Fault;
 use crate::api::id::{BlockNumber, StreamNumber};
 use crate::api::limits::BLOCK_ENTRIES_MAX;
+use crate::api::restore::Piece;
 use crate::api::settings::ShardSettings;
 use crate::data::block::{Block, OpenBlock};
 use crate::data::group::{Consumer, ConsumerNumber, Group, GroupNumber, Owner, Pending};
@@ -48,6 +49,7 @@ use crate::data::idempotence::{Addition, Idempotence};
 use crate::data::stream::{BlockMeta, Changed, Deletions, Stream, Tail};
 use crate::encoding::primitives::{Put, Reader};
 use crate::encoding::reply::{put_reply, read_reply};
+use crate::encoding::restore::{put_piece, read_piece};
 use crate::encoding::{put_policy, put_retention, read_policy, read_retention, read_settings};
 use crate::shard::session::Session;
 
@@ -470,5 +472,20 @@ pub(crate) fn read_session(value: &Bytes) -> Result<Session, Fault> {
             return Err(from.damaged("last sequence number"));
         }
         Ok(session)
+    })
+}
+
+/// A piece of a key that is being restored: the version, when it arrived, then as in the log.
+pub(super) fn put_restored(now_ms: u64, attempt: u64, piece: &Piece) -> Bytes {
+    let mut to = vec![VERSION];
+    to.put_number(now_ms);
+    put_piece(&mut to, attempt, piece);
+    Bytes::from(to)
+}
+
+pub(super) fn read_restored(value: &Bytes) -> Result<(u64, u64, Piece), Fault> {
+    Reader::decode(value, "restored piece", VERSION, |from| {
+        let now_ms = from.number()?;
+        read_piece(from).map(|(attempt, piece)| (now_ms, attempt, piece))
     })
 }

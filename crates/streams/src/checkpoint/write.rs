@@ -1,6 +1,7 @@
 //! Saving the state. Checkpoints are incremental: each contains what changed since the one before,
 //! and its cost is proportional to that.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use base::planted::{Bug, is_planted};
@@ -57,6 +58,14 @@ impl State {
                 parts.put.push((PartKey::Session(node).encode(), values::put_session(session)));
             }
         }
+        for restoring in self.restoring.values_mut() {
+            restoring.blocks.checkpoint(&mut parts, &mut self.awaiting_release);
+            let new = (0..).zip(&restoring.pieces).skip(restoring.stored);
+            parts.put.extend(new.map(|(at, piece)| {
+                (PartKey::Piece(restoring.blocks.number, at).encode(), piece.clone())
+            }));
+            restoring.stored = restoring.pieces.len();
+        }
         self.dirty = Dirty::default();
         parts
     }
@@ -65,8 +74,13 @@ impl State {
     /// memory only for that, for a cache; from now on the state fetches them.
     pub fn release(&mut self) -> Vec<(BlockKey, Arc<Block>)> {
         let mut released = Vec::new();
+        let mut restoring: BTreeMap<_, _> =
+            self.restoring.values_mut().map(|it| (it.blocks.number, &mut it.blocks)).collect();
         for key in std::mem::take(&mut self.awaiting_release) {
-            let stream = self.streams.get_mut(&key.stream);
+            let stream = self
+                .streams
+                .get_mut(&key.stream)
+                .or_else(|| restoring.get_mut(&key.stream).map(|it| &mut **it));
             if let Some(resident) = stream.and_then(|stream| stream.resident.remove(&key.block)) {
                 released.push((key, resident.block));
             }

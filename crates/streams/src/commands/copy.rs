@@ -10,12 +10,11 @@ use bytes::Bytes;
 
 use crate::api::error::{Fault, Refusal};
 use crate::api::event::Event;
-use crate::api::id::{BlockNumber, StreamNumber};
+use crate::api::id::BlockNumber;
 use crate::api::limits::COPY_BYTES_MAX;
 use crate::api::policy::Retention;
 use crate::api::reply::Reply;
 use crate::data::block::{Block, Blocks};
-use crate::data::group::Group;
 use crate::data::stream::{Changed, Resident, Stream};
 
 use super::context::{ApplyContext, Outcome};
@@ -72,41 +71,41 @@ fn other_bytes(stream: &Stream) -> u64 {
 }
 
 impl Stream {
-    /// A copy of the stream that no checkpoint contains yet, without number and key.
+    /// A copy of the stream that no checkpoint contains yet.
     fn copy(&self, blocks: &dyn Blocks) -> Result<Self, Fault> {
         let numbers = self.index.iter().map(|(_, meta)| meta.number);
         let block = |number| Ok((number, self.block(blocks, number)?));
         let blocks_by_number: Vec<(BlockNumber, Arc<Block>)> =
             numbers.map(block).collect::<Result<_, Fault>>()?;
-        let changed = Changed {
-            meta: true,
-            tail: true,
-            expiry: true,
-            groups: self.groups.keys().cloned().collect(),
-            sealed: blocks_by_number.iter().map(|(number, _)| *number).collect(),
-            ..Changed::default()
-        };
+        let mut copy = self.clone().unsaved();
+        copy.archive();
+        copy.changed.sealed = blocks_by_number.iter().map(|(number, _)| *number).collect();
         let resident = |(number, block)| (number, Resident { block, stored: false });
-        let group = |(name, group): (&Bytes, &Group)| (name.clone(), group.copy());
-        Ok(Self {
-            number: StreamNumber::default(),
-            key: Bytes::new(),
+        copy.resident = blocks_by_number.into_iter().map(resident).collect();
+        Ok(copy)
+    }
+
+    /// The stream as if no checkpoint had any of it. The caller adds the sealed blocks.
+    pub(super) fn unsaved(mut self) -> Self {
+        for group in self.groups.values_mut() {
+            (group.pending, group.consumers) = (group.pending.copy(), group.consumers.copy());
+            (group.changed, group.listed, group.stored) = (true, true, false);
+        }
+        let groups = self.groups.keys().cloned().collect();
+        let changed =
+            Changed { meta: true, tail: true, expiry: true, groups, ..Changed::default() };
+        Self {
             index: self.index.copy(),
-            resident: blocks_by_number.into_iter().map(resident).collect(),
-            groups: self.groups.iter().map(group).collect(),
             watched: None,
-            retention: Retention::default(),
             idempotence: self.idempotence.copy(),
             changed,
-            ..self.clone()
-        })
+            ..self
+        }
     }
-}
 
-impl Group {
-    fn copy(&self) -> Self {
-        let (pending, consumers) = (self.pending.copy(), self.consumers.copy());
-        let fresh = Self { changed: true, listed: true, stored: false, ..self.clone() };
-        Self { pending, consumers, policy: None, ..fresh }
+    /// Removes the policies and the retention.
+    pub(super) fn archive(&mut self) {
+        self.retention = Retention::default();
+        self.groups.values_mut().for_each(|group| group.policy = None);
     }
 }

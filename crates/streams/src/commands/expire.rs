@@ -51,6 +51,7 @@ impl ApplyContext<'_> {
     }
 
     pub(super) fn expire_due(&mut self) -> Outcome {
+        self.state.discard_restoring(|it| it.is_abandoned(self.now_ms));
         let due = self.state.due(self.now_ms).take(EXPIRE_KEYS_MAX);
         let due: Vec<Bytes> = due.map(|stream| stream.key.clone()).collect();
         for key in &due {

@@ -90,7 +90,7 @@ impl ApplyContext<'_> {
 
 impl Policy {
     /// Checks the dead-letter stream for a group of the stream `key`.
-    fn check(&self, key: &Bytes) -> Result<(), Refusal> {
+    pub(super) fn check(&self, key: &Bytes) -> Result<(), Refusal> {
         match self.dead_letter.as_ref().map(|dead| &dead.key) {
             Some(dead) if dead.len() > NAME_BYTES_MAX => Err(Refusal::NameTooLong),
             Some(dead) if dead == key => Err(Refusal::DeadLetterIsSource),

@@ -64,6 +64,7 @@ impl ApplyContext<'_> {
             Command::Remove { keys } => self.remove(keys),
             Command::Rename { key, to, only_new } => self.rename(key, to, *only_new),
             Command::Copy { key, to, replace } => self.copy(key, to, *replace),
+            Command::Restore { attempt, piece } => self.restore(*attempt, piece),
             Command::Flush => self.flush(),
             Command::Expire { key, time, condition } => self.expire(key, *time, *condition),
             Command::Persist { key } => self.persist(key),

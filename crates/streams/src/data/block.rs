@@ -61,6 +61,11 @@ pub struct Block {
 }
 
 impl Block {
+    /// The ids of the first and the last entry.
+    pub(crate) fn ids(&self) -> (EntryId, EntryId) {
+        (self.base, self.last)
+    }
+
     /// Decodes the result of [`Block::bytes`]; any other bytes are a [`Fault`]. Checks everything
     /// and copies nothing.
     pub fn decode(bytes: &Bytes) -> Result<Self, Fault> {

@@ -13,6 +13,7 @@
 //! "s" stream 6 chunk u64                  a chunk of its producers' ids
 //! "s" stream 60                           its expiry
 //! "s" stream 61                           its number for WATCH
+//! "r" stream u64 piece u64                a piece of a stream that is being restored
 //! "x" node u64                            the session of a gateway
 //! ```
 //! Numbers are big-endian, so that the keys have the order of the numbers.
@@ -26,6 +27,7 @@ use super::group::GroupNumber;
 
 const STREAM: u8 = b's';
 const SESSION: u8 = b'x';
+const RESTORING: u8 = b'r';
 
 const META: u8 = 1;
 const INDEX: u8 = 2;
@@ -54,6 +56,7 @@ pub(crate) enum PartKey {
     Watch(StreamNumber),
     ProducerChunk(StreamNumber, u64),
     Session(NodeId),
+    Piece(StreamNumber, u64),
 }
 
 impl PartKey {
@@ -63,6 +66,10 @@ impl PartKey {
             Self::Session(node) => {
                 key.push(SESSION);
                 key.extend_from_slice(&node.0.to_be_bytes());
+            }
+            Self::Piece(stream, piece) => {
+                key.extend_from_slice(&pieces_prefix(stream));
+                key.extend_from_slice(&piece.to_be_bytes());
             }
             Self::Stream(stream) => put(&mut key, stream, META, &[]),
             Self::IndexChunk(stream, chunk) => put(&mut key, stream, INDEX, &[chunk]),
@@ -97,6 +104,7 @@ impl PartKey {
         let stream = StreamNumber(owner);
         let kind = match first {
             SESSION => return Ok(Self::Session(NodeId(owner))),
+            RESTORING => return Ok(Self::Piece(stream, number(from)?)),
             STREAM => from.u8()?,
             _ => return Err(()),
         };
@@ -177,6 +185,11 @@ pub(crate) fn group_prefix(stream: StreamNumber, group: GroupNumber) -> Bytes {
     let mut prefix = Vec::with_capacity(18);
     put(&mut prefix, stream, GROUP, &[group.0]);
     Bytes::from(prefix)
+}
+
+/// The prefix of all pieces of a stream that is being restored.
+pub(crate) fn pieces_prefix(stream: StreamNumber) -> Bytes {
+    [&[RESTORING][..], &stream.0.to_be_bytes()].concat().into()
 }
 
 #[cfg(test)]

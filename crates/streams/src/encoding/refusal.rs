@@ -42,6 +42,7 @@ pub(super) fn put_refusal(to: &mut Vec<u8>, refusal: &Refusal) {
         Refusal::DeadLetterElsewhere => (102, None),
         Refusal::NoPolicy => (103, None),
         Refusal::IdsAreNoTimes => (104, None),
+        Refusal::NotRestorable => (126, None),
         Refusal::WrongType => (80, None),
         Refusal::String(refusal) => {
             to.put_u8(81);
@@ -76,6 +77,7 @@ pub(super) fn read_refusal(from: &mut Reader) -> Result<Refusal, Fault> {
         61 => Refusal::TooBigToCopy,
         62 => Refusal::TransactionReadsTooMuch,
         63 => Refusal::NameTooLong,
+        126 => Refusal::NotRestorable,
         64 => Refusal::AnswerTooLarge,
         80 => Refusal::WrongType,
         81 => Refusal::String(from.choice(&OF_STRINGS)?),

@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use base::planted::{Bug, is_planted};
 use bytes::Bytes;
 
+use super::restoring::Restoring;
 use crate::api::command::Stamp;
 use crate::api::id::{BlockKey, StreamNumber};
 use crate::api::settings::ShardSettings;
 use crate::data::part_key;
-use crate::data::stream::{Changed, Stream};
+use crate::data::stream::Stream;
 
 use super::scan_index::ScanIndex;
 use super::session::Sessions;
@@ -38,6 +39,7 @@ pub struct State {
     pub(crate) strings_bytes: usize,
     pub(crate) settings: ShardSettings,
     pub(crate) sessions: Sessions,
+    pub(crate) restoring: BTreeMap<Bytes, Restoring>,
     /// The streams that changed since the last checkpoint. May name one that no longer exists.
     pub(crate) changed: Vec<StreamNumber>,
     /// The prefixes of keys whose parts in earlier checkpoints are obsolete.
@@ -74,15 +76,17 @@ impl State {
         self.settings
     }
 
-    /// Whether any key has an expiry.
+    /// Whether any key has an expiry, or is being restored and may be abandoned.
     pub fn has_expiring(&self) -> bool {
-        !self.expiring.is_empty()
+        !self.expiring.is_empty() || !self.restoring.is_empty()
     }
 
     /// Whether any key has expired at the greater of the shard clock and `stamp`, so that
     /// [`Command::ExpireDue`](crate::command::Command::ExpireDue) would remove it.
     pub fn is_due(&self, stamp: Stamp) -> bool {
-        self.due(self.clock.max(stamp).now_ms).next().is_some()
+        let now_ms = self.clock.max(stamp).now_ms;
+        self.due(now_ms).next().is_some()
+            || self.restoring.values().any(|it| it.is_abandoned(now_ms))
     }
 
     /// The number of keys.
@@ -150,7 +154,9 @@ impl State {
         self.streams.clear();
         self.strings_bytes = 0;
         self.changed.clear();
-        self.dropped_prefixes = vec![part_key::streams_prefix()];
+        self.discard_restoring(|_| true);
+        self.dropped_prefixes.retain(|it| !it.starts_with(&part_key::streams_prefix()));
+        self.dropped_prefixes.push(part_key::streams_prefix());
         self.dirty.parts += 1;
         self.dirty.bytes += 16;
         names.into_keys().collect()
@@ -173,18 +179,45 @@ impl State {
 
     /// Adds a stream under a key that doesn't exist.
     pub(crate) fn put_stream(&mut self, key: &[u8], stream: Stream) {
-        let number = self.add_stream(key).number;
-        let Some(place) = self.streams.get_mut(&number) else { return };
-        let key = std::mem::take(&mut place.key);
+        let number = self.take_number();
+        self.insert_stream(key, Stream { number, ..stream });
+    }
+
+    /// Adds a stream that has its number under a key that doesn't exist.
+    pub(crate) fn insert_stream(&mut self, key: &[u8], mut stream: Stream) -> &mut Stream {
+        let number = stream.number;
+        // A copy: the argument is a slice of a whole batch.
+        stream.key = Bytes::copy_from_slice(key);
+        (stream.changed.listed, stream.changed.meta) = (true, true);
+        self.insert_name(stream.key.clone(), number);
         if stream.needs_upkeep() {
             self.upkeep.insert(number);
         }
-        let changed = Changed { listed: true, ..stream.changed };
-        if let Some(expires_ms) = stream.expires_ms {
-            self.expiring.insert((expires_ms, number));
+        self.expiring.extend(stream.expires_ms.map(|expires_ms| (expires_ms, number)));
+        self.strings_bytes += stream.string_charge();
+        self.changed.push(number);
+        self.dirty.parts += 2;
+        self.streams.entry(number).or_insert(Box::new(stream))
+    }
+
+    pub(crate) fn take_number(&mut self) -> StreamNumber {
+        self.stream_next += 1;
+        StreamNumber(self.stream_next - 1)
+    }
+
+    /// Gives up the restores that meet a condition.
+    pub(crate) fn discard_restoring(&mut self, meets: impl Fn(&Restoring) -> bool) {
+        let all: Vec<_> = self.restoring.extract_if(.., |_, it| meets(it)).collect();
+        all.iter().for_each(|(_, restoring)| self.discard(restoring));
+    }
+
+    /// Removes what checkpoints have of a restore that is given up.
+    pub(crate) fn discard(&mut self, restoring: &Restoring) {
+        if restoring.stored > 0 {
+            let number = restoring.blocks.number;
+            self.dropped_prefixes
+                .extend([part_key::pieces_prefix(number), part_key::stream_prefix(number)]);
         }
-        **place = Stream { number, key, changed, ..stream };
-        self.strings_bytes += place.string_charge();
     }
 
     /// Replaces the value of a string by what `change` makes of it. A missing key begins empty.
@@ -249,16 +282,7 @@ impl State {
 
     /// Adds an empty stream under a key that doesn't exist.
     pub(crate) fn add_stream(&mut self, key: &[u8]) -> &mut Stream {
-        let number = StreamNumber(self.stream_next);
-        self.stream_next += 1;
-        // A copy: the argument is a slice of a whole batch.
-        let key = Bytes::copy_from_slice(key);
-        self.insert_name(key.clone(), number);
-        let mut stream = Stream { number, key, ..Stream::default() };
-        stream.changed.listed = true;
-        stream.changed.meta = true;
-        self.changed.push(number);
-        self.dirty.parts += 2;
-        self.streams.entry(number).or_insert(Box::new(stream))
+        let number = self.take_number();
+        self.insert_stream(key, Stream { number, ..Stream::default() })
     }
 }

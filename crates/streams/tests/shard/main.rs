@@ -9,6 +9,7 @@ mod plain;
 mod policies;
 mod random;
 mod replicas;
+mod restore;
 mod samples;
 mod scan;
 mod script;

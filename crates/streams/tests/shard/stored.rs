@@ -9,7 +9,8 @@ use streams::command::{Command, Stamp};
 use streams::id::BlockKey;
 use streams::query::Query;
 use streams::reply::{Entry, EntryRef, Reply};
-use streams::{Block, Blocks, CheckpointParts, State};
+use streams::restore::Piece;
+use streams::{Block, Blocks, CheckpointParts, Exporter, State};
 
 /// A state and the store of its checkpoints.
 #[derive(Default)]
@@ -19,6 +20,23 @@ pub(crate) struct Stored {
 }
 
 impl Stored {
+    /// The pieces of a backup of all keys.
+    pub(crate) fn export(&mut self) -> Vec<Piece> {
+        self.evict();
+        let (mut exporter, mut pieces) = (Exporter::default(), Vec::new());
+        for (key, value) in &self.parts {
+            if exporter.wants(key) {
+                pieces.extend(exporter.add(key, value.clone()).unwrap());
+            }
+        }
+        pieces.extend(exporter.finish());
+        pieces
+    }
+
+    pub(crate) fn parts_count(&self) -> usize {
+        self.parts.len()
+    }
+
     /// Makes a checkpoint, after which no sealed block is in memory.
     pub(crate) fn evict(&mut self) {
         let parts = self.state.checkpoint();

@@ -81,7 +81,7 @@ fn after_any_changes_each_shard_has_its_replicas_and_the_nodes_are_balanced() {
         for _ in 0..12 {
             for _ in 0..=entropy.below(3) {
                 let (node, new) =
-                    (NodeId(entropy.below(meta.node_next().0)), addresses(meta.node_next()));
+                    (NodeId(1 + entropy.below(meta.node_next().0)), addresses(meta.node_next()));
                 match entropy.below(7) {
                     0 => add(&mut meta, None),
                     1 => add(&mut meta, Some(node)),

@@ -42,7 +42,7 @@ pub(crate) struct Bench {
     #[arg(long, value_name = "REPLICAS")]
     pub(crate) wait: Option<u32>,
     #[command(flatten)]
-    pub(crate) login: super::login::Login,
+    pub(crate) login: super::connection::Login,
     /// Print a line of JSON.
     #[arg(long)]
     pub(crate) json: bool,

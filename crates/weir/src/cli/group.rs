@@ -6,7 +6,7 @@ use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, Subcommand};
 use weir_client::EntryId;
 
-use super::Common;
+use super::connection::Common;
 use super::values::duration;
 
 #[derive(Debug, Subcommand)]

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use super::Cluster;
+use super::connection::Cluster;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {

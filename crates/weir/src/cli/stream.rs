@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::{ArgGroup, Args, Subcommand};
 use weir_client::EntryId;
 
-use super::Common;
+use super::connection::Common;
 use super::values::{duration, position, size};
 
 #[derive(Debug, Subcommand)]

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, Subcommand};
 
-use super::{Cluster, Common};
+use super::connection::{Cluster, Common};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde_json::json;
-use server::config::Config;
+use server::config::{Config, SHARDS_DEFAULT};
 
 use crate::cli::Dev;
 use crate::failed::Failed;
@@ -63,6 +63,7 @@ fn plan(args: &Dev, found: &[(PathBuf, Config)]) -> Result<Plan, Failed> {
         let plan = Plan {
             nodes: args.nodes.unwrap_or(NODES_DEFAULT),
             base_port: args.base_port.unwrap_or(BASE_PORT_DEFAULT),
+            shards: SHARDS_DEFAULT,
             extra: String::new(),
         };
         return plan.check().map(|()| plan);
@@ -77,7 +78,7 @@ fn plan(args: &Dev, found: &[(PathBuf, Config)]) -> Result<Plan, Failed> {
     match (args.nodes, args.base_port) {
         (Some(nodes), _) if nodes != count => conflict(&format!("of {count} nodes")),
         (_, Some(port)) if port != base_port => conflict(&format!("on base port {base_port}")),
-        _ => Ok(Plan { nodes: count, base_port, extra: String::new() }),
+        _ => Ok(Plan { nodes: count, base_port, shards: SHARDS_DEFAULT, extra: String::new() }),
     }
 }
 

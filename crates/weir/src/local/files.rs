@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use server::config::{Config, SHARDS_DEFAULT};
+use server::config::Config;
 
 use crate::failed::Failed;
 
@@ -22,6 +22,7 @@ const PORT_KEYS: [&str; 5] = ["resp", "resp_cluster", "grpc", "peer", "http"];
 pub(crate) struct Plan {
     pub(crate) nodes: u16,
     pub(crate) base_port: u16,
+    pub(crate) shards: u64,
     /// Additional lines for every node's file.
     pub(crate) extra: String,
 }
@@ -112,9 +113,10 @@ fn ids(dir: &Path) -> Result<BTreeSet<u16>, Failed> {
 }
 
 fn cluster_text(plan: &Plan) -> String {
+    let shards = plan.shards;
     let mut text = format!(
         "# The same for every node. Written by `weir dev`. Change it only before the first start.\n\
-         [cluster]\nname = \"local\"\nshards = {SHARDS_DEFAULT}   # cannot change later\n",
+         [cluster]\nname = \"local\"\nshards = {shards}   # cannot change later\n",
     );
     for id in 1..=plan.nodes {
         let port = plan.first_port(id);
@@ -161,7 +163,7 @@ mod tests {
     use super::*;
 
     fn plan(nodes: u16, base_port: u16) -> Plan {
-        Plan { nodes, base_port, extra: String::new() }
+        Plan { nodes, base_port, extra: String::new(), shards: 1 }
     }
 
     #[test]

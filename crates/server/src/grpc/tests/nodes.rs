@@ -63,7 +63,7 @@ async fn the_error_for_an_unknown_method_names_an_alternative() {
         ("/weir.v1.Streams/Trim", "TrimStream"),
         ("/weir.v1.Streams/Ack", "weir.v1.Groups"),
         ("/weir.v1.Streams/Other", "AppendMany"),
-        ("/weir.v1.Cluster/AddNode", "ReplaceNode"),
+        ("/weir.v1.Cluster/Other", "ReplaceNode"),
         ("/weir.v2.Streams/Append", "weir.v1.Streams"),
     ] {
         raw.ready().await.unwrap();

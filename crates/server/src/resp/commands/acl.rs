@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use acl::{CATEGORIES, Command, RuleError, Selector};
 use bytes::Bytes;
-use raft::{Pending, ProposeError};
+use futures::future::BoxFuture;
+use raft::{Outcome, ProposeError};
 use resp::Writer;
 use streams::reply::{Entry, Reply};
 use topology::UserChanges;
@@ -272,28 +273,29 @@ fn optional(args: Args<'_>) -> Result<Option<&Bytes>, SyntaxError> {
     }
 }
 
-pub(crate) fn delete_users(port: &PortState, args: Args<'_>) -> Result<Pending, SyntaxError> {
+pub(crate) fn delete_users(port: &PortState, args: Args<'_>) -> Result<Change, SyntaxError> {
     let names = args[2..].to_vec();
     change(port, move |access| access.deletion(&names), |count| Reply::Count(count as u64))
 }
 
-/// Checks a change and starts it. `reply` gets the number of changed users.
+/// A valid change of users, which begins when it is first polled.
+pub(crate) type Change = BoxFuture<'static, Outcome>;
+
+/// Checks a change. `reply` gets the number of changed users.
 pub(crate) fn change(
     port: &PortState,
     calculate: impl Fn(&Access) -> Result<UserChanges, RuleError> + Send + Sync + 'static,
     reply: fn(usize) -> Reply<Entry>,
-) -> Result<Pending, SyntaxError> {
+) -> Result<Change, SyntaxError> {
     let access = Arc::clone(&port.options.access);
     calculate(&access)?;
-    let (answer, pending) = Pending::new();
-    tokio::spawn(async move {
-        drop(answer.send(match access.change(calculate).await {
+    Ok(Box::pin(async move {
+        match access.change(calculate).await {
             Ok(count) => Ok(reply(count)),
             Err(ChangeError::Propose(error)) => Err(error),
             Err(ChangeError::Rule(_)) => {
                 Err(ProposeError::Overloaded("another client has just changed this user"))
             }
-        }));
-    });
-    Ok(pending)
+        }
+    }))
 }

@@ -113,7 +113,8 @@ impl Service {
         }
         let local_address = stream.local_addr().unwrap_or(port.address);
         let tls = port.options.tls.clone();
-        let opening = async move { tls.accept(stream, tls::Protocol::Resp).await };
+        // Boxed, so that it is no part of the connection's task afterwards.
+        let opening = Box::pin(async move { tls.accept(stream, tls::Protocol::Resp).await });
         connections.spawn(Handle { port }.serve_when_open(opening, address, local_address, stop));
     }
 

@@ -287,8 +287,8 @@ impl<S: Socket> Connection<S> {
                     ShardRequest::write(answer, ReplyForm::NullString, false)
                 }
             },
-            Handler::Users(start) => ShardRequest::write(
-                PendingAnswer::Settings(start(&self.port, args)?),
+            Handler::Users(parse) => ShardRequest::write(
+                PendingAnswer::change_users(parse(&self.port, args)?),
                 ReplyForm::NullString,
                 false,
             ),

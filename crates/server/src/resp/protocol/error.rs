@@ -405,6 +405,7 @@ pub(crate) fn refusal_text(refusal: &Refusal) -> Cow<'static, str> {
         Refusal::SetIdAddedBelowLength => {
             "ERR The entries_added specified in XSETID is smaller than the target stream length"
         }
+        Refusal::NotRestorable => "ERR the pieces of the backup do not fit together",
         Refusal::TooBigToCopy => "ERR the stream is too large for COPY: at most 64 MiB",
         Refusal::TransactionReadsTooMuch => {
             "ERR the transaction reads more than 64 MiB; send some of its reads separately"

@@ -241,9 +241,7 @@ impl<'a> Checker<'a> {
             Handler::ReadSlot(parse) => {
                 (PendingAnswer::read_slot(&self.shards, parse(args)?), ReplyForm::NullArray)
             }
-            Handler::Users(start) => {
-                (PendingAnswer::Settings(start(&self.port, args)?), ReplyForm::NullArray)
-            }
+            Handler::Users(parse) => return parse(&self.port, args).map(drop),
             Transaction(_) | Container(_) => return Ok(()),
         };
         let reply = answered(call).expect("a state that answers");

@@ -2,12 +2,11 @@
 
 use acl::{Denial, Object, Permission, Request, User};
 use bytes::Bytes;
-use raft::Pending;
 use streams::command::Command;
 use streams::reply::Reply;
 
 use super::{find, unsupported};
-use crate::resp::commands::acl::change;
+use crate::resp::commands::acl::{Change, change};
 use crate::resp::commands::xgroup_policy;
 use crate::resp::protocol::arguments::{Args, is_word};
 use crate::resp::protocol::error::{Echo, SyntaxError};
@@ -47,7 +46,7 @@ fn dead_letter_key(spec: &Spec, args: Args<'_>) -> Option<Bytes> {
     }
 }
 
-pub(super) fn set_user(port: &PortState, args: Args<'_>) -> Result<Pending, SyntaxError> {
+pub(super) fn set_user(port: &PortState, args: Args<'_>) -> Result<Change, SyntaxError> {
     // Rules that were written for Redis may name commands that Weir does not have.
     let is_of_redis = |name: &str| match name.split_once('|') {
         Some((container, name)) => {

@@ -1,4 +1,4 @@
-//! The arguments with which a command authenticates and encrypts.
+//! The arguments with which a command reaches a cluster, authenticates and encrypts.
 
 use std::path::PathBuf;
 
@@ -27,4 +27,34 @@ pub(crate) struct Tls {
     /// The key of --tls-cert.
     #[arg(long = "tls-key", value_name = "FILE", env = "WEIR_TLS_KEY", requires = "certificate")]
     pub(crate) private_key: Option<PathBuf>,
+}
+
+/// The arguments of every command that connects to a cluster.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct Cluster {
+    /// A node's gRPC address. Name several nodes, separated by commas, to continue when one fails.
+    #[arg(
+        long = "node",
+        value_name = "HOST:PORT",
+        env = "WEIR_NODE",
+        value_delimiter = ',',
+        default_value = "127.0.0.1:6381"
+    )]
+    pub(crate) nodes: Vec<String>,
+    #[command(flatten)]
+    pub(crate) login: Login,
+    /// The timeout in seconds, retries included.
+    #[arg(long, value_name = "SECONDS", default_value_t = 15)]
+    pub(crate) timeout: u64,
+}
+
+/// The arguments of commands that connect to a cluster and print a table or lines of JSON.
+#[derive(Args, Debug)]
+#[command(next_display_order = 100)]
+pub(crate) struct Common {
+    #[command(flatten)]
+    pub(crate) cluster: Cluster,
+    /// Print a line of JSON for each result.
+    #[arg(long)]
+    pub(crate) json: bool,
 }

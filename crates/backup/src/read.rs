@@ -1,0 +1,120 @@
+//! Reads a backup. Each piece is returned only after its checksum was verified.
+
+use std::io::{self, ErrorKind, Read};
+
+use base::sum::crc32c_append;
+use streams::restore::Piece;
+
+use crate::record::{MAGIC, Manifest, Record, VERSION};
+
+/// Above the largest part of a checkpoint. A damaged length must not exhaust the memory.
+const RECORD_BYTES_MAX: u32 = 256 << 20;
+
+/// Why a backup cannot be read. The text names the section.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error("not a backup of Weir; if it is compressed or encrypted, unpack it first")]
+    Foreign,
+    #[error("the backup has version {0}: use the newer program that wrote it")]
+    Newer(u8),
+    #[error("the backup is incomplete: it ends in {0}")]
+    Incomplete(String),
+    #[error("the backup is damaged in {0}: {1}")]
+    Damaged(String, &'static str),
+    #[error(transparent)]
+    Io(io::Error),
+}
+
+/// Reads all sections from one input.
+pub struct Reader<R> {
+    input: R,
+    manifest: Manifest,
+    /// The shard whose section was begun last.
+    shard: Option<u32>,
+    /// The checksum so far; `None` between sections.
+    sum: Option<u32>,
+}
+
+impl<R: Read> Reader<R> {
+    /// Reads the manifest.
+    pub fn open(input: R) -> Result<Self, Error> {
+        let mut reader = Self { input, manifest: Manifest::default(), shard: None, sum: None };
+        match (reader.record()?, reader.record()?) {
+            (Record::Manifest(manifest), Record::End) => Ok(Self { manifest, ..reader }),
+            _ => Err(reader.damaged("the input begins with a shard")),
+        }
+    }
+
+    pub fn manifest(&self) -> &Manifest {
+        &self.manifest
+    }
+
+    /// The next piece and its shard; `None` once the backup has turned out to be complete.
+    pub fn next_piece(&mut self) -> Result<Option<(u32, Piece)>, Error> {
+        loop {
+            let Some(shard) = self.shard.filter(|_| self.sum.is_some()) else {
+                let shard = self.shard.map_or(0, |last| last + 1);
+                if shard == self.manifest.shards {
+                    return match self.input.read(&mut [0]).map_err(Error::Io)? {
+                        0 => Ok(None),
+                        _ => Err(self.damaged("more follows after its end")),
+                    };
+                }
+                self.shard = Some(shard);
+                if self.record()? != (Record::Shard { id: self.manifest.id, shard }) {
+                    return Err(self.damaged("the section belongs to another shard or backup"));
+                }
+                continue;
+            };
+            match self.record()? {
+                Record::Piece(piece) => return Ok(Some((shard, piece))),
+                Record::End => {}
+                _ => return Err(self.damaged("a record is out of place")),
+            }
+        }
+    }
+
+    fn record(&mut self) -> Result<Record, Error> {
+        if self.sum.is_none() {
+            match (self.array()?, self.array()?) {
+                (MAGIC, [VERSION]) => {}
+                _ if self.shard.is_some() => return Err(self.damaged("the section has no head")),
+                (MAGIC, [version]) => return Err(Error::Newer(version)),
+                _ => return Err(Error::Foreign),
+            }
+        }
+        let head @ [kind, length @ ..] = self.array::<5>()?;
+        let length @ ..=RECORD_BYTES_MAX = u32::from_le_bytes(length) else {
+            return Err(self.damaged("a record is too long"));
+        };
+        let mut content = Vec::new();
+        (&mut self.input).take(length.into()).read_to_end(&mut content).map_err(Error::Io)?;
+        let sum = crc32c_append(crc32c_append(self.sum.unwrap_or(0), &head), &content);
+        if self.array()? != sum.to_le_bytes() {
+            return Err(self.damaged("a checksum is wrong"));
+        }
+        let record = Record::decode(kind, &content.into())
+            .map_err(|()| self.damaged("a record does not decode"))?;
+        self.sum = (record != Record::End).then_some(sum);
+        Ok(record)
+    }
+
+    fn array<const N: usize>(&mut self) -> Result<[u8; N], Error> {
+        let mut bytes = [0; N];
+        match self.input.read_exact(&mut bytes) {
+            Ok(()) => Ok(bytes),
+            Err(error) if error.kind() == ErrorKind::UnexpectedEof => {
+                Err(Error::Incomplete(self.section()))
+            }
+            Err(error) => Err(Error::Io(error)),
+        }
+    }
+
+    fn section(&self) -> String {
+        self.shard.map_or_else(|| "the manifest".to_owned(), |shard| format!("shard {shard}"))
+    }
+
+    fn damaged(&self, why: &'static str) -> Error {
+        Error::Damaged(self.section(), why)
+    }
+}

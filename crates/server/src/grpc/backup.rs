@@ -1,0 +1,139 @@
+//! The methods that read a backup.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use acl::{Object, Permission};
+use base::ShardId;
+use bytes::Bytes;
+use raft::ShardBackup;
+use rpc::v1;
+use streams::restore::Piece;
+use tokio::sync::{Semaphore, mpsc};
+use tokio::time::{Instant, timeout};
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Code, Status};
+
+use super::backend::Backend;
+use super::error::Failure;
+use super::limits::{BACKUP_STALL, BACKUPS_MAX};
+use super::streams::Responses;
+use crate::access::audit;
+
+/// How often a backup whose client is slow checks whether it may go on.
+const CHECK_EVERY: Duration = Duration::from_millis(250);
+
+type Sender = mpsc::Sender<Result<v1::BackupResponse, Status>>;
+
+pub(super) struct Backups {
+    node: Option<Arc<raft::Node>>,
+    places: Arc<Semaphore>,
+}
+
+impl Backups {
+    pub(super) fn new(node: Option<Arc<raft::Node>>) -> Self {
+        Self { node, places: Arc::new(Semaphore::new(BACKUPS_MAX)) }
+    }
+
+    fn node(&self) -> Result<&Arc<raft::Node>, Failure> {
+        self.node.as_ref().ok_or_else(|| given_up("this node has no replicas"))
+    }
+
+    pub(super) async fn cluster(&self) -> Result<v1::ClusterData, Failure> {
+        let meta = self.node()?.current_meta().await.map_err(given_up)?;
+        let setting = |name: &str| {
+            Some(v1::Setting { name: name.to_owned(), value: *meta.settings().values.get(name)? })
+        };
+        let users = meta.users().by_name.iter().map(|(name, it)| v1::Part {
+            name: name.clone().into(),
+            value: it.rules.clone().into(),
+        });
+        Ok(v1::ClusterData {
+            settings: raft::settings::ALL.into_iter().filter_map(setting).collect(),
+            users: users.collect(),
+        })
+    }
+
+    /// Reads a shard on a task of its own, which can release the checkpoint while the client is stuck.
+    pub(super) fn shard(
+        &self,
+        backend: Backend,
+        request: v1::BackupRequest,
+    ) -> Result<Responses<v1::BackupResponse>, Failure> {
+        let v1::BackupRequest { shard, streams } = request;
+        check_permission(&backend, &streams)?;
+        let shard = u16::try_from(shard)
+            .map(ShardId)
+            .map_err(|_| Failure::invalid("NO_SHARD", "there is no such shard"))?;
+        let place = Arc::clone(&self.places)
+            .try_acquire_owned()
+            .map_err(|_| given_up(format!("this node serves {BACKUPS_MAX} backups already")))?;
+        let (node, (sender, receiver)) = (Arc::clone(self.node()?), mpsc::channel(2));
+        tokio::spawn(async move {
+            let work = async {
+                let backup = node
+                    .back_up(shard, streams.iter().cloned().collect())
+                    .await
+                    .map_err(given_up)?;
+                send(backup, &sender, || check_permission(&backend, &streams)).await
+            };
+            let work = async {
+                backend.stopping.run_until_cancelled(work).await.ok_or_else(Failure::stopping)?
+            };
+            let action = format!("backup shard {shard} {}", audit::words(&streams, |_, _| false));
+            let ended = backend.permit.audited(action.trim_end(), work).await;
+            drop(place);
+            drop(
+                sender
+                    .send(ended.map(|()| v1::BackupResponse { pieces: Vec::new(), complete: true }))
+                    .await,
+            );
+        });
+        Ok(Box::pin(ReceiverStream::new(receiver)))
+    }
+}
+
+fn check_permission(backend: &Backend, streams: &[Bytes]) -> Result<(), Failure> {
+    match streams {
+        [] => backend.permit.check(None, [Object::AllKeys(Permission::READ)]),
+        _ => backend.permit.check_keys(streams.iter()),
+    }
+}
+
+async fn send(
+    mut backup: ShardBackup,
+    sender: &Sender,
+    is_permitted: impl Fn() -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let mut sent_at = Instant::now();
+    while sent_at.elapsed() < BACKUP_STALL {
+        is_permitted()?;
+        backup.check().map_err(given_up)?;
+        let Ok(room) = timeout(CHECK_EVERY, sender.reserve()).await else { continue };
+        let room = room.map_err(|_| given_up("the client has disconnected"))?;
+        let read;
+        (read, backup) = tokio::task::spawn_blocking(move || (backup.read(), backup))
+            .await
+            .map_err(|error| given_up(error.to_string()))?;
+        let Some(pieces) = read.map_err(given_up)? else { return Ok(()) };
+        room.send(Ok(v1::BackupResponse {
+            pieces: pieces.into_iter().map(message).collect(),
+            complete: false,
+        }));
+        sent_at = Instant::now();
+    }
+    Err(given_up("the client has stopped reading"))
+}
+
+fn message(Piece { key, number, is_last, parts }: Piece) -> v1::Piece {
+    v1::Piece {
+        key,
+        number,
+        last: is_last,
+        parts: parts.into_iter().map(|(name, value)| v1::Part { name, value }).collect(),
+    }
+}
+
+fn given_up(why: impl Into<String>) -> Failure {
+    Failure::new(Code::Unavailable, "BACKUP_GIVEN_UP", why).with("outcome", "NONE")
+}

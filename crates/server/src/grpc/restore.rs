@@ -1,0 +1,93 @@
+//! The method that restores keys, settings and users. Keys go through the shards' logs like any
+//! write, so the cluster may have other nodes and shards than the one of the backup.
+
+use std::collections::BTreeMap;
+
+use futures::future::try_join_all;
+use rpc::v1;
+use streams::command::Command;
+use streams::query::Query;
+use streams::reply::Reply;
+use streams::restore::Piece;
+use tonic::{Code, Status};
+
+use super::backend::Backend;
+use super::error::Failure;
+use super::limits::RESTORE_PIECES_MAX;
+use super::users;
+use crate::access::{Access, ChangeError, audit};
+
+/// What a request does, for the audit log; `None` if it only continues a key.
+pub(super) fn action(request: &v1::RestoreRequest) -> Option<String> {
+    let mut finished: Vec<&[u8]> =
+        request.pieces.iter().filter(|it| it.last).map(|it| &it.key[..]).collect();
+    finished.extend(request.cluster.as_ref().map(|_| &b"(users and settings)"[..]));
+    (!finished.is_empty()).then(|| format!("restore {}", audit::words(&finished, |_, _| false)))
+}
+
+pub(super) async fn run(
+    backend: &Backend,
+    access: &Access,
+    request: v1::RestoreRequest,
+) -> Result<v1::RestoreResponse, Failure> {
+    let v1::RestoreRequest { attempt, pieces, cluster, only_if_empty } = request;
+    if pieces.len() > RESTORE_PIECES_MAX {
+        return Err(Failure::invalid(
+            "TOO_MANY",
+            format!("a request has at most {RESTORE_PIECES_MAX} pieces"),
+        ));
+    }
+    backend.permit.check_keys(pieces.iter().map(|piece| &piece.key))?;
+    for shard in backend.shards.shards().into_iter().filter(|_| only_if_empty) {
+        if backend.read_at(shard, Query::KeysCount).await? != Reply::Count(0) {
+            return Err(Failure::new(Code::AlreadyExists, "NOT_EMPTY", "the cluster has keys"));
+        }
+    }
+    let writes = pieces.into_iter().map(|v1::Piece { key, number, last, parts }| {
+        let piece = Piece {
+            key: key.clone(),
+            number,
+            is_last: last,
+            parts: parts.into_iter().map(|it| (it.name, it.value)).collect(),
+        };
+        let written = backend.write(Command::Restore { attempt, piece }, None);
+        async { written.await.map(|reply| (reply == Reply::Count(0)).then_some(key)) }
+    });
+    // Other pieces may have been restored, so the client must not simply repeat the request.
+    let existing = try_join_all(writes).await.map_err(|failure| {
+        Failure::new(Code::DeadlineExceeded, "RESTORE_FAILED", Status::from(failure).message())
+            .with("outcome", "UNKNOWN")
+    })?;
+    if let Some(cluster) = cluster {
+        restore_cluster(backend, access, cluster).await?;
+    }
+    Ok(v1::RestoreResponse { existing: existing.into_iter().flatten().collect() })
+}
+
+async fn restore_cluster(
+    backend: &Backend,
+    access: &Access,
+    data: v1::ClusterData,
+) -> Result<(), Failure> {
+    ["config|set", "acl|setuser"]
+        .into_iter()
+        .try_for_each(|it| backend.permit.check(Some(it), []))?;
+    let failure = |error| users::failure(error, &*backend.shards);
+    let settings: BTreeMap<_, _> =
+        data.settings.into_iter().map(|it| (it.name, it.value)).collect();
+    if settings.keys().any(|name| !raft::settings::ALL.contains(&name.as_str())) {
+        return Err(Failure::invalid("NO_SETTING", "the backup has a setting of a newer version"));
+    }
+    if !settings.is_empty() {
+        backend
+            .shards
+            .configure(settings)
+            .await
+            .map_err(|error| failure(ChangeError::Propose(error)))?;
+    }
+    let user = |it: &v1::Part| {
+        acl::check_name(&it.name)?;
+        Ok((it.name.to_vec(), Some(acl::User::decode(&it.value)?.encode())))
+    };
+    access.change(|_| data.users.iter().map(user).collect()).await.map(drop).map_err(failure)
+}

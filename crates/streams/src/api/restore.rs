@@ -1,0 +1,23 @@
+//! Keys on their way into a backup and back. A key is cut into pieces, which don't depend on its
+//! shard.
+
+use bytes::Bytes;
+
+/// Consecutive parts of one key.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Piece {
+    pub key: Bytes,
+    /// Its place among the key's pieces, from 0.
+    pub number: u64,
+    pub is_last: bool,
+    /// Parts of a checkpoint: the part's key without the stream's prefix, and its value.
+    pub parts: Vec<(Bytes, Bytes)>,
+}
+
+impl Piece {
+    /// An upper bound of its encoded size.
+    pub fn bytes(&self) -> usize {
+        64 + self.key.len()
+            + self.parts.iter().map(|(name, value)| 16 + name.len() + value.len()).sum::<usize>()
+    }
+}

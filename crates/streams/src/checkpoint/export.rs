@@ -1,0 +1,83 @@
+//! Cuts a checkpoint into the pieces of a backup. What only has a meaning in its own cluster stays
+//! behind: the sessions of gateways, the numbers for WATCH, and unfinished restores.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+use super::values;
+use crate::api::error::Fault;
+use crate::api::id::StreamNumber;
+use crate::api::limits::PIECE_BYTES;
+use crate::api::restore::Piece;
+use crate::data::part_key::{PartKey, stream_prefix};
+
+/// Takes the parts of a checkpoint in the order of their keys.
+#[derive(Debug, Default)]
+pub struct Exporter {
+    /// Empty for all keys.
+    only: BTreeSet<Bytes>,
+    /// The prefix of the current key's parts, and its piece that is not complete yet.
+    open: Option<(Bytes, Piece)>,
+    open_bytes: usize,
+}
+
+impl Exporter {
+    /// Exports these keys, or all if none are named.
+    pub fn new(only: BTreeSet<Bytes>) -> Self {
+        Self { only, ..Self::default() }
+    }
+
+    /// Whether the next part belongs in [`Exporter::add`].
+    pub fn wants(&self, key: &[u8]) -> bool {
+        match PartKey::decode(key) {
+            Some(PartKey::Stream(_)) => true,
+            Some(PartKey::Watch(_)) => false,
+            _ => self.open.as_ref().is_some_and(|(prefix, _)| key.starts_with(prefix)),
+        }
+    }
+
+    /// Adds a part, and returns the piece that ends before it. Fails if the part is damaged.
+    pub fn add(&mut self, key: &Bytes, value: Bytes) -> Result<Option<Piece>, Fault> {
+        let (mut complete, bytes) = (None, key.len() + value.len());
+        if let Some(PartKey::Stream(number)) = PartKey::decode(key) {
+            complete = self.finish();
+            let key = values::read_stream(number, &value)?.key;
+            self.open = (self.only.is_empty() || self.only.contains(&key))
+                .then(|| (stream_prefix(number), Piece { key, ..Piece::default() }));
+        }
+        let Some((prefix, piece)) = &mut self.open else { return Ok(complete) };
+        if self.open_bytes > 0 && self.open_bytes + bytes > PIECE_BYTES {
+            let next =
+                Piece { key: piece.key.clone(), number: piece.number + 1, ..Piece::default() };
+            (complete, self.open_bytes) = (Some(std::mem::replace(piece, next)), 0);
+        }
+        piece.parts.push((key.slice(prefix.len()..), value));
+        self.open_bytes += bytes;
+        Ok(complete)
+    }
+
+    /// The last piece, after the last part.
+    pub fn finish(&mut self) -> Option<Piece> {
+        self.open_bytes = 0;
+        self.open.take().map(|(_, piece)| Piece { is_last: true, ..piece })
+    }
+}
+
+/// The key of a piece's part in the stream with this number.
+pub(super) fn part_key(stream: StreamNumber, name: &[u8]) -> Bytes {
+    [&stream_prefix(stream), name].concat().into()
+}
+
+/// Whether a piece has a group that sends dead letters. Its stream must not appear before theirs
+/// has begun to be restored.
+pub fn names_dead_letter(piece: &Piece) -> bool {
+    piece.parts.iter().any(|(name, value)| {
+        match PartKey::decode(&part_key(StreamNumber(0), name)) {
+            Some(PartKey::Group(_, group)) => {
+                values::read_group(group, value).is_ok_and(|(_, it)| it.dead_letter_key().is_some())
+            }
+            _ => false,
+        }
+    })
+}

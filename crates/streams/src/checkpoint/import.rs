@@ -1,0 +1,102 @@
+//! Puts the pieces of a backup together again. They come from a client, so one that does not fit is
+//! a reason to refuse, never a fault.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use base::EntryId;
+use bytes::Bytes;
+
+use super::export::part_key;
+use super::load::Loader;
+use super::values;
+use crate::api::restore::Piece;
+use crate::data::block::Block;
+use crate::data::group::Group;
+use crate::data::part_key::PartKey;
+use crate::data::stream::{Resident, Stream};
+use crate::shard::restoring::Restoring;
+
+/// No real counter gets here, and one below it cannot overflow.
+const COUNTER_MAX: u64 = 1 << 62;
+
+impl Restoring {
+    /// Adds the next piece; `None` if it is invalid.
+    pub(crate) fn add(&mut self, now_ms: u64, piece: &Piece) -> Option<()> {
+        let mut piece = piece.clone();
+        let last = self.pieces.last().and_then(|it| values::read_restored(it).ok()?.2.parts.pop());
+        let is_ascending = last.iter().chain(&piece.parts).is_sorted_by(|one, next| one.0 < next.0);
+        (is_ascending && (piece.is_last || !piece.parts.is_empty())).then_some(())?;
+        for (name, value) in &mut piece.parts {
+            if let PartKey::Block(key) = PartKey::decode(&part_key(self.blocks.number, name))? {
+                // A copy: the value is a slice of a whole batch.
+                let block = Arc::new(Block::decode(&Bytes::copy_from_slice(value)).ok()?);
+                *value = summary(block.ids(), [block.checksum(), block.entries_count() as u64]);
+                self.blocks.resident.insert(key.block, Resident { block, stored: false });
+                self.blocks.changed.sealed.push(key.block);
+            }
+        }
+        self.pieces.push(values::put_restored(now_ms, self.attempt, &piece));
+        self.touched_ms = now_ms;
+        Some(())
+    }
+
+    /// The stream that the pieces describe, under its old key and without its sealed blocks; `None` if
+    /// they contradict each other.
+    pub(crate) fn assemble(&self) -> Option<Stream> {
+        let (number, mut loader, mut blocks) =
+            (self.blocks.number, Loader::of_streams(), BTreeMap::new());
+        for piece in &self.pieces {
+            for (name, value) in values::read_restored(piece).ok()?.2.parts {
+                let key = part_key(number, &name);
+                match PartKey::decode(&key)? {
+                    PartKey::Block(key) => drop(blocks.insert(key.block, value)),
+                    _ => loader.part(&key, &value).ok()?,
+                }
+            }
+        }
+        let stream = *loader.finish().ok()?.streams.remove(&number)?;
+        let has_blocks = stream.index.iter().all(|(base, it)| {
+            blocks.remove(&it.number)
+                == Some(summary((*base, it.last), [it.checksum, it.entries.into()]))
+        });
+        (has_blocks && blocks.is_empty() && is_consistent(&stream)).then_some(stream)
+    }
+}
+
+/// What the index of a stream must say about a block.
+fn summary((base, last): (EntryId, EntryId), numbers: [u64; 2]) -> Bytes {
+    [base.ms, base.seq, last.ms, last.seq]
+        .into_iter()
+        .chain(numbers)
+        .flat_map(u64::to_le_bytes)
+        .collect()
+}
+
+/// Whether the stream's counters are ahead of everything that they have numbered.
+fn is_consistent(stream: &Stream) -> bool {
+    let blocks = stream
+        .index
+        .iter()
+        .map(|(_, it)| it.number)
+        .chain(stream.tail.as_ref().map(|it| it.number));
+    let group_is = |group: &Group| {
+        are_below(group.consumers.iter().map(|(it, _)| it.0), group.consumer_next)
+            && group.pending.iter().all(|(_, it)| it.token.is_none_or(|it| it.get() < COUNTER_MAX))
+    };
+    are_below(blocks.map(|it| it.0), stream.block_next)
+        && are_below(stream.groups.values().map(|it| it.number.0), stream.group_next)
+        && are_below(
+            stream.idempotence.additions.iter().map(|(it, _)| *it),
+            stream.idempotence.number_next,
+        )
+        && stream.groups.values().all(group_is)
+        && stream.last_live_id() <= stream.last_id
+        && stream.length <= stream.entries_added
+}
+
+/// Whether numbers differ from each other and are below the next one.
+fn are_below(mut numbers: impl Iterator<Item = u64>, next: u64) -> bool {
+    let mut seen = BTreeSet::new();
+    next < COUNTER_MAX && numbers.all(|number| number < next && seen.insert(number))
+}

@@ -1,0 +1,81 @@
+//! Restores a key from the pieces of a backup. It never replaces one. Under another name than in
+//! the backup, the key is an archive: without policies, retention and expiry.
+
+use super::context::{ApplyContext, Outcome};
+use crate::api::error::{Refusal, Stop};
+use crate::api::event::Event;
+use crate::api::reply::Reply;
+use crate::api::restore::Piece;
+use crate::data::part_key::pieces_prefix;
+use crate::data::stream::Stream;
+use crate::shard::restoring::Restoring;
+
+impl ApplyContext<'_> {
+    pub(super) fn restore(&mut self, attempt: u64, piece: &Piece) -> Outcome {
+        let (key, state) = (&piece.key, &mut *self.state);
+        let exists = state.stream(key).is_some();
+        if (exists || piece.number == 0)
+            && let Some(earlier) = state.restoring.remove(key)
+        {
+            state.discard(&earlier);
+        }
+        if exists {
+            return Ok(Reply::Count(0));
+        }
+        let is_next = state.restoring.get(key).map_or(piece.number == 0, |it| {
+            (it.attempt, it.pieces.len() as u64) == (attempt, piece.number)
+        });
+        if !is_next {
+            return Err(Refusal::NotRestorable.into());
+        }
+        let mut restoring = state.restoring.remove(key).unwrap_or_else(|| {
+            let blocks = Box::new(Stream { number: state.take_number(), ..Stream::default() });
+            Restoring { attempt, blocks, ..Restoring::default() }
+        });
+        state.dirty.bytes += piece.bytes();
+        state.dirty.parts += piece.parts.len();
+        match self
+            .add_piece(&mut restoring, piece)
+            .inspect_err(|_| self.state.discard(&restoring))?
+        {
+            Some(stream) => self.publish(piece, stream, restoring),
+            None => {
+                drop(self.state.restoring.insert(bytes::Bytes::copy_from_slice(key), restoring))
+            }
+        }
+        Ok(Reply::Count(1))
+    }
+
+    /// Returns the stream if this is its last piece.
+    fn add_piece(&self, restoring: &mut Restoring, piece: &Piece) -> Result<Option<Stream>, Stop> {
+        restoring.add(self.now_ms, piece).ok_or(Refusal::NotRestorable)?;
+        if !piece.is_last {
+            return Ok(None);
+        }
+        let mut stream = restoring.assemble().ok_or(Refusal::NotRestorable)?;
+        if stream.key != piece.key {
+            stream.archive();
+            stream.expires_ms = None;
+        }
+        for policy in stream.groups.values().filter_map(|group| group.policy.as_ref()) {
+            policy.check(&piece.key)?;
+        }
+        self.check_room(stream.string.iter().map(|value| (&piece.key, value.len())), 0)?;
+        Ok(Some(stream))
+    }
+
+    fn publish(&mut self, piece: &Piece, stream: Stream, restoring: Restoring) {
+        let (state, mut stream) = (&mut *self.state, stream.unsaved());
+        let Stream { resident, changed, .. } = *restoring.blocks;
+        (stream.resident, stream.changed.sealed, stream.changed.stored) =
+            (resident, changed.sealed, changed.stored);
+        state.dropped_prefixes.extend((restoring.stored > 0).then(|| pieces_prefix(stream.number)));
+        state.dirty.bytes += restoring.pieces.iter().map(|piece| piece.len()).sum::<usize>();
+        // No later delivery may get a token that a consumer still has.
+        let tokens =
+            stream.groups.values().flat_map(|it| it.pending.iter()).filter_map(|(_, it)| it.token);
+        state.stream_next = tokens.map(|token| token.get() + 1).fold(state.stream_next, u64::max);
+        state.insert_stream(&piece.key, stream);
+        self.events.push(Event::Copied { key: piece.key.clone() });
+    }
+}

@@ -1,0 +1,34 @@
+//! The encoding of a piece of a backup, in the log and in a checkpoint.
+//!
+//! ```text
+//! attempt, key, number, is last, list of parts: name, value
+//! ```
+
+use super::primitives::{Put, Reader};
+use crate::api::error::Fault;
+use crate::api::restore::Piece;
+
+pub(crate) fn put_piece(to: &mut Vec<u8>, attempt: u64, piece: &Piece) {
+    to.put_number(attempt);
+    to.put_bytes(&piece.key);
+    to.put_number(piece.number);
+    to.put_bool(piece.is_last);
+    to.put_list(&piece.parts, |to, (name, value)| {
+        to.put_bytes(name);
+        to.put_bytes(value);
+    });
+}
+
+pub(crate) fn read_piece(from: &mut Reader) -> Result<(u64, Piece), Fault> {
+    let (attempt, key, number, is_last) =
+        (from.number()?, from.bytes()?, from.number()?, from.bool()?);
+    Ok((
+        attempt,
+        Piece {
+            key,
+            number,
+            is_last,
+            parts: from.list(|from| Ok((from.bytes()?, from.bytes()?)))?,
+        },
+    ))
+}

@@ -1,0 +1,62 @@
+//! The calls from which `weir backup` and `weir restore` are made.
+
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::stream::BoxStream;
+use rpc::v1;
+pub use rpc::v1::{ClusterData, Part, Piece, RestoreRequest, Setting};
+
+use crate::call::method;
+use crate::cluster::{FORMAT_OPERATIONS, next_message};
+use crate::error::Effect;
+use crate::{Client, Detail, Error};
+
+/// Room for a block with the largest entry that a node can be configured for.
+const MESSAGE_BYTES_MAX: usize = 256 << 20;
+
+impl Client {
+    /// The cluster's users and settings.
+    ///
+    /// # Errors
+    /// The call fails.
+    pub async fn back_up_cluster(&self) -> Result<ClusterData, Error> {
+        self.unary(Effect::Read, v1::BackupClusterRequest {}, method!(cluster, backup_cluster))
+            .await
+    }
+
+    /// The keys of a shard as of one moment: those in `streams`, or all if it is empty. The node must
+    /// have a replica of the shard. The stream ends without an error only if the shard is complete.
+    ///
+    /// # Errors
+    /// The call fails.
+    pub async fn back_up(
+        &self,
+        shard: u32,
+        streams: Vec<Bytes>,
+    ) -> Result<BoxStream<'static, Result<Vec<Piece>, Error>>, Error> {
+        let responses = self.unary(
+            Effect::Read,
+            v1::BackupRequest { shard, streams },
+            |node, request| async move {
+                node.cluster().max_decoding_message_size(MESSAGE_BYTES_MAX).backup(request).await
+            },
+        );
+        let pieces = futures::stream::try_unfold(Some(responses.await?), |responses| async {
+            let Some(responses) = responses else { return Ok(None) };
+            let (response, rest) = next_message(responses, Effect::Read)
+                .await?
+                .ok_or_else(|| Error::Unavailable(Detail::new("the node ended the call early")))?;
+            Ok(Some((response.pieces, (!response.complete).then_some(rest))))
+        });
+        Ok(pieces.boxed())
+    }
+
+    /// Restores pieces, users and settings. Returns the keys that were left out because they exist.
+    ///
+    /// # Errors
+    /// The call fails. Some of the pieces may have been restored.
+    pub async fn restore(&self, request: RestoreRequest) -> Result<Vec<Bytes>, Error> {
+        self.require_format(FORMAT_OPERATIONS).await?;
+        Ok(self.unary(Effect::Write, request, method!(cluster, restore)).await?.existing)
+    }
+}

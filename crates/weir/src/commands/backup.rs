@@ -1,0 +1,268 @@
+//! `weir backup`: copies one shard after another, each from a node that has a replica of it.
+
+use std::fs::File;
+use std::io::{self, BufWriter, IsTerminal, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+use std::time::Duration;
+
+use backup::{Manifest, Piece, ShardWriter};
+use base::{Clock, Disk, Entropy, OsEntropy, RealDisk, SystemClock};
+use futures::TryStreamExt;
+use weir_client::{Client, Error, NodeStatus};
+
+use super::backup_files::{MANIFEST_FILE, Source, Tally, began, is_pipe, shard_file};
+use super::cluster;
+use crate::cli::backup::Backup;
+use crate::failed::Failed;
+use crate::files::cannot_write;
+use crate::out;
+use crate::runtime::block_on_with_io;
+
+/// How often the replicas of a shard are tried in turn, and the pause in between: a failover fits in.
+const ROUNDS: u32 = 3;
+const ROUND_PAUSE: Duration = Duration::from_secs(2);
+
+/// The backup leaves an eighth of its volume free, or this much: more than a node on the same volume
+/// needs by default.
+const RESERVE_BYTES: u64 = 3 << 30;
+
+pub(super) fn run(args: &Backup) -> Result<(), Failed> {
+    if is_pipe(&args.to) && io::stdout().is_terminal() {
+        return Err(Failed::request("a backup is not text: redirect it, or name a directory"));
+    }
+    block_on_with_io(async {
+        let client = cluster::connect(&args.cluster).await?;
+        let manifest = manifest(args, &client)
+            .await
+            .map_err(|error| cluster::failed(&args.cluster, &error))?;
+        let copier = Copier { args, client, manifest, tally: Tally::new("copied", &args.stream) };
+        if is_pipe(&args.to) { copier.into_pipe().await } else { copier.into_directory().await }
+    })
+}
+
+async fn manifest(args: &Backup, client: &Client) -> Result<Manifest, Error> {
+    let began_ms = SystemClock.wall_ms();
+    let data =
+        if args.stream.is_empty() { client.back_up_cluster().await? } else { Default::default() };
+    let status = client.status().await?;
+    // Without placements, only a ready node is sure to list every shard.
+    if status.placements.is_empty() && !status.ready {
+        return Err(Error::Unavailable(weir_client::Detail {
+            message: format!("node {} is not ready", status.node_id),
+            ..Default::default()
+        }));
+    }
+    let groups = status.placements.len().max(status.shards.len());
+    Ok(Manifest {
+        id: OsEntropy.next_u64(),
+        began_ms,
+        cluster: status.cluster_id.into(),
+        format: status.format,
+        shards: u32::try_from(groups - 1).unwrap_or(u32::MAX),
+        streams: args.stream.iter().cloned().map(Into::into).collect(),
+        settings: data.settings.into_iter().map(|it| (it.name.into(), it.value)).collect(),
+        users: data.users.into_iter().map(|it| (it.name, it.value)).collect(),
+    })
+}
+
+struct Copier<'a> {
+    args: &'a Backup,
+    client: Client,
+    manifest: Manifest,
+    tally: Tally,
+}
+
+/// Why a shard was not copied.
+enum Stop {
+    /// Another replica may do better.
+    Node(Error),
+    Final(Failed),
+}
+
+impl Copier<'_> {
+    async fn into_pipe(mut self) -> Result<(), Failed> {
+        backup::write_manifest(io::stdout(), &self.manifest)
+            .map_err(|error| self.cannot_write(&error))?;
+        for shard in 0..self.manifest.shards {
+            self.copy(shard, || Ok(io::stdout())).await?;
+        }
+        out::note(format!("backed up {}", self.tally.finish()?));
+        Ok(())
+    }
+
+    async fn into_directory(mut self) -> Result<(), Failed> {
+        let (dir, partial) = (&self.args.to, self.args.to.join("partial"));
+        let cannot = |error| cannot_write(dir, &error);
+        // The files have the data of all users, and the hashes of their passwords.
+        let create =
+            || File::options().write(true).create(true).truncate(true).mode(0o600).open(&partial);
+        let keep = |name: &Path| {
+            File::open(&partial)?.sync_all()?;
+            std::fs::rename(&partial, name)?;
+            RealDisk.sync_dir(dir)
+        };
+        RealDisk.create_dir_all(dir).map_err(cannot)?;
+        let lock = File::open(dir).map_err(cannot)?;
+        if let Err(std::fs::TryLockError::WouldBlock) = lock.try_lock() {
+            return Err(Failed::machine(format!("another backup is writing to {}", dir.display())));
+        }
+        if !self.resume()? {
+            create()
+                .and_then(|file| backup::write_manifest(file, &self.manifest))
+                .and_then(|()| keep(&dir.join(MANIFEST_FILE)))
+                .map_err(cannot)?;
+        }
+        for shard in (0..self.manifest.shards).filter(|shard| !shard_file(dir, *shard).exists()) {
+            self.copy(shard, create).await.map_err(|failed| {
+                drop(std::fs::remove_file(&partial));
+                failed.with_hint("the same command continues this backup")
+            })?;
+            keep(&shard_file(dir, shard)).map_err(cannot)?;
+        }
+        drop(self.tally);
+        out::print(format!(
+            "backed up {} to {}",
+            Source::open(dir)?.verify(&self.args.stream)?,
+            dir.display()
+        ));
+        Ok(())
+    }
+
+    /// Adopts the manifest of an interrupted backup. Returns false if the directory has none.
+    fn resume(&mut self) -> Result<bool, Failed> {
+        let dir = &self.args.to;
+        let refused = |what: String| {
+            Err(Failed::request(format!("{} has {what}: name a new directory", dir.display())))
+        };
+        let present =
+            (0..self.manifest.shards).filter(|shard| shard_file(dir, *shard).exists()).count();
+        if !dir.join(MANIFEST_FILE).exists() {
+            return if present == 0 {
+                Ok(false)
+            } else {
+                refused("the rest of another backup".to_owned())
+            };
+        }
+        let found = Source::open(dir)?.manifest().clone();
+        if (&found.cluster, &found.streams) != (&self.manifest.cluster, &self.manifest.streams) {
+            return refused("a backup of another cluster or of other streams".to_owned());
+        }
+        if present == found.shards as usize {
+            return refused(format!("a complete backup from {}", began(&found)));
+        }
+        out::note(format!(
+            "continuing the backup from {}, which has {present} of {} shards",
+            began(&found),
+            found.shards
+        ));
+        self.manifest = found;
+        Ok(true)
+    }
+
+    /// Copies a shard from the first replica that delivers all of it.
+    async fn copy<W: Write>(
+        &mut self,
+        shard: u32,
+        open: impl Fn() -> io::Result<W>,
+    ) -> Result<(), Failed> {
+        let mut last = Failed::machine("no node with a replica answers");
+        for round in 0..ROUNDS {
+            tokio::time::sleep(ROUND_PAUSE * round.min(1)).await;
+            let status = self.client.status().await.map_err(|error| self.failed(&error))?;
+            for replica in self.replicas(&status, shard) {
+                match self.copy_from(&replica, shard, &open).await {
+                    Ok(()) => {
+                        self.tally.note(format!(
+                            "{} of {} shards",
+                            shard + 1,
+                            self.manifest.shards
+                        ));
+                        return Ok(());
+                    }
+                    Err(Stop::Final(failed)) => return Err(failed),
+                    Err(Stop::Node(error @ Error::Denied(_))) => return Err(self.failed(&error)),
+                    Err(Stop::Node(error)) => last = self.failed(&error),
+                }
+            }
+        }
+        Err(last.with_context(&format!("shard {shard}")))
+    }
+
+    /// Clients for the nodes with a replica. The answering node comes first: it is known to be reachable.
+    fn replicas(&self, status: &NodeStatus, shard: u32) -> Vec<Client> {
+        let placed = status.placements.iter().find(|it| it.shard == shard);
+        let has_it = |node| placed.is_none_or(|it| it.voters.contains(&node));
+        let others = status
+            .nodes
+            .iter()
+            .filter(|it| it.connected && it.id != status.node_id && has_it(it.id));
+        has_it(status.node_id)
+            .then(|| self.client.clone())
+            .into_iter()
+            .chain(others.filter_map(|it| self.client.only(&it.grpc).ok()))
+            .collect()
+    }
+
+    async fn copy_from<W: Write>(
+        &mut self,
+        replica: &Client,
+        shard: u32,
+        open: impl Fn() -> io::Result<W>,
+    ) -> Result<(), Stop> {
+        let mut call =
+            replica.back_up(shard, self.manifest.streams.clone()).await.map_err(Stop::Node)?;
+        let mut next = call.try_next().await.map_err(Stop::Node)?;
+        let writer =
+            open().and_then(|out| ShardWriter::begin(BufWriter::new(out), &self.manifest, shard));
+        let mut writer = writer.map_err(|error| Stop::Final(self.cannot_write(&error)))?;
+        while let Some(pieces) = next {
+            self.write(&mut writer, pieces)
+                .map_err(|error| Stop::Final(self.cannot_write(&error)))?;
+            // What is in a pipe cannot be taken back.
+            next = call.try_next().await.map_err(|error| {
+                if is_pipe(&self.args.to) {
+                    Stop::Final(self.failed(&error).with_hint("the output is incomplete"))
+                } else {
+                    Stop::Node(error)
+                }
+            })?;
+        }
+        writer.finish().map_err(|error| Stop::Final(self.cannot_write(&error)))
+    }
+
+    fn write(
+        &mut self,
+        writer: &mut ShardWriter<impl Write>,
+        pieces: Vec<weir_client::backup::Piece>,
+    ) -> io::Result<()> {
+        let dir = &self.args.to;
+        if !is_pipe(dir)
+            && RealDisk.free_bytes(dir)? < RESERVE_BYTES.min(RealDisk.total_bytes(dir)? / 8)
+        {
+            return Err(io::Error::other("disk space is running short"));
+        }
+        for it in pieces {
+            let piece = Piece {
+                key: it.key,
+                number: it.number,
+                is_last: it.last,
+                parts: it.parts.into_iter().map(|it| (it.name, it.value)).collect(),
+            };
+            self.tally.add(&piece);
+            writer.add(piece)?;
+        }
+        Ok(())
+    }
+
+    fn failed(&self, error: &Error) -> Failed {
+        cluster::failed(&self.args.cluster, error)
+    }
+
+    fn cannot_write(&self, error: &io::Error) -> Failed {
+        cannot_write(
+            if is_pipe(&self.args.to) { Path::new("the output") } else { &self.args.to },
+            error,
+        )
+    }
+}

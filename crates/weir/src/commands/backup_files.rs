@@ -1,0 +1,156 @@
+//! Reads a backup from a directory, a file or standard input, and counts what it has. A directory
+//! has a file for each section; one after another they are what `weir backup -` writes.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::fs::File;
+use std::io::{self, BufReader, Read};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
+
+use backup::{Manifest, Piece, Reader};
+use bytes::Bytes;
+use bytesize::ByteSize;
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+
+use crate::failed::Failed;
+use crate::out;
+
+pub(super) const MANIFEST_FILE: &str = "cluster.weir";
+
+pub(super) fn shard_file(dir: &Path, shard: u32) -> PathBuf {
+    dir.join(format!("shard-{shard:04}.weir"))
+}
+
+pub(super) fn is_pipe(path: &Path) -> bool {
+    path == Path::new("-")
+}
+
+/// When a backup began, for people.
+pub(super) fn began(manifest: &Manifest) -> impl fmt::Display {
+    humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(manifest.began_ms))
+}
+
+/// A backup that is being read.
+pub(super) struct Source {
+    path: PathBuf,
+    reader: Reader<BufReader<Box<dyn Read>>>,
+}
+
+impl Source {
+    pub(super) fn open(path: &Path) -> Result<Self, Failed> {
+        let open = |path: &Path| {
+            File::open(path)
+                .map_err(|error| Failed::request(format!("{}: {error}", path.display())))
+        };
+        let input: Box<dyn Read> = match path {
+            _ if is_pipe(path) => Box::new(io::stdin()),
+            _ if path.is_dir() => Box::new(Files {
+                dir: path.to_owned(),
+                open: open(&path.join(MANIFEST_FILE))?,
+                shard_next: 0,
+            }),
+            _ => Box::new(open(path)?),
+        };
+        Ok(Self {
+            path: path.to_owned(),
+            reader: Reader::open(BufReader::new(input)).map_err(|error| failed(path, &error))?,
+        })
+    }
+
+    pub(super) fn manifest(&self) -> &Manifest {
+        self.reader.manifest()
+    }
+
+    pub(super) fn next_piece(&mut self) -> Result<Option<(u32, Piece)>, Failed> {
+        self.reader.next_piece().map_err(|error| failed(&self.path, &error))
+    }
+
+    /// Reads to the end, and checks that these keys are there.
+    pub(super) fn verify(&mut self, wanted: &[String]) -> Result<String, Failed> {
+        let mut tally = Tally::new("verified", wanted);
+        while let Some((_, piece)) = self.next_piece()? {
+            tally.add(&piece);
+        }
+        tally.finish()
+    }
+}
+
+fn failed(path: &Path, error: &backup::Error) -> Failed {
+    let text = format!(
+        "{}: {error}",
+        if is_pipe(path) { Path::new("standard input") } else { path }.display()
+    );
+    match error {
+        backup::Error::Io(_) => Failed::machine(text),
+        backup::Error::Foreign => Failed::request(text),
+        _ => Failed::data(text),
+    }
+}
+
+/// The files of a directory as one input.
+struct Files {
+    dir: PathBuf,
+    open: File,
+    shard_next: u32,
+}
+
+impl Read for Files {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        loop {
+            let count = self.open.read(buffer)?;
+            if count > 0 || buffer.is_empty() {
+                return Ok(count);
+            }
+            self.open = match File::open(shard_file(&self.dir, self.shard_next)) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
+                opened => opened?,
+            };
+            self.shard_next += 1;
+        }
+    }
+}
+
+/// Counts keys and bytes, and shows them on a terminal.
+pub(super) struct Tally {
+    keys: u64,
+    missing: BTreeSet<Bytes>,
+    bar: ProgressBar,
+}
+
+impl Tally {
+    /// `wanted` are keys that must turn up.
+    pub(super) fn new(verb: &'static str, wanted: &[String]) -> Self {
+        let style = ProgressStyle::with_template("{bytes} {msg}, {bytes_per_sec}")
+            .expect("the template is valid");
+        let bar = ProgressBar::no_length()
+            .with_style(style)
+            .with_message(verb)
+            .with_finish(ProgressFinish::AndClear);
+        Self { keys: 0, missing: wanted.iter().cloned().map(Bytes::from).collect(), bar }
+    }
+
+    pub(super) fn add(&mut self, piece: &Piece) {
+        self.keys += u64::from(piece.is_last);
+        self.missing.remove(&piece.key);
+        self.bar.inc(piece.bytes() as u64);
+    }
+
+    /// Prints a line without disturbing the progress.
+    pub(super) fn note(&self, line: String) {
+        self.bar.suspend(|| out::note(line));
+    }
+
+    /// The totals, for people.
+    pub(super) fn finish(self) -> Result<String, Failed> {
+        match self.missing.first() {
+            Some(key) => Err(Failed::request(format!("the backup has no key {}", out::word(key)))),
+            None => Ok(format!(
+                "{} {}, {}",
+                self.keys,
+                if self.keys == 1 { "key" } else { "keys" },
+                ByteSize(self.bar.position())
+            )),
+        }
+    }
+}

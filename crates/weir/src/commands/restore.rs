@@ -1,0 +1,235 @@
+//! `weir restore`: sends the pieces of a backup to a cluster.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use backup::{Manifest, Piece};
+use base::{Entropy, OsEntropy};
+use bytes::Bytes;
+use weir_client::backup::{self as message, ClusterData, RestoreRequest};
+use weir_client::{Client, Error};
+
+use super::backup_files::{Source, Tally, began, is_pipe};
+use super::cluster;
+use crate::cli::backup::Restore;
+use crate::cli::{Cluster, Login};
+use crate::failed::Failed;
+use crate::local::cluster as local;
+use crate::local::files::Plan;
+use crate::out;
+use crate::runtime::block_on_with_io;
+
+/// A request is sent before it exceeds this size: about one log entry.
+const REQUEST_BYTES: usize = 1 << 20;
+
+pub(super) fn run(args: &Restore) -> Result<(), Failed> {
+    if args.rename.is_some() && args.stream.len() > 1 {
+        return Err(Failed::request("--as needs exactly one --stream"));
+    }
+    let mut source = Source::open(&args.from)?;
+    // Damage is found before anything is changed, where the input can be read twice.
+    if args.check || (!is_pipe(&args.from) && (args.from.is_dir() || args.from.is_file())) {
+        let totals = source.verify(&args.stream)?;
+        if args.check {
+            out::print(format!("the backup from {} is intact: {totals}", began(source.manifest())));
+            return Ok(());
+        }
+        source = Source::open(&args.from)?;
+    }
+    block_on_with_io(async {
+        match &args.data_dir {
+            Some(dir) => into_new_cluster(args, source, dir).await,
+            None => restore(args, source, &args.cluster).await,
+        }
+    })
+}
+
+async fn into_new_cluster(args: &Restore, source: Source, dir: &Path) -> Result<(), Failed> {
+    if dir.read_dir().is_ok_and(|mut names| names.next().is_some()) {
+        return Err(Failed::request(format!(
+            "{} is not empty: name a new --data-dir",
+            dir.display()
+        )));
+    }
+    let shards = args.shards.unwrap_or(source.manifest().shards).into();
+    let mut plan = Plan {
+        nodes: args.nodes_count,
+        shards,
+        base_port: args.base_port.unwrap_or(6379),
+        extra: String::new(),
+    };
+    plan.check()?;
+    if let Some(port) = local::ports_in_use(plan.ports()).first() {
+        let free = local::free_base(&plan).filter(|_| args.base_port.is_none());
+        plan.base_port = free.ok_or_else(|| {
+            Failed::machine(format!("port {port} is in use: name another --base-port"))
+        })?;
+    }
+    let nodes = local::nodes_of(dir, &plan)?;
+    let target = Cluster {
+        nodes: nodes.iter().map(|(_, it)| it.node.listen.grpc.to_string()).collect(),
+        login: Login::default(),
+        timeout: args.cluster.timeout,
+    };
+    let mut cluster = local::Cluster::start(&nodes)?;
+    let restored = async {
+        cluster.ready(|_| ()).await?;
+        restore(args, source, &target).await
+    }
+    .await;
+    cluster.stop().await;
+    restored.map(|()| out::print(format!("start it with: weir dev --data-dir {}", dir.display())))
+}
+
+async fn restore(args: &Restore, mut source: Source, target: &Cluster) -> Result<(), Failed> {
+    let (client, manifest) = (cluster::connect(target).await?, source.manifest().clone());
+    let failed = |error| match error {
+        Error::Exists(_) => Failed::request(
+            "the cluster has keys: restore into a new one, name keys with --stream, or add the \
+             missing ones with --resume",
+        ),
+        error => cluster::failed(target, &error),
+    };
+    let is_whole = args.stream.is_empty() && manifest.streams.is_empty();
+    client
+        .restore(RestoreRequest { only_if_empty: is_whole && !args.resume, ..Default::default() })
+        .await
+        .map_err(failed)?;
+    if client.status().await.map_err(failed)?.format < manifest.format {
+        return Err(Failed::request(format!(
+            "the backup has format {}: upgrade the cluster first",
+            manifest.format
+        )));
+    }
+    let mut sender = Sender {
+        args,
+        target,
+        client: &client,
+        attempt: OsEntropy.next_u64(),
+        pieces: Vec::new(),
+        bytes: 0,
+        left_out: 0,
+    };
+    let totals = sender.send_all(&mut source).await?;
+    // Last, because the users of the backup may end this client's rights.
+    if is_whole {
+        client
+            .restore(RestoreRequest {
+                cluster: Some(cluster_data(&manifest)),
+                ..Default::default()
+            })
+            .await
+            .map_err(|error| failed(error).with_hint(RESUME))?;
+    }
+    let users = if is_whole { ", users and settings" } else { "" };
+    out::print(format!("restored {totals}{users} from {}", began(&manifest)));
+    if sender.left_out > 0 {
+        out::print(format!("{} of these keys existed, and stay as they were", sender.left_out));
+    }
+    Ok(())
+}
+
+const RESUME: &str = "the keys restored so far stay: continue with --resume";
+
+fn cluster_data(manifest: &Manifest) -> ClusterData {
+    let settings = manifest.settings.iter().map(|(name, value)| message::Setting {
+        name: String::from_utf8_lossy(name).into_owned(),
+        value: *value,
+    });
+    ClusterData { settings: settings.collect(), users: parts(manifest.users.clone()) }
+}
+
+fn parts(parts: Vec<(Bytes, Bytes)>) -> Vec<message::Part> {
+    parts.into_iter().map(|(name, value)| message::Part { name, value }).collect()
+}
+
+/// Gathers pieces into requests.
+struct Sender<'a> {
+    args: &'a Restore,
+    target: &'a Cluster,
+    client: &'a Client,
+    attempt: u64,
+    pieces: Vec<message::Piece>,
+    bytes: usize,
+    left_out: usize,
+}
+
+impl Sender<'_> {
+    /// Sends the wanted keys, and returns their totals.
+    async fn send_all(&mut self, source: &mut Source) -> Result<String, Failed> {
+        let Restore { stream: only, rename, .. } = self.args;
+        let mut tally = Tally::new("restored", only);
+        // A stream that sends dead letters gets its last piece at the end of its shard. Otherwise a dead
+        // letter could create its stream before that is restored.
+        let (mut deferred, mut is_deferred, mut current) = (Vec::new(), false, None);
+        loop {
+            let next = source.next_piece().map_err(|failed| failed.with_hint(RESUME))?;
+            let shard = next.as_ref().map(|(shard, _)| *shard);
+            if std::mem::replace(&mut current, shard) != shard {
+                for last in std::mem::take(&mut deferred) {
+                    self.push(last).await?;
+                }
+            }
+            let Some((_, mut piece)) = next else { break };
+            if !only.is_empty() && !only.iter().any(|key| *key == piece.key) {
+                continue;
+            }
+            tally.add(&piece);
+            piece.key = rename.clone().map_or(piece.key, Bytes::from);
+            is_deferred |= backup::names_dead_letter(&piece);
+            if piece.is_last && std::mem::take(&mut is_deferred) {
+                piece.is_last = false;
+                deferred.push(Piece {
+                    key: Bytes::copy_from_slice(&piece.key),
+                    number: piece.number + 1,
+                    is_last: true,
+                    parts: Vec::new(),
+                });
+            }
+            self.push(piece).await?;
+        }
+        self.flush().await?;
+        tally.finish()
+    }
+
+    async fn push(&mut self, piece: Piece) -> Result<(), Failed> {
+        if self.bytes + piece.bytes() > REQUEST_BYTES
+            || self.pieces.len() == weir_client::limits::REQUEST_ITEMS
+        {
+            self.flush().await?;
+        }
+        self.bytes += piece.bytes();
+        self.pieces.push(message::Piece {
+            key: piece.key,
+            number: piece.number,
+            last: piece.is_last,
+            parts: parts(piece.parts),
+        });
+        Ok(())
+    }
+
+    async fn flush(&mut self) -> Result<(), Failed> {
+        let finished: BTreeSet<Bytes> =
+            self.pieces.iter().filter(|it| it.last).map(|it| it.key.clone()).collect();
+        let request = RestoreRequest {
+            attempt: self.attempt,
+            pieces: std::mem::take(&mut self.pieces),
+            ..Default::default()
+        };
+        let existing = self
+            .client
+            .restore(request)
+            .await
+            .map_err(|error| cluster::failed(self.target, &error).with_hint(RESUME))?;
+        if let Some(key) = existing.first().filter(|_| !self.args.resume) {
+            return Err(Failed::request(format!(
+                "the key {} exists: restore it under another name with --stream and --as, delete \
+                 it, or leave it out with --resume",
+                out::word(key)
+            )));
+        }
+        self.left_out += finished.intersection(&existing.into_iter().collect()).count();
+        self.bytes = 0;
+        Ok(())
+    }
+}

@@ -1,0 +1,172 @@
+//! `weir backup` and `weir restore` on real nodes. `production.rs` does both under load.
+
+use std::io::Read;
+use std::path::Path;
+use std::process::Stdio;
+
+use tests::client::Client;
+use tests::cluster::{Cluster, Ports, Site};
+use tests::extent;
+
+/// One of everything that a backup has. The ids and times are fixed, for the stored backup.
+const CONTENTS: [&str; 14] = [
+    "CONFIG SET stream-node-max-entries 2",
+    "ACL SETUSER u on >secret ~s +@read",
+    "XADD s 1-1 f a",
+    "XADD s 1-2 f b",
+    "XADD s 1-3 f c",
+    "XDEL s 1-2",
+    "XGROUP CREATE s g 0",
+    "XREADGROUP GROUP g c COUNT 1 STREAMS s >",
+    "XGROUP CREATE s jobs $",
+    "XGROUP SETPOLICY s jobs MAXDELIVER 3 DEADLETTER {s}dead",
+    "XADD {s}dead 1-1 f d",
+    "PEXPIREAT s 99999999999999",
+    "SET text value",
+    "XGROUP CREATE empty g $ MKSTREAM",
+];
+
+const QUESTIONS: [&str; 10] = [
+    "CONFIG GET stream-node-max-entries",
+    "ACL LIST",
+    "XRANGE s - +",
+    "XINFO GROUPS s",
+    "XPENDING s g",
+    "XGROUP GETPOLICY s jobs",
+    "XRANGE {s}dead - +",
+    "PEXPIRETIME s",
+    "GET text",
+    "XINFO GROUPS empty",
+];
+
+fn client(site: &Site) -> Client {
+    site.client(&site.nodes[0].resp()).unwrap()
+}
+
+fn filled(nodes: u64) -> Site {
+    let site = Site::start(nodes, "--shards 3").unwrap();
+    client(&site).ask_all(CONTENTS.map(String::from)).unwrap();
+    site
+}
+
+fn answers(site: &Site) -> [String; 10] {
+    QUESTIONS.map(|line| client(site).text(line))
+}
+
+/// More than pipes, sockets and the windows of gRPC hold together.
+fn add_large(site: &Site) -> usize {
+    let count = extent::of(300, 5_000);
+    client(site)
+        .ask_all((0..count).map(|_| format!("XADD large * f {}", "x".repeat(100_000))))
+        .unwrap();
+    count
+}
+
+#[test]
+fn everything_goes_through_a_pipe_into_a_cluster_of_another_shape() {
+    let (site, other) = (filled(4), Site::start(1, "--shards 2").unwrap());
+    let (count, once) = (add_large(&site), "XADD once IDMP producer 1 * f v");
+    let id = client(&site).text(once);
+    let mut backup = site
+        .command("backup -")
+        .unwrap()
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap();
+    let restored =
+        other.command("restore -").unwrap().stdin(backup.stdout.take().unwrap()).output().unwrap();
+    assert!(restored.status.success() && backup.wait().unwrap().success(), "{restored:?}");
+    assert_eq!(answers(&other), answers(&site));
+    assert_eq!(client(&other).text(once), id, "the ids of producers come along");
+    assert_eq!(client(&other).text("XLEN large"), format!(":{count}"));
+}
+
+#[test]
+fn a_backup_of_the_first_version_is_restored() {
+    let (site, other) = (filled(1), Site::start(1, "").unwrap());
+    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("released/backup-1.weir");
+    std::fs::copy(stored, other.path("stored")).unwrap();
+    other.run("restore stored").unwrap();
+    assert_eq!(answers(&other), answers(&site));
+}
+
+#[test]
+fn a_restore_replaces_nothing() {
+    let site = filled(1);
+    let (before, mut client) = (answers(&site), client(&site));
+    site.run("backup all").unwrap();
+    assert!(site.run("backup some -s s -s text").unwrap().starts_with("backed up 2 keys"));
+    site.assert_refused("backup none -s missing", "no key missing");
+    site.assert_refused("restore all", "the cluster has keys");
+    site.assert_refused("restore all -s s", "the key s exists");
+    site.assert_refused("restore all --data-dir node-1", "node-1 is not empty");
+    site.run("restore all -s s --as earlier").unwrap();
+    assert_eq!(client.text("XPENDING earlier g"), client.text("XPENDING s g"));
+    assert_eq!(client.text("TTL earlier"), ":-1");
+    client.ask("DEL s text empty");
+    site.run("restore some").unwrap();
+    assert!(site.run("restore all --resume").unwrap().contains("3 of these keys existed"));
+    assert_eq!(answers(&site), before);
+}
+
+#[test]
+fn a_backup_is_continued_by_whole_shards_and_a_spoiled_one_changes_nothing() {
+    let (site, other) = (filled(1), Site::start(1, "").unwrap());
+    site.run("backup all").unwrap();
+    site.assert_refused("backup all", "has a complete backup");
+    let (last, restore) =
+        (site.path("all/shard-0002.weir"), format!("restore {}", site.path("all").display()));
+    let mut bytes = std::fs::read(&last).unwrap();
+    bytes[20] ^= 1;
+    std::fs::write(&last, bytes).unwrap();
+    other.assert_refused(&restore, "damaged in shard 2");
+    std::fs::remove_file(last).unwrap();
+    other.assert_refused(&restore, "incomplete: it ends in shard 2");
+    let before = answers(&site);
+    // `s` is in the first shard, which is not copied again.
+    client(&site).ask("DEL s");
+    site.run("backup all").unwrap();
+    other.run(&restore).unwrap();
+    assert_eq!(answers(&other), before);
+}
+
+#[test]
+fn a_shard_is_saved_as_of_one_moment_however_slowly_it_is_read() {
+    let site = Site::start(1, "").unwrap();
+    let count = add_large(&site);
+    let mut backup = site
+        .command("backup -")
+        .unwrap()
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap();
+    let (mut output, mut bytes) = (backup.stdout.take().unwrap(), vec![0; 10_000]);
+    output.read_exact(&mut bytes).unwrap();
+    client(&site).ask("XTRIM large MAXLEN 1");
+    add_large(&site);
+    output.read_to_end(&mut bytes).unwrap();
+    assert!(backup.wait().unwrap().success());
+    std::fs::write(site.path("file"), bytes).unwrap();
+    let ports = Ports::take(1).unwrap();
+    site.run(&format!(
+        "restore file --data-dir new --nodes 1 --shards 4 --base-port {}",
+        ports.first_of(1)
+    ))
+    .unwrap();
+    let mut restored = Cluster::of_files(&site.path("new"), ports.first_of(1), 1);
+    restored.start_all().unwrap();
+    assert_eq!(restored.client(0).text("XLEN large"), format!(":{count}"));
+}
+
+#[test]
+fn a_backup_gives_up_while_appends_still_have_room() {
+    let mut site = filled(1);
+    site.restart_with(0, "[journal]\nkept_bytes = \"1TiB\"").unwrap();
+    if base::Disk::free_bytes(&base::RealDisk, &site.path("")).unwrap() >= 1 << 40 {
+        return tests::skips::skip("a backup on a short disk: more than 1 TiB is free");
+    }
+    site.assert_refused("backup all", "disk space is running short on node 1");
+    assert_eq!(client(&site).text("XADD s 2-1 f v"), "'2-1'");
+}
