@@ -301,3 +301,18 @@ fn administration_is_audited_without_passwords() {
     let elsewhere = cluster.nodes[0].log_text() + &admin.text("SLOWLOG GET");
     assert!(elsewhere.contains("user delete u") && !elsewhere.contains("secret"), "{elsewhere}");
 }
+
+#[test]
+fn a_client_that_a_new_node_admitted_before_it_joined_does_not_become_default() {
+    let mut site = Site::start(1, "").unwrap();
+    site.start_nodes(1, "add").unwrap();
+    site.wait_logged(1, "does not know this node").unwrap();
+    let [mut member, mut early] =
+        [0, 1].map(|index| site.client(&site.nodes[index].resp()).unwrap());
+    member.ask("ACL SETUSER default resetpass >changed");
+    std::fs::write(site.path("password"), "changed").unwrap();
+    early.ask("PING");
+    site.run("node add --config node-2/node.toml").unwrap();
+    assert!(early.call(&["XLEN", "s"]).is_err());
+    assert_eq!(member.text("XLEN s"), ":0", "as in Redis, a valid login outlasts its password");
+}

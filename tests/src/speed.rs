@@ -5,6 +5,7 @@ pub mod commands;
 pub mod cycle;
 pub mod groups;
 pub mod measured;
+pub mod production;
 pub mod queue;
 pub mod range;
 pub mod side;

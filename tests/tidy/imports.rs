@@ -21,6 +21,7 @@ const ORDERS: &[(&str, &[&str])] = &[
         &[
             "descriptors",
             "linger",
+            "number",
             "config",
             "failure",
             "access",

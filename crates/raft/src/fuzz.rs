@@ -28,7 +28,7 @@ use crate::transport::wire;
 type Decode = fn(&Bytes) -> bool;
 
 /// The decoders. The first byte of an input selects one.
-const DECODERS: [Decode; 22] = [
+const DECODERS: [Decode; 24] = [
     |bytes| wire::decode_append(bytes, Vec::new()).is_ok(),
     |bytes| wire::decode_append(bytes, vec![Bytes::new(), bytes.clone()]).is_ok(),
     |bytes| wire::decode_appended(bytes).is_ok(),
@@ -51,6 +51,8 @@ const DECODERS: [Decode; 22] = [
     |bytes| MetaCommand::decode(bytes).is_ok_and(|command| is_spelt(&command)),
     |bytes| MetaReply::decode(bytes).is_ok(),
     |bytes| Meta::decode(bytes).is_ok_and(|meta| meta.hash() == meta.hash()),
+    |bytes| topology::Users::decode(bytes).is_ok(),
+    |bytes| crate::transport::router::report::Report::decode(bytes).is_some(),
 ];
 
 /// Checks that a command can be decoded from its own encoding.

@@ -13,6 +13,7 @@ mod linger;
 pub mod logging;
 pub mod metrics;
 pub mod node;
+mod number;
 pub mod pages;
 pub mod ports;
 pub mod resp;

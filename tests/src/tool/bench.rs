@@ -6,7 +6,9 @@ use std::time::Duration;
 use clap::ValueEnum;
 use tests::cluster::{Cluster, Options};
 use tests::redis::Redis;
-use tests::speed::{Plan, Side, Table, appends, commands, cycle, groups, queue, range, wake};
+use tests::speed::{
+    Plan, Side, Table, appends, commands, cycle, groups, production, queue, range, wake,
+};
 
 /// Compare Weir with Redis: appends, queue cycles, wake-ups, ranges, many groups, and every stream command
 ///
@@ -66,6 +68,10 @@ enum What {
     Groups,
     /// Every stream command; those below 10,000 per second are marked.
     Commands,
+    /// Appends with TLS and with a user, beside those without.
+    Tls,
+    /// Backing up and restoring.
+    Backup,
 }
 
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
@@ -98,6 +104,8 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
                 missed.extend(below);
                 table
             }
+            What::Tls => production::tls(&plan)?,
+            What::Backup => production::backup(&plan)?,
             What::Wake => wake::run(&plan)?,
             What::Range => range::run(&plan)?,
             What::Groups => groups::run(&plan)?,

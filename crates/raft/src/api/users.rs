@@ -21,6 +21,7 @@ struct Known {
     users: Arc<Users>,
     /// When the lease ends. A cluster without users needs none.
     until: Option<Instant>,
+    has_missed_first: bool,
 }
 
 impl Known {
@@ -55,13 +56,22 @@ impl KnownUsers {
         drop(self.0.subscribe().wait_for(|known| known.users.revision > revision).await);
     }
 
-    /// Adopts committed users, unless later ones are known.
-    pub(crate) fn learn(&self, users: Arc<Users>) {
+    /// Whether this node heard of the first users only after they had come into force. Clients that it
+    /// admitted until then may have had no right to it.
+    pub fn has_missed_first(&self) -> bool {
+        self.0.borrow().has_missed_first
+    }
+
+    /// Adopts committed users, unless later ones are known. `is_fresh` says that their change has not
+    /// been answered yet.
+    pub(crate) fn learn(&self, users: Arc<Users>, is_fresh: bool) {
         self.0.send_if_modified(|known| {
             let is_newer = users.revision > known.users.revision;
             if is_newer {
+                known.has_missed_first |=
+                    known.users.revision == 0 && !(is_fresh && users.revision == 1);
                 known.users = users;
-                known.until.get_or_insert_with(|| Instant::now() + LEASE);
+                known.until.get_or_insert_with(|| Instant::now() + LEASE * is_fresh.into());
             }
             is_newer
         });

@@ -170,7 +170,7 @@ async fn form(node: &Arc<Inner>) -> Result<(), Failure> {
         if done {
             node.set_identity(Identity { forming: Forming::Formed, ..identity })?;
             tracing::info!(cluster = %identity.cluster, "the cluster is formed");
-            return Ok(());
+            return check_map(node).await;
         }
         tokio::time::sleep(EVERY).await;
     }

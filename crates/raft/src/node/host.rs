@@ -38,7 +38,7 @@ impl Host for Inner {
             Method::Refill => self.refill(call),
             Method::Meta | Method::UsersLease => self.call_meta(call),
             Method::UsersChanged => {
-                call.responder.send_result(users::receive(&self, &call.content.head))
+                call.responder.send_result(users::receive(&self, &call.content.head, true))
             }
             Method::ReplicaAcks => self.count_acks(call),
             _ => self.call_group(call),

@@ -71,7 +71,7 @@ impl Inner {
             let running = Running::start(&inner.context, &witness, true).await;
             let running = running.map_err(|failure| inner.context.with_data_dir(failure))?;
             inner.check_map(&running)?;
-            inner.users.learn(Arc::clone(running.meta().unwrap_or_default().users()));
+            inner.users.learn(Arc::clone(running.meta().unwrap_or_default().users()), false);
             if inner.context.is_formed() {
                 inner.users.doubt();
             }

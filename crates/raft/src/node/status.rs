@@ -34,6 +34,7 @@ impl Inner {
         status.ready = self.context.is_formed()
             && running.is_whole()
             && !is_joining
+            && status.format == self.context.router.format.get()
             && self.users.is_current()
             && own.all(is_ready)
             && status.placements.iter().all(|it| it.leader.is_some())

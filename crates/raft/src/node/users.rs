@@ -34,6 +34,9 @@ const RETRY_EVERY: Duration = Duration::from_millis(20);
 /// that a lone node of a cluster without users can be inspected.
 const FIRST_WAIT: Duration = Duration::from_secs(2);
 
+/// How long users that this node has applied wait for the leader's message about them.
+const SPREAD_WAIT: Duration = Duration::from_millis(100);
+
 /// Renews this node's lease until the node stops.
 pub(super) async fn run(node: Arc<Inner>) {
     let (known, started) = (&node.users, Instant::now());
@@ -42,7 +45,10 @@ pub(super) async fn run(node: Arc<Inner>) {
         let mut pause = RETRY_EVERY;
         if let Ok(group) = node.meta_group() {
             let meta = view(&group.replica);
-            known.learn(Arc::clone(meta.users()));
+            if known.revision() < meta.users().revision {
+                drop(timeout(SPREAD_WAIT, known.newer_than(known.revision())).await);
+                known.learn(Arc::clone(meta.users()), false);
+            }
             node.leases.lock().observe(&group);
             let is_formed = meta.map().is_some();
             let has_waited = format::of(&meta) < format::USERS || started.elapsed() >= FIRST_WAIT;
@@ -84,15 +90,15 @@ async fn renew(node: &Inner, group: &Group) -> Result<(), String> {
         () = group.leader_other_than(leader) => return Err("the leader has changed".to_owned()),
     };
     if !reply.is_empty() {
-        receive(node, &reply)?;
+        receive(node, &reply, false)?;
     }
     node.users.confirm(asked);
     Ok(())
 }
 
 /// Adopts users that the leader has sent.
-pub(super) fn receive(node: &Inner, users: &[u8]) -> Result<Bytes, String> {
-    node.users.learn(Arc::new(Users::decode(users).map_err(|error| error.to_string())?));
+pub(super) fn receive(node: &Inner, users: &[u8], is_fresh: bool) -> Result<Bytes, String> {
+    node.users.learn(Arc::new(Users::decode(users).map_err(|error| error.to_string())?), is_fresh);
     Ok(Bytes::new())
 }
 
@@ -139,7 +145,7 @@ pub(super) async fn propose_here(node: &Inner, command: Bytes) -> Result<Bytes, 
 }
 
 async fn spread(node: &Inner, group: &Group, meta: &Meta) {
-    node.users.learn(Arc::clone(meta.users()));
+    node.users.learn(Arc::clone(meta.users()), true);
     let users = &Bytes::from(meta.users().encode());
     let others = meta.nodes().keys().filter(|id| **id != node.context.options.node);
     let ends: BTreeMap<NodeId, Instant> =

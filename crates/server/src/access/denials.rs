@@ -6,8 +6,10 @@ use std::sync::Arc;
 use base::Clock;
 use parking_lot::Mutex;
 
+use crate::number::Number;
+
 /// Redis's default of `acllog-max-len`.
-pub(crate) const COUNT_MAX: usize = 128;
+const COUNT_DEFAULT: u64 = 128;
 
 /// As in Redis, a denial is counted with an equal one among the last ten, within a minute.
 const MERGED_AMONG: usize = 10;
@@ -37,6 +39,7 @@ pub(crate) struct Denied {
 pub(crate) struct Denials {
     clock: Arc<dyn Clock>,
     log: Mutex<Log>,
+    pub(crate) count_max: Number,
 }
 
 #[derive(Default)]
@@ -48,7 +51,7 @@ struct Log {
 
 impl Denials {
     pub(super) fn new(clock: Arc<dyn Clock>) -> Self {
-        Self { clock, log: Mutex::default() }
+        Self { clock, log: Mutex::default(), count_max: Number::new(COUNT_DEFAULT) }
     }
 
     pub(crate) fn record(
@@ -84,7 +87,7 @@ impl Denials {
             updated_ms: now_ms,
             ..earlier
         });
-        log.newest_first.truncate(COUNT_MAX);
+        log.newest_first.truncate(usize::try_from(self.count_max.get()).unwrap_or(usize::MAX));
     }
 
     pub(crate) fn newest(&self, count: usize) -> Vec<Denied> {

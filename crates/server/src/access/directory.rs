@@ -158,9 +158,14 @@ impl Access {
         login.revision != self.revision()
     }
 
-    /// The newest rules of a user; `None` if it was deleted.
+    /// The newest rules of a user; `None` if it was deleted, or if the login went by a password file that
+    /// no longer counted.
     pub(crate) fn refreshed(&self, login: &Login) -> Option<Login> {
-        self.find(&login.name).filter(|found| found.created == login.created)
+        let is_doubtful =
+            login.revision == 0 && self.known().is_some_and(KnownUsers::has_missed_first);
+        self.find(&login.name).filter(|found| {
+            found.created == login.created && (!is_doubtful || found.user.admits(None, || true))
+        })
     }
 
     /// The change that an ACL SETUSER would make now.

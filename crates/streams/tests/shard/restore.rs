@@ -177,3 +177,13 @@ fn spoiled_pieces_are_refused_or_give_a_stream_that_works() {
     }
     assert!((1000..3000).contains(&refused), "{refused}");
 }
+
+#[test]
+fn a_piece_is_logged_as_in_format_5() {
+    let piece =
+        Piece { key: "k".into(), number: 2, is_last: true, parts: vec![("n".into(), "v".into())] };
+    assert_eq!(
+        Command::Restore { attempt: 7, piece }.encode()[..],
+        *b"\x01\x7e\x07\x01k\x02\x01\x01\x01n\x01v"
+    );
+}

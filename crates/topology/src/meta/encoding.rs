@@ -336,6 +336,8 @@ impl Meta {
                 read_all(&mut from, |from| Ok((ShardId(from.u16()?), read_placement(from)?)))?;
         }
         finish(&from)?;
+        // The first released version, started by mistake, saves a state without placements.
+        meta.begin_placing();
         Ok(meta)
     }
 }

@@ -151,3 +151,26 @@ fn a_change_that_would_cost_a_majority_is_refused() {
     meta.check_removal(NodeId(5), &up(&[1, 2, 3])).unwrap();
     assert!(plan(&meta, &up(&[2, 3, 4, 5])).is_empty(), "a node that is down keeps its replicas");
 }
+
+#[test]
+fn a_state_with_users_and_placements_is_stored_as_in_format_5() {
+    let mut meta = formed(1, 1, &[("format", 5)]);
+    assert!(add(&mut meta, Some(NodeId(1))));
+    meta.apply(MetaCommand::ChangeUsers {
+        based_on: 0,
+        changes: [(b"u".to_vec(), Some(b"on".to_vec()))].into(),
+    });
+    let number = |number: u64| number.to_le_bytes().to_vec();
+    let count = |count: u32| count.to_le_bytes().to_vec();
+    let text = |text: &str| [count(text.len() as u32), text.into()].concat();
+    let placement = [number(0), [count(1), number(1)].concat().repeat(3), vec![0; 16]].concat();
+    let stored = [
+        [vec![3, 1, 0], number(3), count(2)].concat(),
+        [number(1), vec![7], number(2), text("1"), text("").repeat(3)].concat(),
+        [number(2), vec![5], text("2"), text("").repeat(3)].concat(),
+        [number(1), count(2), text("format"), number(5), text("replicas"), number(3)].concat(),
+        [number(1), count(1), text("u"), number(1), text("on")].concat(),
+        [count(2), vec![0, 0], placement.clone(), vec![255, 255], placement].concat(),
+    ];
+    assert_eq!(meta.encode(), stored.concat());
+}

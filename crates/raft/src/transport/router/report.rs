@@ -28,7 +28,7 @@ impl Report {
         out.into()
     }
 
-    pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let [1, wants_events @ (0 | 1), replicas @ ..] = bytes else { return None };
         let (replicas, []) = replicas.as_chunks::<10>() else { return None };
         let replica = |&[low, high, term @ ..]: &[u8; 10]| {

@@ -13,13 +13,13 @@ use streams::limits::{
     BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX, IDEMPOTENCE_IDS_MAX, IDEMPOTENCE_MS_MAX,
 };
 
+use crate::number::Number;
 use crate::resp::commands::help::write_help;
 use crate::resp::protocol::arguments::{Args, is_word};
 use crate::resp::protocol::error::{Echo, SyntaxError};
 use crate::resp::session::HandlerContext;
 use crate::resp::shared::keyspace::Classes;
 use crate::resp::shared::port::PortState;
-use crate::resp::shared::settings::Number;
 use crate::resp::spec::{Doc, Group};
 
 pub(crate) static DOC: Doc = Doc {
@@ -134,6 +134,11 @@ macro_rules! shared {
 
 /// Sorted by name.
 static SETTINGS: &[Setting] = &[
+    Setting {
+        name: "acllog-max-len",
+        show: |port| port.options.access.denials.count_max.get().to_string(),
+        change: Change::Number(0, SLOW_COUNT_MAX, |port| &port.options.access.denials.count_max),
+    },
     // Every acknowledged write is synced: in Redis's terms, an append-only file with `always`.
     fixed("appendfsync", |_| "always".to_owned()),
     fixed("appendonly", |_| "yes".to_owned()),

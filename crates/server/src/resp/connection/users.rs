@@ -11,6 +11,7 @@ use crate::access::{CURRENT_WITHIN, audit};
 use crate::resp::dispatch::blocking_read::Unblock;
 use crate::resp::protocol::error::SyntaxError;
 use crate::resp::session::transaction::written_error;
+use crate::resp::shared::inbox::CloseReason;
 use crate::resp::shared::subscriptions::ChannelKind;
 use crate::resp::spec::Spec;
 use crate::resp::table::{by_path, permissions};
@@ -26,13 +27,22 @@ impl<S: Socket> Connection<S> {
                 self.session.set_login(&self.port, access.anonymous());
             }
         }
-        let Some(old) = self.session.login().filter(|login| access.is_outdated(login)) else {
+        let Some(old) = self
+            .session
+            .login()
+            .filter(|login| access.is_outdated(login) && !self.session.is_provisional)
+        else {
             return is_current;
         };
         let login = access.refreshed(old).filter(|login| self.may_listen(&login.user));
         match &login {
-            // The reply to a DELUSER of this very user is still sent.
+            None if self.replies.is_empty() => {
+                self.session.client.inbox.close(CloseReason::Killed);
+                self.quit();
+            }
+            // Requests that have started are answered, such as the DELUSER of this very user.
             None => {
+                self.session.client.inbox.clear();
                 self.port.clients.set_monitor(&self.session.client, false);
                 self.port.channels.unsubscribe_all(&self.session.client);
                 self.waiting = None;

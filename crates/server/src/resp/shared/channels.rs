@@ -14,8 +14,8 @@ use streams::glob::{self, Case};
 use super::clients::Client;
 use super::inbox::{Published, PushMessage};
 use super::keyspace::{self, Classes};
-use super::settings::Number;
 use super::subscriptions::{Added, ChannelKind};
+use crate::number::Number;
 
 /// Classes of notices between nodes, on the wire.
 const CLASS_CHANNEL: u8 = 1;

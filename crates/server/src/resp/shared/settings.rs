@@ -1,31 +1,12 @@
 //! What CONFIG SET changes on one node. After a restart the node's configuration file applies
 //! again.
 
-use std::sync::atomic::{AtomicU64, Ordering};
-
 use super::options::Options;
+use crate::number::Number;
 
 /// Redis's defaults.
 const SLOW_US: u64 = 10_000;
 const SLOW_COUNT: u64 = 128;
-
-/// A number that changes at run time.
-#[derive(Debug)]
-pub(crate) struct Number(AtomicU64);
-
-impl Number {
-    pub(crate) fn new(value: u64) -> Self {
-        Self(AtomicU64::new(value))
-    }
-
-    pub(crate) fn get(&self) -> u64 {
-        self.0.load(Ordering::Relaxed)
-    }
-
-    pub(crate) fn set(&self, value: u64) {
-        self.0.store(value, Ordering::Relaxed);
-    }
-}
 
 /// The settings of one node, shared by its ports.
 #[derive(Debug)]

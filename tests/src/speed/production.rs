@@ -1,0 +1,81 @@
+//! What TLS and users cost an append, and how fast a backup and a restore are. Each runs on clusters
+//! of its own.
+
+use anyhow::{Context, Result};
+use serde_json::Value;
+
+use super::side::cpu_seconds;
+use super::{Plan, Table, table};
+use crate::cluster::Site;
+use crate::figures::{disk_bytes, median};
+use crate::wait;
+
+/// Runs `weir bench` at all nodes. Returns appends a second, and the nodes' microseconds for each.
+fn append(site: &Site, plan: &Plan<'_>, options: &str) -> Result<[f64; 2]> {
+    let cpu = || site.nodes.iter().filter_map(|node| cpu_seconds(node.pid()?)).sum::<f64>();
+    let addresses: String =
+        site.nodes.iter().map(|node| format!(" --address {}", node.resp())).collect();
+    let (before, seconds) = (cpu(), plan.limit.as_secs());
+    let report: Value = serde_json::from_str(
+        &site.run(&format!("bench --json --warmup 0 --seconds {seconds} {options}{addresses}"))?,
+    )?;
+    let number = |name| report[name].as_f64().context(name);
+    Ok([number("per_second")?, 1e6 * (cpu() - before) / number("acknowledged")?])
+}
+
+/// The sides take turns, each on a new cluster.
+pub fn tls(plan: &Plan<'_>) -> Result<Table> {
+    let columns = [
+        "load",
+        "plain, appends/s",
+        "TLS",
+        "TLS and user",
+        "plain, us each",
+        "TLS, us",
+        "TLS and user, us",
+    ];
+    let mut table =
+        Table::new("Appends with TLS on every port, and as a user with a key pattern", &columns);
+    for (pipeline, payload) in [(1, 100), (16, 100), (1, 4096)] {
+        let load =
+            format!("--connections {} --pipeline {pipeline} --payload {payload}", plan.connections);
+        let mut sides = [const { Vec::new() }; 3];
+        for side in (0..3 * plan.rounds).map(|turn| (turn + turn / 3) % 3) {
+            let (site, mut options) =
+                (Site::start(3, if side == 0 { "" } else { "--tls" })?, load.clone());
+            if side == 2 {
+                site.run("user add bench --write *bench* --new-password-file password")?;
+                options += " --user bench";
+            }
+            sides[side].push(append(&site, plan, &options)?);
+        }
+        let medians = |at: usize| sides.each_ref().map(|side| median(side.iter().map(|it| it[at])));
+        let name = format!("{} x {pipeline}, {payload} B", plan.connections);
+        let times = medians(1).map(|us| format!("{:.1}", us.unwrap_or_default()));
+        table
+            .rows
+            .push([name].into_iter().chain(medians(0).map(table::rate)).chain(times).collect());
+    }
+    Ok(table)
+}
+
+/// Backs up what the plan's time of appends has written, and restores it.
+pub fn backup(plan: &Plan<'_>) -> Result<Table> {
+    let mut table =
+        Table::new("Backup and restore with TLS, entries of 1 KiB", &["command", "MiB", "MiB/s"]);
+    let (site, other) = (Site::start(3, "--tls")?, Site::start(3, "--tls")?);
+    append(&site, plan, "--pipeline 16 --payload 1024")?;
+    let dir = site.path("backup");
+    for (site, command) in [(&site, "backup"), (&other, "restore")] {
+        let began = wait::now();
+        site.run(&format!("{command} {}", dir.display()))?;
+        let (seconds, mib) =
+            ((wait::now() - began).as_secs_f64(), disk_bytes(&dir) as f64 / f64::from(1 << 20));
+        table.rows.push(vec![
+            command.to_owned(),
+            format!("{mib:.0}"),
+            format!("{:.0}", mib / seconds),
+        ]);
+    }
+    Ok(table)
+}
