@@ -96,8 +96,9 @@ fn a_restore_replaces_nothing() {
     let site = filled(1);
     let (before, mut client) = (answers(&site), client(&site));
     site.run("backup all").unwrap();
+    site.assert_refused("backup some -s missing", "no key missing");
     assert!(site.run("backup some -s s -s text").unwrap().starts_with("backed up 2 keys"));
-    site.assert_refused("backup none -s missing", "no key missing");
+
     site.assert_refused("restore all", "the cluster has keys");
     site.assert_refused("restore all -s s", "the key s exists");
     site.assert_refused("restore all --data-dir node-1", "node-1 is not empty");
@@ -169,4 +170,17 @@ fn a_backup_gives_up_while_appends_still_have_room() {
     }
     site.assert_refused("backup all", "disk space is running short on node 1");
     assert_eq!(client(&site).text("XADD s 2-1 f v"), "'2-1'");
+}
+
+#[test]
+fn a_restore_does_not_undo_changes_of_users() {
+    let (site, other) = (filled(1), Site::start(1, "").unwrap());
+    site.run("backup all").unwrap();
+    site.run("user rm u").unwrap();
+    other.add_user("u", "--monitoring").unwrap();
+    for target in [&site, &other] {
+        let before = target.run("user ls").unwrap();
+        target.run(&format!("restore {} --resume", site.path("all").display())).unwrap();
+        assert_eq!(target.run("user ls").unwrap(), before);
+    }
 }

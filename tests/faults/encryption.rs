@@ -18,7 +18,9 @@ const HOSTS: &str = "--dir . --hosts 127.0.0.1,127.0.0.1,127.0.0.1";
 fn a_running_cluster_changes_to_tls_without_a_refused_write() {
     let mut site = Site::start(3, "--shards 2").unwrap();
     let plain = Traffic::start(&site.nodes, &site.login(), "plain");
-    let printed = site.run(&format!("certs create {HOSTS}")).unwrap();
+    site.assert_refused("certs create --dir . --hosts other", "has node 1 at 127.0.0.1");
+    let printed = site.run("certs create --dir .").unwrap();
+    site.assert_refused("status --tls-ca ca.pem", "has no TLS");
     for index in [1, 2, 0] {
         site.restart_with(index, printed.split_once("[security]").unwrap().1).unwrap();
         plain.wait_more().unwrap();

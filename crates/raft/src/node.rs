@@ -231,7 +231,9 @@ impl Node {
     pub async fn replace(&self, lost: NodeId, member: Member) -> Result<NodeId, String> {
         let meta = self.0.meta_group()?;
         if lost == self.0.context.options.node {
-            return Err(format!("node {lost} is this node: ask another one to replace it"));
+            return Err(format!(
+                "node {lost} answers: move it with --living, or stop it and ask another node"
+            ));
         }
         crate::requests::meta::check_lost(&self.0.context.router, lost)?;
         let command = MetaCommand::Replace { lost, addresses: member.into() };

@@ -64,3 +64,11 @@ impl Connector {
 pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::aws_lc_rs::default_provider())
 }
+
+/// Whether a handshake failed because the server answered without TLS.
+pub fn is_plain_reply(error: &io::Error) -> bool {
+    matches!(
+        error.get_ref().and_then(|it| it.downcast_ref()),
+        Some(rustls::Error::InvalidMessage(_))
+    )
+}

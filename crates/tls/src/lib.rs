@@ -12,7 +12,7 @@ mod stream;
 mod tests;
 
 pub use authority::{Authority, Subject, Validity};
-pub use connector::Connector;
+pub use connector::{Connector, is_plain_reply};
 pub use credentials::Credentials;
 pub use pem::{KeyedCertificate, peer_name, without_mark};
 pub use policy::{Policy, Protocol, REFUSAL};

@@ -194,12 +194,22 @@ impl Permit {
         action: &str,
         work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Status> {
+        self.audited_as(action, work, |_| audit::OK).await
+    }
+
+    /// As [`Permit::audited`], for an action whose response says how it went.
+    pub(super) async fn audited_as<T>(
+        &self,
+        action: &str,
+        work: impl Future<Output = Result<T, Failure>>,
+        outcome: fn(&T) -> &'static str,
+    ) -> Result<T, Status> {
         self.audit(action, audit::STARTED);
         let result = work.await.map_err(Status::from);
         self.audit(
             action,
             match &result {
-                Ok(_) => audit::OK,
+                Ok(response) => outcome(response),
                 // The message may repeat a password.
                 Err(status) if status.code() == Code::InvalidArgument => "invalid",
                 Err(status) => status.message(),

@@ -113,9 +113,10 @@ impl Cluster for ClusterService {
     ) -> Answer<v1::DeleteUserResponse> {
         let name = &request.get_ref().name;
         Permit::of(&request)
-            .audited(
+            .audited_as(
                 &format!("user delete {name}"),
                 users::delete(&self.access, &*self.backend.shards, name),
+                |it| if it.deleted { audit::OK } else { "no such user" },
             )
             .await
             .map(Response::new)
@@ -131,7 +132,7 @@ impl Cluster for ClusterService {
         }
         let (node, new, replaces) = (NodeId(new.id), member(new), replaces_node_id.map(NodeId));
         check_reachable(node, &new).map_err(|error| replace_failure(&error))?;
-        let verb = replaces.map_or("add".to_owned(), |old| format!("replace {old} by"));
+        let verb = replaces.map_or("add".to_owned(), |old| format!("replace living {old} by"));
         self.change(
             Permit::of(&request),
             format!("node {verb} {node} at {}", new.peer),
@@ -188,7 +189,18 @@ impl Cluster for ClusterService {
         let (backend, action) = (self.backend.of(&request), restore::action(request.get_ref()));
         let work = restore::run(&backend, &self.access, request.into_inner());
         Ok(Response::new(match action {
-            Some(action) => backend.permit.audited(&action, work).await?,
+            Some(action) => {
+                backend
+                    .permit
+                    .audited_as(&action, work, |it| {
+                        if it.existing.is_empty() {
+                            audit::OK
+                        } else {
+                            "keys that exist were left out"
+                        }
+                    })
+                    .await?
+            }
             None => work.await?,
         }))
     }

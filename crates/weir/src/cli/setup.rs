@@ -61,8 +61,8 @@ pub(crate) enum CertsCommand {
 #[derive(Debug, Args)]
 pub(crate) struct Create {
     /// The names under which clients reach the nodes, in the order of their ids, separated by
-    /// commas.
-    #[arg(long, value_name = "HOST", required_unless_present = "client", value_delimiter = ',', value_parser = host)]
+    /// commas [default: those in DIR/cluster.toml].
+    #[arg(long, value_name = "HOST",  value_delimiter = ',', value_parser = host)]
     pub(crate) hosts: Vec<Host>,
     /// The id of the first host's node.
     #[arg(long, value_name = "ID", default_value_t = 1, value_parser = value_parser!(u32).range(1..))]

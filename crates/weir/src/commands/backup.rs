@@ -33,7 +33,7 @@ pub(super) fn run(args: &Backup) -> Result<(), Failed> {
     }
     block_on_with_io(async {
         let client = cluster::connect(&args.cluster).await?;
-        let manifest = manifest(args, &client)
+        let manifest = cluster::report_delay(manifest(args, &client), cluster::obstacle(&client))
             .await
             .map_err(|error| cluster::failed(&args.cluster, &error))?;
         let copier = Copier { args, client, manifest, tally: Tally::new("copied", &args.stream) };
@@ -121,11 +121,14 @@ impl Copier<'_> {
             keep(&shard_file(dir, shard)).map_err(cannot)?;
         }
         drop(self.tally);
-        out::print(format!(
-            "backed up {} to {}",
-            Source::open(dir)?.verify(&self.args.stream)?,
-            dir.display()
-        ));
+        let totals = Source::open(dir)?.verify(&self.args.stream).inspect_err(|_| {
+            // It must not look like a complete backup.
+            let files = (0..self.manifest.shards).map(|shard| shard_file(dir, shard));
+            files
+                .chain([dir.join(MANIFEST_FILE)])
+                .for_each(|file| drop(std::fs::remove_file(file)));
+        })?;
+        out::print(format!("backed up {totals} to {}", dir.display()));
         Ok(())
     }
 

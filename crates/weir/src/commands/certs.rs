@@ -1,11 +1,13 @@
 //! `weir certs create`: an authority in a directory, and certificates for nodes and clients.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use base::{Clock, NodeId, SystemClock};
+use server::config::Cluster;
 use tls::{Authority, KeyedCertificate, Subject, Validity};
 
-use crate::cli::setup::CertsCommand;
+use crate::cli::setup::{self, CertsCommand, Create};
 use crate::failed::Failed;
 use crate::files::{self, Readers};
 use crate::out;
@@ -18,11 +20,19 @@ pub(super) const SETTINGS: &str = "client_cert = \"server.pem\"\nclient_key = \"
     peer_cert = \"peer.pem\"\npeer_key = \"peer.key\"\npeer_ca = \"ca.pem\"";
 
 pub(super) fn run(CertsCommand::Create(args): &CertsCommand) -> Result<(), Failed> {
+    let (nodes, is_new) = (nodes(args)?, !args.dir.join("ca.pem").exists());
     let issuer = Issuer::open(&args.dir, args.days)?;
-    for (id, host) in (u64::from(args.first_id)..).zip(&args.hosts) {
+    if is_new {
+        out::print(format!(
+            "Created a new authority in {}. To renew certificates, name the --dir of the old one \
+             instead.",
+            args.dir.display()
+        ));
+    }
+    for (&id, host) in &nodes {
         let dir = args.dir.join(format!("node-{id}"));
-        issuer.write_node(&dir, NodeId(id), &host.name)?;
-        out::print(format!("{}: certificates of node {id} at {}", dir.display(), host.name));
+        issuer.write_node(&dir, NodeId(id), host)?;
+        out::print(format!("{}: certificates of node {id} at {}", dir.display(), host));
     }
     for name in &args.client {
         issuer.write(&args.dir, &format!("client-{name}"), Subject::Client(name))?;
@@ -36,12 +46,38 @@ pub(super) fn run(CertsCommand::Create(args): &CertsCommand) -> Result<(), Faile
         args.days,
         args.dir.join("ca.pem").display()
     ));
-    if !args.hosts.is_empty() {
+    if !nodes.is_empty() {
         out::print(format!(
             "Put a node's files beside its configuration, which names them:\n\n[security]\n{SETTINGS}"
         ));
     }
     Ok(())
+}
+
+/// The host of each node that gets certificates.
+fn nodes(args: &Create) -> Result<BTreeMap<u64, String>, Failed> {
+    let file = args.dir.join("cluster.toml");
+    let members = Cluster::load(&file, &[]).map(|it| it.members).unwrap_or_default();
+    let listed: BTreeMap<_, _> =
+        members.iter().filter_map(|it| Some((it.id.0, setup::host(&it.resp).ok()?.name))).collect();
+    let named: BTreeMap<_, _> =
+        (u64::from(args.first_id)..).zip(args.hosts.iter().map(|it| it.name.clone())).collect();
+    if let Some((id, host)) =
+        listed.iter().find(|(id, host)| named.get(id).is_some_and(|it| it != *host))
+    {
+        return Err(Failed::request(format!(
+            "{} has node {id} at {host}: leave out --hosts, or set --first-id",
+            file.display()
+        )));
+    }
+    match named.is_empty() && args.client.is_empty() {
+        false => Ok(named),
+        true if listed.is_empty() => Err(Failed::request(format!(
+            "{} lists no nodes: name them with --hosts, or name another --dir",
+            file.display()
+        ))),
+        true => Ok(listed),
+    }
 }
 
 /// The authority of a directory.

@@ -28,7 +28,7 @@ pub(super) async fn connect(args: &Cluster) -> Result<Client, Failed> {
     let answered = match timeout(PORT_CHECK_DELAY, &mut answer).await {
         Ok(answered) => answered,
         Err(_) => {
-            check_ports(args).await?;
+            check_ports(args, args.nodes.len()).await?;
             let nodes = args.nodes.join(", ");
             let delay = format!("waiting up to {} s for a reply from {nodes}", args.timeout.max(1));
             report_delay(&mut answer, async { delay }).await
@@ -39,7 +39,7 @@ pub(super) async fn connect(args: &Cluster) -> Result<Client, Failed> {
         Err(error @ Error::Unauthenticated(_)) => Err(failed(args, &error)),
         Err(error) => {
             // The port for peers refuses the call at once, before the ports were checked.
-            check_ports(args).await?;
+            check_ports(args, 1).await?;
             Err(unreachable(args, &error))
         }
     }
@@ -80,12 +80,12 @@ pub(super) fn check(node: &str) -> Result<(), Failed> {
     }
 }
 
-/// Fails if every address is known to be a port for something else than gRPC.
-async fn check_ports(args: &Cluster) -> Result<(), Failed> {
+/// Fails if at least this many of the addresses have the wrong protocol or the wrong TLS.
+async fn check_ports(args: &Cluster, at_least: usize) -> Result<(), Failed> {
     let tls = args.login.tls.connector()?;
     let checks = args.nodes.iter().map(|node| ports::obstacle(node, Port::Grpc, tls.as_ref()));
-    let found: Option<Vec<String>> = join_all(checks).await.into_iter().collect();
-    found.map_or(Ok(()), |found| Err(Failed::request(found.join("; "))))
+    let found: Vec<String> = join_all(checks).await.into_iter().flatten().collect();
+    if found.len() < at_least { Ok(()) } else { Err(Failed::request(found.join("; "))) }
 }
 
 /// Waits for a call. If it takes longer than [`DELAY_REPORTED`], prints the text returned by

@@ -52,15 +52,17 @@ fn init(args: &Init) -> Result<(), Failed> {
         files::write(&password, login::new_password() + "\n", Readers::Owner)?;
     }
     write(dir, cluster, &nodes, args.tls)?;
+    let absolute =
+        |name| shell_word(&std::path::absolute(dir).unwrap_or_else(|_| dir.clone()).join(name));
     let addresses: Vec<String> =
         nodes.iter().map(|node| address(&node.host, node.port + 2)).collect();
     out::print(format!(
         "\nThen, for `weir status` and other commands:\n  export WEIR_NODE={}",
         addresses.join(",")
     ));
-    out::print(format!("  export WEIR_PASSWORD_FILE={}", shell_word(&password)));
+    out::print(format!("  export WEIR_PASSWORD_FILE={}", absolute("password")));
     match args.tls {
-        true => out::print(format!("  export WEIR_TLS_CA={}", shell_word(&dir.join("ca.pem")))),
+        true => out::print(format!("  export WEIR_TLS_CA={}", absolute("ca.pem"))),
         false => out::note("Without --tls, a node trusts everyone who reaches its port for peers."),
     }
     Ok(())
@@ -79,7 +81,10 @@ fn add(args: &Machines) -> Result<(), Failed> {
     let option = |node: &NewNode| {
         format!(" --config {}", shell_word(&args.dir.join(format!("node-{}/node.toml", node.id))))
     };
-    out::print(format!("\nThen:\n  weir node add{}", nodes.iter().map(option).collect::<String>()));
+    out::print(format!(
+        "\nThen, unless they are for `weir node replace`:\n  weir node add{}",
+        nodes.iter().map(option).collect::<String>()
+    ));
     Ok(())
 }
 

@@ -34,6 +34,13 @@ pub(super) fn run(command: &Command) -> Result<(), Failed> {
             })
             .await?;
             let reached = status.placements.first().map_or(0, |it| it.voters.len());
+            if reached < args.count as usize {
+                out::note(format!(
+                    "there are too few active nodes: until you add more, a shard survives the loss \
+                     of {}",
+                    reached.saturating_sub(1) / 2
+                ));
+            }
             Ok(format!("each shard has {reached} of {} replicas", args.count))
         }),
     }

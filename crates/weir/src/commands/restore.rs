@@ -78,15 +78,21 @@ async fn into_new_cluster(args: &Restore, source: Source, dir: &Path) -> Result<
     }
     .await;
     cluster.stop().await;
-    restored.map(|()| out::print(format!("start it with: weir dev --data-dir {}", dir.display())))
+    restored.map(|()| {
+        out::print(format!(
+            "start it, at port {}, with: weir dev --data-dir {}",
+            plan.base_port,
+            dir.display()
+        ))
+    })
 }
 
 async fn restore(args: &Restore, mut source: Source, target: &Cluster) -> Result<(), Failed> {
     let (client, manifest) = (cluster::connect(target).await?, source.manifest().clone());
     let failed = |error| match error {
         Error::Exists(_) => Failed::request(
-            "the cluster has keys: restore into a new one, name keys with --stream, or add the \
-             missing ones with --resume",
+            "the cluster has keys: restore into a new one, or name single keys with --stream; \
+             --resume continues an interrupted restore",
         ),
         error => cluster::failed(target, &error),
     };
@@ -95,7 +101,8 @@ async fn restore(args: &Restore, mut source: Source, target: &Cluster) -> Result
         .restore(RestoreRequest { only_if_empty: is_whole && !args.resume, ..Default::default() })
         .await
         .map_err(failed)?;
-    if client.status().await.map_err(failed)?.format < manifest.format {
+    let status = client.status().await.map_err(failed)?;
+    if status.format < manifest.format {
         return Err(Failed::request(format!(
             "the backup has format {}: upgrade the cluster first",
             manifest.format
@@ -111,18 +118,18 @@ async fn restore(args: &Restore, mut source: Source, target: &Cluster) -> Result
         left_out: 0,
     };
     let totals = sender.send_all(&mut source).await?;
-    // Last, because the users of the backup may end this client's rights.
-    if is_whole {
-        client
-            .restore(RestoreRequest {
-                cluster: Some(cluster_data(&manifest)),
-                ..Default::default()
-            })
+    // Last, because the users of the backup may end this client's rights. The cluster of the backup
+    // itself keeps its own: it may have removed a user since.
+    let added = match is_whole && status.cluster_id != manifest.cluster {
+        true => add_users_and_settings(&client, &manifest)
             .await
-            .map_err(|error| failed(error).with_hint(RESUME))?;
+            .map_err(|error| failed(error).with_hint(RESUME))?,
+        false => Vec::new(),
+    };
+    out::print(format!("restored {totals} from {}", began(&manifest)));
+    if !added.is_empty() {
+        out::print(format!("added users and settings: {}", added.join(", ")));
     }
-    let users = if is_whole { ", users and settings" } else { "" };
-    out::print(format!("restored {totals}{users} from {}", began(&manifest)));
     if sender.left_out > 0 {
         out::print(format!("{} of these keys existed, and stay as they were", sender.left_out));
     }
@@ -131,12 +138,28 @@ async fn restore(args: &Restore, mut source: Source, target: &Cluster) -> Result
 
 const RESUME: &str = "the keys restored so far stay: continue with --resume";
 
-fn cluster_data(manifest: &Manifest) -> ClusterData {
+/// Adds those that the cluster doesn't have, and returns their names.
+async fn add_users_and_settings(
+    client: &Client,
+    manifest: &Manifest,
+) -> Result<Vec<String>, Error> {
     let settings = manifest.settings.iter().map(|(name, value)| message::Setting {
         name: String::from_utf8_lossy(name).into_owned(),
         value: *value,
     });
-    ClusterData { settings: settings.collect(), users: parts(manifest.users.clone()) }
+    let (mut new, own) = (
+        ClusterData { settings: settings.collect(), users: parts(manifest.users.clone()) },
+        client.back_up_cluster().await?,
+    );
+    new.settings.retain(|new| own.settings.iter().all(|it| it.name != new.name));
+    new.users.retain(|new| own.users.iter().all(|it| it.name != new.name));
+    let names = new
+        .users
+        .iter()
+        .map(|it| out::word(&it.name))
+        .chain(new.settings.iter().map(|it| it.name.clone()))
+        .collect();
+    client.restore(RestoreRequest { cluster: Some(new), ..Default::default() }).await.map(|_| names)
 }
 
 fn parts(parts: Vec<(Bytes, Bytes)>) -> Vec<message::Part> {

@@ -72,6 +72,9 @@ async fn wrong_tls(address: &str, tls: Option<&Connector>) -> Option<String> {
         Ok(reply) => String::from_utf8_lossy(&reply)
             .contains(tls::REFUSAL)
             .then(|| format!("{address} requires TLS: name its authority with --tls-ca FILE")),
+        Err(error) if tls::is_plain_reply(&error) => {
+            Some(format!("{address} has no TLS: leave out --tls-ca, and unset WEIR_TLS_CA"))
+        }
         // rustls reports its own errors as invalid data.
         Err(error) if error.kind() == std::io::ErrorKind::InvalidData => Some(format!(
             "TLS with {address} fails: {error}; check --tls-ca, --tls-cert, and that the node has a \
