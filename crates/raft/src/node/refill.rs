@@ -1,5 +1,5 @@
-//! Copies a peer's checkpoint of a shard whose group does not run here, because its store is damaged
-//! or because the shard is moving to this node.
+//! Copies a peer's checkpoint of a shard whose group does not run here, because its store is
+//! damaged or because the shard is moving to this node.
 
 use std::time::Duration;
 
@@ -53,7 +53,7 @@ async fn from_peer(
     // The old data is deleted only once a peer has sent the first chunk of its replacement.
     let mut chunk = request(0).await?;
     let mut writer = repair::begin(store.clone(), shard)?;
-    running.sweep_while_refilled(shard);
+    running.free_forgotten(shard);
     let mut number = 0;
     while let Some(next) = chunk {
         let due = Instant::now()

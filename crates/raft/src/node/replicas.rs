@@ -31,7 +31,14 @@ async fn keep(node: &Inner) -> Result<(), Failure> {
     let mut announced = BTreeSet::new();
     loop {
         if let Some(running) = node.running() {
-            for shard in [ShardId::META].into_iter().chain(node.context.map.shards()) {
+            let mut shards: Vec<_> =
+                [ShardId::META].into_iter().chain(node.context.map.shards()).collect();
+            // Copies at a limited rate come last: repairs must not wait for them.
+            let (me, meta) = (node.context.options.node, running.meta().unwrap_or_default());
+            shards.sort_by_key(|it| {
+                !it.is_meta() && meta.holds(me, *it) && !meta.keeps_vote(me, *it)
+            });
+            for shard in shards {
                 Keeper { node, running, shard }.step(&mut announced).await?;
             }
             if let Some(had_damage) = had_damage.take_if(|_| !running.has_damage()) {
@@ -85,8 +92,9 @@ impl Keeper<'_> {
         Ok(())
     }
 
-    /// Deletes the replica. The meta group is asked again after the group has stopped: until then, the
-    /// shard may have moved back, and this replica may have acknowledged log entries that count.
+    /// Deletes the replica. The meta group is asked again after the group has stopped: until then,
+    /// the shard may have moved back, and this replica may have acknowledged log entries that
+    /// count.
     async fn release(&self) -> Result<(), Failure> {
         let Self { node, running, shard } = *self;
         if running.presence(shard) == Presence::Started {
@@ -107,7 +115,7 @@ impl Keeper<'_> {
             if running.presence(shard) == Presence::Stopped {
                 tracing::info!(%shard, "deleted a shard that has moved to other nodes");
             }
-            running.sweep_while_refilled(shard);
+            running.free_forgotten(shard);
             running.set_presence(shard, Presence::Released);
         }
         Ok(())

@@ -92,7 +92,8 @@ pub(super) enum Presence {
     Stopped,
     /// The node has never had a log entry of it.
     Empty,
-    /// The store lacks its data, for this reason. After a restart, a released shard looks like this.
+    /// The store lacks its data, for this reason. After a restart, a released shard looks like
+    /// this.
     Damaged(String),
     /// The node has deleted its replica.
     Released,
@@ -223,7 +224,7 @@ impl Running {
         }
     }
 
-    /// Ends a shard's group and frees its memory. Returns false if none runs.
+    /// Ends a shard's group . Returns false if none runs.
     pub(super) async fn close_group(&self, shard: ShardId) -> Result<bool, Failure> {
         let Some(old) = self.shards[&shard].running.send_replace(None) else { return Ok(false) };
         drop(old.group.raft.shutdown().await);
@@ -232,14 +233,6 @@ impl Running {
         let synced = crate::replica::log::sync(&self.journal).await;
         synced.map_err(|error| Failure::Refused(error.to_string()))?;
         old.group.replica.close().map_err(|broken| failure_of(&broken))?;
-        if !shard.is_meta() {
-            old.group.replica.clear(Box::new(Data::new(
-                shard,
-                self.store.clone(),
-                self.cache.clone(),
-            )));
-            self.cache.forget(shard);
-        }
         Ok(true)
     }
 
@@ -440,7 +433,10 @@ impl Running {
 
     /// A shard's leader, by this node's replica or by the reports of its peers.
     pub(super) fn leader(&self, shard: ShardId) -> Option<NodeId> {
-        Group::leader_or(self.group(shard).as_ref(), self.context.router.reported_leader(shard))
+        match self.group(shard) {
+            Some(group) if group.leads() => Some(self.identity.node),
+            group => Group::leader_or(group.as_ref(), self.context.router.reported_leader(shard)),
+        }
     }
 
     /// A shard's voters, by this node's replica or by the meta group.
@@ -508,10 +504,11 @@ impl Running {
         low.into_iter().next()
     }
 
-    /// Has the checkpointer delete a shard's old data, and the remains of interrupted refills,
-    /// while the shard is refilled.
-    pub(crate) fn sweep_while_refilled(&self, shard: ShardId) {
+    /// Frees the memory and the disk space of a shard whose state the store has forgotten.
+    pub(super) fn free_forgotten(&self, shard: ShardId) {
         self.checkpointer.refill(self.store.clone(), shard);
+        self.cache.forget(shard);
+        self.cache.set_dirty(shard, 0);
     }
 
     /// Sets whether disk space is low. The journal then frees space before appends must be refused.

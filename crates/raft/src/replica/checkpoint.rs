@@ -127,7 +127,10 @@ impl CheckpointerHandle {
 
     /// Sweeps a shard until a Raft group runs for it: its old data is deleted while it is refilled.
     pub(crate) fn refill(&self, store: Arc<dyn Store>, shard: ShardId) {
-        self.change(|signals| signals.refill.push((shard, store)));
+        self.change(|signals| {
+            signals.watch.retain(|replica| replica.shard() != shard);
+            signals.refill.push((shard, store));
+        });
     }
 
     /// Sets whether disk space is low. The journal then keeps nothing for followers that were away,
@@ -248,6 +251,7 @@ impl Checkpointer {
             let step = open.step(&self.handle);
             return self.handle_step(step);
         }
+        self.drop_released();
         if self.sweeps_owed > 0 && !self.sweeping.is_empty() {
             self.sweeps_owed -= 1;
             return self.sweep();
@@ -266,6 +270,17 @@ impl Checkpointer {
             (0..self.shards.len()).for_each(|at| self.sweep_later(Sweeping::Watched(at)));
         }
         self.sweep()
+    }
+
+    /// Lets go of replicas whose state the store has forgotten, which frees their memory. The
+    /// places of the others change, so no checkpoint may be in progress; the next purge queues
+    /// their sweeps again.
+    fn drop_released(&mut self) {
+        let before = self.shards.len();
+        self.shards.retain(|watched| !self.refilled.contains_key(&watched.replica.shard()));
+        if self.shards.len() < before {
+            self.sweeping.retain(|it| matches!(it, Sweeping::Refilled(_)));
+        }
     }
 
     fn watch(&mut self, replica: Arc<Replica>) {

@@ -163,9 +163,9 @@ pub fn is_placed_elsewhere(meta: &store::Root, node: NodeId, shard: ShardId) -> 
     meta.is_some_and(|meta| !meta.holds(node, shard))
 }
 
-/// Deletes a replica that has not counted since a committed log entry. The vote is kept, and the log
-/// begins after that entry. The shard thus looks as if its store were lost, and can start again only
-/// from a peer's checkpoint that has everything this node has ever helped to commit.
+/// Deletes a replica that has not counted since a committed log entry. The vote is kept, and the
+/// log begins after that entry. The shard thus looks as if its store were lost, and can start again
+/// only from a peer's checkpoint that has everything this node has ever helped to commit.
 pub(crate) async fn release(
     store: &dyn Store,
     journal: &Journal,
@@ -177,7 +177,11 @@ pub(crate) async fn release(
     let committed = [log.purged, log.committed, saved.map(to_journal)].into_iter().flatten();
     let (term, index) = committed.map(|id| (id.term, id.index)).fold(since, Ord::max);
     restart_after(journal, shard, log_id(term, index)).await?;
-    Ok(store.forget(shard).map_err(Broken::from)?)
+    // After a restart the replica is released again; it need not be forgotten again.
+    if !matches!(store.root(shard), Ok(None)) {
+        store.forget(shard).map_err(Broken::from)?;
+    }
+    Ok(())
 }
 
 /// Why a peer's checkpoint can't be used.

@@ -234,13 +234,6 @@ impl Replica {
         Ok(())
     }
 
-    /// Frees the memory of a closed replica, which the checkpointer still refers to.
-    pub(crate) fn clear(&self, empty: Box<dyn Machine>) {
-        let mut inner = self.inner.lock();
-        (inner.machine, inner.in_progress_bytes) = (empty, 0);
-        (self.dirty)(0);
-    }
-
     /// Gives access to the machine, which is of type `M`, between two log entries.
     ///
     /// # Panics

@@ -303,7 +303,8 @@ impl Store for Sled {
     }
 
     fn sweep(&self, shard: ShardId) -> Result<bool, Error> {
-        if self.reader(shard)?.is_none() {
+        // A forgotten shard has no state, but its old records are still there.
+        if self.reader(shard)?.is_none() && !self.writer.lock().records.contains_key(&shard) {
             return Ok(false);
         }
         self.write(shard, |_, shard_writer| shard_writer.sweep())

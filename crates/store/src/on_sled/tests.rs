@@ -401,6 +401,24 @@ fn an_emptied_store_is_damage_and_not_taken_for_a_new_one() {
 }
 
 #[test]
+fn a_forgotten_shard_is_swept_although_nothing_replaces_it() {
+    for reopens in [false, true] {
+        let (place, number) = (Place::new(), CheckpointNumber(1));
+        let mut store = place.open();
+        store.put(SHARD, number, &[part("a", vec![1; 9_000])]).unwrap();
+        store.switch(SHARD, Switch { number, ..Switch::default() }).unwrap();
+        store.forget(SHARD).unwrap();
+        if reopens {
+            drop(store);
+            store = place.open();
+        }
+        while store.sweep(SHARD).unwrap() {}
+        assert!(store.db.open_tree(catalogue::tree_name(SHARD, 0)).unwrap().is_empty());
+        assert_eq!(store.root(SHARD).unwrap(), None);
+    }
+}
+
+#[test]
 fn a_damaged_shard_fails_every_call_until_it_is_forgotten_and_replaced() {
     let place = Place::new();
     let store = place.open();
