@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use base::{Clock, Entropy, NodeId, SeededEntropy};
 use raft::simulation::SimNet;
-use raft::{Failure, Member, Node, NodeStatus, ShardStatus, Shards};
+use raft::{Failure, Member, Node, NodeState, NodeStatus, ShardStatus, Shards};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
@@ -285,4 +285,14 @@ pub(crate) fn replacement_of(lost: NodeId) -> Member {
 /// Whether a node knows that another has left the cluster.
 pub(crate) fn is_gone(status: &NodeStatus, node: NodeId) -> bool {
     node.0 < status.node_id_next && status.peers.iter().all(|peer| peer.node != node)
+}
+
+/// A running node's state, as it knows it itself.
+pub(crate) fn own_state(cluster: &Cluster, one: NodeId) -> Option<NodeState> {
+    let status = cluster.node(one).outline();
+    status
+        .peers
+        .iter()
+        .find(|peer| peer.node == one && status.node_id_next > 0)
+        .map(|peer| peer.state)
 }

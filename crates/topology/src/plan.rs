@@ -1,5 +1,5 @@
-//! Decides which replicas move: off nodes that leave, onto nodes that have fewer than others. A node
-//! that is merely down keeps its replicas; only people declare it lost.
+//! Decides which replicas move: off nodes that leave, onto nodes that have fewer than others. A
+//! node that is merely down keeps its replicas; only people declare it lost.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -19,6 +19,7 @@ pub fn plan(meta: &Meta, connected: &Nodes) -> BTreeMap<ShardId, Nodes> {
     let mut plan = Plan { meta, connected, wanted };
     let shards = || meta.placements().keys().copied();
     shards().for_each(|shard| plan.evacuate(shard));
+    shards().for_each(|shard| plan.avoid_absent(shard));
     // Moves that nothing forces wait for a healthy cluster.
     if meta.nodes_that(|state| state == NodeState::Active).is_subset(connected)
         && meta.nodes_that(|state| state.successor().is_some()).is_empty()
@@ -96,6 +97,20 @@ impl Plan<'_> {
         }
     }
 
+    /// A shard that has lost a voter does not wait for a new one that is down, if another node can
+    /// step in.
+    fn avoid_absent(&mut self, shard: ShardId) {
+        let voters = &self.meta.placements()[&shard].voters;
+        if !voters.iter().any(|it| self.state(*it).is_lost()) {
+            return;
+        }
+        for absent in &(&self.wanted[&shard] - voters) - self.connected {
+            if let to @ Some(_) = self.candidate(shard, NodeState::Active) {
+                self.exchange(shard, Some(absent), to);
+            }
+        }
+    }
+
     /// Gives a shard its number of replicas.
     fn resize(&mut self, shard: ShardId) {
         let size = if shard.is_meta() { META_VOTERS_MAX } else { self.meta.replicas() };
@@ -118,7 +133,8 @@ impl Plan<'_> {
         let movable = self
             .shards_of(from)
             .filter(|shard| most > least + 1 && !self.wanted[shard].contains(&to));
-        // Best is a replica that has not arrived yet, then a shard that otherwise stays where it is.
+        // Best is a replica that has not arrived yet, then a shard that otherwise stays where it
+        // is.
         let shard = movable.min_by_key(|shard| {
             let voters = &self.meta.placements()[shard].voters;
             (voters.contains(&from), Reverse(voters.intersection(&self.wanted[shard]).count()))

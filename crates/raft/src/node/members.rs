@@ -21,8 +21,8 @@ use crate::transport::router::report::Report;
 /// Time between two rounds.
 const EVERY: Duration = Duration::from_millis(500);
 
-/// How often this node looks for something to report while some node lacks a replica. It adds to the
-/// time of a failover for the clients of such a node.
+/// How often this node looks for something to report while some node lacks a replica. It adds to
+/// the time of a failover for the clients of such a node.
 const REPORT_EVERY: Duration = Duration::from_millis(50);
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(4);
@@ -119,10 +119,7 @@ pub(super) async fn report(node: Arc<Inner>) {
     let (router, bus) = (&node.context.router, &node.context.bus);
     let mut reports = router.reports.subscribe();
     loop {
-        let meta = node.running().and_then(Running::meta).unwrap_or_default();
-        let nodes = meta.nodes_that(|state| state != NodeState::Gone).len();
-        let is_spread =
-            meta.placements().values().any(|it| it.is_moving() || it.voters.len() < nodes);
+        let is_spread = node.running().and_then(Running::meta).is_some_and(|meta| meta.is_spread());
         if let Some(running) = node.running().filter(|_| router.format.get() >= format::MEMBERS) {
             let replicas =
                 running.groups().iter().map(|group| (group.shard, group.leading_term())).collect();

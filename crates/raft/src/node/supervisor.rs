@@ -1,7 +1,7 @@
 //! Supervises the groups of a node, in rounds. It rebuilds groups whose core panicked, moves
 //! leaderships that commit nothing, balances leaders between nodes, and gives up leaderships if
-//! this node's clock is off. It also follows changes of the peers' addresses, and sends new settings to the shards. It never decides who leads: it only
-//! requests leadership transfers.
+//! this node's clock is off. It also follows changes of the peers' addresses, and sends new
+//! settings to the shards. It never decides who leads: it only requests leadership transfers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -70,6 +70,11 @@ pub(crate) async fn run(node: Arc<Inner>) {
             running.set_disk_short(short(free));
         }
         node.context.router.set_pressed(running.is_pressed());
+        // Nodes that share no shard exchange little else, and each frame tells free space and
+        // clock.
+        if running.meta().is_some_and(|meta| meta.is_spread()) {
+            node.context.router.repeat_report();
+        }
         let members = node.update_peers();
         node.refills.drop_abandoned();
         node.transfers.drop_abandoned();
@@ -280,7 +285,8 @@ async fn balance(
     false
 }
 
-/// Whether a node may keep or get a shard's leadership: it is not drained, and the shard stays there.
+/// Whether a node may keep or get a shard's leadership: it is not drained, and the shard stays
+/// there.
 pub(super) fn should_lead(meta: &Meta, node: NodeId, shard: ShardId) -> bool {
     meta.placements().get(&shard).is_none_or(|it| {
         it.wanted.contains(&node) && meta.state_of(node) == Some(NodeState::Active)

@@ -243,6 +243,11 @@ impl Router {
         &self.connected_peers() | &[self.me().node].into()
     }
 
+    /// Has the next report go to every peer, even if it is unchanged.
+    pub(crate) fn repeat_report(&self) {
+        self.reported.lock().clear();
+    }
+
     /// Sends this node's report to the peers that don't have it.
     pub(crate) fn report(&self, report: &Report) {
         let message = Message { kind: kind::REPORT, head: report.encode(), ..Message::default() };

@@ -6,7 +6,7 @@ use futures::FutureExt;
 use raft::{MemberChange, NodeState, Shards};
 
 use super::{Faults, Kind, Recovery};
-use crate::cluster::{Cluster, is_gone, member};
+use crate::cluster::{Cluster, is_gone, member, own_state};
 
 /// More nodes only make the simulation slow.
 const NODES_MAX: usize = 7;
@@ -50,6 +50,9 @@ impl Faults {
                 self.schedule(cluster.below(3_000), Recovery::Start(id));
             }
         }
+        self.damaged.retain(|id| {
+            self.lost.contains(id) || !statuses.iter().any(|status| is_gone(status, *id))
+        });
         for id in cluster.all() {
             let has_stopped = self
                 .process(cluster, id)
@@ -70,13 +73,4 @@ impl Faults {
             }
         }
     }
-}
-
-fn own_state(cluster: &Cluster, one: NodeId) -> Option<NodeState> {
-    let status = cluster.node(one).outline();
-    status
-        .peers
-        .iter()
-        .find(|peer| peer.node == one && status.node_id_next > 0)
-        .map(|peer| peer.state)
 }

@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use super::{Faults, Recovery};
-use crate::cluster::{Cluster, replacement_of};
+use crate::cluster::{Cluster, own_state, replacement_of};
 
 /// Time allowed for a node's reply.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(15);
@@ -57,10 +57,17 @@ impl Faults {
                 self.start(cluster, new).await;
                 self.replacement = Some(Replacement::Started { lost, new });
             }
-            Some(Replacement::Started { lost, new }) if cluster.has_replaced(lost, new) => {
-                cluster.trace.note(format!("{new} has replaced {lost}"));
+            // A shard that was moving to a second lost node waits for the replacement of that one,
+            // too.
+            Some(Replacement::Started { lost, new })
+                if cluster.has_replaced(lost, new)
+                    || (self.lost.len() > 1
+                        && cluster.up().contains(&new)
+                        && own_state(cluster, new).is_some_and(|it| !it.is_new())) =>
+            {
+                cluster.trace.note(format!("{new} has joined in place of {lost}"));
                 self.lost.retain(|id| *id != lost);
-                self.damaged.retain(|id| *id != lost);
+
                 self.replaced += 1;
             }
             more => self.replacement = more,

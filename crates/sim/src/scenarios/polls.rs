@@ -43,10 +43,9 @@ async fn with_group(cluster: &Cluster) -> ShardId {
     for consumer in ["1", "2", "3"] {
         assert_eq!(node.write(shard, read(consumer)).await, Ok(Reply::Nil));
     }
-    let in_use = |cluster: &Cluster| {
-        cluster.processes().all(|process| process.node.format() >= SKIPS_NUMBERS)
-    };
-    cluster.until("using the newest format", Duration::from_secs(10), in_use).await;
+    // Otherwise the leader would add the cluster's settings to the log in its own time.
+    cluster.call(NodeId(1), async |node| node.configure(Default::default()).await).await.unwrap();
+    assert!(cluster.processes().all(|process| process.node.format() >= SKIPS_NUMBERS));
     shard
 }
 

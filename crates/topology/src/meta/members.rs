@@ -90,7 +90,10 @@ impl Meta {
         // A cluster that has never chosen tolerates as many failures as it did with all its nodes.
         let chosen =
             self.settings.values.get(REPLICAS_SETTING).and_then(|it| usize::try_from(*it).ok());
-        chosen.unwrap_or_else(|| self.nodes_that(|state| !state.is_lost()).len().max(3) | 1)
+        chosen.unwrap_or_else(|| {
+            (self.nodes_that(|state| !state.is_lost()).len().clamp(3, REPLICAS_MAX as usize) - 1)
+                | 1
+        })
     }
 
     /// Whether a node is to keep a replica of a shard. Every node has one of the meta group.
@@ -103,6 +106,12 @@ impl Meta {
         self.placements
             .get(&shard)
             .is_none_or(|it| it.voters.contains(&node) && it.wanted.contains(&node))
+    }
+
+    /// Whether some node is no voter of some shard, or is about to be none.
+    pub fn is_spread(&self) -> bool {
+        let nodes = self.nodes_that(|state| state != NodeState::Gone).len();
+        self.placements.values().any(|it| it.is_moving() || it.voters.len() < nodes)
     }
 
     /// Whether any group may count on a node's vote.
@@ -257,21 +266,32 @@ impl Meta {
         if !state.stays() && !state.is_new() {
             return Ok(());
         }
-        if let Some(old) = self.nodes_that(|it| it.successor() == Some(node)).first() {
+        let returning = self.moving_to(node);
+        if let Some(old) =
+            self.nodes_that(|it| it.successor() == Some(node)).difference(&returning).next()
+        {
             return Err(format!(
                 "node {node} is taking the place of node {old}: wait, or use `weir node replace`"
             ));
         }
         let (others, replicas) =
             (self.nodes_that(NodeState::stays).len().saturating_sub(1), self.replicas());
-        if state.stays() && others < replicas {
+        if state.stays() && returning.is_empty() && others < replicas {
             return Err(format!(
                 "without node {node}, too few nodes are left for {replicas} replicas of each \
                  shard: add a node first, or use `weir node replace`"
             ));
         }
+        returning.into_iter().for_each(|old| self.set_state(old, NodeState::Active));
         self.set_state(node, NodeState::Removing { successor: None });
         Ok(())
+    }
+
+    /// The living nodes that are still handing their place to this one. They stay if it is removed.
+    fn moving_to(&self, node: NodeId) -> Nodes {
+        let mut all = self.nodes_that(|it| it == NodeState::Removing { successor: Some(node) });
+        all.retain(|old| !self.has_left(*old));
+        all
     }
 
     /// Checks that removing a node, which may be down, costs no group its majority.
@@ -280,7 +300,7 @@ impl Meta {
     /// One line that names the nodes to start first.
     pub fn check_removal(&self, node: NodeId, connected: &Nodes) -> Result<(), String> {
         let groups = self.placements.values().map(|it| &it.voters).filter(|it| it.contains(&node));
-        let rest = &self.nodes_that(NodeState::stays) - &[node].into();
+        let rest = &(&self.nodes_that(NodeState::stays) | &self.moving_to(node)) - &[node].into();
         groups.chain([&rest]).try_for_each(|of| check_majority(of, connected, node))
     }
 

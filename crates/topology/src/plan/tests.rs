@@ -126,14 +126,40 @@ fn only_the_share_of_a_new_node_is_copied() {
 }
 
 #[test]
-fn an_upgraded_cluster_keeps_its_replicas() {
+fn an_upgraded_cluster_survives_as_many_losses_as_before() {
     assert!(formed(5, 2, &[("format", 4)]).placements().is_empty());
-    for nodes in 1..=5 {
-        let meta = formed(nodes, 2, &[("format", 5)]);
-        assert!(
-            !meta.placements().is_empty() && plan(&meta, &meta.nodes_that(|_| true)).is_empty()
-        );
+    for nodes in 1..=9 {
+        let mut meta = formed(nodes, 2, &[("format", 5)]);
+        assert_eq!(settle(&mut meta), 0);
+        assert_eq!((meta.placements()[&ShardId(0)].voters.len() as u64 - 1) / 2, (nodes - 1) / 2);
     }
+}
+
+#[test]
+fn removing_the_new_node_cancels_a_move() {
+    let (mut meta, old, new) = (formed(1, 1, &[("format", 5)]), NodeId(1), NodeId(2));
+    assert!(add(&mut meta, Some(old)) && change(&mut meta, MemberChange::Joined(new)));
+    assert!(change(
+        &mut meta,
+        MemberChange::Move { shard: ShardId(0), revision: 0, wanted: [new].into() }
+    ));
+    meta.check_removal(new, &[old].into()).unwrap();
+    assert!(change(&mut meta, MemberChange::Remove(new)));
+    assert_eq!(settle(&mut meta), 0);
+    assert_eq!(
+        [old, new].map(|it| meta.state_of(it).unwrap()),
+        [NodeState::Active, NodeState::Gone]
+    );
+}
+
+#[test]
+fn a_shard_that_has_lost_a_voter_does_not_wait_for_a_node_that_is_down() {
+    let mut meta = formed(4, 1, &[("format", 5)]);
+    settle(&mut meta);
+    meta.apply(MetaCommand::Replace { lost: NodeId(3), addresses: addresses(NodeId(5)) });
+    assert!(change(&mut meta, MemberChange::Joined(NodeId(5))));
+    let connected = [1, 2, 4].map(NodeId).into();
+    assert_eq!(plan(&meta, &connected)[&ShardId(0)], connected);
 }
 
 #[test]
