@@ -71,8 +71,9 @@ pub enum Command {
     Redrive { key: Bytes, ids: Vec<EntryId>, add_missing: bool },
     /// As [`Command::Redrive`], for a range of ids.
     RedriveRange(RedriveRange),
-    /// Adds a piece to a key that appears, whole, with its last piece. The reply is 1, or 0 if the key
-    /// exists. `attempt` is the same for all pieces, and tells them from those of another restore.
+    /// Adds a piece to a key that appears, whole, with its last piece. The reply is 1, or 0 if the
+    /// key exists. `attempt` is the same for all pieces, and tells them from those of another
+    /// restore.
     Restore { attempt: u64, piece: Piece },
     /// Creates a group with a policy, and its stream if that is missing. Returns 1, or 0 if the group
     /// exists with this policy. Refused if it exists with another one.

@@ -308,6 +308,7 @@ pub struct GroupStatus {
     pub policy: Option<Policy>,
     /// The length of the dead-letter stream.
     pub dead_letters_count: u64,
-    /// Whether the dead-letter key is a string, so that the group can't give entries up.
+    /// Whether the dead-letter key is a string or is being restored, so that the group can't give
+    /// entries up.
     pub is_dead_letter_blocked: bool,
 }

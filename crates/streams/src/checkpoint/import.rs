@@ -41,8 +41,8 @@ impl Restoring {
         Some(())
     }
 
-    /// The stream that the pieces describe, under its old key and without its sealed blocks; `None` if
-    /// they contradict each other.
+    /// The stream that the pieces describe, under its old key and without its sealed blocks; `None`
+    /// if they contradict each other.
     pub(crate) fn assemble(&self) -> Option<Stream> {
         let (number, mut loader, mut blocks) =
             (self.blocks.number, Loader::of_streams(), BTreeMap::new());

@@ -79,7 +79,7 @@ impl ApplyContext<'_> {
             let Some(pending) = group.pending.get(&entry.id) else { continue };
             let policy = group.policy.as_deref();
             let Some(dead) = policy.and_then(|policy| policy.dead_letter.as_ref()) else { break };
-            if self.state.at(self.now_ms).is_string(&dead.key) {
+            if self.state.at(self.now_ms).is_dead_letter_blocked(group) {
                 break;
             }
             let Some(mut fields) = stream.fields(self.blocks, entry.id)? else { continue };

@@ -71,7 +71,7 @@ impl ApplyContext<'_> {
             (resident, changed.sealed, changed.stored);
         state.dropped_prefixes.extend((restoring.stored > 0).then(|| pieces_prefix(stream.number)));
         state.dirty.bytes += restoring.pieces.iter().map(|piece| piece.len()).sum::<usize>();
-        // No later delivery may get a token that a consumer still has.
+        // No later delivery may get the token of a restored one.
         let tokens =
             stream.groups.values().flat_map(|it| it.pending.iter()).filter_map(|(_, it)| it.token);
         state.stream_next = tokens.map(|token| token.get() + 1).fold(state.stream_next, u64::max);

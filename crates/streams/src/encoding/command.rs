@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use super::restore::{put_piece, read_restore};
 use crate::api::command::{
     Add, AddId, AutoClaim, Claim, Command, Delivered, Keep, Nack, NackMode, Producer, References,
     Step, Transaction, Trim,
@@ -46,6 +47,7 @@ pub(super) mod tag {
     pub(super) const CONFIGURE: u8 = 44;
     pub(crate) const TRANSACTION: u8 = 67;
     pub(super) const STRING: u8 = 80;
+    pub(super) const RESTORE: u8 = 126;
 }
 
 impl Command {
@@ -150,6 +152,10 @@ fn put_deletion(to: &mut Vec<u8>, command: &Command) {
             to.put_list(keys, |to, key| to.put_bytes(key));
         }
         _ if policies::put_command_of_policies(to, command) => {}
+        Command::Restore { attempt, piece } => {
+            to.put_u8(tag::RESTORE);
+            put_piece(to, *attempt, piece);
+        }
         _ if deliveries::put_command(to, command) => {}
         _ => keys::put_command(to, command),
     }
@@ -233,6 +239,7 @@ fn read_further_command(tag: u8, from: &mut Reader) -> Result<Command, Fault> {
         tag::READ_GROUP_LIMITED => Command::ReadGroup(read_limited_group_read(from)?),
         tag::TRANSACTION => Command::Transaction(read_transaction(from)?),
         tag::STRING => Command::String(strings::read_command(from)?),
+        tag::RESTORE => return read_restore(from),
         tag @ 120.. => return deliveries::read_command(tag, from),
         tag @ ..100 => return keys::read_command(tag, from),
         tag => return policies::read_command_of_policies(tag, from),

@@ -1,7 +1,6 @@
 //! Commands for deliveries with tokens and for managing groups, as bytes. Their tags are
-//! the numbers from 120 on. A cluster uses them only from format 4 on.
+//! the numbers from 120 to 125. A cluster uses them only from format 4 on.
 
-use super::restore::{put_piece, read_piece};
 use crate::api::command::Command;
 use crate::api::delivery::{Action, Fetch, Token};
 use crate::api::error::Fault;
@@ -19,7 +18,6 @@ pub(super) mod tag {
     pub(crate) const GROUP_ENSURE: u8 = 123;
     pub(crate) const STREAM_PAGE: u8 = 124;
     pub(crate) const GROUP_PAGE: u8 = 125;
-    pub(super) const RESTORE: u8 = 126;
 }
 
 /// Writes a command of this file; `false` if it is another one.
@@ -33,10 +31,6 @@ pub(super) fn put_command(to: &mut Vec<u8>, command: &Command) -> bool {
         Command::Settle { key, group, settlements } => {
             to.put_tagged(tag::SETTLE, &[key, group]);
             to.put_list(settlements, put_settlement);
-        }
-        Command::Restore { attempt, piece } => {
-            to.put_u8(tag::RESTORE);
-            put_piece(to, *attempt, piece);
         }
         Command::RedriveRange(range) => {
             to.put_tagged(tag::REDRIVE_RANGE, &[&range.key]);
@@ -73,9 +67,6 @@ pub(super) fn read_command(tag: u8, from: &mut Reader) -> Result<Command, Fault>
             group: from.bytes()?,
             settlements: from.list(read_settlement)?,
         },
-        tag::RESTORE => {
-            read_piece(from).map(|(attempt, piece)| Command::Restore { attempt, piece })?
-        }
         tag::REDRIVE_RANGE => Command::RedriveRange(RedriveRange {
             key: from.bytes()?,
             start: from.id()?,

@@ -5,6 +5,7 @@
 //! ```
 
 use super::primitives::{Put, Reader};
+use crate::api::command::Command;
 use crate::api::error::Fault;
 use crate::api::restore::Piece;
 
@@ -31,4 +32,8 @@ pub(crate) fn read_piece(from: &mut Reader) -> Result<(u64, Piece), Fault> {
             parts: from.list(|from| Ok((from.bytes()?, from.bytes()?)))?,
         },
     ))
+}
+
+pub(super) fn read_restore(from: &mut Reader) -> Result<Command, Fault> {
+    read_piece(from).map(|(attempt, piece)| Command::Restore { attempt, piece })
 }

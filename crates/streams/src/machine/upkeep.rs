@@ -48,14 +48,6 @@ impl State {
         for number in self.upkeep.range(behind).chain(before).take(STREAMS_MAX) {
             position.0 = Some(*number);
             let Some(stream) = self.streams.get(number) else { continue };
-            // A dead letter would create the key that is about to be restored.
-            let is_awaited =
-                |key: &_| self.restoring.contains_key(key) && !self.names.contains_key(key);
-            if !self.restoring.is_empty()
-                && stream.groups.values().filter_map(Group::dead_letter_key).any(is_awaited)
-            {
-                continue;
-            }
             let commands = stream.upkeep(blocks, self.at(now_ms), &mut entries_left)?;
             if !commands.is_empty() || entries_left == 0 {
                 return Ok(commands);

@@ -15,7 +15,8 @@ pub(crate) struct Restoring {
     pub(crate) pieces: Vec<Bytes>,
     /// How many of them are in a checkpoint.
     pub(crate) stored: usize,
-    /// Has only the stream's number and its sealed blocks, which leave memory as those of any stream do.
+    /// Has only the stream's number and its sealed blocks, which leave memory as those of any
+    /// stream do.
     pub(crate) blocks: Box<Stream>,
 }
 

@@ -93,9 +93,12 @@ impl<'a> View<'a> {
         names.filter_map(|(_, number)| self.number(*number)).filter(|it| it.string.is_none())
     }
 
-    /// Whether the dead-letter key of a group is a string, so that the group can't give entries up.
+    /// Whether a group can't give entries up: its dead-letter key is a string, or is being
+    /// restored.
     pub(crate) fn is_dead_letter_blocked(&self, group: &Group) -> bool {
-        group.dead_letter_key().is_some_and(|key| self.is_string(key))
+        let is_awaited =
+            |key| self.state.restoring.contains_key(key) && !self.state.names.contains_key(key);
+        group.dead_letter_key().is_some_and(|key| self.is_string(key) || is_awaited(key))
     }
 
     /// The streams from a SCAN position on, with their positions.

@@ -89,12 +89,12 @@ fn a_restored_shard_goes_on_as_the_original_does() {
 fn queue() -> [Vec<Piece>; 2] {
     let mut shard = Stored::default();
     let lines = [
-        "XGROUP CREATE s g 0",
-        "XGROUP SETPOLICY s g ACKWAIT 100 MAXDELIVER 1 DEADLETTER {s}d",
-        "XREADGROUP GROUP g c COUNT 1 STREAMS s >",
-        "XADD {s}d * f v",
+        "xgroup create s g 0",
+        "xgroup setpolicy s g ackwait 100 maxdeliver 1 deadletter {s}d",
+        "xreadgroup group g c count 1 streams s >",
+        "xadd {s}d * f v",
     ];
-    for line in ["XADD s * f v"; 250].into_iter().chain(lines) {
+    for line in ["xadd s * f v"; 250].into_iter().chain(lines) {
         assert!(!matches!(shard.apply(NOW, &command(line)), Reply::Refused(_)), "{line}");
     }
     let (stream, dead) = split(shard.export()).into_iter().partition(|piece| piece.key == "s");
@@ -128,7 +128,7 @@ fn an_unfinished_restore_shows_no_key_and_leaves_nothing_behind() {
 fn a_key_that_a_client_has_created_meanwhile_stays() {
     let ([pieces, _], mut shard) = (queue(), Stored::default());
     restore(&mut shard, 1, &pieces[0]);
-    shard.apply(NOW, &command("XADD s * f v"));
+    shard.apply(NOW, &command("xadd s * f v"));
     let created = shard.export();
     assert!(pieces[1..].iter().all(|piece| restore(&mut shard, 1, piece) == Reply::Count(0)));
     assert_eq!(shard.export(), created);
@@ -166,10 +166,10 @@ fn spoiled_pieces_are_refused_or_give_a_stream_that_works() {
         *text = spoiled.into();
         refused += usize::from(pieces.iter().any(|piece| restore(&mut shard, 1, piece) == REFUSED));
         for line in [
-            "XADD s * f v",
-            "XAUTOCLAIM s g c 0 0",
-            "XREADGROUP GROUP g d STREAMS s >",
-            "XTRIM s MAXLEN 70",
+            "xadd s * f v",
+            "xautoclaim s g c 0 -",
+            "xreadgroup group g d streams s >",
+            "xtrim s maxlen 70",
         ] {
             shard.reload();
             shard.apply(NOW, &command(line));
