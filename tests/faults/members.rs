@@ -75,3 +75,18 @@ fn a_node_without_a_replica_serves_everything() {
     assert_eq!(site.run("node replicas 5").unwrap(), "each shard has 4 of 5 replicas\n");
     assert!(!site.nodes[3].log_text().contains("damaged"));
 }
+
+#[test]
+fn a_lost_node_is_replaced_at_its_own_address_with_tls() {
+    let mut site = Site::start(3, "--tls").unwrap();
+    site.run("append -s s a b").unwrap();
+    site.nodes[1].kill();
+    let printed =
+        site.run(&format!("config add --dir . --lost 2 --hosts {}", site.nodes[1].resp())).unwrap();
+    site.nodes[1].file = site.path("node-4/node.toml");
+    site.nodes[1].start().unwrap();
+    site.run(printed.rsplit_once("  weir ").unwrap().1).unwrap();
+    site.wait_ready().unwrap();
+    site.nodes[0].kill();
+    assert_eq!(site.run("read -s s --field a").unwrap(), "b\n");
+}

@@ -55,6 +55,15 @@ fn random_rules_allow_and_deny_what_they_do_in_a_reference_server() {
     assert!(allowed > 2_000, "{allowed}");
 }
 
+fn wait_for_blocked(cluster: &Cluster, index: usize) {
+    wait::until("a blocked reader", READY_WAIT, || {
+        Some(cluster.client(index).text("INFO clients"))
+            .filter(|it| !it.contains("blocked_clients:1"))
+            .map_or(Ok(()), Err)
+    })
+    .unwrap();
+}
+
 fn log_in(cluster: &Cluster, index: usize, user: &str) -> Client {
     let mut client = cluster.client(index);
     assert_eq!(client.text(&format!("AUTH {user} secret")), "+OK");
@@ -103,12 +112,19 @@ fn a_change_holds_on_every_node_when_it_is_answered() {
 fn a_node_that_cannot_confirm_its_users_serves_no_client() {
     let mut cluster = Cluster::start(&Options::one_shard()).unwrap();
     cluster.client(0).ask("ACL SETUSER u on >secret +@all");
+    let [mut queued, mut reader] = [(); 2].map(|()| cluster.client(0));
+    queued.ask("MULTI");
+    reader.send_line("XREAD BLOCK 0 STREAMS s $").unwrap();
+    wait_for_blocked(&cluster, 0);
     cluster.nodes[1..].iter_mut().for_each(|node| node.kill());
     let refusal = "-CLUSTERDOWN this node cannot confirm the cluster's users, nothing was done";
     wait::until("the lease to end", READY_WAIT, || {
         Some(cluster.client(0).text("AUTH u secret")).filter(|it| it != refusal).map_or(Ok(()), Err)
     })
     .unwrap();
+    assert!(reader.reply().unwrap().is_null());
+    assert_eq!(queued.text("EXEC"), refusal);
+    assert_eq!(queued.text("DISCARD"), "-ERR DISCARD without MULTI");
     cluster.nodes[0].kill();
     cluster.nodes[0].start().unwrap();
     assert_eq!(cluster.status().unwrap()["ready"], false, "the node can be inspected");
@@ -142,12 +158,7 @@ fn a_change_reaches_what_connections_have_begun() {
     subscriber.ask("SUBSCRIBE news");
     queued.ask_all(["MULTI", "XADD s * f v"].map(String::from)).unwrap();
     reader.send_line("XREAD BLOCK 0 STREAMS s $").unwrap();
-    wait::until("a blocked reader", READY_WAIT, || {
-        Some(cluster.client(1).text("INFO clients"))
-            .filter(|it| !it.contains("blocked_clients:1"))
-            .map_or(Ok(()), Err)
-    })
-    .unwrap();
+    wait_for_blocked(&cluster, 1);
     monitor.ask("MONITOR");
     admin.ask("ACL SETUSER u resetkeys resetchannels -monitor");
     admin.ask("XADD s * f v");
@@ -222,6 +233,8 @@ fn the_same_rules_hold_for_grpc_and_the_command_line() {
                 None
             );
         }
+        let claimed = resp.call(&["XAUTOCLAIM", "billing.1", "g", "c", "0", "0"]).await.unwrap();
+        assert!(claimed.to_string().starts_with("-NOPERM"), "writing is no way to read");
         let client = billing.grpc(&[site.nodes[0].grpc()]);
         assert!(matches!(client.delete_stream("orders").await, Err(Error::Denied(_))));
         let mut many =

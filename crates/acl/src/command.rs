@@ -6,7 +6,8 @@ use std::sync::LazyLock;
 
 use crate::request::Permission;
 
-/// Redis's categories, in its order. Some have no command in Weir; rules may name them all the same.
+/// Redis's categories, in its order. Some have no command in Weir; rules may name them all the
+/// same.
 #[rustfmt::skip]
 pub const CATEGORIES: [&str; 22] = [
     "keyspace", "read", "write", "set", "sortedset", "list", "hash", "string", "array", "bitmap",
@@ -19,7 +20,7 @@ pub const CATEGORIES: [&str; 22] = [
 const TABLE: &[(&str, Permission, &str)] = &[
     ("admin fast dangerous", Permission::ANY, "lastsave role"),
     ("admin slow dangerous", Permission::ANY,
-        "acl|deluser acl|dryrun acl|getuser acl|list acl|load acl|log acl|save acl|setuser \
+        "acl|deluser acl|dryrun acl|getuser acl|list acl|log acl|save acl|setuser \
          acl|users bgsave config|get config|resetstat config|rewrite config|set debug|help \
          debug|sleep latency|doctor latency|histogram latency|history latency|latest \
          latency|reset module|list monitor save shutdown slowlog|get slowlog|len slowlog|reset \

@@ -36,8 +36,11 @@ pub fn check_name(name: &[u8]) -> Result<(), RuleError> {
 pub fn is_secret(rule: &[u8]) -> bool {
     const WORDS: &str = "on off nopass reset resetpass allkeys resetkeys allchannels \
         resetchannels allcommands nocommands clearselectors";
-    !rule.first().is_some_and(|first| b"+-~%&(".contains(first))
-        && !WORDS.split(' ').any(|word| rule.eq_ignore_ascii_case(word.as_bytes()))
+    let is_public = |word: &[u8]| {
+        word.first().is_none_or(|first| b"+-~%&)".contains(first))
+            || WORDS.split(' ').any(|known| word.eq_ignore_ascii_case(known.as_bytes()))
+    };
+    !rule.split(|byte| byte.is_ascii_whitespace() || *byte == b'(').all(is_public)
 }
 
 pub(crate) fn has_space(text: &[u8]) -> bool {

@@ -67,3 +67,12 @@ fn the_rules_of_a_user_are_bounded() {
     let user = User::default().changed(&long("a"), |_| false).unwrap();
     assert_eq!(user.changed(&long("b"), |_| false), Err(RuleError::TooLong(16_384)));
 }
+
+#[test]
+fn a_misplaced_password_is_secret_too() {
+    let rules = [">p", "p", "(>p)", "~* +@all >p", "ON", "(~a +get)"];
+    assert_eq!(
+        rules.map(|rule| is_secret(rule.as_bytes())),
+        [true, true, true, true, false, false]
+    );
+}

@@ -49,8 +49,8 @@ impl User {
         user
     }
 
-    /// This user after the rules of an ACL SETUSER. `accepts` says whether a rule may name a command
-    /// that Weir does not have.
+    /// This user after the rules of an ACL SETUSER. `accepts` says whether a rule may name a
+    /// command that Weir does not have.
     ///
     /// # Errors
     /// A rule is invalid.
@@ -117,8 +117,8 @@ impl User {
         Ok(())
     }
 
-    /// Whether a client with this password, or with none, may act as this user. The time taken does not
-    /// depend on which password matches.
+    /// Whether a client with this password, or with none, may act as this user. The time taken does
+    /// not depend on which password matches.
     pub fn admits(&self, password: Option<&[u8]>, file_admits: impl FnOnce() -> bool) -> bool {
         if self.follows_file {
             return file_admits() && self.is_on;
@@ -135,7 +135,8 @@ impl User {
     }
 
     /// # Errors
-    /// No selector allows the request. The denial is that of the selector that allows the most of it.
+    /// No selector allows the request. The denial is that of the selector that allows the most of
+    /// it.
     pub fn check(&self, request: &Request<'_>) -> Result<(), Denial> {
         let mut denied = None;
         for selector in self.selectors().filter(|selector| selector.allows_command(request)) {

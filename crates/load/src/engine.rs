@@ -103,7 +103,8 @@ impl Load {
     pub async fn open(&self, index: usize) -> io::Result<Connection> {
         let address = &self.addresses[index % self.addresses.len()];
         let mut connection = Connection::open_with(address, self.tls.as_ref()).await?;
-        if let Some(password) = &self.password {
+        if self.user.is_some() || self.password.is_some() {
+            let password = self.password.clone().unwrap_or_default();
             let reply = connection
                 .call(&["AUTH", self.user.as_deref().unwrap_or("default"), password.as_str()])
                 .await?;

@@ -170,14 +170,14 @@ impl Node {
         Ok(())
     }
 
-    /// Returns once this node is removed from its cluster and has handed everything over. It should then
-    /// be stopped.
+    /// Returns once this node is removed from its cluster and has handed everything over. It should
+    /// then be stopped.
     pub async fn removed(&self) {
         drop(self.0.is_removed.subscribe().wait_for(|is| *is).await);
     }
 
-    /// Pins a shard with every write that was acknowledged before this call. `only` names the keys to
-    /// read, or is empty for all.
+    /// Pins a shard with every write that was acknowledged before this call. `only` names the keys
+    /// to read, or is empty for all.
     ///
     /// # Errors
     /// One line that says why another replica should be asked.

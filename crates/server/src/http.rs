@@ -46,8 +46,8 @@ pub(crate) struct Pages {
     shards: Arc<OnceLock<Arc<dyn Shards>>>,
     groups: Arc<Groups>,
     pub(crate) access: Arc<Access>,
-    /// Whether `/metrics` needs no password as long as the cluster has no users. Monitoring that was
-    /// set up with only a password file relies on this.
+    /// Whether `/metrics` needs no password as long as the cluster has no users. Monitoring that
+    /// was set up with only a password file relies on this.
     is_trusted: bool,
     clock: Arc<dyn Clock>,
 }

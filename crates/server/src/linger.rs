@@ -22,6 +22,7 @@ const SCRATCH_BYTES: usize = 4096;
 #[derive(Debug, Default)]
 pub(crate) struct Linger {
     until: Option<Pin<Box<Sleep>>>,
+    is_shut_down: bool,
 }
 
 impl Linger {
@@ -31,11 +32,13 @@ impl Linger {
         stream: &mut S,
         context: &mut Context<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.until.is_none() {
-            ready!(Pin::new(&mut *stream).poll_shutdown(context))?;
-        }
         let until = self.until.get_or_insert_with(|| Box::pin(tokio::time::sleep(LINGER)));
         while until.as_mut().poll(context).is_pending() {
+            // With TLS this sends a last record, which may wait for a client that does not read.
+            if !self.is_shut_down {
+                ready!(Pin::new(&mut *stream).poll_shutdown(context))?;
+                self.is_shut_down = true;
+            }
             let mut scratch = [0; SCRATCH_BYTES];
             let mut buffer = ReadBuf::new(&mut scratch);
             ready!(Pin::new(&mut *stream).poll_read(context, &mut buffer))?;

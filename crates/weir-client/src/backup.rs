@@ -24,8 +24,9 @@ impl Client {
             .await
     }
 
-    /// The keys of a shard as of one moment: those in `streams`, or all if it is empty. The node must
-    /// have a replica of the shard. The stream ends without an error only if the shard is complete.
+    /// The keys of a shard as of one moment: those in `streams`, or all if it is empty. The node
+    /// must have a replica of the shard. The stream ends without an error only if the shard is
+    /// complete.
     ///
     /// # Errors
     /// The call fails.

@@ -19,7 +19,7 @@ pub(crate) const FORMAT_CONDITIONS: u32 = 3;
 
 /// The first format whose nodes have the service `Groups`, `ListStreams` and `SetRetention`.
 pub(crate) const FORMAT_GROUPS: u32 = 4;
-/// The format that users, changes of members and backups need.
+/// The format that users, changes of members and restores need.
 pub(crate) const FORMAT_OPERATIONS: u32 = 5;
 
 /// A request to replace a lost node by a new one.

@@ -85,7 +85,8 @@ impl Builder {
         self
     }
 
-    /// Sets a certificate and its key (PEM) for nodes that ask for one. Needs [`Builder::tls`], too.
+    /// Sets a certificate and its key (PEM) for nodes that ask for one. Needs [`Builder::tls`],
+    /// too.
     #[must_use]
     pub fn certificate(mut self, certificate: impl AsRef<[u8]>, key: impl AsRef<[u8]>) -> Self {
         self.tls =

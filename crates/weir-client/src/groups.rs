@@ -48,7 +48,7 @@ pub struct GroupStatus {
     pub last_delivered_id: EntryId,
     /// The length of the dead-letter stream, which other groups may share.
     pub dead_letters_count: u64,
-    /// The dead-letter key is a string. Entries to give up stay pending until it is deleted.
+    /// The dead-letter key is a string or is being restored. Entries to give up stay pending.
     pub dead_letter_blocked: bool,
 }
 

@@ -1,5 +1,5 @@
-//! What TLS and users cost an append, and how fast a backup and a restore are. Each runs on clusters
-//! of its own.
+//! What TLS and users cost an append, and how fast a backup and a restore are. Each runs on
+//! clusters of its own.
 
 use anyhow::{Context, Result};
 use serde_json::Value;

@@ -51,19 +51,32 @@ impl KnownUsers {
         drop(self.0.subscribe().wait_for(Known::is_current).await);
     }
 
+    /// Waits until current users stop being current.
+    pub async fn lapsed(&self) {
+        let mut known = self.0.subscribe();
+        self.current().await;
+        while self.is_current() {
+            let until = known.borrow_and_update().until;
+            match until {
+                Some(until) => tokio::time::sleep_until(until).await,
+                None => drop(known.changed().await),
+            }
+        }
+    }
+
     /// Waits for a later revision.
     pub async fn newer_than(&self, revision: u64) {
         drop(self.0.subscribe().wait_for(|known| known.users.revision > revision).await);
     }
 
-    /// Whether this node heard of the first users only after they had come into force. Clients that it
-    /// admitted until then may have had no right to it.
+    /// Whether this node heard of the first users only after they had come into force. Clients that
+    /// it admitted until then may have had no right to it.
     pub fn has_missed_first(&self) -> bool {
         self.0.borrow().has_missed_first
     }
 
-    /// Adopts committed users, unless later ones are known. `is_fresh` says that their change has not
-    /// been answered yet.
+    /// Adopts committed users, unless later ones are known. `is_fresh` says that their change has
+    /// not been answered yet.
     pub(crate) fn learn(&self, users: Arc<Users>, is_fresh: bool) {
         self.0.send_if_modified(|known| {
             let is_newer = users.revision > known.users.revision;

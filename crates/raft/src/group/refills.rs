@@ -1,5 +1,5 @@
-//! Sends this node's checkpoints, chunk by chunk, to peers whose store is damaged. At most one
-//! transfer runs for each shard and peer.
+//! Sends this node's checkpoints, chunk by chunk, to peers whose store is damaged or to which a
+//! shard moves. At most one transfer runs for each shard and peer.
 //!
 //! ```text
 //! request  1, chunk number u64, least index of the checkpoint u64

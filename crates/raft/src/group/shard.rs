@@ -148,8 +148,8 @@ impl Group {
         self.raft.server_metrics().borrow_watched().state == ServerState::Leader
     }
 
-    /// The leader by this replica, unless a peer has reported a later term: a replica that is joining
-    /// or leaving its group hears nothing from it.
+    /// The leader by this replica, unless a peer has reported a later term: a replica that is
+    /// joining or leaving its group hears nothing from it.
     pub(crate) fn leader_or(
         group: Option<&Self>,
         reported: Option<(u64, NodeId)>,

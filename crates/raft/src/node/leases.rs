@@ -10,8 +10,8 @@ use crate::group::shard::Group;
 
 #[derive(Default)]
 pub(super) struct Leases {
-    /// The term in which this node leads, and when it first noticed that. Earlier leaders have granted
-    /// their leases before then.
+    /// The term in which this node leads, and when it first noticed that. Earlier leaders have
+    /// granted their leases before then.
     leading: Option<(u64, Instant)>,
     granted: BTreeMap<NodeId, Instant>,
 }
@@ -29,7 +29,8 @@ impl Leases {
         self.granted.insert(to, Instant::now());
     }
 
-    /// When a node's lease has surely ended. A tenth is added for clocks that run at different speeds.
+    /// When a node's lease has surely ended. A tenth is added for clocks that run at different
+    /// speeds.
     pub(super) fn end(&mut self, group: &Group, of: NodeId) -> Instant {
         let since = self.observe(group);
         self.granted.get(&of).map_or(since, |at| since.max(*at)) + LEASE + LEASE / 10

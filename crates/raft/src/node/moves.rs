@@ -98,8 +98,8 @@ fn successor(node: &Inner, group: &Group, meta: &Meta) -> Option<NodeId> {
 }
 
 async fn advance(node: &Inner, group: &Group, term: u64) -> Result<(), String> {
-    // This node has led since before it read the placement. No other leader can therefore have finished
-    // a later move, and no later leader will work on an earlier one.
+    // This node has led since before it read the placement. No other leader can therefore have
+    // finished a later move, and no later leader will work on an earlier one.
     let (meta, shard) = (node.current_meta().await?, group.shard);
     barrier(group, Reads::Quorum)
         .await

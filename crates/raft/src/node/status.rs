@@ -19,7 +19,8 @@ fn is_ready(shard: &ShardStatus) -> bool {
 }
 
 impl Inner {
-    /// `is_full` adds what is expensive: the hashes of states, and the moves that are about to begin.
+    /// `is_full` adds what is expensive: the hashes of states, and the moves that are about to
+    /// begin.
     pub(super) fn status(&self, is_full: bool) -> NodeStatus {
         let mut status = self.status_of_nodes();
         let Some(running) = self.running() else { return status };

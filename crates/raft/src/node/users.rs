@@ -39,7 +39,7 @@ const SPREAD_WAIT: Duration = Duration::from_millis(100);
 
 /// Renews this node's lease until the node stops.
 pub(super) async fn run(node: Arc<Inner>) {
-    let (known, started) = (&node.users, Instant::now());
+    let (known, mut member_since) = (&node.users, None);
     let mut saved = 0;
     loop {
         let mut pause = RETRY_EVERY;
@@ -50,12 +50,16 @@ pub(super) async fn run(node: Arc<Inner>) {
                 known.learn(Arc::clone(meta.users()), false);
             }
             node.leases.lock().observe(&group);
-            let is_formed = meta.map().is_some();
-            let has_waited = format::of(&meta) < format::USERS || started.elapsed() >= FIRST_WAIT;
-            if known.revision() == 0 && (known.is_current() || (is_formed && has_waited)) {
+            // Until the log has come to this node's own admission, it says nothing about the
+            // present.
+            let is_member = meta.state_of(node.context.options.node).is_some();
+            member_since = member_since.or(is_member.then(Instant::now));
+            let has_waited = format::of(&meta) < format::USERS
+                || member_since.is_some_and(|it| it.elapsed() >= FIRST_WAIT);
+            if known.revision() == 0 && (known.is_current() || (is_member && has_waited)) {
                 known.confirm(Instant::now());
                 pause = RENEW_EVERY;
-            } else if is_formed && renew(&node, &group).await.is_ok() {
+            } else if is_member && renew(&node, &group).await.is_ok() {
                 pause = RENEW_EVERY;
             }
             // A node that restarts alone does not know which log entries are committed.

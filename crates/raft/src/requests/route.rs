@@ -1,6 +1,6 @@
-//! Finds the node that receives this node's requests for a shard: the leader that its own replica knows or a peer has reported, or else the one that a
-//! refusal named. After a refusal the next request waits a moment.
-//! The shard's group decides who leads; a route only follows it.
+//! Finds the node that receives this node's requests for a shard: the leader that its own replica
+//! knows or a peer has reported, or else the one that a refusal named. After a refusal the next
+//! request waits a moment. The shard's group decides who leads; a route only follows it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -199,7 +199,8 @@ pub struct ReplaceNodeProgress {
 pub struct SetUserRequest {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// Rules of Redis's ACL, applied in order: `on`, `>password`, `%R~orders*`, `+@read`.
+    /// Rules of Redis's ACL, applied in order: `on`, `>password`, `%R~orders*`, `+@read`. They may
+    /// name only commands that Weir has.
     #[prost(string, repeated, tag = "2")]
     pub rules: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -1603,7 +1604,7 @@ pub struct Group {
     /// The length of the dead-letter stream, which other groups may share.
     #[prost(uint64, tag = "8")]
     pub dead_letters_count: u64,
-    /// The dead-letter key is a string. Entries to give up stay pending until it is deleted.
+    /// The dead-letter key is a string or is being restored. Entries to give up stay pending.
     #[prost(bool, tag = "9")]
     pub dead_letter_blocked: bool,
 }

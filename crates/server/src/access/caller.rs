@@ -40,7 +40,8 @@ impl Caller {
         let login = match header.and_then(credentials) {
             None => access.anonymous().ok_or(Rejection::NoPassword)?,
             Some((name, password)) => {
-                // A cluster without users and passwords ignores the header, which a proxy may have added.
+                // A cluster without users and passwords ignores the header, which a proxy may have
+                // added.
                 let open = || access.anonymous().filter(|_| access.revision() == 0);
                 access.log_in(&name, Some(&password)).or_else(open).ok_or_else(|| {
                     access.denials.record(FAILED_LOGIN, port, &name, format!("addr={from}"));

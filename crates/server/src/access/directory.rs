@@ -118,6 +118,13 @@ impl Access {
         }
     }
 
+    pub(crate) async fn lapsed(&self) {
+        match self.known() {
+            Some(known) => known.lapsed().await,
+            None => std::future::pending().await,
+        }
+    }
+
     fn decoded(&self) -> Arc<Decoded> {
         let mut decoded = self.decoded.lock();
         if let Some(known) = self.known().filter(|known| known.revision() != decoded.revision) {
@@ -158,8 +165,8 @@ impl Access {
         login.revision != self.revision()
     }
 
-    /// The newest rules of a user; `None` if it was deleted, or if the login went by a password file that
-    /// no longer counted.
+    /// The newest rules of a user; `None` if it was deleted, or if the login went by a password
+    /// file that no longer counted.
     pub(crate) fn refreshed(&self, login: &Login) -> Option<Login> {
         let is_doubtful =
             login.revision == 0 && self.known().is_some_and(KnownUsers::has_missed_first);

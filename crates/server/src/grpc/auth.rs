@@ -54,8 +54,8 @@ pub(super) const METHODS: &[(&str, &str)] = &[
     ("Cluster/DeleteUser", "acl|deluser"),
 ];
 
-/// The caller of a method, and the method's command. A call from inside the process has neither, and
-/// may do everything.
+/// The caller of a method, and the method's command. A call from inside the process has neither,
+/// and may do everything.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Permit(Option<(Arc<Caller>, &'static acl::Command)>);
 

@@ -54,7 +54,8 @@ impl Backups {
         })
     }
 
-    /// Reads a shard on a task of its own, which can release the checkpoint while the client is stuck.
+    /// Reads a shard on a task of its own, which can release the checkpoint while the client is
+    /// stuck.
     pub(super) fn shard(
         &self,
         backend: Backend,

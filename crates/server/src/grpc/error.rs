@@ -164,9 +164,7 @@ fn describe(refusal: &Refusal) -> (Code, &'static str, &'static str) {
         Refusal::SetIdAddedBelowLength => {
             (FailedPrecondition, "ADDED_BELOW_LENGTH", "the count is smaller than the length")
         }
-        Refusal::NotRestorable => {
-            (InvalidArgument, "NOT_RESTORABLE", "the pieces of a key do not fit together")
-        }
+        Refusal::NotRestorable => (InvalidArgument, "NOT_RESTORABLE", "the pieces do not fit"),
         Refusal::TooBigToCopy => {
             (FailedPrecondition, "TOO_BIG_TO_COPY", "the stream is too large to copy")
         }

@@ -135,7 +135,8 @@ pub(super) fn apply(server: Server) -> Server {
 /// Backups that a node serves at once. Each reads the disk as fast as its client receives.
 pub const BACKUPS_MAX: usize = 4;
 
-/// How long a backup waits for a client that receives nothing. Its checkpoint stays on disk so long.
+/// How long a backup waits for a client that receives nothing. Its checkpoint stays on disk so
+/// long.
 pub const BACKUP_STALL: Duration = Duration::from_secs(600);
 
 /// Pieces in a request to restore. Each is a command.

@@ -79,7 +79,7 @@ pub(super) static METRICS: &[Metric] = &[
     },
     Metric {
         name: "weir_group_dead_letter_blocked",
-        help: "1 while the dead-letter key is a string: entries to give up stay pending.",
+        help: "1 while the dead-letter key is a string or being restored: entries stay pending.",
         source: Source::Group(|group| group.is_blocked.into()),
     },
     Metric {

@@ -27,9 +27,9 @@ impl Signals {
     }
 }
 
-/// SIGHUP, which makes the node read the password file again. Returns `None` for a node without
-/// that file in a terminal: there SIGHUP keeps its default effect, so the node ends when the
-/// terminal closes.
+/// SIGHUP, which makes the node read passwords and certificates again. Returns `None` for a node
+/// without such files in a terminal: there SIGHUP keeps its default effect, so the node ends when
+/// the terminal closes.
 pub(super) fn hangup(has_files: bool) -> io::Result<Option<Signal>> {
     let is_handled = has_files || !io::stderr().is_terminal();
     is_handled.then(|| signal(SignalKind::hangup())).transpose()

@@ -69,7 +69,8 @@ enum Phase {
 /// A parsed request that can't start yet. Its arguments are in [`Connection::args`].
 struct WaitingRequest {
     row: &'static Row,
-    /// When CLIENT PAUSE lets it start; `None` if it waits for earlier requests.
+    /// When CLIENT PAUSE or the wait for current users ends; `None` if it waits for earlier
+    /// requests.
     paused_until: Option<Instant>,
 }
 
@@ -92,6 +93,8 @@ struct Connection<S> {
     unauthenticated_since: Option<Instant>,
     /// Since when requests wait because this node's users are not current.
     held_since: Option<Instant>,
+    /// This node's users were not current when last checked. No messages are pushed meanwhile.
+    lacks_users: bool,
     /// Since when the client has read nothing although there is output.
     output_stalled_since: Option<Instant>,
     /// The connection's part of [`PortState::reply_memory`].
@@ -116,6 +119,7 @@ impl<S: Socket> Connection<S> {
             has_buffered_requests: false,
             unauthenticated_since: None,
             held_since: None,
+            lacks_users: false,
             output_stalled_since: None,
         }
     }
@@ -227,7 +231,7 @@ impl<S: Socket> Connection<S> {
                 self.receive()?;
             }
             () = self.session.client.inbox.woken() => {}
-            () = self.port.options.access.current(), if self.held_since.is_some() => {}
+            () = self.port.options.access.current(), if self.lacks_users => {}
             () = stopped, if self.drain_deadline.is_none() => self.drain(),
             () = tokio::time::sleep_until(at), if deadline.is_some() => {
                 if let Some((_, Some(ended))) = deadline {
@@ -298,7 +302,7 @@ impl<S: Socket> Connection<S> {
         self.replies.has_exclusive() && self.input.len() >= limits::READ_BYTES_MAX
     }
 
-    /// Whether CLIENT PAUSE holds back the next request.
+    /// Whether CLIENT PAUSE or the wait for current users holds back the next request.
     fn is_paused(&self) -> bool {
         self.waiting.as_ref().is_some_and(|waiting| waiting.paused_until.is_some())
     }

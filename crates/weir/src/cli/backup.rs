@@ -51,10 +51,12 @@ pub(crate) struct Restore {
     #[arg(long, value_name = "DIR", conflicts_with = "resume")]
     pub(crate) data_dir: Option<PathBuf>,
     /// The nodes of the cluster in --data-dir.
-    #[arg(long = "nodes", value_name = "N", default_value_t = 3, requires = "data_dir", value_parser = value_parser!(u16).range(1..=9))]
+    #[arg(long = "nodes", value_name = "N", default_value_t = 3, requires = "data_dir")]
+    #[arg(value_parser = value_parser!(u16).range(1..=9))]
     pub(crate) nodes_count: u16,
     /// Its shards [default: as in the backup].
-    #[arg(long, value_name = "N", requires = "data_dir", value_parser = value_parser!(u32).range(1..=256))]
+    #[arg(long, value_name = "N", requires = "data_dir")]
+    #[arg(value_parser = value_parser!(u32).range(1..=256))]
     pub(crate) shards: Option<u32>,
     /// Its first port [default: 6379, or a free one].
     #[arg(long, value_name = "PORT", requires = "data_dir")]

@@ -22,7 +22,8 @@ pub(crate) struct Tls {
     #[arg(long = "tls-ca", value_name = "FILE", env = "WEIR_TLS_CA")]
     pub(crate) authorities: Option<PathBuf>,
     /// A certificate for nodes that ask for one.
-    #[arg(long = "tls-cert", value_name = "FILE", env = "WEIR_TLS_CERT", requires_all = ["authorities", "private_key"])]
+    #[arg(long = "tls-cert", value_name = "FILE", env = "WEIR_TLS_CERT")]
+    #[arg(requires_all = ["authorities", "private_key"])]
     pub(crate) certificate: Option<PathBuf>,
     /// The key of --tls-cert.
     #[arg(long = "tls-key", value_name = "FILE", env = "WEIR_TLS_KEY", requires = "certificate")]

@@ -10,8 +10,9 @@ use super::connection::Cluster;
 pub(crate) enum Command {
     /// Add nodes, and wait until they have their share of the shards.
     ///
-    /// `weir config add` writes a new node's files. Start it with an empty data directory, before or
-    /// after this command. After an interruption the cluster goes on; run the command again to watch.
+    /// `weir config add` writes a new node's files. Start it with an empty data directory, before
+    /// or after this command. After an interruption the cluster goes on; run the command again to
+    /// watch.
     Add(Add),
     /// Move a node's leaderships away, then the replicas that other nodes can take.
     ///
@@ -25,9 +26,10 @@ pub(crate) enum Command {
     ///
     /// 1. Without --living: stop the old node for good.
     ///
-    /// 2. Write the new node's files with `weir config add`. By hand: give it the next free id, which
-    ///    `weir status` prints, and an empty `data_dir`. In the cluster.toml that it names, replace the
-    ///    old node's id by the new one, or add a `[[node]]` if the new node has other addresses.
+    /// 2. Write the new node's files with `weir config add`. By hand: give it the next free id,
+    /// which
+    ///    `weir status` prints, and an empty `data_dir`. In the cluster.toml that it names, replace
+    ///    the old node's id by the new one, or add a `[[node]]` if it has other addresses.
     ///
     /// 3. Start the new node with `weir server --config FILE`.
     ///

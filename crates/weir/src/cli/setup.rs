@@ -16,7 +16,13 @@ pub(crate) enum ConfigCommand {
     /// the password and the certificate authority, and `weir config add` needs it.
     Init(Init),
     /// Write the files of further machines, for `weir node add` or `weir node replace`.
-    Add(Machines),
+    Add {
+        #[command(flatten)]
+        machines: Machines,
+        /// The id of a lost node whose ports and data directory the new one may have.
+        #[arg(long, value_name = "ID")]
+        lost: Option<u64>,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -27,11 +33,13 @@ pub(crate) struct Init {
     #[arg(long)]
     pub(crate) tls: bool,
     /// The cluster's name.
-    #[arg(long, default_value = "weir", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    #[arg(long, default_value = "weir")]
+    #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub(crate) name: String,
     /// The number of shards. It cannot change later. Only several shards can use more nodes than a
     /// shard has replicas.
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u16).range(1..=256))]
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    #[arg(value_parser = value_parser!(u16).range(1..=256))]
     pub(crate) shards: u16,
     /// On how many nodes each shard is kept. With 3 it survives the loss of one, with 5 of two.
     #[arg(long, value_name = "N", default_value = "3", value_parser = ["1", "3", "5", "7", "9"])]
@@ -42,7 +50,8 @@ pub(crate) struct Init {
 pub(crate) struct Machines {
     /// The names under which nodes and clients reach the machines, separated by commas. A node uses
     /// five ports, from 6379 or PORT on.
-    #[arg(long, value_name = "HOST[:PORT]", required = true, value_delimiter = ',', value_parser = host)]
+    #[arg(long, value_name = "HOST[:PORT]", required = true, value_delimiter = ',')]
+    #[arg(value_parser = host)]
     pub(crate) hosts: Vec<Host>,
     /// The directory for the files.
     #[arg(long, value_name = "DIR", default_value = "weir-config")]
@@ -65,7 +74,8 @@ pub(crate) struct Create {
     #[arg(long, value_name = "HOST",  value_delimiter = ',', value_parser = host)]
     pub(crate) hosts: Vec<Host>,
     /// The id of the first host's node.
-    #[arg(long, value_name = "ID", default_value_t = 1, value_parser = value_parser!(u32).range(1..))]
+    #[arg(long, value_name = "ID", default_value_t = 1)]
+    #[arg(value_parser = value_parser!(u32).range(1..))]
     pub(crate) first_id: u32,
     /// Create DIR/client-NAME.pem and DIR/client-NAME.key, for nodes with `security.client_ca`.
     #[arg(long, value_name = "NAME", value_parser = name)]

@@ -10,8 +10,8 @@ use super::connection::{Cluster, Common};
 pub(crate) enum Command {
     /// Add a user, and print its password.
     ///
-    /// In a pattern, `*` stands for any text; quote it for the shell. Redis's ACL SETUSER can express
-    /// more.
+    /// In a pattern, `*` stands for any text; quote it for the shell. Redis's ACL SETUSER can
+    /// express more.
     Add(Add),
     /// List the users and their rules.
     Ls(Common),

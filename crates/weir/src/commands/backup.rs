@@ -19,12 +19,13 @@ use crate::files::cannot_write;
 use crate::out;
 use crate::runtime::block_on_with_io;
 
-/// How often the replicas of a shard are tried in turn, and the pause in between: a failover fits in.
+/// How often the replicas of a shard are tried in turn, and the pause in between: a failover fits
+/// in.
 const ROUNDS: u32 = 3;
 const ROUND_PAUSE: Duration = Duration::from_secs(2);
 
-/// The backup leaves an eighth of its volume free, or this much: more than a node on the same volume
-/// needs by default.
+/// The backup leaves an eighth of its volume free, or this much: more than a node on the same
+/// volume needs by default.
 const RESERVE_BYTES: u64 = 3 << 30;
 
 pub(super) fn run(args: &Backup) -> Result<(), Failed> {
@@ -121,12 +122,16 @@ impl Copier<'_> {
             keep(&shard_file(dir, shard)).map_err(cannot)?;
         }
         drop(self.tally);
-        let totals = Source::open(dir)?.verify(&self.args.stream).inspect_err(|_| {
-            // It must not look like a complete backup.
+        let totals = Source::open(dir)?.verify(&self.args.stream).map_err(|failed| {
+            if self.args.stream.is_empty() {
+                return failed;
+            }
+            // A named key is missing: this must not look like a complete backup.
             let files = (0..self.manifest.shards).map(|shard| shard_file(dir, shard));
             files
                 .chain([dir.join(MANIFEST_FILE)])
                 .for_each(|file| drop(std::fs::remove_file(file)));
+            failed.with_hint("nothing was kept")
         })?;
         out::print(format!("backed up {totals} to {}", dir.display()));
         Ok(())
@@ -192,7 +197,8 @@ impl Copier<'_> {
         Err(last.with_context(&format!("shard {shard}")))
     }
 
-    /// Clients for the nodes with a replica. The answering node comes first: it is known to be reachable.
+    /// Clients for the nodes with a replica. The answering node comes first: it is known to be
+    /// reachable.
     fn replicas(&self, status: &NodeStatus, shard: u32) -> Vec<Client> {
         let placed = status.placements.iter().find(|it| it.shard == shard);
         let has_it = |node| placed.is_none_or(|it| it.voters.contains(&node));

@@ -27,7 +27,7 @@ struct NewNode {
 pub(super) fn run(command: &ConfigCommand) -> Result<(), Failed> {
     match command {
         ConfigCommand::Init(args) => init(args),
-        ConfigCommand::Add(args) => add(args),
+        ConfigCommand::Add { machines, lost } => add(machines, *lost),
     }
 }
 
@@ -68,23 +68,36 @@ fn init(args: &Init) -> Result<(), Failed> {
     Ok(())
 }
 
-fn add(args: &Machines) -> Result<(), Failed> {
+fn add(args: &Machines, lost: Option<u64>) -> Result<(), Failed> {
     let path = args.dir.join("cluster.toml");
     let cluster = Cluster::load(&path, &[]).map_err(|error| {
         Failed::request(format!("{error}; --dir must be the directory of `weir config init`"))
     })?;
-    let taken =
-        cluster.members.iter().filter_map(|member| setup::host(&member.resp).ok()).collect();
+    let taken = cluster
+        .members
+        .iter()
+        .filter(|member| Some(member.id.0) != lost)
+        .filter_map(|member| setup::host(&member.resp).ok())
+        .collect();
     let nodes = place(&args.hosts, taken, cluster.members.last().map_or(1, |last| last.id.0 + 1))?;
     let text = String::from_utf8_lossy(&files::read(&path)?).into_owned();
+    let is_lost = |section: &str| {
+        lost.is_some_and(|id| section.lines().any(|line| line.trim() == format!("id = {id}")))
+    };
+    let text = text
+        .split("[[node]]")
+        .filter(|section| !is_lost(section))
+        .collect::<Vec<_>>()
+        .join("[[node]]");
     write(&args.dir, text, &nodes, args.dir.join("ca.pem").exists())?;
     let option = |node: &NewNode| {
         format!(" --config {}", shell_word(&args.dir.join(format!("node-{}/node.toml", node.id))))
     };
-    out::print(format!(
-        "\nThen, unless they are for `weir node replace`:\n  weir node add{}",
-        nodes.iter().map(option).collect::<String>()
-    ));
+    let next = lost
+        .map_or(", unless they are for `weir node replace`:\n  weir node add".to_owned(), |id| {
+            format!(":\n  weir node replace {id}")
+        });
+    out::print(format!("\nThen{next}{}", nodes.iter().map(option).collect::<String>()));
     Ok(())
 }
 

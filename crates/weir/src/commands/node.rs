@@ -175,7 +175,8 @@ async fn watch(
     }
 }
 
-/// A node's place in the cluster; `None` if it is no member, or if the answering version doesn't say.
+/// A node's place in the cluster; `None` if it is no member, or if the answering version doesn't
+/// say.
 pub(super) fn state_of(status: &NodeStatus, id: u64) -> Option<&str> {
     status.node_states.iter().find(|it| it.node_id == id).map(|it| it.state.as_str())
 }

@@ -182,8 +182,8 @@ impl Sender<'_> {
     async fn send_all(&mut self, source: &mut Source) -> Result<String, Failed> {
         let Restore { stream: only, rename, .. } = self.args;
         let mut tally = Tally::new("restored", only);
-        // A stream that sends dead letters gets its last piece at the end of its shard. Otherwise a dead
-        // letter could create its stream before that is restored.
+        // A stream that sends dead letters gets its last piece at the end of its shard. Otherwise a
+        // dead letter could create its stream before that is restored.
         let (mut deferred, mut is_deferred, mut current) = (Vec::new(), false, None);
         loop {
             let next = source.next_piece().map_err(|failed| failed.with_hint(RESUME))?;

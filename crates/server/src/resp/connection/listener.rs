@@ -76,6 +76,7 @@ impl Service {
                     revision = access.revision();
                     self.port.clients.wake_all();
                 }
+                () = access.lapsed() => self.port.clients.wake_all(),
                 accepted = self.listener.accept() => match accepted {
                     Ok((stream, address)) => {
                         self.serve(stream, address, &connections, stop.clone());

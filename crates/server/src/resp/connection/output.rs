@@ -27,6 +27,7 @@ impl<S: Socket> Connection<S> {
         let is_resp3 = self.session.protocol == Protocol::Resp3;
         (self.replies.is_empty() || (is_resp3 && !self.replies.has_written()))
             && self.output.len() < limits::OUTPUT_BYTES_SOFT
+            && !self.lacks_users
     }
 
     /// Bytes of written replies that are not sent, those behind pending answers included.

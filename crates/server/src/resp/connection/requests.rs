@@ -99,6 +99,11 @@ impl<S: Socket> Connection<S> {
                 Err(error) => {
                     self.record_rejected(&row.spec);
                     self.session.transaction.abort();
+                    // For the client, the transaction is over. Its next requests must not be
+                    // queued.
+                    if matches!(row.handler, Handler::Transaction(Control::Exec)) {
+                        self.end_transaction();
+                    }
                     self.reply_error(&error.to_string());
                 }
             }
@@ -142,7 +147,7 @@ impl<S: Socket> Connection<S> {
         is_paused.then_some(end)
     }
 
-    /// Parses the next request that is known and allowed, and leaves its arguments in `args`. The
+    /// Parses the next request that is known, and leaves its arguments in `args`. The
     /// requests before it get an error.
     fn next_request(&mut self) -> Option<&'static Row> {
         loop {

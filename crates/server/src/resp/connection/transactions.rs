@@ -64,6 +64,16 @@ impl<S: Socket> Connection<S> {
                 self.reply_word(&row.spec, Ok("OK"));
             }
         }
+        self.show_transaction();
+    }
+
+    pub(super) fn end_transaction(&mut self) {
+        self.session.transaction = Default::default();
+        self.show_transaction();
+    }
+
+    /// Updates what CLIENT LIST shows of the transaction.
+    fn show_transaction(&self) {
         let (queued_count, watched_count) = self.session.transaction.counts();
         self.session.client.update_info(|info| {
             info.queued_count = queued_count;

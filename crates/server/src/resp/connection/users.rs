@@ -21,7 +21,10 @@ impl<S: Socket> Connection<S> {
     pub(super) fn follow_users(&mut self) -> bool {
         let access = &self.port.options.access;
         let is_current = access.is_current();
-        if is_current {
+        self.lacks_users = !is_current;
+        if !is_current {
+            self.replies.unblock(Unblock::Timeout);
+        } else {
             self.held_since = None;
             if std::mem::take(&mut self.session.is_provisional) {
                 self.session.set_login(&self.port, access.anonymous());
@@ -88,7 +91,7 @@ impl<S: Socket> Connection<S> {
 
     /// Checks whether the request in `args` may start.
     pub(super) fn authorize(&self, spec: &Spec, is_current: bool) -> Result<(), SyntaxError> {
-        if !is_current && spec.name != "QUIT" {
+        if !is_current && !matches!(spec.name, "QUIT" | "DISCARD") {
             return Err(SyntaxError::UsersNotCurrent);
         }
         if !self.session.is_authenticated() && !spec.flags.no_auth {

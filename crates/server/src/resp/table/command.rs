@@ -1,4 +1,4 @@
-//! COMMAND and its subcommands, and ACL CAT: the table of commands as clients read it.
+//! COMMAND and its subcommands: the table of commands as clients read it.
 
 use bytes::Bytes;
 use resp::Writer;

@@ -30,7 +30,9 @@ impl Row for (Bytes, GroupStatus) {
         let (stream, group) = self;
         let policy = group.policy.as_ref();
         let dead_letters = match policy.and_then(|policy| policy.dead_letter.as_ref()) {
-            Some((_, key)) if group.dead_letter_blocked => format!("{} is a string", word(key)),
+            Some((_, key)) if group.dead_letter_blocked => {
+                format!("{} is a string or being restored", word(key))
+            }
             dead_letter => or_dash(dead_letter.map(|_| group.dead_letters_count)),
         };
         vec![
