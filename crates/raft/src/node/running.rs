@@ -224,7 +224,7 @@ impl Running {
         }
     }
 
-    /// Ends a shard's group . Returns false if none runs.
+    /// Ends a shard's group. Returns false if none runs.
     pub(super) async fn close_group(&self, shard: ShardId) -> Result<bool, Failure> {
         let Some(old) = self.shards[&shard].running.send_replace(None) else { return Ok(false) };
         drop(old.group.raft.shutdown().await);

@@ -18,7 +18,8 @@ use crate::runtime::types::Proposal;
 use crate::transport::router::Router;
 use crate::transport::router::call::Method;
 
-/// How long the meta group may take to commit a change before it is proposed again.
+/// How long the meta group may take to commit a change before it is proposed again. A change of
+/// users may also wait for a lease.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Pause between attempts.

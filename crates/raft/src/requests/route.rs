@@ -90,8 +90,7 @@ impl Route {
     /// Determines the current leader. Returns `true` if it has changed.
     pub(crate) fn update_target(&mut self) -> bool {
         if self.here.is_none() && self.reported.is_none() && self.hint.is_none() {
-            // This node has no replica of the shard. Any peer may
-            // know the leader.
+            // This node has no replica of the shard. Any peer may know the leader.
             self.hint = self.next_peer();
             if self.hint.is_none() {
                 self.pause();

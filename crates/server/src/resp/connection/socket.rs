@@ -18,7 +18,8 @@ pub trait Socket: AsyncRead + AsyncWrite + Unpin + Send + 'static {
     /// Waits until a write may accept something.
     fn writable(&self) -> impl Future<Output = io::Result<()>> + Send;
 
-    /// Writes what fits at once; `WouldBlock` if nothing does.
+    /// Writes what fits at once; `WouldBlock` if nothing does. The next call then begins with the
+    /// same bytes.
     fn try_write(&mut self, bytes: &[u8]) -> io::Result<usize>;
 
     /// Whether the client has closed the connection, even if some of its input is unread.
