@@ -27,9 +27,8 @@ pub(crate) enum Command {
     /// 1. Without --living: stop the old node for good.
     ///
     /// 2. Write the new node's files with `weir config add`. By hand: give it the next free id,
-    /// which
-    ///    `weir status` prints, and an empty `data_dir`. In the cluster.toml that it names, replace
-    ///    the old node's id by the new one, or add a `[[node]]` if it has other addresses.
+    ///    which `weir status` prints, and an empty `data_dir`. In the cluster.toml that it names,
+    ///    replace the old node's id by the new one, or add a `[[node]]` if it has other addresses.
     ///
     /// 3. Start the new node with `weir server --config FILE`.
     ///
