@@ -1,8 +1,5 @@
 # What tests that are scripts have in common. For `source`, from the top of the project.
 
-# The programs are tried out, not how fast they are: that would take three times as long to build.
-export CARGO_PROFILE_RELEASE_LTO=off CARGO_PROFILE_RELEASE_OPT_LEVEL=1
-
 skip() { # what was not tested, why
     echo "SKIPPED: $1 were NOT tested: $2"
     [ -z "${WEIR_TEST_SKIPS:-}" ] || echo "$1: $2" >>"$WEIR_TEST_SKIPS"
