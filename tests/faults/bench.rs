@@ -8,7 +8,7 @@ use load::{Load, Step, Turn};
 use tests::cluster::{self, Cluster, Options};
 use tests::redis::Redis;
 use tests::speed::{self, Plan, Requests, Side, Table, prepare};
-use tests::speed::{appends, commands, cycle, groups, range, wake};
+use tests::speed::{appends, commands, cycle, groups, production, range, wake};
 
 /// The values of a table's column.
 fn measured(table: &Table, column: &str) -> Vec<String> {
@@ -88,4 +88,13 @@ fn weir_bench_keeps_a_fixed_rate_over_both_protocols() {
         let per_second = found["per_second"].as_f64().unwrap();
         assert!((100.0..=220.0).contains(&per_second), "{protocol}: {text}");
     }
+}
+
+#[test]
+fn the_backup_that_is_measured_holds_entries() {
+    let limit = Duration::from_secs(1);
+    let plan = Plan { sides: &[], rounds: 1, turns: 10, limit, connections: 8, groups: 0 };
+    let table = production::backup(&plan).unwrap();
+    // The first requests of all connections alone are 128 KiB.
+    assert!(measured(&table, "MiB")[0].parse::<f64>().unwrap() > 0.1, "{}", table.text());
 }

@@ -64,7 +64,10 @@ pub fn backup(plan: &Plan<'_>) -> Result<Table> {
     let mut table =
         Table::new("Backup and restore with TLS, entries of 1 KiB", &["command", "MiB", "MiB/s"]);
     let (site, other) = (Site::start(3, "--tls")?, Site::start(3, "--tls")?);
-    append(&site, plan, "--pipeline 16 --payload 1024")?;
+    // Over RESP, `weir bench` would delete its streams at the end.
+    let load = format!("--pipeline 16 --payload 1024 --connections {}", plan.connections);
+    let (address, seconds) = (site.nodes[0].grpc(), plan.limit.as_secs());
+    site.run(&format!("bench --protocol grpc --address {address} --seconds {seconds} {load}"))?;
     let dir = site.path("backup");
     for (site, command) in [(&site, "backup"), (&other, "restore")] {
         let began = wait::now();
@@ -73,8 +76,8 @@ pub fn backup(plan: &Plan<'_>) -> Result<Table> {
             ((wait::now() - began).as_secs_f64(), disk_bytes(&dir) as f64 / f64::from(1 << 20));
         table.rows.push(vec![
             command.to_owned(),
-            format!("{mib:.0}"),
-            format!("{:.0}", mib / seconds),
+            format!("{mib:.2}"),
+            format!("{:.1}", mib / seconds),
         ]);
     }
     Ok(table)
