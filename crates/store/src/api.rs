@@ -13,6 +13,8 @@ use std::sync::Arc;
 use base::ShardId;
 use bytes::Bytes;
 
+use crate::limits::{PAGE_BYTES_MAX, PAGE_PARTS_MAX};
+
 /// Numbers a shard's checkpoints. Every part is stored under the number that wrote it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CheckpointNumber(pub u64);
@@ -23,6 +25,34 @@ pub struct CheckpointNumber(pub u64);
 pub struct Part {
     pub key: Bytes,
     pub value: Bytes,
+}
+
+/// Says which parts [`Store::parts`] leaves out. `None` if the part with this key is wanted.
+/// Otherwise the last key of a range that starts with it and has no wanted part.
+pub type Unwanted = fn(&[u8]) -> Option<Bytes>;
+
+/// Consecutive parts of a checkpoint, in the order of their keys.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PartsPage {
+    /// May be empty although more parts follow.
+    pub parts: Vec<Part>,
+    /// The key after which the next page begins; `None` if this page is the last.
+    pub next: Option<Bytes>,
+    /// The size of the parts' values.
+    bytes: usize,
+}
+
+impl PartsPage {
+    /// Adds a part. Returns whether the page ends with it.
+    pub(crate) fn push(&mut self, key: Bytes, value: Bytes) -> bool {
+        self.bytes += value.len();
+        let is_full = self.parts.len() + 1 >= PAGE_PARTS_MAX || self.bytes >= PAGE_BYTES_MAX;
+        if is_full {
+            self.next = Some(key.clone());
+        }
+        self.parts.push(Part { key, value });
+        is_full
+    }
 }
 
 /// What a switch changes. Every part staged under `number` becomes part of the checkpoint and isn't
@@ -75,6 +105,40 @@ pub trait Store: Send + Sync + 'static {
         after: Option<&[u8]>,
         limit: usize,
     ) -> Result<Vec<Bytes>, Error>;
+
+    /// The first wanted parts of the current checkpoint whose keys start with `prefix` and sort after
+    /// `after`. Reads no value of an unwanted part. No switch may change these parts meanwhile.
+    fn parts(
+        &self,
+        shard: ShardId,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        unwanted: Unwanted,
+    ) -> Result<PartsPage, Error> {
+        let keys = self.keys(shard, prefix, after, PAGE_PARTS_MAX)?;
+        let (mut page, is_last) = (PartsPage::default(), keys.len() < PAGE_PARTS_MAX);
+        let mut passed: Option<Bytes> = None;
+        for key in keys {
+            if passed.as_ref().is_some_and(|passed| key <= *passed) {
+                continue;
+            }
+            if let Some(last) = unwanted(&key) {
+                passed = Some(last);
+                continue;
+            }
+            let value = self.get(shard, &key)?.ok_or_else(|| Error::Damaged {
+                shard,
+                key: format!("{key:?}"),
+                detail: "its key is listed, but its value is missing".to_owned(),
+            })?;
+            passed = Some(key.clone());
+            if page.push(key, value) {
+                return Ok(page);
+            }
+        }
+        page.next = passed.filter(|_| !is_last);
+        Ok(page)
+    }
 
     /// Stages parts of a checkpoint: at most [`crate::PUT_PARTS_MAX`] a call, each key once under a
     /// number. Staged parts are invisible, and durable only with the switch. A crash discards them,

@@ -17,6 +17,7 @@ pub fn all(make: impl Fn() -> Box<dyn Store>) {
         parts_appear_at_the_switch,
         values_of_every_size,
         keys_in_order_by_prefix_and_page,
+        wanted_parts_in_order_by_prefix_and_page,
         awkward_keys,
         overwriting_and_removing,
         dropping_a_prefix,
@@ -144,6 +145,33 @@ fn keys_in_order_by_prefix_and_page(store: &dyn Store) {
     let before = store.keys(SHARD, b"k", Some(b"a"), 1).expect("readable");
     assert_eq!(before, [all[0].clone()], "a start before the prefix begins at the prefix");
     assert!(store.keys(SHARD, b"k", Some(b"z"), 1).expect("readable").is_empty());
+}
+
+fn wanted_parts_in_order_by_prefix_and_page(store: &dyn Store) {
+    let value = |at: usize| vec![at as u8; if at % 500 == 7 { 600_000 } else { at % 50 }];
+    let mut all: Vec<Part> =
+        (0..3_000).map(|at| part(format!("p{at:04}").as_bytes(), value(at))).collect();
+    for batch in all.chunks(PUT_PARTS_MAX) {
+        store.put(SHARD, CheckpointNumber(1), batch).expect("a put is taken");
+    }
+    put(store, 1, b"q", b"other prefix");
+    switch(store, 1, &[], &[]);
+    put(store, 2, b"p0001", b"newer");
+    switch(store, 2, &[b"p0002"], &[b"p29"]);
+    put(store, 3, b"p0003", b"staged");
+    all[1].value = "newer".into();
+    all.retain(|it| {
+        it.key != "p0002" && !it.key.starts_with(b"p29") && !it.key.starts_with(b"p15")
+    });
+    let unwanted = |key: &[u8]| key.starts_with(b"p15").then(|| Bytes::from("p1599"));
+    let (mut found, mut after, mut pages) = (Vec::new(), None::<Bytes>, 0);
+    while pages == 0 || after.is_some() {
+        let page = store.parts(SHARD, b"p", after.as_deref(), unwanted).expect("readable");
+        found.extend(page.parts);
+        (after, pages) = (page.next, pages + 1);
+    }
+    assert!(found == all, "{} parts of {}, or others", found.len(), all.len());
+    assert!(pages > 2, "a page is bounded");
 }
 
 fn awkward_keys(store: &dyn Store) {

@@ -15,7 +15,9 @@ mod on_sled;
 mod salvage;
 mod verify;
 
-pub use api::{CheckpointNumber, Error, Part, Pin, Root, Store, Stores, Switch};
+pub use api::{
+    CheckpointNumber, Error, Part, PartsPage, Pin, Root, Store, Stores, Switch, Unwanted,
+};
 pub use aside::OnDisk;
 pub use durable::is_in_effect as sync_fence_in_effect;
 pub use limits::{PART_KEY_BYTES_MAX, PUT_PARTS_MAX};

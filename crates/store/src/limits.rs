@@ -5,6 +5,11 @@ use crate::api::{Error, Part, Switch};
 /// Parts in one [`crate::Store::put`]. A sled batch blocks all other batches, so it stays short.
 pub const PUT_PARTS_MAX: usize = 64;
 
+/// Parts, and bytes of their values, at which a page of [`crate::Store::parts`] ends: a caller that
+/// reads a whole checkpoint holds little of it at a time.
+pub(crate) const PAGE_PARTS_MAX: usize = 1024;
+pub(crate) const PAGE_BYTES_MAX: usize = 1 << 20;
+
 /// Bytes of a part's key. A page of sled's index briefly holds up to 320 keys and, like pages of
 /// values, must stay below a quarter of a segment.
 pub const PART_KEY_BYTES_MAX: usize = 128;

@@ -28,7 +28,7 @@ use base::ShardId;
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 
-use crate::api::{CheckpointNumber, Error, Part, Pin, Root, Store, Switch};
+use crate::api::{CheckpointNumber, Error, Part, PartsPage, Pin, Root, Store, Switch, Unwanted};
 use crate::durable::Synced;
 use crate::layout::catalogue::{self, ShardRecord};
 use crate::layout::frame;
@@ -254,6 +254,17 @@ impl Store for Sled {
     ) -> Result<Vec<Bytes>, Error> {
         let observer = self.observe(shard)?;
         observer.map_or(Ok(Vec::new()), |observer| observer.keys(prefix, after, limit))
+    }
+
+    fn parts(
+        &self,
+        shard: ShardId,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        unwanted: Unwanted,
+    ) -> Result<PartsPage, Error> {
+        let observer = self.observe(shard)?;
+        observer.map_or(Ok(PartsPage::default()), |it| it.parts(prefix, after, unwanted))
     }
 
     fn put(&self, shard: ShardId, number: CheckpointNumber, parts: &[Part]) -> Result<(), Error> {

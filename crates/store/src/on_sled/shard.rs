@@ -1,7 +1,8 @@
 //! Reads a shard at one version, while later versions are written and swept.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::ops::ControlFlow::{Break, Continue};
+use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
 use base::ShardId;
@@ -10,7 +11,7 @@ use parking_lot::Mutex;
 
 use super::error::{catching_panic, damaged, read_error};
 use super::view::View;
-use crate::api::{CheckpointNumber, Error, Pin, Root};
+use crate::api::{CheckpointNumber, Error, PartsPage, Pin, Root, Unwanted};
 use crate::layout::entry::{self, Entry};
 use crate::layout::{Version, chunk, unframe};
 
@@ -139,22 +140,67 @@ impl Observer {
         after: Option<&[u8]>,
         limit: usize,
     ) -> Result<Vec<Bytes>, Error> {
-        self.about(&entry::part_name(prefix), catching_panic(|| self.list(prefix, after, limit)))
+        let mut keys = Vec::new();
+        if limit > 0 {
+            self.walk(prefix, after, |key, _, _| {
+                keys.push(Bytes::copy_from_slice(key));
+                Ok(if keys.len() < limit { Continue(()) } else { Break(()) })
+            })?;
+        }
+        Ok(keys)
     }
 
-    fn list(&self, prefix: &[u8], after: Option<&[u8]>, limit: usize) -> Result<Vec<Bytes>, Error> {
+    /// Takes each value from the record that lists its key, and seeks past unwanted ranges.
+    pub(super) fn parts(
+        &self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        unwanted: Unwanted,
+    ) -> Result<PartsPage, Error> {
+        let (mut page, mut after) = (PartsPage::default(), after.map(Bytes::copy_from_slice));
+        loop {
+            let mut skipped = None;
+            self.walk(prefix, after.as_deref(), |key, version, entry| {
+                skipped = unwanted(key);
+                if skipped.is_some() {
+                    return Ok(Break(()));
+                }
+                let value = self.shard.value(&entry::part_name(key), version, entry)?;
+                let is_full = value.is_some_and(|it| page.push(Bytes::copy_from_slice(key), it));
+                Ok(if is_full { Break(()) } else { Continue(()) })
+            })?;
+            if skipped.is_none() {
+                return Ok(page);
+            }
+            after = skipped;
+        }
+    }
+
+    /// Visits the parts whose keys start with `prefix` and sort after `after`, in order.
+    fn walk(
+        &self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        visit: impl FnMut(&[u8], Version, Entry) -> Result<ControlFlow<()>, Error>,
+    ) -> Result<(), Error> {
+        let walked = catching_panic(|| self.walk_tree(prefix, after, visit));
+        self.about(&entry::part_name(prefix), walked)
+    }
+
+    fn walk_tree(
+        &self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        mut visit: impl FnMut(&[u8], Version, Entry) -> Result<ControlFlow<()>, Error>,
+    ) -> Result<(), Error> {
         let front = entry::prefix(&entry::part_name(prefix));
         let start = match after {
             Some(after) if after >= prefix => entry::after(&entry::part_name(after)),
             _ => Bound::Included(front.clone()),
         };
-        let mut keys = Vec::new();
         let mut decided: Vec<u8> = Vec::new();
         let range = self.shard.tree.range((start, Bound::<Vec<u8>>::Unbounded));
         for record in range {
-            if keys.len() == limit {
-                break;
-            }
             let (key, value) = record.map_err(read_error)?;
             if !key.starts_with(&front) {
                 break;
@@ -168,11 +214,13 @@ impl Observer {
             let entry = unframe(&key, &value).and_then(Entry::decode).map_err(bad)?;
             if entry != Entry::Removed && !dropped(&self.view, &name, version) {
                 let key = entry::part_key(&name).expect("the range holds parts");
-                keys.push(Bytes::copy_from_slice(key));
+                if visit(key, version, entry)?.is_break() {
+                    break;
+                }
             }
             decided = name;
         }
-        Ok(keys)
+        Ok(())
     }
 
     /// Turns sled's read errors into damage of this shard at this name.
