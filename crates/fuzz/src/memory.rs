@@ -40,6 +40,11 @@ pub(crate) fn measure<T>(input: u64, work: impl FnOnce() -> T) -> Measured<T> {
     Measured { value, bytes }
 }
 
+/// The bytes that this thread has allocated and not freed, for tests that bound memory.
+pub fn allocated_bytes() -> isize {
+    ALLOCATED.get()
+}
+
 /// Adds to the thread's count. Does nothing on a thread that is ending and has dropped its count.
 fn count(bytes: isize) {
     let _ = ALLOCATED.try_with(|allocated| {
