@@ -99,6 +99,8 @@ impl Cluster {
             ballast_bytes: self.options.ballast_bytes,
             kept_bytes: self.options.kept_bytes,
             memory_bytes: self.options.memory_bytes,
+            // Every other node evicts all streams that it can, so that replicas differ in that.
+            evictable_bytes: if (self.options.seed ^ id.0) & 1 == 0 { 0 } else { u64::MAX },
             checkpoint_dirty_bytes: self.options.checkpoint_bytes,
             reads: self.options.reads,
             ..raft::Options::default()

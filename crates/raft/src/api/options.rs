@@ -42,6 +42,8 @@ pub struct Options {
     pub request_timeout: Duration,
     /// Bytes for caches, buffers and queues together.
     pub memory_bytes: u64,
+    /// Bytes for streams that are in memory although the store has them.
+    pub evictable_bytes: u64,
     /// With fewer free bytes on disk, only commands that free space are accepted.
     pub disk_free_min: u64,
     /// Which sizes the configuration doesn't set.
@@ -90,6 +92,7 @@ impl Default for Options {
             election: (Duration::from_millis(400), Duration::from_millis(800)),
             request_timeout: Duration::from_secs(10),
             memory_bytes: 1 << 30,
+            evictable_bytes: 64 << 20,
             disk_free_min: 2 << 30,
             unset: Unset::default(),
             segment_bytes: 64 << 20,

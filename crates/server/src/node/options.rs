@@ -15,6 +15,10 @@ use crate::metrics::TimedDisk;
 /// that checkpoints touch, because blocks have a cache of their own.
 const STORE_CACHE_SHARE: u64 = 32;
 
+/// Streams that could be evicted get the node's memory divided by this: about 50,000 small ones with
+/// the default.
+const EVICTABLE_SHARE: u64 = 16;
+
 /// The options for the node's shards. `raft` chooses the sizes that are not configured, because it
 /// knows the size of the volume.
 pub(super) fn for_shards(config: &Config) -> Options {
@@ -47,6 +51,7 @@ pub(super) fn for_shards(config: &Config) -> Options {
         election: config.cluster.election,
         request_timeout: node.limits.request_timeout,
         memory_bytes: node.limits.memory,
+        evictable_bytes: node.limits.memory / EVICTABLE_SHARE,
         disk_free_min: disk_free_min.unwrap_or(defaults.disk_free_min),
         unset,
         segment_bytes: journal.segment_bytes.unwrap_or(defaults.segment_bytes),
