@@ -4,7 +4,8 @@
 //! apply(state, blocks, stamp, command) -> reply + events
 //! ```
 //! `blocks` gives the state those sealed blocks that it has handed to the store. A sealed block
-//! never changes, so the moment at which it is fetched decides nothing.
+//! never changes, so the moment at which it is fetched decides nothing. The same holds for a stream
+//! that was evicted: it is loaded before anything changes it.
 //!
 //! The crate uses no clock, no I/O, no randomness, no threads and no iteration order that differs
 //! between nodes: the same commands give the same state, replies and hash on every replica. It also
@@ -20,7 +21,7 @@
 //! | `encoding` | the bytes of commands, queries, replies and batches |
 //! | `data` | one stream: blocks, groups, producers' ids |
 //! | `shard` | the state of one shard: its streams by key, and the sessions of gateways |
-//! | `checkpoint` | saving and loading that state, and its hash |
+//! | `checkpoint` | saving and loading that state, evicting streams, and the hash |
 //! | `commands` | what each command does |
 //! | `queries` | how each query is answered |
 //! | `machine` | the entry points: `apply`, `answer`, `resolve`, exactly-once admission, transactions |
@@ -45,7 +46,7 @@ pub use checkpoint::load::Loader;
 pub use checkpoint::write::CheckpointParts;
 pub use data::block::{Block, Blocks, NoBlocks};
 pub use data::idempotence::id_of_fields;
-pub use data::part_key::{block_of_part, block_part_key, is_block_part};
+pub use data::part_key::{block_of_part, block_part_key, is_block_part, stream_prefix};
 pub use encoding::batch::{Batch, CommandRun};
 pub use machine::readiness::Undelivered;
 pub use machine::step::Applied;

@@ -1,5 +1,8 @@
 //! The state of one shard: its streams by key, and the sessions of gateways.
 
+pub(crate) mod evictable;
+pub(crate) mod evicted;
+pub(crate) mod listed;
 pub(crate) mod restoring;
 pub(crate) mod scan_index;
 pub(crate) mod session;

@@ -27,7 +27,7 @@ use crate::node::context::{Context, ballast, bytes};
 use crate::node::storage::{open_journal, open_store};
 use crate::node::world::{Driver, Pace};
 use crate::replica::checkpoint::{self, Checkpointer, CheckpointerHandle, Step};
-use crate::replica::machine::data::{BlockCache, Data, EventReceiver};
+use crate::replica::machine::data::{BlockCache, Data, EventReceiver, StreamsMemory};
 use crate::replica::machine::{Broken, Fatal, Machine};
 use crate::replica::meta::MetaMachine;
 use crate::replica::repair::{self, damaged_part, failure_of};
@@ -60,6 +60,7 @@ pub(crate) struct Running {
     pub(crate) journal: Journal,
     store: Arc<dyn Store>,
     cache: Arc<BlockCache>,
+    streams_memory: StreamsMemory,
     identity: Identity,
     shards: BTreeMap<ShardId, LocalShard>,
     checkpointer: CheckpointerHandle,
@@ -123,6 +124,7 @@ impl Running {
             journal,
             store,
             cache,
+            streams_memory: StreamsMemory::new(bytes(context.options.evictable_bytes)),
             identity,
             shards: BTreeMap::new(),
             checkpointer: CheckpointerHandle::default(),
@@ -287,7 +289,8 @@ impl Running {
         let machine: Box<dyn Machine> = if shard.is_meta() {
             Box::new(MetaMachine::default())
         } else {
-            let data = Data::new(shard, self.store.clone(), self.cache.clone());
+            let memory = self.streams_memory.clone();
+            let data = Data::new(shard, self.store.clone(), self.cache.clone(), memory);
             Box::new(data.with_clock(&context.world.clock))
         };
         let cache = self.cache.clone();

@@ -8,6 +8,7 @@ use std::any::Any;
 
 use base::ShardId;
 use bytes::Bytes;
+use store::{Store, Unwanted};
 use streams::error::Fault;
 
 use crate::runtime::types::{DecodeError, Outcomes};
@@ -43,9 +44,14 @@ pub(crate) trait Machine: Any + Send {
     /// only for reading.
     fn switched(&mut self);
 
-    /// `None` if [`Machine::load`] needs the part with this key. Otherwise the last key of a range
-    /// that starts here and that it doesn't need.
-    fn unwanted(&self, key: &[u8]) -> Option<Bytes>;
+    /// Frees some memory that the store makes needless, in a short time. Returns whether there is
+    /// more to free.
+    fn shrink(&mut self) -> bool {
+        false
+    }
+
+    /// The parts that [`Machine::load`] doesn't need.
+    fn unwanted(&self) -> Unwanted;
 
     /// Replaces the machine's state by that of a checkpoint. `header` is the header of the last
     /// checkpoint, or empty if there is none.
@@ -57,6 +63,28 @@ pub(crate) trait Machine: Any + Send {
 
 /// Parts of a checkpoint, in order of their keys.
 pub(crate) type Parts<'a> = dyn Iterator<Item = Result<(Bytes, Bytes), Broken>> + 'a;
+
+/// The wanted parts of a shard's checkpoint whose keys have a prefix, in order. Reads them page by
+/// page.
+pub(crate) fn stored_parts<'a>(
+    store: &'a dyn Store,
+    shard: ShardId,
+    prefix: &'a [u8],
+    unwanted: Unwanted,
+) -> impl Iterator<Item = Result<(Bytes, Bytes), Broken>> + 'a {
+    let first = store.parts(shard, prefix, None, unwanted);
+    let pages = std::iter::successors(Some(first), move |page| {
+        let after = page.as_ref().ok()?.next.as_deref()?;
+        Some(store.parts(shard, prefix, Some(after), unwanted))
+    });
+    pages.flat_map(|page| {
+        let (parts, error) = match page {
+            Ok(page) => (page.parts, None),
+            Err(error) => (Vec::new(), Some(Err(error.into()))),
+        };
+        parts.into_iter().map(|part| Ok((part.key, part.value))).chain(error)
+    })
+}
 
 /// Amount of changed data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

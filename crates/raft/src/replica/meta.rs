@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use store::Unwanted;
 use topology::meta::Malformed;
 use topology::{Meta, MetaCommand};
 
@@ -48,9 +49,9 @@ impl Machine for MetaMachine {
 
     fn switched(&mut self) {}
 
-    fn unwanted(&self, key: &[u8]) -> Option<Bytes> {
+    fn unwanted(&self) -> Unwanted {
         // The meta group has no parts.
-        Some(Bytes::copy_from_slice(key))
+        |key| Some(Bytes::copy_from_slice(key))
     }
 
     fn load(&mut self, header: &[u8], _parts: &mut Parts<'_>) -> Result<(), Broken> {

@@ -16,13 +16,14 @@ use base::ShardId;
 use bytes::{BufMut, Bytes, BytesMut};
 use journal::Journal;
 use openraft::EntryPayload;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use store::{CheckpointNumber, Store};
+use streams::error::Fault;
 use tokio::sync::watch;
 
 use crate::replica::holds::Holds;
 use crate::replica::log::to_journal;
-use crate::replica::machine::{Broken, Contents, Dirty, Fatal, Machine};
+use crate::replica::machine::{Broken, Contents, Dirty, Fatal, Machine, stored_parts};
 use crate::runtime::types::{
     Applied, Entry, LogId, Reader, SnapshotMeta, StoredMembership, encode_log_id,
     encode_stored_membership,
@@ -31,9 +32,6 @@ use crate::runtime::types::{
 /// A received snapshot is staged under a number this far above the current one. Checkpoints
 /// continue below it meanwhile.
 const STAGING_GAP: u64 = 1 << 32;
-
-/// Keys that are read from the store at once while loading.
-const LOAD_KEYS: usize = 1024;
 
 /// The components of a replica.
 pub(crate) struct Setup {
@@ -161,7 +159,7 @@ impl Replica {
             dirty: setup.dirty,
             positions: watch::Sender::new(Positions::default()),
         };
-        replica.load()?;
+        replica.load(&mut replica.inner.lock())?;
         Ok(Arc::new(replica))
     }
 
@@ -253,7 +251,10 @@ impl Replica {
     /// Reports an error after which this node can't be trusted; the process ends. Returns the error
     /// for tests, which continue.
     pub(crate) fn break_with(&self, broken: &Broken) -> io::Error {
-        if !self.broken.swap(true, Ordering::SeqCst) {
+        // The store of a closed replica moves on without it, so a late read may miss its stream.
+        let is_late_read =
+            matches!(broken, Broken::Fault(Fault::StreamMissing(_))) && self.inner.lock().closed;
+        if !is_late_read && !self.broken.swap(true, Ordering::SeqCst) {
             tracing::error!(shard = %self.shard, error = %broken, "this node can't be trusted");
             (self.fatal)(self.shard, broken);
         }
@@ -338,6 +339,11 @@ impl Replica {
         drop(inner);
         (self.dirty)(dirty);
         self.report_checkpoint(checkpoint);
+        let mut inner = self.inner.lock();
+        while inner.machine.shrink() {
+            // Lets log entries and queries in between the steps.
+            MutexGuard::bump(&mut inner);
+        }
         Ok(())
     }
 
@@ -359,19 +365,18 @@ impl Replica {
     /// Replaces the whole state by the parts stored under `number`.
     pub(crate) fn replace(&self, number: CheckpointNumber, meta: Bytes) -> Result<(), Broken> {
         let _writing = self.writing.lock();
-        self.inner.lock().in_progress = None;
+        // Held throughout: a query of the old state must not load a stream of the new one.
+        let mut inner = self.inner.lock();
+        inner.in_progress = None;
         self.store.replace(self.shard, number, meta)?;
-        self.load()
+        self.load(&mut inner)
     }
 
     /// Loads the state from the store's checkpoint.
-    fn load(&self) -> Result<(), Broken> {
+    fn load(&self, inner: &mut Inner) -> Result<(), Broken> {
         let Some(root) = self.store.root(self.shard)? else { return Ok(()) };
         let meta = RootMeta::decode(&root.meta).map_err(|error| self.damaged("root", &error))?;
-        let mut inner = self.inner.lock();
-        let inner = &mut *inner;
-        let keys = wanted_keys(self.store.as_ref(), self.shard, inner.machine.as_ref())?;
-        let mut parts = keys.into_iter().map(|key| self.part(key));
+        let mut parts = stored_parts(&*self.store, self.shard, b"", inner.machine.unwanted());
         inner.machine.load(&meta.header, &mut parts)?;
         inner.applied = meta.snapshot.last_log_id;
         inner.membership = meta.snapshot.last_membership.clone();
@@ -389,13 +394,6 @@ impl Replica {
         let (key, detail) = (key.to_owned(), detail.to_string());
         store::Error::Damaged { shard: self.shard, key, detail }.into()
     }
-
-    fn part(&self, key: Bytes) -> Result<(Bytes, Bytes), Broken> {
-        let value = self.store.get(self.shard, &key)?;
-        let missing =
-            || self.damaged(&format!("{key:?}"), &"its key is listed, but its value is missing");
-        Ok((key.clone(), value.ok_or_else(missing)?))
-    }
 }
 
 impl Inner {
@@ -406,33 +404,6 @@ impl Inner {
 
     fn snapshot_meta(&self) -> SnapshotMeta {
         SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() }
-    }
-}
-
-/// Keys of a shard's checkpoint that its machine loads, in order. Skips ranges that the machine
-/// doesn't need: most keys of a large shard belong to blocks.
-fn wanted_keys(
-    store: &dyn Store,
-    shard: ShardId,
-    machine: &dyn Machine,
-) -> Result<Vec<Bytes>, store::Error> {
-    let mut wanted = Vec::new();
-    let mut after: Option<Bytes> = None;
-    loop {
-        let keys = store.keys(shard, b"", after.as_deref(), LOAD_KEYS)?;
-        let more = keys.len() == LOAD_KEYS;
-        for key in keys {
-            if after.as_ref().is_some_and(|after| key <= *after) {
-                continue;
-            }
-            after = Some(machine.unwanted(&key).unwrap_or_else(|| {
-                wanted.push(key.clone());
-                key
-            }));
-        }
-        if !more {
-            return Ok(wanted);
-        }
     }
 }
 

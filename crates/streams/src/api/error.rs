@@ -3,7 +3,7 @@
 use base::EntryId;
 use bytes::Bytes;
 
-use super::id::BlockKey;
+use super::id::{BlockKey, StreamNumber};
 
 /// Why a command or query was refused. A refusal is deterministic: every replica gives the same
 /// one, and the command has changed nothing. The RESP server words the error message.
@@ -104,6 +104,12 @@ pub enum Fault {
     /// The state refers to a block that can't be fetched.
     #[error("block {0:?} can't be fetched")]
     BlockMissing(BlockKey),
+    /// The store lacks an evicted stream, or has it in another state.
+    #[error("stream {} is missing from the store, or differs from the one evicted", .0.0)]
+    StreamMissing(StreamNumber),
+    /// An evicted stream was used without being loaded: a defect of the program.
+    #[error("stream {} was used while it was evicted", .0.0)]
+    StreamNotLoaded(StreamNumber),
     /// The bytes don't decode.
     #[error("damaged {what}: {detail}")]
     Damaged { what: &'static str, detail: String },

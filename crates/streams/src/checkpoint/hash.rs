@@ -11,24 +11,31 @@ use crate::data::stream::{Deletions, Stream};
 use crate::encoding::primitives::Put;
 use crate::encoding::reply::put_reply;
 use crate::encoding::{put_policy, put_retention};
+use crate::shard::listed::Listed;
 use crate::shard::state::State;
 
 impl State {
     /// A hash that is equal on all replicas which applied the same commands, whatever was saved,
     /// loaded or evicted. It includes the boundaries of blocks, and leaves out what
-    /// [`State::note_seen`] notes. The cost is proportional to the metadata: it reads no sealed
-    /// block.
+    /// [`State::note_seen`] notes. The cost is proportional to the metadata: it reads nothing
+    /// from the store.
     pub fn hash(&self) -> u64 {
-        let mut hasher = Hasher::default();
+        let mut hasher = Hasher { hash: Some(Box::default()), buffer: Vec::new() };
         hasher.buffer.put_number(self.clock.now_ms);
         hasher.buffer.put_number(self.stream_next);
         if self.settings != ShardSettings::default() {
             hasher.buffer.put_raw(b"settings");
             self.settings.numbers().into_iter().for_each(|it| hasher.buffer.put_number(it));
         }
-        hasher.buffer.put_size(self.streams.len());
-        for stream in self.streams.values() {
-            hasher.stream(stream);
+        hasher.buffer.put_number(self.keys_count());
+        for listed in self.listed_by_number() {
+            hasher.buffer.put_number(listed.number().0);
+            hasher.buffer.put_bytes(listed.key());
+            match listed {
+                Listed::Loaded(stream) => hasher.stream(stream),
+                Listed::Evicted(stub) => hasher.buffer.put_raw(stub.hash_input()),
+            }
+            hasher.drain();
         }
         hasher.buffer.put_size(self.sessions.by_node.len());
         for (node, session) in &self.sessions.by_node {
@@ -51,34 +58,44 @@ impl State {
     }
 }
 
+/// The bytes that a stream adds to the hash, after its number and key. The hash of the state can't
+/// be composed of hashes of streams, so the stub of an evicted stream keeps these bytes.
+pub(super) fn hash_input(stream: &Stream) -> Vec<u8> {
+    let mut hasher = Hasher { hash: None, buffer: Vec::with_capacity(128) };
+    hasher.stream(stream);
+    hasher.buffer
+}
+
 /// Takes the place of a consumer's number, which is never as great.
 const NO_CONSUMER: u64 = u64::MAX;
 
 /// Collects a few kilobytes before it hashes them: hashing number by number is slow.
-#[derive(Default)]
 struct Hasher {
-    hash: Xxh3Default,
+    /// `None` leaves all bytes in the buffer.
+    hash: Option<Box<Xxh3Default>>,
     buffer: Vec<u8>,
 }
 
 impl Hasher {
     fn drain(&mut self) {
         const DRAIN_BYTES: usize = 16 << 10;
-        if self.buffer.len() >= DRAIN_BYTES {
-            self.hash.update(&self.buffer);
+        if self.buffer.len() >= DRAIN_BYTES
+            && let Some(hash) = &mut self.hash
+        {
+            hash.update(&self.buffer);
             self.buffer.clear();
         }
     }
 
-    fn finish(mut self) -> u64 {
-        self.hash.update(&self.buffer);
-        self.hash.digest()
+    fn finish(self) -> u64 {
+        let mut hash = self.hash.unwrap_or_default();
+        hash.update(&self.buffer);
+        hash.digest()
     }
 
     fn stream(&mut self, stream: &Stream) {
         let to = &mut self.buffer;
-        to.put_number(stream.number.0);
-        to.put_bytes(&stream.key);
+        // A stub reads the length and the last id from these bytes.
         to.put_number(stream.length);
         to.put_id(stream.last_id);
         to.put_id(stream.max_deleted_id);

@@ -45,7 +45,7 @@ impl Restoring {
     /// if they contradict each other.
     pub(crate) fn assemble(&self) -> Option<Stream> {
         let (number, mut loader, mut blocks) =
-            (self.blocks.number, Loader::of_streams(), BTreeMap::new());
+            (self.blocks.number, Loader::of_stream(), BTreeMap::new());
         for piece in &self.pieces {
             for (name, value) in values::read_restored(piece).ok()?.2.parts {
                 let key = part_key(number, &name);
@@ -55,7 +55,7 @@ impl Restoring {
                 }
             }
         }
-        let stream = *loader.finish().ok()?.streams.remove(&number)?;
+        let stream = loader.finish_stream().ok()??;
         let has_blocks = stream.index.iter().all(|(base, it)| {
             blocks.remove(&it.number)
                 == Some(summary((*base, it.last), [it.checksum, it.entries.into()]))

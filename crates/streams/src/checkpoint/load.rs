@@ -11,8 +11,12 @@ use crate::api::id::StreamNumber;
 use crate::data::group::{Group, GroupNumber};
 use crate::data::part_key::PartKey;
 use crate::data::stream::{Deletions, Stream};
+use crate::shard::evictable::evictable_bytes;
+use crate::shard::evicted::{Evicted, Stub};
+use crate::shard::scan_index::ScanIndex;
 use crate::shard::state::State;
 
+use super::hash::hash_input;
 use super::values;
 
 impl State {
@@ -40,6 +44,8 @@ pub struct Loader {
     open: Option<Stream>,
     /// The number and name of its last group, to which the next parts of a group belong.
     open_group: Option<(GroupNumber, Bytes)>,
+    /// The streams evicted so far; `None` if all streams stay in memory.
+    stubs: Option<Vec<Stub>>,
 }
 
 impl Loader {
@@ -52,16 +58,17 @@ impl Loader {
             settings: header.settings,
             ..State::default()
         };
-        Ok(Self { state, open: None, open_group: None })
+        Ok(Self { state, open: None, open_group: None, stubs: None })
     }
 
-    /// Starts without a header, for the parts of single streams.
-    pub(super) fn of_streams() -> Self {
-        Self {
-            state: State { stream_next: u64::MAX, ..State::default() },
-            open: None,
-            open_group: None,
-        }
+    /// Evicts each stream that can be evicted as soon as its last part was added.
+    pub fn evicting(self) -> Self {
+        Self { stubs: Some(Vec::new()), ..self }
+    }
+
+    /// Starts without a header, for the parts of one stream.
+    pub(super) fn of_stream() -> Self {
+        Self { state: State::default(), open: None, open_group: None, stubs: None }
     }
 
     /// Adds a part, whose key must be above the previous one. Ignores sealed blocks. Fails if the
@@ -104,7 +111,6 @@ impl Loader {
                 let stream = self.stream(number)?;
                 stream.expires_ms = Some(expires_ms);
                 stream.changed.expiry_stored = true;
-                self.state.expiring.insert((expires_ms, number));
             }
             PartKey::Watch(number) => {
                 let stream = self.stream(number)?;
@@ -137,7 +143,32 @@ impl Loader {
     /// The state, after the last part. Fails if the parts contradict each other.
     pub fn finish(mut self) -> Result<State, Fault> {
         self.close()?;
-        Ok(self.state)
+        let mut state = self.state;
+        let evicted = Evicted::of(self.stubs.unwrap_or_default());
+        let is_apart = |evicted: &Evicted| {
+            let is_evicted = |(key, number): (&Bytes, &StreamNumber)| {
+                evicted.get(key).or(evicted.numbered(*number)).is_some()
+            };
+            !state.names.iter().any(is_evicted)
+        };
+        state.evicted = evicted.filter(is_apart).ok_or_else(|| damaged("stream twice"))?;
+        let keys = state.listed_by_number().map(|listed| (listed.key(), listed.number()));
+        state.scan_index = ScanIndex::of(keys);
+        Ok(state)
+    }
+
+    /// The stream to which the last parts belong. Fails if they contradict each other.
+    pub(super) fn finish_stream(&mut self) -> Result<Option<Stream>, Fault> {
+        let Some(mut stream) = self.open.take() else { return Ok(None) };
+        if !stream.groups.values_mut().all(Group::link) {
+            return Err(damaged("pending entries without their consumer"));
+        }
+        let live: u64 = stream.spans_from(EntryId::MIN).map(|s| u64::from(s.live)).sum();
+        if live != stream.length {
+            return Err(damaged("length of a stream"));
+        }
+        stream.sealed_bytes = stream.index.iter().map(|(_, meta)| u64::from(meta.bytes)).sum();
+        Ok(Some(stream))
     }
 
     fn stream(&mut self, number: StreamNumber) -> Result<&mut Stream, Fault> {
@@ -153,27 +184,24 @@ impl Loader {
     }
 
     fn close(&mut self) -> Result<(), Fault> {
-        let Some(mut stream) = self.open.take() else { return Ok(()) };
-        if !stream.groups.values_mut().all(Group::link) {
-            return Err(damaged("pending entries without their consumer"));
+        let Some(stream) = self.finish_stream()? else { return Ok(()) };
+        let (state, number) = (&mut self.state, stream.number);
+        if number.0 >= state.stream_next {
+            return Err(damaged("number of a stream"));
         }
-        let live: u64 = stream.spans_from(EntryId::MIN).map(|s| u64::from(s.live)).sum();
-        if live != stream.length {
-            return Err(damaged("length of a stream"));
+        state.expiring.extend(stream.expires_ms.map(|expires_ms| (expires_ms, number)));
+        if let Some(stubs) = self.stubs.as_mut().filter(|_| evictable_bytes(&stream).is_some()) {
+            stubs.push(Stub::new(&stream, &hash_input(&stream)));
+            return Ok(());
         }
-        stream.sealed_bytes = stream.index.iter().map(|(_, meta)| u64::from(meta.bytes)).sum();
-        let number = stream.number;
-        self.state.strings_bytes += stream.string_charge();
+        state.strings_bytes += stream.string_charge();
         if stream.needs_upkeep() {
-            self.state.upkeep.insert(number);
+            state.upkeep.insert(number);
         }
-        let key_is_new = self.state.insert_name(stream.key.clone(), number);
-        let number_is_new = self.state.streams.insert(number, Box::new(stream)).is_none();
-        if key_is_new && number_is_new && number.0 < self.state.stream_next {
-            Ok(())
-        } else {
-            Err(damaged("stream twice"))
-        }
+        state.evictable.add(&stream);
+        let key_is_new = state.names.insert(stream.key.clone(), number).is_none();
+        let number_is_new = state.streams.insert(number, Box::new(stream)).is_none();
+        if key_is_new && number_is_new { Ok(()) } else { Err(damaged("stream twice")) }
     }
 }
 

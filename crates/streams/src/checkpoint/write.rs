@@ -49,6 +49,8 @@ impl State {
                 && std::mem::take(&mut stream.changed.listed)
             {
                 stream.checkpoint(&mut parts, &mut self.awaiting_release);
+                self.evictable.remove(number);
+                self.frozen.push(number);
             }
         }
         for node in std::mem::take(&mut self.sessions.changed) {
@@ -71,7 +73,8 @@ impl State {
     }
 
     /// Call this once the store has the last checkpoint. Returns the sealed blocks that were in
-    /// memory only for that, for a cache; from now on the state fetches them.
+    /// memory only for that, for a cache; from now on the state fetches them. The streams of the
+    /// checkpoint that have not changed since become evictable.
     pub fn release(&mut self) -> Vec<(BlockKey, Arc<Block>)> {
         let mut released = Vec::new();
         let mut restoring: BTreeMap<_, _> =
@@ -83,6 +86,11 @@ impl State {
                 .or_else(|| restoring.get_mut(&key.stream).map(|it| &mut **it));
             if let Some(resident) = stream.and_then(|stream| stream.resident.remove(&key.block)) {
                 released.push((key, resident.block));
+            }
+        }
+        for number in std::mem::take(&mut self.frozen) {
+            if let Some(stream) = self.streams.get(&number).filter(|it| !it.changed.listed) {
+                self.evictable.add(stream);
             }
         }
         released

@@ -30,7 +30,13 @@ impl ApplyContext<'_> {
 
     pub(super) fn add(&mut self, add: &Add) -> Outcome {
         let settings = self.state.settings;
-        let stream = match self.state.stream_mut(&add.key) {
+        // Looks for a stub only after a miss, so that a stream in memory costs one lookup.
+        let mut number = self.state.names.get(&add.key).copied();
+        if number.is_none() {
+            self.state.load_key(self.blocks, &add.key)?;
+            number = self.state.names.get(&add.key).copied();
+        }
+        let stream = match number.and_then(|number| self.state.numbered_mut(number)) {
             Some(stream) => stream,
             None if add.must_exist => return Ok(Reply::Nil),
             None => {

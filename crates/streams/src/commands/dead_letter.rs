@@ -160,6 +160,7 @@ impl ApplyContext<'_> {
             return Ok(Deleted::Missing);
         }
         self.expire_key(&origin.stream);
+        self.state.load_key(blocks, &origin.stream)?;
         let stream = self.state.stream(&origin.stream);
         let Some(stream) = stream.filter(|stream| stream.groups.contains_key(&origin.group)) else {
             return Ok(Deleted::Kept);

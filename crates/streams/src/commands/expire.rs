@@ -8,6 +8,7 @@ use crate::api::command::{Command, ExpireCondition, ExpireTime};
 use crate::api::event::Event;
 use crate::api::limits::EXPIRE_KEYS_MAX;
 use crate::api::reply::Reply;
+use crate::shard::listed::Listed;
 
 use super::context::{ApplyContext, Outcome};
 
@@ -53,7 +54,7 @@ impl ApplyContext<'_> {
     pub(super) fn expire_due(&mut self) -> Outcome {
         self.state.discard_restoring(|it| it.is_abandoned(self.now_ms));
         let due = self.state.due(self.now_ms).take(EXPIRE_KEYS_MAX);
-        let due: Vec<Bytes> = due.map(|stream| stream.key.clone()).collect();
+        let due: Vec<Bytes> = due.map(Listed::to_key).collect();
         for key in &due {
             self.remove_expired(key);
         }
@@ -72,7 +73,7 @@ impl ApplyContext<'_> {
 
     /// Removes a key if it has expired.
     pub(super) fn expire_key(&mut self, key: &Bytes) {
-        if self.state.stream(key).is_some_and(|stream| stream.is_expired(self.now_ms)) {
+        if self.state.listed(key).is_some_and(|listed| listed.is_expired(self.now_ms)) {
             self.remove_expired(key);
         }
     }

@@ -1,7 +1,7 @@
 //! The function of each command.
 
 use crate::api::command::Command;
-use crate::api::error::Refusal;
+use crate::api::error::{Fault, Refusal};
 use crate::api::limits::NAME_BYTES_MAX;
 use crate::api::reply::Reply;
 
@@ -11,6 +11,7 @@ impl ApplyContext<'_> {
     /// Applies a command. A transaction does nothing here: the caller applies its steps.
     pub(crate) fn run(&mut self, command: &Command) -> Outcome {
         self.check_names(command)?;
+        self.load_named(command)?;
         match command {
             Command::Add(add) => self.add(add),
             Command::AddIfLast { last_id, add } => self.add_if_last(*last_id, add),
@@ -74,6 +75,16 @@ impl ApplyContext<'_> {
             Command::Transaction(_) | Command::Void => Ok(Reply::Nil),
             Command::Misplaced => Err(Refusal::Misplaced.into()),
         }
+    }
+
+    /// Loads the evicted streams that a command names. XADD loads its own, and DEL needs none.
+    fn load_named(&mut self, command: &Command) -> Result<(), Fault> {
+        if self.state.evicted.len() == 0
+            || matches!(command, Command::Add(_) | Command::Remove { .. })
+        {
+            return Ok(());
+        }
+        command.keys().try_for_each(|key| self.state.load_key(self.blocks, key))
     }
 
     /// Refuses names that are too long, and keys of the wrong type.

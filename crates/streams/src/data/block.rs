@@ -17,23 +17,21 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::api::error::Fault;
-use crate::api::id::BlockKey;
+use crate::api::id::{BlockKey, StreamNumber};
 use crate::api::limits::BLOCK_ENTRIES_MAX;
 use crate::encoding::primitives::{Put, number_len, read_number};
 
 use super::{resp_size, steps};
 
-/// Fetches the sealed blocks that are no longer in memory.
+/// Fetches the sealed blocks and the streams that are no longer in memory.
 pub trait Blocks {
     /// The block with this key: always the same one. `None` if it can't be fetched; the state that
     /// needs it is then unusable.
     fn block(&self, key: BlockKey) -> Option<Arc<Block>>;
-}
 
-impl<F: Fn(BlockKey) -> Option<Arc<Block>>> Blocks for F {
-    fn block(&self, key: BlockKey) -> Option<Arc<Block>> {
-        self(key)
-    }
+    /// The keys and values of the parts under [`stream_prefix`](crate::stream_prefix), in the order
+    /// of their keys. Sealed blocks may be left out. `None` if the parts can't be fetched.
+    fn stream_parts(&self, stream: StreamNumber) -> Option<Vec<(Bytes, Bytes)>>;
 }
 
 /// The blocks of a state that was never stored: there are none to fetch.
@@ -42,6 +40,10 @@ pub struct NoBlocks;
 
 impl Blocks for NoBlocks {
     fn block(&self, _: BlockKey) -> Option<Arc<Block>> {
+        None
+    }
+
+    fn stream_parts(&self, _: StreamNumber) -> Option<Vec<(Bytes, Bytes)>> {
         None
     }
 }

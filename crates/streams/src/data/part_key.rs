@@ -174,7 +174,7 @@ pub fn block_of_part(key: &[u8]) -> Option<BlockKey> {
 }
 
 /// The prefix of all parts of a stream.
-pub(crate) fn stream_prefix(stream: StreamNumber) -> Bytes {
+pub fn stream_prefix(stream: StreamNumber) -> Bytes {
     let mut prefix = vec![STREAM];
     prefix.extend_from_slice(&stream.0.to_be_bytes());
     Bytes::from(prefix)

@@ -18,7 +18,8 @@ impl State {
     /// the expired keys that it names. After a [`Fault`] the state is unusable.
     ///
     /// Each command or query reads at most [`READ_BYTES_MAX`](crate::limits::READ_BYTES_MAX) of
-    /// `blocks`, or the blocks of the ids that it names.
+    /// `blocks`, or the blocks of the ids that it names. A command loads the evicted streams that
+    /// it needs.
     pub fn apply(
         &mut self,
         blocks: &dyn Blocks,
@@ -26,13 +27,12 @@ impl State {
         command: &Command,
     ) -> Result<Applied, Fault> {
         self.copied_bytes = 0;
-        let applied = self.apply_step(blocks, stamp, command)?;
-        match command {
-            Command::Transaction(transaction) => {
-                self.transact(blocks, stamp, transaction, applied.events)
-            }
-            _ => Ok(applied),
+        let mut applied = self.apply_step(blocks, stamp, command)?;
+        if let Command::Transaction(transaction) = command {
+            applied = self.transact(blocks, stamp, transaction, applied.events)?;
         }
+        self.check_loaded()?;
+        Ok(applied)
     }
 
     /// The bytes that the last command copied; a transaction counts as one command.
@@ -40,14 +40,16 @@ impl State {
         self.copied_bytes
     }
 
-    /// Answers a query, as of the greater of the shard clock and `stamp`.
+    /// Answers a query, as of the greater of the shard clock and `stamp`. If streams may be
+    /// evicted, call [`State::load_for_query`] first.
     pub fn answer(
         &self,
         blocks: &dyn Blocks,
         stamp: Stamp,
         query: &Query,
     ) -> Result<Reply<EntryRef>, Fault> {
-        answer(self.at(self.clock.max(stamp).now_ms), blocks, query)
+        let reply = answer(self.at(self.clock.max(stamp).now_ms), blocks, query)?;
+        self.check_loaded().map(|()| reply)
     }
 
     /// Replaces the references in a reply by the entries. An entry that was deleted meanwhile has
@@ -57,11 +59,12 @@ impl State {
         blocks: &dyn Blocks,
         reply: Reply<EntryRef>,
     ) -> Result<Reply<Entry>, Fault> {
-        resolve(self, blocks, reply)
+        let reply = resolve(self, blocks, reply)?;
+        self.check_loaded().map(|()| reply)
     }
 
     /// Notes that a consumer sent a read that no log entry contains. Only the leader knows of it:
-    /// the hash and checkpoints leave it out.
+    /// the hash and checkpoints leave it out. Ignores evicted streams.
     pub fn note_seen(&mut self, read: &ReadGroup, stamp: Stamp) {
         let now_ms = self.clock.max(stamp).now_ms;
         for (key, _) in &read.streams {
@@ -77,8 +80,12 @@ impl State {
 
     /// The shard clock from which a group read with CLAIM has a pending entry to claim in any of
     /// its streams; `None` if no entry is pending. If the stream no longer has that entry, the read
-    /// finds out, and the next call returns the time of another one.
+    /// finds out, and the next call returns the time of another one. 0 if a stream is evicted: only
+    /// a read can tell then.
     pub fn claimable_ms(&self, read: &ReadGroup) -> Option<u64> {
+        if self.names_evicted(read) {
+            return Some(0);
+        }
         read_group::claimable_ms(self.at(self.clock.now_ms), read)
     }
 }

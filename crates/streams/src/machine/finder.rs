@@ -67,7 +67,7 @@ impl<'a> Finder<'a> {
         number: StreamNumber,
         id: EntryId,
     ) -> Result<Option<CurrentBlock<'a>>, Fault> {
-        let Some(stream) = self.state.streams.get(&number) else { return Ok(None) };
+        let Some(stream) = self.state.numbered(number) else { return Ok(None) };
         let Some(span) = stream.locate(id) else { return Ok(None) };
         let source = match (span.sealed, &stream.tail) {
             (Some(sealed), _) => Source::Sealed(stream.block(self.blocks, sealed)?),

@@ -3,10 +3,11 @@
 
 use base::EntryId;
 
+use crate::api::command::ReadGroup;
 use crate::api::query::{After, Query};
 use crate::commands::read_group::would_deliver;
 use crate::data::deadlines::Fate;
-use crate::data::stream::Stream;
+use crate::shard::listed::Listed;
 use crate::shard::state::State;
 
 /// What a stream has for the blocked readers of a group.
@@ -14,6 +15,8 @@ use crate::shard::state::State;
 pub enum Undelivered {
     /// The stream or the group doesn't exist, so reads are refused.
     Gone,
+    /// The stream is evicted, so only a read can tell.
+    Unknown,
     /// The number of entries never delivered to the group, which may be slightly too high, and of
     /// pending ones that its policy delivers again.
     Entries { new: u64, due: u64 },
@@ -21,34 +24,48 @@ pub enum Undelivered {
 
 impl State {
     /// Whether a blocked read would now deliver an entry or be refused. Queries other than
-    /// [`Query::Read`] and [`Query::WouldDeliver`] never block.
+    /// [`Query::Read`] and [`Query::WouldDeliver`] never block. A group read of an evicted stream
+    /// counts as ready.
     pub fn is_ready(&self, query: &Query) -> bool {
         let view = self.at(self.clock.now_ms);
         match query {
             Query::Read { streams, .. } => streams.iter().any(|(key, after)| {
-                let last = view.stream(key).map_or(EntryId::MIN, Stream::last_live_id);
+                let last = view.listed(key).map_or(EntryId::MIN, |it| it.outline().last_live_id);
                 match after {
                     After::Id(id) => last > *id,
                     After::Last => false,
                     After::Newest => last > EntryId::MIN,
                 }
             }),
-            Query::WouldDeliver(read) => would_deliver(view, read) != Ok(false),
+            Query::WouldDeliver(read) => {
+                self.names_evicted(read) || would_deliver(view, read) != Ok(false)
+            }
             _ => true,
         }
     }
 
+    pub(super) fn names_evicted(&self, read: &ReadGroup) -> bool {
+        read.streams.iter().any(|(key, _)| self.is_evicted(key))
+    }
+
+    fn is_evicted(&self, key: &[u8]) -> bool {
+        !self.names.contains_key(key) && self.evicted.get(key).is_some()
+    }
+
     /// The time at which the policy of a group delivers the next pending entry again.
     pub fn next_due_ms(&self, key: &[u8], group: &[u8]) -> Option<u64> {
-        self.stream(key)?.groups.get(group)?.deadlines()?.next_ms(Fate::DeliverAgain)
+        // A stream with a policy is never evicted.
+        self.loaded(key)?.groups.get(group)?.deadlines()?.next_ms(Fate::DeliverAgain)
     }
 
     /// The entries of a stream that the readers of a group would get at `now_ms`, up to `max` of
     /// either kind. Of a sealed block that was delivered in part all entries count as new, so that
     /// no block has to be fetched.
     pub fn undelivered(&self, key: &[u8], group: &[u8], now_ms: u64, max: u64) -> Undelivered {
-        let Some(stream) = self.at(self.clock.now_ms).stream(key) else {
-            return Undelivered::Gone;
+        let stream = match self.at(self.clock.now_ms).listed(key) {
+            Some(Listed::Loaded(stream)) => stream,
+            Some(Listed::Evicted(_)) => return Undelivered::Unknown,
+            None => return Undelivered::Gone,
         };
         let Some(group) = stream.groups.get(group) else { return Undelivered::Gone };
         let due = group.deadlines().map_or(0, |deadlines| {

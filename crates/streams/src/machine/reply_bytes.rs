@@ -15,7 +15,7 @@ impl State {
             if last.as_mut().is_some_and(|last| last.shares_block(entry)) {
                 return;
             }
-            let Some(stream) = self.streams.get(&entry.stream) else { return };
+            let Some(stream) = self.numbered(entry.stream) else { return };
             last = stream.locate(entry.id).map(|span| LastEntry {
                 entry: *entry,
                 span,

@@ -13,6 +13,7 @@ use crate::data::block::Blocks;
 use crate::data::budget::ReadBudget;
 use crate::data::range::RangeRead;
 use crate::data::stream::Stream;
+use crate::shard::listed::Listed;
 use crate::shard::view::View;
 
 use super::{info, keys, pages, pending, string};
@@ -24,7 +25,7 @@ pub(crate) fn answer(view: View<'_>, blocks: &dyn Blocks, query: &Query) -> Outc
     }
     let stream_of = |key: &Bytes| view.stream(key).ok_or(Refusal::NoKey);
     let reply = match query {
-        Query::Length { key } => Reply::Count(view.stream(key).map_or(0, |stream| stream.length)),
+        Query::Length { key } => Reply::Count(view.listed(key).map_or(0, |it| it.outline().length)),
         Query::Range { key, start, end, count, reverse } => match (view.stream(key), count) {
             (None, _) => Reply::Entries(Vec::new()),
             (Some(_), Some(0)) => Reply::Nil,
@@ -54,18 +55,17 @@ pub(crate) fn answer(view: View<'_>, blocks: &dyn Blocks, query: &Query) -> Outc
         Query::Consumers { key, group } => info::consumers(view, stream_of(key)?, key, group)?,
         Query::Policy { key, group } => info::policy(view, key, group)?,
         Query::StreamPage { prefix, from, count } => pages::streams(view, prefix, from, *count),
-        Query::GroupPage { key, from, count } => {
-            pages::groups(view, stream_of(key)?, blocks, from, *count)?
-        }
+        Query::GroupPage { key, from, count } => pages::groups(view, key, blocks, from, *count)?,
         Query::Exists { keys } => {
             Reply::Count(keys.iter().filter(|key| view.has(key)).count() as u64)
         }
-        Query::Type { key } => Reply::Type(view.stream(key).map(Stream::key_type)),
+        Query::Type { key } => Reply::Type(view.listed(key).map(Listed::key_type)),
         Query::String { key, attribute } => string::one(view, key, *attribute)?,
         Query::Strings { keys } => string::many(view, keys),
         Query::KeysCount => Reply::Count(view.keys_count()),
         Query::LastIds { keys } => {
-            let last = |key: &Bytes| view.stream(key).map_or(EntryId::MIN, |one| one.last_id);
+            let last =
+                |key: &Bytes| view.listed(key).map_or(EntryId::MIN, |it| it.outline().last_id);
             Reply::Ids(keys.iter().map(last).collect())
         }
         Query::WouldDeliver(read) => Reply::Count(u64::from(would_deliver(view, read)?)),

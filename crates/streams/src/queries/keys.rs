@@ -11,6 +11,7 @@ use crate::api::query::KeyAttribute;
 use crate::api::reply::{EntryRef, Reply};
 use crate::data::stream::Stream;
 use crate::data::string::integer;
+use crate::shard::listed::Listed;
 use crate::shard::scan_index::SCAN_POSITION_BITS;
 use crate::shard::view::View;
 
@@ -33,29 +34,29 @@ pub(super) fn scan(
     let matches = |key: &[u8]| pattern.is_none_or(|it| glob::matches(it, key, Case::Sensitive));
     let mut keys = Vec::new();
     let (count, mut examined, mut last) = (count.max(1), 0, None);
-    for (position, stream) in view.streams_from(position) {
+    for (position, listed) in view.keys_from(position) {
         // Keys at the same position stay together: the next step can't start between them.
         if examined >= count && last != Some(position) {
             return Reply::Scanned { next: position, keys };
         }
         examined += 1;
         last = Some(position);
-        if only.is_none_or(|only| only == stream.key_type()) && matches(&stream.key) {
-            keys.push(stream.key.clone());
+        if only.is_none_or(|only| only == listed.key_type()) && matches(listed.key()) {
+            keys.push(listed.to_key());
         }
     }
     Reply::Scanned { next: 0, keys }
 }
 
 pub(super) fn all(view: View<'_>, pattern: &[u8]) -> Reply<EntryRef> {
-    let keys = view.keys().filter(|key| glob::matches(pattern, key, Case::Sensitive));
-    Reply::Keys(keys.cloned().collect())
+    let keys = view.keys(&[], &[]).filter(|it| glob::matches(pattern, it.key(), Case::Sensitive));
+    Reply::Keys(keys.map(Listed::to_key).collect())
 }
 
 pub(super) fn at(view: View<'_>, position: u64) -> Reply<EntryRef> {
     let position = position & ((1 << SCAN_POSITION_BITS) - 1);
-    let mut around = view.streams_from(position).chain(view.streams_from(0));
-    around.next().map_or(Reply::NoKey, |(_, stream)| Reply::Text(stream.key.clone()))
+    let mut around = view.keys_from(position).chain(view.keys_from(0));
+    around.next().map_or(Reply::NoKey, |(_, listed)| Reply::Text(listed.to_key()))
 }
 
 pub(super) fn lifetime(
@@ -64,8 +65,8 @@ pub(super) fn lifetime(
     absolute: bool,
     in_ms: bool,
 ) -> Reply<EntryRef> {
-    let Some(stream) = view.stream(key) else { return Reply::Signed(-2) };
-    let Some(expires_ms) = stream.expires_ms else { return Reply::Signed(-1) };
+    let Some(listed) = view.listed(key) else { return Reply::Signed(-2) };
+    let Some(expires_ms) = listed.outline().expires_ms else { return Reply::Signed(-1) };
     let ms = if absolute { expires_ms } else { expires_ms.saturating_sub(view.now_ms()) };
     let remaining = if in_ms { ms } else { ms.saturating_add(500) / 1000 };
     Reply::Signed(i64::try_from(remaining).unwrap_or(i64::MAX))

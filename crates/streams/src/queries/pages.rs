@@ -2,42 +2,47 @@
 
 use bytes::Bytes;
 
-use crate::api::error::Fault;
+use crate::api::error::Refusal;
+use crate::api::key::KeyType;
 use crate::api::limits::PAGE_NAMES_BYTES;
 use crate::api::reply::{EntryRef, GroupStatus, Page, Reply, StreamStatus};
+use crate::commands::context::Outcome;
 use crate::data::block::Blocks;
-use crate::data::stream::Stream;
+use crate::shard::evicted::Outline;
 use crate::shard::view::View;
 
 use super::info::group_info;
 use super::lag::UnreadCounts;
 
 pub(super) fn streams(view: View<'_>, prefix: &[u8], from: &[u8], count: u64) -> Reply<EntryRef> {
-    let streams = view.streams_by_key(prefix, from).map(|stream| StreamStatus {
-        key: stream.key.clone(),
-        length: stream.length,
-        bytes: stream.blocks_bytes(),
-        last_id: stream.last_id,
-        groups_count: stream.groups.len() as u64,
-        retention: stream.retention,
+    let streams = view.keys(prefix, from).filter(|listed| listed.key_type() == KeyType::Stream);
+    let streams = streams.map(|listed| {
+        let Outline { length, bytes, last_id, groups_count, .. } = listed.outline();
+        let (key, retention) = (listed.to_key(), listed.retention());
+        StreamStatus { key, length, bytes, last_id, groups_count, retention }
     });
     Reply::StreamPage(Page::of_streams(streams, count))
 }
 
 pub(super) fn groups(
     view: View<'_>,
-    stream: &Stream,
+    key: &Bytes,
     blocks: &dyn Blocks,
     from: &Bytes,
     count: u64,
-) -> Result<Reply<EntryRef>, Fault> {
+) -> Outcome {
+    // A stream without groups is not loaded for this query.
+    if view.listed(key).ok_or(Refusal::NoKey)?.outline().groups_count == 0 {
+        return Ok(Reply::GroupPage(Page { items: Vec::new(), next: None }));
+    }
+    let stream = view.stream(key).ok_or(Refusal::NoKey)?;
     let unread = UnreadCounts::new(stream, blocks)?;
     let groups = stream.groups.range(from.clone()..).map(|(name, group)| {
-        let dead_letters = group.dead_letter_key().and_then(|key| view.stream(key));
+        let dead_letters = group.dead_letter_key().and_then(|key| view.listed(key));
         let status = GroupStatus {
             info: group_info(stream, &unread, name, group),
             policy: group.policy.as_deref().cloned(),
-            dead_letters_count: dead_letters.map_or(0, |stream| stream.length),
+            dead_letters_count: dead_letters.map_or(0, |listed| listed.outline().length),
             is_dead_letter_blocked: view.is_dead_letter_blocked(group),
         };
         (name.clone(), group.dead_letter_key().map_or(0, Bytes::len), status)

@@ -22,6 +22,11 @@ fn position_of(key: &[u8]) -> u64 {
 pub(crate) struct ScanIndex(BTreeSet<(u64, StreamNumber)>);
 
 impl ScanIndex {
+    /// Sorts many keys at once, which is faster than inserting them.
+    pub(crate) fn of<'a>(keys: impl Iterator<Item = (&'a [u8], StreamNumber)>) -> Self {
+        Self(keys.map(|(key, number)| (position_of(key), number)).collect())
+    }
+
     pub(crate) fn insert(&mut self, key: &Bytes, number: StreamNumber) {
         self.0.insert((position_of(key), number));
     }

@@ -1,12 +1,17 @@
 //! The state of one shard, and the changes from which every command is built.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use base::planted::{Bug, is_planted};
 use bytes::Bytes;
 
+use super::evictable::Evictable;
+use super::evicted::{Evicted, Stub};
+use super::listed::Listed;
 use super::restoring::Restoring;
 use crate::api::command::Stamp;
+use crate::api::error::Fault;
 use crate::api::id::{BlockKey, StreamNumber};
 use crate::api::settings::ShardSettings;
 use crate::data::part_key;
@@ -25,10 +30,19 @@ use super::session::Sessions;
 pub struct State {
     /// The greatest stamp applied.
     pub(crate) clock: Stamp,
+    /// The keys of `streams`.
     pub(crate) names: BTreeMap<Bytes, StreamNumber>,
+    /// All keys, those of evicted streams included.
     pub(crate) scan_index: ScanIndex,
-    /// Boxed, so that the map's nodes stay small and a new stream moves no other one.
+    /// The streams in memory. Boxed, so that the map's nodes stay small and a new stream moves no
+    /// other one.
     pub(crate) streams: BTreeMap<StreamNumber, Box<Stream>>,
+    pub(crate) evicted: Evicted,
+    pub(crate) evictable: Evictable,
+    /// The streams loaded since the last eviction.
+    pub(crate) loads: usize,
+    /// An evicted stream that was taken for a missing one. See [`State::check_loaded`].
+    pub(crate) missed: Cell<Option<StreamNumber>>,
     /// The streams that have an expiry, by their last millisecond.
     pub(crate) expiring: BTreeSet<(u64, StreamNumber)>,
     /// The streams with something that falls due without a command. May name others.
@@ -51,6 +65,8 @@ pub struct State {
     pub(crate) copied_bytes: u64,
     /// The blocks in the last checkpoint, which stay in memory until the store has them.
     pub(crate) awaiting_release: Vec<BlockKey>,
+    /// The streams in the last checkpoint, which become evictable once the store has them.
+    pub(crate) frozen: Vec<StreamNumber>,
 }
 
 /// An estimate of what a checkpoint would write now, to decide when to make one.
@@ -91,7 +107,7 @@ impl State {
 
     /// The number of keys.
     pub fn keys_count(&self) -> u64 {
-        self.names.len() as u64
+        (self.names.len() + self.evicted.len()) as u64
     }
 
     /// The number of keys that have an expiry.
@@ -99,46 +115,75 @@ impl State {
         self.expiring.len() as u64
     }
 
-    /// The keys in byte order, starting after `after`.
-    pub fn keys_after(&self, after: Option<&[u8]>) -> impl Iterator<Item = &Bytes> {
-        use std::ops::Bound::{Excluded, Unbounded};
-        let from = after.map_or(Unbounded, Excluded);
-        self.names.range::<[u8], _>((from, Unbounded)).map(|(key, _)| key)
-    }
-
-    pub(crate) fn stream(&self, key: &[u8]) -> Option<&Stream> {
+    /// The stream of a key, if it is in memory.
+    pub(crate) fn loaded(&self, key: &[u8]) -> Option<&Stream> {
         self.streams.get(self.names.get(key)?).map(Box::as_ref)
     }
 
-    /// The stream of a key. It counts as changed.
+    /// The stream of a key, which must not be evicted.
+    pub(crate) fn stream(&self, key: &[u8]) -> Option<&Stream> {
+        self.loaded(key).or_else(|| self.miss(self.evicted.get(key)))
+    }
+
+    /// The stream with a number, which must not be evicted.
+    pub(crate) fn numbered(&self, number: StreamNumber) -> Option<&Stream> {
+        let loaded = self.streams.get(&number).map(Box::as_ref);
+        loaded.or_else(|| self.miss(self.evicted.numbered(number)))
+    }
+
+    /// Notes it if a stream that is not in memory has a stub. Always `None`.
+    fn miss<T>(&self, stub: Option<&Stub>) -> Option<T> {
+        self.missed.set(Some(stub?.outline().number));
+        None
+    }
+
+    /// Fails if an evicted stream was ever taken for a missing one. Every entry point that returns
+    /// a reply checks this last, so that a forgotten load can't make replicas differ.
+    pub(crate) fn check_loaded(&self) -> Result<(), Fault> {
+        self.missed.get().map_or(Ok(()), |number| Err(Fault::StreamNotLoaded(number)))
+    }
+
+    /// The stream of a key, which must not be evicted. It counts as changed.
     pub(crate) fn stream_mut(&mut self, key: &[u8]) -> Option<&mut Stream> {
-        let number = self.names.get(key)?;
-        let stream = self.streams.get_mut(number)?;
+        let number = self.names.get(key).copied().or_else(|| self.miss(self.evicted.get(key)))?;
+        self.numbered_mut(number)
+    }
+
+    /// The stream with a number from `names`. It counts as changed.
+    pub(crate) fn numbered_mut(&mut self, number: StreamNumber) -> Option<&mut Stream> {
+        let stream = self.streams.get_mut(&number)?;
         if !stream.changed.listed {
             stream.changed.listed = true;
-            self.changed.push(*number);
+            self.changed.push(number);
             self.dirty.parts += 2;
         }
         if let Some(watched) = stream.watched.take() {
             stream.changed.watch = true;
-            self.unwatched.push((*number, watched));
+            self.unwatched.push((number, watched));
         }
         Some(stream)
     }
 
-    /// Removes a key and its stream: at once here, in the background in the store. Returns whether
-    /// the key existed.
+    /// Removes a key and its stream, which may be evicted: at once here, in the background in the
+    /// store. Returns whether the key existed.
     pub(crate) fn drop_stream(&mut self, key: &[u8]) -> bool {
-        let Some(number) = self.remove_name(key) else { return false };
-        if let Some(stream) = self.streams.remove(&number) {
+        let loaded = self.names.remove(key).and_then(|number| self.streams.remove(&number));
+        let (number, expires_ms, is_stored) = if let Some(stream) = loaded {
             self.strings_bytes -= stream.string_charge();
-            if let Some(last_ms) = stream.expires_ms {
-                self.expiring.remove(&(last_ms, number));
-            }
-            self.upkeep.remove(&number);
-            if stream.changed.stored {
-                self.dropped_prefixes.push(part_key::stream_prefix(number));
-            }
+            (stream.number, stream.expires_ms, stream.changed.stored)
+        } else if let Some(outline) = self.evicted.remove(key) {
+            (outline.number, outline.expires_ms, true)
+        } else {
+            return false;
+        };
+        self.scan_index.remove(key, number);
+        if let Some(last_ms) = expires_ms {
+            self.expiring.remove(&(last_ms, number));
+        }
+        self.upkeep.remove(&number);
+        self.evictable.remove(number);
+        if is_stored {
+            self.dropped_prefixes.push(part_key::stream_prefix(number));
         }
         self.dirty.parts += 1;
         self.dirty.bytes += 16;
@@ -147,7 +192,10 @@ impl State {
 
     /// Removes all keys and their streams, which takes one record in the store. Returns the keys.
     pub(crate) fn drop_all(&mut self) -> Vec<Bytes> {
-        let names = std::mem::take(&mut self.names);
+        let keys = self.listed_by_key(&[]).map(Listed::to_key).collect();
+        self.names.clear();
+        self.evicted = Evicted::default();
+        self.evictable = Evictable::default();
         self.scan_index = ScanIndex::default();
         self.expiring.clear();
         self.upkeep.clear();
@@ -159,7 +207,7 @@ impl State {
         self.dropped_prefixes.push(part_key::streams_prefix());
         self.dirty.parts += 1;
         self.dirty.bytes += 16;
-        names.into_keys().collect()
+        keys
     }
 
     /// Moves a stream to a key that doesn't exist.
@@ -172,7 +220,8 @@ impl State {
         stream.changed.meta = true;
         let (number, charge) = (stream.number, stream.string_charge());
         self.strings_bytes = self.strings_bytes - charge_before + charge;
-        self.remove_name(key);
+        self.names.remove(key);
+        self.scan_index.remove(key, number);
         self.insert_name(to, number);
         self.dirty.bytes += 16;
     }
@@ -262,22 +311,15 @@ impl State {
     }
 
     /// The streams that have expired at this time, in the order in which they expired.
-    pub(crate) fn due(&self, now_ms: u64) -> impl Iterator<Item = &Stream> {
+    pub(crate) fn due(&self, now_ms: u64) -> impl Iterator<Item = Listed<'_>> {
         let passed = self.expiring.range(..(now_ms, StreamNumber(0)));
-        passed.filter_map(|(_, number)| self.streams.get(number)).map(Box::as_ref)
+        passed.filter_map(|(_, number)| self.listed_as(*number))
     }
 
-    /// Assigns a key to a stream. Returns whether the key was free.
-    pub(crate) fn insert_name(&mut self, key: Bytes, number: StreamNumber) -> bool {
+    /// Assigns a free key to a stream in memory.
+    fn insert_name(&mut self, key: Bytes, number: StreamNumber) {
         self.scan_index.insert(&key, number);
-        self.names.insert(key, number).is_none()
-    }
-
-    /// Removes a key, but not its stream.
-    pub(crate) fn remove_name(&mut self, key: &[u8]) -> Option<StreamNumber> {
-        let number = self.names.remove(key)?;
-        self.scan_index.remove(key, number);
-        Some(number)
+        self.names.insert(key, number);
     }
 
     /// Adds an empty stream under a key that doesn't exist.

@@ -1,16 +1,14 @@
 //! The state at a given time: keys that have expired by then are invisible, whether or not a
 //! command has removed them. Every query reads the state through such a view.
 
-use std::ops::Bound::{Included, Unbounded};
-
 use bytes::Bytes;
 
 use crate::api::error::Refusal;
-use crate::api::id::StreamNumber;
 use crate::api::settings::ShardSettings;
 use crate::data::group::{Consumer, Group};
 use crate::data::stream::Stream;
 
+use super::listed::Listed;
 use super::state::State;
 
 /// A shard's state at one time.
@@ -51,6 +49,12 @@ impl<'a> View<'a> {
         &self.state.settings
     }
 
+    /// A key, whose stream may be evicted.
+    pub(crate) fn listed(&self, key: &[u8]) -> Option<Listed<'a>> {
+        self.state.listed(key).filter(|listed| !listed.is_expired(self.now_ms))
+    }
+
+    /// The stream of a key, which must not be evicted.
     pub(crate) fn stream(&self, key: &[u8]) -> Option<&'a Stream> {
         self.state.stream(key).filter(|stream| !stream.is_expired(self.now_ms))
     }
@@ -62,53 +66,41 @@ impl<'a> View<'a> {
 
     pub(crate) fn is_string(&self, key: &[u8]) -> bool {
         // Saves each request a lookup in shards without strings.
-        self.state.strings_bytes > 0 && self.stream(key).is_some_and(|it| it.string.is_some())
+        self.state.strings_bytes > 0
+            && self
+                .state
+                .loaded(key)
+                .is_some_and(|it| it.string.is_some() && !it.is_expired(self.now_ms))
     }
 
     pub(crate) fn has(&self, key: &[u8]) -> bool {
-        self.stream(key).is_some()
+        self.listed(key).is_some()
     }
 
     pub(crate) fn keys_count(&self) -> u64 {
         self.state.keys_count() - self.state.due(self.now_ms).count() as u64
     }
 
-    /// The keys in byte order.
-    pub(crate) fn keys(&self) -> impl Iterator<Item = &'a Bytes> {
-        self.state
-            .names
-            .iter()
-            .filter(|(_, number)| self.number(**number).is_some())
-            .map(|(k, _)| k)
-    }
-
-    /// The streams whose keys have a prefix, in byte order from the key `from` on. Leaves out strings.
-    pub(crate) fn streams_by_key(
-        &self,
-        prefix: &[u8],
-        from: &[u8],
-    ) -> impl Iterator<Item = &'a Stream> {
-        let names = self.state.names.range::<[u8], _>((Included(from.max(prefix)), Unbounded));
-        let names = names.take_while(move |(key, _)| key.starts_with(prefix));
-        names.filter_map(|(_, number)| self.number(*number)).filter(|it| it.string.is_none())
+    /// The keys that have a prefix, in byte order from the key `from` on.
+    pub(crate) fn keys(self, prefix: &[u8], from: &[u8]) -> impl Iterator<Item = Listed<'a>> {
+        let all = self.state.listed_by_key(from.max(prefix));
+        let with_prefix = all.take_while(move |listed| listed.key().starts_with(prefix));
+        with_prefix.filter(move |listed| !listed.is_expired(self.now_ms))
     }
 
     /// Whether a group can't give entries up: its dead-letter key is a string, or is being
     /// restored.
     pub(crate) fn is_dead_letter_blocked(&self, group: &Group) -> bool {
-        let is_awaited =
-            |key| self.state.restoring.contains_key(key) && !self.state.names.contains_key(key);
+        let is_awaited = |key: &Bytes| {
+            self.state.restoring.contains_key(key) && self.state.listed(key).is_none()
+        };
         group.dead_letter_key().is_some_and(|key| self.is_string(key) || is_awaited(key))
     }
 
-    /// The streams from a SCAN position on, with their positions.
-    pub(crate) fn streams_from(&self, position: u64) -> impl Iterator<Item = (u64, &'a Stream)> {
+    /// The keys from a SCAN position on, with their positions.
+    pub(crate) fn keys_from(self, position: u64) -> impl Iterator<Item = (u64, Listed<'a>)> {
         let positions = self.state.scan_index.from(position);
-        positions.filter_map(|(position, number)| Some((position, self.number(number)?)))
-    }
-
-    fn number(&self, number: StreamNumber) -> Option<&'a Stream> {
-        let stream = self.state.streams.get(&number).map(Box::as_ref);
-        stream.filter(|stream| !stream.is_expired(self.now_ms))
+        let all = positions.filter_map(|(at, number)| Some((at, self.state.listed_as(number)?)));
+        all.filter(move |(_, listed)| !listed.is_expired(self.now_ms))
     }
 }

@@ -5,6 +5,7 @@
 
 mod costs;
 mod encodings;
+mod eviction;
 mod plain;
 mod policies;
 mod random;

@@ -1,9 +1,11 @@
-//! Three replicas of a state: one left alone, one saved and loaded before every call, and one whose
-//! sealed blocks are evicted before every call. Each must reply as the model does.
+//! Five replicas of a state: one left alone, one saved and loaded before every call, one whose
+//! sealed blocks are evicted before every call, one whose streams are, and one that evicts streams
+//! while its checkpoints are on their way to the store. Each must reply as the model does.
 
+use bytes::Bytes;
 use streams::command::{Command, Stamp};
 use streams::query::Query;
-use streams::{NoBlocks, State};
+use streams::{CheckpointParts, NoBlocks, State};
 
 use super::plain::Model;
 use super::stored::Stored;
@@ -14,34 +16,85 @@ pub(crate) struct Replicas {
     alone: State,
     evicted: Stored,
     loaded: Stored,
+    without_streams: Stored,
+    slow: Stored,
+    /// The checkpoint of `slow` that its store does not have yet.
+    frozen: Option<CheckpointParts>,
+    calls: u64,
 }
 
 impl Replicas {
     pub(crate) fn apply(&mut self, stamp: Stamp, command: &Command) -> Result<(), String> {
-        self.evicted.evict();
-        self.loaded.reload();
-        let expected = self.model.apply(stamp.now_ms, command);
+        self.save();
+        let reply = self.model.apply(stamp.now_ms, command);
         let applied = self.alone.apply(&NoBlocks, stamp, command).unwrap();
-        let alone = self.alone.resolve(&NoBlocks, applied.reply).unwrap();
-        compare("left alone", &expected, &alone)?;
-        compare("evicted", &expected, &self.evicted.apply(stamp, command))?;
-        compare("loaded", &expected, &self.loaded.apply(stamp, command))?;
-        let hashes = [self.alone.hash(), self.evicted.state.hash(), self.loaded.state.hash()];
-        compare("hashes", &[hashes[0]; 3], &hashes)
+        compare("left alone", &reply, &self.alone.resolve(&NoBlocks, applied.reply).unwrap())?;
+        let (expected, hash) = ((reply, applied.events), self.alone.hash());
+        for (name, replica) in self.stored() {
+            compare(name, &expected, &replica.apply_with_events(stamp, command))?;
+            compare(name, &hash, &replica.state.hash())?;
+        }
+        Ok(())
     }
 
     pub(crate) fn answer(&mut self, stamp: Stamp, query: &Query) -> Result<(), String> {
-        self.evicted.evict();
-        self.loaded.reload();
+        self.save();
+        self.compare_lists(stamp, query)?;
         let expected = self.model.answer(stamp.now_ms, query);
         let answer = self.alone.answer(&NoBlocks, stamp, query).unwrap();
         compare("left alone", &expected, &self.alone.resolve(&NoBlocks, answer).unwrap())?;
-        compare("evicted", &expected, &self.evicted.answer(stamp, query))?;
-        compare("loaded", &expected, &self.loaded.answer(stamp, query))?;
+        for (name, replica) in self.stored() {
+            compare(name, &expected, &replica.load_and_answer(stamp, query))?;
+        }
         let nodes: usize = self.model.keys.values().map(|stream| stream.nodes.len()).sum();
-        let stored = [self.evicted.blocks_count(), self.loaded.blocks_count()];
-        if stored[0] != stored[1] || stored[0] > nodes {
+        let stored = [&self.evicted, &self.loaded, &self.without_streams].map(Stored::blocks_count);
+        if stored != [stored[0]; 3] || stored[0] > nodes {
             return Err(format!("{stored:?} blocks stored of {nodes} nodes"));
+        }
+        Ok(())
+    }
+
+    fn stored(&mut self) -> [(&'static str, &mut Stored); 4] {
+        [
+            ("blocks evicted", &mut self.evicted),
+            ("loaded", &mut self.loaded),
+            ("streams evicted", &mut self.without_streams),
+            ("slow store", &mut self.slow),
+        ]
+    }
+
+    /// What the replicas do before each call.
+    fn save(&mut self) {
+        self.evicted.evict();
+        self.loaded.reload();
+        self.without_streams.evict_streams();
+        self.calls += 1;
+        if self.calls.is_multiple_of(3) {
+            if let Some(parts) = self.frozen.take() {
+                self.slow.store(parts);
+                self.slow.state.release();
+            }
+            self.frozen = Some(self.slow.state.checkpoint());
+        }
+        while self.slow.state.evict(0) {}
+    }
+
+    /// Compares the queries that stubs answer and that the model doesn't know.
+    fn compare_lists(&mut self, stamp: Stamp, query: &Query) -> Result<(), String> {
+        let key = query.keys().next().cloned().unwrap_or_default();
+        for list in [
+            Query::Scan { position: 0, count: 2, pattern: None, only: None },
+            Query::KeyAt { position: self.calls << 33 },
+            Query::StreamPage { prefix: Bytes::new(), from: key.clone(), count: 2 },
+            Query::Type { key: key.clone() },
+            Query::GroupPage { key, from: Bytes::new(), count: 2 },
+        ] {
+            let answer = self.alone.answer(&NoBlocks, stamp, &list).unwrap();
+            let expected = self.alone.resolve(&NoBlocks, answer).unwrap();
+            for replica in [&mut self.without_streams, &mut self.slow] {
+                compare("lists", &expected, &replica.load_and_answer(stamp, &list))?;
+                while replica.state.evict(0) {}
+            }
         }
         Ok(())
     }

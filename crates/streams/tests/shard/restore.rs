@@ -44,7 +44,7 @@ fn split(pieces: Vec<Piece>) -> Vec<Piece> {
 fn run(shard: &mut Stored, step: &Step) -> Reply<Entry> {
     match step {
         Step::Command(now_ms, command) => shard.apply(Stamp { now_ms: *now_ms }, command),
-        Step::Query(now_ms, query) => shard.answer(Stamp { now_ms: *now_ms }, query),
+        Step::Query(now_ms, query) => shard.load_and_answer(Stamp { now_ms: *now_ms }, query),
     }
 }
 
@@ -61,7 +61,7 @@ fn a_restored_shard_goes_on_as_the_original_does() {
             for copy in [&mut in_memory, &mut evicted, &mut loaded] {
                 assert_eq!(restore(copy, 1, &piece), Reply::Count(1), "seed {seed}");
             }
-            evicted.evict();
+            evicted.evict_streams();
             loaded.reload();
             assert_eq!(
                 [&evicted, &loaded].map(|it| it.state.hash()),

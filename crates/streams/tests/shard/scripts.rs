@@ -1,6 +1,7 @@
 //! Runs the scripts in `tests/scripts`. Each file starts from an empty state and consists of
 //! blocks: commands, `---`, and the expected replies. `WEIR_TEST_UPDATE=1` writes the replies; read
-//! them before you keep them.
+//! them before you keep them. Each script runs a second time, with every stream evicted before each
+//! line.
 //!
 //! ```text
 //! at 100 xadd s * f 1       runs at time 100; without `at` the time stays the same
@@ -22,10 +23,14 @@ use streams::command::{Add, AddId, Command, Stamp};
 struct Runner {
     shard: Stored,
     now_ms: u64,
+    evicts_streams: bool,
 }
 
 impl Runner {
     fn run(&mut self, line: &str) -> String {
+        if self.evicts_streams {
+            self.shard.evict_streams();
+        }
         let mut words = Words::new(line);
         if words.take("at") {
             self.now_ms = words.number();
@@ -49,7 +54,7 @@ impl Runner {
         }
         let reply = match words.request() {
             Request::Command(command) => self.shard.apply(stamp, &command),
-            Request::Query(query) => self.shard.answer(stamp, &query),
+            Request::Query(query) => self.shard.load_and_answer(stamp, &query),
         };
         assert!(words.is_empty(), "left over in: {line}");
         script::shown(&reply)
@@ -65,6 +70,9 @@ impl Runner {
                 return format!("upkeep [{}]", replies.join(", "));
             }
             for command in commands {
+                if self.evicts_streams {
+                    self.shard.evict_streams();
+                }
                 replies.push(script::shown(&self.shard.apply(stamp, &command)));
             }
         }
@@ -89,9 +97,9 @@ impl Runner {
 }
 
 /// The file with the actual replies, and the file as it is. Empty lines separate the blocks.
-fn run_file(path: &Path) -> (String, String) {
+fn run_file(path: &Path, evicts_streams: bool) -> (String, String) {
     let text = std::fs::read_to_string(path).unwrap();
-    let mut runner = Runner::default();
+    let mut runner = Runner { evicts_streams, ..Runner::default() };
     let blocks = text.trim_end().split("\n\n").map(|block| {
         let commands: Vec<&str> = block.lines().take_while(|line| *line != "---").collect();
         let mut out = commands.join("\n");
@@ -115,7 +123,8 @@ fn scripts_get_the_expected_replies() {
     assert!(files.len() > 10);
     let mut wrong = Vec::new();
     for path in files {
-        let (got, expected) = run_file(&path);
+        let (got, expected) = run_file(&path, false);
+        assert_eq!(run_file(&path, true).0, got, "{} with streams evicted", path.display());
         if got == expected {
             continue;
         }

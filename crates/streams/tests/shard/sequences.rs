@@ -1,4 +1,4 @@
-//! Random sequences of commands and queries on three replicas of a state, whose hashes must be
+//! Random sequences of commands and queries on five replicas of a state, whose hashes must be
 //! equal, and whose replies must be those of the model.
 //!
 //! `WEIR_TEST_LONG=1` runs 100,000 sequences (in release); `WEIR_TEST_SEED=n` runs sequence n

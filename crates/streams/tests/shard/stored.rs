@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use streams::command::{Command, Stamp};
-use streams::id::BlockKey;
+use streams::event::Event;
+use streams::id::{BlockKey, StreamNumber};
 use streams::query::Query;
 use streams::reply::{Entry, EntryRef, Reply};
 use streams::restore::Piece;
@@ -47,6 +48,12 @@ impl Stored {
         assert_eq!(self.state.dirty(), streams::Dirty::default());
     }
 
+    /// Makes a checkpoint, after which no stream is in memory that can be evicted.
+    pub(crate) fn evict_streams(&mut self) {
+        self.evict();
+        while self.state.evict(0) {}
+    }
+
     /// Makes a checkpoint and loads the state from the store.
     pub(crate) fn reload(&mut self) {
         let parts = self.state.checkpoint();
@@ -71,10 +78,26 @@ impl Stored {
     }
 
     pub(crate) fn apply(&mut self, stamp: Stamp, command: &Command) -> Reply<Entry> {
+        self.apply_with_events(stamp, command).0
+    }
+
+    pub(crate) fn apply_with_events(
+        &mut self,
+        stamp: Stamp,
+        command: &Command,
+    ) -> (Reply<Entry>, Vec<Event>) {
         let mut state = std::mem::take(&mut self.state);
         let applied = state.apply(self, stamp, command).unwrap();
         self.state = state;
-        self.resolve(applied.reply)
+        (self.resolve(applied.reply), applied.events)
+    }
+
+    /// Answers a query whose streams may be evicted.
+    pub(crate) fn load_and_answer(&mut self, stamp: Stamp, query: &Query) -> Reply<Entry> {
+        let mut state = std::mem::take(&mut self.state);
+        state.load_for_query(self, query).unwrap();
+        self.state = state;
+        self.answer(stamp, query)
     }
 
     pub(crate) fn answer(&self, stamp: Stamp, query: &Query) -> Reply<Entry> {
@@ -109,6 +132,12 @@ impl Blocks for Stored {
         let bytes = self.parts.get(&streams::block_part_key(key))?;
         Some(Arc::new(Block::decode(bytes).unwrap()))
     }
+
+    fn stream_parts(&self, stream: StreamNumber) -> Option<Vec<(Bytes, Bytes)>> {
+        let prefix = streams::stream_prefix(stream);
+        let parts = self.parts.range(prefix.clone()..).take_while(|it| it.0.starts_with(&prefix));
+        Some(parts.map(|(key, value)| (key.clone(), value.clone())).collect())
+    }
 }
 
 /// The store's blocks, with a record of those that were fetched.
@@ -121,5 +150,9 @@ impl Blocks for RecordedBlocks<'_> {
     fn block(&self, key: BlockKey) -> Option<Arc<Block>> {
         self.keys.borrow_mut().insert(key);
         self.stored.block(key)
+    }
+
+    fn stream_parts(&self, stream: StreamNumber) -> Option<Vec<(Bytes, Bytes)>> {
+        self.stored.stream_parts(stream)
     }
 }

@@ -74,12 +74,14 @@ fn random_commands_survive_saving_and_loading_and_leak_no_room() {
         let stamp = Stamp { now_ms: 100 * step };
         let command = &commands[random.below(commands.len() as u64) as usize];
         assert_eq!(alone.apply(stamp, command), loaded.apply(stamp, command), "{command:?}");
-        if random.below(3) == 0 {
-            loaded.reload();
+        match random.below(6) {
+            0 | 1 => loaded.reload(),
+            2 => loaded.evict_streams(),
+            _ => {}
         }
         assert_eq!(alone.state.hash(), loaded.state.hash(), "{command:?}");
         for query in &queries {
-            assert_eq!(alone.answer(stamp, query), loaded.answer(stamp, query));
+            assert_eq!(alone.answer(stamp, query), loaded.load_and_answer(stamp, query));
         }
     }
     alone.apply(Stamp::default(), &command("del a b long"));

@@ -58,8 +58,8 @@ impl Machine for Cells {
         self.switched += 1;
     }
 
-    fn unwanted(&self, key: &[u8]) -> Option<Bytes> {
-        key.starts_with(b"#").then(|| Bytes::from_static(b"#\xff"))
+    fn unwanted(&self) -> Unwanted {
+        |key| key.starts_with(b"#").then(|| Bytes::from_static(b"#\xff"))
     }
 
     fn load(&mut self, header: &[u8], parts: &mut Parts<'_>) -> Result<(), Broken> {

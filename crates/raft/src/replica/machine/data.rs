@@ -1,6 +1,6 @@
 //! The state machine of a data shard: connects `streams` to the [`Machine`] trait, supplies blocks
-//! from cache and store, and applies each gateway's commands exactly once. What a command does is
-//! up to `streams`.
+//! and evicted streams from cache and store, and applies each gateway's commands exactly once. What
+//! a command does is up to `streams`.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -9,11 +9,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use base::planted::{Bug, is_planted};
 use base::{Clock, ShardId};
 use bytes::Bytes;
-use store::Store;
+use store::{Store, Unwanted};
 use streams::command::{Command, ReadGroup, Stamp};
 use streams::error::{Fault, Refusal};
 use streams::event::Event;
-use streams::id::{BlockKey, BlockNumber};
+use streams::id::{BlockKey, BlockNumber, StreamNumber};
 use streams::limits::RUN_REPLY_BYTES_MAX;
 use streams::query::Query;
 use streams::reply::{Entry, EntryRef, Reply};
@@ -22,17 +22,34 @@ use streams::{
 };
 use tokio::sync::mpsc;
 
-use super::{Broken, Contents, Dirty, Machine, Parts};
+use super::{Broken, Contents, Dirty, Machine, Parts, stored_parts};
 use crate::replica::cache::Cache;
 use crate::runtime::types::Outcomes;
 
 /// Cache for the blocks of all shards of a node.
 pub(crate) type BlockCache = Cache<BlockKey, Arc<Block>>;
 
+/// A node's memory for streams that could be evicted. Each machine holds a clone and gets an equal
+/// share, since keys are spread evenly over the shards.
+#[derive(Clone)]
+pub(crate) struct StreamsMemory(Arc<usize>);
+
+impl StreamsMemory {
+    pub(crate) fn new(bytes: usize) -> Self {
+        Self(Arc::new(bytes))
+    }
+
+    /// The bytes for one machine. The node's own clone takes no share.
+    fn share(&self) -> usize {
+        *self.0 / (Arc::strong_count(&self.0) - 1).max(1)
+    }
+}
+
 /// A data shard's state machine.
 pub(crate) struct Data {
     state: State,
     blocks: BlockReader,
+    memory: StreamsMemory,
     event_senders: Vec<EventSender>,
     /// Keys that have expired since this replica was opened.
     expired: u64,
@@ -65,7 +82,7 @@ impl EventReceiver {
     }
 }
 
-/// Reads sealed blocks that the state doesn't hold, from cache or store.
+/// Reads sealed blocks and streams that the state doesn't hold, from cache or store.
 struct BlockReader {
     shard: ShardId,
     store: Arc<dyn Store>,
@@ -74,9 +91,21 @@ struct BlockReader {
 
 impl Data {
     /// An empty shard whose blocks are in `store`.
-    pub(crate) fn new(shard: ShardId, store: Arc<dyn Store>, cache: Arc<BlockCache>) -> Self {
+    pub(crate) fn new(
+        shard: ShardId,
+        store: Arc<dyn Store>,
+        cache: Arc<BlockCache>,
+        memory: StreamsMemory,
+    ) -> Self {
         let blocks = BlockReader { shard, store, cache };
-        Self { state: State::new(), blocks, event_senders: Vec::new(), expired: 0, own_clock: None }
+        Self {
+            state: State::new(),
+            blocks,
+            memory,
+            event_senders: Vec::new(),
+            expired: 0,
+            own_clock: None,
+        }
     }
 
     /// Uses this node's own clock if the planted defect `IdFromLocalClock` is active.
@@ -110,16 +139,28 @@ impl Data {
     }
 
     /// Answers a query from the log entries applied so far.
-    pub(crate) fn answer(&self, query: &Query, stamp: Stamp) -> Result<Reply<Entry>, Broken> {
-        self.blocks.open(|blocks| {
+    pub(crate) fn answer(&mut self, query: &Query, stamp: Stamp) -> Result<Reply<Entry>, Broken> {
+        let reply = self.blocks.open(|blocks| {
+            self.state.load_for_query(blocks, query)?;
             let reply = self.state.answer(blocks, stamp, query)?;
             self.state.resolve(blocks, reply)
-        })
+        })?;
+        self.shrink();
+        Ok(reply)
+    }
+
+    /// Loads the evicted streams of a group read. They stay in memory until the next log entry,
+    /// query or checkpoint at least.
+    pub(crate) fn load_streams(&mut self, read: &ReadGroup) -> Result<(), Broken> {
+        let mut keys = read.streams.iter().map(|(key, _)| key);
+        self.blocks.open(|blocks| keys.try_for_each(|key| self.state.load_key(blocks, key)))
     }
 
     /// Records that a consumer was active though nothing was proposed for it. Only the leader knows
     /// this.
     pub(crate) fn note_seen(&mut self, read: &ReadGroup, stamp: Stamp) {
+        // A stream that can't be loaded here is reported when the read is answered.
+        drop(self.load_streams(read));
         self.state.note_seen(read, stamp);
     }
 
@@ -185,7 +226,10 @@ impl Data {
                 }
                 // No caller waits for the reply any more.
                 Admit::Duplicate(_) if matches!(command, Command::Void) => Reply::Nil,
-                Admit::Duplicate(reply) => reply,
+                Admit::Duplicate(reply) => {
+                    self.blocks.open(|blocks| self.state.load_for_reply(blocks, &reply))?;
+                    reply
+                }
                 Admit::Refused(refused) => Reply::Refused(refusal(refused)),
             };
             cost_bytes += self.state.reply_bytes(&reply);
@@ -235,28 +279,12 @@ fn refusal(refused: NotAdmitted) -> Refusal {
 }
 
 impl BlockReader {
-    /// Runs an operation that may read blocks. If a block can't be read, returns that error,
-    /// whatever `run` returns.
+    /// Runs an operation that may read the store. If a read fails, returns that error, whatever
+    /// `run` returns.
     fn open<T>(&self, run: impl FnOnce(&dyn Blocks) -> Result<T, Fault>) -> Result<T, Broken> {
-        let failure = RefCell::new(None);
-        // Most operations read the same block many times, one stream entry after another.
-        let last: RefCell<Option<(BlockKey, Arc<Block>)>> = RefCell::new(None);
-        let done = run(&|key| {
-            if let Some((_, block)) = last.borrow().as_ref().filter(|(at, _)| *at == key) {
-                return Some(Arc::clone(block));
-            }
-            match self.block(key) {
-                Ok(block) => {
-                    *last.borrow_mut() = Some((key, Arc::clone(&block)));
-                    Some(block)
-                }
-                Err(broken) => {
-                    *failure.borrow_mut() = Some(broken);
-                    None
-                }
-            }
-        });
-        match failure.into_inner() {
+        let reads = Reads { reader: self, last: RefCell::new(None), failure: RefCell::new(None) };
+        let done = run(&reads);
+        match reads.failure.into_inner() {
             Some(broken) => Err(broken),
             None => Ok(done?),
         }
@@ -285,6 +313,43 @@ impl BlockReader {
     }
 }
 
+/// The reads of one operation.
+struct Reads<'a> {
+    reader: &'a BlockReader,
+    /// Most operations read the same block many times, one stream entry after another.
+    last: RefCell<Option<(BlockKey, Arc<Block>)>>,
+    failure: RefCell<Option<Broken>>,
+}
+
+impl Reads<'_> {
+    fn note_failure<T>(&self, read: Result<T, Broken>) -> Option<T> {
+        read.map_err(|broken| *self.failure.borrow_mut() = Some(broken)).ok()
+    }
+}
+
+impl Blocks for Reads<'_> {
+    fn block(&self, key: BlockKey) -> Option<Arc<Block>> {
+        if let Some((_, block)) = self.last.borrow().as_ref().filter(|(at, _)| *at == key) {
+            return Some(Arc::clone(block));
+        }
+        let block = self.note_failure(self.reader.block(key))?;
+        *self.last.borrow_mut() = Some((key, Arc::clone(&block)));
+        Some(block)
+    }
+
+    fn stream_parts(&self, stream: StreamNumber) -> Option<Vec<(Bytes, Bytes)>> {
+        let BlockReader { shard, store, .. } = self.reader;
+        let prefix = streams::stream_prefix(stream);
+        self.note_failure(stored_parts(&**store, *shard, &prefix, last_block).collect())
+    }
+}
+
+/// If a part is a sealed block: the last key that a block of its stream can have.
+fn last_block(key: &[u8]) -> Option<Bytes> {
+    let BlockKey { stream, .. } = streams::block_of_part(key)?;
+    Some(streams::block_part_key(BlockKey { stream, block: BlockNumber(u64::MAX) }))
+}
+
 /// Approximate memory that a cached block uses beside its bytes.
 const BLOCK_OVERHEAD_BYTES: usize = 160;
 
@@ -301,6 +366,7 @@ impl Machine for Data {
         let has_expired = |event: &&Event| matches!(event, Event::Expired { .. });
         self.expired += outcomes.events.iter().filter(has_expired).count() as u64;
         self.send_events(&outcomes.events);
+        self.shrink();
         Ok(outcomes)
     }
 
@@ -333,14 +399,17 @@ impl Machine for Data {
         }
     }
 
-    fn unwanted(&self, key: &[u8]) -> Option<Bytes> {
-        let BlockKey { stream, .. } = streams::block_of_part(key)?;
-        Some(streams::block_part_key(BlockKey { stream, block: BlockNumber(u64::MAX) }))
+    fn shrink(&mut self) -> bool {
+        self.state.evict(self.memory.share())
+    }
+
+    fn unwanted(&self) -> Unwanted {
+        last_block
     }
 
     fn load(&mut self, header: &[u8], parts: &mut Parts<'_>) -> Result<(), Broken> {
         self.blocks.cache.forget(self.blocks.shard);
-        let mut loader = Loader::new(header)?;
+        let mut loader = Loader::new(header)?.evicting();
         for part in parts {
             let (key, value) = part?;
             loader.part(&key, &value)?;

@@ -17,7 +17,7 @@ use tempfile::TempDir;
 
 use crate::replica::checkpoint::{Checkpointer, Options, Step};
 use crate::replica::log::to_record;
-use crate::replica::machine::data::{BlockCache, Data};
+use crate::replica::machine::data::{BlockCache, Data, StreamsMemory};
 use crate::replica::snapshot::{SnapshotWriter, pin_checkpoint};
 use crate::replica::state::{Replica, Setup};
 use crate::runtime::types::{Entry, Proposal, log_id};
@@ -49,7 +49,7 @@ fn open(dir: &Path, cache_bytes: usize) -> Life {
         shard: SHARD,
         journal: journal.clone(),
         store: store.clone(),
-        machine: Box::new(Data::new(SHARD, store, cache.clone())),
+        machine: Box::new(Data::new(SHARD, store, cache.clone(), StreamsMemory::new(0))),
         fatal: Arc::new(|shard, broken| panic!("shard {shard}: {broken}")),
         dirty: Box::new(move |bytes| dirty.set_dirty(SHARD, bytes)),
     });
@@ -184,6 +184,21 @@ fn send(life: &mut Life, to: &Path) {
     let target = open(to, 0);
     assert_eq!(target.replica.hash(), life.replica.hash());
     assert_eq!(target.range("c"), life.range("c"));
+}
+
+/// A request may still hold a replica whose shard has moved to another node.
+#[test]
+fn a_late_read_of_an_evicted_stream_does_not_end_the_process() {
+    let dir = TempDir::new().unwrap();
+    let mut life = open(dir.path(), 0);
+    life.propose(vec![add("a", 1)]);
+    life.replica.request_checkpoint();
+    life.settle();
+    life.replica.close().unwrap();
+    life.replica.store.forget(SHARD).unwrap();
+    let query = Query::Stream { key: Bytes::from_static(b"a") };
+    let reply = life.replica.with(|data: &mut Data| data.answer(&query, Stamp::default()));
+    drop(life.replica.break_with(&reply.unwrap_err()));
 }
 
 /// Measures the cost of applying entries: `cargo test -p raft --release -- --ignored --nocapture

@@ -102,6 +102,11 @@ impl Registry {
         self.wake_in_place(state, place);
     }
 
+    /// The query of a wait.
+    pub(crate) fn query(&self, id: WaitId) -> Option<&Query> {
+        Some(&self.waits.get(self.places.get(&id)?)?.query)
+    }
+
     /// Removes all waits of a node.
     pub(crate) fn remove_node(&mut self, state: &State, node: NodeId) {
         let ids: Vec<WaitId> =
@@ -188,7 +193,7 @@ impl Registry {
                 queue.waiting.iter().filter(is_ready).copied().collect()
             }
             Some(group) => match state.undelivered(key, group, now_ms, UNDELIVERED_MAX) {
-                Undelivered::Gone => queue.waiting.iter().copied().collect(),
+                Undelivered::Gone | Undelivered::Unknown => queue.waiting.iter().copied().collect(),
                 Undelivered::Entries { new, due } => self.first_served(queue, new, due),
             },
         };

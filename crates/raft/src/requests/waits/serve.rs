@@ -9,10 +9,12 @@ use base::NodeId;
 use bytes::Bytes;
 use openraft::async_runtime::watch::WatchReceiver;
 use streams::event::Event;
+use streams::query::Query;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use crate::group::shard::Group;
+use crate::replica::machine::Broken;
 use crate::replica::machine::data::{Data, EventReceiver};
 use crate::requests::waits::message::{Message, Update, WaitReply, encode_reply};
 use crate::requests::waits::registry::Registry;
@@ -141,14 +143,26 @@ impl Waits {
         let registry = &mut self.registry;
         // Holds the lock on the state, so that nothing is applied between the check of a read and
         // the start of its wait.
-        self.group.replica.with::<Data, _>(|data| {
+        let updated = self.group.replica.with::<Data, Result<(), Broken>>(|data| {
+            // An evicted stream wakes all readers of its groups, who would wait and wake again.
+            let again = update.again.iter().filter_map(|id| registry.query((from, *id)));
+            for query in again.chain(update.add.iter().map(|(_, query)| query)) {
+                if let Query::WouldDeliver(read) = query {
+                    data.load_streams(read)?;
+                }
+            }
             let state = data.state();
             update.done.iter().for_each(|id| registry.remove(state, (from, *id)));
             update.again.iter().for_each(|id| registry.resume(state, (from, *id)));
             for (id, query) in update.add {
                 registry.add(state, (from, id), query);
             }
+            Ok(())
         });
+        if let Err(broken) = updated {
+            drop(self.group.replica.break_with(&broken));
+            return WaitReply::NotLeader(None);
+        }
         WaitReply::Woken(Vec::new())
     }
 

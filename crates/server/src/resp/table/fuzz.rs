@@ -37,12 +37,17 @@ const NOW: Stamp = Stamp { now_ms: 1_700_000_000_000 };
 /// One shard with a few entries and groups. It checks the encoding of each request, and applies
 /// commands to a copy of its state.
 pub(crate) struct SmallShard {
-    state: State,
+    state: Mutex<State>,
     reads_count: AtomicU64,
     leader: AtomicU64,
 }
 
 impl SmallShard {
+    /// A copy of the state.
+    fn state(&self) -> State {
+        self.state.lock().unwrap().clone()
+    }
+
     pub(crate) fn reads_count(&self) -> u64 {
         self.reads_count.load(Ordering::SeqCst)
     }
@@ -72,6 +77,7 @@ impl SmallShard {
             };
             apply(&mut state, &command).unwrap();
         }
+        let state = Mutex::new(state);
         Arc::new(Self { state, reads_count: AtomicU64::new(0), leader: AtomicU64::new(1) })
     }
 }
@@ -89,15 +95,16 @@ fn check_encoding(command: &Command) {
 impl Shards for SmallShard {
     fn write(&self, _: ShardId, command: Command) -> Pending {
         check_encoding(&command);
-        Pending::ready(apply(&mut self.state.clone(), &command))
+        Pending::ready(apply(&mut self.state(), &command))
     }
 
     fn read(&self, _: ShardId, query: Query) -> Pending {
         let read = Query::decode(&query.encode());
         assert_eq!(read.as_ref(), Ok(&query), "decoding must restore what was encoded");
         self.reads_count.fetch_add(1, Ordering::SeqCst);
-        let reply = self.state.answer(&NoBlocks, NOW, &query).expect("no fault");
-        Pending::ready(Ok(self.state.resolve(&NoBlocks, reply).expect("no fault")))
+        let state = self.state();
+        let reply = state.answer(&NoBlocks, NOW, &query).expect("no fault");
+        Pending::ready(Ok(state.resolve(&NoBlocks, reply).expect("no fault")))
     }
 
     fn notify_when(&self, _: ShardId, _: Query) -> Subscription {

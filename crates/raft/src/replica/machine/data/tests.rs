@@ -1,5 +1,5 @@
-//! Compares two machines: one that stays in memory, and one whose blocks are all evicted and that
-//! is checkpointed, reloaded and fed again at any moment.
+//! Compares two machines: one that stays in memory, and one whose blocks and streams are all
+//! evicted and that is checkpointed, reloaded and fed again at any moment.
 
 use base::{Entropy, EntryId, Incarnation, NodeId, SeededEntropy};
 use store::{CheckpointNumber, Memory, PUT_PARTS_MAX, Part, Switch};
@@ -16,7 +16,8 @@ fn origin(node: u64) -> Origin {
 }
 
 fn data(store: &Memory, cache_bytes: usize) -> Data {
-    Data::new(SHARD, Arc::new(store.clone()), Arc::new(BlockCache::new(cache_bytes)))
+    let cache = Arc::new(BlockCache::new(cache_bytes));
+    Data::new(SHARD, Arc::new(store.clone()), cache, StreamsMemory::new(cache_bytes))
 }
 
 /// A machine with its checkpoints, and the proposals since the last one.
@@ -56,6 +57,7 @@ impl Kept {
         };
         self.store.switch(SHARD, switch).unwrap();
         self.data.switched();
+        while self.data.shrink() {}
         self.since.clear();
         while self.store.sweep(SHARD).unwrap() {}
     }
@@ -64,12 +66,7 @@ impl Kept {
     fn reload(&mut self) {
         self.data = data(&self.store, 0);
         if self.number > 0 {
-            let keys = self.store.keys(SHARD, b"", None, usize::MAX).unwrap();
-            let wanted = keys.into_iter().filter(|key| self.data.unwanted(key).is_none());
-            let wanted: Vec<_> = wanted.collect();
-            let store = self.store.clone();
-            let mut parts =
-                wanted.into_iter().map(|key| Ok((key.clone(), store.get(SHARD, &key)?.unwrap())));
+            let mut parts = stored_parts(&self.store, SHARD, b"", self.data.unwanted());
             self.data.load(&self.header, &mut parts).unwrap();
         }
         for proposal in &self.since {
@@ -228,6 +225,23 @@ fn a_repeated_run_is_applied_once_and_gets_the_same_replies_after_a_restart() {
     let overlapping = kept.apply(&propose(2, 1, vec![add("b"), add("c")])).runs;
     assert_eq!(overlapping[0][0], first[0][1]);
     assert_eq!(kept.data.last_applied(&origin(1)), Some(3));
+}
+
+#[test]
+fn a_repeated_read_gets_its_entries_after_their_stream_was_evicted() {
+    let mut kept = Kept::new();
+    let (key, group) = (Bytes::from_static(b"k"), Bytes::from_static(b"g"));
+    let streams = vec![(key.clone(), ReadFrom::New)];
+    let read = ReadGroup { group: group.clone(), streams, ..ReadGroup::default() };
+    let start = GroupStart::After(EntryId::MIN);
+    let create = Command::GroupCreate { key, group, start, make_stream: false, entries_read: None };
+    let proposal = propose(1, 1, vec![add("a"), create, Command::ReadGroup(read)]);
+    let first = kept.apply(&proposal).runs;
+    assert!(first[0][2].has_entries());
+    kept.checkpoint();
+    assert_eq!(kept.data.state().evicted_count(), 1);
+    assert_eq!(kept.apply(&proposal).runs, first);
+    assert_eq!(kept.data.state().evicted_count(), 1);
 }
 
 #[test]

@@ -1,0 +1,124 @@
+//! Evicting streams that the store has, and loading them again. Neither changes a reply, an event,
+//! the hash or the next checkpoint.
+//!
+//! ```text
+//! changed ── checkpoint ──> frozen ── release ──> evictable ── evict ──> stub
+//!    ^                                             │   ^                  │
+//!    └──────────────── a command ──────────────────┘   └────── load ──────┘
+//! ```
+//! The store lacks the parts of a frozen stream, so only [`State::release`] makes it evictable.
+
+use crate::api::error::Fault;
+use crate::api::id::StreamNumber;
+use crate::api::query::Query;
+use crate::api::reply::{EntryRef, Reply};
+use crate::data::block::Blocks;
+use crate::shard::evicted::Stub;
+use crate::shard::state::State;
+
+use super::hash::hash_input;
+use super::load::Loader;
+
+/// The streams that one call of [`State::evict`] examines, besides those owed for loads: about a
+/// millisecond of work.
+const STEPS: usize = 1000;
+
+impl State {
+    /// Evicts streams that were not used lately, until the evictable ones take at most `bytes_max`
+    /// of memory. Does a bounded amount of work, and returns whether there is more.
+    ///
+    /// Call it only after the last reply was resolved.
+    pub fn evict(&mut self, bytes_max: usize) -> bool {
+        // Two steps evict a stream, so eviction keeps up with any number of loads.
+        for _ in 0..STEPS + 2 * std::mem::take(&mut self.loads) {
+            if self.evictable.bytes() <= bytes_max {
+                return false;
+            }
+            if let Some(number) = self.evictable.advance() {
+                self.evict_stream(number);
+            }
+        }
+        self.evictable.bytes() > bytes_max
+    }
+
+    fn evict_stream(&mut self, number: StreamNumber) {
+        let Some(stream) = self.streams.get(&number).filter(|it| !it.changed.listed) else {
+            return;
+        };
+        self.evicted.insert(Stub::new(stream, &hash_input(stream)));
+        self.names.remove(&stream.key);
+        self.streams.remove(&number);
+    }
+
+    /// The number of streams that are only in the store.
+    pub fn evicted_count(&self) -> u64 {
+        self.evicted.len() as u64
+    }
+
+    /// Loads the evicted streams that [`State::answer`] needs for a query.
+    pub fn load_for_query(&mut self, blocks: &dyn Blocks, query: &Query) -> Result<(), Fault> {
+        match query {
+            // The stubs answer these.
+            Query::Length { .. }
+            | Query::Exists { .. }
+            | Query::Type { .. }
+            | Query::Lifetime { .. }
+            | Query::LastIds { .. } => Ok(()),
+            // Metrics ask every stream for its groups in turn.
+            Query::GroupPage { key, .. }
+                if self.evicted.get(key).is_some_and(|it| it.outline().groups_count == 0) =>
+            {
+                Ok(())
+            }
+            _ => query.keys().try_for_each(|key| {
+                if let Some(number) = self.names.get(key) {
+                    self.evictable.note_used(*number);
+                    return Ok(());
+                }
+                self.load_key(blocks, key)
+            }),
+        }
+    }
+
+    /// Loads the evicted streams that a kept reply refers to, for [`State::resolve`] and
+    /// [`State::reply_bytes`].
+    pub fn load_for_reply(
+        &mut self,
+        blocks: &dyn Blocks,
+        reply: &Reply<EntryRef>,
+    ) -> Result<(), Fault> {
+        let mut stubs = Vec::new();
+        let mut last = None;
+        reply.each_entry(&mut |entry| {
+            if last.replace(entry.stream) != Some(entry.stream) {
+                stubs.extend(self.evicted.numbered(entry.stream).cloned());
+            }
+        });
+        stubs.iter().try_for_each(|stub| self.load_key(blocks, stub.key()))
+    }
+
+    /// Loads the stream of a key if it is evicted. Fails unless the store has exactly the stream
+    /// that was evicted.
+    pub fn load_key(&mut self, blocks: &dyn Blocks, key: &[u8]) -> Result<(), Fault> {
+        if self.evicted.len() == 0 || self.names.contains_key(key) {
+            return Ok(());
+        }
+        let Some(stub) = self.evicted.get(key) else { return Ok(()) };
+        let number = stub.outline().number;
+        let mut loader = Loader::of_stream();
+        for (key, value) in blocks.stream_parts(number).ok_or(Fault::StreamMissing(number))? {
+            loader.part(&key, &value)?;
+        }
+        let stream = loader.finish_stream()?.filter(|stream| {
+            stream.number == number && stream.key == key && hash_input(stream) == stub.hash_input()
+        });
+        let mut stream = stream.ok_or(Fault::StreamMissing(number))?;
+        stub.restore_sightings(&mut stream);
+        self.evicted.remove(key);
+        self.evictable.add(&stream);
+        self.names.insert(stream.key.clone(), number);
+        self.streams.insert(number, Box::new(stream));
+        self.loads += 1;
+        Ok(())
+    }
+}

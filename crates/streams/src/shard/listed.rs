@@ -1,0 +1,115 @@
+//! The keys of a shard, whether their streams are in memory or evicted. Nothing here reads the
+//! store.
+
+use std::ops::Bound::{Included, Unbounded};
+
+use bytes::Bytes;
+
+use crate::api::id::StreamNumber;
+use crate::api::key::KeyType;
+use crate::api::policy::Retention;
+use crate::data::stream::Stream;
+
+use super::evicted::{Outline, Stub};
+use super::state::State;
+
+/// A key that exists.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Listed<'a> {
+    Loaded(&'a Stream),
+    /// Never a string, nor a stream with a retention.
+    Evicted(&'a Stub),
+}
+
+impl<'a> Listed<'a> {
+    pub(crate) fn key(self) -> &'a [u8] {
+        match self {
+            Self::Loaded(stream) => &stream.key,
+            Self::Evicted(stub) => stub.key(),
+        }
+    }
+
+    /// The key, for a reply or an event.
+    pub(crate) fn to_key(self) -> Bytes {
+        match self {
+            Self::Loaded(stream) => stream.key.clone(),
+            Self::Evicted(stub) => Bytes::copy_from_slice(stub.key()),
+        }
+    }
+
+    pub(crate) fn number(self) -> StreamNumber {
+        match self {
+            Self::Loaded(stream) => stream.number,
+            Self::Evicted(stub) => stub.outline().number,
+        }
+    }
+
+    pub(crate) fn outline(self) -> Outline {
+        match self {
+            Self::Loaded(stream) => Outline::of(stream),
+            Self::Evicted(stub) => stub.outline(),
+        }
+    }
+
+    pub(crate) fn key_type(self) -> KeyType {
+        match self {
+            Self::Loaded(stream) => stream.key_type(),
+            Self::Evicted(_) => KeyType::Stream,
+        }
+    }
+
+    pub(crate) fn retention(self) -> Retention {
+        match self {
+            Self::Loaded(stream) => stream.retention,
+            Self::Evicted(_) => Retention::default(),
+        }
+    }
+
+    pub(crate) fn is_expired(self, now_ms: u64) -> bool {
+        match self {
+            Self::Loaded(stream) => stream.is_expired(now_ms),
+            Self::Evicted(stub) => stub.outline().expires_ms.is_some_and(|last| now_ms > last),
+        }
+    }
+}
+
+impl State {
+    pub(crate) fn listed(&self, key: &[u8]) -> Option<Listed<'_>> {
+        self.loaded(key).map(Listed::Loaded).or_else(|| self.evicted.get(key).map(Listed::Evicted))
+    }
+
+    pub(crate) fn listed_as(&self, number: StreamNumber) -> Option<Listed<'_>> {
+        let loaded = self.streams.get(&number).map(|stream| Listed::Loaded(stream));
+        loaded.or_else(|| self.evicted.numbered(number).map(Listed::Evicted))
+    }
+
+    /// The keys in byte order, from the key `from` on.
+    pub(crate) fn listed_by_key<'a>(
+        &'a self,
+        from: &[u8],
+    ) -> impl Iterator<Item = Listed<'a>> + use<'a> {
+        let names = self.names.range::<[u8], _>((Included(from), Unbounded));
+        let loaded = names.filter_map(|(_, number)| self.listed_as(*number));
+        merge(loaded, self.evicted.by_key(from).map(Listed::Evicted), Listed::key)
+    }
+
+    /// All keys in the order of their numbers.
+    pub(crate) fn listed_by_number(&self) -> impl Iterator<Item = Listed<'_>> {
+        let loaded = self.streams.values().map(|stream| Listed::Loaded(stream));
+        merge(loaded, self.evicted.by_number().map(Listed::Evicted), Listed::number)
+    }
+}
+
+/// Merges two lists that are sorted by `order`.
+fn merge<T: Copy, K: Ord>(
+    one: impl Iterator<Item = T>,
+    other: impl Iterator<Item = T>,
+    order: impl Fn(T) -> K,
+) -> impl Iterator<Item = T> {
+    let (mut one, mut other) = (one.peekable(), other.peekable());
+    std::iter::from_fn(move || match (one.peek(), other.peek()) {
+        (Some(first), Some(second)) if order(*second) < order(*first) => other.next(),
+        (Some(_), _) => one.next(),
+        (None, _) => other.next(),
+    })
+}
