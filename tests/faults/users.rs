@@ -179,16 +179,22 @@ fn a_change_reaches_what_connections_have_begun() {
 #[test]
 fn dead_letters_are_no_way_into_the_streams_of_others() {
     let cluster = Cluster::start(&Options::one_node()).unwrap();
-    cluster.client(0).ask("ACL SETUSER u on >secret +@all ~{s}own*");
+    cluster.client(0).ask("ACL SETUSER u on >secret +@all ~{s}own* %W~{s}unread");
     let mut client = log_in(&cluster, 0, "u");
     client.ask("XGROUP CREATE {s}own g $ MKSTREAM");
     let policy = "XGROUP SETPOLICY {s}own g MAXDELIVER 2 DEADLETTER {s}";
     assert!(client.text(&format!("{policy}other")).starts_with("-NOPERM"));
     assert_eq!(client.text(&format!("{policy}own.dead")), "+OK");
     assert!(client.text("XGROUP REDRIVE {s}own.dead RANGE - +").starts_with("-NOPERM"));
+    client.ask("XGROUP CREATE {s}unread g $ MKSTREAM");
+    let copies = "XGROUP SETPOLICY {s}unread g MAXDELIVER 1 DEADLETTER {s}own";
+    assert!(client.text(copies).starts_with("-NOPERM"), "writing is no way to read");
     block_on(async {
         let login =
             Login { user: Some("u".into()), password: Some("secret".into()), authority: None };
+        let unread = login.grpc(&[cluster.nodes[0].grpc()]).group("{s}unread", "g");
+        let copies = Policy::default().dead_letter(1, "{s}own");
+        assert!(matches!(unread.set_policy(Some(copies)).await, Err(Error::Denied(_))));
         let group = login.grpc(&[cluster.nodes[0].grpc()]).group("{s}own", "g");
         group.redrive_all(true).next().await.unwrap().unwrap();
         let foreign = Policy::default().dead_letter(2, "{s}other");
@@ -285,6 +291,9 @@ fn administration_is_audited_without_passwords() {
         "ACL SETUSER u on >secret",
         "ACL SETUSER u secret",
         "XADD s * f v",
+        "MULTI",
+        "FLUSHDB",
+        "EXEC",
     ] {
         admin.text(line);
     }
@@ -306,6 +315,8 @@ fn administration_is_audited_without_passwords() {
             "default|ACL SETUSER u on (redacted)|started",
             "default|ACL SETUSER u on (redacted)|OK",
             "default|ACL SETUSER u (redacted)|invalid",
+            "default|FLUSHDB|QUEUED",
+            "default|FLUSHDB|started",
             "u|FLUSHALL|denied",
             "default|user delete u|started",
             "default|user delete u|OK"

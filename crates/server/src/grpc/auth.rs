@@ -150,7 +150,7 @@ impl Permit {
     }
 
     /// Checks the keys of a command, and what else it changes.
-    pub(super) fn check_command(&self, command: &Command) -> Result<(), Failure> {
+    pub(super) fn check_command<'a>(&self, command: &'a Command) -> Result<(), Failure> {
         let written = |key| Object::Key(key, Permission::WRITE);
         self.check_keys(command.keys())?;
         match command {
@@ -163,8 +163,14 @@ impl Permit {
             }
             Command::GroupEnsure { key, policy, .. }
             | Command::SetPolicy { key, policy: Some(policy), .. } => {
-                let dead = policy.dead_letter.as_ref().map(|dead| written(&dead.key));
-                self.check(Some("xgroup|setpolicy"), dead.into_iter().chain([written(key)]))
+                // Dead letters are copies of the stream's entries.
+                let copies = |dead: &'a Bytes| [written(dead), Object::Key(key, Permission::BOTH)];
+                let dead = policy.dead_letter.iter().flat_map(|dead| copies(&dead.key));
+                self.check(Some("xgroup|setpolicy"), dead.chain([written(key)]))
+            }
+            // Its policy may name any stream.
+            Command::Restore { piece, .. } if streams::names_dead_letter(piece) => {
+                self.check(None, [Object::AllKeys(Permission::BOTH)])
             }
             Command::RedriveRange(range) => self.check(
                 None,

@@ -66,8 +66,9 @@ fn rules(args: &Add, password: &str) -> Vec<String> {
     let commands = match args {
         Add { admin: true, .. } => "~* &* +@all",
         Add { monitoring: true, .. } => "+@connection -@dangerous +info",
-        // Clients send INFO when they connect. A claim counts as a write, but returns entries.
-        _ => "+@all -@dangerous +info -xclaim -xautoclaim",
+        // Clients send INFO when they connect. A claim counts as a write, but returns entries, and
+        // XNACK can copy them to a dead-letter stream.
+        _ => "+@all -@dangerous +info -xclaim -xautoclaim -xnack",
     };
     let mut rules = vec!["reset".to_owned(), "on".to_owned(), format!(">{password}")];
     rules.extend(commands.split(' ').map(str::to_owned));

@@ -11,6 +11,7 @@ use super::Connection;
 use super::requests::ShardRequest;
 use super::route::{check_command, route};
 use super::socket::Socket;
+use crate::access::audit;
 use crate::resp::dispatch::PendingAnswer;
 use crate::resp::protocol::error::SyntaxError;
 use crate::resp::protocol::reply::ReplyForm;
@@ -149,6 +150,12 @@ impl<S: Socket> Connection<S> {
 
     fn exec(&mut self, spec: &'static Spec) {
         self.check_queued();
+        let sent = self.session.transaction.sent().iter();
+        // Requests that the connection answers itself are logged when they run.
+        let audited: Vec<_> = sent
+            .filter(|(it, _)| it.flags.audited && it.name.starts_with("FLUSH"))
+            .cloned()
+            .collect();
         let taken = self.session.transaction.take().and_then(|(requests, watched)| {
             let (steps, parts) = split(requests);
             let has_one_shard = self.port.shards.shards().len() == 1;
@@ -160,6 +167,9 @@ impl<S: Socket> Connection<S> {
             Err(error) => return self.reject(spec, &error),
         };
         let Some(parts) = self.run_local_requests(parts) else { return };
+        for (spec, args) in &audited {
+            self.session.client.audit(spec, args, Ok(audit::STARTED));
+        }
         let shards = &self.port.shards;
         let (answer, is_single) = match plan {
             ExecPlan::Empty => {

@@ -34,7 +34,12 @@ pub(crate) fn check(user: &User, spec: &Spec, args: Args<'_>) -> Result<(), Deni
         "psubscribe" => objects.extend(arguments.map(Object::ChannelPattern)),
         // The dead letters name the streams that they return to, and a client can write any.
         "xgroup|redrive" => objects.push(Object::AllKeys(Permission::WRITE)),
-        _ => objects.extend(dead.as_ref().map(|key| Object::Key(key, Permission::WRITE))),
+        // Dead letters are copies of the stream's entries.
+        _ if let Some(dead) = &dead => objects.extend([
+            Object::Key(&args[2], Permission::BOTH),
+            Object::Key(dead, Permission::WRITE),
+        ]),
+        _ => {}
     }
     user.check(&Request { command, first_argument: args.get(1).map(|arg| &arg[..]), objects })
 }
