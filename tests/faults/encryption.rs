@@ -148,6 +148,21 @@ fn changed_certificates_are_used_without_a_restart_and_their_expiry_is_reported(
 }
 
 #[test]
+fn peers_connect_with_the_certificates_that_they_have_read_on_sighup() {
+    let mut site = Site::start(3, "--tls").unwrap();
+    ["ca.pem", "ca.key"].iter().for_each(|name| std::fs::remove_file(site.path(name)).unwrap());
+    site.run("certs create --dir .").unwrap();
+    for (index, node) in site.nodes.iter().enumerate() {
+        node.hang_up();
+        site.wait_logged(index, "security.peer_cert: read the certificates again").unwrap();
+    }
+    // The restarted node knows only the new authority. It dials one peer, and the other dials it.
+    site.restart_with(1, "").unwrap();
+    site.nodes[2].kill();
+    site.run("append -s s a b").unwrap();
+}
+
+#[test]
 fn libraries_connect_with_tls_and_a_user_as_their_documentation_says() {
     let (here, installed) = (Path::new(env!("CARGO_MANIFEST_DIR")).join("clients"), installed());
     if extent::is_full() {

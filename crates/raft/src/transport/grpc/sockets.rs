@@ -1,6 +1,7 @@
 //! The sockets between peers, and their TLS. A node with a certificate dials with TLS first. Unless
 //! TLS is required, it dials again without, because the peer may have no certificate yet.
 
+use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -8,6 +9,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use base::NodeId;
+use futures::future::AbortHandle;
 use futures::{Stream, StreamExt};
 use socket2::SockRef;
 use tls::{Connector, PeerCertificate, Policy, Protocol};
@@ -26,7 +28,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 const ACCEPT_AGAIN: Duration = Duration::from_millis(100);
 
-/// Handshakes that run at once, and how long one may take. Further connections wait in the kernel.
+/// Handshakes that run at once, and how long one may take. A further connection ends the
+/// oldest handshake: otherwise silent connections could keep peers out.
 const HANDSHAKES_MAX: usize = 256;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(4);
 
@@ -57,7 +60,7 @@ pub(super) fn incoming(
         accepted.ok()
     });
     let handshakes = sockets.map(move |socket| accept(socket, policy.clone()));
-    handshakes.buffer_unordered(HANDSHAKES_MAX).filter_map(|accepted| async {
+    run_newest(handshakes).filter_map(|accepted| async {
         // A refused node logs the reason itself.
         accepted
             .inspect_err(
@@ -66,6 +69,22 @@ pub(super) fn incoming(
             .ok()
             .map(Ok)
     })
+}
+
+/// Runs handshakes side by side, and gives one up once [`HANDSHAKES_MAX`] later ones have begun.
+fn run_newest<F: Future>(handshakes: impl Stream<Item = F>) -> impl Stream<Item = F::Output> {
+    let mut begun = VecDeque::new();
+    let handshakes = handshakes.map(move |handshake| {
+        let (handshake, handle) = futures::future::abortable(handshake);
+        begun.push_back(handle);
+        if begun.len() > HANDSHAKES_MAX {
+            begun.pop_front().inspect(AbortHandle::abort);
+        }
+        handshake
+    });
+    handshakes
+        .buffer_unordered(HANDSHAKES_MAX + 1)
+        .filter_map(|ended| std::future::ready(ended.ok()))
 }
 
 async fn accept(socket: TcpStream, policy: Policy) -> io::Result<Accepted> {
@@ -126,5 +145,22 @@ impl AsyncWrite for Accepted {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.0).poll_shutdown(context)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn silent_connections_do_not_keep_a_peer_out() {
+        let handshake = |number| async move {
+            if number < 3 * HANDSHAKES_MAX {
+                std::future::pending::<()>().await;
+            }
+        };
+        let handshakes = futures::stream::iter(0..=3 * HANDSHAKES_MAX).map(handshake);
+        let mut accepted = std::pin::pin!(run_newest(handshakes));
+        assert_eq!(timeout(HANDSHAKE_TIMEOUT, accepted.next()).await, Ok(Some(())));
     }
 }
