@@ -184,3 +184,59 @@ fn a_restore_does_not_undo_changes_of_users() {
         assert_eq!(target.run("user ls").unwrap(), before);
     }
 }
+
+#[test]
+fn a_stream_that_was_renamed_to_its_dead_letter_key_is_restored() {
+    let (site, other) = (filled(1), Site::start(1, "").unwrap());
+    assert_eq!(client(&site).text("RENAME s {s}dead"), "+OK");
+    site.run("backup all").unwrap();
+    other.run(&format!("restore {}", site.path("all").display())).unwrap();
+    let range = |site| client(site).text("XRANGE {s}dead - +");
+    assert_eq!(range(&other), range(&site));
+    assert!(!client(&other).text("XGROUP GETPOLICY {s}dead jobs").contains("{s}dead"));
+}
+
+#[test]
+fn backups_and_restores_need_permissions_and_are_audited() {
+    let site = filled(1);
+    site.run("backup all").unwrap();
+    let mut admin = client(&site);
+    admin.ask("DEL s text");
+    std::fs::write(site.path("secret"), "secret").unwrap();
+    let as_user = |line: &str| format!("{line} --user u --password-file secret");
+    site.assert_refused(&as_user("backup first -s s"), "no permissions");
+    admin.ask("ACL SETUSER u +@all");
+    for line in ["backup none", "backup none -s empty", "restore all -s text"] {
+        site.assert_refused(&as_user(line), "no permissions");
+        drop(std::fs::remove_dir_all(site.path("none")));
+    }
+    // Its dead letters would go to a key that the user may not write.
+    site.assert_refused(&as_user("restore all -s s"), "no permissions");
+    site.run("restore all -s s").unwrap();
+    site.run("node replicas 3").unwrap();
+    let log = site.nodes[0].log_text();
+    for action in ["backup shard 0", "restore s", "node replicas 3"] {
+        assert!(log.contains(&format!("action=\"{action}\" result=\"OK\"")), "{action}: {log}");
+    }
+}
+
+#[test]
+fn a_node_of_the_old_cluster_cannot_join_the_restored_one() {
+    let mut site = filled(3);
+    let before = answers(&site);
+    site.run("backup all").unwrap();
+    site.nodes.iter_mut().for_each(|node| node.kill());
+    for id in 1..=3 {
+        std::fs::rename(site.path(&format!("node-{id}/data")), site.path(&format!("old-{id}")))
+            .unwrap();
+    }
+    site.nodes.iter_mut().for_each(|node| node.start().unwrap());
+    site.wait_ready().unwrap();
+    site.run("restore all").unwrap();
+    site.nodes[2].stop().unwrap();
+    std::fs::remove_dir_all(site.path("node-3/data")).unwrap();
+    std::fs::rename(site.path("old-3"), site.path("node-3/data")).unwrap();
+    site.nodes[2].start().unwrap();
+    site.wait_logged(2, "belongs to cluster").unwrap();
+    assert_eq!(answers(&site), before);
+}

@@ -25,6 +25,6 @@ mod write;
 
 pub use read::{Error, Reader};
 pub use record::Manifest;
-pub use streams::names_dead_letter;
 pub use streams::restore::Piece;
+pub use streams::{names_dead_letter, remove_own_dead_letter};
 pub use write::{ShardWriter, write_manifest};

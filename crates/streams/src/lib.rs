@@ -41,7 +41,7 @@ pub use api::settings::ShardSettings;
 pub use api::{
     command, delivery, error, event, glob, id, limits, policy, query, reply, restore, string,
 };
-pub use checkpoint::export::{Exporter, names_dead_letter};
+pub use checkpoint::export::{Exporter, names_dead_letter, remove_own_dead_letter};
 pub use checkpoint::load::Loader;
 pub use checkpoint::write::CheckpointParts;
 pub use data::block::{Block, Blocks, NoBlocks};

@@ -2,6 +2,7 @@
 //! behind: the sessions of gateways, the numbers for WATCH, and unfinished restores.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -80,4 +81,22 @@ pub fn names_dead_letter(piece: &Piece) -> bool {
             _ => false,
         }
     })
+}
+
+/// Removes the dead-letter stream from policies that name their own stream, and returns their
+/// groups. RENAME can lead to such a policy, and a restore would refuse it.
+pub fn remove_own_dead_letter(piece: &mut Piece) -> Vec<Bytes> {
+    let mut changed = Vec::new();
+    for (name, value) in &mut piece.parts {
+        if let Some(PartKey::Group(_, number)) = PartKey::decode(&part_key(StreamNumber(0), name))
+            && let Ok((name, mut group)) = values::read_group(number, value)
+            && group.dead_letter_key().is_some_and(|key| *key == piece.key)
+            && let Some(policy) = &mut group.policy
+        {
+            Arc::make_mut(policy).dead_letter = None;
+            *value = values::put_group(&name, &group);
+            changed.push(name);
+        }
+    }
+    changed
 }

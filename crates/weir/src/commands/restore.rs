@@ -198,6 +198,14 @@ impl Sender<'_> {
                 continue;
             }
             tally.add(&piece);
+            for group in backup::remove_own_dead_letter(&mut piece) {
+                tally.note(format!(
+                    "the group {} sent its dead letters to its own stream {}: it now has no \
+                     MAXDELIVER and no DEADLETTER",
+                    out::word(&group),
+                    out::word(&piece.key)
+                ));
+            }
             piece.key = rename.clone().map_or(piece.key, Bytes::from);
             is_deferred |= backup::names_dead_letter(&piece);
             if piece.is_last && std::mem::take(&mut is_deferred) {
