@@ -39,7 +39,9 @@ impl Tls {
     pub(crate) fn connector(&self) -> Result<Option<Connector>, Failed> {
         let Some(path) = &self.authorities else { return Ok(None) };
         let connector = Connector::new(&read_pem(path)?, self.own()?.as_ref());
-        connector.map(Some).map_err(|why| Failed::request(format!("cannot use TLS: {why}")))
+        connector.map(Some).map_err(|why| {
+            Failed::request(format!("cannot use TLS with {}: {why}", path.display()))
+        })
     }
 
     fn own(&self) -> Result<Option<KeyedCertificate>, Failed> {

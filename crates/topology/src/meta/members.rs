@@ -279,7 +279,7 @@ impl Meta {
         if state.stays() && returning.is_empty() && others < replicas {
             return Err(format!(
                 "without node {node}, too few nodes are left for {replicas} replicas of each \
-                 shard: add a node first, or use `weir node replace`"
+                 shard: add a node first, lower `weir node replicas`, or use `weir node replace`"
             ));
         }
         returning.into_iter().for_each(|old| self.set_state(old, NodeState::Active));

@@ -109,6 +109,13 @@ impl Copier<'_> {
             return Err(Failed::machine(format!("another backup is writing to {}", dir.display())));
         }
         if !self.resume()? {
+            let is_other = |name: &String| name != "partial" && name != "lost+found";
+            if RealDisk.list(dir).map_err(cannot)?.iter().any(is_other) {
+                out::note(format!(
+                    "{} has other files, which are no part of the backup",
+                    dir.display()
+                ));
+            }
             create()
                 .and_then(|file| backup::write_manifest(file, &self.manifest))
                 .and_then(|()| keep(&dir.join(MANIFEST_FILE)))

@@ -72,6 +72,11 @@ fn nodes(args: &Create) -> Result<BTreeMap<u64, String>, Failed> {
     }
     match named.is_empty() && args.client.is_empty() {
         false => Ok(named),
+        true if !args.dir.exists() => Err(Failed::request(format!(
+            "there is no directory {}: name that of the authority with --dir, or create a new one \
+             with --hosts",
+            args.dir.display()
+        ))),
         true if listed.is_empty() => Err(Failed::request(format!(
             "{} lists no nodes: name them with --hosts, or name another --dir",
             file.display()

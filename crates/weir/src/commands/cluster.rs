@@ -135,12 +135,14 @@ pub(super) fn failed(args: &Cluster, error: &Error) -> Failed {
                 path.display()
             ),
             Some(path) => format!(
-                "wrong password: {} does not have the password of {}",
+                "wrong password: {} does not have the password of the user default at {}; name \
+                 another user with --user",
                 path.display(),
                 args.nodes.join(", ")
             ),
             None => format!(
-                "{} requires a password: name the file that has it with --password-file FILE",
+                "{} requires a password: name the file that has it with --password-file FILE or \
+                 WEIR_PASSWORD_FILE",
                 args.nodes.join(", ")
             ),
         }),

@@ -115,7 +115,8 @@ fn place(hosts: &[Host], mut taken: Vec<Host>, first_id: u64) -> Result<Vec<NewN
             |port: &u16| neighbours.iter().all(|other| other.abs_diff(*port) > OFFSET_MAX);
         let port = candidates.step_by(PORTS_OF_NODE.into()).find(is_free).ok_or_else(|| {
             Failed::request(format!(
-                "--hosts: the ports of two nodes at {name} overlap; each needs five"
+                "--hosts: the ports of node {id} at {name} overlap with those of another node, in \
+                 --hosts or in cluster.toml; each needs five"
             ))
         })?;
         let is_packaged = neighbours.is_empty() && loopback(name).is_none();

@@ -221,8 +221,8 @@ impl View {
             let duration = Duration::from_secs(shard.leaderless_ms? / 1000);
             Some(format!("shard {} has had no leader for {duration:?}", shard.shard))
         });
-        let is_unfinished =
-            self.format < self.format_known && self.nodes.iter().all(|node| node.answered);
+        // A cluster that is still forming has no format yet.
+        let is_unfinished = self.format < self.format_known && self.ready;
         let upgrade = is_unfinished.then(|| {
             "every node runs a new version: run `weir upgrade finish` to enable its features"
                 .to_owned()

@@ -69,9 +69,9 @@ async fn wrong_tls(address: &str, tls: Option<&Connector>) -> Option<String> {
         stream.read_buf(&mut reply).await.map(|_| reply)
     };
     match exchange.await {
-        Ok(reply) => String::from_utf8_lossy(&reply)
-            .contains(tls::REFUSAL)
-            .then(|| format!("{address} requires TLS: name its authority with --tls-ca FILE")),
+        Ok(reply) => String::from_utf8_lossy(&reply).contains(tls::REFUSAL).then(|| {
+            format!("{address} requires TLS: name its authority with --tls-ca FILE or WEIR_TLS_CA")
+        }),
         Err(error) if tls::is_plain_reply(&error) => {
             Some(format!("{address} has no TLS: leave out --tls-ca, and unset WEIR_TLS_CA"))
         }
