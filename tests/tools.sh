@@ -6,16 +6,26 @@ export WEIR_TEST_VALKEY=$cache/python/bin/weir-valkey-server
 export WEIR_TEST_SUITES=$cache/suites
 
 as_root() { if [ "$(id -u)" = 0 ]; then "$@"; else sudo "$@"; fi; }
+install_packages() {
+    [ $# -eq 0 ] || { as_root apt-get update -qq && as_root apt-get install -y -qq "$@" >/dev/null; }
+}
+# The systems that benchmarks compare Weir with.
+install_compared() {
+    local missing=()
+    PATH=$PATH:/usr/sbin
+    command -v redis-server >/dev/null || missing+=(redis-server redis-tools)
+    command -v nats-server >/dev/null || missing+=(nats-server)
+    command -v etcd >/dev/null || missing+=(etcd-server)
+    install_packages "${missing[@]}"
+}
 install_tools() {
     local missing=()
-    command -v redis-server >/dev/null || missing+=(redis-server redis-tools)
+    install_compared
     command -v git >/dev/null || missing+=(git)
     command -v python3 >/dev/null || missing+=(python3)
     command -v npm >/dev/null || missing+=(nodejs npm)
     python3 -m venv --help >/dev/null 2>&1 || missing+=(python3-venv)
-    if [ ${#missing[@]} -gt 0 ]; then
-        as_root apt-get update -qq && as_root apt-get install -y -qq "${missing[@]}" >/dev/null
-    fi
+    install_packages "${missing[@]}"
     as_root scripts/fault-tools || echo "no root: faults that need it are skipped"
     if [ ! -x "$cache/python/bin/python" ]; then
         mkdir -p "$cache" && python3 -m venv "$cache/python"

@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use load::{Load, Step, Turn};
 use tests::cluster::{self, Cluster, Options};
-use tests::redis::Redis;
+use tests::compared::etcd::Etcd;
+use tests::compared::nats::Nats;
+use tests::compared::redis::Redis;
 use tests::speed::{self, Plan, Requests, Side, Table, prepare};
-use tests::speed::{appends, commands, cycle, groups, production, range, wake};
+use tests::speed::{commands, comparison, conditions, cycle, groups, production, range, wake};
 
 /// The values of a table's column.
 fn measured(table: &Table, column: &str) -> Vec<String> {
@@ -37,7 +39,8 @@ fn every_load_runs_on_both_servers_and_every_stream_command_is_measured() {
     let sides = [Side::redis(&redis), Side::weir(&cluster)];
     // Long enough that some replies arrive even beside the other tests.
     let limit = Duration::from_secs(1);
-    let plan = Plan { sides: &sides, rounds: 1, turns: 10, limit, connections: 2, groups: 12 };
+    let plan =
+        Plan { sides: &sides, rounds: 1, turns: 10, limit, connections: 2, groups: 12, streams: 2 };
 
     let table = commands::run(&plan, &[]).unwrap();
     assert_figures(&table, "weir/s");
@@ -47,11 +50,25 @@ fn every_load_runs_on_both_servers_and_every_stream_command_is_measured() {
         let has = |form: &String| form.split(' ').next() == Some(&name);
         assert!(measured(&table, "command").iter().any(has), "{name} is not measured");
     }
-    assert_figures(&appends::run(&plan, 2).unwrap().0, "appends/s");
     assert_figures(&cycle::run(&plan).unwrap(), "entries/s");
     assert_figures(&wake::run(&plan).unwrap(), "has it p50 ms");
     assert_figures(&range::run(&plan).unwrap(), "answers/s");
     assert_figures(&groups::run(&plan).unwrap(), "entries/s delivered");
+}
+
+#[test]
+fn every_system_takes_part_in_the_comparison() {
+    let cluster = Cluster::start(&Options::one_shard()).unwrap();
+    let (redis, nats, etcd) =
+        (Redis::start().unwrap(), Nats::start().unwrap(), Etcd::start().unwrap());
+    let sides = [Side::redis(&redis), Side::nats(&nats), Side::etcd(&etcd), Side::weir(&cluster)];
+    let limit = Duration::from_secs(1);
+    let plan =
+        Plan { sides: &sides, rounds: 1, turns: 10, limit, connections: 2, groups: 0, streams: 2 };
+    let table = comparison::run(&plan, &["1024 B".to_owned(), "range".to_owned()]).unwrap().0;
+    assert_eq!(measured(&table, "system"), ["redis", "nats", "etcd", "weir", "redis", "weir"]);
+    assert_figures(&table, "per second");
+    assert_figures(&conditions::run(&Plan { sides: &sides[3..], ..plan }).unwrap(), "appends/s");
 }
 
 #[test]
@@ -93,7 +110,8 @@ fn weir_bench_keeps_a_fixed_rate_over_both_protocols() {
 #[test]
 fn the_backup_that_is_measured_holds_entries() {
     let limit = Duration::from_secs(1);
-    let plan = Plan { sides: &[], rounds: 1, turns: 10, limit, connections: 8, groups: 0 };
+    let plan =
+        Plan { sides: &[], rounds: 1, turns: 10, limit, connections: 8, groups: 0, streams: 2 };
     let table = production::backup(&plan).unwrap();
     // The first requests of all connections alone are 128 KiB.
     assert!(measured(&table, "MiB")[0].parse::<f64>().unwrap() > 0.1, "{}", table.text());

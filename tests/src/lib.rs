@@ -4,6 +4,7 @@
 pub mod chaos;
 pub mod client;
 pub mod cluster;
+pub mod compared;
 pub mod conformance;
 pub mod damage;
 pub mod extent;
@@ -14,7 +15,6 @@ pub mod machine;
 pub mod mounted;
 pub mod overload;
 pub mod power_cut;
-pub mod redis;
 pub mod shell;
 pub mod skips;
 pub mod soak;

@@ -6,6 +6,7 @@ pub mod descriptors;
 pub mod disk;
 pub mod namespaces;
 pub mod proxy;
+pub mod slow;
 pub mod syscalls;
 
 use std::process::Command;

@@ -1,7 +1,9 @@
-//! Measurements of Weir and Redis: both get the same requests, in turns within one run.
+//! Measurements of Weir and other systems: all get the same requests, in turns within one run.
 
 pub mod appends;
 pub mod commands;
+pub mod comparison;
+pub mod conditions;
 pub mod cycle;
 pub mod groups;
 pub mod measured;
@@ -19,6 +21,12 @@ pub use side::Side;
 pub use table::Table;
 use table::{ms, rate, ratio};
 
+use crate::wait;
+
+/// The sides are idle if, for this long, they use at most this share of a core together.
+const IDLE_FOR: Duration = Duration::from_millis(100);
+const IDLE_SHARE: f64 = 0.15;
+
 /// The servers to compare, and the size of the measurements.
 pub struct Plan<'a> {
     /// In the order of each round. The ratio is that of the last one to the first one.
@@ -33,6 +41,8 @@ pub struct Plan<'a> {
     pub connections: usize,
     /// Groups of the stream with many groups.
     pub groups: usize,
+    /// Streams that appends are spread over.
+    pub streams: usize,
 }
 
 impl Plan<'_> {
@@ -49,10 +59,24 @@ impl Plan<'_> {
         for round in 1..=self.rounds {
             for (side, found) in self.sides.iter().zip(&mut all) {
                 tell(&format!("{what}, round {round} of {}: {}", self.rounds, side.name));
+                self.settle();
                 found.extend(measure(side)?);
             }
         }
         Ok(all.iter().map(|found| Measured::median(found)).collect())
+    }
+
+    /// Waits until no side still works on what it was given before, which the next one would pay for.
+    fn settle(&self) {
+        let cpu_seconds = || self.sides.iter().map(Side::cpu_seconds).sum::<f64>();
+        let end = wait::now() + self.limit;
+        loop {
+            let before = cpu_seconds();
+            wait::pause(IDLE_FOR);
+            if cpu_seconds() - before <= IDLE_SHARE * IDLE_FOR.as_secs_f64() || wait::now() >= end {
+                return;
+            }
+        }
     }
 
     /// Measures as [`Plan::medians`] does. Returns a row for each side: these names, the side, its measurements, and their

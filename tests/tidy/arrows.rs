@@ -24,8 +24,8 @@ const NEVER: &[(&str, &[&str])] = &[
 const FENCED: &[(&str, &[&str])] = &[
     ("sled", &["store"]),
     ("openraft", &["raft"]),
-    ("tonic", &["rpc", "raft", "server", "weir-client", "sim"]),
-    ("prost", &["rpc"]),
+    ("tonic", &["rpc", "raft", "server", "weir-client", "sim", "tests"]),
+    ("prost", &["rpc", "tests"]),
     ("rustls", &["tls"]),
     ("tokio", &["tls", "load", "raft", "server", "weir-client", "weir", "sim", "tests"]),
     ("clap", &["weir", "sim", "tests"]),

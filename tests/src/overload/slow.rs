@@ -1,22 +1,16 @@
 //! A follower that runs only a fifth of the time: the cluster's rate with and without that, in turns.
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::Context;
-use rustix::process::{Pid, Signal, kill_process};
 
 use super::flood::flood;
 use super::{Plan, Table};
 use crate::cluster::Cluster;
 use crate::figures::median;
 use crate::grpc::block_on;
-use crate::wait;
-use crate::workers::Workers;
+use crate::machine::slow::slow_down;
 
-/// The follower is paused and runs in turn for these times.
-const STOPPED: Duration = Duration::from_millis(80);
-const GOING: Duration = Duration::from_millis(20);
 const CONNECTIONS: usize = 50;
 /// Time for the follower to catch up between two rounds.
 const CATCH_UP: Duration = Duration::from_secs(60);
@@ -57,17 +51,4 @@ pub(super) fn measure(
     let shown = format!("{:.0} %", (cost * 100.0).max(0.0));
     table.add("cost of a slow follower", "at most 10 %", shown, cost <= COST_MAX);
     Ok(())
-}
-
-/// Pauses a process most of the time, until the result is dropped.
-fn slow_down(pid: u32) -> anyhow::Result<Workers<()>> {
-    let pid = Pid::from_raw(i32::try_from(pid)?).context("a process")?;
-    Ok(Workers::spawn([move |stop: &AtomicBool| {
-        while !stop.load(Ordering::Relaxed) {
-            for (signal, length) in [(Signal::STOP, STOPPED), (Signal::CONT, GOING)] {
-                let _ = kill_process(pid, signal);
-                wait::pause(length);
-            }
-        }
-    }]))
 }

@@ -1,67 +1,75 @@
-//! Rate and latency of appends.
+//! A load of appends, in the protocol of each system.
 
 use std::rc::Rc;
 use std::time::Duration;
 
-use load::{Load, Step, Turn};
+use load::{Load, Report, Step, Turn};
 
 use super::commands::{is_text, remove};
-use super::table::{ms, rate, ratio};
-use super::{Measured, Plan, Requests, Side, Table};
-use crate::speed;
+use super::side::Protocol;
+use super::{Measured, Requests, Side};
+use crate::compared::{etcd, nats};
+use crate::grpc::block_on;
 
-const PAYLOAD_BYTES: usize = 100;
 const WARMUP: Duration = Duration::from_secs(1);
-/// Connections, appends in flight on each, and the required ratio to Redis.
-const CASES: [(usize, usize, f64); 3] = [(1, 1, 0.0), (50, 1, 1.0), (50, 16, 2.0)];
 
-/// Returns the table, and the loads that are slower than required.
-///
-/// # Errors
-/// A connection broke, or a reply was unexpected.
-pub fn run(plan: &Plan<'_>, streams: usize) -> anyhow::Result<(Table, Vec<String>)> {
-    let title = format!("Appends of 100 B, {streams} streams, medians of {} rounds", plan.rounds);
-    let columns =
-        ["connections x in flight", "system", "appends/s", "p50 ms", "p99 ms", "p99.9 ms", "ratio"];
-    let (mut table, mut missed) = (Table::new(title, &columns), Vec::new());
-    for (connections, pipeline, required) in CASES {
-        let case = format!("{connections} x {pipeline}");
-        let found =
-            plan.medians(&case, |side| measure(plan, side, (connections, pipeline), streams))?;
-        let base = found.first().copied().flatten().map(|it| it.per_second);
-        for (at, (side, found)) in plan.sides.iter().zip(&found).enumerate() {
-            let Some(found) = found else { continue };
-            let against = if at > 0 { ratio(Some(found.per_second), base) } else { String::new() };
-            if at > 0 && base.is_some_and(|base| found.per_second / base < required) {
-                missed.push(format!("{case}: {against}, required {required:.1}"));
-            }
-            let times = [found.p50_ms, found.p99_ms, found.p999_ms].map(ms);
-            let cells = [case.clone(), side.name.to_owned(), rate(Some(found.per_second))];
-            table.rows.push(cells.into_iter().chain(times).chain([against]).collect());
-        }
-    }
-    Ok((table, missed))
+/// The shape of a load.
+#[derive(Clone, Copy, Debug)]
+pub struct Appends {
+    pub connections: usize,
+    /// Appends in flight on each connection.
+    pub pipeline: usize,
+    pub payload_bytes: usize,
+    pub streams: usize,
 }
 
-fn measure(
-    plan: &Plan<'_>,
-    side: &Side,
-    (connections, pipeline): (usize, usize),
-    streams: usize,
-) -> anyhow::Result<Option<Measured>> {
-    remove(side, streams, stream_of)?;
-    // Made in advance, since the load must cost little beside the servers.
-    let payload = "x".repeat(PAYLOAD_BYTES);
-    let append = |connection| -> Turn {
-        let words = format!("XADD {} * data {payload}", stream_of(connection % streams));
-        Rc::new([Step::default().write(side, &words, is_text)])
-    };
-    let turns: Vec<Turn> = (0..connections).map(append).collect();
-    let load = Load { pipeline, warmup: WARMUP, ..side.load(connections, plan.limit) };
-    let turn = |connection: usize, _| Some(Rc::clone(&turns[connection]));
-    let measured = speed::measure(side, &load, &turn)?;
-    remove(side, streams, stream_of)?;
-    Ok(Some(measured))
+impl Appends {
+    /// The load for a side, with a warm-up before `duration`.
+    pub fn load(&self, side: &Side, duration: Duration) -> Load {
+        Load { pipeline: self.pipeline, warmup: WARMUP, ..side.load(self.connections, duration) }
+    }
+
+    /// Runs a load and deletes what it has appended. `goes_on` gets the number of a connection, which ends once it returns
+    /// false.
+    ///
+    /// # Errors
+    /// A connection broke, or a reply was unexpected.
+    pub fn measure(
+        &self,
+        side: &Side,
+        load: &Load,
+        goes_on: impl Fn(usize) -> bool,
+    ) -> anyhow::Result<(Measured, Report)> {
+        // Made in advance, since the load must cost little beside the servers.
+        let payload = "x".repeat(self.payload_bytes);
+        let append = |connection| -> Turn {
+            let words = format!("XADD {} * data {payload}", stream_of(connection % self.streams));
+            Rc::new([match side.protocol {
+                Protocol::Resp => Step::default().write(side, &words, is_text),
+                Protocol::Nats | Protocol::Etcd => Step::default().read("append", |_| true),
+            }])
+        };
+        let turns: Vec<Turn> = (0..self.connections).map(append).collect();
+        let turn = |connection, _| goes_on(connection).then(|| Rc::clone(&turns[connection]));
+        let address = |index: usize| &side.addresses[index % side.addresses.len()];
+        let open_nats = async |index: usize| {
+            let subject = format!("bench.{}", index % self.streams);
+            nats::Producer::open(address(index), &index.to_string(), &subject, &payload).await
+        };
+        let open_etcd = async |index| etcd::Producer::open(address(index), &payload).await;
+        let measured = Measured::of_load(side, || match side.protocol {
+            Protocol::Resp => block_on(load.run(&turn)),
+            Protocol::Nats => block_on(load.run_over(open_nats, &turn)),
+            Protocol::Etcd => block_on(load.run_over(open_etcd, &turn)),
+        })?;
+        match side.protocol {
+            Protocol::Resp => remove(side, self.streams, stream_of)?,
+            Protocol::Nats => nats::purge(address(0)).map_err(anyhow::Error::msg)?,
+            // It keeps old revisions, and a run stays far below its quota.
+            Protocol::Etcd => {}
+        }
+        Ok(measured)
+    }
 }
 
 fn stream_of(stream: usize) -> String {

@@ -32,7 +32,7 @@ fn steps(side: &Side, connection: usize, turn: usize, entries: usize) -> Vec<Ste
     ]
 }
 
-fn measure(
+pub(super) fn measure(
     plan: &Plan<'_>,
     side: &Side,
     connections: usize,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::bail;
 use hdrhistogram::Histogram;
-use load::{Load, Step, Turn};
+use load::{Load, Report, Step, Turn};
 use resp::Value;
 
 use super::Side;
@@ -68,6 +68,20 @@ impl Measured {
         })
     }
 
+    /// Runs a load on a side.
+    ///
+    /// # Errors
+    /// A connection broke, or a reply was unexpected.
+    pub fn of_load(side: &Side, run: impl FnOnce() -> Report) -> anyhow::Result<(Self, Report)> {
+        let cpu_before = side.cpu_seconds();
+        let report = run();
+        let cpu_us = (side.cpu_seconds() - cpu_before) * 1e6 / report.ended.max(1) as f64;
+        if let Some(error) = report.errors.keys().next() {
+            bail!("{}: {error}", side.name);
+        }
+        Ok((Self { cpu_us, ..Self::of(&report.latencies_us, report.duration) }, report))
+    }
+
     /// The results of individually measured times.
     pub fn of(times_us: &Histogram<u64>, took: Duration) -> Self {
         let at = |quantile| times_us.value_at_quantile(quantile) as f64 / 1000.0;
@@ -90,13 +104,7 @@ pub fn measure(
     load: &Load,
     turn: &dyn Fn(usize, usize) -> Option<Turn>,
 ) -> anyhow::Result<Measured> {
-    let cpu_before = side.cpu_seconds();
-    let report = block_on(load.run(turn));
-    let cpu_us = (side.cpu_seconds() - cpu_before) * 1e6 / report.ended.max(1) as f64;
-    if let Some(error) = report.errors.keys().next() {
-        bail!("{error}");
-    }
-    Ok(Measured { cpu_us, ..Measured::of(&report.latencies_us, report.duration) })
+    Ok(Measured::of_load(side, || block_on(load.run(turn)))?.0)
 }
 
 /// Sends requests that must succeed before or after a measurement, through the node of a connection.

@@ -6,7 +6,6 @@ use load::{Step, Turn};
 use resp::Value;
 
 use super::{Measured, Plan, Requests, Side, Table, prepare};
-use crate::client::Client;
 use crate::speed;
 
 const STREAM: &str = "weir-range";
@@ -33,7 +32,7 @@ fn request(command: &str, connection: usize, turn: usize) -> String {
     }
 }
 
-fn measure(
+pub(super) fn measure(
     plan: &Plan<'_>,
     side: &Side,
     command: &str,
@@ -46,10 +45,19 @@ fn measure(
     speed::measure(side, &side.load(connections, plan.limit), &turn).map(Some)
 }
 
-fn fill(side: &Side) -> anyhow::Result<()> {
-    let payload = "x".repeat(100);
-    let entries = (1..=ENTRIES).map(|id| format!("XADD {STREAM} {id}-0 data {payload}"));
-    prepare(side, 0, [format!("DEL {STREAM}")].into_iter().chain(entries))
+/// Runs `work` while the sides have the stream.
+pub(super) fn with_stream<T>(
+    sides: &[Side],
+    work: impl FnOnce() -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    let (payload, delete) = ("x".repeat(100), || [format!("DEL {STREAM}")]);
+    for side in sides {
+        let entries = (1..=ENTRIES).map(|id| format!("XADD {STREAM} {id}-0 data {payload}"));
+        prepare(side, 0, delete().into_iter().chain(entries))?;
+    }
+    let done = work()?;
+    sides.iter().try_for_each(|side| prepare(side, 0, delete()))?;
+    Ok(done)
 }
 
 /// Measures ranges over one connection and over many.
@@ -57,9 +65,10 @@ fn fill(side: &Side) -> anyhow::Result<()> {
 /// # Errors
 /// A connection broke, or a reply was unexpected.
 pub fn run(plan: &Plan<'_>) -> anyhow::Result<Table> {
-    for side in plan.sides {
-        fill(side)?;
-    }
+    with_stream(plan.sides, || compare(plan))
+}
+
+fn compare(plan: &Plan<'_>) -> anyhow::Result<Table> {
     let title = format!(
         "{COUNT} entries of 100 B of a stream of {ENTRIES}: answers a second, medians of {} rounds",
         plan.rounds
@@ -75,9 +84,6 @@ pub fn run(plan: &Plan<'_>) -> anyhow::Result<Table> {
                 measure(plan, side, command, connections)
             })?;
         }
-    }
-    for side in plan.sides {
-        Client::open(&side.addresses[0])?.call(&["DEL", STREAM])?;
     }
     Ok(table)
 }

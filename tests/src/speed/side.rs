@@ -1,16 +1,31 @@
-//! The servers that are compared: Weir's nodes, or a Redis primary whose writes are each followed by a WAIT.
+//! The servers that are compared: Weir's nodes, a Redis primary whose writes are each followed by a WAIT, NATS or etcd.
 
 use std::time::Duration;
 
 use load::Load;
 
 use crate::cluster::{Cluster, Node, resident_bytes};
-use crate::redis::Redis;
+use crate::compared::etcd::Etcd;
+use crate::compared::nats::Nats;
+use crate::compared::redis::Redis;
+
+const SYNCED: &str = "synced on 2 of 3";
+
+/// How a side gets its requests. Only appends can be measured with other protocols than RESP.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Protocol {
+    Resp,
+    Nats,
+    Etcd,
+}
 
 /// One of the compared servers.
 #[derive(Clone, Debug)]
 pub struct Side {
     pub name: &'static str,
+    /// Where a write is when it is acknowledged.
+    pub promise: &'static str,
+    pub protocol: Protocol,
     /// Connections use these addresses in turn.
     pub addresses: Vec<String>,
     /// Address of the leader or the primary.
@@ -31,6 +46,8 @@ impl Side {
         let leader = cluster.leader_of_most().and_then(|index| cluster.nodes.get(index));
         Self {
             name: "weir",
+            promise: SYNCED,
+            protocol: Protocol::Resp,
             addresses: cluster.nodes.iter().map(Node::resp).collect(),
             leader: leader.or(cluster.nodes.first()).map(Node::resp).unwrap_or_default(),
             wait: false,
@@ -44,13 +61,42 @@ impl Side {
     pub fn redis(redis: &Redis) -> Self {
         Self {
             name: "redis",
+            promise: "synced on 1, received by 2 of 3",
+            protocol: Protocol::Resp,
             addresses: vec![redis.primary()],
             leader: redis.primary(),
             wait: true,
             newest: false,
-            pid: redis.primary_pid(),
+            pid: redis.pids().first().copied(),
             pids: redis.pids(),
         }
+    }
+
+    /// NATS JetStream. Debian's version has no option to sync each write.
+    pub fn nats(nats: &Nats) -> Self {
+        Self::other(
+            "nats",
+            "written on 2 of 3, not synced",
+            Protocol::Nats,
+            nats.addresses(),
+            nats.pids(),
+        )
+    }
+
+    /// An etcd cluster.
+    pub fn etcd(etcd: &Etcd) -> Self {
+        Self::other("etcd", SYNCED, Protocol::Etcd, etcd.addresses(), etcd.pids())
+    }
+
+    fn other(
+        name: &'static str,
+        promise: &'static str,
+        protocol: Protocol,
+        addresses: Vec<String>,
+        pids: Vec<u32>,
+    ) -> Self {
+        let (leader, pid, wait, newest) = (String::new(), None, false, false);
+        Self { name, promise, protocol, addresses, leader, wait, newest, pid, pids }
     }
 
     /// A load of one turn after the other on each connection. An unexpected reply ends it.

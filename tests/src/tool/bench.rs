@@ -1,20 +1,24 @@
-//! `trials bench`: Weir beside Redis on this machine, measured in turns within one run.
+//! `trials bench`: Weir beside other systems on this machine, measured in turns within one run.
 
 use std::io::Write;
 use std::time::Duration;
 
 use clap::ValueEnum;
 use tests::cluster::{Cluster, Options};
-use tests::redis::Redis;
+use tests::compared::etcd::Etcd;
+use tests::compared::nats::Nats;
+use tests::compared::redis::Redis;
 use tests::speed::{
-    Plan, Side, Table, appends, commands, cycle, groups, production, queue, range, wake,
+    Plan, Side, Table, commands, comparison, conditions, cycle, groups, production, queue, range,
+    wake,
 };
 
 /// Compare Weir with Redis: appends, queue cycles, wake-ups, ranges, many groups, and every stream command
 ///
 /// Redis runs as one primary and two replicas with `appendfsync always`, and each write is followed by its own
-/// `WAIT 1`, sent together with it. Weir runs as three nodes. Progress goes to stderr, tables to stdout. The exit code
-/// is 1 if appends or queues are slower than required.
+/// `WAIT 1`, sent together with it. Weir runs as three nodes, and so do NATS JetStream and etcd, which
+/// take part in the comparison of appends. Progress goes to stderr, tables to stdout. The exit code
+/// is 1 if the comparison or the queues are slower than required.
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     /// What to measure, separated by commas [default: all]
@@ -23,7 +27,10 @@ pub(crate) struct Arguments {
     /// Measure only commands with these prefixes, such as XINFO, separated by commas
     #[arg(long, value_name = "PREFIX", value_delimiter = ',')]
     command: Vec<String>,
-    /// Rounds; each measures both servers, and the tables show medians
+    /// Compare only loads whose names contain this, such as "x 16"; may be repeated
+    #[arg(long, value_name = "TEXT")]
+    load: Vec<String>,
+    /// Rounds; each measures every system, and the tables show medians
     #[arg(long, default_value_t = 3)]
     rounds: usize,
     /// Seconds of each measurement, at most
@@ -47,6 +54,9 @@ pub(crate) struct Arguments {
     /// Measure Weir alone
     #[arg(long)]
     alone: bool,
+    /// Leave out NATS and etcd
+    #[arg(long)]
+    only_redis: bool,
     /// Print one line of JSON per table
     #[arg(long)]
     json: bool,
@@ -54,8 +64,13 @@ pub(crate) struct Arguments {
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum What {
-    /// XADD with one and with many requests in flight.
-    Appends,
+    /// Appends beside Redis, NATS and etcd; a cycle and a range beside Redis.
+    #[value(alias = "appends")]
+    Comparison,
+    /// Appends at a fixed rate, with clients that leave, a slow follower, a busy machine.
+    Conditions,
+    /// Whether the rate of appends lasts for twelve times --seconds.
+    Steady,
     /// XADD, XREADGROUP COUNT 10, XACK.
     Cycle,
     /// Four consumers that take and settle batches of 100, over RESP and gRPC, with and without a policy.
@@ -86,6 +101,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
         limit: Duration::from_secs(arguments.seconds.max(1)),
         connections: arguments.connections.max(1),
         groups: arguments.groups.max(1),
+        streams: arguments.streams.max(1),
     };
     let mut missed = Vec::new();
     for what in What::value_variants() {
@@ -93,11 +109,13 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
             continue;
         }
         let table = match what {
-            What::Appends => {
-                let (table, below) = appends::run(&plan, arguments.streams)?;
+            What::Comparison => {
+                let (table, below) = compare(&plan, arguments)?;
                 missed.extend(below);
                 table
             }
+            What::Conditions => conditions::run(&plan)?,
+            What::Steady => conditions::steady(&plan)?,
             What::Cycle => cycle::run(&plan)?,
             What::Queue => {
                 let (table, below) = queue::run(&plan, &cluster)?;
@@ -115,6 +133,16 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     }
     anyhow::ensure!(missed.is_empty(), "slower than required: {}", missed.join("; "));
     Ok(())
+}
+
+/// Runs the comparison, with NATS and etcd between Redis and Weir.
+fn compare(plan: &Plan<'_>, arguments: &Arguments) -> anyhow::Result<(Table, Vec<String>)> {
+    if arguments.alone || arguments.only_redis {
+        return comparison::run(plan, &arguments.load);
+    }
+    let (nats, etcd, mut sides) = (Nats::start()?, Etcd::start()?, plan.sides.to_vec());
+    sides.splice(1..1, [Side::nats(&nats), Side::etcd(&etcd)]);
+    comparison::run(&Plan { sides: &sides, ..*plan }, &arguments.load)
 }
 
 fn show(table: &Table, json: bool) -> std::io::Result<()> {

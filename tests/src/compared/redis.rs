@@ -1,0 +1,49 @@
+//! Redis: one primary and two replicas, which sync every write.
+
+use super::processes::{Processes, READY_WAIT};
+use crate::client::Client;
+use crate::wait;
+
+/// Three processes, which end when this is dropped.
+pub struct Redis(Processes);
+
+impl Redis {
+    /// Starts Debian's `redis-server` three times and waits until both replicas follow.
+    ///
+    /// # Errors
+    /// It is not installed, or doesn't start.
+    pub fn start() -> anyhow::Result<Self> {
+        let processes =
+            Processes::start("redis-server", "redis-server", |command, id, ports, dir| {
+                command.args(["--port", &ports.first_of(id).to_string(), "--bind", "127.0.0.1"]);
+                command.args(["--appendonly", "yes", "--appendfsync", "always", "--save", ""]);
+                command.arg("--dir").arg(dir);
+                if id > 1 {
+                    command.args(["--replicaof", "127.0.0.1", &ports.first_of(1).to_string()]);
+                }
+            });
+        let redis = Self(processes?);
+        wait::until("the replicas to follow", READY_WAIT, || redis.replicas_follow())?;
+        Ok(redis)
+    }
+
+    /// `HOST:PORT` of the primary.
+    pub fn primary(&self) -> String {
+        self.0.addresses().swap_remove(0)
+    }
+
+    /// All three processes, the primary first.
+    pub fn pids(&self) -> Vec<u32> {
+        self.0.pids()
+    }
+
+    fn replicas_follow(&self) -> Result<(), String> {
+        let mut client = Client::open(&self.primary()).map_err(|error| error.to_string())?;
+        client.call(&["SET", "follow", "1"]).map_err(|error| error.to_string())?;
+        let reply = client.call(&["WAIT", "2", "200"]).map_err(|error| error.to_string())?;
+        match reply.as_integer() {
+            Some(2) => Ok(()),
+            other => Err(format!("{other:?} replicas")),
+        }
+    }
+}
