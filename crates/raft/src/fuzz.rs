@@ -17,6 +17,7 @@ use topology::{Addresses, Meta, MetaCommand, MetaReply};
 use crate::node::forming::message;
 use crate::replica::state::RootMeta;
 use crate::requests::gateway::codec;
+use crate::requests::queued::Follower;
 use crate::requests::replica_acks;
 use crate::requests::waits::message as waits;
 use crate::requests::waits::message::{Message, Update};
@@ -28,7 +29,7 @@ use crate::transport::wire;
 type Decode = fn(&Bytes) -> bool;
 
 /// The decoders. The first byte of an input selects one.
-const DECODERS: [Decode; 24] = [
+const DECODERS: [Decode; 26] = [
     |bytes| wire::decode_append(bytes, Vec::new()).is_ok(),
     |bytes| wire::decode_append(bytes, vec![Bytes::new(), bytes.clone()]).is_ok(),
     |bytes| wire::decode_appended(bytes).is_ok(),
@@ -53,6 +54,8 @@ const DECODERS: [Decode; 24] = [
     |bytes| Meta::decode(bytes).is_ok_and(|meta| meta.hash() == meta.hash()),
     |bytes| topology::Users::decode(bytes).is_ok(),
     |bytes| crate::transport::router::report::Report::decode(bytes).is_some(),
+    |bytes| codec::decode_follower_read(NodeId(2), bytes).is_ok(),
+    |bytes| codec::decode_read_reply(bytes.clone()).is_ok(),
 ];
 
 /// Checks that a command can be decoded from its own encoding.
@@ -85,6 +88,7 @@ fn corpus() -> Vec<Vec<u8>> {
     let update =
         Update { epoch: 7, first: true, add: vec![(1, length_of(b"s"))], ..Update::default() };
     let nodes = BTreeMap::from([(NodeId(1), Addresses::default())]);
+    let follower = Follower { node: NodeId(2), term: 3, answers_up_to: Some(9) };
     let messages: Vec<(u8, Bytes)> = vec![
         (0, wire::encode_append(&append(Vec::new())).0),
         (1, wire::encode_append(&append(entries)).0),
@@ -107,6 +111,7 @@ fn corpus() -> Vec<Vec<u8>> {
         (19, MetaCommand::Replaced { lost: NodeId(3) }.encode().into()),
         (20, MetaReply::Refused("why".into()).encode().into()),
         (21, Meta::default().encode().into()),
+        (24, codec::encode_follower_read(&follower, &[length_of(b"s")])),
     ];
     messages.iter().map(|(kind, bytes)| [&[*kind][..], bytes].concat()).collect()
 }

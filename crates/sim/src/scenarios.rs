@@ -15,6 +15,7 @@ mod members;
 mod moves;
 mod polls;
 mod pressure;
+mod reads;
 mod replacement;
 mod settings;
 mod users;

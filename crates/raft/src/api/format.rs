@@ -10,6 +10,7 @@
 //! | 3 | policies of groups, retention of streams, `IFLAST` |
 //! | 4 | strings; deliveries with tokens, lists of streams and groups, redrive of a range |
 //! | 5 | users; nodes that are added, drained and removed, shards on some of the nodes; restore |
+//! | 6 | reads are confirmed by terms and answered by followers |
 //!
 //! The version is never lowered, because entries in the newer format stay in the log.
 
@@ -28,7 +29,7 @@ use topology::{Meta, MetaCommand};
 pub const FIRST: u32 = 1;
 
 /// The newest format that this program supports.
-pub const KNOWN: u32 = 5;
+pub const KNOWN: u32 = 6;
 
 /// From this format on, a batch may skip sequence numbers, so group reads that find nothing need no
 /// log entry.
@@ -51,6 +52,10 @@ pub const RESTORE: u32 = 5;
 
 /// From this format on, the number of nodes can change, and a node need not have every shard.
 pub const MEMBERS: u32 = PLACING_FORMAT;
+
+/// From this format on, nodes tell a leader their term to confirm its reads, and a follower can
+/// answer the reads of its own clients.
+pub(crate) const TERMS: u32 = 6;
 
 /// The format that a command needs.
 pub(crate) fn of_command(command: &Command) -> u32 {

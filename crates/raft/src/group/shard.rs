@@ -23,7 +23,7 @@ use crate::replica::machine::Fatal;
 use crate::replica::machine::data::Data;
 use crate::replica::state::Replica;
 use crate::replica::state_machine::StateMachine;
-use crate::runtime::types::{Metrics, TypeConfig};
+use crate::runtime::types::{Metrics, TypeConfig, decode_vote};
 use crate::transport::router::Router;
 
 pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
@@ -166,6 +166,23 @@ impl Group {
         let server = self.raft.server_metrics();
         let server = server.borrow_watched();
         (server.state == ServerState::Leader).then_some(server.vote.leader_id.term)
+    }
+
+    /// The highest term in which this replica has voted or followed a leader. It comes from the
+    /// journal, which gets a vote before any peer does; openraft's metrics may be behind.
+    pub(crate) fn term(&self) -> Option<u64> {
+        let vote = self.replica.journal.log_state(self.shard).vote?;
+        decode_vote(&vote).ok().map(|vote| vote.leader_id.term)
+    }
+
+    /// Whether these nodes are a quorum of the membership in effect.
+    pub(crate) fn is_quorum(&self, nodes: &[NodeId]) -> bool {
+        let server = self.raft.server_metrics();
+        let server = server.borrow_watched();
+        server.membership_config.get_joint_config().iter().all(|voters| {
+            let among = |voter: &&u64| nodes.contains(&NodeId(**voter));
+            2 * voters.iter().filter(among).count() > voters.len()
+        })
     }
 
     /// Waits until this replica no longer takes `leader` for the leader.

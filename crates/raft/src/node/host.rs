@@ -14,13 +14,15 @@ use crate::group::serve::serve;
 use crate::group::shard::Group;
 use crate::node::running::Running;
 use crate::node::users;
-use crate::requests::gateway::codec::{decode_queries, encode_outcome};
-use crate::requests::queued::{QueuedRun, ReadRequest, RequestError, RunOutcome};
-use crate::requests::replica_acks;
+use crate::requests::gateway::codec::{
+    decode_follower_read, decode_queries, encode_outcome, encode_read_reply,
+};
+use crate::requests::queued::{QueuedRun, ReadRequest, RequestError};
 use crate::requests::shard::Shard;
 use crate::requests::size::command_bytes;
 use crate::requests::waits::message::decode_message;
 use crate::requests::waits::serve::{ReplyTo, WaitRequest};
+use crate::requests::{barrier, replica_acks};
 use crate::transport::router::call::{IncomingCall, Method, Responder};
 use crate::transport::router::host::{AppendSession, Host, IncomingAppend};
 
@@ -29,7 +31,8 @@ impl Host for Inner {
         match call.method {
             Method::Form => crate::node::forming::answer(self, call),
             Method::Run => self.run(call),
-            Method::Read => self.read(call),
+            Method::Read | Method::FollowerRead => self.read(call),
+            Method::Term => barrier::tell_term(self.group(call.shard), call.responder),
             Method::Waits => self.wait(call),
             Method::Members => {
                 let meta = self.running().and_then(Running::meta).unwrap_or_default();
@@ -136,18 +139,23 @@ impl Inner {
         let bytes = run.commands.iter().map(command_bytes).sum();
         let (answer, outcome) = oneshot::channel();
         drop(shard.proposer.send(QueuedRun { run, bytes, answer }));
-        send_reply(call.responder, outcome);
+        send_reply(call.responder, outcome, |outcome| encode_outcome(&outcome));
     }
 
     /// Answers queries from another node's gateway.
     fn read(&self, call: IncomingCall) {
         let Some(shard) = self.leading(&call) else { return refuse_as_follower(self, call) };
-        let Ok(queries) = decode_queries(call.content.head) else {
+        let decoded = match call.method {
+            Method::FollowerRead => decode_follower_read(call.from, &call.content.head)
+                .map(|(follower, queries)| (Some(follower), queries)),
+            _ => decode_queries(call.content.head).map(|queries| (None, queries)),
+        };
+        let Ok((follower, queries)) = decoded else {
             return call.responder.refuse("malformed queries");
         };
         let (answer, outcome) = oneshot::channel();
-        drop(shard.reader.send(ReadRequest { queries, answer }));
-        send_reply(call.responder, outcome);
+        drop(shard.reader.send(ReadRequest { queries, follower, answer }));
+        send_reply(call.responder, outcome, encode_read_reply);
     }
 
     /// Handles a message about blocked reads of another node's clients.
@@ -176,9 +184,12 @@ fn refuse_as_follower(node: &Inner, call: IncomingCall) {
     call.responder.send(encode_outcome(&Err(RequestError::NotLeader(leader))));
 }
 
-fn send_reply(responder: Responder, outcome: oneshot::Receiver<RunOutcome>) {
+fn send_reply<T: Send + 'static>(
+    responder: Responder,
+    outcome: oneshot::Receiver<Result<T, RequestError>>,
+    encode: fn(Result<T, RequestError>) -> Bytes,
+) {
     crate::runtime::spawn(async move {
-        let outcome = outcome.await.unwrap_or(Err(RequestError::OutcomeUnknown));
-        responder.send(encode_outcome(&outcome));
+        responder.send(encode(outcome.await.unwrap_or(Err(RequestError::OutcomeUnknown))));
     });
 }

@@ -11,9 +11,8 @@ use topology::{MemberChange, Meta, NodeState, Nodes};
 
 use super::inner::Inner;
 use super::supervisor::{caught_up, should_lead};
-use crate::api::options::Reads;
 use crate::group::shard::Group;
-use crate::requests::read::barrier;
+use crate::requests::barrier::confirm_by_heartbeat;
 
 /// A learner at most this many log entries behind has caught up: the membership change itself waits
 /// for the rest.
@@ -101,10 +100,10 @@ async fn advance(node: &Inner, group: &Group, term: u64) -> Result<(), String> {
     // This node has led since before it read the placement. No other leader can therefore have
     // finished a later move, and no later leader will work on an earlier one.
     let (meta, shard) = (node.current_meta().await?, group.shard);
-    barrier(group, Reads::Quorum)
+    confirm_by_heartbeat(group)
         .await
         .ok()
-        .filter(|()| group.leading_term() == Some(term))
+        .filter(|_| group.leading_term() == Some(term))
         .ok_or("this node no longer leads")?;
     let Some(wanted) = Members::wanted(group, &meta) else { return Ok(()) };
     if !is_in_place(group, &meta) {

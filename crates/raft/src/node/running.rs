@@ -33,6 +33,7 @@ use crate::replica::meta::MetaMachine;
 use crate::replica::repair::{self, damaged_part, failure_of};
 use crate::replica::state::{Replica, Setup};
 use crate::replica::state_machine;
+use crate::requests::barrier::Barrier;
 use crate::requests::empty_reads::EmptyReads;
 use crate::requests::gateway::handle::Handle;
 use crate::requests::gateway::{Gateway, GatewaySetup};
@@ -259,9 +260,10 @@ impl Running {
         let (waits, waiting) = mpsc::unbounded_channel();
         let clock = context.clock.clone();
         let format = context.router.format.clone();
-        let empty_reads = EmptyReads::new(group.clone(), clock.clone(), options.reads, format);
+        let barrier = Arc::new(Barrier::new(group.clone(), context.router.clone(), options.reads));
+        let empty_reads = EmptyReads::new(group.clone(), clock.clone(), barrier.clone(), format);
         self.spawn(Proposer::new(group.clone(), clock.clone(), arriving, empty_reads).run());
-        self.spawn(read::serve(group.clone(), clock.clone(), options.reads, reads));
+        self.spawn(read::serve(barrier, clock.clone(), reads));
         if !shard.is_meta() {
             let events = group.replica.with::<Data, _>(Data::events);
             self.spawn(waits::serve::serve(group.clone(), clock.clone(), events, waiting));

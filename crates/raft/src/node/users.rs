@@ -19,11 +19,10 @@ use super::inner::Inner;
 use super::running::Running;
 use crate::api::answer::ProposeError;
 use crate::api::format;
-use crate::api::options::Reads;
 use crate::api::users::LEASE;
 use crate::group::shard::Group;
 use crate::replica::meta::view;
-use crate::requests::{meta, read::barrier};
+use crate::requests::{barrier::confirm_by_heartbeat, meta};
 use crate::transport::router::call::Method;
 
 /// Time between two renewals of the lease, and between two attempts.
@@ -109,7 +108,7 @@ pub(super) fn receive(node: &Inner, users: &[u8], is_fresh: bool) -> Result<Byte
 /// Runs on the leader: grants a lease.
 pub(super) async fn grant(node: &Inner, to: NodeId, revision: &[u8]) -> Result<Bytes, String> {
     let group = node.meta_group()?;
-    barrier(&group, Reads::Quorum).await.map_err(|_| "no majority follows this node")?;
+    confirm_by_heartbeat(&group).await.map_err(|_| "no majority follows this node")?;
     node.leases.lock().grant(to);
     let meta = view(&group.replica);
     let is_known = meta.users().revision.to_le_bytes() == revision;

@@ -17,11 +17,11 @@ use streams::reply::{Entry, Reply};
 use streams::{CommandRun, Origin};
 
 use crate::api::format::{InUse, SKIPS_NUMBERS};
-use crate::api::options::Reads;
 use crate::group::shard::Group;
 use crate::replica::machine::data::Data;
+use crate::requests::barrier::Barrier;
 use crate::requests::queued::{QueuedRun, RequestError};
-use crate::requests::read::{answer, barrier};
+use crate::requests::read::answer_all;
 use crate::transport::clock::LeaderClock;
 
 /// Confirms with a majority that this node leads. Fails if it doesn't.
@@ -32,7 +32,7 @@ type Round = Pin<Box<dyn Future<Output = Result<(), RequestError>> + Send>>;
 pub(crate) struct EmptyReads {
     group: Group,
     clock: Arc<LeaderClock>,
-    reads: Reads,
+    barrier: Arc<Barrier>,
     format: InUse,
     round: Option<Round>,
     /// The runs that the current round confirms.
@@ -46,9 +46,14 @@ pub(crate) struct EmptyReads {
 }
 
 impl EmptyReads {
-    pub(crate) fn new(group: Group, clock: Arc<LeaderClock>, reads: Reads, format: InUse) -> Self {
+    pub(crate) fn new(
+        group: Group,
+        clock: Arc<LeaderClock>,
+        barrier: Arc<Barrier>,
+        format: InUse,
+    ) -> Self {
         let (confirming, waiting, answered_below) = (Vec::new(), Vec::new(), BTreeMap::new());
-        Self { group, clock, reads, format, round: None, confirming, waiting, answered_below }
+        Self { group, clock, barrier, format, round: None, confirming, waiting, answered_below }
     }
 
     /// Accepts a run that finds nothing, if everything that its gateway sent before is applied or
@@ -80,8 +85,8 @@ impl EmptyReads {
                 std::future::pending().await
             }
             self.confirming = std::mem::take(&mut self.waiting);
-            let (group, reads) = (self.group.clone(), self.reads);
-            self.round = Some(Box::pin(async move { barrier(&group, reads).await }));
+            let barrier = self.barrier.clone();
+            self.round = Some(Box::pin(async move { barrier.pass().await.map(drop) }));
         }
         let confirmed = match &mut self.round {
             Some(round) => round.await,
@@ -129,7 +134,7 @@ impl EmptyReads {
         }
         let ask = |read: &Cow<'_, ReadGroup>| Query::WouldDeliver(ReadGroup::clone(read));
         let queries: Vec<Query> = reads.iter().map(ask).collect();
-        let answered = answer(&self.group, self.clock.stamp(), &queries).ok()?;
+        let answered = answer_all(&self.group, self.clock.stamp(), &queries).ok()?;
         let reply = |(read, found)| match found {
             Reply::Count(0) => Some(Reply::empty_group_read(read)),
             Reply::Refused(refusal) if refusal != Refusal::Misplaced => {

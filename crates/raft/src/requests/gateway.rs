@@ -31,6 +31,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use crate::api::answer::{Outcome, ProposeError};
+use crate::api::format::TERMS;
 use crate::api::limits::MESSAGE_BYTES;
 use crate::api::send_state::SendState;
 use crate::requests::empty_reads::may_lack_log_entry;
@@ -43,6 +44,7 @@ use crate::transport::router::Router;
 mod calls;
 pub(crate) mod codec;
 pub(crate) mod handle;
+mod own_replica;
 
 use calls::{call_reads, call_run};
 
@@ -132,6 +134,8 @@ pub(crate) struct Gateway {
     sent_reads: Vec<PendingRead>,
     /// The number of the latest read call. Results of earlier calls are ignored.
     read_call: u64,
+    /// Whether the replies to the last read call were above [`own_replica::LARGE_BYTES`].
+    has_large_replies: bool,
     /// Given to the task of each call, which sends its result to `results`.
     result_sender: mpsc::UnboundedSender<CallResult>,
     results: mpsc::UnboundedReceiver<CallResult>,
@@ -151,6 +155,7 @@ impl Gateway {
             waiting_reads: VecDeque::new(),
             sent_reads: Vec::new(),
             read_call: 0,
+            has_large_replies: false,
             result_sender,
             results,
         }
@@ -336,13 +341,18 @@ impl Gateway {
         let (results, call) = (self.result_sender.clone(), self.read_call);
         let outcome = if let Some(here) = self.setup.route.here() {
             let (answer, outcome) = oneshot::channel();
-            drop(here.reader.send(ReadRequest { queries, answer }));
+            drop(here.reader.send(ReadRequest { queries, follower: None, answer }));
             futures::future::Either::Left(async move {
-                outcome.await.unwrap_or(Err(RequestError::OutcomeUnknown))
+                outcome.await.unwrap_or(Err(RequestError::OutcomeUnknown))?.replies()
             })
         } else {
             let (router, shard) = (self.setup.router.clone(), self.setup.shard);
-            futures::future::Either::Right(call_reads(router, target, shard, queries))
+            let replica = self.setup.route.replica().filter(|_| router.format.get() >= TERMS);
+            let replica = replica.cloned().and_then(|replica| {
+                let (node, large) = (self.setup.origin.node, self.has_large_replies);
+                Some((own_replica::describe(node, &replica.group, &queries, large)?, replica))
+            });
+            futures::future::Either::Right(call_reads(router, target, shard, queries, replica))
         };
         crate::runtime::spawn(async move {
             let outcome = outcome.await;
@@ -451,6 +461,8 @@ impl Gateway {
     fn handle_reads(&mut self, outcome: ReadOutcome) {
         match outcome {
             Ok(replies) if (1..=self.sent_reads.len()).contains(&replies.len()) => {
+                let bytes: usize = replies.iter().map(Reply::approximate_bytes).sum();
+                self.has_large_replies = bytes >= own_replica::LARGE_BYTES;
                 // If the replies are large, the leader answers only the first queries.
                 let answered = self.sent_reads.drain(..replies.len());
                 answered.zip(replies).for_each(|(mut one, reply)| one.answer(Ok(reply)));

@@ -10,10 +10,9 @@ use topology::{MemberChange, MetaCommand, MetaReply, NodeState};
 
 use crate::api::format;
 use crate::api::format::KNOWN;
-use crate::api::options::Reads;
 use crate::group::shard::Group;
 use crate::replica::meta::view;
-use crate::requests::read::barrier;
+use crate::requests::barrier::confirm_by_heartbeat;
 use crate::runtime::types::Proposal;
 use crate::transport::router::Router;
 use crate::transport::router::call::Method;
@@ -134,7 +133,7 @@ pub(crate) async fn propose_here(
         // First confirm that a majority follows this node, then that the lost node isn't connected.
         // Otherwise a node that returns while the command waits for a majority would help to commit
         // its own replacement.
-        barrier(group, Reads::Quorum).await.map_err(|_| "no majority follows this node")?;
+        confirm_by_heartbeat(group).await.map_err(|_| "no majority follows this node")?;
         if let Err(why) = check_lost(router, lost)
             .and_then(|()| view(&group.replica).check_loss(lost, &router.connected()))
         {

@@ -2,6 +2,7 @@
 
 use base::NodeId;
 use streams::CommandRun;
+use streams::command::Stamp;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
 use tokio::sync::oneshot;
@@ -17,7 +18,37 @@ pub(crate) struct QueuedRun {
 /// Queries sent in one request.
 pub(crate) struct ReadRequest {
     pub(crate) queries: Vec<Query>,
-    pub(crate) answer: oneshot::Sender<ReadOutcome>,
+    /// The sender's replica; `None` if the sender leads, has none, or uses an older format.
+    pub(crate) follower: Option<Follower>,
+    pub(crate) answer: oneshot::Sender<Result<ReadReply, RequestError>>,
+}
+
+/// A follower's replica, at a moment after the reads of its clients had arrived.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Follower {
+    pub(crate) node: NodeId,
+    pub(crate) term: u64,
+    /// The follower offers to answer the queries itself if they need no later log entry than this.
+    pub(crate) answers_up_to: Option<u64>,
+}
+
+/// A leader's reply to queries.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum ReadReply {
+    /// The replies to the first queries.
+    Replies(Vec<Reply<Entry>>),
+    /// The follower answers them as of `stamp`, once it has applied the log entry at `index`.
+    Delegated { index: u64, stamp: Stamp },
+}
+
+impl ReadReply {
+    /// The replies to a request that made no offer.
+    pub(crate) fn replies(self) -> ReadOutcome {
+        match self {
+            Self::Replies(replies) => Ok(replies),
+            Self::Delegated { .. } => Err(RequestError::OutcomeUnknown),
+        }
+    }
 }
 
 /// Why a request has no replies.

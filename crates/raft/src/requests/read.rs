@@ -1,14 +1,8 @@
-//! Answers reads at a shard's leader from the applied state, after a barrier that all waiting reads
-//! share. So no read returns a state that another leader may have moved past. Only the hint that a
-//! group read is worth proposing is sent without the barrier.
+//! Answers reads at a shard's leader from the applied state, behind a [`Barrier`] that all waiting
+//! reads share. Only the hint that a group read is worth proposing is sent without the barrier.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use base::planted::{Bug, is_planted};
-use openraft::ReadPolicy;
-use openraft::errors::{LinearizableReadError, RaftError};
-use openraft::raft::linearizable_read::LinearizerOption;
 use streams::command::Stamp;
 use streams::error::Refusal;
 use streams::query::Query;
@@ -16,16 +10,14 @@ use streams::reply::{Entry, Reply};
 use tokio::sync::mpsc;
 
 use crate::api::answer::{Outcome, ProposeError};
-use crate::api::options::Reads;
 use crate::group::shard::Group;
 use crate::replica::machine::data::Data;
-use crate::requests::queued::{ReadOutcome, ReadRequest, RequestError};
+use crate::requests::barrier::{Barrier, Position};
+use crate::requests::queued::{ReadOutcome, ReadReply, ReadRequest, RequestError};
 use crate::transport::clock::LeaderClock;
 
-/// How long a leader may take to apply what a read must see. A leader that lost its majority may
-/// never do so: the gateway then looks for another leader, and later reads don't have to wait as
-/// well.
-const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
+/// As many requests as have arrived. Each gateway has one in flight.
+const ALL: usize = usize::MAX >> 1;
 
 /// After this many bytes of replies other tasks get a turn, so that large reads don't delay
 /// heartbeats.
@@ -41,59 +33,90 @@ const REPLY_BYTES_MAX: usize = 192 << 20;
 
 /// Answers the reads of one shard until all senders of `requests` are dropped.
 pub(crate) async fn serve(
-    group: Group,
+    barrier: Arc<Barrier>,
     clock: Arc<LeaderClock>,
-    reads: Reads,
-    mut requests: mpsc::UnboundedReceiver<ReadRequest>,
+    requests: mpsc::UnboundedReceiver<ReadRequest>,
 ) {
-    const ALL: usize = usize::MAX >> 1;
-    let (mut arrived, mut waiting) = (Vec::new(), Vec::new());
-    while requests.recv_many(&mut arrived, ALL).await > 0 {
-        waiting.extend(arrived.drain(..).filter_map(|one| answer_hint(&group, &clock, one)));
-        // Reads that arrive during a round wait for the next one: the confirmation of this round
-        // may be older than they are.
-        while !waiting.is_empty() {
-            let round = std::mem::take(&mut waiting);
-            let mut barrier = std::pin::pin!(barrier(&group, reads));
-            let mut is_open = true;
-            let confirmed = loop {
-                tokio::select! {
-                    biased;
-                    confirmed = &mut barrier => break confirmed,
-                    count = requests.recv_many(&mut arrived, ALL), if is_open => {
-                        is_open = count > 0;
-                    }
-                }
-                waiting
-                    .extend(arrived.drain(..).filter_map(|one| answer_hint(&group, &clock, one)));
-            };
-            let mut since_turn = 0;
-            for one in round {
-                let outcome = match &confirmed {
-                    Ok(()) => answer_some(&group, &clock, &one.queries, &mut since_turn).await,
-                    Err(failed) => Err(failed.clone()),
+    let reader = Reader { barrier, clock };
+    let (unconfirmed, for_rounds) = mpsc::unbounded_channel();
+    tokio::join!(biased; reader.receive(requests, unconfirmed), reader.run_rounds(for_rounds));
+}
+
+struct Reader {
+    barrier: Arc<Barrier>,
+    clock: Arc<LeaderClock>,
+}
+
+impl Reader {
+    /// Answers the requests that need no round, and passes the others to `unconfirmed`.
+    async fn receive(
+        &self,
+        mut requests: mpsc::UnboundedReceiver<ReadRequest>,
+        unconfirmed: mpsc::UnboundedSender<ReadRequest>,
+    ) {
+        let mut arrived = Vec::new();
+        while requests.recv_many(&mut arrived, ALL).await > 0 {
+            let (mut position, mut since_turn) = (None, 0);
+            for one in arrived.drain(..) {
+                let Some(one) = answer_hint(&self.barrier.group, &self.clock, one) else {
+                    continue;
                 };
-                drop(one.answer.send(outcome));
+                if one.follower.is_some() && position.is_none() {
+                    position = Some(self.barrier.position().await);
+                }
+                match (one.follower, &position) {
+                    (Some(_), Some(Err(failed))) => drop(one.answer.send(Err(failed.clone()))),
+                    (Some(follower), Some(Ok(at))) if self.barrier.is_confirmed(at, &follower) => {
+                        self.reply(one, at, &mut since_turn).await;
+                    }
+                    _ => drop(unconfirmed.send(one)),
+                }
             }
         }
+    }
+
+    /// Requests that arrive during a round wait for the next one: the confirmation of this round
+    /// may be older than they are.
+    async fn run_rounds(&self, mut requests: mpsc::UnboundedReceiver<ReadRequest>) {
+        let mut round = Vec::new();
+        while requests.recv_many(&mut round, ALL).await > 0 {
+            let (passed, mut since_turn) = (self.barrier.pass().await, 0);
+            for one in round.drain(..) {
+                match &passed {
+                    Ok(at) => self.reply(one, at, &mut since_turn).await,
+                    Err(failed) => drop(one.answer.send(Err(failed.clone()))),
+                }
+            }
+        }
+    }
+
+    /// Answers a request that has passed the barrier, or leaves that to its follower.
+    async fn reply(&self, one: ReadRequest, at: &Position, since_turn: &mut usize) {
+        let (group, stamp) = (&self.barrier.group, self.clock.stamp());
+        let offered = one.follower.and_then(|follower| follower.answers_up_to);
+        let reply = match offered >= Some(at.index) {
+            true => Ok(ReadReply::Delegated { index: at.index, stamp }),
+            false => answer_some(&one.queries, since_turn, |query| answer(group, stamp, query))
+                .await
+                .map(ReadReply::Replies),
+        };
+        drop(one.answer.send(reply));
     }
 }
 
 /// Answers the first queries, up to [`ANSWER_BYTES`] of replies, and yields to other tasks in
 /// between. The state may advance meanwhile: a later state also contains everything that was
 /// confirmed.
-async fn answer_some(
-    group: &Group,
-    clock: &LeaderClock,
+pub(crate) async fn answer_some(
     queries: &[Query],
     since_turn: &mut usize,
+    answer: impl Fn(&Query) -> Result<Reply<Entry>, RequestError>,
 ) -> ReadOutcome {
     let (mut replies, mut bytes) = (Vec::with_capacity(queries.len()), 0);
     for query in queries {
-        let mut answered = answer(group, clock.stamp(), std::slice::from_ref(query))?;
-        answered.iter_mut().for_each(limit_size);
-        let weight: usize = answered.iter().map(Reply::approximate_bytes).sum();
-        replies.extend(answered);
+        let mut reply = answer(query)?;
+        let weight = limit_size(&mut reply);
+        replies.push(reply);
         bytes += weight;
         *since_turn += weight;
         if *since_turn >= TURN_BYTES {
@@ -108,11 +131,16 @@ async fn answer_some(
 }
 
 /// Leaves out stream entries beyond [`REPLY_BYTES_MAX`], or refuses the query if its reply can't be
-/// split.
-fn limit_size(reply: &mut Reply<Entry>) {
-    if reply.approximate_bytes() > REPLY_BYTES_MAX && !reply.truncate(REPLY_BYTES_MAX) {
+/// split. Returns the size that is left.
+fn limit_size(reply: &mut Reply<Entry>) -> usize {
+    let bytes = reply.approximate_bytes();
+    if bytes <= REPLY_BYTES_MAX {
+        return bytes;
+    }
+    if !reply.truncate(REPLY_BYTES_MAX) {
         *reply = Reply::Refused(Refusal::AnswerTooLarge);
     }
+    reply.approximate_bytes()
 }
 
 /// Answers a request without the barrier if it only asks whether group reads are worth proposing,
@@ -123,61 +151,41 @@ fn answer_hint(group: &Group, clock: &LeaderClock, one: ReadRequest) -> Option<R
     if !one.queries.iter().all(is_hint) || !group.leads() {
         return Some(one);
     }
-    match answer(group, clock.stamp(), &one.queries) {
+    match answer_all(group, clock.stamp(), &one.queries) {
         Ok(replies) if replies.iter().all(|reply| *reply == Reply::Count(1)) => {
-            drop(one.answer.send(Ok(replies)));
+            drop(one.answer.send(Ok(ReadReply::Replies(replies))));
             None
         }
         Ok(_) | Err(_) => Some(one),
     }
 }
 
-/// Confirms that this node led at some moment after the call, and waits until it has applied
-/// everything committed before the call.
-pub(crate) async fn barrier(group: &Group, reads: Reads) -> Result<(), RequestError> {
-    if is_planted(Bug::LeaseWithoutLease) && group.leads() {
-        return Ok(());
-    }
-    let freshness = match reads {
-        Reads::Quorum => LinearizerOption::from(ReadPolicy::ReadIndex),
-        Reads::Lease => LinearizerOption::new(Some(group.lease), true),
-    };
-    match group.raft.get_read_linearizer(freshness).await {
-        Ok(linearizer) => {
-            let ready = linearizer.await_ready(&group.raft);
-            match tokio::time::timeout(APPLY_TIMEOUT, ready).await {
-                Ok(Ok(_)) => Ok(()),
-                Ok(Err(_)) | Err(_) => Err(RequestError::NotLeader(None)),
-            }
-        }
-        Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
-            Err(RequestError::NotLeader(forward.leader_id.map(base::NodeId)))
-        }
-        Err(_) => Err(RequestError::NotLeader(None)),
-    }
-}
-
 /// Answers from the state applied on this replica, whether or not it leads. Uses the time of the
 /// last applied log entry, because only the leader's clock counts.
 pub(crate) fn answer_here(group: &Group, query: &Query) -> Outcome {
-    let answered = answer(group, Stamp { now_ms: 0 }, std::slice::from_ref(query));
-    answered.ok().and_then(|mut replies| replies.pop()).ok_or(ProposeError::Stopped)
+    answer(group, Stamp { now_ms: 0 }, query).map_err(|_| ProposeError::Stopped)
+}
+
+/// Answers every query as [`answer`] does.
+pub(crate) fn answer_all(group: &Group, stamp: Stamp, queries: &[Query]) -> ReadOutcome {
+    queries.iter().map(|query| answer(group, stamp, query)).collect()
 }
 
 /// Answers from the state applied here, as of the time in `stamp`.
-pub(crate) fn answer(group: &Group, stamp: Stamp, queries: &[Query]) -> ReadOutcome {
-    let answered: Result<Vec<Reply<Entry>>, _> = queries
-        .iter()
-        .map(|query| match group.slots.own(query.keys()) {
-            true => group.replica.with::<Data, _>(|data| {
-                if let Query::WouldDeliver(read) = query {
-                    data.note_seen(read, stamp);
-                }
-                data.answer(query, stamp)
-            }),
-            false => Ok(Reply::Refused(Refusal::Misplaced)),
-        })
-        .collect();
+pub(crate) fn answer(
+    group: &Group,
+    stamp: Stamp,
+    query: &Query,
+) -> Result<Reply<Entry>, RequestError> {
+    if !group.slots.own(query.keys()) {
+        return Ok(Reply::Refused(Refusal::Misplaced));
+    }
+    let answered = group.replica.with::<Data, _>(|data| {
+        if let Query::WouldDeliver(read) = query {
+            data.note_seen(read, stamp);
+        }
+        data.answer(query, stamp)
+    });
     answered.map_err(|broken| {
         drop(group.replica.break_with(&broken));
         RequestError::OutcomeUnknown

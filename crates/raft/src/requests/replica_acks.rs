@@ -17,9 +17,8 @@ use bytes::{BufMut, Bytes, BytesMut};
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::Instant;
 
-use crate::api::options::Reads;
 use crate::group::shard::Group;
-use crate::requests::read::barrier;
+use crate::requests::barrier::confirm_by_heartbeat;
 use crate::runtime::types::{DecodeError, Reader};
 use crate::transport::router::Router;
 use crate::transport::router::call::{Content, Method};
@@ -114,7 +113,7 @@ pub(crate) async fn serve(group: &Group, head: &[u8]) -> Result<Content, String>
 async fn count(group: &Group, wanted: usize, timeout: Duration) -> Result<Acks, String> {
     let deadline = Instant::now() + timeout;
     // A node that no longer leads doesn't know which writes were acknowledged since.
-    let barrier = tokio::time::timeout(ROUND, barrier(group, Reads::Quorum)).await;
+    let barrier = tokio::time::timeout(ROUND, confirm_by_heartbeat(group)).await;
     barrier.ok().and_then(Result::ok).ok_or("this node doesn't lead the shard")?;
     let index = group.status(false).applied_index;
     let mut metrics = group.raft.metrics();

@@ -138,6 +138,11 @@ impl Route {
         self.here.as_ref().filter(|_| self.target == Some(self.node))
     }
 
+    /// The group on this node, whoever leads.
+    pub(crate) fn replica(&self) -> Option<&Arc<Shard>> {
+        self.here.as_ref()
+    }
+
     /// The end of the current pause, if there is one.
     pub(crate) fn retry_at(&self) -> Option<Instant> {
         (self.not_before > Instant::now()).then_some(self.not_before)

@@ -1,17 +1,20 @@
-//! Calls from a gateway to a shard's leader on another node. Each call is sent once: retries are up
-//! to the gateway.
+//! Calls from a gateway to a shard's leader on another node. Retries after a failure are up to the
+//! gateway.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use base::{NodeId, ShardId};
+use bytes::Bytes;
 use streams::command::{Command, Stamp};
 use streams::query::Query;
 use streams::{Batch, CommandRun};
 
-use super::codec;
+use super::codec::{self, Malformed};
+use super::own_replica;
 use crate::api::limits::time_on_slowest_line;
-use crate::requests::queued::{ReadOutcome, RequestError, RunOutcome};
+use crate::requests::queued::{Follower, ReadOutcome, ReadReply, RequestError, RunOutcome};
+use crate::requests::shard::Shard;
 use crate::transport::router::Router;
 use crate::transport::router::call::{CallError, Content, Method};
 
@@ -38,7 +41,7 @@ pub(super) async fn call_run(
     }
     let content = Batch { stamp: Stamp::default(), runs: vec![run] }.encode();
     let called = router.call(leader, shard, Method::Run, content, timeout).await;
-    outcome_of(called)
+    outcome_of(called, codec::decode_outcome)
 }
 
 fn may_return_entries(command: &Command) -> bool {
@@ -53,24 +56,40 @@ fn may_return_entries(command: &Command) -> bool {
     }
 }
 
-/// Sends queries to the leader and returns the replies.
+/// Sends queries to the leader and returns the replies. With a `replica`, the leader may leave them
+/// to that; if the replica then can't answer, the leader is asked once more.
 pub(super) async fn call_reads(
     router: Arc<Router>,
     leader: NodeId,
     shard: ShardId,
     queries: Vec<Query>,
+    replica: Option<(Follower, Arc<Shard>)>,
 ) -> ReadOutcome {
-    let content = codec::encode_queries(&queries);
-    let called =
-        router.call(leader, shard, Method::Read, content, CALL_TIMEOUT + ENTRIES_TIMEOUT).await;
-    outcome_of(called)
+    let call = async |method, content: Bytes| {
+        let timeout = CALL_TIMEOUT + ENTRIES_TIMEOUT;
+        let called = router.call(leader, shard, method, content, timeout).await;
+        outcome_of(called, codec::decode_read_reply)
+    };
+    if let Some((follower, replica)) = replica {
+        match call(Method::FollowerRead, codec::encode_follower_read(&follower, &queries)).await? {
+            ReadReply::Replies(replies) => return Ok(replies),
+            ReadReply::Delegated { index, stamp } => {
+                let answered = own_replica::answer_at(&replica.group, index, stamp, &queries).await;
+                if answered.is_ok() {
+                    return answered;
+                }
+            }
+        }
+    }
+    call(Method::Read, codec::encode_queries(&queries)).await?.replies()
 }
 
-fn outcome_of(called: Result<Content, CallError>) -> RunOutcome {
+fn outcome_of<T>(
+    called: Result<Content, CallError>,
+    decode: fn(Bytes) -> Result<Result<T, RequestError>, Malformed>,
+) -> Result<T, RequestError> {
     match called {
-        Ok(content) => {
-            codec::decode_outcome(content.head).unwrap_or(Err(RequestError::OutcomeUnknown))
-        }
+        Ok(content) => decode(content.head).unwrap_or(Err(RequestError::OutcomeUnknown)),
         Err(CallError::NotSent(_) | CallError::Refused(_)) => Err(RequestError::NotLeader(None)),
         Err(CallError::Down | CallError::TimedOut) => Err(RequestError::OutcomeUnknown),
     }

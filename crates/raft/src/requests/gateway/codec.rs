@@ -6,14 +6,21 @@
 //! outcome   0, count u32, each: length u32, reply
 //!           | 1 not the leader, then 0 | 1, leader u64
 //!           | 2 lost
+//!
+//! follower's read   term u64, 0 | 1 + answers up to u64, queries
+//! reply to a read   outcome | 3 delegated, index u64, stamp u64
 //! ```
 
 use base::{Fields, NodeId};
 use bytes::{BufMut, Bytes, BytesMut};
+use streams::command::Stamp;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
 
-use crate::requests::queued::{RequestError, RunOutcome};
+use crate::requests::queued::{Follower, ReadReply, RequestError, RunOutcome};
+
+/// The tag of a reply that leaves the queries to the follower.
+const DELEGATED: u8 = 3;
 
 /// A message from a peer doesn't decode.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -64,6 +71,51 @@ pub(crate) fn encode_queries(queries: &[Query]) -> Bytes {
 
 pub(crate) fn decode_queries(bytes: Bytes) -> Result<Vec<Query>, Malformed> {
     list(&bytes, |bytes| Query::decode(bytes).map_err(|_| Malformed))
+}
+
+pub(crate) fn encode_follower_read(follower: &Follower, queries: &[Query]) -> Bytes {
+    let mut out = BytesMut::new();
+    out.put_u64_le(follower.term);
+    out.put_u8(u8::from(follower.answers_up_to.is_some()));
+    follower.answers_up_to.into_iter().for_each(|index| out.put_u64_le(index));
+    put_list(&mut out, queries.iter().map(Query::encode));
+    out.freeze()
+}
+
+/// Decodes a read that `node` has sent.
+pub(crate) fn decode_follower_read(
+    node: NodeId,
+    bytes: &Bytes,
+) -> Result<(Follower, Vec<Query>), Malformed> {
+    let mut fields = Fields::new(bytes, Malformed);
+    let term = fields.u64()?;
+    let answers_up_to = match fields.u8()? {
+        0 => None,
+        1 => Some(fields.u64()?),
+        _ => return Err(Malformed),
+    };
+    Ok((Follower { node, term, answers_up_to }, decode_queries(bytes.slice_ref(fields.rest()))?))
+}
+
+pub(crate) fn encode_read_reply(reply: Result<ReadReply, RequestError>) -> Bytes {
+    match reply {
+        Ok(ReadReply::Delegated { index, stamp }) => {
+            [&[DELEGATED][..], &index.to_le_bytes(), &stamp.now_ms.to_le_bytes()].concat().into()
+        }
+        Ok(ReadReply::Replies(replies)) => encode_outcome(&Ok(replies)),
+        Err(error) => encode_outcome(&Err(error)),
+    }
+}
+
+pub(crate) fn decode_read_reply(
+    bytes: Bytes,
+) -> Result<Result<ReadReply, RequestError>, Malformed> {
+    let Some(rest) = bytes.strip_prefix(&[DELEGATED]) else {
+        return Ok(decode_outcome(bytes)?.map(ReadReply::Replies));
+    };
+    let mut fields = Fields::new(rest, Malformed);
+    let (index, stamp) = (fields.u64()?, Stamp { now_ms: fields.u64()? });
+    fields.rest().is_empty().then_some(Ok(ReadReply::Delegated { index, stamp })).ok_or(Malformed)
 }
 
 fn put_list(out: &mut BytesMut, items: impl ExactSizeIterator<Item = Bytes>) {
@@ -117,5 +169,21 @@ mod tests {
         for cut in 0..bytes.len() {
             assert_eq!(decode_queries(bytes.slice(..cut)), Err(Malformed), "cut at {cut}");
         }
+    }
+
+    #[test]
+    fn the_read_of_a_follower_and_its_delegation_have_the_documented_bytes() {
+        let follower = Follower { node: NodeId(2), term: 7, answers_up_to: Some(9) };
+        let read = encode_follower_read(&follower, &[]);
+        assert_eq!(&read[..], b"\x07\0\0\0\0\0\0\0\x01\x09\0\0\0\0\0\0\0\0\0\0\0");
+        assert_eq!(decode_follower_read(NodeId(2), &read), Ok((follower, Vec::new())));
+        let cut = |length| decode_follower_read(NodeId(2), &read.slice(..length));
+        assert!((0..read.len()).all(|length| cut(length).is_err()));
+
+        let delegated = Ok(ReadReply::Delegated { index: 5, stamp: Stamp { now_ms: 6 } });
+        let reply = encode_read_reply(delegated.clone());
+        assert_eq!(&reply[..], b"\x03\x05\0\0\0\0\0\0\0\x06\0\0\0\0\0\0\0");
+        assert_eq!(decode_read_reply(reply.clone()), Ok(delegated));
+        assert!((0..reply.len()).all(|length| decode_read_reply(reply.slice(..length)).is_err()));
     }
 }

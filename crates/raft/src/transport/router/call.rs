@@ -47,9 +47,13 @@ pub(crate) enum Method {
     UsersChanged,
     /// Asks for the meta group's state, to learn the addresses of all nodes.
     Members,
+    /// Asks a voter for its term, to confirm a leader's reads.
+    Term,
+    /// Queries for the leader, with the state of the sender's replica.
+    FollowerRead,
 }
 
-const METHODS: [Method; 16] = [
+const METHODS: [Method; 18] = [
     Method::Vote,
     Method::PreVote,
     Method::Transfer,
@@ -66,6 +70,8 @@ const METHODS: [Method; 16] = [
     Method::UsersLease,
     Method::UsersChanged,
     Method::Members,
+    Method::Term,
+    Method::FollowerRead,
 ];
 
 impl Method {
