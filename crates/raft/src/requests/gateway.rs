@@ -36,6 +36,7 @@ use crate::api::limits::MESSAGE_BYTES;
 use crate::api::send_state::SendState;
 use crate::requests::empty_reads::may_lack_log_entry;
 use crate::requests::gateway::handle::{Budget, GatewayRequest, PENDING_OVERHEAD_BYTES};
+use crate::requests::pace::{Pace, Waiting};
 use crate::requests::queued::{QueuedRun, ReadOutcome, ReadRequest, RequestError, RunOutcome};
 use crate::requests::route::{Change, Route};
 use crate::requests::size::{command_bytes, query_bytes};
@@ -126,6 +127,7 @@ pub(crate) struct Gateway {
     attempt: u64,
     /// Runs of this attempt that are in flight.
     calls: usize,
+    pace: Pace,
     waiting_reads: VecDeque<PendingRead>,
     /// The queries of the call in flight. There is only one such call at a time, because the leader
     /// answers only the first queries of a call if the replies are large. A second call could
@@ -152,6 +154,7 @@ impl Gateway {
             never_sent: 1,
             attempt: 0,
             calls: 0,
+            pace: Pace::default(),
             waiting_reads: VecDeque::new(),
             sent_reads: Vec::new(),
             read_call: 0,
@@ -268,13 +271,20 @@ impl Gateway {
         let here = self.setup.route.here().is_some();
         while self.unsent < self.next()
             && self.unsent - self.lowest < NUMBERS_MAX
-            && (here || self.calls < CALLS_IN_FLIGHT_MAX)
+            && (here || self.is_call_due())
         {
             self.send_run(target);
         }
         if !self.waiting_reads.is_empty() && self.sent_reads.is_empty() {
             self.send_reads(target);
         }
+    }
+
+    /// Whether the unsent commands go to a remote leader now.
+    fn is_call_due(&self) -> bool {
+        let unsent = self.slots.range(to_index(self.unsent - self.lowest)..);
+        self.calls < CALLS_IN_FLIGHT_MAX
+            && self.pace.is_due(Waiting::of(unsent.map(|slot| (1, slot.bytes))), self.calls)
     }
 
     /// Sends the next unsent commands to the leader as one run.
@@ -301,6 +311,7 @@ impl Gateway {
         self.unsent += count as u64;
         self.never_sent = self.never_sent.max(self.unsent);
         self.calls += 1;
+        self.pace.sent(count);
         let origin = self.setup.origin;
         let run =
             CommandRun { origin, first, lowest_unanswered: self.lowest, skips: false, commands };

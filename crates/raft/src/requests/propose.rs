@@ -1,7 +1,6 @@
 //! Proposes a shard's commands at its leader. Queued runs share one log entry, up to a limit in
-//! bytes; it is encoded once. A few log entries may be in flight; runs that arrive meanwhile go
-//! into the next one. No timer delays an entry to gather more runs, and no run is answered before
-//! its entry is committed and applied here. Group reads that find nothing need no log entry: see
+//! bytes; it is encoded once. [`Pace`] decides when it leaves. No run is answered before its entry
+//! is committed and applied here. Group reads that find nothing need no log entry: see
 //! [`EmptyReads`].
 
 use std::collections::{BTreeMap, VecDeque};
@@ -22,6 +21,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::group::shard::Group;
 use crate::replica::machine::data::Data;
 use crate::requests::empty_reads::EmptyReads;
+use crate::requests::pace::{Pace, Waiting};
 use crate::requests::queued::{QueuedRun, RequestError};
 use crate::runtime::types::{Proposal, TypeConfig};
 use crate::transport::clock::LeaderClock;
@@ -47,6 +47,7 @@ pub(crate) struct Proposer {
     clock: Arc<LeaderClock>,
     arriving: mpsc::UnboundedReceiver<QueuedRun>,
     waiting: VecDeque<QueuedRun>,
+    pace: Pace,
     /// How many runs of each gateway are queued or in flight.
     unapplied: BTreeMap<NodeId, usize>,
     empty_reads: EmptyReads,
@@ -63,7 +64,16 @@ impl Proposer {
         empty_reads: EmptyReads,
     ) -> Self {
         let (waiting, unapplied) = (VecDeque::new(), BTreeMap::new());
-        Self { group, clock, arriving, waiting, unapplied, empty_reads, refusals: 0 }
+        Self {
+            group,
+            clock,
+            arriving,
+            waiting,
+            pace: Pace::default(),
+            unapplied,
+            empty_reads,
+            refusals: 0,
+        }
     }
 
     /// Runs until all senders of `arriving` are dropped.
@@ -80,7 +90,7 @@ impl Proposer {
             while !pressed
                 && refused.is_empty()
                 && in_flight.len() < ENTRIES_IN_FLIGHT_MAX
-                && !self.waiting.is_empty()
+                && self.pace.is_due(self.waiting_commands(), in_flight.len())
             {
                 in_flight.push_back(self.propose().await);
             }
@@ -102,6 +112,11 @@ impl Proposer {
                 }
             }
         }
+    }
+
+    /// The queued commands, as far as they go into the next log entry.
+    fn waiting_commands(&self) -> Waiting {
+        Waiting::of(self.waiting.iter().map(|one| (one.run.commands.len(), one.bytes)))
     }
 
     /// Accepts a run. Group reads that find nothing need no log entry, unless earlier runs of their
@@ -154,6 +169,7 @@ impl Proposer {
             bytes += waiting.bytes;
             runs.push(waiting);
         }
+        self.pace.sent(runs.iter().map(|one| one.run.commands.len()).sum());
         let batch = Batch {
             stamp: self.clock.stamp(),
             runs: runs.iter().map(|one| self.group.slots.run(&one.run)).collect(),
@@ -174,7 +190,7 @@ impl Proposer {
             Ok(Ok(response)) => {
                 self.refusals = 0;
                 self.count_answered(&runs);
-                answer(runs, &response.data.0.runs);
+                answer(runs, Arc::unwrap_or_clone(response.data.0).runs);
                 Vec::new()
             }
             Ok(Err(ClientWriteError::ForwardToLeader(forward))) => {
@@ -213,10 +229,9 @@ fn fail(runs: Vec<QueuedRun>, failed: RequestError) {
 }
 
 /// Sends each run the replies to its commands.
-fn answer(runs: Vec<QueuedRun>, replies: &[Vec<Reply<Entry>>]) {
-    let mut replies = replies.iter();
+fn answer(runs: Vec<QueuedRun>, replies: Vec<Vec<Reply<Entry>>>) {
+    let mut replies = replies.into_iter();
     for one in runs {
-        let replies = replies.next().cloned();
-        drop(one.answer.send(replies.ok_or(RequestError::OutcomeUnknown)));
+        drop(one.answer.send(replies.next().ok_or(RequestError::OutcomeUnknown)));
     }
 }
