@@ -1,6 +1,7 @@
 //! One shard's Raft group on this node: openraft, its network, and the transfer of snapshots.
 
 pub(crate) mod append;
+pub(crate) mod commit_notice;
 pub(crate) mod feed;
 pub(crate) mod leadership;
 pub(crate) mod network;

@@ -16,6 +16,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, Sleep};
 
 use crate::api::limits::time_on_slowest_line;
+use crate::group::commit_notice::CommitNotice;
 use crate::replica::state::Replica;
 use crate::runtime::types::TypeConfig;
 use crate::transport::link::{Lane, Message};
@@ -51,6 +52,8 @@ pub(crate) struct AppendStream<S> {
     target: Target,
     session: Option<Session>,
     input: Option<S>,
+    /// `None` for heartbeats, and for the meta group, whose commits other nodes wait for.
+    notice: Option<CommitNotice>,
     in_flight: VecDeque<usize>,
     in_flight_bytes: usize,
     number: u64,
@@ -71,10 +74,12 @@ where
     /// the stream yields. An earlier error would make it retry at once, for ever.
     pub(crate) fn new(target: Target, input: S) -> Self {
         let deadline = Box::pin(tokio::time::sleep(target.timeout));
+        let notice = (target.lane == Lane::Log && !target.shard.is_meta()).then(CommitNotice::new);
         Self {
             target,
             session: None,
             input: Some(input),
+            notice,
             in_flight: VecDeque::new(),
             in_flight_bytes: 0,
             number: 0,
@@ -167,11 +172,19 @@ where
     fn poll_input(&mut self, context: &mut Context<'_>) -> Result<(), RPCError<TypeConfig>> {
         while self.has_room() {
             let Some(input) = self.input.as_mut() else { break };
-            match Pin::new(input).poll_next(context) {
-                Poll::Ready(Some(append)) => self.send(&append)?,
-                Poll::Ready(None) => self.input = None,
-                Poll::Pending => break,
-            }
+            let next = match (Pin::new(input).poll_next(context), &mut self.notice) {
+                (Poll::Ready(Some(append)), Some(notice)) => notice.pass(append),
+                (Poll::Ready(Some(append)), None) => Some(append),
+                (Poll::Ready(None), notice) => {
+                    self.input = None;
+                    notice.as_mut().and_then(CommitNotice::take)
+                }
+                (Poll::Pending, notice) => {
+                    let due = notice.as_mut().and_then(|notice| notice.take_due(context));
+                    return due.map_or(Ok(()), |append| self.send(&append));
+                }
+            };
+            next.map_or(Ok(()), |append| self.send(&append))?;
         }
         Ok(())
     }
@@ -254,6 +267,7 @@ mod tests {
     use futures::{FutureExt, StreamExt, poll};
 
     use super::*;
+    use crate::group::commit_notice::HOLD;
     use crate::rig::{Machinery, PEER, SHARD, appended, arrive, hearing, life};
     use crate::runtime::types::log_id;
     use crate::transport::link::{Envelope, Frame, LinkHandler};
@@ -361,5 +375,34 @@ mod tests {
         assert!(answers.next().now_or_never().is_none());
         tokio::time::advance(Duration::from_secs(2)).await;
         assert!(answers.next().await.unwrap().is_err(), "a small request times out earlier");
+    }
+
+    /// The requests that a follower gets for these log entries, each followed by its commit. `gaps`
+    /// are the pauses after the commits. Lists their numbers of entries.
+    async fn sent_with(gaps: &[Duration]) -> Vec<usize> {
+        let replica = Machinery::new(1).start().replica.clone();
+        let (router, link) = life(7);
+        let (shard, timeout) = (replica.shard(), Duration::from_secs(5));
+        let target = Target { router, peer: PEER, shard, lane: Lane::Log, timeout, replica };
+        let (requests, mut input) = mpsc::unbounded_channel();
+        let input = futures::stream::poll_fn(move |context| input.poll_recv(context));
+        let mut answers = AppendStream::new(target, input);
+        for (index, gap) in (1..).zip(gaps) {
+            for entries in [vec![crate::rig::entry(index)], Vec::new()] {
+                let vote = crate::runtime::types::Vote::new(1, 1);
+                let append = Append { vote, prev_log_id: None, entries, leader_commit: None };
+                requests.send(append).unwrap();
+            }
+            assert!(tokio::time::timeout(*gap, answers.next()).await.is_err());
+        }
+        link.0.lock().iter().map(|message| message.body.len()).collect()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_commit_has_a_message_of_its_own_only_if_no_log_entry_follows_at_once() {
+        let (short, long) = (HOLD / 5, 2 * HOLD);
+        assert_eq!(sent_with(&[short, short, short, short]).await, [1, 0, 1, 1, 1]);
+        assert_eq!(sent_with(&[short, short, short, long]).await, [1, 0, 1, 1, 1, 0]);
+        assert_eq!(sent_with(&[long, long, short]).await, [1, 0, 1, 0, 1, 0]);
     }
 }

@@ -1,0 +1,62 @@
+//! Holds back append requests that only tell a follower of a commit. While log entries follow each
+//! other closely, the next one tells it as well, which saves a message, its reply and their work on
+//! both nodes. No reply to a client waits for such a request.
+//!
+//! openraft needs no reply to each request: one that acknowledges a log entry counts for all
+//! requests up to it.
+
+use std::pin::Pin;
+use std::task::Context;
+use std::time::Duration;
+
+use tokio::time::{Instant, Sleep};
+
+use crate::transport::wire::Append;
+
+/// The longest time for which a request is held. Requests are held only if the last two with log
+/// entries were less than this apart, so followers learn of single writes at once.
+pub(super) const HOLD: Duration = Duration::from_millis(5);
+
+/// The request of one session that is held back.
+pub(super) struct CommitNotice {
+    held: Option<Append>,
+    last_entries_at: Option<Instant>,
+    expects_entries: bool,
+    due: Pin<Box<Sleep>>,
+}
+
+impl CommitNotice {
+    pub(super) fn new() -> Self {
+        let due = Box::pin(tokio::time::sleep(HOLD));
+        Self { held: None, last_entries_at: None, expects_entries: false, due }
+    }
+
+    /// Returns the request unless it is held. It supersedes the one that was held before.
+    pub(super) fn pass(&mut self, append: Append) -> Option<Append> {
+        let now = Instant::now();
+        let was_holding = self.held.take().is_some();
+        if !append.entries.is_empty() {
+            self.expects_entries =
+                self.last_entries_at.replace(now).is_some_and(|at| now < at + HOLD);
+            return Some(append);
+        }
+        if !self.expects_entries {
+            return Some(append);
+        }
+        if !was_holding {
+            self.due.as_mut().reset(now + HOLD);
+        }
+        self.held = Some(append);
+        None
+    }
+
+    /// The held request, once no log entry has followed it in time.
+    pub(super) fn take_due(&mut self, context: &mut Context<'_>) -> Option<Append> {
+        self.held.take_if(|_| self.due.as_mut().poll(context).is_ready())
+    }
+
+    /// The held request, because none will follow.
+    pub(super) fn take(&mut self) -> Option<Append> {
+        self.held.take()
+    }
+}
