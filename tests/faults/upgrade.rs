@@ -291,17 +291,30 @@ fn a_released_version_started_by_mistake_on_all_nodes_does_no_harm() {
         client.ask("XADD s * f v");
         client.ask("XREADGROUP GROUP g c COUNT 1 STREAMS s >");
     }
-    cluster.stop().unwrap();
-    for node in &mut cluster.nodes {
-        node.set_program(old.clone());
-        node.start().unwrap();
-    }
-    for node in &mut cluster.nodes {
-        assert_eq!(node.wait_end(READY_WAIT).unwrap(), Some(2), "{}", node.log_end());
-        node.set_program(new.clone());
-    }
-    cluster.start_all().unwrap();
+    let start_by_mistake = |cluster: &mut Cluster| {
+        cluster.stop().unwrap();
+        for node in &mut cluster.nodes {
+            node.set_program(old.clone());
+            node.start().unwrap();
+        }
+        for node in &mut cluster.nodes {
+            assert_eq!(node.wait_end(READY_WAIT).unwrap(), Some(2), "{}", node.log_end());
+            node.set_program(new.clone());
+        }
+        cluster.start_all().unwrap();
+    };
+    start_by_mistake(&mut cluster);
     assert_eq!(cluster.client(1).text("XLEN s"), ":20");
+    // Nor does it know the bundles of blocks that checkpoints write.
+    let (value, mut client) = ("x".repeat(1000), cluster.client(0));
+    client.ask_all((0..20_000).map(|_| format!("XADD long * f {value}"))).unwrap();
+    let first = client.text("XRANGE long - + COUNT 100");
+    let version = |index| std::fs::read(cluster.data_dir(index).join("store/format")).unwrap()[0];
+    let have_bundles =
+        || (0..3).all(|index| version(index) == 2).then_some(()).ok_or(String::new());
+    tests::wait::until("bundles in every store", READY_WAIT, have_bundles).unwrap();
+    start_by_mistake(&mut cluster);
+    assert_eq!(cluster.client(1).text("XRANGE long - + COUNT 100"), first);
 }
 
 /// Clients look at the format before they use newer requests, and give up if it is too old.

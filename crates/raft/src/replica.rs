@@ -1,6 +1,7 @@
 //! One replica of a shard: its log, its applied state, and the checkpoints of that state in the
 //! store.
 
+pub(crate) mod bundles;
 pub(crate) mod cache;
 pub(crate) mod checkpoint;
 pub(crate) mod holds;

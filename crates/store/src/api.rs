@@ -29,7 +29,7 @@ pub struct Part {
 
 /// Says which parts [`Store::parts`] leaves out. `None` if the part with this key is wanted.
 /// Otherwise the last key of a range that starts with it and has no wanted part.
-pub type Unwanted = fn(&[u8]) -> Option<Bytes>;
+pub type Unwanted<'a> = &'a dyn Fn(&[u8]) -> Option<Bytes>;
 
 /// Consecutive parts of a checkpoint, in the order of their keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -113,7 +113,7 @@ pub trait Store: Send + Sync + 'static {
         shard: ShardId,
         prefix: &[u8],
         after: Option<&[u8]>,
-        unwanted: Unwanted,
+        unwanted: Unwanted<'_>,
     ) -> Result<PartsPage, Error> {
         let keys = self.keys(shard, prefix, after, PAGE_PARTS_MAX)?;
         let (mut page, is_last) = (PartsPage::default(), keys.len() < PAGE_PARTS_MAX);
@@ -171,6 +171,12 @@ pub trait Store: Send + Sync + 'static {
     /// Deletes some of the records that nothing refers to. True while more can be deleted at once;
     /// records that a pin needs don't count.
     fn sweep(&self, shard: ShardId) -> Result<bool, Error>;
+
+    /// Records durably that the store may hold parts in the newest format. Programs that don't know
+    /// that format then refuse the store, instead of taking those parts for damage.
+    fn raise_format(&self) -> Result<(), Error> {
+        Ok(())
+    }
 
     /// Bytes on disk.
     fn bytes_on_disk(&self) -> Result<u64, Error>;

@@ -166,7 +166,7 @@ fn wanted_parts_in_order_by_prefix_and_page(store: &dyn Store) {
     let unwanted = |key: &[u8]| key.starts_with(b"p15").then(|| Bytes::from("p1599"));
     let (mut found, mut after, mut pages) = (Vec::new(), None::<Bytes>, 0);
     while pages == 0 || after.is_some() {
-        let page = store.parts(SHARD, b"p", after.as_deref(), unwanted).expect("readable");
+        let page = store.parts(SHARD, b"p", after.as_deref(), &unwanted).expect("readable");
         found.extend(page.parts);
         (after, pages) = (page.next, pages + 1);
     }

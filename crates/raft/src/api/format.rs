@@ -10,7 +10,7 @@
 //! | 3 | policies of groups, retention of streams, `IFLAST` |
 //! | 4 | strings; deliveries with tokens, lists of streams and groups, redrive of a range |
 //! | 5 | users; nodes that are added, drained and removed, shards on some of the nodes; restore |
-//! | 6 | reads are confirmed by terms and answered by followers |
+//! | 6 | reads are confirmed by terms and answered by followers; blocks are stored in bundles |
 //!
 //! The version is never lowered, because entries in the newer format stay in the log.
 
@@ -56,6 +56,9 @@ pub const MEMBERS: u32 = PLACING_FORMAT;
 /// From this format on, nodes tell a leader their term to confirm its reads, and a follower can
 /// answer the reads of its own clients.
 pub(crate) const TERMS: u32 = 6;
+
+/// From this format on, the store keeps consecutive blocks of a stream together.
+pub(crate) const BUNDLES: u32 = 6;
 
 /// The format that a command needs.
 pub(crate) fn of_command(command: &Command) -> u32 {

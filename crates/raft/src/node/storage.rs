@@ -10,6 +10,7 @@ use store::Store;
 use crate::api::failure::Failure;
 use crate::node::context::{Context, ballast, bytes};
 use crate::node::volume::SpaceCorrections;
+use crate::replica::bundles::Bundled;
 use crate::replica::machine::Broken;
 use crate::replica::repair::{self, failure_of};
 
@@ -92,5 +93,6 @@ pub(super) fn open_store(
         }
         opened => opened,
     };
-    opened.map_err(|error| failure_of(&Broken::Store(error)))
+    let store = opened.map_err(|error| failure_of(&Broken::Store(error)))?;
+    Ok(Arc::new(Bundled::new(store, context.router.format.clone())))
 }

@@ -51,7 +51,7 @@ pub(crate) trait Machine: Any + Send {
     }
 
     /// The parts that [`Machine::load`] doesn't need.
-    fn unwanted(&self) -> Unwanted;
+    fn unwanted(&self) -> Unwanted<'static>;
 
     /// Replaces the machine's state by that of a checkpoint. `header` is the header of the last
     /// checkpoint, or empty if there is none.
@@ -70,7 +70,7 @@ pub(crate) fn stored_parts<'a>(
     store: &'a dyn Store,
     shard: ShardId,
     prefix: &'a [u8],
-    unwanted: Unwanted,
+    unwanted: Unwanted<'a>,
 ) -> impl Iterator<Item = Result<(Bytes, Bytes), Broken>> + 'a {
     let first = store.parts(shard, prefix, None, unwanted);
     let pages = std::iter::successors(Some(first), move |page| {

@@ -49,9 +49,9 @@ impl Machine for MetaMachine {
 
     fn switched(&mut self) {}
 
-    fn unwanted(&self) -> Unwanted {
+    fn unwanted(&self) -> Unwanted<'static> {
         // The meta group has no parts.
-        |key| Some(Bytes::copy_from_slice(key))
+        &|key| Some(Bytes::copy_from_slice(key))
     }
 
     fn load(&mut self, header: &[u8], _parts: &mut Parts<'_>) -> Result<(), Broken> {

@@ -5,24 +5,33 @@
 //! ```text
 //! a frame under the key "format"; its format byte is the store's, its payload is "weir store"
 //! ```
+//!
+//! | Version | Adds |
+//! |---|---|
+//! | 1 | the first release |
+//! | 2 | parts that hold several blocks of a stream |
 
 use super::FormatError;
-use super::frame::{FORMAT, frame, opened};
+use super::frame::{frame_as, opened};
+
+/// The version of a new store, which every program can read.
+pub(crate) const FIRST: u8 = 1;
+pub(crate) const NEWEST: u8 = 2;
 
 pub(crate) const FILE: &str = "format";
 const KEY: &[u8] = b"format";
 const PAYLOAD: &[u8] = b"weir store";
 
 /// The file's contents.
-pub(crate) fn encode() -> Vec<u8> {
-    frame(KEY, PAYLOAD)
+pub(crate) fn encode(version: u8) -> Vec<u8> {
+    frame_as(version, KEY, PAYLOAD)
 }
 
 /// The version that the file states, if this program doesn't know it.
 pub(crate) fn newer(file: &[u8]) -> Result<Option<u8>, FormatError> {
     match opened(KEY, file)? {
-        (format, _) if format > FORMAT => Ok(Some(format)),
-        (FORMAT, PAYLOAD) => Ok(None),
+        (format, _) if format > NEWEST => Ok(Some(format)),
+        (FIRST..=NEWEST, PAYLOAD) => Ok(None),
         _ => Err(FormatError("was not written by Weir")),
     }
 }
@@ -35,15 +44,16 @@ mod tests {
 
     #[test]
     fn golden() {
-        assert_eq!(encode().escape_ascii().to_string(), r"\x019x)0weir store");
-        assert_eq!(newer(&encode()), Ok(None));
-        let mut file = encode();
+        assert_eq!(encode(FIRST).escape_ascii().to_string(), r"\x019x)0weir store");
+        assert_eq!(newer(&encode(FIRST)), Ok(None));
+        assert_eq!(newer(&encode(NEWEST)), Ok(None));
+        let mut file = encode(FIRST);
         file[0] = 2;
         assert_eq!(newer(&file), Err(FormatError("fails its checksum")));
-        let sum = crc32c(b"format\x02weir store with more");
-        let file = [&[2], &sum.to_le_bytes()[..], b"weir store with more"].concat();
-        assert_eq!(newer(&file), Ok(Some(2)));
+        let sum = crc32c(b"format\x03weir store with more");
+        let file = [&[3], &sum.to_le_bytes()[..], b"weir store with more"].concat();
+        assert_eq!(newer(&file), Ok(Some(3)));
         assert!(newer(b"").is_err());
-        assert!(newer(&frame(KEY, b"another store")).is_err());
+        assert!(newer(&frame_as(FIRST, KEY, b"another store")).is_err());
     }
 }

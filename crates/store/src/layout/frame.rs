@@ -6,16 +6,21 @@
 
 use super::FormatError;
 
-pub(super) const FORMAT: u8 = 1;
+const FORMAT: u8 = 1;
 
 /// Bytes that a frame adds to its payload.
 pub(crate) const FRAME_BYTES: usize = 5;
 
 /// The framed value to store under `key`.
 pub(crate) fn frame(key: &[u8], payload: &[u8]) -> Vec<u8> {
+    frame_as(FORMAT, key, payload)
+}
+
+/// As [`frame`], with another format byte.
+pub(super) fn frame_as(format: u8, key: &[u8], payload: &[u8]) -> Vec<u8> {
     let mut value = Vec::with_capacity(FRAME_BYTES + payload.len());
-    value.push(FORMAT);
-    value.extend_from_slice(&sum(key, FORMAT, payload).to_le_bytes());
+    value.push(format);
+    value.extend_from_slice(&sum(key, format, payload).to_le_bytes());
     value.extend_from_slice(payload);
     value
 }

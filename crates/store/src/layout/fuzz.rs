@@ -84,7 +84,7 @@ fn corpus() -> Vec<Vec<u8>> {
         (8, ShardRecord { generation: 5, has_checkpoint: true }.encode()),
         (9, catalogue::key(ShardId(258)).to_vec()),
         (9, catalogue::tree_name(ShardId(258), 5).into_bytes()),
-        (10, format::encode()),
+        (10, format::encode(format::NEWEST)),
         (10, frame(KEY, b"payload")),
     ];
     inputs.iter().map(|(kind, bytes)| [&[*kind][..], bytes].concat()).collect()

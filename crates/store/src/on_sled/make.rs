@@ -95,6 +95,18 @@ pub(crate) fn check_format(dir: &Path) -> Result<(), Error> {
     }
 }
 
+/// Makes the store's format the newest, atomically and durably.
+pub(super) fn raise_format(dir: &Path) -> io::Result<()> {
+    let (file, newest) = (dir.join(format::FILE), format::encode(format::NEWEST));
+    if !fs::read(&file).is_ok_and(|bytes| bytes == newest) {
+        let making = beside(&file, "making");
+        fs::write(&making, newest)?;
+        fs::File::open(&making)?.sync_all()?;
+        fs::rename(&making, &file)?;
+    }
+    durable::sync_dir(dir)
+}
+
 /// Opens sled, and retries while its threads still hold the lock of a store that was just dropped.
 pub(super) fn open_db(dir: &Path, options: Options) -> Result<sled::Db, Error> {
     for _ in 1..LOCK_TRIES {
@@ -139,7 +151,7 @@ fn make(dir: &Path, options: Options) -> Result<(), Error> {
         db.flush().map_err(write_error)?;
         Ok(())
     })?;
-    fs::write(making.join(format::FILE), format::encode())?;
+    fs::write(making.join(format::FILE), format::encode(format::FIRST))?;
     durable::sync_made(&making)?;
     fs::rename(&making, dir)?;
     durable::sync_dir(parent)?;

@@ -21,7 +21,7 @@ mod view;
 mod write;
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
 use base::ShardId;
@@ -68,6 +68,8 @@ struct Writer {
     throttle: Arc<Throttle>,
     /// The error after which every write is refused.
     broken: Option<String>,
+    /// The store's directory, until its format is known to be the newest.
+    unraised: Option<PathBuf>,
 }
 
 impl Sled {
@@ -96,8 +98,8 @@ impl Sled {
                     }
                 }
             }
-            let retired = BTreeMap::new();
-            let writer = Writer { catalogue, records, shards, retired, throttle, broken: None };
+            let (retired, broken, unraised) = (BTreeMap::new(), None, Some(dir.to_owned()));
+            let writer = Writer { catalogue, records, shards, retired, throttle, broken, unraised };
             Ok(Self { db, synced, shards: RwLock::new(states), writer: Mutex::new(writer) })
         })
     }
@@ -261,7 +263,7 @@ impl Store for Sled {
         shard: ShardId,
         prefix: &[u8],
         after: Option<&[u8]>,
-        unwanted: Unwanted,
+        unwanted: Unwanted<'_>,
     ) -> Result<PartsPage, Error> {
         let observer = self.observe(shard)?;
         observer.map_or(Ok(PartsPage::default()), |it| it.parts(prefix, after, unwanted))
@@ -319,6 +321,13 @@ impl Store for Sled {
             return Ok(false);
         }
         self.write(shard, |_, shard_writer| shard_writer.sweep())
+    }
+
+    fn raise_format(&self) -> Result<(), Error> {
+        let mut writer = self.writer.lock();
+        writer.check()?;
+        let raised = writer.unraised.take().map_or(Ok(()), |dir| make::raise_format(&dir));
+        writer.latch(raised.map_err(Error::from))
     }
 
     fn bytes_on_disk(&self) -> Result<u64, Error> {

@@ -155,7 +155,7 @@ impl Observer {
         &self,
         prefix: &[u8],
         after: Option<&[u8]>,
-        unwanted: Unwanted,
+        unwanted: Unwanted<'_>,
     ) -> Result<PartsPage, Error> {
         let (mut page, mut after) = (PartsPage::default(), after.map(Bytes::copy_from_slice));
         loop {

@@ -58,6 +58,17 @@ fn pinned(pin: &dyn Pin) -> (Root, Vec<(Bytes, Bytes)>) {
 }
 
 #[test]
+fn the_format_stays_the_first_until_it_is_raised() {
+    let place = Place::new();
+    let version = || std::fs::read(place.path().join("format")).unwrap()[0];
+    switch_to(&place.open(), 1);
+    assert_eq!(version(), 1);
+    place.open().raise_format().unwrap();
+    assert_eq!(version(), 2);
+    assert_eq!(place.open().root(SHARD).unwrap().unwrap().number, CheckpointNumber(1));
+}
+
+#[test]
 fn keeps_the_rules_of_a_store() {
     let places = std::cell::RefCell::new(Vec::new());
     crate::conformance::all(|| {

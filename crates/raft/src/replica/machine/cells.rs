@@ -58,8 +58,8 @@ impl Machine for Cells {
         self.switched += 1;
     }
 
-    fn unwanted(&self) -> Unwanted {
-        |key| key.starts_with(b"#").then(|| Bytes::from_static(b"#\xff"))
+    fn unwanted(&self) -> Unwanted<'static> {
+        &|key| key.starts_with(b"#").then(|| Bytes::from_static(b"#\xff"))
     }
 
     fn load(&mut self, header: &[u8], parts: &mut Parts<'_>) -> Result<(), Broken> {

@@ -340,7 +340,7 @@ impl Blocks for Reads<'_> {
     fn stream_parts(&self, stream: StreamNumber) -> Option<Vec<(Bytes, Bytes)>> {
         let BlockReader { shard, store, .. } = self.reader;
         let prefix = streams::stream_prefix(stream);
-        self.note_failure(stored_parts(&**store, *shard, &prefix, last_block).collect())
+        self.note_failure(stored_parts(&**store, *shard, &prefix, &last_block).collect())
     }
 }
 
@@ -403,8 +403,8 @@ impl Machine for Data {
         self.state.evict(self.memory.share())
     }
 
-    fn unwanted(&self) -> Unwanted {
-        last_block
+    fn unwanted(&self) -> Unwanted<'static> {
+        &last_block
     }
 
     fn load(&mut self, header: &[u8], parts: &mut Parts<'_>) -> Result<(), Broken> {
