@@ -15,6 +15,9 @@ pub(crate) fn run(args: &Server) -> Result<(), Failed> {
     }
     let config = load(&args.config)?;
     server::logging::start(&config.node.log)?;
+    // The kernel clears a huge page when it is first touched, and the node's thread waits for that
+    // with every request under way. A kernel that refuses only makes the node slower.
+    let _ = rustix::thread::disable_transparent_huge_pages(true);
     let world = World {
         clock: Arc::new(base::SystemClock),
         entropy: Arc::new(base::OsEntropy),
