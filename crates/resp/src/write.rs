@@ -87,7 +87,7 @@ impl<'a> Writer<'a> {
         let bytes = bytes.as_ref();
         self.out.reserve(bytes.len() + 32);
         self.length(b'$', bytes.len());
-        self.out.put_slice(bytes);
+        self.out.extend_from_slice(bytes);
         self.end();
     }
 
@@ -173,18 +173,28 @@ impl<'a> Writer<'a> {
         }
     }
 
+    /// A stream entry has five of these, mostly short. A line of a fixed size is copied without a
+    /// call.
     fn length(&mut self, kind: u8, length: usize) {
-        self.line(kind, itoa::Buffer::new().format(length));
+        let digit = |place: usize| b'0' + (length / place % 10) as u8;
+        match length {
+            0..10 => self.out.extend_from_slice(&[kind, digit(1), b'\r', b'\n']),
+            10..100 => self.out.extend_from_slice(&[kind, digit(10), digit(1), b'\r', b'\n']),
+            100..1000 => {
+                self.out.extend_from_slice(&[kind, digit(100), digit(10), digit(1), b'\r', b'\n']);
+            }
+            _ => self.line(kind, itoa::Buffer::new().format(length)),
+        }
     }
 
     fn line(&mut self, kind: u8, text: &str) {
-        self.out.put_u8(kind);
-        self.out.put_slice(text.as_bytes());
+        self.out.extend_from_slice(&[kind]);
+        self.out.extend_from_slice(text.as_bytes());
         self.end();
     }
 
     fn end(&mut self) {
-        self.out.put_slice(b"\r\n");
+        self.out.extend_from_slice(b"\r\n");
     }
 }
 
@@ -206,6 +216,15 @@ mod tests {
             let mut out = BytesMut::new();
             write(&mut Writer::new(&mut out, protocol));
             assert_eq!(String::from_utf8_lossy(&out), expected);
+        }
+    }
+
+    #[test]
+    fn lengths_of_any_number_of_digits_are_decimal() {
+        for length in 0..1100 {
+            let mut out = BytesMut::new();
+            Writer::new(&mut out, Protocol::Resp2).array(length);
+            assert_eq!(out, format!("*{length}\r\n"));
         }
     }
 

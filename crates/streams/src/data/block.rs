@@ -230,6 +230,9 @@ impl Search {
         {
             let texts = rest.at - entry.texts.len()..rest.at;
             self.seen.push(Seen { id: entry.id, texts_count: entry.texts_count, texts });
+            if entry.id == id {
+                return Some(entry);
+            }
         }
         let at = self.seen.binary_search_by(|seen| seen.id.cmp(&id)).ok()?;
         let Seen { texts_count, texts, .. } = self.seen.get(at)?;
