@@ -24,7 +24,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bounds::Cost;
-pub use memory::allocated_bytes;
+pub use memory::{allocated_bytes, allocations};
 use progress::Progress;
 pub use random::Random;
 

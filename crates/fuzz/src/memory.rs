@@ -17,6 +17,8 @@ thread_local! {
     static ALLOCATED: Cell<isize> = const { Cell::new(0) };
     /// The highest value of `ALLOCATED` since the last call of [`measure`].
     static HIGHEST: Cell<isize> = const { Cell::new(0) };
+    /// How often the thread has allocated memory, or grown an allocation.
+    static ALLOCATIONS: Cell<u64> = const { Cell::new(0) };
     /// The number of the input that is being checked.
     static INPUT: Cell<Option<u64>> = const { Cell::new(None) };
 }
@@ -45,8 +47,14 @@ pub fn allocated_bytes() -> isize {
     ALLOCATED.get()
 }
 
+/// How often this thread has allocated memory, or grown an allocation.
+pub fn allocations() -> u64 {
+    ALLOCATIONS.get()
+}
+
 /// Adds to the thread's count. Does nothing on a thread that is ending and has dropped its count.
 fn count(bytes: isize) {
+    let _ = ALLOCATIONS.try_with(|all| all.set(all.get() + u64::from(bytes > 0)));
     let _ = ALLOCATED.try_with(|allocated| {
         allocated.set(allocated.get().wrapping_add(bytes));
         let _ = HIGHEST.try_with(|highest| highest.set(highest.get().max(allocated.get())));

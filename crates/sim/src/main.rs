@@ -31,7 +31,9 @@ use clap::Parser;
 use crate::faults::Kind;
 use crate::options::Chosen;
 
-/// The same allocator as in `weir`. A simulation takes a tenth less time than with libc's.
+/// The same allocator as in `weir`. A simulation takes a tenth less time than with libc's. Tests have
+/// that of `fuzz`, which counts.
+#[cfg(not(test))]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

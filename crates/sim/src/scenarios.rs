@@ -5,6 +5,7 @@
 
 mod alone;
 mod clocks;
+mod costs;
 mod damage;
 mod distance;
 mod failover;

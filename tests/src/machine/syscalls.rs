@@ -1,4 +1,4 @@
-//! System calls of a running process that fail or take long, by strace.
+//! System calls of a running process that fail, take long or are counted, by strace.
 
 use std::io::Read;
 use std::path::Path;
@@ -31,6 +31,26 @@ pub fn check() -> Result<(), String> {
     traced
 }
 
+/// The system calls that these processes make while `work` runs.
+///
+/// # Errors
+/// A process can't be traced.
+pub fn count(pids: &[u32], work: impl FnOnce()) -> Result<u64, String> {
+    let dir = tempfile::tempdir().map_err(|error| error.to_string())?;
+    let file = |pid: &u32| dir.path().join(pid.to_string()).display().to_string();
+    let attach =
+        |pid: &u32| Injected::attach(*pid, &["-c", "-U", "calls,name", "-o", &file(pid)], false);
+    let tracers = pids.iter().map(attach).collect::<Result<Vec<_>, _>>()?;
+    work();
+    drop(tracers);
+    let total = |pid| {
+        let table = std::fs::read_to_string(file(pid)).map_err(|error| error.to_string())?;
+        let last = table.lines().find_map(|line| line.strip_suffix(" total"));
+        last.and_then(|calls| calls.trim().parse::<u64>().ok()).ok_or(format!("no total: {table}"))
+    };
+    pids.iter().map(total).sum()
+}
+
 impl Injected {
     /// Lets the next sync of each thread fail once with EIO. The process may have met the error and ended before this
     /// returns.
@@ -38,7 +58,7 @@ impl Injected {
     /// # Errors
     /// It can't be traced.
     pub fn fail_sync(pid: u32) -> Result<Self, String> {
-        Self::attach(pid, &format!("{SYNCS}:error=EIO:when=1"), true)
+        Self::inject(pid, &format!("{SYNCS}:error=EIO:when=1"), true)
     }
 
     /// Delays every sync of a process.
@@ -46,13 +66,17 @@ impl Injected {
     /// # Errors
     /// It can't be traced.
     pub fn delay_syncs(pid: u32, delay: Duration) -> Result<Self, String> {
-        Self::attach(pid, &format!("{SYNCS}:delay_enter={}", delay.as_micros()), false)
+        Self::inject(pid, &format!("{SYNCS}:delay_enter={}", delay.as_micros()), false)
     }
 
-    fn attach(pid: u32, inject: &str, may_end: bool) -> Result<Self, String> {
+    fn inject(pid: u32, fault: &str, may_end: bool) -> Result<Self, String> {
+        let (trace, inject) = (format!("trace={SYNCS}"), format!("inject={fault}"));
+        Self::attach(pid, &["-o", "/dev/null", "-e", &trace, "-e", &inject], may_end)
+    }
+
+    fn attach(pid: u32, options: &[&str], may_end: bool) -> Result<Self, String> {
         let mut strace = Command::new("strace");
-        strace.args(["-f", "-qqq", "-o", "/dev/null", "-p", &pid.to_string()]);
-        strace.args(["-e", &format!("trace={SYNCS}"), "-e", &format!("inject={inject}")]);
+        strace.args(["-f", "-qqq", "-p", &pid.to_string()]).args(options);
         strace.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
         let child = strace.spawn().map_err(|error| format!("strace: {error}"))?;
         let mut injected = Self(child);

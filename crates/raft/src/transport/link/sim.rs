@@ -39,6 +39,7 @@ struct Net {
     blocked: watch::Sender<BTreeSet<(NodeId, NodeId)>>,
     /// Number of snapshot messages until the one that is lost with its connection; 0 disables this.
     transfer_cut: AtomicU64,
+    frames_sent: AtomicU64,
 }
 
 /// One node's link to the network.
@@ -97,7 +98,13 @@ impl SimNet {
             pairs: Mutex::default(),
             blocked: watch::Sender::default(),
             transfer_cut: AtomicU64::new(0),
+            frames_sent: AtomicU64::new(0),
         }))
+    }
+
+    /// Number of frames that all nodes have sent. Each has one message.
+    pub fn frames_sent(&self) -> u64 {
+        self.0.frames_sent.load(Ordering::Relaxed)
     }
 
     /// Creates a node's link. A restarted node gets a new one.
@@ -341,6 +348,7 @@ impl Link for SimLink {
             return Err(SendError::Full);
         }
         pipe.bytes.fetch_add(size, Ordering::SeqCst);
+        net.frames_sent.fetch_add(1, Ordering::Relaxed);
         let frame = Frame { envelope: handler.handler.envelope(to), messages: vec![message] };
         let at = Instant::now() + net.delay(self.node, to);
         pipe.sender.send((at, frame, size)).map_err(|_| SendError::Down)

@@ -1,0 +1,77 @@
+//! What an append costs, in things that can be counted. The limits are a little above today's
+//! counts, so that a change which makes appends dearer has to say so here.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+
+use super::scenario_with;
+use crate::cluster::Cluster;
+use crate::connection::Connection;
+use crate::options::Options;
+use crate::pipe::Delay;
+
+/// The counts of all nodes together, for one append. Allocations include those of the simulated
+/// client, network and disks.
+#[derive(Debug)]
+struct Costs {
+    syncs: f64,
+    frames: f64,
+    allocations: f64,
+}
+
+impl Costs {
+    fn assert_within(&self, limits: &Self) {
+        let is_within = self.syncs <= limits.syncs
+            && self.frames <= limits.frames
+            && self.allocations <= limits.allocations;
+        println!("{self:.3?}");
+        assert!(is_within, "{self:.3?} exceeds {limits:?}");
+    }
+}
+
+/// One shard on a fast network.
+fn fast(options: &mut Options) {
+    options.shards = 1;
+    options.delay = (Duration::ZERO, Duration::from_micros(100));
+    options.checkpoint_bytes = 8 << 20;
+}
+
+/// Sends `turns` pipelines of appends on each connection, each after the replies to the last.
+async fn measure(cluster: &Cluster, connections: usize, pipeline: usize, turns: usize) -> Costs {
+    let count = || {
+        let syncs = cluster.machines.values().map(|machine| machine.disk.syncs()).sum();
+        [syncs, cluster.net.frames_sent(), fuzz::allocations()]
+    };
+    let (nodes, value) = (cluster.all(), "x".repeat(100));
+    let requests = vec![vec!["XADD", "stream", "*", "data", &value]; pipeline];
+    let client = async |number: usize| {
+        // Clients differ in how soon they return, as real ones do.
+        let delay: Delay = Arc::new(move || Duration::from_micros(40 * number as u64));
+        let mut connection = Connection::open(&cluster.process(nodes[number % 3]), &delay);
+        for _ in 0..turns {
+            let replies = connection.send(&requests).await;
+            assert_eq!(replies.iter().filter(|reply| reply.as_error().is_none()).count(), pipeline);
+        }
+    };
+    let before = count();
+    join_all((0..connections).map(client)).await;
+    let after = count();
+    let [syncs, frames, allocations] = [0, 1, 2]
+        .map(|at| (after[at] - before[at]) as f64 / (connections * pipeline * turns) as f64);
+    Costs { syncs, frames, allocations }
+}
+
+#[test]
+fn appends_cost_no_more_syncs_frames_and_allocations_than_they_did() {
+    scenario_with(fast, async |cluster| {
+        for (connections, pipeline, turns, limits) in [
+            (1, 1, 300, Costs { syncs: 3.2, frames: 4.5, allocations: 165.0 }),
+            (50, 1, 60, Costs { syncs: 0.35, frames: 0.72, allocations: 49.0 }),
+            (50, 16, 10, Costs { syncs: 0.035, frames: 0.045, allocations: 23.0 }),
+        ] {
+            measure(cluster, connections, pipeline, turns).await.assert_within(&limits);
+        }
+    });
+}
