@@ -69,7 +69,8 @@ fn measure(plan: &Plan<'_>, side: &Side, condition: Condition) -> anyhow::Result
     let begin = wait::now() + load.warmup;
     let stays_for =
         |connection| plan.limit.mul_f64((connection + 1) as f64 / plan.connections as f64);
-    let goes_on = |connection| !load.whole || wait::now() < begin + stays_for(connection);
+    let all_stay = !matches!(condition, Condition::Leaving);
+    let goes_on = |connection| all_stay || wait::now() < begin + stays_for(connection);
     Ok(appends.measure(&side, &load, goes_on)?.0)
 }
 

@@ -50,7 +50,6 @@ pub struct Measured {
     pub per_second: f64,
     pub p50_ms: f64,
     pub p99_ms: f64,
-    pub p999_ms: f64,
     /// Processor time of all processes of the side per turn; 0 if it was not measured.
     pub cpu_us: f64,
 }
@@ -63,7 +62,6 @@ impl Measured {
             per_second: middle(|it| it.per_second)?,
             p50_ms: middle(|it| it.p50_ms)?,
             p99_ms: middle(|it| it.p99_ms)?,
-            p999_ms: middle(|it| it.p999_ms)?,
             cpu_us: middle(|it| it.cpu_us)?,
         })
     }
@@ -89,7 +87,6 @@ impl Measured {
             per_second: times_us.len() as f64 / took.as_secs_f64().max(1e-9),
             p50_ms: at(0.5),
             p99_ms: at(0.99),
-            p999_ms: at(0.999),
             cpu_us: 0.0,
         }
     }
