@@ -52,6 +52,7 @@ bugs! {
     DueEarly "due-early" "a group delivers an entry again before its time"
     ProtectIgnored "protect-ignored" "retention removes entries that a group protects"
     StringNotSaved "string-not-saved" "a checkpoint lacks the new value of a string"
+    SplitForgetsPending "split-forgets-pending" "the new shard of a split lacks the pending entries"
 }
 
 #[cfg(feature = "planted")]

@@ -17,7 +17,7 @@ use topology::{Addresses, Meta, MetaCommand, MetaReply};
 use crate::node::forming::message;
 use crate::replica::state::RootMeta;
 use crate::requests::gateway::codec;
-use crate::requests::queued::Follower;
+use crate::requests::queued::{Follower, Queries};
 use crate::requests::replica_acks;
 use crate::requests::waits::message as waits;
 use crate::requests::waits::message::{Message, Update};
@@ -99,7 +99,13 @@ fn corpus() -> Vec<Vec<u8>> {
         (7, wire::encode_snapshot(&vote, &meta)),
         (8, Bytes::copy_from_slice(&encode_vote(&vote))),
         (10, codec::encode_outcome(&Ok(vec![Reply::Count(5), Reply::Nil]))),
-        (11, codec::encode_queries(&[length_of(b"s"), Query::KeysCount])),
+        (
+            11,
+            codec::encode_queries(&Queries {
+                splits: 0,
+                list: vec![length_of(b"s"), Query::KeysCount],
+            }),
+        ),
         (12, waits::encode_message(&Message::Update(update))),
         (12, waits::encode_message(&Message::Poll { epoch: 9 })),
         (14, RootMeta::encode(&meta, b"header")),
@@ -111,7 +117,13 @@ fn corpus() -> Vec<Vec<u8>> {
         (19, MetaCommand::Replaced { lost: NodeId(3) }.encode().into()),
         (20, MetaReply::Refused("why".into()).encode().into()),
         (21, Meta::default().encode().into()),
-        (24, codec::encode_follower_read(&follower, &[length_of(b"s")])),
+        (
+            24,
+            codec::encode_follower_read(
+                &follower,
+                &Queries { splits: 2, list: vec![length_of(b"s")] },
+            ),
+        ),
     ];
     messages.iter().map(|(kind, bytes)| [&[*kind][..], bytes].concat()).collect()
 }

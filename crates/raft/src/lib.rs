@@ -33,16 +33,19 @@ pub use api::failure::Failure;
 pub use api::notice::Notice;
 pub use api::options::{Member, Options, Reads, Unset};
 pub use api::shards::{ReplicaCount, Shards};
-pub use api::status::{NodeStatus, PeerStatus, ShardPlacement, ShardStatus, reaches_majority};
+pub use api::status::{
+    NodeStatus, PeerStatus, ShardPlacement, ShardStatus, SplitStatus, reaches_majority,
+};
 pub use api::subscription::{Subscriber, Subscription, SubscriptionChange};
 pub use api::users::KnownUsers;
 pub use api::{format, settings};
 pub use node::backup::ShardBackup;
-pub use node::world::{Driver, Pace, World};
+pub use node::world::{DiskTime, Driver, World};
 pub use node::{Node, SIMULATED_PANIC};
+pub use replica::fork::is_unfinished_fork;
 pub use replica::repair::{is_placed_elsewhere, lost_checkpoint};
 pub use runtime::spawn;
-pub use topology::{MemberChange, NodeState};
+pub use topology::{MemberChange, NodeState, SplitStage};
 pub use transport::grpc::GrpcLink;
 pub use transport::link::Link;
 

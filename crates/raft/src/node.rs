@@ -4,13 +4,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use base::{NodeId, ShardId};
+use base::{NodeId, ShardId, SlotId};
 use bytes::Bytes;
 use futures::FutureExt;
 use streams::command::Command;
+use streams::error::Refusal;
 use streams::query::Query;
+use streams::reply::Reply;
 use tokio::time::Instant;
-use topology::{MemberChange, Meta, MetaCommand, MetaReply, UserChanges};
+use topology::{MemberChange, Meta, MetaCommand, MetaReply, ShardMap, UserChanges};
 
 use crate::api::answer::{Pending, ProposeError};
 use crate::api::bus::Bus;
@@ -25,11 +27,13 @@ use crate::api::subscription::Subscription;
 use crate::api::users::KnownUsers;
 use crate::node::running::Running;
 use crate::node::world::World;
+use crate::requests::gateway::handle::Request;
 use crate::requests::replica_acks;
 
 pub(crate) mod backup;
 mod context;
 mod early_requests;
+mod fork;
 pub(crate) mod forming;
 mod host;
 pub(crate) mod inner;
@@ -40,6 +44,7 @@ mod refill;
 mod replicas;
 pub(crate) mod running;
 mod settings;
+mod split;
 mod status;
 mod storage;
 mod supervisor;
@@ -71,15 +76,19 @@ impl Node {
         Ok(Arc::new(Node(inner)))
     }
 
-    /// From now on, a panic in any of the shards' tasks on this thread ends the node: see
-    /// [`Node::failed`].
+    /// From now on, a panic in any of the shards' tasks ends the node: see [`Node::failed`].
     pub fn end_on_panic(&self) {
         let node = Arc::downgrade(&self.0.context);
-        crate::runtime::on_panic(move |message| {
+        let hook = move |message: &str| {
             if let Some(node) = node.upgrade() {
                 node.fail(Failure::panicked(message));
             }
-        });
+        };
+        for thread in &self.0.context.world.threads {
+            let hook = hook.clone();
+            thread.spawn(async move { crate::runtime::on_panic(hook) });
+        }
+        crate::runtime::on_panic(hook);
     }
 
     /// Whether this node belongs to a cluster, or learns within a few seconds that a peer's cluster
@@ -161,13 +170,31 @@ impl Node {
     /// # Errors
     /// One line that says why not.
     pub async fn change_members(&self, change: MemberChange) -> Result<(), String> {
-        self.check_format(format::MEMBERS).map_err(|error| {
-            format!("{error}: upgrade all nodes, then run `weir upgrade finish`")
-        })?;
+        self.require_format(format::MEMBERS)?;
         self.0.change_members(change).boxed().await?;
         // The change is committed in any case. This only makes the next status show it.
         drop(self.current_meta().await);
         Ok(())
+    }
+
+    /// Records in the meta group that a shard's slots from `cut` on go to a new shard, and returns
+    /// that. The shard follows in the background: see [`NodeStatus::split`]. A repeated request
+    /// returns the same shard.
+    ///
+    /// # Errors
+    /// One line that says why not.
+    pub async fn split_shard(&self, shard: ShardId, cut: SlotId) -> Result<ShardId, String> {
+        self.require_format(format::SPLITS)?;
+        split::begin(&self.0, shard, cut).boxed().await
+    }
+
+    /// Gives up the split that is under way. It takes place all the same if its shard is being cut
+    /// at this moment.
+    ///
+    /// # Errors
+    /// One line that says why not.
+    pub async fn cancel_split(&self) -> Result<(), String> {
+        split::cancel(&self.0).boxed().await
     }
 
     /// Returns once this node is removed from its cluster and has handed everything over. It should
@@ -258,6 +285,8 @@ fn begin(node: &Arc<Inner>) {
     node.spawn(members::report(node.clone()));
     node.spawn(supervisor::run(node.clone()));
     node.spawn(users::run(node.clone()));
+    node.spawn(split::run(node.clone()));
+    node.spawn(split::follow_map(node.clone()));
     if !node.is_open() {
         node.spawn(inner::expire_early_requests(node.clone()));
     }
@@ -277,6 +306,12 @@ impl Node {
         })
     }
 
+    /// [`Node::check_format`] with an error for operators.
+    fn require_format(&self, needed: u32) -> Result<(), String> {
+        self.check_format(needed)
+            .map_err(|error| format!("{error}: upgrade all nodes, then run `weir upgrade finish`"))
+    }
+
     /// Refuses what older programs in the cluster couldn't apply.
     fn check_format(&self, needed: u32) -> Result<(), ProposeError> {
         if needed <= self.format() {
@@ -291,45 +326,36 @@ impl Node {
 
 impl Shards for Node {
     fn write(&self, shard: ShardId, mut command: Command) -> Pending {
-        match self.0.gateway(shard) {
-            Ok(gateway) => {
-                if let Err(error) =
-                    self.fit_format(&mut command, format::of_command, format::scans_without_types)
-                {
-                    return Pending::ready(Err(error));
-                }
-                if let Some(low) = self.0.low_disk(shard, &command) {
-                    return Pending::ready(Err(ProposeError::DiskFull(low)));
-                }
-                let (answer, pending) = Pending::new();
-                let send_state = SendState::default();
-                gateway.write(command, answer, send_state.clone());
-                pending.withdrawable(send_state)
-            }
-            Err(error) => Pending::ready(Err(error)),
+        if let Err(error) =
+            self.fit_format(&mut command, format::of_command, format::scans_without_types)
+        {
+            return Pending::ready(Err(error));
         }
+        if let Some(low) = self.0.low_disk(shard, &command) {
+            return Pending::ready(Err(ProposeError::DiskFull(low)));
+        }
+        let ((answer, pending), send_state) = (Pending::new(), SendState::default());
+        self.0.send(shard, Request::Write { command, answer, send_state: send_state.clone() });
+        pending.withdrawable(send_state)
     }
 
     fn read(&self, shard: ShardId, mut query: Query) -> Pending {
-        match self.0.gateway(shard) {
-            Ok(gateway) => {
-                if let Err(error) =
-                    self.fit_format(&mut query, format::of_query, format::scan_without_types)
-                {
-                    return Pending::ready(Err(error));
-                }
-                let (answer, pending) = Pending::new();
-                gateway.read(query, answer);
-                pending
-            }
-            Err(error) => Pending::ready(Err(error)),
+        if let Err(error) =
+            self.fit_format(&mut query, format::of_query, format::scan_without_types)
+        {
+            return Pending::ready(Err(error));
         }
+        let (answer, pending) = Pending::new();
+        self.0.send(shard, Request::Read { query, answer });
+        pending
     }
 
     fn read_here(&self, shard: ShardId, query: Query) -> Pending {
-        match self.0.running().and_then(|running| running.group(shard)) {
-            Some(group) => Pending::ready(crate::requests::read::answer_here(&group, &query)),
-            None => self.read(shard, query),
+        let group = self.0.running().and_then(|running| running.group(shard));
+        match group.map(|group| crate::requests::read::answer_here(&group, &query)) {
+            // The replica may have applied a split that the node's map lacks.
+            None | Some(Ok(Reply::Refused(Refusal::Misplaced))) => self.read(shard, query),
+            Some(outcome) => Pending::ready(outcome),
         }
     }
 
@@ -379,11 +405,15 @@ impl Shards for Node {
     }
 
     fn shard_of(&self, key: &[u8]) -> ShardId {
-        self.0.context.map.shard_of(key)
+        self.0.context.routing.table().map.shard_of(key)
     }
 
     fn shards(&self) -> Vec<ShardId> {
-        self.0.context.map.shards().collect()
+        self.map().shards().collect()
+    }
+
+    fn map(&self) -> ShardMap {
+        self.0.context.routing.table().map.clone()
     }
 
     fn status(&self) -> NodeStatus {

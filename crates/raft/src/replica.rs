@@ -4,6 +4,7 @@
 pub(crate) mod bundles;
 pub(crate) mod cache;
 pub(crate) mod checkpoint;
+pub(crate) mod fork;
 pub(crate) mod holds;
 pub(crate) mod log;
 pub(crate) mod machine;

@@ -11,6 +11,7 @@ pub(crate) mod queued;
 pub(crate) mod read;
 pub(crate) mod replica_acks;
 pub(crate) mod route;
+pub(crate) mod routing;
 pub(crate) mod shard;
 pub(crate) mod size;
 pub(crate) mod upkeep;

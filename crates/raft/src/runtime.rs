@@ -77,6 +77,28 @@ where
     })
 }
 
+/// The thread on which the tasks of a shard run. They may assume that no two of them run at once.
+#[derive(Clone, Debug)]
+pub(crate) struct Thread(pub(crate) tokio::runtime::Handle);
+
+impl Thread {
+    /// [`spawn`] on this thread.
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
+        let _entered = self.0.enter();
+        spawn(task)
+    }
+
+    /// Runs a future in the caller's task, but has the tasks that it starts run on this thread.
+    pub(crate) async fn within<T>(&self, future: impl Future<Output = T>) -> T {
+        let mut future = std::pin::pin!(future);
+        let poll = |context: &mut std::task::Context<'_>| {
+            let _entered = self.0.enter();
+            future.as_mut().poll(context)
+        };
+        std::future::poll_fn(poll).await
+    }
+}
+
 fn spawn_any<F>(future: F) -> JoinHandle<F::Output>
 where
     F: Future + Send + 'static,

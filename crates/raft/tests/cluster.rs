@@ -73,6 +73,7 @@ impl Cluster {
             ..Options::default()
         };
         let world = World {
+            threads: Vec::new(),
             disk: Arc::new(RealDisk),
             clock: Arc::new(SystemClock),
             entropy: Arc::new(OsEntropy),

@@ -80,6 +80,7 @@ impl Machine {
         let pace =
             move || Duration::from_micros(entropy.below(pace_us.load(Ordering::Relaxed) + 1));
         let world = World {
+            threads: Vec::new(),
             disk: Arc::new(self.disk.clone()),
             clock: self.clock.clone(),
             entropy: self.entropy.clone(),

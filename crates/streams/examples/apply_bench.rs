@@ -88,7 +88,14 @@ fn whole_path() {
     let batches = ENTRIES / COMMANDS;
     for number in 0..batches {
         let commands = (0..COMMANDS).map(|key| add_command(key, None)).collect();
-        let run = CommandRun { origin, first, lowest_unanswered: first, skips: false, commands };
+        let run = CommandRun {
+            origin,
+            first,
+            lowest_unanswered: first,
+            skips: false,
+            splits: 0,
+            commands,
+        };
         let batch = Batch { stamp: Stamp { now_ms: number }, runs: vec![run] };
         let mut bytes = Bytes::new();
         encoding += timed(|| bytes = batch.encode());

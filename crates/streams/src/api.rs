@@ -11,6 +11,7 @@ pub mod limits;
 pub mod policy;
 pub mod query;
 pub mod reply;
+pub mod split;
 pub mod string;
 
 pub(crate) mod key;

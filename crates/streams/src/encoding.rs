@@ -17,6 +17,7 @@ mod query;
 mod reads;
 mod refusal;
 pub(crate) mod reply;
+pub(crate) mod split;
 mod strings;
 
 pub(crate) use keys::read_settings;

@@ -20,7 +20,7 @@
 //! | `api` | what callers exchange with the state machine: commands, queries, replies, events |
 //! | `encoding` | the bytes of commands, queries, replies and batches |
 //! | `data` | one stream: blocks, groups, producers' ids |
-//! | `shard` | the state of one shard: its streams by key, and the sessions of gateways |
+//! | `shard` | the state of one shard: its streams by key, its slots, and the sessions of gateways |
 //! | `checkpoint` | saving and loading that state, evicting streams, and the hash |
 //! | `commands` | what each command does |
 //! | `queries` | how each query is answered |
@@ -39,14 +39,16 @@ pub use api::key::KeyType;
 pub use api::session::{Admit, NotAdmitted, Origin, SEQUENCE_FIRST};
 pub use api::settings::ShardSettings;
 pub use api::{
-    command, delivery, error, event, glob, id, limits, policy, query, reply, restore, string,
+    command, delivery, error, event, glob, id, limits, policy, query, reply, restore, split, string,
 };
 pub use checkpoint::export::{Exporter, names_dead_letter, remove_own_dead_letter};
 pub use checkpoint::load::Loader;
 pub use checkpoint::write::CheckpointParts;
 pub use data::block::{Block, Blocks, NoBlocks};
 pub use data::idempotence::id_of_fields;
-pub use data::part_key::{block_of_part, block_part_key, is_block_part, stream_prefix};
+pub use data::part_key::{
+    block_of_part, block_part_key, is_block_part, last_block_key, stream_prefix,
+};
 pub use encoding::batch::{Batch, CommandRun};
 pub use machine::readiness::Undelivered;
 pub use machine::step::Applied;

@@ -6,6 +6,7 @@ mod finder;
 pub(crate) mod readiness;
 mod reply_bytes;
 mod resolve;
+mod split;
 pub(crate) mod step;
 mod transaction;
 pub(crate) mod upkeep;

@@ -6,5 +6,6 @@ pub(crate) mod listed;
 pub(crate) mod restoring;
 pub(crate) mod scan_index;
 pub(crate) mod session;
+pub(crate) mod slots;
 pub(crate) mod state;
 pub(crate) mod view;

@@ -1,5 +1,5 @@
 //! The cluster's layout: slots to shards, and the state machine of the meta group,
-//! which records the nodes, the number of shards and the cluster's settings.
+//! which records the nodes, the shard map and the cluster's settings.
 //!
 //! Pure, as `streams` is: no clock, no socket, no thread and no map whose order differs between
 //! nodes.
@@ -12,6 +12,7 @@ mod users;
 pub use base::{SLOTS_COUNT, SlotId, slot_of};
 pub use map::{SHARDS_MAX, ShardMap};
 pub use meta::members::{MemberChange, Nodes, Placement};
+pub use meta::splits::{Split, SplitChange, SplitStage};
 pub use meta::{Addresses, ClusterSettings, Meta, MetaCommand, MetaReply, NodeState};
 pub use plan::plan;
 pub use users::{StoredUser, UserChanges, Users};

@@ -1,4 +1,4 @@
-//! The meta group's state: the nodes and their addresses, running replacements, the number of shards
+//! The meta group's state: the nodes and their addresses, running replacements, the shard map
 //! and the cluster's settings. A small deterministic state machine with its own encoding. A setting is
 //! a name and a number here; the Raft crate gives it a meaning.
 
@@ -14,8 +14,10 @@ use crate::users::{UserChanges, Users};
 
 mod encoding;
 pub(crate) mod members;
+pub(crate) mod splits;
 
 use members::{MemberChange, Placement};
+use splits::{Split, SplitChange};
 
 /// The addresses under which a node is reached.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -84,14 +86,17 @@ pub struct Node {
 /// The state of the meta group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Meta {
-    /// 0 until the cluster is formed.
-    shards: u16,
+    /// `None` until the cluster is formed.
+    map: Option<ShardMap>,
     node_next: u64,
     nodes: BTreeMap<NodeId, Node>,
     settings: ClusterSettings,
     users: Arc<Users>,
     /// Empty before format 5: every node then has a replica of every shard.
     placements: BTreeMap<ShardId, Placement>,
+    /// The number of the last split that has begun.
+    splits_begun: u64,
+    split: Option<Split>,
 }
 
 /// The settings that apply to all shards.
@@ -131,6 +136,8 @@ pub enum MetaCommand {
     ChangeUsers { based_on: u64, changes: UserChanges },
     /// Changes the nodes, or where the replicas are.
     Members(MemberChange),
+    /// Records a step of a shard's split.
+    Split { number: u64, change: SplitChange },
 }
 
 /// The reply to a change.
@@ -155,7 +162,7 @@ pub struct Malformed(pub &'static str);
 impl Meta {
     /// The shard map; `None` until the cluster is formed.
     pub fn map(&self) -> Option<ShardMap> {
-        ShardMap::new(self.shards)
+        self.map.clone()
     }
 
     /// Every node that ever was in the cluster.
@@ -197,6 +204,10 @@ impl Meta {
             MetaCommand::Members(change) => {
                 self.change_members(change).map_or_else(MetaReply::Refused, |()| MetaReply::Done)
             }
+            MetaCommand::Split { number, change } => {
+                let changed = self.change_split(number, change);
+                changed.map_or_else(MetaReply::Refused, |()| MetaReply::Done)
+            }
         };
         self.begin_placing();
         reply
@@ -217,13 +228,13 @@ impl Meta {
     }
 
     fn form(&mut self, shards: u16, nodes: BTreeMap<NodeId, Addresses>) -> MetaReply {
-        if self.shards != 0 {
+        if self.map.is_some() {
             return MetaReply::Done;
         }
         if ShardMap::new(shards).is_none() || nodes.is_empty() {
             return MetaReply::Refused("a cluster has at least one shard and one node".into());
         }
-        self.shards = shards;
+        self.map = ShardMap::new(shards);
         self.node_next = nodes.keys().last().map_or(1, |last| last.0 + 1);
         let active = |addresses| Node { addresses, state: NodeState::Active };
         self.nodes = nodes.into_iter().map(|(id, addresses)| (id, active(addresses))).collect();

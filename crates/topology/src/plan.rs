@@ -17,7 +17,7 @@ const META_VOTERS_MAX: usize = 5;
 pub fn plan(meta: &Meta, connected: &Nodes) -> BTreeMap<ShardId, Nodes> {
     let wanted = meta.placements().iter().map(|(shard, it)| (*shard, it.wanted.clone())).collect();
     let mut plan = Plan { meta, connected, wanted };
-    let shards = || meta.placements().keys().copied();
+    let shards = || meta.placements().keys().copied().filter(|it| !meta.is_splitting(*it));
     shards().for_each(|shard| plan.evacuate(shard));
     shards().for_each(|shard| plan.avoid_absent(shard));
     // Moves that nothing forces wait for a healthy cluster.
@@ -25,7 +25,7 @@ pub fn plan(meta: &Meta, connected: &Nodes) -> BTreeMap<ShardId, Nodes> {
         && meta.nodes_that(|state| state.successor().is_some()).is_empty()
     {
         shards().for_each(|shard| plan.resize(shard));
-        while plan.balance().is_some() {}
+        while meta.split().is_none() && plan.balance().is_some() {}
     }
     plan.wanted.retain(|shard, wanted| meta.placements()[shard].wanted != *wanted);
     plan.wanted

@@ -11,6 +11,7 @@
 //! | 4 | strings; deliveries with tokens, lists of streams and groups, redrive of a range |
 //! | 5 | users; nodes that are added, drained and removed, shards on some of the nodes; restore |
 //! | 6 | reads are confirmed by terms and answered by followers; blocks are stored in bundles |
+//! | 7 | shards are split: the steps in the logs, the slots in checkpoints, `splits` in requests |
 //!
 //! The version is never lowered, because entries in the newer format stay in the log.
 
@@ -29,7 +30,7 @@ use topology::{Meta, MetaCommand};
 pub const FIRST: u32 = 1;
 
 /// The newest format that this program supports.
-pub const KNOWN: u32 = 6;
+pub const KNOWN: u32 = 7;
 
 /// From this format on, a batch may skip sequence numbers, so group reads that find nothing need no
 /// log entry.
@@ -60,6 +61,9 @@ pub(crate) const TERMS: u32 = 6;
 /// From this format on, the store keeps consecutive blocks of a stream together.
 pub(crate) const BUNDLES: u32 = 6;
 
+/// From this format on, a shard can be split.
+pub const SPLITS: u32 = 7;
+
 /// The format that a command needs.
 pub(crate) fn of_command(command: &Command) -> u32 {
     match command {
@@ -72,6 +76,7 @@ pub(crate) fn of_command(command: &Command) -> u32 {
         | Command::Retain { .. } => POLICIES,
         Command::String(_) => STRINGS,
         Command::Restore { .. } => RESTORE,
+        Command::Split { .. } => SPLITS,
         Command::Fetch(_)
         | Command::Settle { .. }
         | Command::GroupEnsure { .. }

@@ -1,6 +1,6 @@
 //! Configuration of one node. Settings that the whole cluster shares are in `settings.rs`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -35,6 +35,9 @@ pub struct Options {
     pub move_bytes_per_second: u64,
     /// Checksum of the `[cluster]` section: peers must agree on it.
     pub cluster_checksum: u32,
+    /// The checksums of sections that differ from this one only in the number of shards, which
+    /// counts only while the cluster forms.
+    pub related_checksums: BTreeSet<u32>,
     pub heartbeat: Duration,
     /// Shortest and longest election timeout.
     pub election: (Duration, Duration),
@@ -88,6 +91,7 @@ impl Default for Options {
             replicas: 3,
             move_bytes_per_second: 64 << 20,
             cluster_checksum: 0,
+            related_checksums: BTreeSet::new(),
             heartbeat: Duration::from_millis(100),
             election: (Duration::from_millis(400), Duration::from_millis(800)),
             request_timeout: Duration::from_secs(10),

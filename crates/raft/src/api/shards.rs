@@ -8,6 +8,7 @@ use base::{NodeId, ShardId};
 use streams::command::Command;
 use streams::query::Query;
 use tokio::time::Instant;
+use topology::ShardMap;
 
 use crate::api::answer::Pending;
 use crate::api::bus::Bus;
@@ -91,6 +92,14 @@ pub trait Shards: Send + Sync + 'static {
 
     /// Every data shard, in order.
     fn shards(&self) -> Vec<ShardId>;
+
+    /// The map by which requests are routed. Only a split changes it, by adding a shard. A request
+    /// for the old shard then follows its first key. Reads without keys, or with keys on both sides,
+    /// may be incomplete or refused, and must be repeated.
+    fn map(&self) -> ShardMap {
+        let equal = || u16::try_from(self.shards().len()).ok().and_then(ShardMap::new);
+        self.inner().map(Shards::map).or_else(equal).expect("a cluster has 1 to 1,024 shards")
+    }
 
     /// What this node knows about itself and its shards. Walks the metadata of every shard to hash
     /// it: call it for people, not for each request.

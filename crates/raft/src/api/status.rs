@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use base::{ClusterId, NodeId, ShardId};
-use topology::NodeState;
+use base::{ClusterId, NodeId, ShardId, SlotId};
+use topology::{NodeState, ShardMap, SplitStage};
 
 /// A node's view of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,6 +29,21 @@ pub struct NodeStatus {
     pub format: u32,
     /// Whether the cluster has formed. Forming needs every node; after that a majority is enough.
     pub formed: bool,
+    /// `None` until this node has the map from the meta group.
+    pub map: Option<ShardMap>,
+    pub split: Option<SplitStatus>,
+}
+
+/// A split that is under way.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SplitStatus {
+    pub shard: ShardId,
+    pub new: ShardId,
+    /// The first slot of the new shard.
+    pub cut: SlotId,
+    pub stage: SplitStage,
+    /// What this node's replica has copied so far; 0 without one.
+    pub copied_bytes: u64,
 }
 
 impl NodeStatus {

@@ -88,7 +88,7 @@ impl Sessions {
         all.insert(key, open);
         drop(all);
         let held = HeldAppends::new(receiver, waiting_bytes, group.replica.clone());
-        crate::runtime::spawn(serve(self.clone(), link.clone(), group, session, held));
+        group.thread.clone().spawn(serve(self.clone(), link.clone(), group, session, held));
         true
     }
 

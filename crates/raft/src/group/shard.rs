@@ -23,6 +23,7 @@ use crate::replica::machine::Fatal;
 use crate::replica::machine::data::Data;
 use crate::replica::state::Replica;
 use crate::replica::state_machine::StateMachine;
+use crate::runtime::Thread;
 use crate::runtime::types::{Metrics, TypeConfig, decode_vote};
 use crate::transport::router::Router;
 
@@ -64,12 +65,14 @@ pub(crate) struct Group {
     /// The keys that the shard serves.
     pub(crate) slots: Slots,
     pub(crate) leadership: Leadership,
+    /// The thread on which the group was started. Tasks that serve it run there.
+    pub(crate) thread: Thread,
 }
 
 /// Parameters of [`Group::start`].
 pub(crate) struct GroupSetup {
     pub(crate) node: NodeId,
-    pub(crate) map: ShardMap,
+    pub(crate) map: Option<ShardMap>,
     pub(crate) replica: Arc<Replica>,
     pub(crate) journal: Journal,
     pub(crate) router: Arc<Router>,
@@ -129,7 +132,8 @@ impl Group {
         }
         let slots = Slots { shard, map };
         let (lease, feed) = (times.lease(), Feed::default());
-        Ok(Self { shard, raft, replica, quiet_until, lease, feed, slots, leadership })
+        let thread = Thread(tokio::runtime::Handle::current());
+        Ok(Self { shard, raft, replica, quiet_until, lease, feed, slots, leadership, thread })
     }
 
     /// openraft's metrics, as a copy: a long borrow would block its core.

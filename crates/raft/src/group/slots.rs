@@ -1,7 +1,8 @@
 //! Which keys a shard serves. Routing is a hint, because the sender of a call may have an old map.
 //! The shard's leader therefore checks the keys again before a command enters the log. It replaces
 //! a refused command by [`Command::Misplaced`], which does nothing. Every replica then agrees, even
-//! if it replays the log under another map.
+//! if it replays the log under another map. The keys that splits have taken away since the group
+//! started are refused by the state machine itself.
 
 use base::ShardId;
 use bytes::Bytes;
@@ -10,16 +11,17 @@ use streams::command::Command;
 use topology::ShardMap;
 
 /// The slots of one shard.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Slots {
     pub(crate) shard: ShardId,
-    pub(crate) map: ShardMap,
+    /// `None` if the node had no map with this shard when the group started.
+    pub(crate) map: Option<ShardMap>,
 }
 
 impl Slots {
     /// Whether all of these keys belong to the shard.
     pub(crate) fn own<'a>(&self, mut keys: impl Iterator<Item = &'a Bytes>) -> bool {
-        keys.all(|key| self.map.shard_of(key) == self.shard)
+        self.map.as_ref().is_none_or(|map| keys.all(|key| map.shard_of(key) == self.shard))
     }
 
     /// The run as it enters the log: a command with a key of another shard is replaced by
@@ -35,6 +37,7 @@ impl Slots {
             first: run.first,
             lowest_unanswered: run.lowest_unanswered,
             skips: run.skips,
+            splits: run.splits,
             commands,
         }
     }
@@ -79,9 +82,10 @@ mod tests {
             first: 7,
             lowest_unanswered: 5,
             skips: true,
+            splits: 0,
             commands,
         };
-        let settled = Slots { shard: ShardId(1), map }.run(&run);
+        let settled = Slots { shard: ShardId(1), map: Some(map) }.run(&run);
         let misplaced = Command::Misplaced;
         let expected =
             [remove(ours.clone()), misplaced.clone(), Command::Void, misplaced, read(ours)];

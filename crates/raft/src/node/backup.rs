@@ -14,6 +14,7 @@ use super::context::Context;
 use super::inner::Inner;
 use crate::replica::checkpoint;
 use crate::replica::machine::Broken;
+use crate::replica::machine::data::Data;
 use crate::replica::state::Replica;
 use crate::requests::replica_acks;
 use crate::runtime::types::DecodeError;
@@ -47,12 +48,21 @@ pub(super) async fn begin(
     );
     caught_up.await.map_err(|_| format!("node {me} is behind in shard {shard}"))??;
     let replica = group.replica;
+    // A checkpoint in the middle of a split has the keys of two shards.
+    let splits = || {
+        let of = |data: &mut Data| (!data.state().is_splitting()).then(|| data.state().splits());
+        replica.with(of).ok_or_else(|| format!("shard {shard} is being split: wait for the end"))
+    };
+    let splits_before = splits()?;
     if !checkpoint::save_applied(&replica).await {
         return Err(format!("the store of node {me} is too busy for a checkpoint"));
     }
     let pin =
         replica.store.pin(shard).map_err(|error| replica.break_with(&error.into()).to_string())?;
     let pin = pin.ok_or("the shard has no checkpoint")?;
+    if splits()? != splits_before {
+        return Err(format!("shard {shard} was split meanwhile"));
+    }
     Ok(ShardBackup {
         context,
         replica,

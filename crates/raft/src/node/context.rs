@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use base::ClusterId;
 use base::planted::{Bug, is_planted};
+use base::{ClusterId, ShardId};
 use journal::Witness;
 use journal::guard::{Ballast, DataLock, Forming, Found, Identity, inspect};
 use parking_lot::Mutex;
@@ -16,6 +16,8 @@ use crate::api::failure::Failure;
 use crate::api::options::Options;
 use crate::node::world::World;
 use crate::requests::gateway::handle::Budget;
+use crate::requests::routing::Routing;
+use crate::runtime::Thread;
 use crate::transport::clock::LeaderClock;
 use crate::transport::router::{Me, Router};
 
@@ -26,7 +28,11 @@ const PENDING_PART: u64 = 4;
 pub(crate) struct Context {
     pub(crate) options: Options,
     pub(crate) world: World,
-    pub(crate) map: ShardMap,
+    /// The map that `cluster.toml` describes. It counts only while the cluster forms.
+    pub(crate) first_map: ShardMap,
+    pub(crate) routing: Arc<Routing>,
+    /// The thread that has started the node.
+    pub(crate) first_thread: Thread,
     pub(crate) router: Arc<Router>,
     pub(crate) clock: Arc<LeaderClock>,
     pub(crate) budget: Arc<Budget>,
@@ -61,6 +67,7 @@ impl Context {
             cluster_checksum: options.cluster_checksum,
         };
         let router = Router::new(world.link.clone(), world.clock.clone(), me);
+        router.related_checksums.get_or_init(|| options.related_checksums.clone());
         let context = Self {
             clock: LeaderClock::new(world.clock.clone(), router.clone()),
             budget: Budget::new(pending_bytes_max(&options)),
@@ -68,7 +75,9 @@ impl Context {
             identity: watch::Sender::new(identity),
             failure: watch::Sender::new(None),
             lock: Mutex::new(Some(lock)),
-            map,
+            routing: Arc::new(Routing::new(map.clone())),
+            first_map: map,
+            first_thread: Thread(tokio::runtime::Handle::current()),
             router,
             options,
             world,
@@ -82,6 +91,15 @@ impl Context {
         self.router.set_identity(identity.cluster, identity.incarnation);
         self.identity.send_replace(Some(identity));
         Ok(())
+    }
+
+    /// The thread of a shard's group, gateway and subscriptions.
+    pub(crate) fn thread_of(&self, shard: ShardId) -> Thread {
+        let threads = &self.world.threads;
+        match shard.is_meta() || threads.is_empty() {
+            true => self.first_thread.clone(),
+            false => Thread(threads[usize::from(shard.0) % threads.len()].clone()),
+        }
     }
 
     /// Releases the lock on the data directory.

@@ -1,4 +1,4 @@
-//! Queues requests that arrive before this node belongs to a formed cluster, in order and until
+//! Queues requests that arrive before this node has the map of a formed cluster, in order and until
 //! they time out. Once the node is a member, its gateways queue requests instead.
 
 use std::collections::VecDeque;
@@ -6,15 +6,11 @@ use std::time::Duration;
 
 use base::ShardId;
 use parking_lot::Mutex;
-use streams::command::Command;
-use streams::query::Query;
-use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::api::answer::{Outcome, ProposeError};
-use crate::api::send_state::SendState;
-use crate::node::running::Running;
-use crate::requests::gateway::handle::{GatewayRequest, Handle, PENDING_OVERHEAD_BYTES};
+use crate::api::answer::ProposeError;
+use crate::requests::gateway::handle::{PENDING_OVERHEAD_BYTES, Request};
+use crate::requests::routing::Table;
 use crate::requests::size::{command_bytes, query_bytes};
 
 /// The queue of requests that wait for the cluster to form.
@@ -36,7 +32,7 @@ struct Waiting {
 
 struct EarlyRequest {
     shard: ShardId,
-    request: GatewayRequest,
+    request: Request,
     bytes: usize,
     deadline: Instant,
 }
@@ -46,7 +42,11 @@ impl EarlyRequests {
         Self { bytes_max, timeout, waiting: Mutex::default() }
     }
 
-    fn push(&self, shard: ShardId, request: GatewayRequest, bytes: usize) {
+    pub(crate) fn push(&self, shard: ShardId, request: Request) {
+        let bytes = match &request {
+            Request::Write { command, .. } => command_bytes(command),
+            Request::Read { query, .. } => query_bytes(query),
+        };
         let mut waiting = self.waiting.lock();
         if waiting.closed {
             return refuse(request, ProposeError::Expired);
@@ -64,18 +64,8 @@ impl EarlyRequests {
     }
 
     /// Passes all waiting requests to the gateways, now that the shards accept requests.
-    pub(crate) fn open(&self, running: &Running) {
-        for EarlyRequest { shard, request, .. } in self.take() {
-            match (running.gateway(shard), request) {
-                (Some(gateway), GatewayRequest::Write { command, answer, send_state, .. }) => {
-                    gateway.write(command, answer, send_state);
-                }
-                (Some(gateway), GatewayRequest::Read { query, answer }) => {
-                    gateway.read(query, answer)
-                }
-                (None, request) => refuse(request, ProposeError::Expired),
-            }
-        }
+    pub(crate) fn open(&self, table: &Table) {
+        self.take().into_iter().for_each(|early| table.send(early.shard, early.request));
     }
 
     /// Refuses all requests, because the node is about to stop. None of them has taken effect.
@@ -106,45 +96,6 @@ impl EarlyRequests {
     }
 }
 
-fn refuse(request: GatewayRequest, error: ProposeError) {
-    let (GatewayRequest::Write { answer, .. } | GatewayRequest::Read { answer, .. }) = request;
-    drop(answer.send(Err(error)));
-}
-
-/// Where a client's request goes.
-pub(crate) enum Destination<'a> {
-    Gateway(&'a Handle),
-    /// The cluster has not formed yet.
-    Early(&'a EarlyRequests, ShardId),
-}
-
-impl Destination<'_> {
-    pub(crate) fn write(
-        &self,
-        command: Command,
-        answer: oneshot::Sender<Outcome>,
-        send_state: SendState,
-    ) {
-        match self {
-            Self::Gateway(gateway) => gateway.write(command, answer, send_state),
-            Self::Early(early, shard) => {
-                let bytes = command_bytes(&command);
-                early.push(
-                    *shard,
-                    GatewayRequest::Write { command, answer, bytes, send_state },
-                    bytes,
-                );
-            }
-        }
-    }
-
-    pub(crate) fn read(&self, query: Query, answer: oneshot::Sender<Outcome>) {
-        match self {
-            Self::Gateway(gateway) => gateway.read(query, answer),
-            Self::Early(early, shard) => {
-                let bytes = query_bytes(&query);
-                early.push(*shard, GatewayRequest::Read { query, answer }, bytes);
-            }
-        }
-    }
+fn refuse(request: Request, error: ProposeError) {
+    request.answer(Err(error));
 }

@@ -36,6 +36,9 @@ use message::{FormingReply, FormingRequest, RequesterState, Stage};
 /// Time between two rounds of requests to the other nodes.
 const EVERY: Duration = Duration::from_millis(100);
 
+/// Time between two checks for the shard map, while requests wait for it.
+const MAP_EVERY: Duration = Duration::from_millis(10);
+
 /// Timeout for a peer's reply. The peer may first sync its identity, or ask leaders that are far
 /// from it.
 const TIMEOUT: Duration = Duration::from_secs(4);
@@ -115,7 +118,7 @@ fn adopt(node: &Inner, from: NodeId, cluster: ClusterId) -> Result<(), String> {
         }
         None => {
             let identity = first_identity(node, cluster, Forming::Forming);
-            node.set_identity(identity).map_err(|failure| {
+            node.context.set_identity(identity).map_err(|failure| {
                 let why = failure.to_string();
                 node.context.fail(failure);
                 why
@@ -157,7 +160,7 @@ async fn form(node: &Arc<Inner>) -> Result<(), Failure> {
         node.set_running(running);
     }
     if identity.forming == Forming::Formed {
-        return check_map(node).await;
+        return wait_for_map(node).await;
     }
     let lowest = lowest_listed(node) == Some(node.context.options.node);
     while !node.context.is_formed() {
@@ -168,26 +171,26 @@ async fn form(node: &Arc<Inner>) -> Result<(), Failure> {
         let done = map().is_some()
             || if lowest { finish(node).await } else { is_formed_elsewhere(node).await };
         if done {
-            node.set_identity(Identity { forming: Forming::Formed, ..identity })?;
+            node.context.set_identity(Identity { forming: Forming::Formed, ..identity })?;
             tracing::info!(cluster = %identity.cluster, "the cluster is formed");
-            return check_map(node).await;
+            return wait_for_map(node).await;
         }
         tokio::time::sleep(EVERY).await;
     }
     Ok(())
 }
 
-/// Waits until this node has applied the cluster's shard map, then compares it with the configured
-/// number of shards. After a restart, the map may exist in the log only.
-async fn check_map(node: &Arc<Inner>) -> Result<(), Failure> {
+/// Waits until this node has applied the cluster's shard map, then routes requests by it. After a
+/// restart, the map may exist in the log only.
+async fn wait_for_map(node: &Arc<Inner>) -> Result<(), Failure> {
     loop {
         let running = node.running();
         let known = running.and_then(Running::meta).is_some_and(|meta| meta.map().is_some());
         if let Some(running) = running.filter(|_| known) {
             warn_if_moved(node, running);
-            return node.check_map(running);
+            return node.open_routing(running);
         }
-        tokio::time::sleep(EVERY).await;
+        tokio::time::sleep(MAP_EVERY).await;
     }
 }
 
@@ -240,7 +243,7 @@ async fn probe_peers(node: &Arc<Inner>) -> Result<String, Failure> {
         let cluster = random_cluster_id(&*node.context.world.entropy);
         // The id is synced before any other node learns it. If a crash lost it, this node would
         // announce a different one.
-        node.set_identity(first_identity(node, cluster, Forming::Forming))?;
+        node.context.set_identity(first_identity(node, cluster, Forming::Forming))?;
     }
     let forming = replies.iter().filter(|(_, reply)| reply.stage == Stage::Forming);
     let forming: Vec<String> = forming.map(|(peer, _)| peer.to_string()).collect();
@@ -262,7 +265,7 @@ fn join(node: &Inner, cluster: ClusterId) -> Result<(), Failure> {
     // Requests that wait were accepted without the cluster's users.
     node.users.doubt();
     node.early_requests.refuse_all();
-    node.set_identity(first_identity(node, cluster, Forming::Formed))
+    node.context.set_identity(first_identity(node, cluster, Forming::Formed))
 }
 
 fn random_cluster_id(entropy: &dyn Entropy) -> ClusterId {
@@ -299,7 +302,11 @@ async fn call_all(node: &Arc<Inner>, request: FormingRequest) -> BTreeMap<NodeId
 async fn initialize(node: &Arc<Inner>) {
     let Some(running) = node.running() else { return };
     let members: Vec<NodeId> = node.context.options.members.keys().copied().collect();
-    for group in &running.groups() {
+    // A split may have added shards while this node was away. They never begin empty.
+    let formed_with =
+        running.meta().and_then(|it| it.map()).map_or(u16::MAX, |it| it.formed_with());
+    for group in running.groups().iter().filter(|it| it.shard.is_meta() || it.shard.0 < formed_with)
+    {
         let place = if group.shard.is_meta() { 0 } else { usize::from(group.shard.0) };
         if members[place % members.len()] == node.context.options.node {
             initialize_group(group, &members).await;
@@ -355,7 +362,7 @@ async fn finish(node: &Arc<Inner>) -> bool {
     }
     let nodes = node.context.options.members.iter();
     let nodes = nodes.map(|(id, member)| (*id, member.clone().into())).collect();
-    let command = MetaCommand::Form { shards: node.context.map.len(), nodes };
+    let command = MetaCommand::Form { shards: node.context.first_map.len(), nodes };
     let made = meta::propose(&node.context.router, &meta, &command, TIMEOUT).await;
     made.inspect_err(|why| tracing::info!(why, "the cluster has not formed yet")).is_ok()
 }

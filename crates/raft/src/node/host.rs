@@ -34,6 +34,7 @@ impl Host for Inner {
             Method::Read | Method::FollowerRead => self.read(call),
             Method::Term => barrier::tell_term(self.group(call.shard), call.responder),
             Method::Waits => self.wait(call),
+            Method::Fork => super::fork::answer(&self, call),
             Method::Members => {
                 let meta = self.running().and_then(Running::meta).unwrap_or_default();
                 call.responder.send(Bytes::from(meta.encode()));
@@ -84,7 +85,7 @@ impl Inner {
     fn call_group(&self, call: IncomingCall) {
         match self.group(call.shard) {
             Some(group) => {
-                crate::runtime::spawn(serve(group, self.transfers.clone(), call));
+                group.thread.clone().spawn(serve(group, self.transfers.clone(), call));
             }
             None => call.responder.refuse("the shard doesn't run here"),
         }
@@ -95,7 +96,7 @@ impl Inner {
         let Some(group) = self.group(call.shard) else {
             return call.responder.refuse("the shard doesn't run here");
         };
-        crate::runtime::spawn(async move {
+        group.thread.clone().spawn(async move {
             call.responder.send_result(replica_acks::serve(&group, &call.content.head).await);
         });
     }
@@ -105,9 +106,8 @@ impl Inner {
         match self.group(call.shard) {
             Some(group) => {
                 let refills = self.refills.clone();
-                crate::runtime::spawn(
-                    async move { refills.serve(group.replica.clone(), call).await },
-                );
+                let replica = group.replica.clone();
+                group.thread.spawn(async move { refills.serve(replica, call).await });
             }
             None => call.responder.refuse("the shard doesn't run here"),
         }

@@ -6,15 +6,14 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use base::{NodeId, ShardId};
-use journal::guard::Identity;
 use parking_lot::Mutex;
 use streams::command::{Command, Step};
 use streams::string::StringCommand;
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use topology::{MemberChange, Meta, MetaCommand};
 
-use crate::api::answer::ProposeError;
+use crate::api::answer::{Outcome, ProposeError};
 use crate::api::failure::Failure;
 use crate::api::options::Options;
 use crate::api::users::KnownUsers;
@@ -23,10 +22,12 @@ use crate::group::sessions::Sessions;
 use crate::group::shard::Group;
 use crate::group::snapshot_receive::Transfers;
 use crate::node::context::{Context, pending_bytes_max};
-use crate::node::early_requests::{Destination, EarlyRequests};
+use crate::node::early_requests::EarlyRequests;
 use crate::node::leases::Leases;
 use crate::node::running::Running;
 use crate::node::world::World;
+use crate::requests::gateway::handle::Request;
+use crate::requests::routing::Table;
 use crate::requests::{meta, replica_acks};
 
 /// A node with an open data directory.
@@ -70,7 +71,7 @@ impl Inner {
         if inner.context.identity().is_some() {
             let running = Running::start(&inner.context, &witness, true).await;
             let running = running.map_err(|failure| inner.context.with_data_dir(failure))?;
-            inner.check_map(&running)?;
+            inner.open_routing(&running)?;
             inner.users.learn(Arc::clone(running.meta().unwrap_or_default().users()), false);
             if inner.context.is_formed() {
                 inner.users.doubt();
@@ -86,20 +87,32 @@ impl Inner {
         tasks.push(crate::runtime::spawn(task));
     }
 
-    /// Checks that this program knows the cluster's format, and that the configured number of
-    /// shards is the one with which the cluster was formed.
-    pub(crate) fn check_map(&self, running: &Running) -> Result<(), Failure> {
+    /// Checks that this program knows the cluster's format. Routes requests by the meta group's map
+    /// from now on, if this node has that and belongs to the cluster.
+    pub(crate) fn open_routing(&self, running: &Running) -> Result<(), Failure> {
         let meta = running.meta().unwrap_or_default();
         self.context.router.follow_format(&meta).map_err(Failure::Config)?;
-        match meta.map() {
-            Some(made) if made != self.context.map => Err(Failure::Config(format!(
-                "cluster.toml says {} shards, but the cluster was made with {}: the number cannot \
-                 change, so restore it",
-                self.context.map.len(),
-                made.len()
-            ))),
-            _ => Ok(()),
+        let Some(map) = meta.map().filter(|_| self.context.is_formed() && !self.is_open()) else {
+            return Ok(());
+        };
+        let (configured, formed_with) = (self.context.first_map.len(), map.formed_with());
+        if configured != formed_with && configured != map.len() {
+            tracing::warn!(
+                "the cluster has {} shards; `shards = {configured}` in cluster.toml counts only \
+                 when a cluster forms, and `weir shards split` adds shards",
+                map.len()
+            );
         }
+        let gateways = map.shards().map(|shard| running.add_gateway(shard)).collect();
+        self.context.routing.change(|table| {
+            // Requests for all shards were divided by the wrong map.
+            if table.map != map {
+                self.early_requests.refuse_all();
+            }
+            *table = Table { map, gateways };
+            self.early_requests.open(table);
+        });
+        Ok(())
     }
 
     pub(crate) fn running(&self) -> Option<&Running> {
@@ -116,7 +129,6 @@ impl Inner {
         if self.running.set(running).is_err() {
             tracing::error!("the groups of this node were started twice");
         }
-        self.send_early_requests();
     }
 
     /// The meta group's state with everything that was committed before this call.
@@ -138,32 +150,24 @@ impl Inner {
 
     /// Whether this node's shards accept requests.
     pub(crate) fn is_open(&self) -> bool {
-        self.context.is_formed() && self.running().is_some()
+        self.context.routing.table().is_open()
     }
 
-    /// Saves an identity durably and makes it this node's.
-    pub(crate) fn set_identity(&self, identity: Identity) -> Result<(), Failure> {
-        self.context.set_identity(identity)?;
-        self.send_early_requests();
-        Ok(())
-    }
-
-    fn send_early_requests(&self) {
-        if let Some(running) = self.running().filter(|_| self.context.is_formed()) {
-            self.early_requests.open(running);
+    /// Passes a request to the gateway of its shard or, until the node has the map, to a queue.
+    pub(crate) fn send(&self, shard: ShardId, request: Request) {
+        let table = self.context.routing.table();
+        match self.running().filter(|_| table.is_open()) {
+            None => self.early_requests.push(shard, request),
+            Some(running) if running.is_stopping() => request.answer(Err(ProposeError::Stopped)),
+            Some(_) => table.send(shard, request),
         }
     }
 
-    /// Where requests for a shard go: its gateway or, until the cluster is formed, a queue.
-    pub(crate) fn gateway(&self, shard: ShardId) -> Result<Destination<'_>, ProposeError> {
-        let Some(running) = self.running().filter(|_| self.context.is_formed()) else {
-            return Ok(Destination::Early(&self.early_requests, shard));
-        };
-        // A shard that is being refilled has no group here yet.
-        running.gateway(shard).map(Destination::Gateway).ok_or_else(|| match running.is_whole() {
-            true => ProposeError::Stopped,
-            false => ProposeError::Expired,
-        })
+    /// Sends a command of the node itself to a shard.
+    pub(super) fn propose(&self, shard: ShardId, command: Command) -> oneshot::Receiver<Outcome> {
+        let (request, answered) = Request::own(command);
+        self.send(shard, request);
+        answered
     }
 
     /// If a command needs disk space, returns a node with too little of it: the shard's leader, or

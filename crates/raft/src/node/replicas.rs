@@ -31,10 +31,10 @@ async fn keep(node: &Inner) -> Result<(), Failure> {
     let mut announced = BTreeSet::new();
     loop {
         if let Some(running) = node.running() {
-            let mut shards: Vec<_> =
-                [ShardId::META].into_iter().chain(node.context.map.shards()).collect();
-            // Copies at a limited rate come last: repairs must not wait for them.
             let (me, meta) = (node.context.options.node, running.meta().unwrap_or_default());
+            let placed = meta.map().into_iter().flat_map(|map| map.shards());
+            let mut shards: Vec<_> = [ShardId::META].into_iter().chain(placed).collect();
+            // Copies at a limited rate come last: repairs must not wait for them.
             shards.sort_by_key(|it| {
                 !it.is_meta() && meta.holds(me, *it) && !meta.keeps_vote(me, *it)
             });
@@ -58,6 +58,8 @@ struct Keeper<'a> {
 impl Keeper<'_> {
     async fn step(&self, announced: &mut BTreeSet<ShardId>) -> Result<(), Failure> {
         let Self { node, running, shard } = *self;
+        let local = running.add_shard(shard);
+        let Ok(_filling) = local.filling.try_lock() else { return Ok(()) };
         let (me, meta) = (node.context.options.node, running.meta().unwrap_or_default());
         let replaces = meta.replacements().any(|(_, new)| new == me);
         let move_rate = node.context.options.move_bytes_per_second;
@@ -65,6 +67,8 @@ impl Keeper<'_> {
             (Presence::Started, true) | (Presence::Empty | Presence::Released, false) => Ok(()),
             (_, false) => self.release().await,
             (Presence::Empty, _) if meta.state_of(me).is_none() => Ok(()),
+            // Until its split ends, a new shard comes from this node's replica of the old one.
+            (Presence::Empty, _) if meta.split().is_some_and(|it| it.new == shard) => Ok(()),
             // The leader fills an empty replica, as fast as it can: its group is a replica short.
             (Presence::Empty, _)
                 if replaces

@@ -2,18 +2,17 @@
 //! Started once the node belongs to a cluster.
 
 use std::collections::BTreeMap;
-use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use base::{NodeId, ShardId};
 use journal::guard::{Identity, STORE_DIR, damaged_parts, forget_damaged};
-use journal::{Committer, Journal, Witness};
-use parking_lot::Mutex;
+use journal::{Journal, Witness};
+use parking_lot::{Mutex, RwLock};
 use store::Store;
-use streams::Origin;
-use tokio::sync::{Notify, mpsc, watch};
+use streams::State;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use topology::Meta;
 
@@ -25,8 +24,8 @@ use crate::api::subscription::Subscriber;
 use crate::group::shard::{Group, GroupSetup, Times};
 use crate::node::context::{Context, ballast, bytes};
 use crate::node::storage::{open_journal, open_store};
-use crate::node::world::{Driver, Pace};
-use crate::replica::checkpoint::{self, Checkpointer, CheckpointerHandle, Step};
+use crate::node::world::Driver;
+use crate::replica::checkpoint::CheckpointerHandle;
 use crate::replica::machine::data::{BlockCache, Data, EventReceiver, StreamsMemory};
 use crate::replica::machine::{Broken, Fatal, Machine};
 use crate::replica::meta::MetaMachine;
@@ -35,23 +34,21 @@ use crate::replica::state::{Replica, Setup};
 use crate::replica::state_machine;
 use crate::requests::barrier::Barrier;
 use crate::requests::empty_reads::EmptyReads;
-use crate::requests::gateway::handle::Handle;
-use crate::requests::gateway::{Gateway, GatewaySetup};
 use crate::requests::propose::Proposer;
-use crate::requests::route::Route;
 use crate::requests::shard::Shard;
 use crate::requests::waits;
-use crate::requests::waits::subscriptions::{Subscriptions, SubscriptionsSetup};
 use crate::requests::{read, upkeep};
 use crate::transport::router::Router;
 
+mod shards;
 mod stop;
+mod workers;
+
+use shards::LocalShard;
+pub(super) use shards::Presence;
 
 /// The divisor of the memory limit for the block cache with its dirty blocks.
 const BLOCKS_PART: u64 = 2;
-
-/// How often a simulated checkpointer looks for work.
-const STEP_EVERY: Duration = Duration::from_millis(50);
 
 /// How long the remains of a panicked group may take to end.
 const REMAINS_TIMEOUT: Duration = Duration::from_secs(10);
@@ -63,7 +60,7 @@ pub(crate) struct Running {
     cache: Arc<BlockCache>,
     streams_memory: StreamsMemory,
     identity: Identity,
-    shards: BTreeMap<ShardId, LocalShard>,
+    shards: RwLock<BTreeMap<ShardId, Arc<LocalShard>>>,
     checkpointer: CheckpointerHandle,
     context: Arc<Context>,
     stopping: Arc<AtomicBool>,
@@ -72,33 +69,6 @@ pub(crate) struct Running {
     threads: Mutex<Vec<std::thread::JoinHandle<()>>>,
     tasks: Mutex<Vec<JoinHandle<()>>>,
     skipped: Mutex<Vec<String>>,
-}
-
-/// A shard of this node, whether its group runs or not.
-struct LocalShard {
-    /// The shard, while its group runs.
-    running: watch::Sender<Option<Arc<Shard>>>,
-    /// None for the meta group.
-    gateway: Option<Handle>,
-    /// None for the meta group.
-    subscriber: Option<Subscriber>,
-    presence: Mutex<Presence>,
-}
-
-/// What this node has of a shard.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Presence {
-    /// Its group runs, or is being rebuilt.
-    Started,
-    /// Its data is intact, and its group is stopped.
-    Stopped,
-    /// The node has never had a log entry of it.
-    Empty,
-    /// The store lacks its data, for this reason. After a restart, a released shard looks like
-    /// this.
-    Damaged(String),
-    /// The node has deleted its replica.
-    Released,
 }
 
 impl Running {
@@ -119,7 +89,7 @@ impl Running {
         if notes.is_empty() && noted > 0 {
             forget_damaged(&*context.world.disk, &context.options.data_dir)?;
         }
-        let store = open_store(context, &mut notes)?;
+        let store = open_store(context, &journal, &mut notes)?;
         let cache = Arc::new(BlockCache::new(bytes(context.options.memory_bytes / BLOCKS_PART)));
         let mut running = Self {
             journal,
@@ -127,7 +97,7 @@ impl Running {
             cache,
             streams_memory: StreamsMemory::new(bytes(context.options.evictable_bytes)),
             identity,
-            shards: BTreeMap::new(),
+            shards: RwLock::default(),
             checkpointer: CheckpointerHandle::default(),
             context: context.clone(),
             stopping: Arc::default(),
@@ -145,60 +115,16 @@ impl Running {
             let ballast = ballast(&context.options, &context.world);
             running.spawn_thread("room", move || volume::follow(&store, &corrections, &ballast));
         }
-        for shard in context.map.shards().chain([ShardId::META]) {
-            let damage = repair::damage(&*running.store, &running.journal, shard, &notes, witness);
-            let damage = damage.map_err(|broken| failure_of(&broken))?;
-            running.add_shard(shard, damage);
-            running.try_start_shard(shard, restarted).await?;
-        }
+        running.start_shards(&notes, witness, restarted).await?;
         Ok(running)
     }
 
-    fn add_shard(&mut self, shard: ShardId, damage: Option<String>) {
-        let context = self.context.clone();
-        let running = watch::Sender::new(None);
-        let gateway = (!shard.is_meta()).then(|| {
-            let (gateway, requests) = Handle::new(context.budget.clone());
-            let setup = GatewaySetup {
-                origin: Origin { node: self.identity.node, incarnation: self.identity.incarnation },
-                shard,
-                route: Route::new(shard, running.subscribe(), context.router.clone()),
-                router: context.router.clone(),
-                budget: context.budget.clone(),
-                timeout: context.options.request_timeout,
-                requests,
-            };
-            self.spawn(Gateway::new(setup).run());
-            gateway
-        });
-        let subscriber = (!shard.is_meta()).then(|| {
-            let (subscriber, changes) = Subscriber::new();
-            let setup = SubscriptionsSetup {
-                shard,
-                epoch: self.identity.incarnation.random,
-                route: Route::new(shard, running.subscribe(), context.router.clone()),
-                router: context.router.clone(),
-                changes,
-            };
-            self.spawn(Subscriptions::new(setup).run());
-            subscriber
-        });
-        // Only the meta group can tell whether a node of a formed cluster gets this shard.
-        let is_empty = !shard.is_meta()
-            && context.is_formed()
-            && self.journal.log_state(shard).last.is_none()
-            && matches!(self.store.root(shard), Ok(None));
-        let intact = if is_empty { Presence::Empty } else { Presence::Stopped };
-        let presence = Mutex::new(damage.map_or(intact, Presence::Damaged));
-        self.shards.insert(shard, LocalShard { running, gateway, subscriber, presence });
-    }
-
     /// Starts a shard's group. If the shard's data is damaged, records the reason instead.
-    async fn try_start_shard(&mut self, shard: ShardId, restarted: bool) -> Result<(), Failure> {
+    async fn try_start_shard(&self, shard: ShardId, restarted: bool) -> Result<(), Failure> {
         if self.presence(shard) != Presence::Stopped {
             return Ok(());
         }
-        let replica = match self.open_replica(shard) {
+        let replica = match self.open_replica(shard, None) {
             Ok(replica) => replica,
             Err(broken) if damaged_part(shard, &broken).is_some() => {
                 self.set_presence(shard, Presence::Damaged(broken.to_string()));
@@ -211,11 +137,19 @@ impl Running {
 
     /// Starts the group of a shard whose data is intact again.
     pub(crate) async fn restart_shard(&self, shard: ShardId) -> Result<(), Failure> {
-        let context = &self.context;
-        let (disk, dir) = (&*context.world.disk, &context.options.data_dir);
-        let replica = self.open_replica(shard);
-        let replica = replica.map_err(|broken| repair::record_damage(disk, dir, shard, &broken))?;
-        self.start_group(replica, true).await
+        self.start_group(self.open_intact(shard, None)?, true).await
+    }
+
+    /// Starts the group of a shard that a split has made, with the state of its first checkpoint.
+    pub(super) async fn start_forked(&self, shard: ShardId, state: State) -> Result<(), Failure> {
+        let has_voted = self.journal.log_state(shard).vote.is_some();
+        self.start_group(self.open_intact(shard, Some(state))?, has_voted).await
+    }
+
+    fn open_intact(&self, shard: ShardId, forked: Option<State>) -> Result<Arc<Replica>, Failure> {
+        let (disk, dir) = (&*self.context.world.disk, &self.context.options.data_dir);
+        let replica = self.open_replica(shard, forked);
+        replica.map_err(|broken| repair::record_damage(disk, dir, shard, &broken))
     }
 
     /// Rebuilds a group whose core panicked, from its last checkpoint. Everything that its log
@@ -229,7 +163,7 @@ impl Running {
 
     /// Ends a shard's group. Returns false if none runs.
     pub(super) async fn close_group(&self, shard: ShardId) -> Result<bool, Failure> {
-        let Some(old) = self.shards[&shard].running.send_replace(None) else { return Ok(false) };
+        let Some(old) = self.add_shard(shard).running.send_replace(None) else { return Ok(false) };
         drop(old.group.raft.shutdown().await);
         let guard = old.group.feed.stop();
         drop(tokio::time::timeout(REMAINS_TIMEOUT, guard.drained()).await);
@@ -240,12 +174,19 @@ impl Running {
     }
 
     async fn start_group(&self, replica: Arc<Replica>, restarted: bool) -> Result<(), Failure> {
+        let thread = self.context.thread_of(replica.shard());
+        thread.within(self.start_tasks(replica, restarted)).await
+    }
+
+    async fn start_tasks(&self, replica: Arc<Replica>, restarted: bool) -> Result<(), Failure> {
         let context = &self.context;
         let (shard, options) = (replica.shard(), &context.options);
         self.checkpointer.watch(replica.clone());
+        let forming = || (!context.is_formed()).then(|| context.first_map.clone());
+        let map = self.meta().and_then(|meta| meta.map()).or_else(forming);
         let setup = GroupSetup {
             node: options.node,
-            map: context.map,
+            map: map.filter(|map| shard.0 < map.len()),
             replica,
             journal: self.journal.clone(),
             router: context.router.clone(),
@@ -268,7 +209,7 @@ impl Running {
             let events = group.replica.with::<Data, _>(Data::events);
             self.spawn(waits::serve::serve(group.clone(), clock.clone(), events, waiting));
         }
-        let local = &self.shards[&shard];
+        let local = self.add_shard(shard);
         let started = Arc::new(Shard { group, proposer, reader, waits });
         if let Some(gateway) = &local.gateway {
             let wanted = context.bus.events_wanted();
@@ -286,14 +227,14 @@ impl Running {
         Ok(())
     }
 
-    fn open_replica(&self, shard: ShardId) -> Result<Arc<Replica>, Broken> {
+    fn open_replica(&self, shard: ShardId, forked: Option<State>) -> Result<Arc<Replica>, Broken> {
         let context = &self.context;
         let machine: Box<dyn Machine> = if shard.is_meta() {
             Box::new(MetaMachine::default())
         } else {
             let memory = self.streams_memory.clone();
             let data = Data::new(shard, self.store.clone(), self.cache.clone(), memory);
-            Box::new(data.with_clock(&context.world.clock))
+            Box::new(data.with_clock(&context.world.clock).with_forked(forked))
         };
         let cache = self.cache.clone();
         Replica::open(Setup {
@@ -307,15 +248,18 @@ impl Running {
     }
 
     pub(super) fn presence(&self, shard: ShardId) -> Presence {
-        self.shards[&shard].presence.lock().clone()
+        self.add_shard(shard).presence.lock().clone()
     }
 
     pub(super) fn set_presence(&self, shard: ShardId, presence: Presence) {
-        *self.shards[&shard].presence.lock() = presence;
+        *self.add_shard(shard).presence.lock() = presence;
     }
 
     pub(super) fn has_damage(&self) -> bool {
-        self.shards.values().any(|local| matches!(*local.presence.lock(), Presence::Damaged(_)))
+        self.shards
+            .read()
+            .values()
+            .any(|local| matches!(*local.presence.lock(), Presence::Damaged(_)))
     }
 
     /// Deletes the damage notes and the store that was set aside. Call it once every damaged shard
@@ -335,88 +279,19 @@ impl Running {
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let task = crate::runtime::spawn(task);
+        self.keep(crate::runtime::spawn(task));
+    }
+
+    /// Keeps a task, to end it with the node.
+    fn keep(&self, task: JoinHandle<()>) {
         let mut tasks = self.tasks.lock();
         tasks.retain(|task| !task.is_finished());
         tasks.push(task);
     }
 
-    /// Starts the committer, on a thread or as a task.
-    fn start_committer(&self, mut committer: Committer) {
-        let context = &self.context;
-        let weak = Arc::downgrade(context);
-        let failed = move |failed: journal::Failed| {
-            if let Some(context) = weak.upgrade() {
-                context.fail(Failure::Refused(failed.to_string()));
-            }
-        };
-        match &context.world.driver {
-            Driver::Thread => self.spawn_thread("journal", move || {
-                if let Err(error) = committer.run() {
-                    failed(error);
-                }
-            }),
-            Driver::Task(pace) => {
-                let work = Arc::new(Notify::new());
-                let (waker, pace) = (work.clone(), pace.clone());
-                self.journal.set_waker(Arc::new(move || waker.notify_one()));
-                self.spawn(async move {
-                    loop {
-                        pace_disk(&pace).await;
-                        match committer.step() {
-                            Ok(true) => {}
-                            Ok(false) => work.notified().await,
-                            Err(error) => return failed(error),
-                        }
-                    }
-                });
-            }
-        }
-    }
-
-    fn start_checkpointer(&mut self) {
-        let context = self.context.clone();
-        let options = checkpoint::Options {
-            dirty_bytes: bytes(context.options.checkpoint_dirty_bytes),
-            journal_bytes: context.options.kept_bytes,
-            ..checkpoint::Options::default()
-        };
-        let clock = context.world.clock.clone();
-        let mut checkpointer = Checkpointer::new(self.journal.clone(), clock, options, []);
-        self.checkpointer = checkpointer.handle();
-        match &context.world.driver {
-            Driver::Thread => self.spawn_thread("store", move || checkpointer.run()),
-            Driver::Task(pace) => {
-                let (mut hold, pace) = (self.hold_checkpoints.subscribe(), pace.clone());
-                self.spawn(async move {
-                    while hold.wait_for(|hold| !hold).await.is_ok() {
-                        match checkpointer.step() {
-                            Ok(Step::Worked) => pace_disk(&pace).await,
-                            Ok(Step::Waiting | Step::Idle) => tokio::time::sleep(STEP_EVERY).await,
-                            Err(_) => return,
-                        }
-                    }
-                });
-            }
-        }
-    }
-
-    /// Starts a thread whose panic ends the node.
-    fn spawn_thread(&self, name: &str, run: impl FnOnce() + Send + 'static) {
-        let context = Arc::downgrade(&self.context);
-        let thread = std::thread::Builder::new().name(name.into()).spawn(move || {
-            let ended = std::panic::catch_unwind(AssertUnwindSafe(run));
-            if let (Err(panic), Some(context)) = (ended, context.upgrade()) {
-                context.fail(Failure::panicked(crate::runtime::panic_message(&*panic)));
-            }
-        });
-        let thread = thread.expect("a process may start a few threads");
-        self.threads.lock().push(thread);
-    }
-
     /// The shard, if its group runs.
     pub(crate) fn shard(&self, shard: ShardId) -> Option<Arc<Shard>> {
-        self.shards.get(&shard)?.running.borrow().clone()
+        self.shards.read().get(&shard)?.running.borrow().clone()
     }
 
     pub(crate) fn group(&self, shard: ShardId) -> Option<Group> {
@@ -425,15 +300,16 @@ impl Running {
 
     /// All running groups, ordered by shard.
     pub(crate) fn groups(&self) -> Vec<Group> {
-        self.shards.keys().filter_map(|shard| self.group(*shard)).collect()
+        let group = |local: &Arc<LocalShard>| Some(local.running.borrow().as_ref()?.group.clone());
+        self.shards.read().values().filter_map(group).collect()
     }
 
     /// Whether every group runs that may count on this node's vote.
     pub(super) fn is_whole(&self) -> bool {
         let Some(meta) = self.meta() else { return false };
-        self.shards.iter().all(|(shard, local)| {
-            local.running.borrow().is_some() || !meta.keeps_vote(self.identity.node, *shard)
-        })
+        let runs =
+            |shard| self.shard(shard).is_some() || !meta.keeps_vote(self.identity.node, shard);
+        meta.map().is_some_and(|map| map.shards().all(runs))
     }
 
     /// A shard's leader, by this node's replica or by the reports of its peers.
@@ -451,16 +327,13 @@ impl Running {
         self.group(shard).map(|group| group.voters()).or_else(placed).unwrap_or_default()
     }
 
-    pub(crate) fn gateway(&self, shard: ShardId) -> Option<&Handle> {
-        if self.stopping.load(Ordering::SeqCst) {
-            return None;
-        }
-        self.shards.get(&shard)?.gateway.as_ref()
+    pub(super) fn is_stopping(&self) -> bool {
+        self.stopping.load(Ordering::SeqCst)
     }
 
     /// Creates subscriptions to a shard for this node's clients.
-    pub(crate) fn subscriber(&self, shard: ShardId) -> Option<&Subscriber> {
-        self.shards.get(&shard)?.subscriber.as_ref()
+    pub(crate) fn subscriber(&self, shard: ShardId) -> Option<Subscriber> {
+        self.shards.read().get(&shard)?.subscriber.clone()
     }
 
     /// The cluster's state, as applied on this node.
@@ -509,6 +382,17 @@ impl Running {
         low.into_iter().next()
     }
 
+    /// Deletes what the store has of a shard whose group does not run.
+    pub(super) fn forget(&self, shard: ShardId) -> Result<(), Failure> {
+        self.store.forget(shard).map_err(|error| failure_of(&error.into()))?;
+        self.free_forgotten(shard);
+        Ok(())
+    }
+
+    pub(super) fn wake_checkpointer(&self) {
+        self.checkpointer.wake();
+    }
+
     /// Frees the memory and the disk space of a shard whose state the store has forgotten.
     pub(super) fn free_forgotten(&self, shard: ShardId) {
         self.checkpointer.refill(self.store.clone(), shard);
@@ -543,14 +427,6 @@ async fn forward_events(
         for peer in lacking {
             bus.notices_of(&events).iter().for_each(|notice| router.notify(peer, notice));
         }
-    }
-}
-
-/// Waits as long as the simulated disk takes, and yields to the runtime at least once.
-async fn pace_disk(pace: &Pace) {
-    match pace() {
-        Duration::ZERO => tokio::task::yield_now().await,
-        time => tokio::time::sleep(time).await,
     }
 }
 

@@ -10,13 +10,11 @@ use std::time::Duration;
 use base::ShardId;
 use streams::command::Command;
 use streams::reply::Reply;
-use tokio::sync::oneshot;
 use tokio::time::Instant;
 use topology::{MetaCommand, MetaReply};
 
 use crate::api::answer::{Outcome, ProposeError};
 use crate::api::failure::Failure;
-use crate::api::send_state::SendState;
 use crate::api::settings::Settings;
 use crate::group::shard::Group;
 use crate::node::inner::Inner;
@@ -57,22 +55,14 @@ pub(crate) async fn configure(node: Arc<Inner>, values: BTreeMap<String, u64>) -
             _ => tokio::time::sleep(CHECK_EVERY).await,
         }
     };
+    let shards = node.context.routing.table().map.shards();
     let proposals: Vec<_> =
-        node.context.map.shards().map(|shard| propose(running, shard, settings)).collect();
+        shards.map(|shard| node.propose(shard, Command::Set(settings.shards))).collect();
     for proposed in proposals {
         // If a shard misses the settings now, its leader adds them later.
         proposed.await.unwrap_or(Err(ProposeError::Stopped)).map_err(|_| ProposeError::Unknown)?;
     }
     Ok(Reply::Ok)
-}
-
-/// Adds the chosen settings to a shard's log.
-fn propose(running: &Running, shard: ShardId, settings: Settings) -> oneshot::Receiver<Outcome> {
-    let (answer, answered) = oneshot::channel();
-    if let Some(gateway) = running.gateway(shard) {
-        gateway.write(Command::Set(settings.shards), answer, SendState::default());
-    }
-    answered
 }
 
 /// Applies the chosen format and settings. Shards that this node leads get the settings if theirs
@@ -88,7 +78,7 @@ pub(crate) fn follow(node: &Inner, running: &Running) -> Result<(), Failure> {
     let led = running.groups().into_iter().filter(|group| !group.shard.is_meta() && group.leads());
     for group in led.filter(lacks) {
         // No reply is needed: the next call checks the result.
-        drop(propose(running, group.shard, settings));
+        drop(node.propose(group.shard, Command::Set(settings.shards)));
     }
     Ok(())
 }

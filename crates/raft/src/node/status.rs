@@ -4,11 +4,13 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use base::{NodeId, ShardId};
-use topology::{Addresses, Meta, NodeState, Placement};
+use topology::{Addresses, Meta, NodeState, Placement, Split};
 
 use super::inner::Inner;
 use super::running::Running;
-use crate::api::status::{NodeStatus, PeerStatus, ShardPlacement, ShardStatus, reaches_majority};
+use crate::api::status::{
+    NodeStatus, PeerStatus, ShardPlacement, ShardStatus, SplitStatus, reaches_majority,
+};
 
 /// A replica counts as caught up if it has fewer than this many committed log entries left to
 /// apply: log entries are batches, and some are always in flight.
@@ -26,13 +28,19 @@ impl Inner {
         let Some(running) = self.running() else { return status };
         let (me, meta) = (status.node, running.meta().unwrap_or_default());
         status.shards = running.status(is_full);
+        status.split = meta.split().map(|Split { number, shard, new, cut, stage }| {
+            let fork = running.group(shard).and_then(|group| group.replica.fork_status());
+            let copied_bytes =
+                fork.filter(|it| it.number == number).map_or(0, |it| it.copied_bytes);
+            SplitStatus { shard, new, cut, stage, copied_bytes }
+        });
         status.placements = self.placements(&meta, &status.shards, is_full);
         let mut own =
             status.shards.iter().filter(|it| it.shard.is_meta() || meta.keeps_vote(me, it.shard));
         let is_joining = !meta.placements().is_empty()
             && (meta.state_of(me).is_none_or(NodeState::is_new)
                 || meta.replacements().any(|(lost, new)| new == me && meta.needs(lost)));
-        status.ready = self.context.is_formed()
+        status.ready = self.is_open()
             && running.is_whole()
             && !is_joining
             && status.format == self.context.router.format.get()
@@ -66,6 +74,7 @@ impl Inner {
             node_id_next: meta.node_next().0,
             format: crate::api::format::of(&meta),
             formed: self.context.is_formed() || self.formed_elsewhere.load(Ordering::Relaxed),
+            map: meta.map(),
             ..NodeStatus::default()
         }
     }

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use base::ShardId;
 use journal::guard::{DamagedPart, JOURNAL_DIR, STORE_DIR, forget_damaged};
 use journal::{Committer, Journal, Witness};
 use store::Store;
@@ -60,6 +59,7 @@ pub(super) fn open_journal(
 /// the old store.
 pub(super) fn open_store(
     context: &Arc<Context>,
+    journal: &Journal,
     notes: &mut Vec<DamagedPart>,
 ) -> Result<Arc<dyn Store>, Failure> {
     let (dir, disk) = (&context.options.data_dir, &*context.world.disk);
@@ -78,8 +78,7 @@ pub(super) fn open_store(
             notes.clear();
             stores.open(&store_dir).and_then(|store| {
                 if let Some(aside) = aside {
-                    let shards = context.map.shards().chain([ShardId::META]);
-                    let kept = store::salvage(&**stores, &aside, &*store, shards)?;
+                    let kept = store::salvage(&**stores, &aside, &*store, journal.shards())?;
                     if !kept.is_empty() {
                         let kept: Vec<_> = kept.iter().map(ToString::to_string).collect();
                         tracing::info!(

@@ -17,6 +17,9 @@ pub struct World {
     pub link: Arc<dyn Link>,
     pub stores: Arc<dyn Stores>,
     pub driver: Driver,
+    /// The single-threaded runtimes among which the data shards are divided. Without any, they run
+    /// in the runtime that starts the node, as the meta group and the links to peers always do.
+    pub threads: Vec<tokio::runtime::Handle>,
 }
 
 /// What runs the journal's committer and the checkpointer.
@@ -25,8 +28,8 @@ pub enum Driver {
     /// A thread for each: production.
     Thread,
     /// A task of the runtime for each, with the duration of one write and sync: simulation.
-    Task(Pace),
+    Task(DiskTime),
 }
 
 /// Returns how long the disk takes for the next write and sync.
-pub type Pace = Arc<dyn Fn() -> Duration + Send + Sync>;
+pub type DiskTime = Arc<dyn Fn() -> Duration + Send + Sync>;

@@ -9,24 +9,26 @@
 //! switch   one atomic batch of the store; after it, a restart begins at the position
 //! mark     openraft records the position (nothing is copied); the log before it may be purged
 //! sweep    unreferenced parts are deleted, a few at a time
+//! fork     during a split, every other step copies parts for the new shard
 //! ```
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
-use base::planted::{Bug, is_planted};
 use base::{Clock, ShardId};
-use bytes::Bytes;
 use journal::Journal;
 use parking_lot::{Condvar, Mutex};
-use store::{CheckpointNumber, PUT_PARTS_MAX, Part, Store, Switch};
+use store::Store;
 
 use crate::api::limits::{CHECKPOINT_AGE, CHECKPOINT_DIRTY_BYTES, CHECKPOINT_DIRTY_PARTS};
+use crate::replica::fork::{self, Fork};
 use crate::replica::machine::Broken;
-use crate::replica::state::{FrozenCheckpoint, Replica};
-use crate::runtime::types::LogId;
+use crate::replica::state::Replica;
+
+mod open;
+
+use open::{OpenCheckpoint, Progress};
 
 /// How long the thread sleeps if nothing wakes it.
 const IDLE: Duration = Duration::from_millis(100);
@@ -190,6 +192,8 @@ pub(crate) struct Checkpointer {
     /// Sweeping steps to do before the next checkpoint begins, so that replaced parts don't
     /// accumulate while the next checkpoints are written.
     sweeps_owed: usize,
+    /// Whether the next step belongs to the copy for a split.
+    is_forks_turn: bool,
 }
 
 /// A shard, and when its last checkpoint began.
@@ -222,6 +226,7 @@ impl Checkpointer {
             short_since: None,
             sweeping,
             sweeps_owed: 0,
+            is_forks_turn: false,
         }
     }
 
@@ -247,6 +252,30 @@ impl Checkpointer {
         let (watch, refill) = self.handle.take_shards();
         self.refilled.extend(refill);
         watch.into_iter().for_each(|replica| self.watch(replica));
+        let forking = self.shards.iter().find(|it| it.replica.fork_status().is_some());
+        let Some(forking) = forking.map(|watched| watched.replica.clone()) else {
+            return self.step_checkpoints();
+        };
+        // No checkpoint begins while the copy is behind the last one, which bounds its memory.
+        let is_behind = forking.writing.lock().fork.as_ref().is_some_and(Fork::has_changes);
+        self.is_forks_turn = !self.is_forks_turn || is_behind;
+        let is_short = self.handle.is_short();
+        let fork = || fork::step(&forking, is_short).inspect_err(|it| drop(forking.break_with(it)));
+        if self.is_forks_turn && fork()? {
+            return Ok(Step::Worked);
+        }
+        // Clients of the new shard wait for this checkpoint.
+        if forking.is_checkpoint_requested() {
+            self.sweeps_owed = 0;
+        }
+        match self.step_checkpoints()? {
+            Step::Waiting | Step::Idle if fork()? => Ok(Step::Worked),
+            step => Ok(step),
+        }
+    }
+
+    /// Does one bounded piece of a checkpoint, of purging or of sweeping.
+    fn step_checkpoints(&mut self) -> Result<Step, Broken> {
         if let Some(open) = &mut self.in_progress {
             let step = open.step(&self.handle);
             return self.handle_step(step);
@@ -425,99 +454,6 @@ fn purge_upto(replica: &Replica, journal: &Journal, short: bool) -> Option<u64> 
     // log entries at the next one.
     let near = if short { replica.last_index().saturating_sub(NEAR) } else { free };
     Some(replica.holds.purge_upto(free, near))
-}
-
-/// A checkpoint that is being written to the store.
-struct OpenCheckpoint {
-    at: usize,
-    replica: Arc<Replica>,
-    number: CheckpointNumber,
-    meta: Bytes,
-    applied: LogId,
-    parts: VecDeque<Part>,
-    switch: Switch,
-    synced: Option<Arc<AtomicU8>>,
-}
-
-enum Progress {
-    Continues,
-    Waiting,
-    Done,
-}
-
-const SYNC_WAITS: u8 = 0;
-const SYNC_DONE: u8 = 1;
-const SYNC_FAILED: u8 = 2;
-
-impl OpenCheckpoint {
-    fn begin(replica: Arc<Replica>) -> Option<Self> {
-        let FrozenCheckpoint { number, meta, applied, contents } = replica.freeze()?;
-        let parts = contents.put.into_iter().map(|(key, value)| Part { key, value }).collect();
-        let switch = Switch {
-            number,
-            meta: meta.clone(),
-            removed: contents.removed,
-            dropped_prefixes: contents.dropped_prefixes,
-        };
-        Some(Self { at: 0, replica, number, meta, applied, parts, switch, synced: None })
-    }
-
-    /// Number of sweeping steps to do after this checkpoint.
-    fn sweeps(&self) -> usize {
-        16 + (self.parts.len() + self.switch.removed.len()) / PUT_PARTS_MAX
-    }
-
-    fn of_shard(self, at: usize) -> Self {
-        Self { at, ..self }
-    }
-
-    fn step(&mut self, handle: &CheckpointerHandle) -> Result<Progress, Broken> {
-        let Some(synced) = &self.synced else {
-            self.synced = Some(self.sync(handle));
-            return Ok(Progress::Continues);
-        };
-        if !self.parts.is_empty() {
-            return self.put();
-        }
-        match synced.load(Ordering::Acquire) {
-            SYNC_WAITS if !is_planted(Bug::CheckpointAhead) => Ok(Progress::Waiting),
-            SYNC_WAITS => self.switch(),
-            SYNC_DONE => self.switch(),
-            _ => Err(Broken::Journal("it failed to sync".to_owned())),
-        }
-    }
-
-    fn sync(&self, handle: &CheckpointerHandle) -> Arc<AtomicU8> {
-        let synced = Arc::new(AtomicU8::new(SYNC_WAITS));
-        let (flag, handle) = (synced.clone(), handle.clone());
-        self.replica.journal.sync(Box::new(move |result| {
-            flag.store(if result.is_ok() { SYNC_DONE } else { SYNC_FAILED }, Ordering::Release);
-            handle.wake();
-        }));
-        synced
-    }
-
-    fn put(&mut self) -> Result<Progress, Broken> {
-        let _writing = self.replica.writing.lock();
-        if !self.replica.is_in_progress(self.number) {
-            return Ok(Progress::Done);
-        }
-        let count = self.parts.len().min(PUT_PARTS_MAX);
-        let batch: Vec<Part> = self.parts.drain(..count).collect();
-        self.replica.store.put(self.replica.shard(), self.number, &batch)?;
-        Ok(Progress::Continues)
-    }
-
-    fn switch(&mut self) -> Result<Progress, Broken> {
-        let _writing = self.replica.writing.lock();
-        if !self.replica.is_in_progress(self.number) {
-            return Ok(Progress::Done);
-        }
-        self.replica.store.switch(self.replica.shard(), std::mem::take(&mut self.switch))?;
-        self.replica.switched(self.number, &self.meta)?;
-        tracing::debug!(shard = %self.replica.shard(), applied = %self.applied, "checkpoint");
-        Ok(Progress::Done)
-    }
 }
 
 /// Creates a checkpoint of one replica now, if it has changes. Used only where openraft insists on

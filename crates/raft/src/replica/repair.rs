@@ -17,7 +17,7 @@ use crate::replica::log::{restart_after, sync, to_journal};
 use crate::replica::machine::Broken;
 use crate::replica::snapshot::{SnapshotError, SnapshotWriter, Staged};
 use crate::replica::state::RootMeta;
-use crate::runtime::types::log_id;
+use crate::runtime::types::{LogId, log_id};
 
 /// The damage to record in the data directory (`journal::guard::note_damaged`) before the process
 /// ends, because the shard's store is incomplete. `None` if the store is not the cause.
@@ -222,7 +222,18 @@ pub(crate) async fn install(
     shard: ShardId,
     staged: Staged,
 ) -> Result<(), RepairError> {
-    let position = staged.position()?.last_log_id;
+    prepare_log(journal, shard, staged.position()?.last_log_id).await?;
+    let (number, meta) = staged.into_parts();
+    store.replace(shard, number, meta).map_err(Broken::from)?;
+    Ok(())
+}
+
+/// Makes the log continue from the position of a checkpoint that is about to be installed.
+pub(crate) async fn prepare_log(
+    journal: &Journal,
+    shard: ShardId,
+    position: Option<LogId>,
+) -> Result<(), RepairError> {
     let state = journal.log_state(shard);
     let theirs = position.map(|log_id| log_id.index);
     if let Some(purged) = state.purged
@@ -235,10 +246,7 @@ pub(crate) async fn install(
     {
         restart_after(journal, shard, position).await?;
     }
-    sync(journal).await?;
-    let (number, meta) = staged.into_parts();
-    store.replace(shard, number, meta).map_err(Broken::from)?;
-    Ok(())
+    Ok(sync(journal).await?)
 }
 
 /// Whether this node's log contains this position.

@@ -21,6 +21,7 @@ use store::{CheckpointNumber, Store};
 use streams::error::Fault;
 use tokio::sync::watch;
 
+use crate::replica::fork::{Fork, ForkStatus};
 use crate::replica::holds::Holds;
 use crate::replica::log::to_journal;
 use crate::replica::machine::{Broken, Contents, Dirty, Fatal, Machine, stored_parts};
@@ -52,12 +53,20 @@ pub(crate) struct Replica {
     pub(crate) store: Arc<dyn Store>,
     pub(crate) holds: Holds,
     /// Held during every change to the shard's state in the store.
-    pub(crate) writing: Mutex<()>,
+    pub(crate) writing: Mutex<Writing>,
+    /// The status of the fork in `writing`, which can be read without waiting for the disk.
+    fork_status: Mutex<Option<ForkStatus>>,
     inner: Mutex<Inner>,
     fatal: Fatal,
     broken: AtomicBool,
     dirty: Box<dyn Fn(usize) + Send + Sync>,
     positions: watch::Sender<Positions>,
+}
+
+/// What must not change while the shard's state in the store does.
+#[derive(Default)]
+pub(crate) struct Writing {
+    pub(super) fork: Option<Fork>,
 }
 
 struct Inner {
@@ -152,7 +161,8 @@ impl Replica {
             journal: setup.journal,
             store: setup.store,
             holds: Holds::default(),
-            writing: Mutex::new(()),
+            writing: Mutex::default(),
+            fork_status: Mutex::default(),
             inner: Mutex::new(inner),
             fatal: setup.fatal,
             broken: AtomicBool::new(false),
@@ -217,13 +227,25 @@ impl Replica {
         self.inner.lock().is_requested
     }
 
+    /// How far the copy for a split is, while one is under way.
+    pub(crate) fn fork_status(&self) -> Option<ForkStatus> {
+        *self.fork_status.lock()
+    }
+
+    /// Sets or ends the copy for a split. A closed replica has none.
+    pub(super) fn set_fork(&self, writing: &mut Writing, fork: Option<Fork>) {
+        writing.fork = fork.filter(|_| !self.inner.lock().closed);
+        *self.fork_status.lock() = writing.fork.as_ref().map(Fork::status);
+    }
+
     /// Stops writing to the store and abandons a checkpoint that is being written, so that another
     /// replica of the shard may be opened in this process.
     ///
     /// # Errors
     /// The store can't be trusted.
     pub(crate) fn close(&self) -> Result<(), Broken> {
-        let _writing = self.writing.lock();
+        let mut writing = self.writing.lock();
+        self.set_fork(&mut writing, None);
         let mut inner = self.inner.lock();
         inner.closed = true;
         if let Some(number) = inner.in_progress.take() {
@@ -364,7 +386,8 @@ impl Replica {
 
     /// Replaces the whole state by the parts stored under `number`.
     pub(crate) fn replace(&self, number: CheckpointNumber, meta: Bytes) -> Result<(), Broken> {
-        let _writing = self.writing.lock();
+        let mut writing = self.writing.lock();
+        self.set_fork(&mut writing, None);
         // Held throughout: a query of the old state must not load a stream of the new one.
         let mut inner = self.inner.lock();
         inner.in_progress = None;

@@ -20,7 +20,7 @@ use crate::api::format::{InUse, SKIPS_NUMBERS};
 use crate::group::shard::Group;
 use crate::replica::machine::data::Data;
 use crate::requests::barrier::Barrier;
-use crate::requests::queued::{QueuedRun, RequestError};
+use crate::requests::queued::{Queries, QueuedRun, RequestError};
 use crate::requests::read::answer_all;
 use crate::transport::clock::LeaderClock;
 
@@ -133,13 +133,12 @@ impl EmptyReads {
             return None;
         }
         let ask = |read: &Cow<'_, ReadGroup>| Query::WouldDeliver(ReadGroup::clone(read));
-        let queries: Vec<Query> = reads.iter().map(ask).collect();
+        let queries = Queries { splits: run.splits, list: reads.iter().map(ask).collect() };
         let answered = answer_all(&self.group, self.clock.stamp(), &queries).ok()?;
         let reply = |(read, found)| match found {
             Reply::Count(0) => Some(Reply::empty_group_read(read)),
-            Reply::Refused(refusal) if refusal != Refusal::Misplaced => {
-                Some(Reply::Refused(refusal))
-            }
+            Reply::Refused(Refusal::Misplaced | Refusal::ShardSplit) => None,
+            Reply::Refused(refusal) => Some(Reply::Refused(refusal)),
             _ => None,
         };
         reads.iter().map(Cow::as_ref).zip(answered).map(reply).collect()

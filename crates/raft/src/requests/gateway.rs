@@ -35,10 +35,13 @@ use crate::api::format::TERMS;
 use crate::api::limits::MESSAGE_BYTES;
 use crate::api::send_state::SendState;
 use crate::requests::empty_reads::may_lack_log_entry;
-use crate::requests::gateway::handle::{Budget, GatewayRequest, PENDING_OVERHEAD_BYTES};
+use crate::requests::gateway::handle::{Budget, GatewayRequest, NextMap, PENDING_OVERHEAD_BYTES};
 use crate::requests::pace::{Pace, Waiting};
-use crate::requests::queued::{QueuedRun, ReadOutcome, ReadRequest, RequestError, RunOutcome};
+use crate::requests::queued::{
+    Queries, QueuedRun, ReadOutcome, ReadRequest, RequestError, RunOutcome,
+};
 use crate::requests::route::{Change, Route};
+use crate::requests::routing::Routing;
 use crate::requests::size::{command_bytes, query_bytes};
 use crate::transport::router::Router;
 
@@ -46,6 +49,7 @@ mod calls;
 pub(crate) mod codec;
 pub(crate) mod handle;
 mod own_replica;
+mod split;
 
 use calls::{call_reads, call_run};
 
@@ -71,6 +75,8 @@ struct Slot {
     /// expires with [`ProposeError::Expired`] instead of [`ProposeError::Unknown`].
     uncertain_sends: u32,
     answered: bool,
+    /// The shard has refused the command because of a split. It waits for the next map.
+    is_returned: bool,
     /// The attempt in which the command was last sent.
     attempt: u64,
 }
@@ -107,6 +113,7 @@ pub(crate) struct GatewaySetup {
     pub(crate) shard: ShardId,
     pub(crate) route: Route,
     pub(crate) router: Arc<Router>,
+    pub(crate) routing: Arc<Routing>,
     pub(crate) budget: Arc<Budget>,
     pub(crate) timeout: Duration,
     pub(crate) requests: mpsc::UnboundedReceiver<GatewayRequest>,
@@ -138,6 +145,11 @@ pub(crate) struct Gateway {
     read_call: u64,
     /// Whether the replies to the last read call were above [`own_replica::LARGE_BYTES`].
     has_large_replies: bool,
+    /// See [`Gateway::splits`]. `None` before the first request, when the node may have no map.
+    splits: Option<u16>,
+    /// Whether the shard has refused a request because of a split.
+    has_heard_of_split: bool,
+    next_map: Option<Box<NextMap>>,
     /// Given to the task of each call, which sends its result to `results`.
     result_sender: mpsc::UnboundedSender<CallResult>,
     results: mpsc::UnboundedReceiver<CallResult>,
@@ -159,6 +171,9 @@ impl Gateway {
             sent_reads: Vec::new(),
             read_call: 0,
             has_large_replies: false,
+            splits: None,
+            has_heard_of_split: false,
+            next_map: None,
             result_sender,
             results,
         }
@@ -170,6 +185,7 @@ impl Gateway {
             if self.setup.route.update_target() {
                 self.restart();
             }
+            self.follow_split();
             self.send_pending();
             let wake = self.wake_at();
             tokio::select! {
@@ -212,12 +228,14 @@ impl Gateway {
                     deadline,
                     uncertain_sends: 0,
                     answered: false,
+                    is_returned: false,
                     attempt: self.attempt,
                 });
             }
             GatewayRequest::Read { query, answer } => {
                 self.waiting_reads.push_back(PendingRead { query, waiter: Some(answer), deadline });
             }
+            GatewayRequest::Split(next) => self.next_map = Some(next),
         }
     }
 
@@ -254,6 +272,12 @@ impl Gateway {
         self.lowest + self.slots.len() as u64
     }
 
+    /// The sequence number at which sending stops for now.
+    fn sendable(&self) -> u64 {
+        let wanted = if self.is_outdated() { self.never_sent } else { self.next() };
+        wanted.min(self.lowest + NUMBERS_MAX)
+    }
+
     /// When the loop must run again even without an event: at the next deadline or retry.
     fn wake_at(&self) -> Instant {
         let far = Instant::now() + Duration::from_secs(3600);
@@ -269,13 +293,10 @@ impl Gateway {
     fn send_pending(&mut self) {
         let Some(target) = self.setup.route.target() else { return };
         let here = self.setup.route.here().is_some();
-        while self.unsent < self.next()
-            && self.unsent - self.lowest < NUMBERS_MAX
-            && (here || self.is_call_due())
-        {
+        while self.unsent < self.sendable() && (here || self.is_call_due()) {
             self.send_run(target);
         }
-        if !self.waiting_reads.is_empty() && self.sent_reads.is_empty() {
+        if !self.waiting_reads.is_empty() && self.sent_reads.is_empty() && !self.is_outdated() {
             self.send_reads(target);
         }
     }
@@ -291,7 +312,7 @@ impl Gateway {
     fn send_run(&mut self, target: NodeId) {
         let first = self.unsent;
         let from = to_index(first - self.lowest);
-        let most = to_index(NUMBERS_MAX - (first - self.lowest));
+        let most = to_index(self.sendable() - first);
         let mut commands = Vec::new();
         let mut bytes = 0;
         for slot in self.slots.iter_mut().skip(from).take(most) {
@@ -299,6 +320,10 @@ impl Gateway {
                 break;
             }
             bytes += slot.bytes;
+            if slot.is_returned {
+                commands.push(Command::Void);
+                continue;
+            }
             slot.uncertain_sends += 1;
             slot.attempt = self.attempt;
             if !slot.send_state.begin_send() {
@@ -312,9 +337,8 @@ impl Gateway {
         self.never_sent = self.never_sent.max(self.unsent);
         self.calls += 1;
         self.pace.sent(count);
-        let origin = self.setup.origin;
-        let run =
-            CommandRun { origin, first, lowest_unanswered: self.lowest, skips: false, commands };
+        let (origin, lowest_unanswered, splits) = (self.setup.origin, self.lowest, self.splits());
+        let run = CommandRun { origin, first, lowest_unanswered, skips: false, splits, commands };
         let (results, attempt) = (self.result_sender.clone(), self.attempt);
         let outcome = if let Some(here) = self.setup.route.here() {
             let (answer, outcome) = oneshot::channel();
@@ -347,7 +371,8 @@ impl Gateway {
         if self.sent_reads.is_empty() {
             return;
         }
-        let queries: Vec<Query> = self.sent_reads.iter().map(|one| one.query.clone()).collect();
+        let list = self.sent_reads.iter().map(|one| one.query.clone()).collect();
+        let queries = Queries { splits: self.splits(), list };
         self.read_call += 1;
         let (results, call) = (self.result_sender.clone(), self.read_call);
         let outcome = if let Some(here) = self.setup.route.here() {
@@ -361,7 +386,7 @@ impl Gateway {
             let replica = self.setup.route.replica().filter(|_| router.format.get() >= TERMS);
             let replica = replica.cloned().and_then(|replica| {
                 let (node, large) = (self.setup.origin.node, self.has_large_replies);
-                Some((own_replica::describe(node, &replica.group, &queries, large)?, replica))
+                Some((own_replica::describe(node, &replica.group, &queries.list, large)?, replica))
             });
             futures::future::Either::Right(call_reads(router, target, shard, queries, replica))
         };
@@ -437,7 +462,7 @@ impl Gateway {
     fn answer_slot(&mut self, attempt: u64, number: u64, reply: Reply<Entry>) -> bool {
         let Some(at) = number.checked_sub(self.lowest) else { return true };
         let Some(slot) = self.slots.get_mut(to_index(at)) else { return true };
-        if slot.answered {
+        if slot.answered || slot.is_returned {
             return true;
         }
         if out_of_order(&reply) {
@@ -447,6 +472,11 @@ impl Gateway {
         // was sent again since, the next leader may have delivered stream entries, so only its
         // reply counts.
         if attempt != slot.attempt && may_lack_log_entry(&reply) {
+            return true;
+        }
+        if matches!(reply, Reply::Refused(Refusal::ShardSplit)) && slot.waiter.is_some() {
+            (slot.is_returned, slot.uncertain_sends, self.has_heard_of_split) = (true, 0, true);
+            slot.send_state.refused();
             return true;
         }
         slot.answered = true;
@@ -471,6 +501,9 @@ impl Gateway {
 
     fn handle_reads(&mut self, outcome: ReadOutcome) {
         match outcome {
+            Ok(replies) if replies.contains(&Reply::Refused(Refusal::ShardSplit)) => {
+                self.has_heard_of_split = true;
+            }
             Ok(replies) if (1..=self.sent_reads.len()).contains(&replies.len()) => {
                 let bytes: usize = replies.iter().map(Reply::approximate_bytes).sum();
                 self.has_large_replies = bytes >= own_replica::LARGE_BYTES;

@@ -16,8 +16,16 @@ pub(crate) struct QueuedRun {
 }
 
 /// Queries sent in one request.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Queries {
+    /// As [`CommandRun::splits`].
+    pub(crate) splits: u16,
+    pub(crate) list: Vec<Query>,
+}
+
+/// Queries that wait to be answered.
 pub(crate) struct ReadRequest {
-    pub(crate) queries: Vec<Query>,
+    pub(crate) queries: Queries,
     /// The sender's replica; `None` if the sender leads, has none, or uses an older format.
     pub(crate) follower: Option<Follower>,
     pub(crate) answer: oneshot::Sender<Result<ReadReply, RequestError>>,

@@ -13,7 +13,7 @@ use crate::api::answer::{Outcome, ProposeError};
 use crate::group::shard::Group;
 use crate::replica::machine::data::Data;
 use crate::requests::barrier::{Barrier, Position};
-use crate::requests::queued::{ReadOutcome, ReadReply, ReadRequest, RequestError};
+use crate::requests::queued::{Queries, ReadOutcome, ReadReply, ReadRequest, RequestError};
 use crate::transport::clock::LeaderClock;
 
 /// As many requests as have arrived. Each gateway has one in flight.
@@ -96,9 +96,10 @@ impl Reader {
         let offered = one.follower.and_then(|follower| follower.answers_up_to);
         let reply = match offered >= Some(at.index) {
             true => Ok(ReadReply::Delegated { index: at.index, stamp }),
-            false => answer_some(&one.queries, since_turn, |query| answer(group, stamp, query))
-                .await
-                .map(ReadReply::Replies),
+            false => {
+                let answer = |query: &Query| answer(group, stamp, one.queries.splits, query);
+                answer_some(&one.queries.list, since_turn, answer).await.map(ReadReply::Replies)
+            }
         };
         drop(one.answer.send(reply));
     }
@@ -148,7 +149,7 @@ fn limit_size(reply: &mut Reply<Entry>) -> usize {
 /// anything. Returns all other requests: the reply that there is nothing needs the barrier.
 fn answer_hint(group: &Group, clock: &LeaderClock, one: ReadRequest) -> Option<ReadRequest> {
     let is_hint = |query: &Query| matches!(query, Query::WouldDeliver(_));
-    if !one.queries.iter().all(is_hint) || !group.leads() {
+    if !one.queries.list.iter().all(is_hint) || !group.leads() {
         return Some(one);
     }
     match answer_all(group, clock.stamp(), &one.queries) {
@@ -163,24 +164,29 @@ fn answer_hint(group: &Group, clock: &LeaderClock, one: ReadRequest) -> Option<R
 /// Answers from the state applied on this replica, whether or not it leads. Uses the time of the
 /// last applied log entry, because only the leader's clock counts.
 pub(crate) fn answer_here(group: &Group, query: &Query) -> Outcome {
-    answer(group, Stamp { now_ms: 0 }, query).map_err(|_| ProposeError::Stopped)
+    answer(group, Stamp { now_ms: 0 }, u16::MAX, query).map_err(|_| ProposeError::Stopped)
 }
 
 /// Answers every query as [`answer`] does.
-pub(crate) fn answer_all(group: &Group, stamp: Stamp, queries: &[Query]) -> ReadOutcome {
-    queries.iter().map(|query| answer(group, stamp, query)).collect()
+pub(crate) fn answer_all(group: &Group, stamp: Stamp, queries: &Queries) -> ReadOutcome {
+    queries.list.iter().map(|query| answer(group, stamp, queries.splits, query)).collect()
 }
 
-/// Answers from the state applied here, as of the time in `stamp`.
+/// Answers from the state applied here, as of the time in `stamp`. `splits` is how often the shard
+/// had been split by the map of the query's sender.
 pub(crate) fn answer(
     group: &Group,
     stamp: Stamp,
+    splits: u16,
     query: &Query,
 ) -> Result<Reply<Entry>, RequestError> {
-    if !group.slots.own(query.keys()) {
-        return Ok(Reply::Refused(Refusal::Misplaced));
-    }
     let answered = group.replica.with::<Data, _>(|data| {
+        if splits < data.state().splits() {
+            return Ok(Reply::Refused(Refusal::ShardSplit));
+        }
+        if !group.slots.own(query.keys()) {
+            return Ok(Reply::Refused(Refusal::Misplaced));
+        }
         if let Query::WouldDeliver(read) = query {
             data.note_seen(read, stamp);
         }

@@ -73,6 +73,7 @@ pub(crate) fn command_bytes(command: &Command) -> usize {
         Command::Flush
         | Command::Set(_)
         | Command::ExpireDue
+        | Command::Split { .. }
         | Command::Void
         | Command::Misplaced => 0,
     };

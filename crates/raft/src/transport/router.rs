@@ -10,8 +10,8 @@ pub(crate) mod peer;
 pub(crate) mod report;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use base::{Clock, ClusterId, Incarnation, NodeId, ShardId};
@@ -67,6 +67,8 @@ pub(crate) struct Router {
     leaving: AtomicBool,
     /// The cluster's format version.
     pub(crate) format: InUse,
+    /// See [`Options::related_checksums`](crate::Options::related_checksums).
+    pub(crate) related_checksums: OnceLock<BTreeSet<u32>>,
     peers: Mutex<BTreeMap<NodeId, Peer>>,
     /// The last report of each peer. Counts as changed, too, when a peer connects or disconnects.
     pub(crate) reports: watch::Sender<BTreeMap<NodeId, Report>>,
@@ -99,6 +101,7 @@ impl Router {
             pressed: AtomicBool::new(false),
             leaving: AtomicBool::new(false),
             format: InUse::default(),
+            related_checksums: OnceLock::new(),
             peers: Mutex::default(),
             reports: watch::Sender::default(),
             reported: Mutex::default(),
@@ -491,7 +494,12 @@ impl LinkHandler for Router {
         }
         let Greeting { cluster, from, to, .. } = *greeting;
         self.check(&Envelope { cluster, from, to, ..Envelope::default() })?;
-        if greeting.cluster_checksum != me.cluster_checksum {
+        let is_related = [cluster, me.cluster] != [ClusterId(0); 2]
+            && self
+                .related_checksums
+                .get()
+                .is_some_and(|it| it.contains(&greeting.cluster_checksum));
+        if greeting.cluster_checksum != me.cluster_checksum && !is_related {
             return Err(format!(
                 "the [cluster] section of cluster.toml differs between node {from} and node {}",
                 me.node

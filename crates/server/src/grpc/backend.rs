@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use base::ShardId;
 use bytes::Bytes;
+use futures::future::try_join_all;
 use raft::{Outcome, Shards, Subscription};
 use streams::command::Command;
 use streams::query::Query;
@@ -41,6 +42,18 @@ impl Backend {
     pub(super) async fn read(&self, query: Query) -> Answer {
         let shard = self.shard_of(query.keys().next());
         self.read_at(shard, query).await
+    }
+
+    /// Runs a query on every shard, and again if a split has added one meanwhile.
+    pub(super) async fn read_all(&self, query: Query) -> Result<Vec<Reply<Entry>>, Failure> {
+        loop {
+            let map = self.shards.map();
+            let replies =
+                try_join_all(map.shards().map(|it| self.read_at(it, query.clone()))).await;
+            if self.shards.map().len() == map.len() {
+                return replies;
+            }
+        }
     }
 
     pub(super) async fn read_at(&self, shard: ShardId, query: Query) -> Answer {

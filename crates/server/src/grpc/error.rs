@@ -129,7 +129,7 @@ pub(super) fn refusal_failure(refusal: &Refusal) -> Failure {
     match refusal {
         Refusal::Stale => failure.with("outcome", "UNKNOWN"),
         Refusal::TooManyKept => failure.with("outcome", "NONE").retry_after(RETRY_AFTER),
-        Refusal::Misplaced => failure.with("outcome", "NONE"),
+        Refusal::Misplaced | Refusal::ShardSplit => failure.with("outcome", "NONE"),
         Refusal::LastIdDiffers(last_id) => failure.with("last_id", last_id.to_string()),
         _ => failure,
     }
@@ -201,7 +201,7 @@ fn describe(refusal: &Refusal) -> (Code, &'static str, &'static str) {
         Refusal::TooManyKept => {
             (ResourceExhausted, "OVERLOADED", "too many unanswered writes; retry later")
         }
-        Refusal::Misplaced => {
+        Refusal::Misplaced | Refusal::ShardSplit => {
             (Unavailable, "MISPLACED", "the shard does not own the stream's slot; retry")
         }
     }

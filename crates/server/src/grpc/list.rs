@@ -1,6 +1,5 @@
 //! `ListStreams`. A page token is the key at which the page begins.
 
-use futures::future::try_join_all;
 use rpc::v1;
 use streams::policy::Retention;
 use streams::query::Query;
@@ -16,14 +15,13 @@ pub(super) async fn streams(
 ) -> Result<v1::ListStreamsResponse, Failure> {
     let prefix = convert::either("prefix", "TWO_PREFIXES", request.prefix, request.prefix_bytes)?;
     let count = convert::page_size(request.page_size);
-    let query = &Query::StreamPage { prefix, from: request.page_token, count };
-    let page_of = |shard| async move {
-        match backend.read_at(shard, query.clone()).await? {
-            Reply::StreamPage(page) => Ok(page),
-            _ => Err(Failure::unexpected_reply("a list of streams")),
-        }
+    let query = Query::StreamPage { prefix, from: request.page_token, count };
+    let page_of = |reply| match reply {
+        Reply::StreamPage(page) => Ok(page),
+        _ => Err(Failure::unexpected_reply("a list of streams")),
     };
-    let pages = try_join_all(backend.shards.shards().into_iter().map(page_of)).await?;
+    let pages = backend.read_all(query).await?.into_iter().map(page_of);
+    let pages = pages.collect::<Result<Vec<_>, _>>()?;
     let page = Page::merge(pages, count);
     Ok(v1::ListStreamsResponse {
         streams: page

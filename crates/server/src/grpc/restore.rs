@@ -38,10 +38,10 @@ pub(super) async fn run(
         ));
     }
     backend.permit.check_keys(pieces.iter().map(|piece| &piece.key))?;
-    for shard in backend.shards.shards().into_iter().filter(|_| only_if_empty) {
-        if backend.read_at(shard, Query::KeysCount).await? != Reply::Count(0) {
-            return Err(Failure::new(Code::AlreadyExists, "NOT_EMPTY", "the cluster has keys"));
-        }
+    if only_if_empty
+        && backend.read_all(Query::KeysCount).await?.iter().any(|count| *count != Reply::Count(0))
+    {
+        return Err(Failure::new(Code::AlreadyExists, "NOT_EMPTY", "the cluster has keys"));
     }
     let writes = pieces.into_iter().map(|v1::Piece { key, number, last, parts }| {
         let piece = Piece {

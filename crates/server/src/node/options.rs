@@ -47,6 +47,7 @@ pub(super) fn for_shards(config: &Config) -> Options {
         replicas: config.cluster.replicas,
         move_bytes_per_second: node.limits.move_bytes_per_second,
         cluster_checksum: config.cluster.checksum(),
+        related_checksums: defaults.related_checksums.clone(),
         heartbeat: config.cluster.heartbeat,
         election: config.cluster.election,
         request_timeout: node.limits.request_timeout,
@@ -84,6 +85,7 @@ pub(super) fn world(world: &World, link: Arc<dyn Link>, memory_bytes: u64) -> ra
         link,
         stores: Arc::new(store::OnDisk(options)),
         driver: Driver::Thread,
+        threads: Vec::new(),
     }
 }
 

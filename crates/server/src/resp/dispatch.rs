@@ -26,6 +26,7 @@ mod replica_wait;
 mod scan;
 pub(crate) mod slot_keys;
 pub(crate) mod watched;
+mod whole_read;
 
 use blocking_read::{BlockingRead, StreamRead, Unblock};
 use fan_out::{FanOut, ShardAnswer, part_of, split, split_streams};
@@ -35,11 +36,13 @@ use replica_wait::ReplicaWait;
 use scan::Scan;
 use slot_keys::{SlotKeys, SlotQuery};
 use watched::WatchedKeys;
+use whole_read::WholeRead;
 
 /// The answer of one shard or several, still on its way. Dropping it doesn't cancel the request.
 pub(crate) enum PendingAnswer {
     One(Pending),
     Many(FanOut),
+    Whole(Box<WholeRead>),
     Probe(GroupReadProbe),
     Blocking(Box<BlockingRead>),
     Scan(Scan),
@@ -52,6 +55,13 @@ pub(crate) enum PendingAnswer {
 impl PendingAnswer {
     /// Sends a query to each shard that it concerns. Each one answers behind a read barrier.
     pub(crate) fn read(shards: &Arc<dyn Shards>, query: Query) -> Self {
+        match query.keys().take(2).count() {
+            1 => Self::read_once(shards, query),
+            _ => Self::Whole(Box::new(WholeRead::start(shards, query))),
+        }
+    }
+
+    fn read_once(shards: &Arc<dyn Shards>, query: Query) -> Self {
         let send = |shard, query| shards.read(shard, query);
         match query {
             Query::Read { count, limits, streams } => {
@@ -93,7 +103,7 @@ impl PendingAnswer {
 
     /// Reads the keys of one slot.
     pub(crate) fn read_slot(shards: &Arc<dyn Shards>, query: SlotQuery) -> Self {
-        Self::SlotKeys(SlotKeys::read(&**shards, query))
+        Self::SlotKeys(SlotKeys::read(shards, query))
     }
 
     /// Proposes a command to each shard that it concerns.
@@ -106,8 +116,12 @@ impl PendingAnswer {
                 })
             }
             Command::Flush => {
-                let parts = shards.shards().into_iter().map(|shard| (shard, ())).collect();
-                Self::of(parts, Merge::Ok, true, |shard, ()| shards.write(shard, Command::Flush))
+                // A split may add a shard while the others get the command.
+                let mut answers = Vec::new();
+                while let Some(shard) = shards.map().shards().nth(answers.len()) {
+                    answers.push(ShardAnswer::Pending(shards.write(shard, Command::Flush)));
+                }
+                Self::Many(FanOut::new(answers, Merge::Ok, true))
             }
             command => {
                 let shard = shard_of(shards.as_ref(), command.keys());
@@ -195,7 +209,7 @@ impl PendingAnswer {
         match self {
             Self::Blocking(blocking) => blocking.unblock(how),
             Self::Replicas(wait) => wait.unblock(),
-            Self::One(_) | Self::Many(_) | Self::Probe(_) => {}
+            Self::One(_) | Self::Many(_) | Self::Whole(_) | Self::Probe(_) => {}
             Self::Scan(_) | Self::SlotKeys(_) | Self::Watch(..) | Self::Settings(_) => {}
         }
     }
@@ -238,6 +252,7 @@ impl Future for PendingAnswer {
                     return Pin::new(pending).poll(context);
                 }
                 Self::Many(fan_out) => return fan_out.poll(context),
+                Self::Whole(read) => return read.poll(context),
                 Self::Blocking(blocking) => return blocking.poll(context),
                 Self::Watch(pending, keys, watched) => {
                     let outcome = ready!(Pin::new(pending).poll(context));

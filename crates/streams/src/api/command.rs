@@ -8,6 +8,7 @@ use super::policy::{Policy, RedriveRange, Retention};
 use super::query::Query;
 use super::restore::Piece;
 use super::settings::ShardSettings;
+use super::split::SplitStep;
 use super::string::StringCommand;
 
 pub use super::key::{ExpireCondition, ExpireTime};
@@ -111,6 +112,8 @@ pub enum Command {
     Watch { keys: Vec<Bytes> },
     /// Takes over the cluster's settings, unless this shard has newer ones.
     Set(ShardSettings),
+    /// A step of the split with this number.
+    Split { number: u64, step: SplitStep },
     /// The commands between MULTI and EXEC: all of them or none.
     Transaction(Transaction),
     /// Takes the place of a command whose deadline passed before it was applied. That command is
@@ -159,9 +162,12 @@ impl Command {
             Self::Remove { keys } | Self::Watch { keys } => (None, keys, &[]),
             Self::Transaction(_) | Self::String(_) => (None, &[], &[]),
             Self::ReadGroup(read) => (None, &[], &read.streams),
-            Self::Flush | Self::ExpireDue | Self::Set(_) | Self::Void | Self::Misplaced => {
-                (None, &[], &[])
-            }
+            Self::Flush
+            | Self::ExpireDue
+            | Self::Set(_)
+            | Self::Split { .. }
+            | Self::Void
+            | Self::Misplaced => (None, &[], &[]),
         };
         let nested = match self {
             Self::Transaction(transaction) => transaction.keys(),

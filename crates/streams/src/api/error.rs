@@ -67,6 +67,9 @@ pub enum Refusal {
     String(StringRefusal),
     /// The shard doesn't own the keys: the node that routed the request has an outdated shard map.
     Misplaced,
+    /// The shard was split, and the request's gateway doesn't know that yet. The gateway sends the
+    /// request again once it does.
+    ShardSplit,
 }
 
 /// Why a command on strings was refused.

@@ -12,7 +12,10 @@ use crate::encoding::primitives::Put;
 use crate::encoding::reply::put_reply;
 use crate::encoding::{put_policy, put_retention};
 use crate::shard::listed::Listed;
+use crate::shard::slots::Slots;
 use crate::shard::state::State;
+
+use super::values::{Header, put_header};
 
 impl State {
     /// A hash that is equal on all replicas which applied the same commands, whatever was saved,
@@ -53,6 +56,12 @@ impl State {
             hasher.buffer.put_number(restoring.blocks.number.0);
             restoring.pieces.iter().for_each(|piece| hasher.buffer.put_u64_le(xxh3_64(piece)));
             hasher.drain();
+        }
+        if self.slots != Slots::default() {
+            hasher.buffer.put_raw(&put_header(&Header::of(self)));
+            hasher
+                .buffer
+                .put_option(self.departed.as_ref().map(|it| it.state.hash()), Put::put_u64_le);
         }
         hasher.finish()
     }

@@ -14,10 +14,11 @@ use crate::data::stream::{Deletions, Stream};
 use crate::shard::evictable::evictable_bytes;
 use crate::shard::evicted::{Evicted, Stub};
 use crate::shard::scan_index::ScanIndex;
+use crate::shard::slots::Departed;
 use crate::shard::state::State;
 
 use super::hash::hash_input;
-use super::values;
+use super::values::{self, Counters, Header};
 
 impl State {
     /// Loads a checkpoint: its header, and its parts in any order. Ignores sealed blocks; a caller
@@ -34,6 +35,11 @@ impl State {
         }
         loader.finish()
     }
+
+    fn with_counters(self, counters: Counters) -> Self {
+        let Counters { clock_ms, stream_next, settings } = counters;
+        Self { clock: Stamp { now_ms: clock_ms }, stream_next, settings, ..self }
+    }
 }
 
 /// Loads a checkpoint part by part, in the order of the keys.
@@ -46,19 +52,17 @@ pub struct Loader {
     open_group: Option<(GroupNumber, Bytes)>,
     /// The streams evicted so far; `None` if all streams stay in memory.
     stubs: Option<Vec<Stub>>,
+    /// Set if some of the keys have departed in a split.
+    at_cut: Option<Counters>,
 }
 
 impl Loader {
     /// Starts with the header of a checkpoint. Fails if it is damaged.
     pub fn new(header: &[u8]) -> Result<Self, Fault> {
-        let header = values::read_header(&Bytes::copy_from_slice(header))?;
-        let state = State {
-            clock: Stamp { now_ms: header.clock_ms },
-            stream_next: header.stream_next,
-            settings: header.settings,
-            ..State::default()
-        };
-        Ok(Self { state, open: None, open_group: None, stubs: None })
+        let Header { counters, slots, at_cut } =
+            values::read_header(&Bytes::copy_from_slice(header))?;
+        let state = State { slots, ..State::default() }.with_counters(counters);
+        Ok(Self { state, at_cut, ..Self::of_stream() })
     }
 
     /// Evicts each stream that can be evicted as soon as its last part was added.
@@ -68,7 +72,7 @@ impl Loader {
 
     /// Starts without a header, for the parts of one stream.
     pub(super) fn of_stream() -> Self {
-        Self { state: State::default(), open: None, open_group: None, stubs: None }
+        Self { state: State::default(), open: None, open_group: None, stubs: None, at_cut: None }
     }
 
     /// Adds a part, whose key must be above the previous one. Ignores sealed blocks. Fails if the
@@ -154,6 +158,10 @@ impl Loader {
         state.evicted = evicted.filter(is_apart).ok_or_else(|| damaged("stream twice"))?;
         let keys = state.listed_by_number().map(|listed| (listed.key(), listed.number()));
         state.scan_index = ScanIndex::of(keys);
+        state.departed = self.at_cut.map(|at_cut| {
+            let state = state.take_departing().with_counters(at_cut);
+            Box::new(Departed { state, is_frozen: true, is_stored: true })
+        });
         Ok(state)
     }
 

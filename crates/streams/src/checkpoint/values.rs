@@ -2,7 +2,10 @@
 //! noted otherwise; names and texts are a length and bytes.
 //!
 //! ```text
-//! header          1 or 2 | clock ms | next stream number | in 2: settings
+//! header          1 to 3 | clock ms | next stream number | from 2 on: settings | in 3: slots
+//!   slots         owned? | splits | number of the last split | its progress u8 | departing?
+//!                 | at the cut? Slots are the first and the last one
+//!   at the cut    clock ms | next stream number | settings
 //!   settings      revision | entries, bytes of a block | idempotence: ms, ids
 //! stream          1 to 3 | key | length | last id | greatest deleted id | entries added | rewound
 //!                 | next block, group number | from 2 on: idempotence
@@ -33,9 +36,10 @@
 //! ```
 
 use std::num::NonZeroU64;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use base::{EntryId, Incarnation};
+use base::{EntryId, Incarnation, SlotId};
 use bytes::Bytes;
 
 use crate::api::error::Fault;
@@ -43,6 +47,7 @@ use crate::api::id::{BlockNumber, StreamNumber};
 use crate::api::limits::BLOCK_ENTRIES_MAX;
 use crate::api::restore::Piece;
 use crate::api::settings::ShardSettings;
+use crate::api::split::SplitProgress;
 use crate::data::block::{Block, OpenBlock};
 use crate::data::group::{Consumer, ConsumerNumber, Group, GroupNumber, Owner, Pending};
 use crate::data::idempotence::{Addition, Idempotence};
@@ -50,12 +55,17 @@ use crate::data::stream::{BlockMeta, Changed, Deletions, Stream, Tail};
 use crate::encoding::primitives::{Put, Reader};
 use crate::encoding::reply::{put_reply, read_reply};
 use crate::encoding::restore::{put_piece, read_piece};
+use crate::encoding::split::read_slot;
 use crate::encoding::{put_policy, put_retention, read_policy, read_retention, read_settings};
 use crate::shard::session::Session;
+use crate::shard::slots::Slots;
+use crate::shard::state::State;
 
 const VERSION: u8 = 1;
 /// The version of a header with settings.
 const VERSION_SETTINGS: u8 = 2;
+/// The version of a header with slots. It has settings, too.
+const VERSION_SLOTS: u8 = 3;
 /// The version of a stream with producers.
 const VERSION_PRODUCERS: u8 = 2;
 /// The version of a stream with a retention. It describes producers, too.
@@ -75,10 +85,34 @@ const VERSION_TOKENS: u8 = 3;
 
 /// The properties of the state as a whole.
 pub(crate) struct Header {
+    pub(crate) counters: Counters,
+    pub(crate) slots: Slots,
+    /// The counters at the cut of a split, while the state has departed keys.
+    pub(crate) at_cut: Option<Counters>,
+}
+
+/// What a new shard inherits beside its keys.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Counters {
     pub(crate) clock_ms: u64,
     pub(crate) stream_next: u64,
     pub(crate) settings: ShardSettings,
 }
+
+impl Header {
+    pub(crate) fn of(state: &State) -> Self {
+        let counters = |it: &State| Counters {
+            clock_ms: it.clock.now_ms,
+            stream_next: it.stream_next,
+            settings: it.settings,
+        };
+        let at_cut = state.departed.as_ref().map(|departed| counters(&departed.state));
+        Self { counters: counters(state), slots: state.slots.clone(), at_cut }
+    }
+}
+
+const PROGRESS: [SplitProgress; 4] =
+    [SplitProgress::Over, SplitProgress::Begun, SplitProgress::Cut, SplitProgress::Ending];
 
 /// The version of a value, if it is one up to `newest`; else the first one, with which decoding
 /// fails.
@@ -88,25 +122,59 @@ fn version_of(value: &Bytes, newest: u8) -> u8 {
 }
 
 pub(crate) fn put_header(header: &Header) -> Bytes {
-    let has_settings = header.settings != ShardSettings::default();
-    let mut to = vec![if has_settings { VERSION_SETTINGS } else { VERSION }];
-    to.put_number(header.clock_ms);
-    to.put_number(header.stream_next);
-    if has_settings {
-        header.settings.numbers().into_iter().for_each(|number| to.put_number(number));
+    let Header { counters, slots, at_cut } = header;
+    let version = match counters.settings == ShardSettings::default() {
+        _ if *slots != Slots::default() => VERSION_SLOTS,
+        false => VERSION_SETTINGS,
+        true => VERSION,
+    };
+    let put_counters = |to: &mut Vec<u8>, it: Counters| {
+        to.put_number(it.clock_ms);
+        to.put_number(it.stream_next);
+        if version >= VERSION_SETTINGS {
+            it.settings.numbers().into_iter().for_each(|number| to.put_number(number));
+        }
+    };
+    let put_range = |to: &mut Vec<u8>, range: &RangeInclusive<SlotId>| {
+        [range.start(), range.end()].into_iter().for_each(|slot| to.put_number(slot.0.into()));
+    };
+    let mut to = vec![version];
+    put_counters(&mut to, *counters);
+    if version == VERSION_SLOTS {
+        to.put_option(slots.owned.as_ref(), put_range);
+        to.put_number(slots.splits.into());
+        to.put_number(slots.split_number);
+        to.put_choice(&PROGRESS, &slots.progress);
+        to.put_option(slots.departing.as_ref(), put_range);
+        to.put_option(*at_cut, put_counters);
     }
     Bytes::from(to)
 }
 
 pub(crate) fn read_header(value: &Bytes) -> Result<Header, Fault> {
-    let version = value.first().copied().filter(|version| *version == VERSION_SETTINGS);
-    Reader::decode(value, "header", version.unwrap_or(VERSION), |from| {
+    let version = version_of(value, VERSION_SLOTS);
+    let read_counters = |from: &mut Reader| {
         let (clock_ms, stream_next) = (from.number()?, from.number()?);
         let settings = match version {
-            Some(_) => read_settings(from)?,
-            None => ShardSettings::default(),
+            VERSION => ShardSettings::default(),
+            _ => read_settings(from)?,
         };
-        Ok(Header { clock_ms, stream_next, settings })
+        Ok(Counters { clock_ms, stream_next, settings })
+    };
+    let read_range = |from: &mut Reader| Ok(read_slot(from)?..=read_slot(from)?);
+    Reader::decode(value, "header", version, |from| {
+        let counters = read_counters(from)?;
+        if version < VERSION_SLOTS {
+            return Ok(Header { counters, slots: Slots::default(), at_cut: None });
+        }
+        let slots = Slots {
+            owned: from.option(read_range)?,
+            splits: from.u16()?,
+            split_number: from.number()?,
+            progress: from.choice(&PROGRESS)?,
+            departing: from.option(read_range)?,
+        };
+        Ok(Header { counters, slots, at_cut: from.option(read_counters)? })
     })
 }
 

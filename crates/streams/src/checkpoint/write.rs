@@ -37,10 +37,8 @@ impl State {
     /// Takes the changes since the last call. The sealed blocks among them stay in memory until
     /// [`State::release`].
     pub fn checkpoint(&mut self) -> CheckpointParts {
-        let State { stream_next, settings, .. } = *self;
-        let header = Header { clock_ms: self.clock.now_ms, stream_next, settings };
         let mut parts = CheckpointParts {
-            header: values::put_header(&header),
+            header: values::put_header(&Header::of(self)),
             dropped_prefixes: std::mem::take(&mut self.dropped_prefixes),
             ..CheckpointParts::default()
         };
@@ -68,6 +66,13 @@ impl State {
             }));
             restoring.stored = restoring.pieces.len();
         }
+        if let Some(departed) = &mut self.departed {
+            let mut theirs = departed.state.checkpoint();
+            parts.put.append(&mut theirs.put);
+            parts.removed.append(&mut theirs.removed);
+            parts.dropped_prefixes.append(&mut theirs.dropped_prefixes);
+            departed.is_frozen = true;
+        }
         self.dirty = Dirty::default();
         parts
     }
@@ -92,6 +97,10 @@ impl State {
             if let Some(stream) = self.streams.get(&number).filter(|it| !it.changed.listed) {
                 self.evictable.add(stream);
             }
+        }
+        if let Some(departed) = &mut self.departed {
+            released.extend(departed.state.release());
+            departed.is_stored = departed.is_frozen;
         }
         released
     }

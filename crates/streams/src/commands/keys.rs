@@ -29,6 +29,9 @@ impl ApplyContext<'_> {
         if key == to || (only_new && self.state.stream(to).is_some()) {
             return Ok(reply(false));
         }
+        if self.state.slots.departs(key) != self.state.slots.departs(to) {
+            return Err(Refusal::Misplaced.into());
+        }
         let names_dead_letter = |group: &Group| group.dead_letter_key().is_some();
         let mut groups = self.state.stream(key).into_iter().flat_map(|it| it.groups.values());
         if base::slot_of(key) != base::slot_of(to) && groups.any(names_dead_letter) {

@@ -8,7 +8,7 @@ use crate::api::reply::Reply;
 use super::context::{ApplyContext, Outcome};
 
 impl ApplyContext<'_> {
-    /// Applies a command. A transaction does nothing here: the caller applies its steps.
+    /// Applies a command. Transactions and splits do nothing here: the caller applies their steps.
     pub(crate) fn run(&mut self, command: &Command) -> Outcome {
         self.check_names(command)?;
         self.load_named(command)?;
@@ -72,7 +72,7 @@ impl ApplyContext<'_> {
             Command::ExpireDue => self.expire_due(),
             Command::Watch { keys } => self.watch(keys),
             Command::Set(settings) => self.set(*settings),
-            Command::Transaction(_) | Command::Void => Ok(Reply::Nil),
+            Command::Transaction(_) | Command::Split { .. } | Command::Void => Ok(Reply::Nil),
             Command::Misplaced => Err(Refusal::Misplaced.into()),
         }
     }

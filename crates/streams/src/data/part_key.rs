@@ -92,6 +92,24 @@ impl PartKey {
         Bytes::from(key)
     }
 
+    /// The stream that the part belongs to.
+    pub(crate) fn stream(self) -> Option<StreamNumber> {
+        match self {
+            Self::Session(_) => None,
+            Self::Block(BlockKey { stream, .. })
+            | Self::Stream(stream)
+            | Self::IndexChunk(stream, _)
+            | Self::Tail(stream)
+            | Self::Group(stream, _)
+            | Self::PendingChunk(stream, ..)
+            | Self::ConsumerChunk(stream, ..)
+            | Self::Expiry(stream)
+            | Self::Watch(stream)
+            | Self::ProducerChunk(stream, _)
+            | Self::Piece(stream, _) => Some(stream),
+        }
+    }
+
     /// The part that a key names; `None` if no part has this key.
     pub(crate) fn decode(key: &[u8]) -> Option<Self> {
         let mut from = Fields::new(key, ());
@@ -178,6 +196,12 @@ pub fn stream_prefix(stream: StreamNumber) -> Bytes {
     let mut prefix = vec![STREAM];
     prefix.extend_from_slice(&stream.0.to_be_bytes());
     Bytes::from(prefix)
+}
+
+/// If a part is a sealed block: the last key that a block of its stream can have.
+pub fn last_block_key(key: &[u8]) -> Option<Bytes> {
+    let BlockKey { stream, .. } = block_of_part(key)?;
+    Some(block_part_key(BlockKey { stream, block: BlockNumber(u64::MAX) }))
 }
 
 /// The prefix of all parts of a group.

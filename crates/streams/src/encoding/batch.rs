@@ -2,10 +2,11 @@
 //!
 //! ```text
 //! version u8 | stamp | runs count | run ...
-//! run: node | incarnation count, random | first sequence | lowest unanswered | (2) skips u8
-//!      | commands count | command ...
+//! run: node | incarnation count, random | first sequence | lowest unanswered | from 2 on: skips u8
+//!      | in 3: splits | commands count | command ...
 //! ```
 //! Version 2 is written only if a run skips sequence numbers, which needs format 2 of the cluster.
+//! Version 3 is written only for a shard that has been split, which needs format 7.
 
 use base::{Incarnation, NodeId};
 use bytes::Bytes;
@@ -20,6 +21,8 @@ use super::primitives::{Put, Reader};
 const VERSION: u8 = 1;
 /// The version of a batch in which a run skips sequence numbers.
 const VERSION_SKIPS: u8 = 2;
+/// The version of a batch in which a run knows of splits.
+const VERSION_SPLITS: u8 = 3;
 
 /// The commands of one Raft entry. After decoding, their byte strings are slices of the entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -39,6 +42,9 @@ pub struct CommandRun {
     /// Whether the numbers below `first` that no entry contains were answered without the log: see
     /// [`State::skip`](crate::State::skip).
     pub skips: bool,
+    /// How often the shard had been split by the map with which the gateway routed the commands: see
+    /// [`State::splits`](crate::State::splits).
+    pub splits: u16,
     pub commands: Vec<Command>,
 }
 
@@ -54,12 +60,18 @@ impl Batch {
     }
 
     fn version(&self) -> u8 {
-        if self.runs.iter().any(|run| run.skips) { VERSION_SKIPS } else { VERSION }
+        let of_run = |run: &CommandRun| match run {
+            CommandRun { splits: 1.., .. } => VERSION_SPLITS,
+            CommandRun { skips: true, .. } => VERSION_SKIPS,
+            _ => VERSION,
+        };
+        self.runs.iter().map(of_run).max().unwrap_or(VERSION)
     }
 
     /// Decodes the result of [`Batch::encode`]; any other bytes are a [`Fault`].
     pub fn decode(bytes: &Bytes) -> Result<Self, Fault> {
-        let version = if bytes.first() == Some(&VERSION_SKIPS) { VERSION_SKIPS } else { VERSION };
+        let version = bytes.first().copied().filter(|it| (VERSION..=VERSION_SPLITS).contains(it));
+        let version = version.unwrap_or(VERSION);
         Reader::decode(bytes, "batch", version, |from| {
             let stamp = Stamp { now_ms: from.number()? };
             let batch = Self { stamp, runs: from.list(|from| read_run(from, version))? };
@@ -75,8 +87,11 @@ fn put_run(buffer: &mut Vec<u8>, run: &CommandRun, version: u8) {
     buffer.put_u64_le(run.origin.incarnation.random);
     buffer.put_number(run.first);
     buffer.put_number(run.lowest_unanswered);
-    if version == VERSION_SKIPS {
+    if version >= VERSION_SKIPS {
         buffer.put_bool(run.skips);
+    }
+    if version >= VERSION_SPLITS {
+        buffer.put_number(run.splits.into());
     }
     buffer.put_list(&run.commands, put_command);
 }
@@ -88,7 +103,8 @@ fn read_run(reader: &mut Reader, version: u8) -> Result<CommandRun, Fault> {
         origin: Origin { node, incarnation },
         first: reader.number()?,
         lowest_unanswered: reader.number()?,
-        skips: version == VERSION_SKIPS && reader.bool()?,
+        skips: version >= VERSION_SKIPS && reader.bool()?,
+        splits: if version >= VERSION_SPLITS { reader.u16()? } else { 0 },
         commands: reader.list(read_command)?,
     };
     if run.first.checked_add(run.commands.len() as u64).is_none() {

@@ -17,6 +17,7 @@ use super::query::{put_query, read_query};
 use super::reads::{
     put_start, put_tagged_read, read_group_read, read_limited_group_read, read_start,
 };
+use super::split::{put_split, read_split};
 use super::strings;
 
 const VERSION: u8 = 1;
@@ -40,6 +41,7 @@ pub(super) mod tag {
     pub(super) const REMOVE: u8 = 14;
     pub(super) const VOID: u8 = 15;
     pub(super) const MISPLACED: u8 = 16;
+    pub(super) const SPLIT: u8 = 17;
     pub(super) const READ_GROUP_LIMITED: u8 = 40;
     pub(super) const DELETE_WITH: u8 = 41;
     pub(super) const ACK_DELETE: u8 = 42;
@@ -152,6 +154,10 @@ fn put_deletion(to: &mut Vec<u8>, command: &Command) {
             to.put_list(keys, |to, key| to.put_bytes(key));
         }
         _ if policies::put_command_of_policies(to, command) => {}
+        Command::Split { number, step } => {
+            to.put_u8(tag::SPLIT);
+            put_split(to, *number, *step);
+        }
         Command::Restore { attempt, piece } => {
             to.put_u8(tag::RESTORE);
             put_piece(to, *attempt, piece);
@@ -239,6 +245,7 @@ fn read_further_command(tag: u8, from: &mut Reader) -> Result<Command, Fault> {
         tag::READ_GROUP_LIMITED => Command::ReadGroup(read_limited_group_read(from)?),
         tag::TRANSACTION => Command::Transaction(read_transaction(from)?),
         tag::STRING => Command::String(strings::read_command(from)?),
+        tag::SPLIT => return read_split(from),
         tag::RESTORE => return read_restore(from),
         tag @ 120.. => return deliveries::read_command(tag, from),
         tag @ ..100 => return keys::read_command(tag, from),

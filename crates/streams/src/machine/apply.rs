@@ -1,7 +1,7 @@
 //! Applying commands, answering queries, and the state's other entry points for the node.
 
 use crate::api::command::{Command, ReadGroup, Stamp};
-use crate::api::error::Fault;
+use crate::api::error::{Fault, Refusal};
 use crate::api::query::Query;
 use crate::api::reply::{Entry, EntryRef, Reply};
 use crate::commands::read_group;
@@ -15,7 +15,8 @@ impl State {
     /// Applies a command; the steps of a transaction one after the other.
     ///
     /// A refusal is a reply. A refused command has changed nothing but the clock, and has removed
-    /// the expired keys that it names. After a [`Fault`] the state is unusable.
+    /// the expired keys that it names; one with a key that a split has taken away, nothing at all.
+    /// After a [`Fault`] the state is unusable.
     ///
     /// Each command or query reads at most [`READ_BYTES_MAX`](crate::limits::READ_BYTES_MAX) of
     /// `blocks`, or the blocks of the ids that it names. A command loads the evicted streams that
@@ -27,9 +28,16 @@ impl State {
         command: &Command,
     ) -> Result<Applied, Fault> {
         self.copied_bytes = 0;
+        if self.slots.owned.is_some() && !self.owns(command.keys()) {
+            return Ok(Applied { reply: Reply::Refused(Refusal::Misplaced), events: Vec::new() });
+        }
         let mut applied = self.apply_step(blocks, stamp, command)?;
-        if let Command::Transaction(transaction) = command {
-            applied = self.transact(blocks, stamp, transaction, applied.events)?;
+        match command {
+            Command::Transaction(transaction) => {
+                applied = self.transact(blocks, stamp, transaction, applied.events)?;
+            }
+            Command::Split { number, step } => self.split(blocks, *number, *step)?,
+            _ => {}
         }
         self.check_loaded()?;
         Ok(applied)
@@ -48,6 +56,9 @@ impl State {
         stamp: Stamp,
         query: &Query,
     ) -> Result<Reply<EntryRef>, Fault> {
+        if self.slots.owned.is_some() && !self.owns(query.keys()) {
+            return Ok(Reply::Refused(Refusal::Misplaced));
+        }
         let reply = answer(self.at(self.clock.max(stamp).now_ms), blocks, query)?;
         self.check_loaded().map(|()| reply)
     }

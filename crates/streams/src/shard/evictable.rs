@@ -52,6 +52,14 @@ impl Evictable {
         self.bytes -= self.streams.remove(&number).map_or(0, |candidate| candidate.bytes);
     }
 
+    /// Removes and returns the streams that meet a condition.
+    pub(crate) fn take(&mut self, meets: impl Fn(&StreamNumber) -> bool) -> Self {
+        let streams: BTreeMap<_, _> = self.streams.extract_if(.., |it, _| meets(it)).collect();
+        let bytes = streams.values().map(|candidate| candidate.bytes).sum();
+        self.bytes -= bytes;
+        Self { streams, bytes, hand: self.hand }
+    }
+
     pub(crate) fn note_used(&mut self, number: StreamNumber) {
         if let Some(candidate) = self.streams.get_mut(&number) {
             candidate.is_used = true;

@@ -176,6 +176,19 @@ impl Evicted {
         (all.by_key.len() == count && all.by_number.len() == count).then_some(all)
     }
 
+    /// The stubs whose keys meet a condition, and the others.
+    pub(crate) fn partition(self, meets: impl Fn(&[u8]) -> bool) -> (Self, Self) {
+        // Trees are built much faster from whole lists than item by item.
+        let by_key: (Vec<_>, Vec<_>) = self.by_key.into_iter().partition(|it| meets(it.key()));
+        let by_number: (Vec<_>, Vec<_>) =
+            self.by_number.into_iter().partition(|(_, it)| meets(it.key()));
+        let of = |by_key, by_number| Self {
+            by_key: BTreeSet::from_iter(by_key),
+            by_number: BTreeMap::from_iter(by_number),
+        };
+        (of(by_key.0, by_number.0), of(by_key.1, by_number.1))
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.by_number.len()
     }

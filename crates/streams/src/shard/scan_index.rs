@@ -27,6 +27,12 @@ impl ScanIndex {
         Self(keys.map(|(key, number)| (position_of(key), number)).collect())
     }
 
+    /// The streams that meet a condition, and the others.
+    pub(crate) fn partition(self, meets: impl Fn(&StreamNumber) -> bool) -> (Self, Self) {
+        let (met, others): (Vec<_>, Vec<_>) = self.0.into_iter().partition(|(_, it)| meets(it));
+        (Self(BTreeSet::from_iter(met)), Self(BTreeSet::from_iter(others)))
+    }
+
     pub(crate) fn insert(&mut self, key: &Bytes, number: StreamNumber) {
         self.0.insert((position_of(key), number));
     }

@@ -56,6 +56,15 @@ impl Session {
 }
 
 impl Sessions {
+    /// Replaces a gateway's kept reply by another form of the same reply.
+    pub(crate) fn replace_kept(&mut self, node: NodeId, at: usize, reply: Reply<EntryRef>) {
+        let Some(incarnation) = self.by_node.get(&node).map(|it| it.incarnation) else { return };
+        let session = self.of(&Origin { node, incarnation });
+        session.kept_bytes =
+            session.kept_bytes + reply.kept_bytes() - session.kept[at].kept_bytes();
+        session.kept[at] = reply;
+    }
+
     /// The session of a gateway. It counts as changed, and a newer incarnation starts a new one.
     pub(crate) fn of(&mut self, origin: &Origin) -> &mut Session {
         let session = self

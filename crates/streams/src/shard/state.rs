@@ -19,6 +19,7 @@ use crate::data::stream::Stream;
 
 use super::scan_index::ScanIndex;
 use super::session::Sessions;
+use super::slots::{Departed, Slots};
 
 /// The streams, groups and sessions of one shard.
 ///
@@ -53,6 +54,9 @@ pub struct State {
     pub(crate) strings_bytes: usize,
     pub(crate) settings: ShardSettings,
     pub(crate) sessions: Sessions,
+    pub(crate) slots: Slots,
+    /// From the cut of a split to its end.
+    pub(crate) departed: Option<Box<Departed>>,
     pub(crate) restoring: BTreeMap<Bytes, Restoring>,
     /// The streams that changed since the last checkpoint. May name one that no longer exists.
     pub(crate) changed: Vec<StreamNumber>,
@@ -192,7 +196,13 @@ impl State {
 
     /// Removes all keys and their streams, which takes one record in the store. Returns the keys.
     pub(crate) fn drop_all(&mut self) -> Vec<Bytes> {
-        let keys = self.listed_by_key(&[]).map(Listed::to_key).collect();
+        let keys: Vec<Bytes> = self.listed_by_key(&[]).map(Listed::to_key).collect();
+        self.discard_restoring(|_| true);
+        if self.departed.is_some() {
+            // The one record would delete the departed keys, too.
+            keys.iter().for_each(|key| _ = self.drop_stream(key));
+            return keys;
+        }
         self.names.clear();
         self.evicted = Evicted::default();
         self.evictable = Evictable::default();
@@ -202,7 +212,6 @@ impl State {
         self.streams.clear();
         self.strings_bytes = 0;
         self.changed.clear();
-        self.discard_restoring(|_| true);
         self.dropped_prefixes.retain(|it| !it.starts_with(&part_key::streams_prefix()));
         self.dropped_prefixes.push(part_key::streams_prefix());
         self.dirty.parts += 1;

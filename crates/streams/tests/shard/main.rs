@@ -17,6 +17,7 @@ mod script;
 mod scripts;
 mod sequences;
 mod sessions;
+mod split;
 mod stored;
 mod strings;
 mod watch;

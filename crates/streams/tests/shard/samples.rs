@@ -409,6 +409,7 @@ pub(crate) fn batches() -> Vec<Batch> {
         first: 7,
         lowest_unanswered: 5,
         skips: false,
+        splits: 0,
         commands: commands_of_batches(),
     };
     let empty = CommandRun {
@@ -416,6 +417,7 @@ pub(crate) fn batches() -> Vec<Batch> {
         first: 1,
         lowest_unanswered: 1,
         skips: false,
+        splits: 0,
         commands: Vec::new(),
     };
     let skipping = CommandRun { skips: true, ..run.clone() };

@@ -2,10 +2,12 @@
 //! fails with [`Malformed`].
 //!
 //! ```text
-//! state    1, 2 or 3, shards u16, next node u64, count u32, nodes by id: id u64, node, addresses
+//! state    1 to 4, shards at forming u16, next node u64, count u32, nodes by id: id u64, node, addresses
 //!          from 2 on: revision u64, count u32, settings by name: text, u64
-//!          in 3: users, count u32, placements by shard: shard u16, revision u64, voters, wanted
-//!          and holders as ids, term u64, index u64
+//!          from 3 on: users, count u32, placements by shard: shard u16, revision u64, voters,
+//!          wanted and holders as ids, term u64, index u64
+//!          in 4: splits begun u64, count u32, each: cut u16; the split under way: 0 none
+//!          | 1 copying | 2 cancelling | 3 finishing, each with shard u16, new u16, cut u16
 //! node     1 active | 2 joining, replaces u64 | 3 leaving, replaced by u64 | 4 gone | 5 added
 //!          | 6 draining | 7 removing, successor u64 or 0
 //! ids      count u32, each: id u64
@@ -18,6 +20,7 @@
 //!                  7 joined · 8 drain · 9 undrain · 10 remove · 11 gone, each with id u64
 //!                  12 replicas, u64 · 13 move, shard u16, revision u64, ids
 //!                  14 moved, shard u16, revision u64, term u64, index u64
+//!                  15 split, number u64: 1 begin, shard u16, cut u16 | 2 cancel | 3 cut | 4 ended
 //! reply    1, tag: 1 done · 2 node, id u64 · 3 refused, text · 4 configured, revision u64
 //!                  5 outdated
 //! ```
@@ -28,10 +31,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use base::{Fields, NodeId, ShardId};
+use base::{Fields, NodeId, ShardId, SlotId};
 
 use super::members::{MemberChange, Nodes, Placement};
+use super::splits::{Split, SplitChange, SplitStage};
 use super::{Addresses, ClusterSettings, Malformed, Meta, MetaCommand, MetaReply, Node, NodeState};
+use crate::map::ShardMap;
 use crate::users::{StoredUser, Users};
 
 const VERSION: u8 = 1;
@@ -39,6 +44,8 @@ const VERSION: u8 = 1;
 const VERSION_SETTINGS: u8 = 2;
 /// The version of a state that has users or placements.
 const VERSION_USERS: u8 = 3;
+/// The version of a state in which a split has begun.
+const VERSION_SPLITS: u8 = 4;
 
 /// Appends fields to a buffer that begins with the version.
 struct Writer(Vec<u8>);
@@ -121,6 +128,34 @@ impl Writer {
     fn nodes(&mut self, nodes: &Nodes) {
         self.count(nodes.len());
         nodes.iter().for_each(|node| self.u64(node.0));
+    }
+
+    fn splits(&mut self, meta: &Meta) {
+        self.u64(meta.splits_begun);
+        let cuts: Vec<SlotId> = meta.map.iter().flat_map(ShardMap::cuts).collect();
+        self.count(cuts.len());
+        cuts.iter().for_each(|cut| self.u16(cut.0));
+        let Some(Split { shard, new, cut, stage, .. }) = meta.split else { return self.u8(0) };
+        self.u8(match stage {
+            SplitStage::Copying => 1,
+            SplitStage::Cancelling => 2,
+            SplitStage::Finishing => 3,
+        });
+        [shard.0, new.0, cut.0].into_iter().for_each(|number| self.u16(number));
+    }
+
+    fn split_change(&mut self, number: u64, change: SplitChange) {
+        self.tagged(15, number);
+        match change {
+            SplitChange::Begin { shard, cut } => {
+                self.u8(1);
+                self.u16(shard.0);
+                self.u16(cut.0);
+            }
+            SplitChange::Cancel => self.u8(2),
+            SplitChange::Cut => self.u8(3),
+            SplitChange::Ended => self.u8(4),
+        }
     }
 
     fn member_change(&mut self, change: &MemberChange) {
@@ -261,6 +296,35 @@ fn read_member_change(tag: u8, from: &mut Reader<'_>) -> Result<MemberChange, Ma
     })
 }
 
+fn read_splits(from: &mut Reader<'_>, meta: &mut Meta) -> Result<(), Malformed> {
+    meta.splits_begun = from.u64()?;
+    for _ in 0..from.u32()? {
+        let cut = SlotId(from.u16()?);
+        meta.map = Some(meta.map.as_ref().and_then(|map| map.split(cut)).ok_or(from.end_error())?);
+    }
+    let stage = match from.u8()? {
+        _ if meta.splits_begun == 0 => return Err(from.end_error()),
+        0 => return Ok(()),
+        1 => SplitStage::Copying,
+        2 => SplitStage::Cancelling,
+        3 => SplitStage::Finishing,
+        _ => return Err(from.end_error()),
+    };
+    let (shard, new, cut) = (ShardId(from.u16()?), ShardId(from.u16()?), SlotId(from.u16()?));
+    meta.split = Some(Split { number: meta.splits_begun, shard, new, cut, stage });
+    Ok(())
+}
+
+fn read_split_change(from: &mut Reader<'_>) -> Result<SplitChange, Malformed> {
+    Ok(match from.u8()? {
+        1 => SplitChange::Begin { shard: ShardId(from.u16()?), cut: SlotId(from.u16()?) },
+        2 => SplitChange::Cancel,
+        3 => SplitChange::Cut,
+        4 => SplitChange::Ended,
+        _ => return Err(from.end_error()),
+    })
+}
+
 fn read_node_state(from: &mut Reader<'_>) -> Result<NodeState, Malformed> {
     match from.u8()? {
         1 => Ok(NodeState::Active),
@@ -279,12 +343,13 @@ impl Meta {
     pub fn encode(&self) -> Vec<u8> {
         let ClusterSettings { revision, values } = &self.settings;
         let version = match revision {
+            _ if self.splits_begun > 0 => VERSION_SPLITS,
             _ if self.users.revision > 0 || !self.placements.is_empty() => VERSION_USERS,
             1.. => VERSION_SETTINGS,
             0 => VERSION,
         };
         let mut out = Writer(vec![version]);
-        out.u16(self.shards);
+        out.u16(self.map.as_ref().map_or(0, ShardMap::formed_with));
         out.u64(self.node_next);
         out.count(self.nodes.len());
         for (id, node) in &self.nodes {
@@ -309,6 +374,9 @@ impl Meta {
                 out.u64(it.since.1);
             }
         }
+        if version >= VERSION_SPLITS {
+            out.splits(self);
+        }
         out.0
     }
 
@@ -318,9 +386,12 @@ impl Meta {
     /// The bytes are anything else.
     pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         let mut from = Fields::new(bytes, Malformed("the state"));
-        let version @ VERSION..=VERSION_USERS = from.u8()? else { return Err(from.end_error()) };
+        let version @ VERSION..=VERSION_SPLITS = from.u8()? else { return Err(from.end_error()) };
         let (shards, node_next) = (from.u16()?, from.u64()?);
-        let mut meta = Self { shards, node_next, ..Self::default() };
+        let mut meta = Self { map: ShardMap::new(shards), node_next, ..Self::default() };
+        if meta.map.is_none() && shards != 0 {
+            return Err(from.end_error());
+        }
         for _ in 0..from.u32()? {
             let id = NodeId(from.u64()?);
             let state = read_node_state(&mut from)?;
@@ -334,6 +405,9 @@ impl Meta {
             meta.users = Arc::new(read_users(&mut from)?);
             meta.placements =
                 read_all(&mut from, |from| Ok((ShardId(from.u16()?), read_placement(from)?)))?;
+        }
+        if version >= VERSION_SPLITS {
+            read_splits(&mut from, &mut meta)?;
         }
         finish(&from)?;
         // The first released version, started by mistake, saves a state without placements.
@@ -370,6 +444,7 @@ impl MetaCommand {
                 out.settings(values);
             }
             Self::Members(change) => out.member_change(change),
+            Self::Split { number, change } => out.split_change(*number, *change),
             Self::ChangeUsers { based_on, changes } => {
                 out.u8(5);
                 out.u64(*based_on);
@@ -408,6 +483,7 @@ impl MetaCommand {
                     Ok((read_bytes(from)?, read_optional(from, read_bytes)?))
                 })?,
             },
+            15 => Self::Split { number: from.u64()?, change: read_split_change(&mut from)? },
             tag => Self::Members(read_member_change(tag, &mut from)?),
         };
         finish(&from)?;

@@ -165,6 +165,9 @@ impl Meta {
             MemberChange::Replicas(count) => {
                 self.settings.values.insert(REPLICAS_SETTING.to_owned(), count);
             }
+            MemberChange::Move { shard, .. } if self.is_splitting(shard) => {
+                return Err(format!("shard {shard} is being split"));
+            }
             MemberChange::Move { shard, revision, wanted } => {
                 let staying = self.nodes_that(NodeState::stays);
                 let placement = self.placement_at(shard, revision)?;

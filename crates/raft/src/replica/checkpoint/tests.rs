@@ -4,6 +4,8 @@
 
 use store::{Store, SwitchFault};
 
+use store::{CheckpointNumber, PUT_PARTS_MAX, Part, Switch};
+
 use super::*;
 use crate::rig::{Life, Machinery, SHARD};
 

@@ -13,12 +13,13 @@ use store::{Store, Unwanted};
 use streams::command::{Command, ReadGroup, Stamp};
 use streams::error::{Fault, Refusal};
 use streams::event::Event;
-use streams::id::{BlockKey, BlockNumber, StreamNumber};
+use streams::id::{BlockKey, StreamNumber};
 use streams::limits::RUN_REPLY_BYTES_MAX;
 use streams::query::Query;
 use streams::reply::{Entry, EntryRef, Reply};
 use streams::{
-    Admit, Batch, Block, Blocks, CommandRun, Loader, NotAdmitted, Origin, State, UpkeepPosition,
+    Admit, Applied, Batch, Block, Blocks, CommandRun, Loader, NotAdmitted, Origin, State,
+    UpkeepPosition, last_block_key,
 };
 use tokio::sync::mpsc;
 
@@ -55,6 +56,8 @@ pub(crate) struct Data {
     expired: u64,
     /// Replaces the log's timestamps. Set only by a planted defect.
     own_clock: Option<Arc<dyn Clock>>,
+    /// The state of the store's checkpoint, if it need not be loaded.
+    forked: Option<Box<State>>,
 }
 
 /// Sends a shard's events to a receiver while it wants them.
@@ -105,6 +108,7 @@ impl Data {
             event_senders: Vec::new(),
             expired: 0,
             own_clock: None,
+            forked: None,
         }
     }
 
@@ -112,6 +116,12 @@ impl Data {
     pub(crate) fn with_clock(mut self, clock: &Arc<dyn Clock>) -> Self {
         self.own_clock = is_planted(Bug::IdFromLocalClock).then(|| clock.clone());
         self
+    }
+
+    /// Has the first [`Machine::load`] take this state from a split, which saves reading all keys
+    /// while clients wait.
+    pub(crate) fn with_forked(self, state: Option<State>) -> Self {
+        Self { forked: state.map(Box::new), ..self }
     }
 
     /// Receives the shard's events. The receiver is disabled at first.
@@ -250,7 +260,10 @@ impl Data {
         outcomes: &mut Outcomes,
     ) -> Result<Reply<EntryRef>, Broken> {
         let Self { state, blocks, .. } = self;
-        let applied = blocks.open(|blocks| state.apply(blocks, stamp, command))?;
+        let applied = match run.splits < state.splits() {
+            true => Applied { reply: Reply::Refused(Refusal::ShardSplit), events: Vec::new() },
+            false => blocks.open(|blocks| state.apply(blocks, stamp, command))?,
+        };
         self.state.keep(&run.origin, sequence, &applied.reply);
         outcomes.events.extend(applied.events);
         Ok(applied.reply)
@@ -340,14 +353,8 @@ impl Blocks for Reads<'_> {
     fn stream_parts(&self, stream: StreamNumber) -> Option<Vec<(Bytes, Bytes)>> {
         let BlockReader { shard, store, .. } = self.reader;
         let prefix = streams::stream_prefix(stream);
-        self.note_failure(stored_parts(&**store, *shard, &prefix, &last_block).collect())
+        self.note_failure(stored_parts(&**store, *shard, &prefix, &last_block_key).collect())
     }
-}
-
-/// If a part is a sealed block: the last key that a block of its stream can have.
-fn last_block(key: &[u8]) -> Option<Bytes> {
-    let BlockKey { stream, .. } = streams::block_of_part(key)?;
-    Some(streams::block_part_key(BlockKey { stream, block: BlockNumber(u64::MAX) }))
 }
 
 /// Approximate memory that a cached block uses beside its bytes.
@@ -404,11 +411,15 @@ impl Machine for Data {
     }
 
     fn unwanted(&self) -> Unwanted<'static> {
-        &last_block
+        &last_block_key
     }
 
     fn load(&mut self, header: &[u8], parts: &mut Parts<'_>) -> Result<(), Broken> {
         self.blocks.cache.forget(self.blocks.shard);
+        if let Some(state) = self.forked.take() {
+            self.state = *state;
+            return Ok(());
+        }
         let mut loader = Loader::new(header)?.evicting();
         for part in parts {
             let (key, value) = part?;

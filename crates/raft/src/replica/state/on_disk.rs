@@ -65,7 +65,14 @@ fn origin() -> Origin {
 }
 
 fn run(first: u64, commands: Vec<Command>) -> CommandRun {
-    CommandRun { origin: origin(), first, lowest_unanswered: first, skips: false, commands }
+    CommandRun {
+        origin: origin(),
+        first,
+        lowest_unanswered: first,
+        skips: false,
+        splits: 0,
+        commands,
+    }
 }
 
 impl Life {

@@ -7,13 +7,14 @@ use std::time::Duration;
 use base::{NodeId, ShardId};
 use bytes::Bytes;
 use streams::command::{Command, Stamp};
-use streams::query::Query;
 use streams::{Batch, CommandRun};
 
 use super::codec::{self, Malformed};
 use super::own_replica;
 use crate::api::limits::time_on_slowest_line;
-use crate::requests::queued::{Follower, ReadOutcome, ReadReply, RequestError, RunOutcome};
+use crate::requests::queued::{
+    Follower, Queries, ReadOutcome, ReadReply, RequestError, RunOutcome,
+};
 use crate::requests::shard::Shard;
 use crate::transport::router::Router;
 use crate::transport::router::call::{CallError, Content, Method};
@@ -62,7 +63,7 @@ pub(super) async fn call_reads(
     router: Arc<Router>,
     leader: NodeId,
     shard: ShardId,
-    queries: Vec<Query>,
+    queries: Queries,
     replica: Option<(Follower, Arc<Shard>)>,
 ) -> ReadOutcome {
     let call = async |method, content: Bytes| {

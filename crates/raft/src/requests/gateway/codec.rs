@@ -2,7 +2,7 @@
 //! disk. The encoding of a single query or reply is defined in `streams`.
 //!
 //! ```text
-//! queries   count u32, each: length u32, query
+//! queries   count u32, each: length u32, query; then, unless it is 0, splits u16
 //! outcome   0, count u32, each: length u32, reply
 //!           | 1 not the leader, then 0 | 1, leader u64
 //!           | 2 lost
@@ -17,7 +17,7 @@ use streams::command::Stamp;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
 
-use crate::requests::queued::{Follower, ReadReply, RequestError, RunOutcome};
+use crate::requests::queued::{Follower, Queries, ReadReply, RequestError, RunOutcome};
 
 /// The tag of a reply that leaves the queries to the follower.
 const DELEGATED: u8 = 3;
@@ -48,7 +48,10 @@ pub(crate) fn decode_outcome(bytes: Bytes) -> Result<RunOutcome, Malformed> {
     match bytes.first() {
         Some(0) => {
             let reply = |bytes: &Bytes| Reply::<Entry>::decode(bytes).map_err(|_| Malformed);
-            list(&bytes.slice(1..), reply).map(Ok)
+            match list(&bytes.slice(1..), reply)? {
+                (replies, []) => Ok(Ok(replies)),
+                _ => Err(Malformed),
+            }
         }
         Some(1) => match &bytes[1..] {
             [0] => Ok(Err(RequestError::NotLeader(None))),
@@ -63,22 +66,36 @@ pub(crate) fn decode_outcome(bytes: Bytes) -> Result<RunOutcome, Malformed> {
     }
 }
 
-pub(crate) fn encode_queries(queries: &[Query]) -> Bytes {
+pub(crate) fn encode_queries(queries: &Queries) -> Bytes {
     let mut out = BytesMut::new();
-    put_list(&mut out, queries.iter().map(Query::encode));
+    put_queries(&mut out, queries);
     out.freeze()
 }
 
-pub(crate) fn decode_queries(bytes: Bytes) -> Result<Vec<Query>, Malformed> {
-    list(&bytes, |bytes| Query::decode(bytes).map_err(|_| Malformed))
+fn put_queries(out: &mut BytesMut, queries: &Queries) {
+    put_list(out, queries.list.iter().map(Query::encode));
+    if queries.splits > 0 {
+        out.put_u16_le(queries.splits);
+    }
 }
 
-pub(crate) fn encode_follower_read(follower: &Follower, queries: &[Query]) -> Bytes {
+pub(crate) fn decode_queries(bytes: Bytes) -> Result<Queries, Malformed> {
+    let (list, rest) = list(&bytes, |bytes| Query::decode(bytes).map_err(|_| Malformed))?;
+    match *rest {
+        [] => Ok(Queries { splits: 0, list }),
+        [low, high] if [low, high] != [0, 0] => {
+            Ok(Queries { splits: u16::from_le_bytes([low, high]), list })
+        }
+        _ => Err(Malformed),
+    }
+}
+
+pub(crate) fn encode_follower_read(follower: &Follower, queries: &Queries) -> Bytes {
     let mut out = BytesMut::new();
     out.put_u64_le(follower.term);
     out.put_u8(u8::from(follower.answers_up_to.is_some()));
     follower.answers_up_to.into_iter().for_each(|index| out.put_u64_le(index));
-    put_list(&mut out, queries.iter().map(Query::encode));
+    put_queries(&mut out, queries);
     out.freeze()
 }
 
@@ -86,7 +103,7 @@ pub(crate) fn encode_follower_read(follower: &Follower, queries: &[Query]) -> By
 pub(crate) fn decode_follower_read(
     node: NodeId,
     bytes: &Bytes,
-) -> Result<(Follower, Vec<Query>), Malformed> {
+) -> Result<(Follower, Queries), Malformed> {
     let mut fields = Fields::new(bytes, Malformed);
     let term = fields.u64()?;
     let answers_up_to = match fields.u8()? {
@@ -127,16 +144,17 @@ fn put_list(out: &mut BytesMut, items: impl ExactSizeIterator<Item = Bytes>) {
     }
 }
 
+/// Decodes a list, and returns the bytes behind it, too.
 fn list<T>(
     bytes: &Bytes,
     read: impl Fn(&Bytes) -> Result<T, Malformed>,
-) -> Result<Vec<T>, Malformed> {
+) -> Result<(Vec<T>, &[u8]), Malformed> {
     let mut fields = Fields::new(bytes, Malformed);
     let mut items = Vec::new();
     for _ in 0..fields.u32()? {
         items.push(read(&bytes.slice_ref(fields.bytes()?))?);
     }
-    if fields.rest().is_empty() { Ok(items) } else { Err(Malformed) }
+    Ok((items, fields.rest()))
 }
 
 #[cfg(test)]
@@ -164,6 +182,9 @@ mod tests {
             }
         }
         let queries = vec![Query::KeysCount, Query::Length { key: Bytes::from_static(b"k") }];
+        let after_split = Queries { splits: 3, list: queries.clone() };
+        assert_eq!(decode_queries(encode_queries(&after_split)), Ok(after_split));
+        let queries = Queries { splits: 0, list: queries };
         let bytes = encode_queries(&queries);
         assert_eq!(decode_queries(bytes.clone()), Ok(queries));
         for cut in 0..bytes.len() {
@@ -174,9 +195,9 @@ mod tests {
     #[test]
     fn the_read_of_a_follower_and_its_delegation_have_the_documented_bytes() {
         let follower = Follower { node: NodeId(2), term: 7, answers_up_to: Some(9) };
-        let read = encode_follower_read(&follower, &[]);
+        let read = encode_follower_read(&follower, &Queries::default());
         assert_eq!(&read[..], b"\x07\0\0\0\0\0\0\0\x01\x09\0\0\0\0\0\0\0\0\0\0\0");
-        assert_eq!(decode_follower_read(NodeId(2), &read), Ok((follower, Vec::new())));
+        assert_eq!(decode_follower_read(NodeId(2), &read), Ok((follower, Queries::default())));
         let cut = |length| decode_follower_read(NodeId(2), &read.slice(..length));
         assert!((0..read.len()).all(|length| cut(length).is_err()));
 

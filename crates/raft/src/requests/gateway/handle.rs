@@ -7,12 +7,33 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use streams::command::Command;
 use streams::query::Query;
 use tokio::sync::{mpsc, oneshot};
+use topology::ShardMap;
 
 use crate::api::answer::{Outcome, ProposeError};
 use crate::api::send_state::SendState;
 use crate::requests::size::command_bytes;
 
-/// A request for a gateway.
+/// A request of a client, on its way to a gateway.
+pub(crate) enum Request {
+    Write { command: Command, answer: oneshot::Sender<Outcome>, send_state: SendState },
+    Read { query: Query, answer: oneshot::Sender<Outcome> },
+}
+
+impl Request {
+    /// A command of the node itself, and the receiver of its reply.
+    pub(crate) fn own(command: Command) -> (Self, oneshot::Receiver<Outcome>) {
+        let (answer, answered) = oneshot::channel();
+        (Self::Write { command, answer, send_state: SendState::default() }, answered)
+    }
+
+    /// Answers in the place of a shard.
+    pub(crate) fn answer(self, outcome: Outcome) {
+        let (Self::Write { answer, .. } | Self::Read { answer, .. }) = self;
+        drop(answer.send(outcome));
+    }
+}
+
+/// A message for a gateway.
 pub(crate) enum GatewayRequest {
     Write {
         command: Command,
@@ -24,6 +45,14 @@ pub(crate) enum GatewayRequest {
         query: Query,
         answer: oneshot::Sender<Outcome>,
     },
+    Split(Box<NextMap>),
+}
+
+/// The map after the next split of a gateway's shard.
+pub(crate) struct NextMap {
+    pub(crate) map: ShardMap,
+    /// The gateway of the new shard.
+    pub(crate) new: Handle,
 }
 
 /// Memory that a pending command takes in addition to its own bytes: the request and the pending
@@ -91,7 +120,19 @@ impl Handle {
         }
     }
 
-    pub(crate) fn read(&self, query: Query, answer: oneshot::Sender<Outcome>) {
-        drop(self.requests.send(GatewayRequest::Read { query, answer }));
+    pub(crate) fn send(&self, request: Request) {
+        match request {
+            Request::Write { command, answer, send_state } => {
+                self.write(command, answer, send_state)
+            }
+            Request::Read { query, answer } => {
+                drop(self.requests.send(GatewayRequest::Read { query, answer }));
+            }
+        }
+    }
+
+    /// Has the gateway switch the node's routing to the next map.
+    pub(crate) fn split(&self, next: NextMap) {
+        drop(self.requests.send(GatewayRequest::Split(Box::new(next))));
     }
 }

@@ -8,7 +8,7 @@ use streams::command::Stamp;
 use streams::query::Query;
 
 use crate::group::shard::Group;
-use crate::requests::queued::{Follower, ReadOutcome, RequestError};
+use crate::requests::queued::{Follower, Queries, ReadOutcome, RequestError};
 use crate::requests::read::{answer, answer_some};
 
 /// From this size on, the replies to one call cost the leader and the link more than a short wait
@@ -64,7 +64,7 @@ pub(super) async fn answer_at(
     group: &Group,
     index: u64,
     stamp: Stamp,
-    queries: &[Query],
+    queries: &Queries,
 ) -> ReadOutcome {
     let is_applied = || group.replica.applied().is_some_and(|applied| applied.index >= index);
     if !is_applied() {
@@ -73,8 +73,8 @@ pub(super) async fn answer_at(
         drop(tokio::time::timeout(APPLY_TIMEOUT, applied).await);
     }
     let answer = |query: &Query| match is_applied() && !group.feed.is_stopped() {
-        true => answer(group, stamp, query),
+        true => answer(group, stamp, queries.splits, query),
         false => Err(RequestError::OutcomeUnknown),
     };
-    answer_some(queries, &mut 0, answer).await
+    answer_some(&queries.list, &mut 0, answer).await
 }

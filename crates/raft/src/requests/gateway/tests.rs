@@ -32,6 +32,7 @@ fn slot(uncertain_sends: u32, deadline: Instant) -> (Slot, Answer) {
         deadline,
         uncertain_sends,
         answered,
+        is_returned: false,
         attempt,
     };
     (slot, waiter)
@@ -159,6 +160,7 @@ fn alone() -> Gateway {
         shard: ShardId(0),
         route: Route::new(ShardId(0), current, router.clone()),
         router,
+        routing: Arc::new(Routing::new(topology::ShardMap::new(1).unwrap())),
         budget: Budget::new(1 << 20),
         timeout: Duration::from_secs(10),
         requests,
@@ -270,7 +272,7 @@ fn the_size_of_a_query_includes_every_name_in_it() {
         Query::Keys { pattern: name() },
         Query::WouldDeliver(read),
     ] {
-        let sent = codec::encode_queries(std::slice::from_ref(&query)).len();
+        let sent = codec::encode_queries(&Queries { splits: 0, list: vec![query.clone()] }).len();
         assert!(query_bytes(&query) >= sent, "{sent} bytes");
     }
 }

@@ -4,6 +4,8 @@
 //! One message with changes is in flight at a time, so that changes arrive in order. In addition
 //! there is one poll, which the leader answers when there are readers to wake. The leader keeps the
 //! waits under an epoch. If it loses them, all are sent again under the next epoch.
+//!
+//! A wait for a key that a split has taken away is woken at once. Its client subscribes anew.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,6 +19,7 @@ use tokio::time::Instant;
 use crate::api::limits::MESSAGE_BYTES;
 use crate::api::subscription::SubscriptionChange;
 use crate::requests::route::{Change, Route};
+use crate::requests::routing::Routing;
 use crate::requests::size::query_bytes;
 use crate::requests::waits::message::{Message, Update, WaitReply, decode_reply, encode_message};
 use crate::requests::waits::serve::{ReplyTo, WaitRequest};
@@ -46,6 +49,7 @@ pub(crate) struct SubscriptionsSetup {
     pub(crate) epoch: u64,
     pub(crate) route: Route,
     pub(crate) router: Arc<Router>,
+    pub(crate) routing: Arc<Routing>,
     pub(crate) changes: mpsc::UnboundedReceiver<SubscriptionChange>,
 }
 
@@ -96,6 +100,7 @@ impl Subscriptions {
 
     /// Runs until every subscriber is dropped or the node stops.
     pub(crate) async fn run(mut self) {
+        let mut shards = self.setup.routing.count();
         loop {
             if self.setup.route.update_target() {
                 self.restart();
@@ -121,6 +126,10 @@ impl Subscriptions {
                     Change::Group => self.restart(),
                     Change::End => return,
                 },
+                Ok(()) = shards.changed() => {
+                    let ids: Vec<u64> = self.open.keys().copied().collect();
+                    ids.into_iter().for_each(|id| self.wake_if_moved(id));
+                }
                 () = tokio::time::sleep_until(at), if retry.is_some() => {}
             }
         }
@@ -131,11 +140,17 @@ impl Subscriptions {
             SubscriptionChange::Add { id, query, woken } => {
                 self.open.insert(id, OpenWait { query, woken: Some(woken), sent: false });
                 self.add.push(id);
+                self.wake_if_moved(id);
             }
             SubscriptionChange::Resume { id, woken } => {
                 let Some(open) = self.open.get_mut(&id) else { return };
                 open.woken = Some(woken);
-                if open.sent { self.again.push(id) } else { self.add.push(id) }
+                if open.sent {
+                    self.again.push(id)
+                } else {
+                    self.add.push(id)
+                }
+                self.wake_if_moved(id);
             }
             SubscriptionChange::Remove { id } => {
                 if self.open.remove(&id).is_some_and(|open| open.sent) {
@@ -251,6 +266,13 @@ impl Subscriptions {
         }
     }
 
+    fn wake_if_moved(&mut self, id: u64) {
+        let SubscriptionsSetup { routing, shard, .. } = &self.setup;
+        if self.open.get(&id).is_some_and(|it| routing.table().has_moved(*shard, it.query.keys())) {
+            self.wake(id);
+        }
+    }
+
     fn wake(&mut self, id: u64) {
         let woken = self.open.get_mut(&id).and_then(|open| open.woken.take());
         if let Some(woken) = woken {
@@ -292,7 +314,9 @@ mod tests {
         let (_here, current) = tokio::sync::watch::channel(None);
         let route = Route::new(ShardId(0), current, router.clone());
         let (subscriber, changes) = Subscriber::new();
-        let setup = SubscriptionsSetup { shard: ShardId(0), epoch: 1, route, router, changes };
+        let routing = Arc::new(Routing::new(topology::ShardMap::new(1).unwrap()));
+        let setup =
+            SubscriptionsSetup { shard: ShardId(0), epoch: 1, route, router, routing, changes };
         let mut subscriptions = Subscriptions::new(setup);
         let streams = vec![(Bytes::from(vec![b'k'; 200 << 10]), After::Last)];
         let query = Query::Read { count: 0, limits: ReadLimits::default(), streams };

@@ -51,9 +51,11 @@ pub(crate) enum Method {
     Term,
     /// Queries for the leader, with the state of the sender's replica.
     FollowerRead,
+    /// Asks a voter how far it is with the new shard of a split.
+    Fork,
 }
 
-const METHODS: [Method; 18] = [
+const METHODS: [Method; 19] = [
     Method::Vote,
     Method::PreVote,
     Method::Transfer,
@@ -72,6 +74,7 @@ const METHODS: [Method; 18] = [
     Method::Members,
     Method::Term,
     Method::FollowerRead,
+    Method::Fork,
 ];
 
 impl Method {

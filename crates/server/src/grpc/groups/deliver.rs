@@ -80,6 +80,7 @@ impl GroupCall {
         sender: &mut UnsentSender,
     ) -> Result<Option<Unsent>, Failure> {
         let mut subscription: Option<Subscription> = None;
+        let mut shard = None;
         loop {
             // Without the deadline: a late reply is needed to release its entries.
             match self.backend.write(Command::Fetch(fetch.clone()), None).await? {
@@ -91,6 +92,11 @@ impl GroupCall {
                 }
                 Reply::Nil => {}
                 _ => return Err(Failure::unexpected_reply("a fetch")),
+            }
+            // After a split, another shard may have the stream.
+            let owner = self.backend.shards.shard_of(&fetch.key);
+            if shard.replace(owner) != Some(owner) {
+                subscription = None;
             }
             subscription.iter_mut().for_each(Subscription::resume);
             let subscribe = || self.backend.subscribe(Query::WouldDeliver(fetch.as_read()));

@@ -9,7 +9,7 @@ use std::fmt::Write;
 
 use base::{ClusterId, NodeId, ShardId};
 use raft::{NodeStatus, PeerStatus, ShardStatus};
-use topology::{SLOTS_COUNT, ShardMap, SlotId, slot_of};
+use topology::{SLOTS_COUNT, SlotId, slot_of};
 
 use crate::resp::commands::help::write_help;
 use crate::resp::dispatch::slot_keys::SlotQuery;
@@ -97,13 +97,12 @@ struct Range<'a> {
     has_leader: bool,
 }
 
-/// Every shard, in order.
+/// Every shard, in the order of the slots.
 fn ranges<'a>(context: &HandlerContext<'_>, status: &'a NodeStatus) -> Vec<Range<'a>> {
-    let shards = context.port.shards.shards();
-    let map = u16::try_from(shards.len()).ok().and_then(ShardMap::new);
+    let map = context.port.shards.map();
     let placements = status.all_shards();
     let range = |shard: ShardId| {
-        let (first, last) = map?.slots_of(shard)?;
+        let (first, last) = map.slots_of(shard)?;
         let peer = |id: NodeId| status.peers.iter().find(|peer| peer.node == id);
         let known = status.shards.iter().find(|it| it.shard == shard);
         let placed = placements.iter().find(|it| it.shard == shard);
@@ -114,7 +113,9 @@ fn ranges<'a>(context: &HandlerContext<'_>, status: &'a NodeStatus) -> Vec<Range
         let (replicas, has_leader) = (replicas.collect(), leader.is_some());
         Some(Range { first: first.0, last: last.0, primary, replicas, status: known, has_leader })
     };
-    shards.into_iter().filter_map(range).collect()
+    let mut ranges: Vec<_> = map.shards().filter_map(range).collect();
+    ranges.sort_by_key(|range| range.first);
+    ranges
 }
 
 /// Splits `HOST:PORT`. IPv6 hosts lose their brackets, as in Redis: clients split at the last

@@ -3,6 +3,8 @@
 //!
 //! A wake-up is only a hint. A read that is dropped between wake-up and repetition loses nothing:
 //! entries are delivered by the repeated read alone.
+//!
+//! A split wakes the reads whose keys it takes away. They register anew, by the new map.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -15,6 +17,7 @@ use base::ShardId;
 use bytes::Bytes;
 use raft::{Outcome, ProposeError, Shards, Subscription};
 use streams::command::{ReadGroup, ReadLimits};
+use streams::error::Refusal;
 use streams::query::{After, Query};
 use streams::reply::Reply;
 use tokio::time::{Instant, Sleep};
@@ -56,6 +59,8 @@ pub(crate) struct BlockingRead {
     stage: Stage,
     /// One registration for each shard, made when the read first blocks.
     watches: Vec<(ShardId, Subscription)>,
+    /// The number of shards when the read was last divided among all of them.
+    shards_count: u16,
     /// `None`: for ever.
     deadline: Option<Pin<Box<Sleep>>>,
     unblock: Option<Unblock>,
@@ -80,15 +85,11 @@ impl BlockingRead {
         read: StreamRead,
         deadline: Option<Instant>,
     ) -> Self {
-        let stage = match &read {
-            StreamRead::Plain(query) => Stage::ResolvingLast(fetch_last_ids(&**shards, query)),
-            StreamRead::InGroup(read) => {
-                Stage::Reading(Box::new(PendingAnswer::read_group(shards, read.clone())))
-            }
-        };
+        let shards_count = shards.map().len();
+        let stage = first_stage(shards, &read);
         let deadline = deadline.map(|at| Box::pin(tokio::time::sleep_until(at)));
         let (shards, watches) = (Arc::clone(shards), Vec::new());
-        Self { shards, read, stage, watches, deadline, unblock: None }
+        Self { shards, read, stage, watches, shards_count, deadline, unblock: None }
     }
 
     /// Ends it as soon as it is blocked. A read that is under way completes first.
@@ -114,11 +115,14 @@ impl BlockingRead {
                 Stage::ResolvingLast(pending) => {
                     match ready!(poll_last_ids(pending, context)) {
                         Ok(ids) => self.replace_last(&ids),
+                        Err(_) if self.restart_after_split() => continue,
                         Err(error) => return Poll::Ready(Err(error)),
                     }
                     self.read_again(&[]);
                 }
                 Stage::Reading(answer) => match ready!(Pin::new(answer).poll(context)) {
+                    Ok(Reply::Nil | Reply::Refused(Refusal::Misplaced))
+                        if self.restart_after_split() => {}
                     Ok(Reply::Nil) => self.block(),
                     outcome => return Poll::Ready(outcome),
                 },
@@ -134,10 +138,23 @@ impl BlockingRead {
                     if woken.is_empty() {
                         return Poll::Pending;
                     }
-                    self.read_again(&woken);
+                    if !self.restart_after_split() {
+                        self.read_again(&woken);
+                    }
                 }
             }
         }
+    }
+
+    /// Begins again if a split has changed the map, and returns whether it has.
+    fn restart_after_split(&mut self) -> bool {
+        let shards_count = self.shards.map().len();
+        let has_changed = std::mem::replace(&mut self.shards_count, shards_count) != shards_count;
+        if has_changed {
+            self.watches.clear();
+            self.stage = first_stage(&self.shards, &self.read);
+        }
+        has_changed
     }
 
     /// The shards that woke this read.
@@ -183,6 +200,15 @@ impl BlockingRead {
     }
 }
 
+fn first_stage(shards: &Arc<dyn Shards>, read: &StreamRead) -> Stage {
+    match read {
+        StreamRead::Plain(query) => Stage::ResolvingLast(fetch_last_ids(&**shards, query)),
+        StreamRead::InGroup(read) => {
+            Stage::Reading(Box::new(PendingAnswer::read_group(shards, read.clone())))
+        }
+    }
+}
+
 /// Asks for the last id of each stream that is read from `$`.
 fn fetch_last_ids(shards: &dyn Shards, query: &Query) -> Vec<LastIds> {
     let Query::Read { streams, .. } = query else { return Vec::new() };
@@ -211,7 +237,7 @@ fn poll_last_ids(
                 all.extend(one.keys.iter().cloned().zip(ids.iter().copied()));
             }
             ShardAnswer::Done(Err(error)) => return Poll::Ready(Err(error.clone())),
-            // A shard has no other reply to `LastIds`.
+            // A split has divided the keys.
             ShardAnswer::Done(Ok(_)) | ShardAnswer::Pending(_) => {
                 return Poll::Ready(Err(ProposeError::Expired));
             }

@@ -3,12 +3,13 @@
 
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use raft::{Outcome, Pending, Shards};
 use streams::query::Query;
 use streams::reply::Reply;
-use topology::{ShardMap, SlotId, slot_of};
+use topology::{SlotId, slot_of};
 
 /// A query about one slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,20 +20,26 @@ pub(crate) struct SlotQuery {
 }
 
 pub(crate) struct SlotKeys {
+    shards: Arc<dyn Shards>,
+    /// The number of shards when the slot's shard was chosen.
+    shards_count: u16,
     query: SlotQuery,
     keys: Pending,
 }
 
 impl SlotKeys {
-    pub(super) fn read(shards: &dyn Shards, query: SlotQuery) -> Self {
-        let all = shards.shards();
-        let map = u16::try_from(all.len()).ok().and_then(ShardMap::new);
-        let shard = map.map_or(all[0], |map| map.shard_of_slot(query.slot));
-        Self { query, keys: shards.read(shard, Query::Keys { pattern: "*".into() }) }
+    pub(super) fn read(shards: &Arc<dyn Shards>, query: SlotQuery) -> Self {
+        let map = shards.map();
+        let keys = shards.read(map.shard_of_slot(query.slot), Query::Keys { pattern: "*".into() });
+        Self { shards: Arc::clone(shards), shards_count: map.len(), query, keys }
     }
 
     pub(super) fn poll(&mut self, context: &mut Context<'_>) -> Poll<Outcome> {
         let outcome = ready!(Pin::new(&mut self.keys).poll(context));
+        if self.shards.map().len() != self.shards_count {
+            *self = Self::read(&self.shards, self.query);
+            return self.poll(context);
+        }
         let SlotQuery { slot, keys_max } = self.query;
         Poll::Ready(outcome.map(|reply| match reply {
             Reply::Keys(keys) => {

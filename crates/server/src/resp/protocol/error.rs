@@ -431,7 +431,9 @@ pub(crate) fn refusal_text(refusal: &Refusal) -> Cow<'static, str> {
         Refusal::String(refusal) => string_refusal_text(*refusal),
         Refusal::Stale => "UNKNOWN the write may have happened: its reply is no longer stored",
         Refusal::TooManyKept => "BUSY too many replies to this node are unconfirmed; retry later",
-        Refusal::Misplaced => "TRYAGAIN the shard does not own the slot of this key",
+        Refusal::Misplaced | Refusal::ShardSplit => {
+            "TRYAGAIN the shard does not own the slot of this key"
+        }
         Refusal::NoGroupForRead { .. }
         | Refusal::NoGroup { .. }
         | Refusal::NoGroupForKey { .. } => {

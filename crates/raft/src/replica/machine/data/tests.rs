@@ -164,8 +164,14 @@ fn evictions_checkpoints_and_reloads_change_neither_replies_nor_hash() {
                 (0..1 + by.below(4)).map(|_| command(&by, now_ms)).collect();
             let count = commands.len() as u64;
             let lowest_unanswered = first.saturating_sub(by.below(5)).max(1);
-            let run =
-                CommandRun { origin: origin(1), first, lowest_unanswered, skips: false, commands };
+            let run = CommandRun {
+                origin: origin(1),
+                first,
+                lowest_unanswered,
+                skips: false,
+                splits: 0,
+                commands,
+            };
             first += count;
             let batch = Batch { stamp: Stamp { now_ms }, runs: vec![run] };
             let proposal = batch.encode();
@@ -207,7 +213,14 @@ fn add(value: &str) -> Command {
 }
 
 fn propose(first: u64, lowest_unanswered: u64, commands: Vec<Command>) -> Bytes {
-    let run = CommandRun { origin: origin(1), first, lowest_unanswered, skips: false, commands };
+    let run = CommandRun {
+        origin: origin(1),
+        first,
+        lowest_unanswered,
+        skips: false,
+        splits: 0,
+        commands,
+    };
     Batch { stamp: Stamp { now_ms: 5 }, runs: vec![run] }.encode()
 }
 

@@ -1,0 +1,244 @@
+//! Makes the first checkpoint of a split's new shard from the old shard's parts, inside this node's
+//! store. The copy begins before the cut and then follows the old shard's checkpoints, so that only
+//! the last changes are left to copy while clients wait.
+//!
+//! ```text
+//! the old shard's parts, by key:   | copied, and kept in step | not copied yet |
+//!                                                       copied_upto
+//! ```
+//! Nothing here has to survive a crash. The old shard keeps the departed keys until the split ends,
+//! so the copy can always begin again. The checkpointer runs the steps; when to begin, and starting
+//! the new replica, are up to the caller.
+
+use std::collections::VecDeque;
+
+use base::ShardId;
+use bytes::Bytes;
+use store::{CheckpointNumber, PUT_PARTS_MAX, Part, Root, Switch};
+use streams::split::SplitProgress;
+use streams::{State, last_block_key};
+use tokio::sync::oneshot;
+
+use crate::replica::machine::Broken;
+use crate::replica::machine::data::Data;
+use crate::replica::state::{Replica, RootMeta};
+use crate::runtime::types::SnapshotMeta;
+
+/// A step ends after this many bytes, so that it delays a checkpoint by little.
+const STEP_BYTES: usize = 1 << 20;
+
+/// The keys that a step examines. Most are skipped if the departing slots are few.
+const STEP_KEYS: usize = 2 * PUT_PARTS_MAX;
+
+/// A copy that is under way. Dropping it tells its owner that it was given up.
+pub(crate) struct Fork {
+    status: ForkStatus,
+    new: ShardId,
+    /// The number under which parts are staged, and whether any are.
+    checkpoint: CheckpointNumber,
+    has_staged: bool,
+    copied_upto: Option<Bytes>,
+    /// The old shard's checkpoints that the copy has yet to follow, oldest first.
+    changes: VecDeque<Changes>,
+    done: Option<oneshot::Sender<Forked>>,
+}
+
+/// How far a copy is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ForkStatus {
+    /// The number of the split.
+    pub(crate) number: u64,
+    pub(crate) copied_bytes: u64,
+    /// Everything is copied, except for the old shard's newest changes.
+    pub(crate) is_in_step: bool,
+}
+
+/// A complete copy. It becomes a replica's checkpoint with a switch to `checkpoint`.
+pub(crate) struct Forked {
+    pub(crate) checkpoint: CheckpointNumber,
+    /// What loading that checkpoint would give.
+    pub(crate) state: State,
+}
+
+/// What a checkpoint of the old shard has changed.
+struct Changes {
+    put: VecDeque<Part>,
+    removed: Vec<Bytes>,
+    dropped_prefixes: Vec<Bytes>,
+}
+
+/// Whether a shard in the store is only the unfinished copy of a split. Every checkpoint of a
+/// replica has a log position.
+pub fn is_unfinished_fork(root: &Root) -> bool {
+    RootMeta::decode(&root.meta).is_ok_and(|meta| meta.snapshot.last_log_id.is_none())
+}
+
+/// Begins to copy for a split. The store must have nothing of the shard `new`. The receiver fails if
+/// the split ends first, or if the replica is replaced or closed.
+pub(crate) fn begin(replica: &Replica, number: u64, new: ShardId) -> oneshot::Receiver<Forked> {
+    let (done, forked) = oneshot::channel();
+    let status = ForkStatus { number, copied_bytes: 0, is_in_step: false };
+    let fork = Fork {
+        status,
+        new,
+        checkpoint: CheckpointNumber(1),
+        has_staged: false,
+        copied_upto: None,
+        changes: VecDeque::new(),
+        done: Some(done),
+    };
+    replica.set_fork(&mut replica.writing.lock(), Some(fork));
+    forked
+}
+
+/// Does a bounded piece of a replica's copy, and returns whether there was one. While `is_disk_short`
+/// it doesn't advance, unless clients already wait for the new shard.
+pub(crate) fn step(replica: &Replica, is_disk_short: bool) -> Result<bool, Broken> {
+    let mut writing = replica.writing.lock();
+    let Some(mut fork) = writing.fork.take() else { return Ok(false) };
+    let worked = fork.step(replica, is_disk_short)?;
+    replica.set_fork(&mut writing, fork.done.is_some().then_some(fork));
+    Ok(worked)
+}
+
+impl Fork {
+    pub(super) fn status(&self) -> ForkStatus {
+        self.status
+    }
+
+    /// Whether the copy is behind the old shard's last checkpoint.
+    pub(super) fn has_changes(&self) -> bool {
+        !self.changes.is_empty()
+    }
+
+    /// Notes a checkpoint to which the old shard is switching.
+    pub(super) fn follow(&mut self, put: Vec<Part>, switch: &Switch) {
+        let Switch { removed, dropped_prefixes, .. } = switch.clone();
+        self.changes.push_back(Changes { put: put.into(), removed, dropped_prefixes });
+    }
+
+    fn step(&mut self, replica: &Replica, is_disk_short: bool) -> Result<bool, Broken> {
+        let (progress, is_cut_stored) = replica.with(|data: &mut Data| {
+            (data.state().split_progress(self.status.number), data.state().can_fork())
+        });
+        let is_wanted = self.done.as_ref().is_some_and(|done| !done.is_closed());
+        if !is_wanted || !matches!(progress, SplitProgress::Begun | SplitProgress::Cut) {
+            self.done = None;
+        } else if let Some(changes) = self.changes.pop_front() {
+            self.copy_changes(replica, changes)?;
+        } else if !self.status.is_in_step && (!is_disk_short || progress == SplitProgress::Cut) {
+            self.copy_next(replica)?;
+        } else if is_cut_stored {
+            self.finish(replica);
+        } else {
+            if progress == SplitProgress::Cut {
+                replica.request_checkpoint();
+            }
+            return Ok(false);
+        }
+        Ok(true)
+    }
+
+    /// Copies the parts after `copied_upto` from the old shard's current checkpoint.
+    fn copy_next(&mut self, replica: &Replica) -> Result<(), Broken> {
+        let (store, shard) = (&replica.store, replica.shard);
+        let keys = store.keys(shard, b"", self.copied_upto.as_deref(), STEP_KEYS)?;
+        let departing = self.with_state(replica, |state| {
+            keys.iter().map(|key| state.part_departs(key)).collect::<Vec<_>>()
+        });
+        let Some(departing) = departing else { return Ok(()) };
+        self.status.is_in_step = keys.is_empty();
+        let (mut parts, mut bytes) = (Vec::new(), 0);
+        for (key, departs) in keys.into_iter().zip(departing) {
+            if parts.len() == PUT_PARTS_MAX || bytes >= STEP_BYTES {
+                break;
+            }
+            if !departs {
+                self.copied_upto = last_block_key(&key).or(Some(key));
+                continue;
+            }
+            let value = store.get(shard, &key)?.ok_or_else(|| store::Error::Damaged {
+                shard,
+                key: key.escape_ascii().to_string(),
+                detail: "it is listed, but missing".to_owned(),
+            })?;
+            bytes += value.len();
+            self.copied_upto = Some(key.clone());
+            parts.push(Part { key, value });
+        }
+        self.put(replica, &parts)?;
+        self.has_staged |= !parts.is_empty();
+        // The changes that follow may write the same keys, and a number has each key only once.
+        if self.status.is_in_step {
+            self.switch_staged(replica)?;
+        }
+        Ok(())
+    }
+
+    /// Copies some of a checkpoint's changes. Those of parts that are not copied yet are left out.
+    fn copy_changes(&mut self, replica: &Replica, mut changes: Changes) -> Result<(), Broken> {
+        self.switch_staged(replica)?;
+        let upto = self.copied_upto.as_ref();
+        let is_copied = |key: &Bytes| self.status.is_in_step || Some(key) <= upto;
+        let parts = self.with_state(replica, |state| {
+            let is_followed = |key: &Bytes| is_copied(key) && state.part_departs(key);
+            let all = std::iter::from_fn(|| changes.put.pop_front());
+            let parts: Vec<_> = all.filter(|it| is_followed(&it.key)).take(PUT_PARTS_MAX).collect();
+            if changes.put.is_empty() {
+                changes.removed.retain(is_followed);
+            }
+            parts
+        });
+        let Some(parts) = parts else { return Ok(()) };
+        self.put(replica, &parts)?;
+        if changes.put.is_empty() {
+            return self.switch(replica, changes.removed, changes.dropped_prefixes);
+        }
+        self.changes.push_front(changes);
+        Ok(())
+    }
+
+    /// Reads the old shard's state. Gives up if the split has begun to end meanwhile: the state
+    /// then no longer knows all departed keys.
+    fn with_state<T>(&self, replica: &Replica, read: impl FnOnce(&State) -> T) -> Option<T> {
+        replica.with(|data: &mut Data| {
+            let progress = data.state().split_progress(self.status.number);
+            matches!(progress, SplitProgress::Begun | SplitProgress::Cut)
+                .then(|| read(data.state()))
+        })
+    }
+
+    fn put(&mut self, replica: &Replica, parts: &[Part]) -> Result<(), Broken> {
+        if !parts.is_empty() {
+            replica.store.put(self.new, self.checkpoint, parts)?;
+        }
+        self.status.copied_bytes += parts.iter().map(|part| part.value.len() as u64).sum::<u64>();
+        Ok(())
+    }
+
+    fn switch_staged(&mut self, replica: &Replica) -> Result<(), Broken> {
+        if self.has_staged { self.switch(replica, Vec::new(), Vec::new()) } else { Ok(()) }
+    }
+
+    fn switch(
+        &mut self,
+        replica: &Replica,
+        removed: Vec<Bytes>,
+        dropped_prefixes: Vec<Bytes>,
+    ) -> Result<(), Broken> {
+        let (number, meta) = (self.checkpoint, RootMeta::encode(&SnapshotMeta::default(), &[]));
+        replica.store.switch(self.new, Switch { number, meta, removed, dropped_prefixes })?;
+        (self.checkpoint, self.has_staged) = (CheckpointNumber(number.0 + 1), false);
+        Ok(())
+    }
+
+    fn finish(&mut self, replica: &Replica) {
+        let state = self.with_state(replica, State::fork).flatten();
+        if let (Some(done), Some(state)) = (self.done.take(), state) {
+            drop(done.send(Forked { checkpoint: self.checkpoint, state }));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

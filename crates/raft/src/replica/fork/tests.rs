@@ -1,0 +1,286 @@
+//! Splits a shard under random commands, checkpoints and restarts, and compares both halves with a
+//! shard that was never split.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use base::{Entropy, EntryId, NodeId, SeededEntropy, SlotId, SystemClock, slot_of};
+use journal::{Committer, Journal};
+use openraft::EntryPayload;
+use store::{Memory, Store};
+use streams::command::{
+    Add, Command, GroupStart, Keep, ReadFrom, ReadGroup, References, Stamp, Trim,
+};
+use streams::query::Query;
+use streams::reply::Reply;
+use streams::split::SplitStep;
+use streams::{Batch, CommandRun, Origin};
+use topology::Meta;
+
+use super::*;
+use crate::api::format::{self, InUse};
+use crate::replica::bundles::Bundled;
+use crate::replica::checkpoint::{Checkpointer, Options};
+use crate::replica::machine::data::{BlockCache, StreamsMemory};
+use crate::replica::machine::{Machine, stored_parts};
+use crate::replica::state::Setup;
+use crate::runtime::types::{Entry, Proposal, log_id};
+
+const OLD: ShardId = ShardId(0);
+const NEW: ShardId = ShardId(1);
+const CUT: SlotId = SlotId(8192);
+const KEYS: u64 = 60;
+
+fn data(store: &Arc<dyn Store>, shard: ShardId, memory: usize) -> Data {
+    Data::new(shard, store.clone(), Arc::new(BlockCache::new(0)), StreamsMemory::new(memory))
+}
+
+/// The shard that is split, and beside it one that is not.
+struct Shards {
+    by: SeededEntropy,
+    store: Arc<dyn Store>,
+    journal: Journal,
+    committer: Committer,
+    replica: Arc<Replica>,
+    checkpointer: Checkpointer,
+    log: Vec<Bytes>,
+    whole: Data,
+    splits: u16,
+}
+
+fn open(store: &Arc<dyn Store>, journal: &Journal, memory: usize) -> (Arc<Replica>, Checkpointer) {
+    let replica = Replica::open(Setup {
+        shard: OLD,
+        journal: journal.clone(),
+        store: store.clone(),
+        machine: Box::new(data(store, OLD, memory)),
+        fatal: Arc::new(|_, broken| panic!("{broken}")),
+        dirty: Box::new(|_| {}),
+    });
+    let (replica, clock) = (replica.unwrap(), Arc::new(SystemClock));
+    let options = Options { dirty_bytes: 40_000, ..Options::default() };
+    (replica.clone(), Checkpointer::new(journal.clone(), clock, options, [replica]))
+}
+
+impl Shards {
+    fn new(seed: u64) -> Self {
+        let (mut meta, in_use) = (Meta::default(), InUse::default());
+        meta.apply(format::command(format::KNOWN));
+        in_use.follow(&meta).unwrap();
+        let store: Arc<dyn Store> = Arc::new(Bundled::new(Arc::new(Memory::new()), in_use));
+        let (journal, committer) = crate::rig::Machinery::new(seed).journal();
+        let (replica, checkpointer) = open(&store, &journal, 0);
+        let (by, whole) = (SeededEntropy::new(seed), data(&store, ShardId(9), usize::MAX));
+        Self {
+            by,
+            store,
+            journal,
+            committer,
+            replica,
+            checkpointer,
+            log: Vec::new(),
+            whole,
+            splits: 0,
+        }
+    }
+
+    fn apply_log(&self) -> Option<Reply<streams::reply::Entry>> {
+        let from = self.replica.applied().map_or(0, |it| it.index as usize);
+        let apply = |(index, proposal): (u64, &Bytes)| {
+            let payload = EntryPayload::Normal(Proposal(proposal.clone()));
+            self.replica.apply(Entry { log_id: log_id(1, index), payload }, true).unwrap()
+        };
+        let applied: Vec<_> = (1..).zip(&self.log).skip(from).map(apply).collect();
+        Some(applied.last()?.0.runs[0][0].clone())
+    }
+
+    /// Applies a command to the old shard and, unless that refuses it, to the whole one.
+    fn apply(&mut self, command: Command) {
+        let (first, origin) =
+            (self.log.len() as u64 + 1, Origin { node: NodeId(1), ..Origin::default() });
+        let batch = |command, splits| {
+            let lowest_unanswered = first.saturating_sub(20);
+            let commands = vec![command];
+            let run =
+                CommandRun { origin, first, lowest_unanswered, skips: false, splits, commands };
+            Batch { stamp: Stamp { now_ms: first }, runs: vec![run] }.encode()
+        };
+        self.log.push(batch(command.clone(), self.splits));
+        let is_misplaced =
+            self.apply_log() == Some(Reply::Refused(streams::error::Refusal::Misplaced));
+        let command = match command {
+            Command::Split { .. } => Command::Void,
+            _ if is_misplaced => Command::Void,
+            Command::Flush if self.splits > 0 => Command::Remove { keys: keys(false) },
+            command => command,
+        };
+        self.whole.apply(&batch(command, 0), false).unwrap();
+    }
+
+    fn split(&mut self, step: SplitStep) {
+        self.apply(Command::Split { number: 1, step });
+    }
+
+    fn work(&mut self, turns: u64) {
+        for _ in 0..turns {
+            self.apply(command(&self.by));
+            for _ in 0..self.by.below(3) {
+                self.committer.step().unwrap();
+                self.checkpointer.step().unwrap();
+            }
+        }
+    }
+
+    fn restart(&mut self) {
+        let hash = self.replica.hash();
+        self.replica.close().unwrap();
+        let memory = [0, usize::MAX][self.by.below(2) as usize];
+        (self.replica, self.checkpointer) = open(&self.store, &self.journal, memory);
+        self.apply_log();
+        assert_eq!(self.replica.hash(), hash);
+    }
+
+    fn begin_fork(&self) -> oneshot::Receiver<Forked> {
+        self.store.forget(NEW).unwrap();
+        begin(&self.replica, 1, NEW)
+    }
+
+    fn checkpoint(&mut self) {
+        while self.replica.checkpoint().and_then(|it| it.meta.last_log_id) != self.replica.applied()
+        {
+            self.replica.request_checkpoint();
+            self.committer.step().unwrap();
+            self.checkpointer.step().unwrap();
+        }
+    }
+
+    fn parts(&self, shard: ShardId) -> BTreeMap<Bytes, Option<Bytes>> {
+        let keys = self.store.keys(shard, b"s", None, usize::MAX).unwrap();
+        keys.into_iter().map(|key| (key.clone(), self.store.get(shard, &key).unwrap())).collect()
+    }
+}
+
+fn key(number: u64) -> Bytes {
+    format!("key-{number}").into()
+}
+
+fn keys(departing: bool) -> Vec<Bytes> {
+    (0..KEYS).map(key).filter(|key| (slot_of(key) >= CUT) == departing).collect()
+}
+
+fn command(by: &dyn Entropy) -> Command {
+    // Some streams are long, and most are short.
+    let (key, to, group) = (key(by.below(1 + by.below(KEYS))), key(by.below(KEYS)), "g".into());
+    match by.below(1000) {
+        0 => Command::Flush,
+        1..15 => Command::Remove { keys: vec![key] },
+        15..40 => Command::Rename { key, to, only_new: false },
+        40..50 => Command::Copy { key, to, replace: true },
+        50..55 => Command::GroupDestroy { key, group },
+        55..100 => {
+            let (keep, references) = (Keep::Newest(by.below(30)), References::Keep);
+            Command::Trim { key, trim: Trim { keep, approximate: false, limit: None, references } }
+        }
+        100..160 => {
+            let start = GroupStart::After(EntryId::MIN);
+            Command::GroupCreate { key, group, start, make_stream: true, entries_read: None }
+        }
+        160..300 => {
+            let streams = vec![(key, ReadFrom::New)];
+            Command::ReadGroup(ReadGroup {
+                group,
+                consumer: to,
+                count: 3,
+                streams,
+                ..ReadGroup::default()
+            })
+        }
+        _ => {
+            let fields = vec!["f".into(), vec![7; by.below(3000) as usize].into()];
+            Command::Add(Add { key, fields, ..Add::default() })
+        }
+    }
+}
+
+/// Compares the entries, groups and pending entries of a half with those of the whole shard.
+fn assert_same(half: &mut Data, whole: &mut Data, keys: &[Bytes]) {
+    let (stamp, mut count) = (Stamp { now_ms: u64::from(u32::MAX) }, 0);
+    for key in keys.iter().cloned() {
+        let query = Query::StreamFull { key, count: 0 };
+        let expected = whole.answer(&query, stamp).unwrap();
+        count += u64::from(matches!(expected, Reply::StreamFull(_)));
+        assert_eq!(half.answer(&query, stamp).unwrap(), expected);
+    }
+    assert_eq!(half.keys_count(), count);
+}
+
+fn split_and_compare(seed: u64) {
+    let mut shards = Shards::new(seed);
+    shards.work(600);
+    shards.split(SplitStep::Begin { first: SlotId(0), cut: CUT, last: SlotId(16_383) });
+    let mut forked = shards.begin_fork();
+    shards.work(shards.by.below(2) * shards.by.below(300));
+    shards.split(SplitStep::Cut);
+    shards.splits = 1;
+    shards.work(shards.by.below(2) * shards.by.below(30));
+    if shards.by.below(3) == 0 {
+        shards.restart();
+        forked = shards.begin_fork();
+    }
+    let Forked { checkpoint: number, mut state } = loop {
+        match forked.try_recv() {
+            Err(oneshot::error::TryRecvError::Empty) => shards.work(1),
+            done => break done.unwrap(),
+        }
+    };
+    assert!(is_unfinished_fork(&shards.store.root(NEW).unwrap().unwrap()));
+    let header = state.checkpoint().header;
+    shards.store.switch(NEW, Switch { number, ..Switch::default() }).unwrap();
+    let mut new = data(&shards.store, NEW, 0);
+    new.load(&header, &mut stored_parts(&*shards.store, NEW, b"", new.unwanted())).unwrap();
+    assert_eq!(new.hash(), state.hash());
+    assert_same(&mut new, &mut shards.whole, &keys(true));
+    shards.checkpoint();
+    let mut before_end = shards.parts(OLD);
+    shards.split(SplitStep::End);
+    shards.checkpoint();
+    let after_end = shards.parts(OLD);
+    before_end.retain(|key, _| !after_end.contains_key(key));
+    assert!(before_end == shards.parts(NEW), "the old shard deletes exactly what was copied");
+    shards.restart();
+    shards.replica.with(|old: &mut Data| assert_same(old, &mut shards.whole, &keys(false)));
+}
+
+#[test]
+fn both_halves_of_a_split_together_are_the_shard_that_was_never_split() {
+    let seeds = if std::env::var_os("WEIR_TEST_LONG").is_some() { 5000 } else { 60 };
+    for seed in 0..seeds {
+        println!("seed {seed}");
+        split_and_compare(seed);
+    }
+}
+
+#[test]
+fn a_copy_is_given_up_when_its_split_ends() {
+    for steps in [&[SplitStep::Cancel][..], &[SplitStep::Cut, SplitStep::End]] {
+        let mut shards = Shards::new(1);
+        shards.work(100);
+        shards.split(SplitStep::Begin { first: SlotId(0), cut: CUT, last: SlotId(16_383) });
+        let mut forked = shards.begin_fork();
+        steps.iter().for_each(|step| shards.split(*step));
+        step(&shards.replica, false).unwrap();
+        assert!(matches!(forked.try_recv(), Err(oneshot::error::TryRecvError::Closed)));
+        assert_eq!(shards.replica.fork_status(), None);
+    }
+}
+
+#[test]
+fn a_copy_waits_for_disk_space_unless_the_shard_is_cut() {
+    let mut shards = Shards::new(1);
+    shards.work(100);
+    shards.split(SplitStep::Begin { first: SlotId(0), cut: CUT, last: SlotId(16_383) });
+    let _forked = shards.begin_fork();
+    assert!(!step(&shards.replica, true).unwrap());
+    shards.split(SplitStep::Cut);
+    assert!(step(&shards.replica, true).unwrap());
+}

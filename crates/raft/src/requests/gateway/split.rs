@@ -1,0 +1,71 @@
+//! What a gateway does when its shard is split. After the cut, the shard refuses every request that
+//! was routed by the old map. The gateway then sends nothing new, waits until it knows the fate of
+//! each command that it has sent, and hands the rest to the gateways of the new map, in order. Only
+//! then do the node's clients route by that map.
+
+use base::ShardId;
+use streams::command::Command;
+
+use super::handle::Request;
+use super::{Gateway, Slot, to_index};
+
+impl Gateway {
+    /// Whether new requests must wait for the next map.
+    pub(super) fn is_outdated(&self) -> bool {
+        self.has_heard_of_split || self.next_map.is_some()
+    }
+
+    /// Switches the node's routing to the next map, if that is known and no caller waits for a
+    /// command that may still be applied.
+    pub(super) fn follow_split(&mut self) {
+        let is_settled = |slot: &Slot| slot.waiter.is_none() || slot.is_returned;
+        let numbered = to_index(self.never_sent - self.lowest);
+        let Some(next) = self.next_map.take_if(|_| self.slots.range(..numbered).all(is_settled))
+        else {
+            return;
+        };
+        let (routing, old) = (self.setup.routing.clone(), self.setup.shard);
+        routing.change(|table| {
+            while let Ok(request) = self.setup.requests.try_recv() {
+                self.accept(request);
+            }
+            let new = ShardId(table.map.len());
+            (table.map, self.has_heard_of_split) = (next.map, false);
+            table.gateways.push(next.new);
+            self.splits = Some(table.map.splits_of(old));
+            self.take_requests().into_iter().for_each(|it| table.send_after_split(old, new, it));
+        });
+    }
+
+    /// Removes the requests that no shard has executed. Commands keep their order.
+    fn take_requests(&mut self) -> Vec<Request> {
+        let numbered = to_index(self.never_sent - self.lowest);
+        let mut requests = Vec::new();
+        for (at, slot) in self.slots.iter_mut().enumerate() {
+            // An expired command keeps its number in use until the shard has answered it.
+            if at < numbered && !slot.is_returned {
+                continue;
+            }
+            let command = std::mem::replace(&mut slot.command, Command::Void);
+            let send_state = std::mem::take(&mut slot.send_state);
+            let waiter = slot.waiter.take();
+            requests.extend(waiter.map(|answer| Request::Write { command, answer, send_state }));
+            self.setup.budget.give_back(std::mem::take(&mut slot.charged_bytes));
+            slot.answered = true;
+        }
+        self.slots.truncate(numbered);
+        self.drop_answered();
+        self.read_again();
+        let reads = self.waiting_reads.drain(..);
+        requests.extend(
+            reads.filter_map(|it| Some(Request::Read { query: it.query, answer: it.waiter? })),
+        );
+        requests
+    }
+
+    /// How often the shard has been split by the map that this gateway's requests were routed by.
+    pub(super) fn splits(&mut self) -> u16 {
+        let (routing, shard) = (&self.setup.routing, self.setup.shard);
+        *self.splits.get_or_insert_with(|| routing.table().map.splits_of(shard))
+    }
+}

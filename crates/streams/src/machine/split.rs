@@ -1,0 +1,127 @@
+//! The steps of a split: see [`SplitStep`].
+
+use base::SlotId;
+
+use crate::api::error::Fault;
+use crate::api::limits::{SPLIT_END_KEYS_MAX, SPLIT_KEPT_BYTES_MAX};
+use crate::api::reply::{EntryRef, Reply};
+use crate::api::split::{SplitProgress, SplitStep};
+use crate::data::block::Blocks;
+use crate::shard::slots::{Departed, Slots};
+use crate::shard::state::State;
+
+impl State {
+    /// Applies a step of the split with this number, if that step is next.
+    pub(super) fn split(
+        &mut self,
+        blocks: &dyn Blocks,
+        number: u64,
+        step: SplitStep,
+    ) -> Result<(), Fault> {
+        let is_next =
+            self.split_progress(number) == SplitProgress::NotBegun && !self.is_splitting();
+        match (step, self.split_progress(number)) {
+            (SplitStep::Begin { first, cut, last }, _) if is_next && first < cut && cut <= last => {
+                (self.slots.owned, self.slots.departing) = (Some(first..=last), Some(cut..=last));
+                (self.slots.split_number, self.slots.progress) = (number, SplitProgress::Begun);
+            }
+            (SplitStep::Cancel, progress) if is_next || progress == SplitProgress::Begun => {
+                self.slots.split_number = number;
+                self.finish_split();
+            }
+            (SplitStep::Cut, SplitProgress::Begun) => self.cut(blocks)?,
+            (SplitStep::End, SplitProgress::Cut | SplitProgress::Ending) => self.drop_departed(),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn cut(&mut self, blocks: &dyn Blocks) -> Result<(), Fault> {
+        let Slots { owned: Some(owned), departing: Some(departing), .. } = self.slots.clone()
+        else {
+            return Ok(());
+        };
+        if !self.resolve_kept(blocks)? {
+            return Ok(());
+        }
+        let state = self.take_departing();
+        self.departed = Some(Box::new(Departed { state, is_frozen: false, is_stored: false }));
+        self.slots.owned = Some(*owned.start()..=SlotId(departing.start().0.saturating_sub(1)));
+        self.slots.splits = self.slots.splits.saturating_add(1);
+        self.slots.progress = SplitProgress::Cut;
+        Ok(())
+    }
+
+    /// Puts the entries themselves into the kept replies that refer to departing streams, because
+    /// sessions stay with this shard. Returns false, and changes nothing, if they are too large.
+    fn resolve_kept(&mut self, blocks: &dyn Blocks) -> Result<bool, Fault> {
+        let mut departing = Vec::new();
+        for (node, session) in &self.sessions.by_node {
+            let kept = session.kept.iter().enumerate().filter(|(_, it)| self.names_departing(it));
+            departing.push((*node, kept.map(|(at, it)| (at, it.clone())).collect::<Vec<_>>()));
+        }
+        for (_, replies) in &departing {
+            let mut bytes = 0;
+            for (_, reply) in replies {
+                self.load_for_reply(blocks, reply)?;
+                bytes += self.reply_bytes(reply);
+            }
+            if bytes > SPLIT_KEPT_BYTES_MAX {
+                return Ok(false);
+            }
+        }
+        for (node, replies) in departing {
+            for (at, reply) in replies {
+                let resolved = self.with_entries(blocks, reply)?;
+                self.sessions.replace_kept(node, at, resolved);
+            }
+        }
+        Ok(true)
+    }
+
+    fn names_departing(&self, reply: &Reply<EntryRef>) -> bool {
+        let (mut found, mut last) = (false, None);
+        reply.each_entry(&mut |entry| {
+            if last.replace(entry.stream) != Some(entry.stream) {
+                found |= self.key_of(entry.stream).is_some_and(|key| self.slots.departs(key));
+            }
+        });
+        found
+    }
+
+    fn with_entries(
+        &self,
+        blocks: &dyn Blocks,
+        reply: Reply<EntryRef>,
+    ) -> Result<Reply<EntryRef>, Fault> {
+        Ok(match reply {
+            Reply::Transaction(replies) => {
+                let all = replies.into_iter().map(|reply| self.with_entries(blocks, reply));
+                Reply::Transaction(all.collect::<Result<_, _>>()?)
+            }
+            reply if self.names_departing(&reply) => {
+                Reply::Resolved(Box::new(self.resolve(blocks, reply)?))
+            }
+            reply => reply,
+        })
+    }
+
+    fn drop_departed(&mut self) {
+        let Some(departed) = self.departed.as_mut().map(|it| &mut it.state) else { return };
+        let keys = departed.listed_by_number().take(SPLIT_END_KEYS_MAX).map(|it| it.to_key());
+        let keys: Vec<_> = keys.collect();
+        keys.iter().for_each(|key| _ = departed.drop_stream(key));
+        departed.discard_restoring(|_| true);
+        self.dropped_prefixes.append(&mut departed.dropped_prefixes);
+        self.dirty.parts += keys.len();
+        match departed.keys_count() {
+            0 => self.finish_split(),
+            _ => self.slots.progress = SplitProgress::Ending,
+        }
+    }
+
+    fn finish_split(&mut self) {
+        (self.departed, self.slots.departing) = (None, None);
+        self.slots.progress = SplitProgress::Over;
+    }
+}

@@ -1,0 +1,140 @@
+//! The slots that a shard owns, and the keys that a split takes away from it. Departed keys stay in
+//! the shard's checkpoints, unchanged, until the split ends: every replica can make the new shard
+//! from its own store, after a restart, too.
+
+use std::ops::RangeInclusive;
+
+use base::planted::{Bug, is_planted};
+use base::{SlotId, slot_of};
+use bytes::Bytes;
+
+use super::evicted::Evicted;
+use super::scan_index::ScanIndex;
+use super::state::State;
+use crate::api::id::StreamNumber;
+use crate::api::split::SplitProgress;
+use crate::data::part_key::PartKey;
+
+/// What a shard knows about its slots. Before its first split it knows nothing, and only its leader
+/// checks keys.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Slots {
+    pub(crate) owned: Option<RangeInclusive<SlotId>>,
+    /// How often the shard has been cut.
+    pub(crate) splits: u16,
+    /// The number of the last split that the shard has heard of, and how far that is.
+    pub(crate) split_number: u64,
+    pub(crate) progress: SplitProgress,
+    /// The slots that depart in that split; `None` once it is over.
+    pub(crate) departing: Option<RangeInclusive<SlotId>>,
+}
+
+impl Slots {
+    pub(crate) fn departs(&self, key: &[u8]) -> bool {
+        self.departing.as_ref().is_some_and(|slots| slots.contains(&slot_of(key)))
+    }
+}
+
+/// The keys that have departed.
+#[derive(Clone, Debug)]
+pub(crate) struct Departed {
+    /// The keys, with the shard's clock, next number and settings at the cut. No command is applied
+    /// to it.
+    pub(crate) state: State,
+    /// Whether a checkpoint has taken their last changes, and whether the store has that one.
+    pub(crate) is_frozen: bool,
+    pub(crate) is_stored: bool,
+}
+
+impl State {
+    /// How often the shard has been split. Requests that were routed by a map with fewer splits must
+    /// be refused, all of them: if only those for departed keys were, later commands of a client
+    /// could overtake one that names keys on both sides.
+    pub fn splits(&self) -> u16 {
+        self.slots.splits
+    }
+
+    /// How far the shard is with the split that has this number.
+    pub fn split_progress(&self, number: u64) -> SplitProgress {
+        match number.cmp(&self.slots.split_number) {
+            std::cmp::Ordering::Greater => SplitProgress::NotBegun,
+            std::cmp::Ordering::Equal => self.slots.progress,
+            std::cmp::Ordering::Less => SplitProgress::Over,
+        }
+    }
+
+    /// Whether a split has begun and is not over.
+    pub fn is_splitting(&self) -> bool {
+        self.slots.departing.is_some()
+    }
+
+    /// Whether all these keys are in the shard's slots, as far as it knows them.
+    pub fn owns<'a>(&self, mut keys: impl Iterator<Item = &'a Bytes>) -> bool {
+        let owned = self.slots.owned.as_ref();
+        owned.is_none_or(|slots| keys.all(|key| slots.contains(&slot_of(key))))
+    }
+
+    /// Whether a part of a checkpoint belongs to a key that departs or has departed. From the
+    /// beginning of a split on, the answer changes only when the key is deleted.
+    pub fn part_departs(&self, part: &[u8]) -> bool {
+        let part = PartKey::decode(part);
+        if is_planted(Bug::SplitForgetsPending) && matches!(part, Some(PartKey::PendingChunk(..))) {
+            return false;
+        }
+        let holder = self.departed.as_ref().map_or(self, |departed| &departed.state);
+        let key = part.and_then(PartKey::stream).and_then(|number| holder.key_of(number));
+        key.is_some_and(|key| self.slots.departs(key))
+    }
+
+    /// The key of a stream, which may be evicted or being restored.
+    pub(crate) fn key_of(&self, number: StreamNumber) -> Option<&[u8]> {
+        let restored = || self.restoring.iter().find(|(_, it)| it.blocks.number == number);
+        self.listed_as(number).map(|it| it.key()).or_else(|| Some(&restored()?.0[..]))
+    }
+
+    /// Whether [`State::fork`] returns a state.
+    pub fn can_fork(&self) -> bool {
+        self.slots.progress == SplitProgress::Cut
+            && self.departed.as_ref().is_some_and(|departed| departed.is_stored)
+    }
+
+    /// The first state of the new shard, between the cut and the end of a split, once the store has
+    /// a checkpoint with the cut. It is what [`State::load`] makes of that checkpoint's departed
+    /// parts.
+    pub fn fork(&self) -> Option<Self> {
+        let state = self.departed.as_ref().filter(|_| self.can_fork())?.state.clone();
+        let (owned, split_number) = (self.slots.departing.clone(), self.slots.split_number);
+        let slots = Slots { owned, split_number, ..Slots::default() };
+        Some(Self { slots, ..state })
+    }
+
+    /// Moves the keys of the departing slots into a state of their own, with their changes since the
+    /// last checkpoint. Takes time in proportion to the number of keys.
+    pub(crate) fn take_departing(&mut self) -> Self {
+        let Self { clock, stream_next, settings, .. } = *self;
+        let slots = self.slots.clone();
+        let mut new = Self { clock, stream_next, settings, ..Self::default() };
+        new.names = self.names.extract_if(.., |key, _| slots.departs(key)).collect();
+        new.streams = self.streams.extract_if(.., |_, it| slots.departs(&it.key)).collect();
+        new.restoring = self.restoring.extract_if(.., |key, _| slots.departs(key)).collect();
+        (new.evicted, self.evicted) =
+            Evicted::partition(std::mem::take(&mut self.evicted), |key| slots.departs(key));
+        let restored = new.restoring.values().map(|it| it.blocks.number);
+        let mut numbers: Vec<_> =
+            new.listed_by_number().map(|it| it.number()).chain(restored).collect();
+        numbers.sort_unstable();
+        let departs = |number: &StreamNumber| numbers.binary_search(number).is_ok();
+        (new.scan_index, self.scan_index) =
+            ScanIndex::partition(std::mem::take(&mut self.scan_index), departs);
+        new.evictable = self.evictable.take(departs);
+        new.expiring = self.expiring.extract_if(.., |(_, it)| departs(it)).collect();
+        new.upkeep = self.upkeep.extract_if(.., |it| departs(it)).collect();
+        new.changed = self.changed.extract_if(.., |it| departs(it)).collect();
+        new.frozen = self.frozen.extract_if(.., |it| departs(it)).collect();
+        new.awaiting_release =
+            self.awaiting_release.extract_if(.., |it| departs(&it.stream)).collect();
+        new.strings_bytes = new.streams.values().map(|it| it.string_charge()).sum();
+        self.strings_bytes -= new.strings_bytes;
+        new
+    }
+}
