@@ -76,6 +76,8 @@ pub struct Outside<A> {
 pub struct Node {
     pub id: NodeId,
     pub data_dir: PathBuf,
+    /// The threads for shards and connections.
+    pub threads: usize,
     pub listen: Listen,
     pub limits: Limits,
     pub journal: Journal,
@@ -235,7 +237,16 @@ impl Cluster {
     /// Checksum of `[cluster]`, which must be the same on all peers. Covers neither the list of nodes
     /// nor `[raft]`.
     pub fn checksum(&self) -> u32 {
-        let canonical = format!("cluster\nname={:?}\nshards={}\n", self.name, self.shards);
+        self.checksum_with(self.shards.into())
+    }
+
+    /// The checksums that this cluster has with any number of shards.
+    pub(crate) fn related_checksums(&self) -> impl Iterator<Item = u32> {
+        (1..=keys::SHARDS_MAX).map(|shards| self.checksum_with(shards))
+    }
+
+    fn checksum_with(&self, shards: u64) -> u32 {
+        let canonical = format!("cluster\nname={:?}\nshards={shards}\n", self.name);
         base::sum::crc32c(canonical.as_bytes())
     }
 }
@@ -250,6 +261,10 @@ impl Node {
         Ok(Self {
             id,
             data_dir: node.get("data_dir")?.path(base)?,
+            threads: match node.given("threads") {
+                Some(found) => usize::try_from(found.number()?).expect("the table's maximum fits"),
+                None => crate::threads::default_count(crate::threads::cores()),
+            },
             listen,
             limits: limits(&document.section(&keys::LIMITS)?)?,
             journal: journal(&document.section(&keys::JOURNAL)?)?,

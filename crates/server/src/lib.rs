@@ -17,4 +17,5 @@ mod number;
 pub mod pages;
 pub mod ports;
 pub mod resp;
+pub mod threads;
 mod watchdog;

@@ -23,6 +23,7 @@ use crate::descriptors;
 use crate::failure::Failure;
 use crate::http::{self, Pages};
 use crate::ports;
+use crate::threads::Threads;
 use crate::watchdog::Watchdog;
 use client_ports::ClientPorts;
 use signals::Signals;
@@ -101,7 +102,9 @@ async fn serve(
     let link =
         GrpcLink::bind(config.node.listen.peer, config.node.security.peers.policy.clone()).await;
     let link = link.map_err(|error| ports::refused("peer", config.node.listen.peer, &error))?;
-    let world_of_raft = options::world(world, Arc::new(link), config.node.limits.memory);
+    let threads = Threads::start(config.node.threads);
+    let (threads, _workers) = threads.map_err(|error| cannot("start a thread", &error))?;
+    let world_of_raft = options::world(world, Arc::new(link), config.node.limits.memory, &threads);
     let node = tokio::select! {
         opened = open(config, world_of_raft) => opened?,
         name = signals.next() => {
@@ -113,8 +116,9 @@ async fn serve(
     pages.access.attach(Arc::clone(&node));
     warn_without_password(config, &pages.access);
     pages.open(Arc::<raft::Node>::clone(&node));
-    let _watchdog = Watchdog::start().map_err(|error| cannot("start a thread", &error))?;
-    let mut client_ports = ClientPorts::open(config, world, &node, pages, listeners)?;
+    let _watchdog =
+        Watchdog::start(threads.all()).map_err(|error| cannot("start a thread", &error))?;
+    let mut client_ports = ClientPorts::open(config, world, &node, pages, listeners, &threads)?;
     tracing::info!(node = %config.node.id, resp = %config.node.listen.resp, "serving");
     let failed = tokio::select! {
         name = signals.next() => {

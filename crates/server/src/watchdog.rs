@@ -1,4 +1,4 @@
-//! `Watchdog`: ends a node whose main thread is blocked, by a disk that hangs or a bug. Its peers
+//! `Watchdog`: ends a node whose main thread or one of whose workers is blocked, by a disk that hangs or a bug. Its peers
 //! cannot help it, and a supervisor still sees a living process.
 //!
 //! It does not run while the node opens its data. Time in which the whole process was stopped does
@@ -11,6 +11,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use base::threads_of;
+use tokio::runtime::Handle;
 
 /// How often the watchdog checks that the thread has made progress.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -34,7 +35,7 @@ fn abort() -> ! {
     }
 }
 
-/// Watches the thread that started it, until it is dropped.
+/// Watches the thread that started it and some others, until it is dropped.
 pub(crate) struct Watchdog {
     stop: Option<mpsc::Sender<()>>,
     thread: Option<JoinHandle<()>>,
@@ -42,19 +43,20 @@ pub(crate) struct Watchdog {
 }
 
 impl Watchdog {
-    /// Watches this thread's runtime. After 120 s without progress the process is aborted.
-    pub(crate) fn start() -> std::io::Result<Self> {
-        Self::start_with(CHECK_INTERVAL, |checks| match checks {
+    /// Watches this thread's runtime and those of the workers. After 120 s without progress of one
+    /// of them, the process is aborted.
+    pub(crate) fn start(workers: &[Handle]) -> std::io::Result<Self> {
+        Self::start_with(workers.to_vec(), CHECK_INTERVAL, |checks| match checks {
             CHECKS_UNTIL_WARNING => {
                 tracing::warn!(
                     threads = %threads_of("self"),
-                    "the main thread has been blocked for {CHECKS_UNTIL_WARNING} s"
+                    "a worker or the main thread has been blocked for {CHECKS_UNTIL_WARNING} s"
                 );
             }
             CHECKS_MAX => {
                 tracing::error!(
                     threads = %threads_of("self"),
-                    "the main thread has been blocked for {CHECKS_MAX} s: the node ends so that \
+                    "a worker or the main thread has been blocked for {CHECKS_MAX} s: the node ends so that \
                      its supervisor restarts it; if this happens again, check the disk"
                 );
                 abort();
@@ -64,7 +66,11 @@ impl Watchdog {
     }
 
     /// Calls `report` at each check with the number of checks in a row without progress.
-    fn start_with(every: Duration, report: impl Fn(u32) + Send + 'static) -> std::io::Result<Self> {
+    fn start_with(
+        workers: Vec<Handle>,
+        every: Duration,
+        report: impl Fn(u32) + Send + 'static,
+    ) -> std::io::Result<Self> {
         let beats = Arc::new(AtomicU64::new(0));
         let (stop, stopped) = mpsc::channel();
         let seen = Arc::clone(&beats);
@@ -80,6 +86,9 @@ impl Watchdog {
         let thread = std::thread::Builder::new().name("watchdog".to_owned()).spawn(check)?;
         let heartbeat = tokio::spawn(async move {
             loop {
+                for worker in &workers {
+                    drop(worker.spawn(async {}).await);
+                }
                 beats.fetch_add(1, Ordering::Relaxed);
                 tokio::time::sleep(every / 2).await;
             }
@@ -137,7 +146,7 @@ mod tests {
     fn a_blocked_thread_is_reported_until_it_makes_progress() {
         let (sender, reports) = mpsc::channel();
         runtime().block_on(async {
-            let watchdog = Watchdog::start_with(EVERY, move |checks| {
+            let watchdog = Watchdog::start_with(Vec::new(), EVERY, move |checks| {
                 let _ = sender.send(checks);
             });
             let watchdog = watchdog.unwrap();

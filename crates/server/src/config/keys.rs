@@ -13,10 +13,10 @@ pub(super) const GIB: u64 = 1024 * MIB;
 pub(super) const TIB: u64 = 1024 * GIB;
 
 /// Shards of a cluster: beyond this many, heartbeats alone keep a small machine busy.
-const SHARDS_MAX: u64 = 256;
+pub(super) const SHARDS_MAX: u64 = 256;
 
-/// One thread of a node carries all shards, so further ones make Raft entries smaller and gain
-/// nothing: docs/performance.md has the figures.
+/// With one shard, transactions, RENAME and COPY work on any keys, as they do in Redis. Further
+/// shards pay only with more cores or nodes, and a split can add them later.
 pub const SHARDS_DEFAULT: u64 = 1;
 
 /// A configuration file.
@@ -94,15 +94,17 @@ pub(super) static NODE_FILE: FileSpec = FileSpec {
 pub(super) static CLUSTER: SectionSpec = SectionSpec {
     name: "cluster",
     is_list: false,
-    doc: "Fixed once the cluster has formed. Peers compare `name` and `shards`, and refuse \
-          each other where they differ.",
+    doc: "Peers refuse each other if `name` differs, and before the cluster has formed also if \
+          `shards` does.",
     keys: &[
         key("name", Text, Required, "Names the cluster. Not empty."),
         key(
             "shards",
             Number(1, SHARDS_MAX),
             DefaultNumber(SHARDS_DEFAULT),
-            "Raft groups that share the keys. More than one does not raise throughput today.",
+            "Raft groups that share the keys. To use all cores and nodes, take `node.threads` times \
+             the number of nodes, divided by `replicas`. MULTI, RENAME and COPY need their keys in \
+             one shard. Read when the cluster forms; `weir shards split` adds more.",
         ),
         key(
             "replicas",
@@ -171,7 +173,7 @@ pub(super) static MEMBER: SectionSpec = SectionSpec {
 pub(super) static NODE: SectionSpec = SectionSpec {
     name: "node",
     is_list: false,
-    doc: "The identity of this node.",
+    doc: "The identity of this node, and its threads.",
     keys: &[
         key("id", Id, Required, "The id of this node's `[[node]]`."),
         key("cluster", Path, Default("cluster.toml"), "The cluster's file."),
@@ -180,6 +182,12 @@ pub(super) static NODE: SectionSpec = SectionSpec {
             Path,
             Required,
             "The data directory. One node uses it alone. Never start a node from an old copy of it.",
+        ),
+        key(
+            "threads",
+            Number(1, 256),
+            Computed("half of the cores, 1 to 8"),
+            "The threads among which shards and RESP connections are divided. A shard uses only one.",
         ),
     ],
 };

@@ -17,6 +17,7 @@ use crate::failure::Failure;
 use crate::grpc::{self, NodeMembers};
 use crate::http::Pages;
 use crate::resp::{self, PortMode};
+use crate::threads::Threads;
 
 /// The running servers.
 pub(super) struct ClientPorts {
@@ -33,6 +34,7 @@ impl ClientPorts {
         node: &Arc<raft::Node>,
         pages: &Pages,
         listeners: ClientListeners,
+        threads: &Threads,
     ) -> Result<Self, Failure> {
         let stopping = CancellationToken::new();
         let shards = pages.shards().expect("the caller has opened them");
@@ -42,6 +44,9 @@ impl ClientPorts {
         let grpc = [(Some(listeners.grpc), &shards), (listeners.outside.grpc, &outside)];
         for (listener, shards) in grpc {
             let Some(listener) = listener else { continue };
+            // A gRPC server keeps all its connections on its own thread.
+            let thread = threads.next();
+            let _entered = thread.enter();
             let listener = TcpListener::from_std(listener).map_err(cannot)?;
             let members = Arc::new(NodeMembers(Arc::clone(node)));
             let (shards, options) = (Arc::clone(shards), grpc_options(config, &pages.access, node));
@@ -63,7 +68,7 @@ impl ClientPorts {
             services.push(beside(listener)?.with_shards(outside));
         }
         for service in services {
-            let running = service.run(stopping.clone());
+            let running = service.on_threads(threads.clone()).run(stopping.clone());
             tasks.push(tokio::spawn(async move {
                 running.await;
                 Ok(())

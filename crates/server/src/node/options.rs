@@ -10,6 +10,7 @@ use super::World;
 use crate::config::{self, Config};
 use crate::failure::Failure;
 use crate::metrics::TimedDisk;
+use crate::threads::Threads;
 
 /// The store's page cache gets the node's memory divided by this. It only has to hold the pages
 /// that checkpoints touch, because blocks have a cache of their own.
@@ -47,7 +48,7 @@ pub(super) fn for_shards(config: &Config) -> Options {
         replicas: config.cluster.replicas,
         move_bytes_per_second: node.limits.move_bytes_per_second,
         cluster_checksum: config.cluster.checksum(),
-        related_checksums: defaults.related_checksums.clone(),
+        related_checksums: config.cluster.related_checksums().collect(),
         heartbeat: config.cluster.heartbeat,
         election: config.cluster.election,
         request_timeout: node.limits.request_timeout,
@@ -75,8 +76,13 @@ fn member_of(member: &config::Member) -> Member {
     }
 }
 
-/// The clock, randomness, disk, network and store for the node's shards.
-pub(super) fn world(world: &World, link: Arc<dyn Link>, memory_bytes: u64) -> raft::World {
+/// The clock, randomness, disk, network, store and threads for the node's shards.
+pub(super) fn world(
+    world: &World,
+    link: Arc<dyn Link>,
+    memory_bytes: u64,
+    threads: &Threads,
+) -> raft::World {
     let options = store::Options { cache_bytes: memory_bytes / STORE_CACHE_SHARE };
     raft::World {
         disk: Arc::new(TimedDisk::new(Arc::clone(&world.disk), Arc::clone(&world.clock))),
@@ -85,7 +91,7 @@ pub(super) fn world(world: &World, link: Arc<dyn Link>, memory_bytes: u64) -> ra
         link,
         stores: Arc::new(store::OnDisk(options)),
         driver: Driver::Thread,
-        threads: Vec::new(),
+        threads: threads.all().to_vec(),
     }
 }
 

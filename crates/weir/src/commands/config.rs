@@ -5,6 +5,7 @@ use std::path::Path;
 
 use base::NodeId;
 use server::config::Cluster;
+use server::threads;
 
 use super::certs::{self, Issuer};
 use crate::cli::setup::{self, CERTIFICATE_DAYS, ConfigCommand, Host, Init, Machines};
@@ -65,7 +66,27 @@ fn init(args: &Init) -> Result<(), Failed> {
         true => out::print(format!("  export WEIR_TLS_CA={}", absolute("ca.pem"))),
         false => out::note("Without --tls, a node trusts everyone who reaches its port for peers."),
     }
+    out::note(shards_advice(
+        shards,
+        nodes.len(),
+        args.replicas.parse().unwrap_or(3),
+        threads::cores(),
+    ));
     Ok(())
+}
+
+/// Recommends a number of shards: one for each thread of each group of replicas.
+fn shards_advice(chosen: u16, nodes: usize, replicas: usize, cores: usize) -> String {
+    let useful = (threads::default_count(cores) * nodes.max(replicas)).div_ceil(replicas);
+    let limit = "MULTI, RENAME and COPY need their keys in one shard";
+    let advice = match useful > usize::from(chosen) {
+        true => format!("--shards {useful} would use all of them, but {limit}"),
+        false if chosen > 1 => format!("more shards would gain nothing. {limit}"),
+        false => "one shard is enough".to_owned(),
+    };
+    format!(
+        "For {nodes} nodes with {cores} cores each, like this machine, {advice}. `weir shards split` adds shards later."
+    )
 }
 
 fn add(args: &Machines, lost: Option<u64>) -> Result<(), Failed> {
@@ -185,5 +206,18 @@ fn shell_word(path: &Path) -> String {
     match text.bytes().all(|it| it.is_ascii_alphanumeric() || b"-._/".contains(&it)) {
         true => text,
         false => format!("'{}'", text.replace('\'', "'\\''")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_recommended_shards_grow_with_cores_and_nodes() {
+        assert!(shards_advice(1, 3, 3, 2).contains("one shard is enough"));
+        assert!(shards_advice(1, 3, 3, 16).contains("--shards 8 "));
+        assert!(shards_advice(1, 9, 3, 4).contains("--shards 6 "));
+        assert!(shards_advice(8, 3, 3, 16).contains("MULTI, RENAME and COPY"));
     }
 }

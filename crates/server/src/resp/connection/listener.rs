@@ -1,4 +1,4 @@
-//! Accepts connections on a RESP port and runs a task for each.
+//! Accepts connections on a RESP port and runs a task for each, on the node's threads in turn.
 
 use std::io::{self, ErrorKind, Write};
 use std::net::SocketAddr;
@@ -21,11 +21,13 @@ use crate::resp::shared::counters::Stats;
 use crate::resp::shared::options::Options;
 use crate::resp::shared::port::PortState;
 use crate::resp::table::rows;
+use crate::threads::Threads;
 
 /// One RESP port.
 pub struct Service {
     listener: TcpListener,
     port: Arc<PortState>,
+    threads: Threads,
 }
 
 impl Service {
@@ -37,7 +39,8 @@ impl Service {
         clock: Arc<dyn Clock>,
     ) -> io::Result<Self> {
         let (listener, address) = register(listener)?;
-        Ok(Self { listener, port: Handle::open(options, address, shards, clock).port })
+        let port = Handle::open(options, address, shards, clock).port;
+        Ok(Self { listener, port, threads: Threads::default() })
     }
 
     /// Opens another port of the same node, which shares clients, channels, settings and statistics
@@ -48,13 +51,20 @@ impl Service {
         options: Options,
     ) -> io::Result<Self> {
         let (listener, address) = register(listener)?;
-        Ok(Self { listener, port: Arc::new(first.port.beside(options, address)) })
+        let port = Arc::new(first.port.beside(options, address));
+        Ok(Self { listener, port, threads: Threads::default() })
     }
 
     /// Replaces the port's view of the shards, for example by one with other node addresses.
     #[must_use]
     pub fn with_shards(self, shards: Arc<dyn Shards>) -> Self {
         Self { port: Arc::new(PortState { shards, ..PortState::clone(&self.port) }), ..self }
+    }
+
+    /// Spreads the port's connections over these threads.
+    #[must_use]
+    pub(crate) fn on_threads(self, threads: Threads) -> Self {
+        Self { threads, ..self }
     }
 
     /// A handle that stays usable while the port runs.
@@ -115,8 +125,13 @@ impl Service {
         let local_address = stream.local_addr().unwrap_or(port.address);
         let tls = port.options.tls.clone();
         // Boxed, so that it is no part of the connection's task afterwards.
-        let opening = Box::pin(async move { tls.accept(stream, tls::Protocol::Resp).await });
-        connections.spawn(Handle { port }.serve_when_open(opening, address, local_address, stop));
+        let opening = Box::pin(async move {
+            // The socket's events must come to the thread that serves it.
+            let stream = TcpStream::from_std(stream.into_std()?)?;
+            tls.accept(stream, tls::Protocol::Resp).await
+        });
+        let serving = Handle { port }.serve_when_open(opening, address, local_address, stop);
+        connections.spawn_on(serving, &self.threads.next());
     }
 
     /// Keeps the port open: in Redis, an error on one connection could stop all accepting

@@ -1,0 +1,95 @@
+//! The threads that carry a node's shards and its clients' connections. Each runs a single-threaded
+//! runtime, and a task stays on its thread: no work is stolen, and the tasks of one shard never run
+//! at once.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use tokio::runtime::{Builder, Handle};
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+/// The most threads that a node gets by default. Beyond this, the one thread that talks to peers is
+/// the limit: see `docs/performance.md`.
+const DEFAULT_MAX: usize = 8;
+
+/// Up to this many threads, the main thread is one of them. With more, it keeps to the links to
+/// peers, which all shards need.
+const WITH_MAIN_MAX: usize = 2;
+
+/// The number of threads for a machine with this many cores. The other half of the cores is for the
+/// journal, the store, the links and the kernel.
+pub fn default_count(cores: usize) -> usize {
+    (cores / 2).clamp(1, DEFAULT_MAX)
+}
+
+/// The cores that this process may use, within the limits of its container.
+pub fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
+}
+
+/// The runtimes of the threads. The default has none: everything stays on the caller's thread.
+#[derive(Clone, Debug, Default)]
+pub struct Threads {
+    runtimes: Arc<[Handle]>,
+    turn: Arc<AtomicUsize>,
+}
+
+impl Threads {
+    /// Starts the threads, which end when the guard is dropped. Must be called within the main
+    /// thread's runtime.
+    pub(crate) fn start(count: usize) -> io::Result<(Self, DropGuard)> {
+        let stop = CancellationToken::new();
+        let guard = stop.clone().drop_guard();
+        let mut runtimes = Vec::from_iter((count <= WITH_MAIN_MAX).then(Handle::current));
+        while runtimes.len() < count {
+            let runtime = Builder::new_current_thread().enable_all().build()?;
+            runtimes.push(runtime.handle().clone());
+            let stopped = stop.clone().cancelled_owned();
+            let name = format!("worker-{}", runtimes.len());
+            std::thread::Builder::new().name(name).spawn(move || {
+                runtime.block_on(stopped);
+                runtime.shutdown_background();
+            })?;
+        }
+        Ok((Self { runtimes: runtimes.into(), turn: Arc::default() }, guard))
+    }
+
+    pub(crate) fn all(&self) -> &[Handle] {
+        &self.runtimes
+    }
+
+    /// The thread whose turn it is to take a connection or a server.
+    pub(crate) fn next(&self) -> Handle {
+        // Backwards, because the first threads get shards first.
+        let turn = self.turn.fetch_add(1, Ordering::Relaxed).checked_rem(self.runtimes.len());
+        turn.and_then(|turn| self.runtimes.iter().nth_back(turn))
+            .cloned()
+            .unwrap_or_else(Handle::current)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn connections_are_spread_over_all_threads_and_spare_the_main_one_among_many() {
+        for (count, uses_main) in [(1, true), (2, true), (3, false)] {
+            let (threads, _guard) = Threads::start(count).unwrap();
+            let name = || std::thread::current().name().map(str::to_owned);
+            let mut names = BTreeSet::new();
+            for _ in 0..count {
+                names.insert(threads.next().spawn(async move { name() }).await.unwrap());
+            }
+            assert_eq!((names.len(), names.contains(&name())), (count, uses_main));
+        }
+    }
+
+    #[test]
+    fn half_of_the_cores_get_a_thread() {
+        assert_eq!([1, 2, 4, 16, 64].map(default_count), [1, 1, 2, 8, 8]);
+    }
+}
