@@ -22,6 +22,7 @@ mod options;
 mod range;
 mod remove;
 mod restore;
+mod splits;
 mod streams;
 mod tonic_errors;
 mod users;

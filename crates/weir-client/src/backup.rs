@@ -26,7 +26,7 @@ impl Client {
 
     /// The keys of a shard as of one moment: those in `streams`, or all if it is empty. The node
     /// must have a replica of the shard. The stream ends without an error only if the shard is
-    /// complete.
+    /// complete. A cluster that has split a shard refuses this call: use [`Client::back_up_one_of`].
     ///
     /// # Errors
     /// The call fails.
@@ -35,9 +35,24 @@ impl Client {
         shard: u32,
         streams: Vec<Bytes>,
     ) -> Result<BoxStream<'static, Result<Vec<Piece>, Error>>, Error> {
+        self.back_up_one_of(0, shard, streams).await
+    }
+
+    /// [`Client::back_up`] for one shard of a backup that began when the cluster had `shards_count`
+    /// shards. The stream ends with [`Error::Refused`] if a split is under way or has changed that
+    /// number, because the backup would lack keys.
+    ///
+    /// # Errors
+    /// The call fails.
+    pub async fn back_up_one_of(
+        &self,
+        shards_count: u32,
+        shard: u32,
+        streams: Vec<Bytes>,
+    ) -> Result<BoxStream<'static, Result<Vec<Piece>, Error>>, Error> {
         let responses = self.unary(
             Effect::Read,
-            v1::BackupRequest { shard, streams },
+            v1::BackupRequest { shard, streams, shards_count },
             |node, request| async move {
                 node.cluster().max_decoding_message_size(MESSAGE_BYTES_MAX).backup(request).await
             },

@@ -40,6 +40,7 @@ mod nodes;
 mod pages;
 mod policy;
 mod range;
+mod shards;
 mod streams;
 mod tail;
 #[cfg(test)]
@@ -59,6 +60,7 @@ pub use id::{EntryId, EntryIdError};
 pub use nodes::{NodeState, Placement};
 pub use policy::{Policy, Position};
 pub use range::Range;
+pub use shards::{ShardSlots, Split};
 pub use streams::{Retention, StreamStatus};
 pub use users::User;
 pub use worker::Worker;

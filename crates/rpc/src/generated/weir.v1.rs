@@ -43,6 +43,40 @@ pub struct StatusResponse {
     /// The replicas that each shard gets if there are enough nodes.
     #[prost(uint32, tag = "13")]
     pub replicas: u32,
+    /// The slots of every shard, ordered by shard. Empty from nodes that cannot split shards, and
+    /// until the node knows the cluster.
+    #[prost(message, repeated, tag = "14")]
+    pub slots: ::prost::alloc::vec::Vec<ShardSlots>,
+    /// Unset if no split is under way.
+    #[prost(message, optional, tag = "15")]
+    pub split: ::core::option::Option<Split>,
+}
+/// The slots that a shard owns, both ends included.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ShardSlots {
+    #[prost(uint32, tag = "1")]
+    pub shard: u32,
+    #[prost(uint32, tag = "2")]
+    pub first_slot: u32,
+    #[prost(uint32, tag = "3")]
+    pub last_slot: u32,
+}
+/// A split that is under way.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Split {
+    #[prost(uint32, tag = "1")]
+    pub shard: u32,
+    #[prost(uint32, tag = "2")]
+    pub new_shard: u32,
+    /// The first slot of the new shard.
+    #[prost(uint32, tag = "3")]
+    pub slot: u32,
+    /// `copying`, `cancelling` or `finishing`.
+    #[prost(string, tag = "4")]
+    pub stage: ::prost::alloc::string::String,
+    /// The bytes that the answering node's replica has copied. 0 if the node has no replica.
+    #[prost(uint64, tag = "5")]
+    pub copied_bytes: u64,
 }
 /// The nodes that have a shard.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -126,6 +160,9 @@ pub struct Shard {
     /// For how long no leader has been known. Unset if there is one.
     #[prost(uint64, optional, tag = "13")]
     pub leaderless_ms: ::core::option::Option<u64>,
+    /// The number of keys in this replica. Unset by nodes that cannot split shards.
+    #[prost(uint64, optional, tag = "14")]
+    pub keys: ::core::option::Option<u64>,
 }
 /// How many log entries a follower is behind its leader.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -175,6 +212,24 @@ pub struct SetReplicasRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeChange {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SplitShardRequest {
+    #[prost(uint32, tag = "1")]
+    pub shard: u32,
+    /// The new shard gets the slots from this one to the shard's last. It must be one of the shard's
+    /// slots, and not the first.
+    #[prost(uint32, tag = "2")]
+    pub slot: u32,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SplitShardResponse {
+    #[prost(uint32, tag = "1")]
+    pub new_shard: u32,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CancelSplitRequest {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CancelSplitResponse {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FinishUpgradeRequest {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -278,6 +333,11 @@ pub struct BackupRequest {
     /// The keys to return; empty for all.
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub streams: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// The number of shards that the cluster had when the whole backup began, without the meta group.
+    /// The call is refused if a split has changed it, because the backup would lack keys. May be 0
+    /// only if no shard of the cluster was ever split.
+    #[prost(uint32, tag = "3")]
+    pub shards_count: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BackupResponse {
@@ -534,6 +594,59 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("weir.v1.Cluster", "SetReplicas"));
             self.inner.unary(req, path, codec).await
         }
+        /// Begins to split a shard in two, while clients go on. Returns when the split is recorded: see
+        /// `split` and `slots` of Status. May be repeated safely, also after the split has ended. Refused
+        /// before format 7, while the shard moves, and while another split is under way.
+        pub async fn split_shard(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SplitShardRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SplitShardResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/SplitShard",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Cluster", "SplitShard"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Cancels the split that is under way, unless its shard has been cut. Returns when the request is
+        /// recorded: see `split` and `slots` of Status.
+        pub async fn cancel_split(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CancelSplitRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CancelSplitResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/CancelSplit",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Cluster", "CancelSplit"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Enables the newest format that the called node knows, in the replicated log too. Afterwards no
         /// node can return to an earlier version. Refused while a member runs an earlier version or does
         /// not answer. May be repeated safely.
@@ -656,7 +769,7 @@ pub mod cluster_client {
             self.inner.unary(req, path, codec).await
         }
         /// Returns the keys of a shard as of one moment, with every write that was acknowledged before
-        /// the call. The called node must have a replica of it.
+        /// the call. The called node must have a replica of it. Refused while a split is under way.
         pub async fn backup(
             &mut self,
             request: impl tonic::IntoRequest<super::BackupRequest>,
@@ -762,6 +875,25 @@ pub mod cluster_server {
             &self,
             request: tonic::Request<super::SetReplicasRequest>,
         ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status>;
+        /// Begins to split a shard in two, while clients go on. Returns when the split is recorded: see
+        /// `split` and `slots` of Status. May be repeated safely, also after the split has ended. Refused
+        /// before format 7, while the shard moves, and while another split is under way.
+        async fn split_shard(
+            &self,
+            request: tonic::Request<super::SplitShardRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SplitShardResponse>,
+            tonic::Status,
+        >;
+        /// Cancels the split that is under way, unless its shard has been cut. Returns when the request is
+        /// recorded: see `split` and `slots` of Status.
+        async fn cancel_split(
+            &self,
+            request: tonic::Request<super::CancelSplitRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CancelSplitResponse>,
+            tonic::Status,
+        >;
         /// Enables the newest format that the called node knows, in the replicated log too. Afterwards no
         /// node can return to an earlier version. Refused while a member runs an earlier version or does
         /// not answer. May be repeated safely.
@@ -806,7 +938,7 @@ pub mod cluster_server {
             + std::marker::Send
             + 'static;
         /// Returns the keys of a shard as of one moment, with every write that was acknowledged before
-        /// the call. The called node must have a replica of it.
+        /// the call. The called node must have a replica of it. Refused while a split is under way.
         async fn backup(
             &self,
             request: tonic::Request<super::BackupRequest>,
@@ -1144,6 +1276,96 @@ pub mod cluster_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetReplicasSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/SplitShard" => {
+                    #[allow(non_camel_case_types)]
+                    struct SplitShardSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::SplitShardRequest>
+                    for SplitShardSvc<T> {
+                        type Response = super::SplitShardResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SplitShardRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::split_shard(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SplitShardSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/CancelSplit" => {
+                    #[allow(non_camel_case_types)]
+                    struct CancelSplitSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::CancelSplitRequest>
+                    for CancelSplitSvc<T> {
+                        type Response = super::CancelSplitResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CancelSplitRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::cancel_split(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CancelSplitSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

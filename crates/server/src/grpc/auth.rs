@@ -45,6 +45,8 @@ pub(super) const METHODS: &[(&str, &str)] = &[
     ("Cluster/RemoveNode", "weir|node"),
     ("Cluster/DrainNode", "weir|node"),
     ("Cluster/SetReplicas", "weir|node"),
+    ("Cluster/SplitShard", "weir|node"),
+    ("Cluster/CancelSplit", "weir|node"),
     ("Cluster/Backup", "weir|backup"),
     ("Cluster/BackupCluster", "acl|list"),
     ("Cluster/Restore", "weir|restore"),

@@ -13,6 +13,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{Instant, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status};
+use topology::Meta;
 
 use super::backend::Backend;
 use super::error::Failure;
@@ -61,7 +62,7 @@ impl Backups {
         backend: Backend,
         request: v1::BackupRequest,
     ) -> Result<Responses<v1::BackupResponse>, Failure> {
-        let v1::BackupRequest { shard, streams } = request;
+        let v1::BackupRequest { shard, streams, shards_count } = request;
         check_permission(&backend, &streams)?;
         let shard = u16::try_from(shard)
             .map(ShardId)
@@ -72,10 +73,11 @@ impl Backups {
         let (node, (sender, receiver)) = (Arc::clone(self.node()?), mpsc::channel(2));
         tokio::spawn(async move {
             let work = async {
-                let backup = node
-                    .back_up(shard, streams.iter().cloned().collect())
-                    .await
-                    .map_err(given_up)?;
+                let pinned = node.back_up(shard, streams.iter().cloned().collect()).await;
+                // A split is recorded before its cut. If the meta group knows of none after the
+                // checkpoint was pinned, no key had left the checkpoint.
+                check_shards(&*node.current_meta().await.map_err(given_up)?, shards_count)?;
+                let backup = pinned.map_err(given_up)?;
                 send(backup, &sender, || check_permission(&backend, &streams)).await
             };
             let work = async {
@@ -98,6 +100,35 @@ fn check_permission(backend: &Backend, streams: &[Bytes]) -> Result<(), Failure>
     match streams {
         [] => backend.permit.check(None, [Object::AllKeys(Permission::READ)]),
         _ => backend.permit.check_keys(streams.iter()),
+    }
+}
+
+/// Refuses a backup that could lack keys because of a split. `listed` is the number of shards that
+/// the client will read; 0 from programs that do not know splits.
+fn check_shards(meta: &Meta, listed: u32) -> Result<(), Failure> {
+    let refused = |reason, why: String| Err(Failure::new(Code::FailedPrecondition, reason, why));
+    if let Some(split) = meta.split() {
+        let shard = split.shard;
+        let why = format!("shard {shard} is being split; begin a new backup when that has ended");
+        return refused("SPLIT_UNDER_WAY", why);
+    }
+    let map = meta.map().ok_or_else(|| given_up("the cluster has not formed yet"))?;
+    match listed {
+        0 if map.len() == map.formed_with() => Ok(()),
+        0 => refused(
+            "SHARDS_CHANGED",
+            "this cluster has split a shard, and this client would not notice another split \
+             during its backup; use a newer `weir` program, or set `shards_count`"
+                .to_owned(),
+        ),
+        _ if listed == u32::from(map.len()) => Ok(()),
+        _ => refused(
+            "SHARDS_CHANGED",
+            format!(
+                "a split has changed the number of shards from {listed} to {}; begin a new backup",
+                map.len()
+            ),
+        ),
     }
 }
 

@@ -18,7 +18,7 @@ use super::error::Failure;
 use super::members::{Members, Progress, ReplaceError, check_reachable};
 use super::options::Options;
 use super::streams::Responses;
-use super::{restore, users};
+use super::{restore, splits, users};
 use crate::access::{Access, audit};
 
 pub(super) struct ClusterService {
@@ -26,6 +26,7 @@ pub(super) struct ClusterService {
     members: Arc<dyn Members>,
     access: Arc<Access>,
     backups: Backups,
+    node: Option<Arc<raft::Node>>,
 }
 
 type Answer<T> = Result<Response<T>, Status>;
@@ -42,6 +43,7 @@ impl ClusterService {
             members,
             access: Arc::clone(&options.access),
             backups: Backups::new(options.node.clone()),
+            node: options.node.clone(),
         }
     }
 
@@ -78,6 +80,8 @@ impl Cluster for ClusterService {
             format: status.format,
             format_known: raft::format::KNOWN,
             waits_for,
+            slots: status.map.as_ref().map(splits::slots_messages).unwrap_or_default(),
+            split: status.split.as_ref().map(splits::split_message),
         }))
     }
 
@@ -167,6 +171,24 @@ impl Cluster for ClusterService {
             MemberChange::Replicas(count.into()),
         )
         .await
+    }
+
+    async fn split_shard(
+        &self,
+        request: Request<v1::SplitShardRequest>,
+    ) -> Answer<v1::SplitShardResponse> {
+        let split = *request.get_ref();
+        let action = format!("shards split {} at {}", split.shard, split.slot);
+        let work = splits::split(self.node.as_deref(), split);
+        Permit::of(&request).audited(&action, work).await.map(Response::new)
+    }
+
+    async fn cancel_split(
+        &self,
+        request: Request<v1::CancelSplitRequest>,
+    ) -> Answer<v1::CancelSplitResponse> {
+        let work = splits::cancel(self.node.as_deref());
+        Permit::of(&request).audited("shards split cancel", work).await.map(Response::new)
     }
 
     async fn backup_cluster(
@@ -300,6 +322,7 @@ fn shard_message(shard: ShardStatus) -> v1::Shard {
         voters: shard.voters.into_iter().map(|node| node.0).collect(),
         lags: lags.map(|(node, entries)| v1::Lag { node_id: node.0, entries }).collect(),
         state_hash: shard.state_hash,
+        keys: Some(shard.keys),
         leaderless_ms: shard
             .leaderless
             .map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX)),
