@@ -10,7 +10,8 @@ use super::connection::Cluster;
 ///
 /// The backup has each shard as of one moment, with every write that was acknowledged before it
 /// began, and the users and settings. After an interruption, the same command continues with the
-/// shards that DIR lacks.
+/// shards that DIR lacks. A backup is refused while a shard is being split, and must begin anew
+/// after a split.
 #[derive(Debug, Args)]
 pub(crate) struct Backup {
     /// A directory for this backup alone, or - for standard output.

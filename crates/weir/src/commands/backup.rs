@@ -37,7 +37,8 @@ pub(super) fn run(args: &Backup) -> Result<(), Failed> {
         let manifest = cluster::report_delay(manifest(args, &client), cluster::obstacle(&client))
             .await
             .map_err(|error| cluster::failed(&args.cluster, &error))?;
-        let copier = Copier { args, client, manifest, tally: Tally::new("copied", &args.stream) };
+        let tally = Tally::new("copied", &args.stream);
+        let copier = Copier { args, client, manifest, tally, is_outdated: false };
         if is_pipe(&args.to) { copier.into_pipe().await } else { copier.into_directory().await }
     })
 }
@@ -51,6 +52,12 @@ async fn manifest(args: &Backup, client: &Client) -> Result<Manifest, Error> {
     if status.placements.is_empty() && !status.ready {
         return Err(Error::Unavailable(weir_client::Detail {
             message: format!("node {} is not ready", status.node_id),
+            ..Default::default()
+        }));
+    }
+    if let Some(split) = &status.split {
+        return Err(Error::Refused(weir_client::Detail {
+            message: format!("shard {} is being split; back up when that has ended", split.shard),
             ..Default::default()
         }));
     }
@@ -72,6 +79,8 @@ struct Copier<'a> {
     client: Client,
     manifest: Manifest,
     tally: Tally,
+    /// A node has refused a shard because of a split, so this backup cannot be continued.
+    is_outdated: bool,
 }
 
 /// Why a shard was not copied.
@@ -124,7 +133,10 @@ impl Copier<'_> {
         for shard in (0..self.manifest.shards).filter(|shard| !shard_file(dir, *shard).exists()) {
             self.copy(shard, create).await.map_err(|failed| {
                 drop(std::fs::remove_file(&partial));
-                failed.with_hint("the same command continues this backup")
+                match self.is_outdated {
+                    true => failed.with_hint(&format!("{} is incomplete", dir.display())),
+                    false => failed.with_hint("the same command continues this backup"),
+                }
             })?;
             keep(&shard_file(dir, shard)).map_err(cannot)?;
         }
@@ -166,6 +178,9 @@ impl Copier<'_> {
         if present == found.shards as usize {
             return refused(format!("a complete backup from {}", began(&found)));
         }
+        if found.shards != self.manifest.shards {
+            return refused("an incomplete backup from before a shard was split".to_owned());
+        }
         out::note(format!(
             "continuing the backup from {}, which has {present} of {} shards",
             began(&found),
@@ -196,7 +211,10 @@ impl Copier<'_> {
                         return Ok(());
                     }
                     Err(Stop::Final(failed)) => return Err(failed),
-                    Err(Stop::Node(error @ Error::Denied(_))) => return Err(self.failed(&error)),
+                    Err(Stop::Node(error @ (Error::Denied(_) | Error::Refused(_)))) => {
+                        self.is_outdated = matches!(error, Error::Refused(_));
+                        return Err(self.failed(&error));
+                    }
                     Err(Stop::Node(error)) => last = self.failed(&error),
                 }
             }
@@ -226,8 +244,9 @@ impl Copier<'_> {
         shard: u32,
         open: impl Fn() -> io::Result<W>,
     ) -> Result<(), Stop> {
+        let Manifest { shards, streams, .. } = &self.manifest;
         let mut call =
-            replica.back_up(shard, self.manifest.streams.clone()).await.map_err(Stop::Node)?;
+            replica.back_up_one_of(*shards, shard, streams.clone()).await.map_err(Stop::Node)?;
         let mut next = call.try_next().await.map_err(Stop::Node)?;
         let writer =
             open().and_then(|out| ShardWriter::begin(BufWriter::new(out), &self.manifest, shard));

@@ -22,6 +22,9 @@ use crate::runtime::block_on_with_io;
 /// A request is sent before it exceeds this size: about one log entry.
 const REQUEST_BYTES: usize = 1 << 20;
 
+/// The most shards with which a cluster forms. Splits may have given a backup more.
+const FORMING_SHARDS_MAX: u32 = 256;
+
 pub(super) fn run(args: &Restore) -> Result<(), Failed> {
     if args.rename.is_some() && args.stream.len() > 1 {
         return Err(Failed::request("--as needs exactly one --stream"));
@@ -51,7 +54,7 @@ async fn into_new_cluster(args: &Restore, source: Source, dir: &Path) -> Result<
             dir.display()
         )));
     }
-    let shards = args.shards.unwrap_or(source.manifest().shards).into();
+    let shards = args.shards.unwrap_or(source.manifest().shards.min(FORMING_SHARDS_MAX)).into();
     let mut plan = Plan {
         nodes: args.nodes_count,
         shards,

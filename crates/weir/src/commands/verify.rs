@@ -116,10 +116,21 @@ fn check_store(
         }
     };
     out::print(report.to_string().trim_end());
+    for copy in report.shards.iter().filter(|it| is_unfinished_copy(it)) {
+        out::print(format!(
+            "store: shard {} is the unfinished copy of a split; the node deletes it at its next \
+             start",
+            copy.shard
+        ));
+    }
     if !report.is_whole() {
         damage.push(format!("{}: see the lines above", store_dir.display()));
     }
     Ok(report)
+}
+
+fn is_unfinished_copy(report: &store::ShardReport) -> bool {
+    report.root.as_ref().is_some_and(raft::is_unfinished_fork)
 }
 
 /// Checks that the store has each shard's newest checkpoint, which an intact store may lack.
@@ -145,7 +156,9 @@ fn check_checkpoints(
         }
         let root = report.and_then(|report| report.root.as_ref());
         let witnessed = witness.checkpoints.get(shard).copied();
-        let purged = logs.get(shard).and_then(|log| log.purged);
+        // A split prepares the new shard's log before its copy becomes a checkpoint.
+        let is_copy = report.is_some_and(is_unfinished_copy);
+        let purged = logs.get(shard).and_then(|log| log.purged).filter(|_| !is_copy);
         let short = raft::lost_checkpoint(root, witnessed, purged);
         damage.extend(short.map(|reason| format!("shard {shard}: {reason}")));
     }
