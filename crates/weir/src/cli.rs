@@ -6,6 +6,7 @@ mod connection;
 pub(crate) mod group;
 pub(crate) mod node;
 pub(crate) mod setup;
+pub(crate) mod shards;
 pub(crate) mod stream;
 pub(crate) mod user;
 pub(crate) mod values;
@@ -58,6 +59,9 @@ pub(crate) enum Command {
     /// Add, drain, remove and replace nodes.
     #[command(subcommand)]
     Node(node::Command),
+    /// List the shards, and split one.
+    #[command(subcommand)]
+    Shards(shards::Command),
     Backup(backup::Backup),
     Restore(backup::Restore),
     Upgrade(Upgrade),

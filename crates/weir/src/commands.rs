@@ -20,6 +20,7 @@ mod read;
 mod repair;
 mod restore;
 mod server;
+mod shards;
 mod status;
 mod stream;
 mod upgrade;
@@ -44,6 +45,7 @@ pub(crate) fn run(command: Command) -> Result<(), Failed> {
         Command::Group(command) => group::run(&command),
         Command::User(command) => user::run(&command),
         Command::Node(command) => node::run(&command),
+        Command::Shards(command) => shards::run(&command),
         Command::Upgrade(args) => match args.command {
             UpgradeCommand::Finish(args) => upgrade::finish(&args),
         },

@@ -36,8 +36,8 @@ pub(crate) struct Init {
     #[arg(long, default_value = "weir")]
     #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub(crate) name: String,
-    /// The number of shards. It cannot change later. Only several shards can use more nodes than a
-    /// shard has replicas.
+    /// The number of shards. `weir shards split` adds more later. Only several shards can use more
+    /// nodes than a shard has replicas.
     #[arg(long, value_name = "N", default_value_t = 1)]
     #[arg(value_parser = value_parser!(u16).range(1..=256))]
     pub(crate) shards: u16,

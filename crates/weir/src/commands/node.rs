@@ -15,7 +15,7 @@ use crate::out;
 use crate::runtime::block_on;
 
 /// How often the status is read while shards move.
-const WATCH_EVERY: Duration = Duration::from_millis(500);
+pub(super) const WATCH_EVERY: Duration = Duration::from_millis(500);
 
 pub(super) fn run(command: &Command) -> Result<(), Failed> {
     match command {
@@ -52,18 +52,7 @@ fn change(
     work: impl AsyncFnOnce(&Client) -> Result<String, Error>,
 ) -> Result<(), Failed> {
     block_on(async {
-        let known = cluster::connect(args)
-            .await?
-            .status()
-            .await
-            .map_err(|error| cluster::failed(args, &error))?;
-        // The named node may be the one that leaves.
-        let others = known
-            .nodes
-            .into_iter()
-            .map(|node| node.grpc)
-            .filter(|it| cluster::check(it).is_ok() && !args.nodes.contains(it));
-        let client = cluster::client(args, args.nodes.iter().cloned().chain(others))?;
+        let client = connect_to_all(args).await?;
         work(&client).await.map(out::print).map_err(|error| match error {
             Error::Unknown(detail) => Failed::machine(format!(
                 "interrupted: {detail}; run the same command again to continue"
@@ -71,6 +60,22 @@ fn change(
             error => cluster::failed(args, &error),
         })
     })
+}
+
+/// A client for the named nodes and all other members, because a named node may leave or fail while
+/// a command waits.
+pub(super) async fn connect_to_all(args: &Cluster) -> Result<Client, Failed> {
+    let known = cluster::connect(args)
+        .await?
+        .status()
+        .await
+        .map_err(|error| cluster::failed(args, &error))?;
+    let others = known
+        .nodes
+        .into_iter()
+        .map(|node| node.grpc)
+        .filter(|it| cluster::check(it).is_ok() && !args.nodes.contains(it));
+    cluster::client(args, args.nodes.iter().cloned().chain(others))
 }
 
 fn new_node(config: &Path) -> Result<Node, Failed> {

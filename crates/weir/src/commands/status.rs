@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serde::Serialize;
-use weir_client::{Client, Error, NodeStatus, Shard};
+use serde::{Serialize, Serializer};
+use weir_client::{Client, Error, NodeStatus, Shard, Split};
 
 use super::cluster;
 use crate::cli;
@@ -38,7 +38,7 @@ pub(crate) fn run(args: &cli::Status) -> Result<(), Failed> {
 }
 
 /// Gets the status of every other node, and the ids of nodes that refuse the password.
-async fn others(client: &Client, first: &NodeStatus) -> (Vec<NodeStatus>, Vec<u64>) {
+pub(super) async fn others(client: &Client, first: &NodeStatus) -> (Vec<NodeStatus>, Vec<u64>) {
     let asked = first.nodes.iter().filter(|node| node.id != first.node_id).map(async |node| {
         let client = client.only(node.grpc.clone()).ok()?;
         match tokio::time::timeout(REPLY_TIMEOUT, client.status()).await.ok()? {
@@ -57,6 +57,25 @@ async fn others(client: &Client, first: &NodeStatus) -> (Vec<NodeStatus>, Vec<u6
     (answers, refused)
 }
 
+/// Describes a split that is under way.
+pub(super) fn split_note(split: &Split) -> String {
+    let Split { shard, new_shard, slot, stage, .. } = split;
+    format!("shard {shard} is being split at slot {slot}, for the new shard {new_shard}: {stage}")
+}
+
+fn split_json<S: Serializer>(split: &Option<Split>, to: S) -> Result<S::Ok, S::Error> {
+    let object = |it: &Split| {
+        serde_json::json!({
+            "shard": it.shard,
+            "new_shard": it.new_shard,
+            "slot": it.slot,
+            "stage": it.stage,
+            "copied_bytes": it.copied_bytes,
+        })
+    };
+    split.as_ref().map(object).serialize(to)
+}
+
 /// The command's output. Its JSON keys are part of the interface.
 #[derive(Debug, Serialize)]
 struct View {
@@ -70,6 +89,9 @@ struct View {
     format: u32,
     /// The newest format that every answering node knows.
     format_known: u32,
+    /// The split that is under way.
+    #[serde(serialize_with = "split_json")]
+    split: Option<Split>,
 }
 
 #[derive(Debug, Serialize)]
@@ -185,6 +207,7 @@ impl View {
                 .min()
                 .unwrap_or(0)
                 .max(FORMAT_FIRST),
+            split: first.split.clone(),
         }
     }
 
@@ -215,7 +238,8 @@ impl View {
 }
 
 impl View {
-    /// Lines about shards without a leader, nodes that wait for others, and an unfinished upgrade.
+    /// Lines about shards without a leader, moves, a split, nodes that wait for others, and an
+    /// unfinished upgrade.
     fn notes(&self) -> Vec<String> {
         let leaderless = self.shards.iter().filter_map(|shard| {
             let duration = Duration::from_secs(shard.leaderless_ms? / 1000);
@@ -240,7 +264,8 @@ impl View {
             false => (!it.moving_to.is_empty())
                 .then(|| format!("shard {} is moving to nodes {}", it.shard, ids(&it.moving_to))),
         });
-        leaderless.chain(placed).chain(waiting).chain(upgrade).collect()
+        let split = self.split.iter().map(split_note);
+        leaderless.chain(placed).chain(split).chain(waiting).chain(upgrade).collect()
     }
 }
 

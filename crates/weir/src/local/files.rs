@@ -116,7 +116,7 @@ fn cluster_text(plan: &Plan) -> String {
     let shards = plan.shards;
     let mut text = format!(
         "# The same for every node. Written by `weir dev`. Change it only before the first start.\n\
-         [cluster]\nname = \"local\"\nshards = {shards}   # cannot change later\n",
+         [cluster]\nname = \"local\"\nshards = {shards}   # at the first start; `weir shards split` adds more\n",
     );
     for id in 1..=plan.nodes {
         let port = plan.first_port(id);

@@ -1,0 +1,266 @@
+//! `weir shards split`: chooses the cuts, records one split after another, and waits for each.
+
+use bytesize::ByteSize;
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use serde_json::json;
+use weir_client::{Client, Error, NodeStatus, ShardSlots};
+
+use crate::cli::Cluster;
+use crate::cli::shards::Split;
+use crate::commands::cluster;
+use crate::commands::node::{WATCH_EVERY, connect_to_all};
+use crate::failed::Failed;
+use crate::out;
+use crate::runtime::block_on;
+
+/// A recorded split counts as cancelled after this many consecutive statuses of a ready node
+/// without it. A single status may lag behind the meta group.
+const MISSING_MAX: u32 = 6;
+
+const REMINDER: &str = "MULTI, RENAME and COPY need their keys in one shard: give such keys the \
+                        same hash tag, as in {orders}:new";
+
+pub(super) fn run(args: &Split) -> Result<(), Failed> {
+    let target = &args.common.cluster;
+    block_on(async {
+        let client = connect_to_all(target).await?;
+        let bar = ProgressBar::new_spinner()
+            .with_style(ProgressStyle::default_spinner())
+            .with_finish(ProgressFinish::AndClear);
+        let mut splitter = Splitter { target, client, bar, shown: String::new() };
+        if args.cancel { splitter.cancel(args).await } else { splitter.split(args).await }
+    })
+}
+
+struct Splitter<'a> {
+    target: &'a Cluster,
+    client: Client,
+    bar: ProgressBar,
+    /// The last step that was printed as a line of its own.
+    shown: String,
+}
+
+impl Splitter<'_> {
+    async fn split(&mut self, args: &Split) -> Result<(), Failed> {
+        let whole = chosen(&self.status().await?, args.shard)?;
+        let (cuts, shard) = (cuts(whole, args.into, args.at)?, whole.shard);
+        let mut parts = vec![shard];
+        for (done, cut) in cuts.iter().enumerate() {
+            let split = async {
+                let new = self.begin(shard, *cut, done > 0).await?;
+                self.wait_for(shard, *cut, new).await.map(|()| new)
+            };
+            parts.push(split.await.map_err(|failed| match done {
+                0 => failed,
+                _ => failed.with_context(&format!("after {done} of {} splits", cuts.len())),
+            })?);
+        }
+        let mut slots = self.status().await?.slots;
+        slots.retain(|it| parts.contains(&it.shard));
+        slots.sort_by_key(|it| it.first_slot);
+        self.bar.finish_and_clear();
+        for ShardSlots { shard, first_slot: first, last_slot: last } in slots {
+            out::print(match args.common.json {
+                true => json!({"shard": shard, "first_slot": first, "last_slot": last}).to_string(),
+                false => format!("shard {shard} has slots {first}-{last}"),
+            });
+        }
+        out::note(REMINDER);
+        Ok(())
+    }
+
+    /// Records a split, and returns the new shard. The balancing after an earlier split may move
+    /// the shard; `waits_for_move` then waits instead of failing.
+    async fn begin(&mut self, shard: u32, cut: u32, waits_for_move: bool) -> Result<u32, Failed> {
+        let is_moving = |status: NodeStatus| {
+            status.placements.iter().any(|it| it.shard == shard && !it.moving_to.is_empty())
+        };
+        let mut may_retry = waits_for_move;
+        loop {
+            match self.client.split_shard(shard, cut).await {
+                Ok(new) => return Ok(new),
+                // The move may have ended since the refusal, so one more attempt follows anyway.
+                Err(Error::Refused(_)) if may_retry => may_retry = false,
+                Err(error) => return Err(self.interrupted(&error, shard, cut)),
+            }
+            while is_moving(self.status().await?) {
+                may_retry = true;
+                self.show(format!("waiting until shard {shard} has moved"), 0);
+                tokio::time::sleep(WATCH_EVERY).await;
+            }
+        }
+    }
+
+    /// Waits until a recorded split has ended and its new shard has a leader.
+    async fn wait_for(&mut self, shard: u32, cut: u32, new: u32) -> Result<(), Failed> {
+        let mut missing = 0;
+        loop {
+            let status = self.client.status().await;
+            let status = status.map_err(|error| self.interrupted(&error, shard, cut))?;
+            let split = status.split.as_ref().filter(|it| (it.shard, it.slot) == (shard, cut));
+            let exists = status.slots.iter().any(|it| (it.shard, it.first_slot) == (new, cut));
+            let is_led = status.placements.iter().any(|it| it.shard == new && it.leader.is_some());
+            missing = if split.is_none() && !exists && status.ready { missing + 1 } else { 0 };
+            match split {
+                Some(split) => self.show(
+                    format!("splitting shard {shard} at slot {cut}: {}", split.stage),
+                    split.copied_bytes,
+                ),
+                None if exists && is_led => return Ok(()),
+                None if exists => self.show(format!("waiting for a leader of shard {new}"), 0),
+                None if missing >= MISSING_MAX => {
+                    return Err(Failed::request(format!(
+                        "the split of shard {shard} at slot {cut} was cancelled"
+                    )));
+                }
+                None => {}
+            }
+            tokio::time::sleep(WATCH_EVERY).await;
+        }
+    }
+
+    async fn cancel(&mut self, args: &Split) -> Result<(), Failed> {
+        let status = self.status().await?;
+        check_known(&status)?;
+        let split = status.split.ok_or_else(|| Failed::request("no split is under way"))?;
+        let (shard, cut) = (split.shard, split.slot);
+        if let Some(named) = args.shard.filter(|named| *named != shard) {
+            return Err(Failed::request(format!(
+                "shard {named} is not being split; the split under way is that of shard {shard}"
+            )));
+        }
+        self.client.cancel_split().await.map_err(|error| cluster::failed(self.target, &error))?;
+        let mut status = self.status().await?;
+        while let Some(split) = status.split.filter(|it| (it.shard, it.slot) == (shard, cut)) {
+            self.show(format!("splitting shard {shard} at slot {cut}: {}", split.stage), 0);
+            tokio::time::sleep(WATCH_EVERY).await;
+            status = self.status().await?;
+        }
+        if status.slots.iter().any(|it| it.first_slot == cut) {
+            return Err(Failed::request(format!(
+                "too late to cancel: shard {shard} has been cut; `weir shards list` shows the slots"
+            )));
+        }
+        self.bar.finish_and_clear();
+        out::print(match args.common.json {
+            true => json!({"shard": shard, "cancelled": true}).to_string(),
+            false => format!("the split of shard {shard} is cancelled"),
+        });
+        Ok(())
+    }
+
+    async fn status(&self) -> Result<NodeStatus, Failed> {
+        self.client.status().await.map_err(|error| cluster::failed(self.target, &error))
+    }
+
+    /// The error of a call during a split. Only `--at` repeats a split without the risk of a
+    /// second one.
+    fn interrupted(&self, error: &Error, shard: u32, cut: u32) -> Failed {
+        match error {
+            Error::Unknown(detail) | Error::Unavailable(detail) => Failed::machine(format!(
+                "interrupted: {detail}; continue with `weir shards split {shard} --at {cut}`"
+            )),
+            error => cluster::failed(self.target, error),
+        }
+    }
+
+    /// Shows a step: beside a spinner on a terminal, otherwise once, as a line of its own.
+    fn show(&mut self, step: String, copied_bytes: u64) {
+        self.bar.set_message(match copied_bytes {
+            0 => step.clone(),
+            bytes => format!("{step}, {} copied", ByteSize(bytes)),
+        });
+        self.bar.tick();
+        if self.bar.is_hidden() && self.shown != step {
+            out::note(&step);
+        }
+        self.shown = step;
+    }
+}
+
+/// Fails if the answering node does not report the slots of the shards.
+fn check_known(status: &NodeStatus) -> Result<(), Failed> {
+    let node = status.node_id;
+    match (status.slots.is_empty(), status.ready) {
+        (false, _) => Ok(()),
+        (true, false) => Err(Failed::machine(format!("node {node} is not ready; retry later"))),
+        (true, true) => Err(Failed::request(format!(
+            "node {node} runs an earlier version, which cannot split shards: upgrade all nodes, \
+             then run `weir upgrade finish`"
+        ))),
+    }
+}
+
+/// The shard to split, with the slots that it had before a split that is still under way. A
+/// repeated command thus asks for the same cut.
+fn chosen(status: &NodeStatus, named: Option<u32>) -> Result<ShardSlots, Failed> {
+    check_known(status)?;
+    let mut all = status.slots.clone();
+    if let Some(split) = &status.split
+        && named != Some(split.new_shard)
+        && let Some(at) = all.iter().position(|it| it.shard == split.new_shard)
+    {
+        let last = all.remove(at).last_slot;
+        all.iter_mut().filter(|it| it.shard == split.shard).for_each(|it| it.last_slot = last);
+    }
+    let refused = |what: String| Failed::request(format!("{what}; `weir shards list` lists them"));
+    match (named, all.as_slice()) {
+        (None, [only]) => Ok(*only),
+        (None, _) => Err(refused(format!("name one of the {} shards", all.len()))),
+        (Some(shard), _) => {
+            let found = all.iter().find(|it| it.shard == shard);
+            found.copied().ok_or_else(|| refused(format!("there is no shard {shard}")))
+        }
+    }
+}
+
+/// The first slots of the new shards, highest first, so that each key is copied at most once.
+fn cuts(whole: ShardSlots, parts: u32, at: Option<u32>) -> Result<Vec<u32>, Failed> {
+    let ShardSlots { shard, first_slot: first, last_slot: last } = whole;
+    let width = last - first + 1;
+    match at {
+        // The cluster checks the slot, because it also accepts that of a finished split.
+        Some(slot) => Ok(vec![slot]),
+        None if parts > width => Err(Failed::request(format!(
+            "shard {shard} has slots {first}-{last}, too few for {parts} shards"
+        ))),
+        None => Ok((1..parts).rev().map(|part| first + (part * width).div_ceil(parts)).collect()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn slots(shard: u32, first_slot: u32, last_slot: u32) -> ShardSlots {
+        ShardSlots { shard, first_slot, last_slot }
+    }
+
+    #[test]
+    fn cuts_make_equal_parts_from_the_upper_end() {
+        assert_eq!(cuts(slots(0, 0, 16_383), 2, None).unwrap(), [8192]);
+        assert_eq!(cuts(slots(0, 0, 16_383), 3, None).unwrap(), [10_923, 5462]);
+        assert_eq!(cuts(slots(4, 10, 12), 3, None).unwrap(), [12, 11]);
+        assert!(cuts(slots(4, 10, 12), 4, None).unwrap_err().to_string().contains("too few"));
+    }
+
+    #[test]
+    fn a_command_that_is_repeated_during_a_split_chooses_the_same_slots() {
+        let mut status = NodeStatus {
+            slots: vec![slots(0, 0, 8191), slots(1, 8192, 16_383)],
+            split: Some(weir_client::Split { new_shard: 1, slot: 8192, ..Default::default() }),
+            ..NodeStatus::default()
+        };
+        assert_eq!(chosen(&status, None).unwrap(), slots(0, 0, 16_383));
+        status.split = None;
+        assert_eq!(chosen(&status, Some(0)).unwrap(), slots(0, 0, 8191));
+        assert!(chosen(&status, None).unwrap_err().to_string().contains("one of the 2 shards"));
+    }
+
+    #[test]
+    fn a_node_of_an_earlier_version_is_named() {
+        let status = NodeStatus { node_id: 2, ready: true, ..NodeStatus::default() };
+        let error = chosen(&status, None).unwrap_err().to_string();
+        assert!(error.starts_with("node 2 runs an earlier version"), "{error}");
+    }
+}
