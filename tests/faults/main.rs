@@ -30,6 +30,7 @@ mod production;
 mod repair;
 mod replace;
 mod settings;
+mod splits;
 mod status;
 mod stopping;
 mod transactions;

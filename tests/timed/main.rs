@@ -5,3 +5,4 @@ mod handover;
 mod idle;
 mod overload;
 mod speed;
+mod split;
