@@ -124,11 +124,17 @@ impl ShardWriter {
     fn sweep_drops(&mut self, oldest: Version, budget: &mut Budget) -> Result<(), Error> {
         let shard = Arc::clone(&self.shard);
         let mut batch = Batch::new(&shard.tree, &mut self.sum, &self.throttle);
+        let mut uncommitted: Vec<Vec<u8>> = Vec::new();
         while let Some((&(version, at), prefix)) = self.drops.first_key_value() {
             if version > oldest || budget.is_spent() {
                 break;
             }
             let front = entry::prefix(&entry::part_name(prefix));
+            // Drops share a batch, which costs two syncs, unless they could remove the same entry.
+            if uncommitted.iter().any(|it| it.starts_with(&front) || front.starts_with(it)) {
+                batch.commit()?;
+                uncommitted.clear();
+            }
             let swept = self.drop_swept.take();
             self.drop_swept = sweep_dropped(&shard, &mut batch, &front, version, swept, budget)?;
             if self.drop_swept.is_some() {
@@ -137,6 +143,7 @@ impl ShardWriter {
             batch.remove(&dropped::key(version, at))?;
             budget.spend(1);
             self.drops.remove(&(version, at));
+            uncommitted.push(front);
         }
         batch.commit()?;
         // A swept drop hides no existing entry, so readers may keep it in their view for a while.
@@ -236,8 +243,6 @@ fn sweep_dropped(
             return Ok(Some(key.to_vec()));
         }
     }
-    // The next drop may have a longer prefix and inspect the same entries.
-    batch.commit()?;
     Ok(None)
 }
 

@@ -289,6 +289,25 @@ fn dropping_a_stream_writes_one_record_and_sweeps_in_small_steps() {
     assert_eq!(store.records_count(SHARD).unwrap(), 3, "sum, root, the other part");
 }
 
+/// Drops share a batch. The sum would be wrong if two of them removed the same entry.
+#[test]
+fn many_drops_are_swept_together_although_some_contain_others() {
+    let place = Place::new();
+    let store = place.open();
+    let keys: Vec<Bytes> = (100..160).map(|at| format!("s{at}").into()).collect();
+    let parts: Vec<Part> = keys.iter().map(|key| part(key.clone(), "x")).collect();
+    store.put(SHARD, CheckpointNumber(1), &parts).unwrap();
+    switch_to(&store, 1);
+    let dropped_prefixes = [&["s10".into()], &keys[..], &["s1".into(), keys[7].clone()]].concat();
+    let switch = Switch { number: CheckpointNumber(2), dropped_prefixes, ..Switch::default() };
+    store.switch(SHARD, switch).unwrap();
+    sweep_all(&store);
+    drop(store);
+    let store = place.open();
+    assert_eq!(store.keys(SHARD, b"", None, 9).unwrap(), [""; 0]);
+    assert_eq!(store.records_count(SHARD).unwrap(), 2, "sum and root");
+}
+
 /// Uses values of the greatest length and removes them in random order: sled's pages are largest
 /// then.
 #[test]
