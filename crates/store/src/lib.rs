@@ -20,7 +20,7 @@ pub use api::{
 };
 pub use aside::OnDisk;
 pub use durable::is_in_effect as sync_fence_in_effect;
-pub use limits::{PART_KEY_BYTES_MAX, PUT_PARTS_MAX};
+pub use limits::{PART_KEY_BYTES_MAX, PARTS_PER_SWEEP, PUT_PARTS_MAX};
 pub use memory::{Memory, SwitchFault};
 pub use on_sled::{Options, Sled};
 pub use salvage::salvage;

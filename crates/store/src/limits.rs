@@ -2,8 +2,12 @@
 
 use crate::api::{Error, Part, Switch};
 
-/// Parts in one [`crate::Store::put`]. A sled batch blocks all other batches, so it stays short.
-pub const PUT_PARTS_MAX: usize = 64;
+/// Parts in one [`crate::Store::put`], during which no other write runs. Each put ends with a batch,
+/// which costs two syncs: this many blocks, in bundles, share one.
+pub const PUT_PARTS_MAX: usize = 256;
+
+/// One call to [`crate::Store::sweep`] for this many parts that are written keeps up with them.
+pub const PARTS_PER_SWEEP: usize = 64;
 
 /// Parts, and bytes of their values, at which a page of [`crate::Store::parts`] ends: a caller that
 /// reads a whole checkpoint holds little of it at a time.
@@ -47,9 +51,9 @@ pub(crate) const CHUNK_BYTES: usize = VALUE_BYTES_MAX - crate::layout::FRAME_BYT
 /// Values up to this length are stored in the index entry: a second key would cost more.
 pub(crate) const INLINE_BYTES_MAX: usize = 512;
 
-/// Small records in one sled batch: the entries of one put, the records that list them, and the
-/// sum. A batch blocks all other writers and costs two syncs.
-pub(crate) const BATCH_OPERATIONS_MAX: usize = PUT_PARTS_MAX + 4;
+/// Small records in one sled batch: 64 entries, the records that list them, and the sum. A batch
+/// blocks all readers and writers, so it stays short.
+pub(crate) const BATCH_OPERATIONS_MAX: usize = 68;
 
 /// Upper bound of file bytes per stored byte: 2.6 were measured with every value replaced. The rest
 /// of the file is free for later writes.
@@ -66,10 +70,10 @@ pub(crate) const UNFLUSHED_CHUNKS_MAX: usize = 64;
 /// A batch counts as this many chunks: it causes two writes, however small it is.
 pub(crate) const CHUNKS_PER_BATCH: usize = 32;
 
-/// Keys that one call to sweep removes or inspects: more than one put makes obsolete, so that one
-/// sweep for each put keeps up. Takes some 40 ms, during which no other write runs.
+/// Keys that one call to sweep removes or inspects: more than [`PARTS_PER_SWEEP`] parts make
+/// obsolete. Takes some 40 ms, during which no other write runs.
 pub(crate) const SWEEP_KEYS_MAX: usize = 256;
-const _: () = assert!(SWEEP_KEYS_MAX >= 4 * PUT_PARTS_MAX);
+const _: () = assert!(SWEEP_KEYS_MAX >= 4 * PARTS_PER_SWEEP);
 
 /// Abandoned versions that a root lists. Beyond this they are swept before the next switch; each
 /// one comes from a crash or a failed transfer.

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 
 use base::planted::{Bug, is_planted};
 use bytes::Bytes;
-use store::{CheckpointNumber, PUT_PARTS_MAX, Part, Switch};
+use store::{CheckpointNumber, PARTS_PER_SWEEP, PUT_PARTS_MAX, Part, Switch};
 
 use super::CheckpointerHandle;
 use crate::replica::machine::Broken;
@@ -61,7 +61,7 @@ impl OpenCheckpoint {
 
     /// Number of sweeping steps to do after this checkpoint.
     pub(super) fn sweeps(&self) -> usize {
-        16 + (self.parts.len() + self.switch.removed.len()) / PUT_PARTS_MAX
+        16 + (self.parts.len() + self.switch.removed.len()) / PARTS_PER_SWEEP
     }
 
     pub(super) fn of_shard(self, at: usize) -> Self {
