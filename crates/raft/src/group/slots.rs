@@ -6,7 +6,6 @@
 
 use base::ShardId;
 use bytes::Bytes;
-use streams::CommandRun;
 use streams::command::Command;
 use topology::ShardMap;
 
@@ -24,34 +23,22 @@ impl Slots {
         self.map.as_ref().is_none_or(|map| keys.all(|key| map.shard_of(key) == self.shard))
     }
 
-    /// The run as it enters the log: a command with a key of another shard is replaced by
-    /// [`Command::Misplaced`].
-    pub(crate) fn run(&self, run: &CommandRun) -> CommandRun {
-        let settled = |command: &Command| match self.own(command.keys()) {
-            true => command.clone(),
-            false => Command::Misplaced,
-        };
-        let commands = run.commands.iter().map(settled).collect();
-        CommandRun {
-            origin: run.origin,
-            first: run.first,
-            lowest_unanswered: run.lowest_unanswered,
-            skips: run.skips,
-            splits: run.splits,
-            commands,
+    /// Replaces each command with a key of another shard by [`Command::Misplaced`].
+    pub(crate) fn check(&self, commands: &mut [Command]) {
+        for command in commands.iter_mut().filter(|command| !self.own(command.keys())) {
+            *command = Command::Misplaced;
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use streams::Origin;
     use streams::command::{ReadFrom, ReadGroup};
 
     use super::*;
 
     #[test]
-    fn a_command_with_any_key_of_another_shard_is_refused_and_keeps_its_number() {
+    fn a_command_with_any_key_of_another_shard_is_refused_and_keeps_its_place() {
         let map = ShardMap::new(2).unwrap();
         let name = |shard: u16, nth: usize| {
             let names = (0..).map(|number| Bytes::from(format!("key-{number}")));
@@ -70,26 +57,17 @@ mod tests {
             })
         };
         let (ours, mixed) = ([name(1, 0), name(1, 1)], [name(1, 0), name(0, 0)]);
-        let commands = vec![
+        let mut commands = [
             remove(ours.clone()),
             remove(mixed.clone()),
             Command::Void,
             read(mixed),
             read(ours.clone()),
         ];
-        let run = CommandRun {
-            origin: Origin::default(),
-            first: 7,
-            lowest_unanswered: 5,
-            skips: true,
-            splits: 0,
-            commands,
-        };
-        let settled = Slots { shard: ShardId(1), map: Some(map) }.run(&run);
+        Slots { shard: ShardId(1), map: Some(map) }.check(&mut commands);
         let misplaced = Command::Misplaced;
         let expected =
             [remove(ours.clone()), misplaced.clone(), Command::Void, misplaced, read(ours)];
-        assert_eq!(settled.commands, expected);
-        assert_eq!((settled.first, settled.lowest_unanswered, settled.skips), (7, 5, true));
+        assert_eq!(commands, expected);
     }
 }

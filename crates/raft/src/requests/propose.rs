@@ -170,14 +170,15 @@ impl Proposer {
             runs.push(waiting);
         }
         self.pace.sent(runs.iter().map(|one| one.run.commands.len()).sum());
-        let batch = Batch {
-            stamp: self.clock.stamp(),
-            runs: runs.iter().map(|one| self.group.slots.run(&one.run)).collect(),
-        };
+        // The batch borrows the runs: they are needed again if the log entry is refused.
+        let lent = runs.iter_mut().map(|one| std::mem::take(&mut one.run)).collect();
+        let mut batch = Batch { stamp: self.clock.stamp(), runs: lent };
+        batch.runs.iter_mut().for_each(|run| self.group.slots.check(&mut run.commands));
         if is_planted(Bug::TrimBeforeCommit) {
             self.group.replica.with(|data: &mut Data| data.trim_early(&batch));
         }
         let proposal = Proposal(batch.encode());
+        runs.iter_mut().zip(batch.runs).for_each(|(one, run)| one.run = run);
         let (responder, written) = ProgressResponder::complete_only();
         // If openraft's core has ended, the responder is dropped, and `written` returns an error.
         drop(self.group.raft.client_write_ff(proposal, Some(responder)).await);

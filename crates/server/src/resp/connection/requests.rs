@@ -4,7 +4,6 @@
 use std::io;
 use std::time::Duration;
 
-use base::ShardId;
 use bytes::Bytes;
 use futures::FutureExt;
 use resp::{Parsed, Writer};
@@ -314,8 +313,11 @@ impl<S: Socket> Connection<S> {
         let ShardRequest { answer, kind, form, counts_as_change, exec } = request;
         self.session.client.audit(spec, &self.args, Ok(audit::STARTED));
         if kind == RequestKind::Write {
-            let written = shards_of(&*self.port.shards, spec.keys.of(&self.args));
-            self.session.add_written(written.into_iter());
+            let (shards, keys) = (&self.port.shards, spec.keys.of(&self.args));
+            match keys.len() {
+                0 => self.session.add_written(shards.map().shards()),
+                _ => self.session.add_written(keys.map(|key| shards.shard_of(key))),
+            }
         }
         self.replies.push(PendingRequest {
             spec,
@@ -405,17 +407,6 @@ impl<S: Socket> Connection<S> {
 /// The memory that a request's arguments take. Empty arguments take some, too.
 fn memory_of(args: &[Bytes]) -> usize {
     args.iter().map(|arg| arg.len() + size_of::<Bytes>()).sum()
-}
-
-/// The shards of these keys; every shard if there are none.
-fn shards_of<'a>(
-    shards: &dyn raft::Shards,
-    keys: impl ExactSizeIterator<Item = &'a Bytes>,
-) -> Vec<ShardId> {
-    match keys.len() {
-        0 => shards.shards(),
-        _ => keys.map(|key| shards.shard_of(key)).collect(),
-    }
 }
 
 /// Whether this is an HTTP request. As in Redis, such a connection is closed: a web page may have
