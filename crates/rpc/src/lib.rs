@@ -18,6 +18,9 @@ pub use prost::{Message, length_delimiter_len};
 pub mod v1 {
     include!("generated/weir.v1.rs");
 
+    /// The metadata key with which `Status` leaves out what is expensive.
+    pub const BRIEF: &str = "weir-brief";
+
     /// The encoded `FileDescriptorSet` of this package, for gRPC reflection.
     pub const DESCRIPTORS: &[u8] = include_bytes!("generated/weir.v1.descriptors");
 }

@@ -46,6 +46,21 @@ impl Client {
         .await
     }
 
+    /// [`Client::status`] for frequent calls: without the hashes of replicas, which take a node time
+    /// in proportion to its keys, and without moves that have not begun.
+    ///
+    /// # Errors
+    ///
+    /// If no node answers or the password is wrong.
+    pub async fn brief_status(&self) -> Result<NodeStatus, Error> {
+        self.call(Effect::Read, |node| {
+            let mut request = self.request(v1::StatusRequest {});
+            request.metadata_mut().insert(v1::BRIEF, 1.into());
+            async move { node.cluster().status(request).await }
+        })
+        .await
+    }
+
     /// Fails unless the cluster uses at least this format. Older nodes would ignore the newer fields of
     /// a request, and lack the newer methods.
     pub(crate) async fn require_format(&self, needed: u32) -> Result<(), Error> {

@@ -460,7 +460,8 @@ pub mod cluster_client {
             self
         }
         /// Returns one node's view of itself, its peers and its replicas. For the whole cluster, call
-        /// every node.
+        /// every node. Hashing takes time in proportion to the keys. With the metadata `weir-brief`, the
+        /// hashes are 0, and moves appear only once they have begun.
         pub async fn status(
             &mut self,
             request: impl tonic::IntoRequest<super::StatusRequest>,
@@ -830,7 +831,8 @@ pub mod cluster_server {
     #[async_trait]
     pub trait Cluster: std::marker::Send + std::marker::Sync + 'static {
         /// Returns one node's view of itself, its peers and its replicas. For the whole cluster, call
-        /// every node.
+        /// every node. Hashing takes time in proportion to the keys. With the metadata `weir-brief`, the
+        /// hashes are 0, and moves appear only once they have begun.
         async fn status(
             &self,
             request: tonic::Request<super::StatusRequest>,

@@ -62,9 +62,12 @@ impl ClusterService {
 impl Cluster for ClusterService {
     async fn status(
         &self,
-        _: Request<v1::StatusRequest>,
+        request: Request<v1::StatusRequest>,
     ) -> Result<Response<v1::StatusResponse>, Status> {
-        let status = self.backend.shards.status();
+        let status = match request.metadata().contains_key(v1::BRIEF) {
+            true => self.backend.shards.outline(),
+            false => self.backend.shards.status(),
+        };
         let waits_for = status.waits_for();
         Ok(Response::new(v1::StatusResponse {
             cluster_id: status.cluster.to_string(),

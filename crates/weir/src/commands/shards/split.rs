@@ -95,7 +95,7 @@ impl Splitter<'_> {
     async fn wait_for(&mut self, shard: u32, cut: u32, new: u32) -> Result<(), Failed> {
         let mut missing = 0;
         loop {
-            let status = self.client.status().await;
+            let status = self.client.brief_status().await;
             let status = status.map_err(|error| self.interrupted(&error, shard, cut))?;
             let split = status.split.as_ref().filter(|it| (it.shard, it.slot) == (shard, cut));
             let exists = status.slots.iter().any(|it| (it.shard, it.first_slot) == (new, cut));
@@ -150,7 +150,7 @@ impl Splitter<'_> {
     }
 
     async fn status(&self) -> Result<NodeStatus, Failed> {
-        self.client.status().await.map_err(|error| cluster::failed(self.target, &error))
+        self.client.brief_status().await.map_err(|error| cluster::failed(self.target, &error))
     }
 
     /// The error of a call during a split. Only `--at` repeats a split without the risk of a
