@@ -33,6 +33,7 @@ mod settings;
 mod splits;
 mod status;
 mod stopping;
+mod threads;
 mod transactions;
 mod upgrade;
 mod users;

@@ -22,6 +22,7 @@ const ORDERS: &[(&str, &[&str])] = &[
             "descriptors",
             "linger",
             "number",
+            "threads",
             "config",
             "failure",
             "access",

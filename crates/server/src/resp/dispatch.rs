@@ -29,7 +29,7 @@ pub(crate) mod watched;
 mod whole_read;
 
 use blocking_read::{BlockingRead, StreamRead, Unblock};
-use fan_out::{FanOut, ShardAnswer, part_of, split, split_streams};
+use fan_out::{FanOut, ShardAnswer, split, split_in_order, split_streams};
 use group_read_probe::GroupReadProbe;
 use merge::Merge;
 use replica_wait::ReplicaWait;
@@ -76,8 +76,7 @@ impl PendingAnswer {
                 })
             }
             Query::Strings { keys } => {
-                let parts = split(&**shards, keys.clone(), |key| key);
-                let order = keys.iter().map(|key| part_of(&**shards, &parts, key)).collect();
+                let (parts, order) = split_in_order(&**shards, keys, |key| key);
                 Self::of(parts, Merge::Strings(order), false, |shard, keys| {
                     send(shard, Query::Strings { keys })
                 })

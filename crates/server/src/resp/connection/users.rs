@@ -45,9 +45,9 @@ impl<S: Socket> Connection<S> {
             }
             // Requests that have started are answered, such as the DELUSER of this very user.
             None => {
-                self.session.client.inbox.clear();
                 self.port.clients.set_monitor(&self.session.client, false);
                 self.port.channels.unsubscribe_all(&self.session.client);
+                self.session.client.inbox.clear();
                 self.waiting = None;
                 self.quit();
             }

@@ -123,21 +123,27 @@ pub(super) fn split<T>(
     items: Vec<T>,
     key: impl Fn(&T) -> &Bytes,
 ) -> Vec<(ShardId, Vec<T>)> {
-    let mut parts: Vec<(ShardId, Vec<T>)> = Vec::new();
+    split_in_order(shards, items, key).0
+}
+
+/// [`split`], with the index of each item's part. It asks for each key's shard only once, because a
+/// split may change the map meanwhile.
+pub(super) fn split_in_order<T>(
+    shards: &dyn Shards,
+    items: Vec<T>,
+    key: impl Fn(&T) -> &Bytes,
+) -> (Vec<(ShardId, Vec<T>)>, Vec<usize>) {
+    let (mut parts, mut order): (Vec<(ShardId, Vec<T>)>, _) = (Vec::new(), Vec::new());
     for item in items {
         let shard = shards.shard_of(key(&item));
-        match parts.iter_mut().find(|(other, _)| *other == shard) {
+        let at = parts.iter().position(|(other, _)| *other == shard).unwrap_or(parts.len());
+        match parts.get_mut(at) {
             Some((_, part)) => part.push(item),
             None => parts.push((shard, vec![item])),
         }
+        order.push(at);
     }
-    parts
-}
-
-/// The index of the part into which [`split`] put a key.
-pub(super) fn part_of<T>(shards: &dyn Shards, parts: &[(ShardId, T)], key: &[u8]) -> usize {
-    let shard = shards.shard_of(key);
-    parts.iter().position(|(other, _)| *other == shard).unwrap_or(0)
+    (parts, order)
 }
 
 /// The streams of a read, by shard.
@@ -150,7 +156,6 @@ pub(super) fn split_streams<F>(
     limits: ReadLimits,
 ) -> (StreamParts<F>, Merge) {
     let keys: Vec<Bytes> = streams.iter().map(|(key, _)| key.clone()).collect();
-    let parts = split(shards, streams, |(key, _)| key);
-    let order = keys.into_iter().map(|key| (part_of(shards, &parts, &key), key)).collect();
-    (parts, Merge::Streams(order, limits))
+    let (parts, order) = split_in_order(shards, streams, |(key, _)| key);
+    (parts, Merge::Streams(order.into_iter().zip(keys).collect(), limits))
 }

@@ -211,6 +211,8 @@ impl Clients {
 
     /// MONITOR: whether a client is sent every request of this node.
     pub(crate) fn set_monitor(&self, client: &Client, is_monitor: bool) {
+        // Waits for a line that another thread is sending: none may follow the end of MONITOR.
+        let _sending = client.is_monitor.load(Ordering::Relaxed).then(|| self.by_id.lock());
         let before = client.is_monitor.swap(is_monitor, Ordering::Relaxed);
         if is_monitor && !before {
             self.monitors.fetch_add(1, Ordering::Relaxed);
@@ -283,10 +285,9 @@ impl Clients {
     /// CLIENT UNBLOCK. Returns whether the client was blocked.
     pub(crate) fn unblock(&self, id: u64, how: Unblock) -> bool {
         let client = self.by_id.lock().get(&id).map(Arc::clone);
-        let blocked = client.filter(|client| client.is_blocked());
-        blocked.is_some_and(|client| {
-            client.inbox.unblock(how);
-            true
+        // Under the lock, so that the client can't go on to its next blocking request meanwhile.
+        client.is_some_and(|client| {
+            client.blocked_on.lock().as_ref().inspect(|_| client.inbox.unblock(how)).is_some()
         })
     }
 }

@@ -36,7 +36,12 @@ impl Pause {
     }
 
     pub(crate) fn end(&self) {
-        *self.current.lock() = None;
+        self.clear(&mut self.current.lock());
+    }
+
+    /// Takes the lock's content, so that no other thread sets a pause between the two changes.
+    fn clear(&self, current: &mut Option<(Instant, PauseMode)>) {
+        *current = None;
         self.is_set.store(false, Ordering::Relaxed);
     }
 
@@ -45,11 +50,10 @@ impl Pause {
         if !self.is_set.load(Ordering::Relaxed) {
             return None;
         }
-        let (end, mode) = (*self.current.lock())?;
-        if end <= Instant::now() {
-            self.end();
-            return None;
+        let mut current = self.current.lock();
+        if current.is_some_and(|(end, _)| end <= Instant::now()) {
+            self.clear(&mut current);
         }
-        Some((end, mode))
+        *current
     }
 }
