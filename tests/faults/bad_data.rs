@@ -112,25 +112,25 @@ fn newer_store(bytes: &mut [u8]) {
     bytes[1..5].copy_from_slice(&sum.to_le_bytes());
 }
 
-/// The number of shards decides which shard owns a key: with another number, keys whose slot moved would be hidden.
+/// Routed by another number of shards, keys whose slot has moved would be hidden.
 #[test]
-fn another_number_of_shards_is_refused_and_the_old_one_finds_every_key() {
+fn another_number_of_shards_in_the_file_of_a_formed_cluster_hides_no_key() {
     let mut cluster = Cluster::start(&Options::default()).unwrap();
     let keys: Vec<String> = (0..20).map(|number| format!("key-{number}")).collect();
     keys.iter().for_each(|key| add(&cluster, 0, key));
     cluster.nodes.iter_mut().for_each(Node::kill);
     let file = cluster.dir().join("cluster.toml");
-    edit(&file, |text| text.replace("shards = 8", "shards = 4")).unwrap();
-    cluster.nodes.iter_mut().for_each(|node| node.start().unwrap());
-    let line = wait::until("a node to refuse", READY_WAIT, || {
-        let ended = |node: &mut Node| (!node.is_running()).then(|| node.last_line());
-        cluster.nodes.iter_mut().find_map(ended).ok_or_else(|| "all run".to_owned())
+    cluster.nodes[0].start().unwrap();
+    // The first node has read the old number once it listens.
+    wait::until("the first node", READY_WAIT, || {
+        cluster.nodes[0].client().map_err(|it| it.to_string())
     })
     .unwrap();
-    assert!(line.contains("4 shards, but the cluster was made with 8"), "{line}");
-    cluster.nodes.iter_mut().for_each(Node::kill);
-    edit(&file, |text| text.replace("shards = 4", "shards = 8")).unwrap();
-    cluster.start_all().unwrap();
+    edit(&file, |text| text.replace("shards = 8", "shards = 4")).unwrap();
+    cluster.nodes[1..].iter_mut().for_each(|node| node.start().unwrap());
+    cluster.wait_ready(READY_WAIT).unwrap();
+    let log = cluster.nodes[1].log_text();
+    assert!(log.contains("the cluster has 8 shards; `shards = 4` in cluster.toml"), "{log}");
     keys.iter().for_each(|key| assert_eq!(length(&cluster, 1, key), 1, "{key}"));
 }
 

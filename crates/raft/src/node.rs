@@ -65,7 +65,7 @@ pub struct Node(Arc<Inner>);
 impl Node {
     /// Opens the data directory, starts a Raft group for each shard, and returns. The cluster forms
     /// and elects leaders in the background: see [`NodeStatus::ready`]. Must be called inside the
-    /// tokio runtime that is to run the shards.
+    /// tokio runtime that is to run the meta group: see [`World::threads`].
     ///
     /// # Errors
     /// The configuration, the data directory or the machine has a fault, which the failure names.

@@ -6,7 +6,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use streams::event::Event;
 use tokio::sync::Notify;
 
@@ -38,8 +38,9 @@ pub struct Bus {
     listeners: Mutex<Vec<Weak<dyn BusListener>>>,
     /// Set while any listener wants key events.
     events_wanted: Arc<AtomicBool>,
-    /// Another node wants events of shards that it has no replica of.
-    peers_want_events: AtomicBool,
+    /// Another node wants events of shards that it has no replica of. Locked while
+    /// `events_wanted` is updated.
+    peers_want_events: Mutex<bool>,
     /// Notified when the listeners may want something else.
     pub(crate) refreshed: Notify,
 }
@@ -56,7 +57,7 @@ impl Bus {
             send_to_peers: None,
             listeners: Mutex::default(),
             events_wanted: Arc::default(),
-            peers_want_events: AtomicBool::new(false),
+            peers_want_events: Mutex::new(false),
             refreshed: Notify::new(),
         }
     }
@@ -69,13 +70,18 @@ impl Bus {
 
     /// Asks every listener again whether it wants key events.
     pub fn refresh(&self) {
-        self.set_peers_want_events(self.peers_want_events.load(Ordering::SeqCst));
+        self.update_wanted(&self.peers_want_events.lock());
         self.refreshed.notify_one();
     }
 
     pub(crate) fn set_peers_want_events(&self, want: bool) {
-        self.peers_want_events.store(want, Ordering::SeqCst);
-        self.events_wanted.store(want || self.listeners_want_events(), Ordering::SeqCst);
+        let mut peers_want_events = self.peers_want_events.lock();
+        *peers_want_events = want;
+        self.update_wanted(&peers_want_events);
+    }
+
+    fn update_wanted(&self, by_peers: &MutexGuard<'_, bool>) {
+        self.events_wanted.store(**by_peers || self.listeners_want_events(), Ordering::SeqCst);
     }
 
     pub(crate) fn listeners_want_events(&self) -> bool {

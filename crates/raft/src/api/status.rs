@@ -34,6 +34,17 @@ pub struct NodeStatus {
     pub split: Option<SplitStatus>,
 }
 
+/// How much disk space a node has left.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum DiskSpace {
+    #[default]
+    Enough,
+    /// Less than the journal may keep beyond the minimum: nothing optional is kept or begun.
+    Short,
+    /// Less than the minimum: appends are refused.
+    Exhausted,
+}
+
 /// A split that is under way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SplitStatus {

@@ -1,5 +1,5 @@
 //! Queues requests that arrive before this node has the map of a formed cluster, in order and until
-//! they time out. Once the node is a member, its gateways queue requests instead.
+//! they time out. From then on, its gateways queue requests instead.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::requests::gateway::handle::{PENDING_OVERHEAD_BYTES, Request};
 use crate::requests::routing::Table;
 use crate::requests::size::{command_bytes, query_bytes};
 
-/// The queue of requests that wait for the cluster to form.
+/// The queue of requests that wait for the shard map.
 pub(crate) struct EarlyRequests {
     /// Maximum size in bytes of all waiting requests.
     bytes_max: usize,

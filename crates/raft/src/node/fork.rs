@@ -4,7 +4,7 @@
 //!
 //! ```text
 //! request  1, number of the split u64, new shard u16
-//! reply    0 copying | 1 in step | 2 started
+//! reply    0 copying | 1 ready | 2 started
 //! ```
 
 use std::collections::BTreeSet;
@@ -36,12 +36,12 @@ const CALL_TIMEOUT: Duration = Duration::from_millis(500);
 pub(super) enum ForkStage {
     Copying,
     /// Only the old shard's newest changes are left to copy.
-    InStep,
+    Ready,
     /// The replica has a checkpoint, and runs.
     Started,
 }
 
-const STAGES: [ForkStage; 3] = [ForkStage::Copying, ForkStage::InStep, ForkStage::Started];
+const STAGES: [ForkStage; 3] = [ForkStage::Copying, ForkStage::Ready, ForkStage::Started];
 
 /// The position of a new shard's first checkpoint. No leader has this term, and no log has the entry:
 /// a replica without the checkpoint can only get a snapshot.
@@ -80,7 +80,7 @@ fn stage(node: &Inner, old: ShardId, number: u64, new: ShardId) -> ForkStage {
     let replica = |shard| Some(node.running()?.group(shard)?.replica);
     match replica(old).and_then(|replica| replica.fork_status()) {
         _ if replica(new).is_some_and(|it| it.checkpoint().is_some()) => ForkStage::Started,
-        Some(fork) if fork.number == number && fork.is_in_step => ForkStage::InStep,
+        Some(fork) if fork.number == number && fork.is_ready => ForkStage::Ready,
         _ => ForkStage::Copying,
     }
 }

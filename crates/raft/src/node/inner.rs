@@ -251,7 +251,7 @@ fn needs_disk_space(command: &Command) -> bool {
 /// How often waiting requests are checked for their timeout.
 const EXPIRE_EVERY: Duration = Duration::from_millis(50);
 
-/// Refuses requests that time out while they wait for the cluster to form. Returns once it has.
+/// Refuses requests that time out while they wait for the shard map. Returns once the node has it.
 pub(crate) async fn expire_early_requests(node: Arc<Inner>) {
     while !node.is_open() {
         tokio::time::sleep(EXPIRE_EVERY).await;

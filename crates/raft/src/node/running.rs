@@ -19,7 +19,7 @@ use topology::Meta;
 use super::volume::{self, SpaceCorrections};
 use crate::api::bus::Bus;
 use crate::api::failure::Failure;
-use crate::api::status::ShardStatus;
+use crate::api::status::{DiskSpace, ShardStatus};
 use crate::api::subscription::Subscriber;
 use crate::group::shard::{Group, GroupSetup, Times};
 use crate::node::context::{Context, ballast, bytes};
@@ -220,7 +220,12 @@ impl Running {
                 Arc::downgrade(&started),
                 events,
             ));
-            self.spawn(upkeep::run(Arc::downgrade(&started), clock, gateway.clone()));
+            self.spawn(upkeep::run(
+                Arc::downgrade(&started),
+                clock,
+                gateway.clone(),
+                context.routing.clone(),
+            ));
         }
         local.running.send_replace(Some(started));
         self.set_presence(shard, Presence::Started);
@@ -400,9 +405,9 @@ impl Running {
         self.cache.set_dirty(shard, 0);
     }
 
-    /// Sets whether disk space is low. The journal then frees space before appends must be refused.
-    pub(crate) fn set_disk_short(&self, short: bool) {
-        self.checkpointer.set_short(short);
+    /// Sets the disk space. If it is short, the journal frees space before appends must be refused.
+    pub(crate) fn set_disk_space(&self, space: DiskSpace) {
+        self.checkpointer.set_disk_space(space);
     }
 }
 

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! Begin      every replica copies the departing keys in its store: see `fork`
-//! Cut        once the copies are in step; each replica finishes its copy, and starts the new shard
+//! Cut        once little is left to copy; each replica finishes its copy, and starts the new shard
 //! meta: Cut  the map gets the new shard, and the nodes route by it
 //! End        once the new shard runs, the old one deletes the departed keys
 //! meta: Ended
@@ -143,7 +143,7 @@ impl Leader<'_> {
         let Split { shard, new, cut, stage, .. } = split;
         match (progress(group, &split), stage) {
             (SplitProgress::NotBegun | SplitProgress::Begun, SplitStage::Cancelling) => {
-                self.propose(split, SplitStep::Cancel).await;
+                self.propose(group, split, SplitStep::Cancel).await;
             }
             (SplitProgress::NotBegun, SplitStage::Copying) => {
                 let slots = self.running.meta().and_then(|meta| meta.map()?.slots_of(shard));
@@ -151,9 +151,15 @@ impl Leader<'_> {
                     return IDLE;
                 };
                 tracing::info!(%shard, %new, cut = cut.0, "splitting a shard");
-                self.propose(split, SplitStep::Begin { first, cut, last }).await;
+                self.propose(group, split, SplitStep::Begin { first, cut, last }).await;
             }
-            (SplitProgress::Begun, SplitStage::Copying) => return self.cut(group, split).await,
+            (SplitProgress::Begun, SplitStage::Copying) => {
+                if !self.are_voters_ready(group, split, ForkStage::Ready).await {
+                    return IDLE;
+                }
+                self.propose(group, split, SplitStep::Cut).await;
+                return Duration::ZERO;
+            }
             // A new leader has yet to apply the cut.
             (SplitProgress::NotBegun | SplitProgress::Begun, SplitStage::Finishing) => {}
             (SplitProgress::Cut, SplitStage::Copying | SplitStage::Cancelling) => {
@@ -161,31 +167,17 @@ impl Leader<'_> {
             }
             (SplitProgress::Cut, SplitStage::Finishing) => {
                 if self.are_voters_ready(group, split, ForkStage::Started).await {
-                    self.propose(split, SplitStep::End).await;
+                    self.propose(group, split, SplitStep::End).await;
                 }
             }
             (SplitProgress::Ending, _) => {
                 // A checkpoint after each step keeps the store's batches small.
                 checkpoint::save_applied(&group.replica).await;
-                self.propose(split, SplitStep::End).await;
+                self.propose(group, split, SplitStep::End).await;
             }
             (SplitProgress::Over, _) => self.record(split, SplitChange::Ended).await,
         }
         BUSY
-    }
-
-    async fn cut(&mut self, group: &Group, split: Split) -> Duration {
-        if !self.are_voters_ready(group, split, ForkStage::InStep).await {
-            return IDLE;
-        }
-        // Clients will wait for the next checkpoint, which should be small.
-        checkpoint::save_applied(&group.replica).await;
-        let is_applied = self.propose(split, SplitStep::Cut).await;
-        if is_applied && progress(group, &split) == SplitProgress::Begun {
-            tracing::warn!(shard = %split.shard, "a split waits until large replies are delivered");
-            return STRAGGLERS_TIMEOUT / 10;
-        }
-        Duration::ZERO
     }
 
     /// Whether the voters have reached a stage: all that answer, or a majority for some time.
@@ -212,12 +204,32 @@ impl Leader<'_> {
         }
     }
 
-    /// Returns whether the step was applied. The next round repeats it otherwise.
-    async fn propose(&mut self, split: Split, step: SplitStep) -> bool {
+    /// Proposes a step, and waits for its reply or for the split to advance. If an earlier leader has
+    /// cut the shard, the reply waits for the new map, which only the next step brings.
+    async fn propose(&mut self, group: &Group, split: Split, step: SplitStep) {
         self.waits_since = None;
-        let answered =
-            self.node.propose(split.shard, Command::Split { number: split.number, step });
-        matches!(answered.await, Ok(Ok(_)))
+        // The shard may have been cut since the step was chosen.
+        let before = match step {
+            SplitStep::Cut | SplitStep::Cancel if progress(group, &split) == SplitProgress::Cut => {
+                return;
+            }
+            _ => progress(group, &split),
+        };
+        let command = Command::Split { number: split.number, step };
+        let advanced = async {
+            while progress(group, &split) == before {
+                sleep(BUSY).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            outcome = self.node.propose(split.shard, command) => {
+                if !matches!(outcome, Ok(Ok(_))) {
+                    sleep(IDLE).await;
+                }
+            }
+            () = advanced => {}
+        }
     }
 
     async fn record(&self, split: Split, change: SplitChange) {

@@ -14,7 +14,7 @@ use topology::{Meta, NodeState};
 
 use crate::api::failure::Failure;
 use crate::api::limits::time_on_slowest_line;
-use crate::api::status::ShardStatus;
+use crate::api::status::{DiskSpace, ShardStatus};
 use crate::group::leadership::LeaseWarnings;
 use crate::group::shard::Group;
 use crate::node::context::ballast;
@@ -64,10 +64,13 @@ pub(crate) async fn run(node: Arc<Inner>) {
         let disk_free = measure_disk(&node);
         let Some(running) = node.running() else { continue };
         let options = &node.context.options;
-        let short = |free| free < options.disk_free_min.saturating_add(options.kept_bytes);
         // If the disk doesn't report its free space, the previous state stays.
         if let Some(free) = disk_free {
-            running.set_disk_short(short(free));
+            running.set_disk_space(match free.checked_sub(options.disk_free_min) {
+                None => DiskSpace::Exhausted,
+                Some(spare) if spare < options.kept_bytes => DiskSpace::Short,
+                Some(_) => DiskSpace::Enough,
+            });
         }
         node.context.router.set_pressed(running.is_pressed());
         // Nodes that share no shard exchange little else, and each frame tells free space and

@@ -22,6 +22,7 @@ use parking_lot::{Condvar, Mutex};
 use store::Store;
 
 use crate::api::limits::{CHECKPOINT_AGE, CHECKPOINT_DIRTY_BYTES, CHECKPOINT_DIRTY_PARTS};
+use crate::api::status::DiskSpace;
 use crate::replica::fork::{self, Fork};
 use crate::replica::machine::Broken;
 use crate::replica::state::Replica;
@@ -92,7 +93,7 @@ struct Signals {
     stop: bool,
     watch: Vec<Arc<Replica>>,
     refill: Vec<Refilled>,
-    short: bool,
+    space: DiskSpace,
 }
 
 impl Signals {
@@ -135,14 +136,14 @@ impl CheckpointerHandle {
         });
     }
 
-    /// Sets whether disk space is low. The journal then keeps nothing for followers that were away,
+    /// Sets the disk space. If it is not enough, the journal keeps nothing for followers that were away,
     /// and keeps log entries for a snapshot transfer for ten minutes at most.
-    pub(crate) fn set_short(&self, short: bool) {
-        self.0.0.lock().short = short;
+    pub(crate) fn set_disk_space(&self, space: DiskSpace) {
+        self.0.0.lock().space = space;
     }
 
-    fn is_short(&self) -> bool {
-        self.0.0.lock().short
+    fn disk_space(&self) -> DiskSpace {
+        self.0.0.lock().space
     }
 
     /// Stops the thread after its current step.
@@ -259,13 +260,13 @@ impl Checkpointer {
         // No checkpoint begins while the copy is behind the last one, which bounds its memory.
         let is_behind = forking.writing.lock().fork.as_ref().is_some_and(Fork::has_changes);
         self.is_forks_turn = !self.is_forks_turn || is_behind;
-        let is_short = self.handle.is_short();
-        let fork = || fork::step(&forking, is_short).inspect_err(|it| drop(forking.break_with(it)));
+        let space = self.handle.disk_space();
+        let fork = || fork::step(&forking, space).inspect_err(|it| drop(forking.break_with(it)));
         if self.is_forks_turn && fork()? {
             return Ok(Step::Worked);
         }
         // Clients of the new shard wait for this checkpoint.
-        if forking.is_checkpoint_requested() {
+        if forking.fork_status().is_some_and(|it| it.is_awaited) {
             self.sweeps_owed = 0;
         }
         match self.step_checkpoints()? {
@@ -393,7 +394,7 @@ impl Checkpointer {
         self.purged_at = self.clock.monotonic();
         let refilled: Vec<ShardId> = self.refilled.keys().copied().collect();
         refilled.into_iter().for_each(|shard| self.sweep_later(Sweeping::Refilled(shard)));
-        let short = self.handle.is_short();
+        let short = self.handle.disk_space() != DiskSpace::Enough;
         let since = self.short_since.filter(|_| short).or(short.then_some(self.purged_at));
         let too_long = since.is_some_and(|since| self.purged_at >= since + SHORT_TIMEOUT);
         self.short_since = since.filter(|_| !too_long);

@@ -1,4 +1,4 @@
-//! Makes the first checkpoint of a split's new shard from the old shard's parts, inside this node's
+//! A *fork* makes the first checkpoint of a split's new shard from the old shard's parts, inside this node's
 //! store. The copy begins before the cut and then follows the old shard's checkpoints, so that only
 //! the last changes are left to copy while clients wait.
 //!
@@ -19,6 +19,7 @@ use streams::split::SplitProgress;
 use streams::{State, last_block_key};
 use tokio::sync::oneshot;
 
+use crate::api::status::DiskSpace;
 use crate::replica::machine::Broken;
 use crate::replica::machine::data::Data;
 use crate::replica::state::{Replica, RootMeta};
@@ -27,10 +28,15 @@ use crate::runtime::types::SnapshotMeta;
 /// A step ends after this many bytes, so that it delays a checkpoint by little.
 const STEP_BYTES: usize = 1 << 20;
 
-/// The keys that a step examines. Most are skipped if the departing slots are few.
-const STEP_KEYS: usize = 2 * PUT_PARTS_MAX;
+/// With less unsaved than this, the last checkpoint and its copy take some ten milliseconds.
+const READY_BYTES: usize = 512 << 10;
+const READY_PARTS: usize = 256;
 
-/// A copy that is under way. Dropping it tells its owner that it was given up.
+/// If the load leaves more unsaved, the fork is ready after this many checkpoints. Each is smaller
+/// than the last, since less arrives while it is written.
+const READY_CHECKPOINTS: u32 = 3;
+
+/// A copy that is under way. Dropping it fails the receiver that [`begin`] has returned.
 pub(crate) struct Fork {
     status: ForkStatus,
     new: ShardId,
@@ -38,6 +44,9 @@ pub(crate) struct Fork {
     checkpoint: CheckpointNumber,
     has_staged: bool,
     copied_upto: Option<Bytes>,
+    /// Whether the copy has reached the last key, and how many checkpoints it has followed since.
+    has_copied_all: bool,
+    followed: u32,
     /// The old shard's checkpoints that the copy has yet to follow, oldest first.
     changes: VecDeque<Changes>,
     done: Option<oneshot::Sender<Forked>>,
@@ -49,8 +58,10 @@ pub(crate) struct ForkStatus {
     /// The number of the split.
     pub(crate) number: u64,
     pub(crate) copied_bytes: u64,
-    /// Everything is copied, except for the old shard's newest changes.
-    pub(crate) is_in_step: bool,
+    /// Everything is copied, and as little is unsaved as the load allows.
+    pub(crate) is_ready: bool,
+    /// The shard is cut, so clients wait for the copy.
+    pub(crate) is_awaited: bool,
 }
 
 /// A complete copy. It becomes a replica's checkpoint with a switch to `checkpoint`.
@@ -77,13 +88,15 @@ pub fn is_unfinished_fork(root: &Root) -> bool {
 /// the split ends first, or if the replica is replaced or closed.
 pub(crate) fn begin(replica: &Replica, number: u64, new: ShardId) -> oneshot::Receiver<Forked> {
     let (done, forked) = oneshot::channel();
-    let status = ForkStatus { number, copied_bytes: 0, is_in_step: false };
+    let status = ForkStatus { number, copied_bytes: 0, is_ready: false, is_awaited: false };
     let fork = Fork {
         status,
         new,
         checkpoint: CheckpointNumber(1),
         has_staged: false,
         copied_upto: None,
+        has_copied_all: false,
+        followed: 0,
         changes: VecDeque::new(),
         done: Some(done),
     };
@@ -91,12 +104,11 @@ pub(crate) fn begin(replica: &Replica, number: u64, new: ShardId) -> oneshot::Re
     forked
 }
 
-/// Does a bounded piece of a replica's copy, and returns whether there was one. While `is_disk_short`
-/// it doesn't advance, unless clients already wait for the new shard.
-pub(crate) fn step(replica: &Replica, is_disk_short: bool) -> Result<bool, Broken> {
+/// Does a bounded piece of a replica's fork, and returns whether there was one.
+pub(crate) fn step(replica: &Replica, space: DiskSpace) -> Result<bool, Broken> {
     let mut writing = replica.writing.lock();
     let Some(mut fork) = writing.fork.take() else { return Ok(false) };
-    let worked = fork.step(replica, is_disk_short)?;
+    let worked = fork.step(replica, space)?;
     replica.set_fork(&mut writing, fork.done.is_some().then_some(fork));
     Ok(worked)
 }
@@ -117,40 +129,57 @@ impl Fork {
         self.changes.push_back(Changes { put: put.into(), removed, dropped_prefixes });
     }
 
-    fn step(&mut self, replica: &Replica, is_disk_short: bool) -> Result<bool, Broken> {
+    fn step(&mut self, replica: &Replica, space: DiskSpace) -> Result<bool, Broken> {
         let (progress, is_cut_stored) = replica.with(|data: &mut Data| {
             (data.state().split_progress(self.status.number), data.state().can_fork())
         });
+        self.status.is_awaited = progress == SplitProgress::Cut;
         let is_wanted = self.done.as_ref().is_some_and(|done| !done.is_closed());
+        let may_grow = match space {
+            DiskSpace::Enough => true,
+            DiskSpace::Short => self.status.is_awaited,
+            DiskSpace::Exhausted => false,
+        };
         if !is_wanted || !matches!(progress, SplitProgress::Begun | SplitProgress::Cut) {
             self.done = None;
         } else if let Some(changes) = self.changes.pop_front() {
             self.copy_changes(replica, changes)?;
-        } else if !self.status.is_in_step && (!is_disk_short || progress == SplitProgress::Cut) {
+        } else if !self.has_copied_all && may_grow {
             self.copy_next(replica)?;
         } else if is_cut_stored {
             self.finish(replica);
         } else {
-            if progress == SplitProgress::Cut {
-                replica.request_checkpoint();
-            }
+            self.request_checkpoints(replica);
             return Ok(false);
         }
         Ok(true)
     }
 
+    /// Has the old shard write one checkpoint after the other, so that the one with the cut is small.
+    fn request_checkpoints(&mut self, replica: &Replica) {
+        if !self.has_copied_all {
+            return;
+        }
+        let unsaved = replica.dirty();
+        self.status.is_ready |= self.followed >= READY_CHECKPOINTS
+            || (unsaved.bytes < READY_BYTES && unsaved.parts < READY_PARTS);
+        if replica.has_changes() {
+            replica.request_checkpoint();
+        }
+    }
+
     /// Copies the parts after `copied_upto` from the old shard's current checkpoint.
     fn copy_next(&mut self, replica: &Replica) -> Result<(), Broken> {
         let (store, shard) = (&replica.store, replica.shard);
-        let keys = store.keys(shard, b"", self.copied_upto.as_deref(), STEP_KEYS)?;
+        let keys = store.keys(shard, b"", self.copied_upto.as_deref(), PUT_PARTS_MAX)?;
         let departing = self.with_state(replica, |state| {
             keys.iter().map(|key| state.part_departs(key)).collect::<Vec<_>>()
         });
         let Some(departing) = departing else { return Ok(()) };
-        self.status.is_in_step = keys.is_empty();
+        self.has_copied_all = keys.is_empty();
         let (mut parts, mut bytes) = (Vec::new(), 0);
         for (key, departs) in keys.into_iter().zip(departing) {
-            if parts.len() == PUT_PARTS_MAX || bytes >= STEP_BYTES {
+            if bytes >= STEP_BYTES {
                 break;
             }
             if !departs {
@@ -169,7 +198,7 @@ impl Fork {
         self.put(replica, &parts)?;
         self.has_staged |= !parts.is_empty();
         // The changes that follow may write the same keys, and a number has each key only once.
-        if self.status.is_in_step {
+        if self.has_copied_all {
             self.switch_staged(replica)?;
         }
         Ok(())
@@ -179,7 +208,7 @@ impl Fork {
     fn copy_changes(&mut self, replica: &Replica, mut changes: Changes) -> Result<(), Broken> {
         self.switch_staged(replica)?;
         let upto = self.copied_upto.as_ref();
-        let is_copied = |key: &Bytes| self.status.is_in_step || Some(key) <= upto;
+        let is_copied = |key: &Bytes| self.has_copied_all || Some(key) <= upto;
         let parts = self.with_state(replica, |state| {
             let is_followed = |key: &Bytes| is_copied(key) && state.part_departs(key);
             let all = std::iter::from_fn(|| changes.put.pop_front());
@@ -192,14 +221,15 @@ impl Fork {
         let Some(parts) = parts else { return Ok(()) };
         self.put(replica, &parts)?;
         if changes.put.is_empty() {
+            self.followed += u32::from(self.has_copied_all);
             return self.switch(replica, changes.removed, changes.dropped_prefixes);
         }
         self.changes.push_front(changes);
         Ok(())
     }
 
-    /// Reads the old shard's state. Gives up if the split has begun to end meanwhile: the state
-    /// then no longer knows all departed keys.
+    /// Reads the old shard's state. `None` if the split has begun to end meanwhile: the state then no
+    /// longer knows all departed keys.
     fn with_state<T>(&self, replica: &Replica, read: impl FnOnce(&State) -> T) -> Option<T> {
         replica.with(|data: &mut Data| {
             let progress = data.state().split_progress(self.status.number);

@@ -63,7 +63,7 @@ pub(crate) struct Replica {
     positions: watch::Sender<Positions>,
 }
 
-/// What must not change while the shard's state in the store does.
+/// Guarded by the store's lock, because a fork reads the checkpoint and follows each switch.
 #[derive(Default)]
 pub(crate) struct Writing {
     pub(super) fork: Option<Fork>,
@@ -273,9 +273,13 @@ impl Replica {
     /// Reports an error after which this node can't be trusted; the process ends. Returns the error
     /// for tests, which continue.
     pub(crate) fn break_with(&self, broken: &Broken) -> io::Error {
-        // The store of a closed replica moves on without it, so a late read may miss its stream.
-        let is_late_read =
-            matches!(broken, Broken::Fault(Fault::StreamMissing(_))) && self.inner.lock().closed;
+        // The store of a closed replica moves on without it, so a late read may miss its stream or
+        // a block. If that is damage, the shard's next replica finds it.
+        let is_missing = matches!(
+            broken,
+            Broken::Fault(Fault::StreamMissing(_)) | Broken::Store(store::Error::Damaged { .. })
+        );
+        let is_late_read = is_missing && self.inner.lock().closed;
         if !is_late_read && !self.broken.swap(true, Ordering::SeqCst) {
             tracing::error!(shard = %self.shard, error = %broken, "this node can't be trusted");
             (self.fatal)(self.shard, broken);

@@ -76,7 +76,7 @@ struct Slot {
     uncertain_sends: u32,
     answered: bool,
     /// The shard has refused the command because of a split. It waits for the next map.
-    is_returned: bool,
+    awaits_next_map: bool,
     /// The attempt in which the command was last sent.
     attempt: u64,
 }
@@ -148,7 +148,7 @@ pub(crate) struct Gateway {
     /// See [`Gateway::splits`]. `None` before the first request, when the node may have no map.
     splits: Option<u16>,
     /// Whether the shard has refused a request because of a split.
-    has_heard_of_split: bool,
+    is_map_outdated: bool,
     next_map: Option<Box<NextMap>>,
     /// Given to the task of each call, which sends its result to `results`.
     result_sender: mpsc::UnboundedSender<CallResult>,
@@ -172,7 +172,7 @@ impl Gateway {
             read_call: 0,
             has_large_replies: false,
             splits: None,
-            has_heard_of_split: false,
+            is_map_outdated: false,
             next_map: None,
             result_sender,
             results,
@@ -228,7 +228,7 @@ impl Gateway {
                     deadline,
                     uncertain_sends: 0,
                     answered: false,
-                    is_returned: false,
+                    awaits_next_map: false,
                     attempt: self.attempt,
                 });
             }
@@ -274,7 +274,7 @@ impl Gateway {
 
     /// The sequence number at which sending stops for now.
     fn sendable(&self) -> u64 {
-        let wanted = if self.is_outdated() { self.never_sent } else { self.next() };
+        let wanted = if self.is_paused() { self.never_sent } else { self.next() };
         wanted.min(self.lowest + NUMBERS_MAX)
     }
 
@@ -296,7 +296,7 @@ impl Gateway {
         while self.unsent < self.sendable() && (here || self.is_call_due()) {
             self.send_run(target);
         }
-        if !self.waiting_reads.is_empty() && self.sent_reads.is_empty() && !self.is_outdated() {
+        if !self.waiting_reads.is_empty() && self.sent_reads.is_empty() && !self.is_paused() {
             self.send_reads(target);
         }
     }
@@ -320,7 +320,7 @@ impl Gateway {
                 break;
             }
             bytes += slot.bytes;
-            if slot.is_returned {
+            if slot.awaits_next_map {
                 commands.push(Command::Void);
                 continue;
             }
@@ -462,7 +462,7 @@ impl Gateway {
     fn answer_slot(&mut self, attempt: u64, number: u64, reply: Reply<Entry>) -> bool {
         let Some(at) = number.checked_sub(self.lowest) else { return true };
         let Some(slot) = self.slots.get_mut(to_index(at)) else { return true };
-        if slot.answered || slot.is_returned {
+        if slot.answered || slot.awaits_next_map {
             return true;
         }
         if out_of_order(&reply) {
@@ -475,7 +475,7 @@ impl Gateway {
             return true;
         }
         if matches!(reply, Reply::Refused(Refusal::ShardSplit)) && slot.waiter.is_some() {
-            (slot.is_returned, slot.uncertain_sends, self.has_heard_of_split) = (true, 0, true);
+            (slot.awaits_next_map, slot.uncertain_sends, self.is_map_outdated) = (true, 0, true);
             slot.send_state.refused();
             return true;
         }
@@ -502,11 +502,13 @@ impl Gateway {
     fn handle_reads(&mut self, outcome: ReadOutcome) {
         match outcome {
             Ok(replies) if replies.contains(&Reply::Refused(Refusal::ShardSplit)) => {
-                self.has_heard_of_split = true;
+                self.is_map_outdated = true;
             }
             Ok(replies) if (1..=self.sent_reads.len()).contains(&replies.len()) => {
-                let bytes: usize = replies.iter().map(Reply::approximate_bytes).sum();
-                self.has_large_replies = bytes >= own_replica::LARGE_BYTES;
+                // Only a follower needs to know.
+                self.has_large_replies = self.setup.route.here().is_none()
+                    && replies.iter().map(Reply::approximate_bytes).sum::<usize>()
+                        >= own_replica::LARGE_BYTES;
                 // If the replies are large, the leader answers only the first queries.
                 let answered = self.sent_reads.drain(..replies.len());
                 answered.zip(replies).for_each(|(mut one, reply)| one.answer(Ok(reply)));

@@ -13,6 +13,7 @@ use tokio::sync::oneshot;
 use crate::api::send_state::SendState;
 use crate::replica::machine::data::Data;
 use crate::requests::gateway::handle::Handle;
+use crate::requests::routing::Routing;
 use crate::requests::shard::Shard;
 use crate::transport::clock::LeaderClock;
 
@@ -20,7 +21,14 @@ use crate::transport::clock::LeaderClock;
 const TICK: Duration = Duration::from_millis(100);
 
 /// Runs until the shard ends.
-pub(crate) async fn run(shard: Weak<Shard>, clock: Arc<LeaderClock>, gateway: Handle) {
+pub(crate) async fn run(
+    shard: Weak<Shard>,
+    clock: Arc<LeaderClock>,
+    gateway: Handle,
+    routing: Arc<Routing>,
+) {
+    // A gateway must send nothing before the node knows how often its shard has been split.
+    drop(routing.count().wait_for(|count| *count > 0).await);
     let mut position = UpkeepPosition::default();
     while let Some(due) = search(&shard, &clock, &mut position) {
         let mut has_progress = false;

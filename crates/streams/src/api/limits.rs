@@ -124,6 +124,6 @@ pub const RESTORE_KEPT_MS: u64 = 24 * 3_600_000;
 /// The departed keys that one command deletes after a split: each takes a record in the store.
 pub const SPLIT_END_KEYS_MAX: usize = 1000;
 
-/// A shard is not cut while the replies that it keeps for one gateway have more entries of departing
-/// streams than this. They are stored as one part then, and a part has at most 192 MiB.
+/// The entries of departing streams that a split puts into the replies kept for one gateway. They
+/// are stored as one part, and a part has at most 192 MiB.
 pub const SPLIT_KEPT_BYTES_MAX: u64 = 128 << 20;

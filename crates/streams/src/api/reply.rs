@@ -89,8 +89,8 @@ pub enum Reply<E> {
     Watched(Vec<Option<u64>>),
     /// EXEC: the reply to each step.
     Transaction(Vec<Reply<E>>),
-    /// A reply inside [`Reply::Transaction`] that contains its entries, because a later step may
-    /// have removed them.
+    /// A reply that contains its entries, because a later step of its transaction, or a split, may
+    /// remove them.
     Resolved(Box<Reply<Entry>>),
     /// GET, RANDOMKEY, OBJECT ENCODING: a text.
     Text(Bytes),

@@ -12,7 +12,7 @@ use crate::encoding::primitives::Put;
 use crate::encoding::reply::put_reply;
 use crate::encoding::{put_policy, put_retention};
 use crate::shard::listed::Listed;
-use crate::shard::slots::Slots;
+use crate::shard::slots::Ownership;
 use crate::shard::state::State;
 
 use super::values::{Header, put_header};
@@ -57,7 +57,7 @@ impl State {
             restoring.pieces.iter().for_each(|piece| hasher.buffer.put_u64_le(xxh3_64(piece)));
             hasher.drain();
         }
-        if self.slots != Slots::default() {
+        if self.slots != Ownership::default() {
             hasher.buffer.put_raw(&put_header(&Header::of(self)));
             hasher
                 .buffer

@@ -58,7 +58,7 @@ use crate::encoding::restore::{put_piece, read_piece};
 use crate::encoding::split::read_slot;
 use crate::encoding::{put_policy, put_retention, read_policy, read_retention, read_settings};
 use crate::shard::session::Session;
-use crate::shard::slots::Slots;
+use crate::shard::slots::Ownership;
 use crate::shard::state::State;
 
 const VERSION: u8 = 1;
@@ -86,7 +86,7 @@ const VERSION_TOKENS: u8 = 3;
 /// The properties of the state as a whole.
 pub(crate) struct Header {
     pub(crate) counters: Counters,
-    pub(crate) slots: Slots,
+    pub(crate) slots: Ownership,
     /// The counters at the cut of a split, while the state has departed keys.
     pub(crate) at_cut: Option<Counters>,
 }
@@ -124,7 +124,7 @@ fn version_of(value: &Bytes, newest: u8) -> u8 {
 pub(crate) fn put_header(header: &Header) -> Bytes {
     let Header { counters, slots, at_cut } = header;
     let version = match counters.settings == ShardSettings::default() {
-        _ if *slots != Slots::default() => VERSION_SLOTS,
+        _ if *slots != Ownership::default() => VERSION_SLOTS,
         false => VERSION_SETTINGS,
         true => VERSION,
     };
@@ -165,9 +165,9 @@ pub(crate) fn read_header(value: &Bytes) -> Result<Header, Fault> {
     Reader::decode(value, "header", version, |from| {
         let counters = read_counters(from)?;
         if version < VERSION_SLOTS {
-            return Ok(Header { counters, slots: Slots::default(), at_cut: None });
+            return Ok(Header { counters, slots: Ownership::default(), at_cut: None });
         }
-        let slots = Slots {
+        let slots = Ownership {
             owned: from.option(read_range)?,
             splits: from.u16()?,
             split_number: from.number()?,

@@ -2,12 +2,12 @@
 
 use base::SlotId;
 
-use crate::api::error::Fault;
+use crate::api::error::{Fault, Refusal};
 use crate::api::limits::{SPLIT_END_KEYS_MAX, SPLIT_KEPT_BYTES_MAX};
 use crate::api::reply::{EntryRef, Reply};
 use crate::api::split::{SplitProgress, SplitStep};
 use crate::data::block::Blocks;
-use crate::shard::slots::{Departed, Slots};
+use crate::shard::slots::{Departed, Ownership};
 use crate::shard::state::State;
 
 impl State {
@@ -37,13 +37,11 @@ impl State {
     }
 
     fn cut(&mut self, blocks: &dyn Blocks) -> Result<(), Fault> {
-        let Slots { owned: Some(owned), departing: Some(departing), .. } = self.slots.clone()
+        let Ownership { owned: Some(owned), departing: Some(departing), .. } = self.slots.clone()
         else {
             return Ok(());
         };
-        if !self.resolve_kept(blocks)? {
-            return Ok(());
-        }
+        self.resolve_kept(blocks)?;
         let state = self.take_departing();
         self.departed = Some(Box::new(Departed { state, is_frozen: false, is_stored: false }));
         self.slots.owned = Some(*owned.start()..=SlotId(departing.start().0.saturating_sub(1)));
@@ -53,30 +51,27 @@ impl State {
     }
 
     /// Puts the entries themselves into the kept replies that refer to departing streams, because
-    /// sessions stay with this shard. Returns false, and changes nothing, if they are too large.
-    fn resolve_kept(&mut self, blocks: &dyn Blocks) -> Result<bool, Fault> {
+    /// sessions stay with this shard. Replies beyond [`SPLIT_KEPT_BYTES_MAX`] are forgotten instead:
+    /// if their commands are sent again, the outcome is unknown.
+    fn resolve_kept(&mut self, blocks: &dyn Blocks) -> Result<(), Fault> {
         let mut departing = Vec::new();
         for (node, session) in &self.sessions.by_node {
             let kept = session.kept.iter().enumerate().filter(|(_, it)| self.names_departing(it));
             departing.push((*node, kept.map(|(at, it)| (at, it.clone())).collect::<Vec<_>>()));
         }
-        for (_, replies) in &departing {
-            let mut bytes = 0;
-            for (_, reply) in replies {
-                self.load_for_reply(blocks, reply)?;
-                bytes += self.reply_bytes(reply);
-            }
-            if bytes > SPLIT_KEPT_BYTES_MAX {
-                return Ok(false);
-            }
-        }
         for (node, replies) in departing {
+            let mut bytes = 0;
             for (at, reply) in replies {
-                let resolved = self.with_entries(blocks, reply)?;
-                self.sessions.replace_kept(node, at, resolved);
+                self.load_for_reply(blocks, &reply)?;
+                bytes += self.reply_bytes(&reply);
+                let kept = match bytes <= SPLIT_KEPT_BYTES_MAX {
+                    true => self.with_entries(blocks, reply)?,
+                    false => Reply::Refused(Refusal::Stale),
+                };
+                self.sessions.replace_kept(node, at, kept);
             }
         }
-        Ok(true)
+        Ok(())
     }
 
     fn names_departing(&self, reply: &Reply<EntryRef>) -> bool {

@@ -56,7 +56,7 @@ impl Session {
 }
 
 impl Sessions {
-    /// Replaces a gateway's kept reply by another form of the same reply.
+    /// Replaces one of the replies that are kept for a gateway.
     pub(crate) fn replace_kept(&mut self, node: NodeId, at: usize, reply: Reply<EntryRef>) {
         let Some(incarnation) = self.by_node.get(&node).map(|it| it.incarnation) else { return };
         let session = self.of(&Origin { node, incarnation });

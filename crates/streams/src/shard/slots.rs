@@ -18,7 +18,7 @@ use crate::data::part_key::PartKey;
 /// What a shard knows about its slots. Before its first split it knows nothing, and only its leader
 /// checks keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Slots {
+pub(crate) struct Ownership {
     pub(crate) owned: Option<RangeInclusive<SlotId>>,
     /// How often the shard has been cut.
     pub(crate) splits: u16,
@@ -29,7 +29,7 @@ pub(crate) struct Slots {
     pub(crate) departing: Option<RangeInclusive<SlotId>>,
 }
 
-impl Slots {
+impl Ownership {
     pub(crate) fn departs(&self, key: &[u8]) -> bool {
         self.departing.as_ref().is_some_and(|slots| slots.contains(&slot_of(key)))
     }
@@ -104,7 +104,7 @@ impl State {
     pub fn fork(&self) -> Option<Self> {
         let state = self.departed.as_ref().filter(|_| self.can_fork())?.state.clone();
         let (owned, split_number) = (self.slots.departing.clone(), self.slots.split_number);
-        let slots = Slots { owned, split_number, ..Slots::default() };
+        let slots = Ownership { owned, split_number, ..Ownership::default() };
         Some(Self { slots, ..state })
     }
 

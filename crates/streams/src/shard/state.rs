@@ -19,7 +19,7 @@ use crate::data::stream::Stream;
 
 use super::scan_index::ScanIndex;
 use super::session::Sessions;
-use super::slots::{Departed, Slots};
+use super::slots::{Departed, Ownership};
 
 /// The streams, groups and sessions of one shard.
 ///
@@ -54,7 +54,7 @@ pub struct State {
     pub(crate) strings_bytes: usize,
     pub(crate) settings: ShardSettings,
     pub(crate) sessions: Sessions,
-    pub(crate) slots: Slots,
+    pub(crate) slots: Ownership,
     /// From the cut of a split to its end.
     pub(crate) departed: Option<Box<Departed>>,
     pub(crate) restoring: BTreeMap<Bytes, Restoring>,

@@ -4,7 +4,7 @@ use base::{EntryId, NodeId, SlotId};
 use bytes::Bytes;
 use streams::command::{Add, Command, GroupStart, ReadFrom, ReadGroup, Stamp};
 use streams::error::Refusal;
-use streams::limits::SPLIT_END_KEYS_MAX;
+use streams::limits::{SPLIT_END_KEYS_MAX, SPLIT_KEPT_BYTES_MAX};
 use streams::query::Query;
 use streams::reply::{EntryRef, Reply};
 use streams::split::{SplitProgress, SplitStep};
@@ -80,6 +80,23 @@ fn a_reply_that_the_old_shard_keeps_has_its_entries_after_they_have_departed() {
     split(&mut loaded, 1, &[SplitStep::End]);
     let Admit::Duplicate(kept) = loaded.admit(&origin, 1, 1) else { panic!("no reply is kept") };
     assert_eq!(loaded.resolve(&NoBlocks, kept).unwrap(), expected);
+}
+
+/// A gateway that is gone never confirms its replies.
+#[test]
+fn kept_replies_too_large_to_store_do_not_prevent_a_cut() {
+    let (mut state, origin) = (State::new(), Origin { node: NodeId(1), ..Origin::default() });
+    let fields = vec!["f".into(), vec![0; SPLIT_KEPT_BYTES_MAX as usize / 100].into()];
+    apply(&mut state, Command::Add(Add { key: DEPARTS, fields, ..Add::default() }));
+    let query = Query::Stream { key: DEPARTS };
+    let reply = state.answer(&NoBlocks, Stamp::default(), &query).unwrap();
+    for sequence in 1..=100 {
+        assert_eq!(state.admit(&origin, sequence, 1), Admit::Apply);
+        state.keep(&origin, sequence, &reply);
+    }
+    assert_eq!(split(&mut state, 1, &[BEGIN, SplitStep::Cut]), SplitProgress::Cut);
+    assert!(matches!(state.admit(&origin, 1, 1), Admit::Duplicate(Reply::Resolved(_))));
+    assert_eq!(state.admit(&origin, 100, 1), Admit::Duplicate(Reply::Refused(Refusal::Stale)));
 }
 
 #[test]

@@ -116,10 +116,9 @@ fn check_store(
         }
     };
     out::print(report.to_string().trim_end());
-    for copy in report.shards.iter().filter(|it| is_unfinished_copy(it)) {
+    for copy in report.shards.iter().filter(|it| is_only_a_fork(it)) {
         out::print(format!(
-            "store: shard {} is the unfinished copy of a split; the node deletes it at its next \
-             start",
+            "store: shard {} is the unfinished copy of a split; the node does not need it",
             copy.shard
         ));
     }
@@ -129,7 +128,7 @@ fn check_store(
     Ok(report)
 }
 
-fn is_unfinished_copy(report: &store::ShardReport) -> bool {
+fn is_only_a_fork(report: &store::ShardReport) -> bool {
     report.root.as_ref().is_some_and(raft::is_unfinished_fork)
 }
 
@@ -157,7 +156,7 @@ fn check_checkpoints(
         let root = report.and_then(|report| report.root.as_ref());
         let witnessed = witness.checkpoints.get(shard).copied();
         // A split prepares the new shard's log before its copy becomes a checkpoint.
-        let is_copy = report.is_some_and(is_unfinished_copy);
+        let is_copy = report.is_some_and(is_only_a_fork);
         let purged = logs.get(shard).and_then(|log| log.purged).filter(|_| !is_copy);
         let short = raft::lost_checkpoint(root, witnessed, purged);
         damage.extend(short.map(|reason| format!("shard {shard}: {reason}")));

@@ -23,7 +23,7 @@ use crate::requests::shard::Shard;
 use crate::requests::waits::subscriptions::{Subscriptions, SubscriptionsSetup};
 
 /// A shard of this node, whether its group runs or not.
-pub(in crate::node) struct LocalShard {
+pub(crate) struct LocalShard {
     /// The shard, while its group runs.
     pub(super) running: watch::Sender<Option<Arc<Shard>>>,
     /// None for the meta group.
@@ -32,12 +32,12 @@ pub(in crate::node) struct LocalShard {
     pub(super) subscriber: Option<Subscriber>,
     pub(super) presence: Mutex<Presence>,
     /// Held while a replica is copied, started or deleted.
-    pub(in crate::node) filling: tokio::sync::Mutex<()>,
+    pub(crate) filling: tokio::sync::Mutex<()>,
 }
 
 /// What this node has of a shard.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::node) enum Presence {
+pub(crate) enum Presence {
     /// Its group runs, or is being rebuilt.
     Started,
     /// Its data is intact, and its group is stopped.
@@ -84,6 +84,9 @@ impl Running {
             self.shards.write().insert(shard, self.new_shard(shard, presence));
             self.try_start_shard(shard, restarted).await?;
         }
+        // A split that was cancelled may have left parts that no checkpoint refers to.
+        let next = self.meta().and_then(|meta| meta.map()).map(|map| ShardId(map.len()));
+        next.filter(|next| !self.has_log(*next)).into_iter().for_each(|it| self.free_forgotten(it));
         Ok(())
     }
 
@@ -101,13 +104,13 @@ impl Running {
     }
 
     /// The shard with this id. One that is new to this node is added without a replica.
-    pub(in crate::node) fn add_shard(&self, shard: ShardId) -> Arc<LocalShard> {
+    pub(crate) fn add_shard(&self, shard: ShardId) -> Arc<LocalShard> {
         let mut shards = self.shards.write();
         shards.entry(shard).or_insert_with(|| self.new_shard(shard, Presence::Empty)).clone()
     }
 
     /// The gateway of a data shard, which is added if it is new.
-    pub(in crate::node) fn add_gateway(&self, shard: ShardId) -> Handle {
+    pub(crate) fn add_gateway(&self, shard: ShardId) -> Handle {
         self.add_shard(shard).gateway.clone().expect("a data shard has a gateway")
     }
 

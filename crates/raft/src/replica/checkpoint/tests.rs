@@ -95,7 +95,7 @@ fn the_journal_keeps_nothing_for_followers_when_the_disk_is_short() {
         first.map_or(0, |first| (checkpoint + 1).saturating_sub(first))
     };
     assert!(behind(&life) > 0, "entries are kept for followers that were away");
-    life.checkpointer.handle().set_short(true);
+    life.checkpointer.handle().set_disk_space(DiskSpace::Short);
     life.clock.advance(PURGE_EVERY);
     life.settle();
     life.purge();
@@ -111,7 +111,7 @@ fn a_long_disk_shortage_cancels_snapshot_transfers() {
     work(&machinery, &mut life, 500);
     let snapshot = crate::replica::snapshot::pin_checkpoint(&life.replica).unwrap().unwrap();
     let reader = snapshot.snapshot.reader().unwrap();
-    life.checkpointer.handle().set_short(true);
+    life.checkpointer.handle().set_disk_space(DiskSpace::Short);
     let mut wait = |time| {
         life.clock.advance(time);
         life.settle();

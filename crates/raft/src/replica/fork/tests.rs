@@ -119,6 +119,7 @@ impl Shards {
 
     fn split(&mut self, step: SplitStep) {
         self.apply(Command::Split { number: 1, step });
+        self.splits += u16::from(step == SplitStep::Cut);
     }
 
     fn work(&mut self, turns: u64) {
@@ -195,11 +196,12 @@ fn command(by: &dyn Entropy) -> Command {
                 ..ReadGroup::default()
             })
         }
-        _ => {
-            let fields = vec!["f".into(), vec![7; by.below(3000) as usize].into()];
-            Command::Add(Add { key, fields, ..Add::default() })
-        }
+        _ => Command::Add(entry(key, by.below(3000) as usize)),
     }
+}
+
+fn entry(key: Bytes, bytes: usize) -> Add {
+    Add { key, fields: vec!["f".into(), vec![7; bytes].into()], ..Add::default() }
 }
 
 /// Compares the entries, groups and pending entries of a half with those of the whole shard.
@@ -221,7 +223,6 @@ fn split_and_compare(seed: u64) {
     let mut forked = shards.begin_fork();
     shards.work(shards.by.below(2) * shards.by.below(300));
     shards.split(SplitStep::Cut);
-    shards.splits = 1;
     shards.work(shards.by.below(2) * shards.by.below(30));
     if shards.by.below(3) == 0 {
         shards.restart();
@@ -268,19 +269,35 @@ fn a_copy_is_given_up_when_its_split_ends() {
         shards.split(SplitStep::Begin { first: SlotId(0), cut: CUT, last: SlotId(16_383) });
         let mut forked = shards.begin_fork();
         steps.iter().for_each(|step| shards.split(*step));
-        step(&shards.replica, false).unwrap();
+        step(&shards.replica, DiskSpace::Enough).unwrap();
         assert!(matches!(forked.try_recv(), Err(oneshot::error::TryRecvError::Closed)));
         assert_eq!(shards.replica.fork_status(), None);
     }
 }
 
+/// Otherwise clients would wait at the cut until everything unsaved is written, and then copied.
 #[test]
-fn a_copy_waits_for_disk_space_unless_the_shard_is_cut() {
+fn a_copy_is_not_ready_for_the_cut_while_much_is_unsaved() {
+    let mut shards = Shards::new(1);
+    (0..2 * READY_PARTS as u64).for_each(|it| shards.apply(Command::Add(entry(key(it), 1))));
+    shards.split(SplitStep::Begin { first: SlotId(0), cut: CUT, last: SlotId(16_383) });
+    let _forked = shards.begin_fork();
+    while step(&shards.replica, DiskSpace::Enough).unwrap() {}
+    assert!(!shards.replica.fork_status().unwrap().is_ready);
+    assert!(shards.replica.is_checkpoint_requested());
+    shards.checkpoint();
+    while step(&shards.replica, DiskSpace::Enough).unwrap() {}
+    assert!(shards.replica.fork_status().unwrap().is_ready);
+}
+
+#[test]
+fn a_copy_waits_for_disk_space_unless_the_shard_is_cut_and_some_is_left() {
     let mut shards = Shards::new(1);
     shards.work(100);
     shards.split(SplitStep::Begin { first: SlotId(0), cut: CUT, last: SlotId(16_383) });
     let _forked = shards.begin_fork();
-    assert!(!step(&shards.replica, true).unwrap());
+    assert!(!step(&shards.replica, DiskSpace::Short).unwrap());
     shards.split(SplitStep::Cut);
-    assert!(step(&shards.replica, true).unwrap());
+    assert!(!step(&shards.replica, DiskSpace::Exhausted).unwrap());
+    assert!(step(&shards.replica, DiskSpace::Short).unwrap());
 }

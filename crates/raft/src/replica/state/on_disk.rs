@@ -195,17 +195,20 @@ fn send(life: &mut Life, to: &Path) {
 
 /// A request may still hold a replica whose shard has moved to another node.
 #[test]
-fn a_late_read_of_an_evicted_stream_does_not_end_the_process() {
+fn a_late_read_of_an_evicted_stream_or_of_a_block_does_not_end_the_process() {
     let dir = TempDir::new().unwrap();
     let mut life = open(dir.path(), 0);
-    life.propose(vec![add("a", 1)]);
+    // The second stream has too many blocks to be evicted.
+    life.propose([vec![add("a", 1)], vec![add("b", 5000); 300]].concat());
     life.replica.request_checkpoint();
     life.settle();
     life.replica.close().unwrap();
     life.replica.store.forget(SHARD).unwrap();
-    let query = Query::Stream { key: Bytes::from_static(b"a") };
-    let reply = life.replica.with(|data: &mut Data| data.answer(&query, Stamp::default()));
-    drop(life.replica.break_with(&reply.unwrap_err()));
+    for key in ["a", "b"] {
+        let query = Query::Stream { key: key.into() };
+        let reply = life.replica.with(|data: &mut Data| data.answer(&query, Stamp::default()));
+        drop(life.replica.break_with(&reply.unwrap_err()));
+    }
 }
 
 /// Measures the cost of applying entries: `cargo test -p raft --release -- --ignored --nocapture

@@ -11,14 +11,14 @@ use super::{Gateway, Slot, to_index};
 
 impl Gateway {
     /// Whether new requests must wait for the next map.
-    pub(super) fn is_outdated(&self) -> bool {
-        self.has_heard_of_split || self.next_map.is_some()
+    pub(super) fn is_paused(&self) -> bool {
+        self.is_map_outdated || self.next_map.is_some()
     }
 
     /// Switches the node's routing to the next map, if that is known and no caller waits for a
     /// command that may still be applied.
     pub(super) fn follow_split(&mut self) {
-        let is_settled = |slot: &Slot| slot.waiter.is_none() || slot.is_returned;
+        let is_settled = |slot: &Slot| slot.waiter.is_none() || slot.awaits_next_map;
         let numbered = to_index(self.never_sent - self.lowest);
         let Some(next) = self.next_map.take_if(|_| self.slots.range(..numbered).all(is_settled))
         else {
@@ -30,7 +30,7 @@ impl Gateway {
                 self.accept(request);
             }
             let new = ShardId(table.map.len());
-            (table.map, self.has_heard_of_split) = (next.map, false);
+            (table.map, self.is_map_outdated) = (next.map, false);
             table.gateways.push(next.new);
             self.splits = Some(table.map.splits_of(old));
             self.take_requests().into_iter().for_each(|it| table.send_after_split(old, new, it));
@@ -43,7 +43,7 @@ impl Gateway {
         let mut requests = Vec::new();
         for (at, slot) in self.slots.iter_mut().enumerate() {
             // An expired command keeps its number in use until the shard has answered it.
-            if at < numbered && !slot.is_returned {
+            if at < numbered && !slot.awaits_next_map {
                 continue;
             }
             let command = std::mem::replace(&mut slot.command, Command::Void);

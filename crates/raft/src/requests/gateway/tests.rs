@@ -32,7 +32,7 @@ fn slot(uncertain_sends: u32, deadline: Instant) -> (Slot, Answer) {
         deadline,
         uncertain_sends,
         answered,
-        is_returned: false,
+        awaits_next_map: false,
         attempt,
     };
     (slot, waiter)
