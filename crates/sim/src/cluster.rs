@@ -222,12 +222,18 @@ impl Cluster {
         sleep(Duration::from_millis(20)).await;
     }
 
+    /// The most data shards that any running node knows of.
+    pub(crate) fn shards_count(&self) -> u16 {
+        let counts = self.processes().map(|process| process.node.map().len());
+        counts.fold(self.options.shards, u16::max)
+    }
+
     /// Whether all running replicas have applied the same entries and have the same state.
     pub(crate) fn has_equal_replicas(&self) -> bool {
         let state = |shard: &ShardStatus| (shard.shard, shard.applied_index, shard.state_hash);
         let seen: BTreeSet<_> =
             self.statuses().iter().flat_map(|it| &it.shards).map(state).collect();
-        seen.len() == usize::from(self.options.shards) + 1
+        seen.len() == usize::from(self.shards_count()) + 1
     }
 
     /// Whether no group counts on the lost node any more, and its successor runs.
@@ -241,10 +247,12 @@ impl Cluster {
         self.members.contains_key(&id)
     }
 
-    /// Whether no running node knows of a node that joins or leaves, or of a shard that moves.
+    /// Whether no running node knows of a node that joins or leaves, or of a shard that moves or
+    /// is being split.
     pub(crate) fn is_settled(&self) -> bool {
         self.processes().map(|process| process.node.outline()).all(|status| {
-            status.peers.iter().all(|peer| peer.state.stays())
+            status.split.is_none()
+                && status.peers.iter().all(|peer| peer.state.stays())
                 && status.placements.iter().all(|it| it.moving_to.is_none())
         })
     }
@@ -255,7 +263,7 @@ impl Cluster {
         self.up().len() == here.len()
             && self.processes().all(|process| {
                 let status = process.node.outline();
-                let shards = usize::from(self.options.shards) + 1;
+                let shards = usize::from(self.shards_count()) + 1;
                 status.ready
                     && status.placements.len() == shards
                     && status

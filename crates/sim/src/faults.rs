@@ -5,6 +5,7 @@ mod damage;
 mod kind;
 mod members;
 mod replace;
+mod split;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -322,6 +323,7 @@ impl Faults {
             Kind::AddNode | Kind::RemoveNode | Kind::DrainNode | Kind::MoveNode => {
                 self.change_members(cluster, kind, one)
             }
+            Kind::Split => split::request(cluster, one),
             Kind::Flip | Kind::OldFile | Kind::Wipe | Kind::Replace => {
                 self.damage(cluster, kind, one);
             }
@@ -522,7 +524,7 @@ impl Faults {
 
 /// A random shard, or the meta group.
 fn random_shard(cluster: &Cluster) -> ShardId {
-    let shards = cluster.options.shards;
+    let shards = cluster.shards_count();
     let shard = u16::try_from(cluster.entropy.below(u64::from(shards) + 1)).unwrap_or(0);
     if shard == shards { ShardId::META } else { ShardId(shard) }
 }

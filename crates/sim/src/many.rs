@@ -268,8 +268,9 @@ fn breaks(output: &str, check: u8) -> bool {
 fn table(totals: &Totals, minutes: f64, arguments: &Arguments) -> String {
     let simulated = totals.report.simulated.as_secs_f64();
     let cpu = children_seconds().unwrap_or(0.0);
-    let Report { faults, operations, explained, left_out, retried, compared, replaced, .. } =
-        totals.report;
+    let Report {
+        faults, operations, explained, left_out, retried, compared, replaced, split, ..
+    } = totals.report;
     let mut rows = vec![
         ("simulations", totals.runs.to_string()),
         ("simulated time", format!("{:.1} h in {minutes:.1} min", simulated / 3600.0)),
@@ -280,6 +281,7 @@ fn table(totals: &Totals, minutes: f64, arguments: &Arguments) -> String {
         ("appends retried", retried.to_string()),
         ("replica states compared", compared.to_string()),
         ("nodes replaced", replaced.to_string()),
+        ("shards split", split.to_string()),
         ("failed simulations", totals.failed.len().to_string()),
     ];
     for seed in &totals.failed {
@@ -299,6 +301,7 @@ impl Report {
         self.retried += other.retried;
         self.compared += other.compared;
         self.replaced += other.replaced;
+        self.split += other.split;
     }
 }
 

@@ -18,7 +18,9 @@ mod polls;
 mod pressure;
 mod reads;
 mod replacement;
+mod scale;
 mod settings;
+mod splits;
 mod users;
 mod waits;
 

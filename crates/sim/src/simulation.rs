@@ -50,6 +50,8 @@ pub(crate) struct Report {
     /// States of replicas compared with one another.
     pub(crate) compared: u64,
     pub(crate) replaced: u64,
+    /// Shards that splits have added.
+    pub(crate) split: u64,
     pub(crate) trace_sum: u64,
     pub(crate) trace_lines: u64,
 }
@@ -242,6 +244,7 @@ impl Simulation {
             retried: self.shared.retried.load(Ordering::SeqCst),
             compared: self.invariants.compared,
             replaced: self.faults.replaced,
+            split: u64::from(self.cluster.shards_count() - self.cluster.options.shards),
             trace_sum,
             trace_lines,
         }

@@ -144,7 +144,7 @@ fn choose_damage(cluster: &Cluster, kind: Kind, one: NodeId) -> Option<(Plan, St
     if kind == Kind::Wipe {
         return Some((Plan::Wipe, "its disk will be emptied".to_owned()));
     }
-    let shards = u64::from(cluster.options.shards);
+    let shards = u64::from(cluster.shards_count());
     match cluster.entropy.below(8) {
         0 if kind == Kind::Flip => {
             let shard = ShardId(u16::try_from(cluster.entropy.below(shards)).ok()?);

@@ -51,4 +51,5 @@ kinds! {
     RemoveNode "remove-node"
     DrainNode "drain-node"
     MoveNode "move-node"
+    Split "split"
 }

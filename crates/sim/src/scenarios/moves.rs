@@ -15,7 +15,7 @@ impl Cluster {
         self.call(self.up()[0], async |node| node.change_members(change).await).await.unwrap();
     }
 
-    async fn grow(&mut self, replaces: Option<NodeId>) -> NodeId {
+    pub(super) async fn grow(&mut self, replaces: Option<NodeId>) -> NodeId {
         let node = NodeId(self.statuses()[0].node_id_next);
         self.change(MemberChange::Add { node, addresses: member(node).into(), replaces }).await;
         self.add(node);
@@ -24,7 +24,7 @@ impl Cluster {
     }
 
     /// Waits until no shard is about to move, and each node has only its own replicas.
-    async fn finish_moves(&self) {
+    pub(super) async fn finish_moves(&self) {
         let is_done = |it: &NodeStatus| {
             it.ready
                 && it.placements.iter().all(|placed| {
