@@ -46,11 +46,12 @@ impl Faults {
         let may = cluster.options.replicas as usize / 2;
         let (again, busy) = (self.damaged.contains(&one), self.damaged.len() >= may);
         if kind == Kind::Replace {
-            // Prefer a damaged node that still runs.
+            // Prefer a damaged node that still runs. One that was replaced has no machine.
             let one = self
                 .damaged
                 .iter()
                 .copied()
+                .filter(|id| cluster.machines.contains_key(id))
                 .find(|id| !self.is_down(*id) && !self.is_joining(*id))
                 .unwrap_or(one);
             if busy && !self.damaged.contains(&one) {
