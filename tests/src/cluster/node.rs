@@ -218,9 +218,18 @@ impl Node {
         })
     }
 
-    /// Pauses the process with SIGSTOP.
+    /// Pauses the process with SIGSTOP. One thread takes the signal, and the others run until it has
+    /// stopped them, so this waits for that.
+    ///
+    /// # Panics
+    /// If some thread does not stop.
     pub fn freeze(&self) {
         self.signal(Signal::STOP);
+        let stopped = wait::until("all threads to stop", READY_WAIT, || {
+            let threads = self.threads();
+            if threads.contains(" R ") || threads.contains(" S ") { Err(threads) } else { Ok(()) }
+        });
+        stopped.expect("SIGSTOP can't be ignored");
     }
 
     /// Continues a paused process with SIGCONT.
