@@ -67,9 +67,9 @@ async fn measure(cluster: &Cluster, connections: usize, pipeline: usize, turns: 
 fn appends_cost_no_more_syncs_frames_and_allocations_than_they_did() {
     scenario_with(fast, async |cluster| {
         for (connections, pipeline, turns, limits) in [
-            (1, 1, 300, Costs { syncs: 3.2, frames: 4.5, allocations: 165.0 }),
-            (50, 1, 60, Costs { syncs: 0.35, frames: 0.72, allocations: 49.0 }),
-            (50, 16, 10, Costs { syncs: 0.035, frames: 0.045, allocations: 23.0 }),
+            (1, 1, 300, Costs { syncs: 3.2, frames: 4.5, allocations: 160.0 }),
+            (50, 1, 60, Costs { syncs: 0.35, frames: 0.72, allocations: 45.0 }),
+            (50, 16, 10, Costs { syncs: 0.035, frames: 0.045, allocations: 20.5 }),
         ] {
             measure(cluster, connections, pipeline, turns).await.assert_within(&limits);
         }
