@@ -1,5 +1,5 @@
-//! A cluster that was formed with one shard on three nodes grows to nine of each. Each node then does
-//! about as much for three times the appends as it did before.
+//! A cluster that was formed with one shard on three nodes grows to nine of each. For three times
+//! the appends, each node then applies as many as before, and sends about as many frames.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -81,7 +81,7 @@ async fn split_all(cluster: &Cluster) {
 }
 
 #[test]
-fn nine_nodes_carry_three_times_the_appends_of_three_with_the_same_work_each() {
+fn nine_nodes_carry_three_times_the_appends_of_three_and_none_applies_more() {
     let options = |options: &mut crate::options::Options| {
         (options.shards, options.checkpoint_bytes) = (1, 8 << 20);
         options.delay = (Duration::ZERO, Duration::from_micros(100));
