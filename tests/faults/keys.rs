@@ -2,15 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use resp::Value;
-use tests::client::Client;
+use tests::client::{Client, texts};
 use tests::cluster::{Cluster, Options, READY_WAIT};
 use tests::wait;
-
-fn texts(value: &Value) -> Vec<String> {
-    let text = |item: &Value| item.as_text().unwrap().to_owned();
-    value.as_items().unwrap().iter().map(text).collect()
-}
 
 #[test]
 fn scan_finds_each_key_of_all_shards_once_though_every_call_goes_to_another_node() {

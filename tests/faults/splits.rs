@@ -10,8 +10,9 @@ use std::time::Duration;
 use futures::TryStreamExt;
 use resp::Value;
 use serde_json::json;
-use tests::client::Client;
+use tests::client::{Client, texts};
 use tests::cluster::{Cluster, Login, Node, Options, READY_WAIT, Site, edit, run, weir};
+use tests::shell::printed;
 use tests::speed::wake::until_blocked;
 use tests::traffic::Traffic;
 use tests::workers::{Work, Workers};
@@ -66,13 +67,6 @@ fn client(site: &Site, index: usize) -> Client {
     site.client(&site.nodes[index].resp()).unwrap()
 }
 
-/// The output of a successful `weir` command.
-fn printed(args: &[&str]) -> String {
-    let output = run(args).unwrap();
-    assert!(output.status.success(), "{args:?}: {output:?}");
-    String::from_utf8(output.stdout).unwrap()
-}
-
 /// Appends each entry twice with the same request id, and consumes it through a group.
 struct Consumer {
     key: String,
@@ -114,10 +108,6 @@ fn block_readers(cluster: &Cluster) -> Vec<Client> {
     readers
 }
 
-fn texts(reply: &Value) -> Vec<String> {
-    reply.as_items().unwrap().iter().map(|it| it.as_text().unwrap().to_owned()).collect()
-}
-
 /// Checks that DBSIZE, KEYS and SCAN have each of these keys once.
 fn assert_keys(client: &mut Client, expected: &BTreeSet<String>) {
     assert_eq!(client.text("DBSIZE"), format!(":{}", expected.len()));
@@ -155,7 +145,7 @@ fn wait_ranges(client: &mut Client, expected: &[(i64, i64)]) {
 /// Checks that each node's data is intact, and has the shard that a first split adds.
 fn verify_all(cluster: &Cluster) {
     for index in 0..cluster.nodes.len() {
-        let report = printed(&["verify", cluster.data_dir(index).to_str().unwrap()]);
+        let report = printed(cluster, &["verify", cluster.data_dir(index).to_str().unwrap()], "");
         assert!(report.contains("store: shard 1: checkpoint"), "{report}");
     }
 }
@@ -178,7 +168,7 @@ fn a_split_under_load_loses_nothing_and_gives_no_client_an_error() {
     let mut keys = BTreeSet::from_iter(texts(&client.ask("KEYS *")));
 
     let began = wait::now();
-    let slots = printed(&["shards", "split", "--node", &cluster.nodes[0].grpc()]);
+    let slots = printed(&cluster, &["shards", "split"], "");
     assert_eq!(slots, "shard 0 has slots 0-8191\nshard 1 has slots 8192-16383\n");
     writers.wait_more(1_000, READY_WAIT).unwrap();
     assert!(consumers.finish().unwrap().iter().all(|it| it.count > 0));
@@ -220,7 +210,7 @@ fn a_node_that_was_down_during_a_split_gets_the_new_shard() {
     let before = fill(&mut cluster.client(0));
     cluster.nodes[2].kill();
     cluster.wait_ready(READY_WAIT).unwrap();
-    printed(&["shards", "split", "--node", &cluster.nodes[0].grpc()]);
+    printed(&cluster, &["shards", "split"], "");
     cluster.client(0).ask("XADD {a}later 1-1 f v");
     cluster.start_all().unwrap();
     cluster.wait_equal(READY_WAIT).unwrap();
@@ -308,7 +298,7 @@ fn a_split_waits_for_disk_space_refuses_backups_and_is_cancelled() {
     let mut split = Command::new(weir().unwrap());
     let split = split.args(["shards", "split", "--node", &node]).stderr(Stdio::piped()).spawn();
     wait::until("the split to begin", READY_WAIT, || {
-        let status = printed(&["status", "--node", &node]);
+        let status = printed(&cluster, &["status"], "");
         if status.contains("shard 0 is being split at slot 8192") { Ok(()) } else { Err(status) }
     })
     .unwrap();
@@ -318,16 +308,16 @@ fn a_split_waits_for_disk_space_refuses_backups_and_is_cancelled() {
     assert!(String::from_utf8_lossy(&backup.stderr).contains("is being split"), "{backup:?}");
     assert!(!backup.status.success() && !dir.exists());
 
-    let cancelled = printed(&["shards", "split", "--cancel", "--node", &node]);
+    let cancelled = printed(&cluster, &["shards", "split", "--cancel"], "");
     assert_eq!(cancelled, "the split of shard 0 is cancelled\n");
     let split = split.unwrap().wait_with_output().unwrap();
     assert!(String::from_utf8_lossy(&split.stderr).contains("was cancelled"), "{split:?}");
     assert_eq!(split.status.code(), Some(1));
     cluster.stop().unwrap();
-    printed(&["verify", cluster.data_dir(0).to_str().unwrap()]);
+    printed(&cluster, &["verify", cluster.data_dir(0).to_str().unwrap()], "");
     edit(&cluster.nodes[0].file, |text| text.replace(short, "")).unwrap();
     cluster.start_all().unwrap();
-    assert!(printed(&["shards", "split", "--node", &node]).contains("shard 1 has slots 8192-"));
+    assert!(printed(&cluster, &["shards", "split"], "").contains("shard 1 has slots 8192-"));
     assert_eq!(answers(&mut cluster.client(0)), before);
 }
 

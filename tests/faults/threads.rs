@@ -1,6 +1,7 @@
 //! Nodes with several threads for shards and connections, however few cores the machine has.
 
-use tests::cluster::{Cluster, Node, Options, READY_WAIT, Seat, run};
+use tests::cluster::{Cluster, Node, Options, READY_WAIT, Seat};
+use tests::shell::printed;
 use tests::speed::wake::until_blocked;
 use tests::writers::{Plan, Writers};
 
@@ -28,8 +29,7 @@ fn shards_on_several_threads_lose_and_reorder_nothing_in_splits_and_failovers() 
     let writers = Writers::start(&Plan { addresses, ..Plan::default() });
     writers.wait_more(500, READY_WAIT).unwrap();
     let node = cluster.nodes[1].grpc();
-    let output = run(&["shards", "split", "0", "--into", "3", "--node", &node]).unwrap();
-    assert!(output.status.success(), "{output:?}");
+    printed(&cluster, &["shards", "split", "0", "--into", "3", "--node", &node], "");
     let leader = cluster.leader_of_most().unwrap();
     cluster.nodes[leader].kill();
     writers.wait_more(500, READY_WAIT).unwrap();

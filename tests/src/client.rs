@@ -164,6 +164,15 @@ fn shortened(line: &str) -> &str {
     line.get(..100).unwrap_or(line)
 }
 
+/// The items of a reply that is a list of texts.
+///
+/// # Panics
+/// It is something else.
+pub fn texts(reply: &Value) -> Vec<String> {
+    let text = |item: &Value| item.as_text().expect("an item is a text").to_owned();
+    reply.as_items().expect("the reply is a list").iter().map(text).collect()
+}
+
 /// Sends a GET over HTTP. Returns the status and the body.
 ///
 /// # Errors

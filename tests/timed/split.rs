@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use tests::cluster::{Cluster, Node, Options, READY_WAIT, run};
+use tests::cluster::{Cluster, Node, Options, READY_WAIT};
+use tests::shell::printed;
 use tests::writers::{self, Plan, Writers};
 use tests::{extent, wait};
 
@@ -26,8 +27,7 @@ fn a_split_pauses_no_client_for_a_second() {
     writers.wait_more(1_000, READY_WAIT).unwrap();
 
     let began = wait::now();
-    let output = run(&["shards", "split", "--node", &cluster.nodes[0].grpc()]).unwrap();
-    assert!(output.status.success(), "{output:?}");
+    printed(&cluster, &["shards", "split"], "");
     let duration = wait::now() - began;
     writers.wait_more(1_000, READY_WAIT).unwrap();
 

@@ -2,9 +2,7 @@
 //! between any two steps, the replica is never ahead of the journal after a restart, and reaches
 //! the same state.
 
-use store::{Store, SwitchFault};
-
-use store::{CheckpointNumber, PUT_PARTS_MAX, Part, Switch};
+use store::{CheckpointNumber, PUT_PARTS_MAX, Part, Store, Switch, SwitchFault};
 
 use super::*;
 use crate::rig::{Life, Machinery, SHARD};

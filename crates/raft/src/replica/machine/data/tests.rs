@@ -164,14 +164,7 @@ fn evictions_checkpoints_and_reloads_change_neither_replies_nor_hash() {
                 (0..1 + by.below(4)).map(|_| command(&by, now_ms)).collect();
             let count = commands.len() as u64;
             let lowest_unanswered = first.saturating_sub(by.below(5)).max(1);
-            let run = CommandRun {
-                origin: origin(1),
-                first,
-                lowest_unanswered,
-                skips: false,
-                splits: 0,
-                commands,
-            };
+            let run = run_of(first, lowest_unanswered, commands);
             first += count;
             let batch = Batch { stamp: Stamp { now_ms }, runs: vec![run] };
             let proposal = batch.encode();
@@ -212,15 +205,12 @@ fn add(value: &str) -> Command {
     })
 }
 
+fn run_of(first: u64, lowest_unanswered: u64, commands: Vec<Command>) -> CommandRun {
+    CommandRun { origin: origin(1), first, lowest_unanswered, commands, ..CommandRun::default() }
+}
+
 fn propose(first: u64, lowest_unanswered: u64, commands: Vec<Command>) -> Bytes {
-    let run = CommandRun {
-        origin: origin(1),
-        first,
-        lowest_unanswered,
-        skips: false,
-        splits: 0,
-        commands,
-    };
+    let run = run_of(first, lowest_unanswered, commands);
     Batch { stamp: Stamp { now_ms: 5 }, runs: vec![run] }.encode()
 }
 
