@@ -23,8 +23,8 @@ use base::NodeId;
 pub use document::{ConfigError, Environment};
 use document::{Document, Section, nearest, variable};
 pub use files::TlsFiles;
-pub use keys::SHARDS_DEFAULT;
 use keys::{CLUSTER_FILE, NODE_FILE};
+pub use keys::{FORMING_SHARDS_MAX, SHARDS_DEFAULT};
 pub(crate) use page::page;
 pub use passwords::{Password, PasswordFile};
 pub use security::{Security, Tls};
@@ -242,7 +242,7 @@ impl Cluster {
 
     /// The checksums that this cluster has with any number of shards.
     pub(crate) fn related_checksums(&self) -> impl Iterator<Item = u32> {
-        (1..=keys::SHARDS_MAX).map(|shards| self.checksum_with(shards))
+        (1..=FORMING_SHARDS_MAX).map(|shards| self.checksum_with(shards))
     }
 
     fn checksum_with(&self, shards: u64) -> u32 {

@@ -1,5 +1,5 @@
-//! `Watchdog`: ends a node whose main thread or one of whose workers is blocked, by a disk that hangs or a bug. Its peers
-//! cannot help it, and a supervisor still sees a living process.
+//! `Watchdog`: ends a node if its main thread or a worker is blocked, by a disk that hangs or a bug.
+//! Its peers cannot help it, and a supervisor still sees a living process.
 //!
 //! It does not run while the node opens its data. Time in which the whole process was stopped does
 //! not count.

@@ -36,7 +36,7 @@ pub struct Options {
     /// Checksum of the `[cluster]` section: peers must agree on it.
     pub cluster_checksum: u32,
     /// The checksums of sections that differ from this one only in the number of shards, which
-    /// counts only while the cluster forms.
+    /// matters only while the cluster forms.
     pub related_checksums: BTreeSet<u32>,
     pub heartbeat: Duration,
     /// Shortest and longest election timeout.

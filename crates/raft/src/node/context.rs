@@ -28,7 +28,7 @@ const PENDING_PART: u64 = 4;
 pub(crate) struct Context {
     pub(crate) options: Options,
     pub(crate) world: World,
-    /// The map that `cluster.toml` describes. It counts only while the cluster forms.
+    /// The map that `cluster.toml` describes. It is used only while the cluster forms.
     pub(crate) first_map: ShardMap,
     pub(crate) routing: Arc<Routing>,
     /// The thread that has started the node.

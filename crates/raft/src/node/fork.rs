@@ -14,7 +14,6 @@ use base::{NodeId, ShardId};
 use bytes::Bytes;
 use futures::future::join_all;
 use store::Switch;
-use streams::split::SplitProgress;
 use topology::Split;
 
 use super::inner::Inner;
@@ -88,11 +87,11 @@ fn stage(node: &Inner, old: ShardId, number: u64, new: ShardId) -> ForkStage {
 /// Runs until the split has ended. Begins again if a snapshot or a restart of the old shard's group
 /// interrupts the copy.
 pub(super) async fn run(running: &Running, split: Split) -> Result<(), Failure> {
-    let local = running.add_shard(split.new);
+    let local = running.local_shard(split.new);
     while under_way(running, split.number).is_some() {
         if let Ok(_filling) = local.filling.try_lock()
             && let Some(old) = running.group(split.shard)
-            && matches!(progress(&old, &split), SplitProgress::Begun | SplitProgress::Cut)
+            && progress(&old, &split).can_copy()
             && lacks(running, split.new)
         {
             fork_once(running, &old, split).await?;

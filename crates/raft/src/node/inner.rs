@@ -103,7 +103,7 @@ impl Inner {
                 map.len()
             );
         }
-        let gateways = map.shards().map(|shard| running.add_gateway(shard)).collect();
+        let gateways = map.shards().map(|shard| running.gateway(shard)).collect();
         self.context.routing.change(|table| {
             // Requests for all shards were divided by the wrong map.
             if table.map != map {

@@ -58,7 +58,7 @@ struct Keeper<'a> {
 impl Keeper<'_> {
     async fn step(&self, announced: &mut BTreeSet<ShardId>) -> Result<(), Failure> {
         let Self { node, running, shard } = *self;
-        let local = running.add_shard(shard);
+        let local = running.local_shard(shard);
         let Ok(_filling) = local.filling.try_lock() else { return Ok(()) };
         let (me, meta) = (node.context.options.node, running.meta().unwrap_or_default());
         let replaces = meta.replacements().any(|(_, new)| new == me);

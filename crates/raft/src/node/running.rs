@@ -163,7 +163,9 @@ impl Running {
 
     /// Ends a shard's group. Returns false if none runs.
     pub(super) async fn close_group(&self, shard: ShardId) -> Result<bool, Failure> {
-        let Some(old) = self.add_shard(shard).running.send_replace(None) else { return Ok(false) };
+        let Some(old) = self.local_shard(shard).running.send_replace(None) else {
+            return Ok(false);
+        };
         drop(old.group.raft.shutdown().await);
         let guard = old.group.feed.stop();
         drop(tokio::time::timeout(REMAINS_TIMEOUT, guard.drained()).await);
@@ -209,7 +211,7 @@ impl Running {
             let events = group.replica.with::<Data, _>(Data::events);
             self.spawn(waits::serve::serve(group.clone(), clock.clone(), events, waiting));
         }
-        let local = self.add_shard(shard);
+        let local = self.local_shard(shard);
         let started = Arc::new(Shard { group, proposer, reader, waits });
         if let Some(gateway) = &local.gateway {
             let wanted = context.bus.events_wanted();
@@ -253,11 +255,11 @@ impl Running {
     }
 
     pub(super) fn presence(&self, shard: ShardId) -> Presence {
-        self.add_shard(shard).presence.lock().clone()
+        self.local_shard(shard).presence.lock().clone()
     }
 
     pub(super) fn set_presence(&self, shard: ShardId, presence: Presence) {
-        *self.add_shard(shard).presence.lock() = presence;
+        *self.local_shard(shard).presence.lock() = presence;
     }
 
     pub(super) fn has_damage(&self) -> bool {

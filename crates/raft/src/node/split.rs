@@ -89,7 +89,7 @@ pub(super) async fn run(node: Arc<Inner>) {
     }
 }
 
-/// Keeps the node's routing up with the meta group's map, until the node stops.
+/// Updates the node's routing whenever the meta group's map changes, until the node stops.
 pub(super) async fn follow_map(node: Arc<Inner>) {
     loop {
         let running = node.running().filter(|_| node.is_open());
@@ -109,9 +109,9 @@ async fn route_by_splits(node: &Inner, running: &Running) {
     };
     let mut map = routing.table().map.clone();
     for cut in wanted.cuts().skip(usize::from(map.len() - map.formed_with())) {
-        let (old, new) = (map.shard_of_slot(cut), running.add_gateway(ShardId(map.len())));
+        let (old, new) = (map.shard_of_slot(cut), running.gateway(ShardId(map.len())));
         map = map.split(cut).expect("the meta group has made the same splits");
-        running.add_gateway(old).split(NextMap { map: map.clone(), new });
+        running.gateway(old).split(NextMap { map: map.clone(), new });
         drop(routing.count().wait_for(|count| *count == usize::from(map.len())).await);
     }
 }
@@ -195,7 +195,7 @@ impl Leader<'_> {
         count(wanted) == count(ForkStage::Copying) || since.elapsed() >= STRAGGLERS_TIMEOUT
     }
 
-    /// Saves the clients of the new shard an election timeout.
+    /// Starts the new shard's first election, so that its clients need not wait for a timeout.
     async fn campaign(&mut self, new: ShardId) {
         let group = self.running.group(new).filter(|group| group.term().unwrap_or(0) == 0);
         if let Some(group) = group.filter(|_| !self.has_campaigned) {
@@ -209,12 +209,10 @@ impl Leader<'_> {
     async fn propose(&mut self, group: &Group, split: Split, step: SplitStep) {
         self.waits_since = None;
         // The shard may have been cut since the step was chosen.
-        let before = match step {
-            SplitStep::Cut | SplitStep::Cancel if progress(group, &split) == SplitProgress::Cut => {
-                return;
-            }
-            _ => progress(group, &split),
-        };
+        let before = progress(group, &split);
+        if before == SplitProgress::Cut && matches!(step, SplitStep::Cut | SplitStep::Cancel) {
+            return;
+        }
         let command = Command::Split { number: split.number, step };
         let advanced = async {
             while progress(group, &split) == before {

@@ -1,6 +1,6 @@
-//! A *fork* makes the first checkpoint of a split's new shard from the old shard's parts, inside this node's
-//! store. The copy begins before the cut and then follows the old shard's checkpoints, so that only
-//! the last changes are left to copy while clients wait.
+//! A *fork* makes the first checkpoint of a split's new shard from the old shard's parts, inside
+//! this node's store. The copy begins before the cut and then follows the old shard's checkpoints,
+//! so that only the last changes are left to copy while clients wait.
 //!
 //! ```text
 //! the old shard's parts, by key:   | copied, and kept in step | not copied yet |
@@ -140,7 +140,7 @@ impl Fork {
             DiskSpace::Short => self.status.is_awaited,
             DiskSpace::Exhausted => false,
         };
-        if !is_wanted || !matches!(progress, SplitProgress::Begun | SplitProgress::Cut) {
+        if !is_wanted || !progress.can_copy() {
             self.done = None;
         } else if let Some(changes) = self.changes.pop_front() {
             self.copy_changes(replica, changes)?;
@@ -233,8 +233,7 @@ impl Fork {
     fn with_state<T>(&self, replica: &Replica, read: impl FnOnce(&State) -> T) -> Option<T> {
         replica.with(|data: &mut Data| {
             let progress = data.state().split_progress(self.status.number);
-            matches!(progress, SplitProgress::Begun | SplitProgress::Cut)
-                .then(|| read(data.state()))
+            progress.can_copy().then(|| read(data.state()))
         })
     }
 

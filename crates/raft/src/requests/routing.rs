@@ -24,7 +24,7 @@ pub(crate) struct Routing {
 
 /// A map with its gateways.
 pub(crate) struct Table {
-    /// Only a guess until the table is open.
+    /// Until the table is open, this is the map of `cluster.toml`, which may be outdated.
     pub(crate) map: ShardMap,
     /// By shard. Empty until the node has the map from the meta group.
     pub(crate) gateways: Vec<Handle>,

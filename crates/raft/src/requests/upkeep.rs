@@ -8,11 +8,9 @@ use std::time::Duration;
 use streams::UpkeepPosition;
 use streams::command::Command;
 use streams::reply::Reply;
-use tokio::sync::oneshot;
 
-use crate::api::send_state::SendState;
 use crate::replica::machine::data::Data;
-use crate::requests::gateway::handle::Handle;
+use crate::requests::gateway::handle::{Handle, Request};
 use crate::requests::routing::Routing;
 use crate::requests::shard::Shard;
 use crate::transport::clock::LeaderClock;
@@ -33,8 +31,8 @@ pub(crate) async fn run(
     while let Some(due) = search(&shard, &clock, &mut position) {
         let mut has_progress = false;
         for command in due {
-            let (answer, answered) = oneshot::channel();
-            gateway.write(command, answer, SendState::default());
+            let (request, answered) = Request::own(command);
+            gateway.send(request);
             has_progress |=
                 !matches!(answered.await, Ok(Ok(Reply::Count(0))) | Ok(Err(_)) | Err(_));
         }

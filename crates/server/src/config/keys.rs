@@ -12,8 +12,9 @@ pub(super) const MIB: u64 = 1024 * KIB;
 pub(super) const GIB: u64 = 1024 * MIB;
 pub(super) const TIB: u64 = 1024 * GIB;
 
-/// Shards of a cluster: beyond this many, heartbeats alone keep a small machine busy.
-pub(super) const SHARDS_MAX: u64 = 256;
+/// The most shards with which a cluster forms: beyond this many, heartbeats alone keep a small
+/// machine busy. Splits can add more.
+pub const FORMING_SHARDS_MAX: u64 = 256;
 
 /// With one shard, transactions, RENAME and COPY work on any keys, as they do in Redis. Further
 /// shards pay only with more cores or nodes, and a split can add them later.
@@ -100,7 +101,7 @@ pub(super) static CLUSTER: SectionSpec = SectionSpec {
         key("name", Text, Required, "Names the cluster. Not empty."),
         key(
             "shards",
-            Number(1, SHARDS_MAX),
+            Number(1, FORMING_SHARDS_MAX),
             DefaultNumber(SHARDS_DEFAULT),
             "Raft groups that share the keys. To use all cores and nodes, take `node.threads` times \
              the number of nodes, divided by `replicas`. MULTI, RENAME and COPY need their keys in \

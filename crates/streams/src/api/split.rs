@@ -34,3 +34,10 @@ pub enum SplitProgress {
     #[default]
     Over,
 }
+
+impl SplitProgress {
+    /// Whether the departing keys can be copied: the split has begun, and has deleted none of them.
+    pub fn can_copy(self) -> bool {
+        matches!(self, Self::Begun | Self::Cut)
+    }
+}

@@ -18,14 +18,14 @@ impl State {
         number: u64,
         step: SplitStep,
     ) -> Result<(), Fault> {
-        let is_next =
-            self.split_progress(number) == SplitProgress::NotBegun && !self.is_splitting();
-        match (step, self.split_progress(number)) {
+        let progress = self.split_progress(number);
+        let is_next = progress == SplitProgress::NotBegun && !self.is_splitting();
+        match (step, progress) {
             (SplitStep::Begin { first, cut, last }, _) if is_next && first < cut && cut <= last => {
                 (self.slots.owned, self.slots.departing) = (Some(first..=last), Some(cut..=last));
                 (self.slots.split_number, self.slots.progress) = (number, SplitProgress::Begun);
             }
-            (SplitStep::Cancel, progress) if is_next || progress == SplitProgress::Begun => {
+            (SplitStep::Cancel, _) if is_next || progress == SplitProgress::Begun => {
                 self.slots.split_number = number;
                 self.finish_split();
             }

@@ -6,6 +6,7 @@ use std::path::Path;
 use backup::{Manifest, Piece};
 use base::{Entropy, OsEntropy};
 use bytes::Bytes;
+use server::config::FORMING_SHARDS_MAX;
 use weir_client::backup::{self as message, ClusterData, RestoreRequest};
 use weir_client::{Client, Error};
 
@@ -21,9 +22,6 @@ use crate::runtime::block_on_with_io;
 
 /// A request is sent before it exceeds this size: about one log entry.
 const REQUEST_BYTES: usize = 1 << 20;
-
-/// The most shards with which a cluster forms. Splits may have given a backup more.
-const FORMING_SHARDS_MAX: u32 = 256;
 
 pub(super) fn run(args: &Restore) -> Result<(), Failed> {
     if args.rename.is_some() && args.stream.len() > 1 {
@@ -54,7 +52,8 @@ async fn into_new_cluster(args: &Restore, source: Source, dir: &Path) -> Result<
             dir.display()
         )));
     }
-    let shards = args.shards.unwrap_or(source.manifest().shards.min(FORMING_SHARDS_MAX)).into();
+    // After splits, a backup may have more shards than a cluster can form with.
+    let shards = u64::from(args.shards.unwrap_or(source.manifest().shards)).min(FORMING_SHARDS_MAX);
     let mut plan = Plan {
         nodes: args.nodes_count,
         shards,

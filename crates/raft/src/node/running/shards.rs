@@ -104,14 +104,14 @@ impl Running {
     }
 
     /// The shard with this id. One that is new to this node is added without a replica.
-    pub(crate) fn add_shard(&self, shard: ShardId) -> Arc<LocalShard> {
+    pub(crate) fn local_shard(&self, shard: ShardId) -> Arc<LocalShard> {
         let mut shards = self.shards.write();
         shards.entry(shard).or_insert_with(|| self.new_shard(shard, Presence::Empty)).clone()
     }
 
     /// The gateway of a data shard, which is added if it is new.
-    pub(crate) fn add_gateway(&self, shard: ShardId) -> Handle {
-        self.add_shard(shard).gateway.clone().expect("a data shard has a gateway")
+    pub(crate) fn gateway(&self, shard: ShardId) -> Handle {
+        self.local_shard(shard).gateway.clone().expect("a data shard has a gateway")
     }
 
     /// A shard with the tasks that serve this node's clients.

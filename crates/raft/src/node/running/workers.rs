@@ -32,13 +32,13 @@ impl Running {
                     failed(error);
                 }
             }),
-            Driver::Task(pace) => {
+            Driver::Task(disk_time) => {
                 let work = Arc::new(Notify::new());
-                let (waker, pace) = (work.clone(), pace.clone());
+                let (waker, disk_time) = (work.clone(), disk_time.clone());
                 self.journal.set_waker(Arc::new(move || waker.notify_one()));
                 self.spawn(async move {
                     loop {
-                        pace_disk(&pace).await;
+                        wait_for_disk(&disk_time).await;
                         match committer.step() {
                             Ok(true) => {}
                             Ok(false) => work.notified().await,
@@ -62,12 +62,12 @@ impl Running {
         self.checkpointer = checkpointer.handle();
         match &context.world.driver {
             Driver::Thread => self.spawn_thread("store", move || checkpointer.run()),
-            Driver::Task(pace) => {
-                let (mut hold, pace) = (self.hold_checkpoints.subscribe(), pace.clone());
+            Driver::Task(disk_time) => {
+                let (mut hold, disk_time) = (self.hold_checkpoints.subscribe(), disk_time.clone());
                 self.spawn(async move {
                     while hold.wait_for(|hold| !hold).await.is_ok() {
                         match checkpointer.step() {
-                            Ok(Step::Worked) => pace_disk(&pace).await,
+                            Ok(Step::Worked) => wait_for_disk(&disk_time).await,
                             Ok(Step::Waiting | Step::Idle) => tokio::time::sleep(STEP_EVERY).await,
                             Err(_) => return,
                         }
@@ -92,8 +92,8 @@ impl Running {
 }
 
 /// Waits as long as the simulated disk takes, and yields to the runtime at least once.
-async fn pace_disk(pace: &DiskTime) {
-    match pace() {
+async fn wait_for_disk(disk_time: &DiskTime) {
+    match disk_time() {
         Duration::ZERO => tokio::task::yield_now().await,
         time => tokio::time::sleep(time).await,
     }

@@ -39,7 +39,7 @@ impl Pause {
         self.clear(&mut self.current.lock());
     }
 
-    /// Takes the lock's content, so that no other thread sets a pause between the two changes.
+    /// The caller holds the lock, so no other thread can set a pause between the two changes.
     fn clear(&self, current: &mut Option<(Instant, PauseMode)>) {
         *current = None;
         self.is_set.store(false, Ordering::Relaxed);
