@@ -62,13 +62,23 @@ pub(crate) const FILE_BYTES_PER_STORED_MAX: u64 = 3;
 /// Bytes that one small record takes, its key included.
 pub(crate) const RECORD_BYTES: u64 = 256;
 
-/// Chunks given to sled between two flushes. 16 chunks make one segment write (measured), so at
-/// most four writes are in progress, plus one that the flush starts and one that a reader may
-/// start: fewer than sled's seven threads.
-pub(crate) const UNFLUSHED_CHUNKS_MAX: usize = 64;
+/// Bytes that sled may write between two flushes. At most four writes of segments are then in
+/// progress, plus one that the flush starts and one that a reader may start: fewer than sled's
+/// seven threads.
+pub(crate) const UNFLUSHED_BYTES_MAX: usize = 4 * SEGMENT_BYTES;
 
-/// A batch counts as this many chunks: it causes two writes, however small it is.
-pub(crate) const CHUNKS_PER_BATCH: usize = 32;
+/// Bytes that sled may write for the key of a chunk. Every ninth splits a page, and each split may
+/// move a full page out of a segment that is being cleaned.
+pub(crate) const RESERVATION_WRITES: usize = 14 << 10;
+
+/// The same for the value of a chunk, whose page is seldom written again.
+pub(crate) const CHUNK_WRITES: usize = 8 << 10;
+
+/// The same for the removal of a chunk: pages are written again as they shrink and merge.
+pub(crate) const REMOVAL_WRITES: usize = 32 << 10;
+
+/// The same for a batch: it causes two writes, however small it is.
+pub(crate) const BATCH_WRITES: usize = 2 * SEGMENT_BYTES;
 
 /// Keys that one call to sweep removes or inspects: more than [`PARTS_PER_SWEEP`] parts make
 /// obsolete. Takes some 40 ms, during which no other write runs.

@@ -14,28 +14,28 @@ use crate::api::Error;
 use crate::layout::sum::{self, Sum};
 use crate::layout::{FRAME_BYTES, chunk, frame};
 use crate::limits::{
-    BATCH_OPERATIONS_MAX, CHUNKS_PER_BATCH, UNFLUSHED_CHUNKS_MAX, VALUE_BYTES_MAX,
+    BATCH_OPERATIONS_MAX, BATCH_WRITES, CHUNK_WRITES, REMOVAL_WRITES, RESERVATION_WRITES,
+    UNFLUSHED_BYTES_MAX, VALUE_BYTES_MAX,
 };
 
 /// Limits writes that sled has not flushed yet, for all shards of a store.
 #[derive(Debug, Default)]
 pub(super) struct Throttle {
-    /// Chunks given to sled since the last flush.
-    unflushed_chunks: AtomicUsize,
+    /// Bytes that sled may write for the changes since the last flush.
+    unflushed_bytes: AtomicUsize,
     /// Bytes of all stored chunks.
     stored_bytes: AtomicU64,
 }
 
 impl Throttle {
-    /// Announces `chunks` more, and flushes first if that would exceed the limit.
-    pub(super) fn wait_for_room(&self, tree: &sled::Tree, chunks: usize) -> Result<(), Error> {
-        if self.unflushed_chunks.fetch_add(chunks, Ordering::Relaxed) + chunks
-            <= UNFLUSHED_CHUNKS_MAX
-        {
+    /// Announces a change for which sled may write `bytes`, and flushes first if that would exceed
+    /// the limit.
+    pub(super) fn wait_for_room(&self, tree: &sled::Tree, bytes: usize) -> Result<(), Error> {
+        if self.unflushed_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes <= UNFLUSHED_BYTES_MAX {
             return Ok(());
         }
         tree.flush().map_err(write_error)?;
-        self.unflushed_chunks.store(chunks, Ordering::Relaxed);
+        self.unflushed_bytes.store(bytes, Ordering::Relaxed);
         Ok(())
     }
 
@@ -105,10 +105,21 @@ impl<'a> Batch<'a> {
         Ok(())
     }
 
-    /// Writes a chunk. Its entry must be written later.
+    /// Writes the key of a chunk with an empty value, which [`Batch::insert_chunk`] replaces.
+    ///
+    /// A page of sled splits at its 17th key, and both halves are written again with their values:
+    /// ascending chunks would be written five times. Ascending keys alone leave pages of nine, and
+    /// a page takes nine changes before it is written again.
+    pub(super) fn reserve_chunk(&mut self, key: &[u8]) -> Result<(), Error> {
+        assert_eq!(key.first(), Some(&chunk::KIND));
+        self.throttle.wait_for_room(self.tree, RESERVATION_WRITES)?;
+        self.tree.insert(key, &[]).map(drop).map_err(write_error)
+    }
+
+    /// Writes a chunk whose key is reserved. Its entry must be written later.
     pub(super) fn insert_chunk(&mut self, key: &[u8], payload: &[u8]) -> Result<(), Error> {
         assert_eq!(key.first(), Some(&chunk::KIND));
-        self.throttle.wait_for_room(self.tree, 1)?;
+        self.throttle.wait_for_room(self.tree, CHUNK_WRITES)?;
         self.tree.insert(key, framed(key, payload)).map_err(write_error)?;
         self.throttle.add_stored(payload.len() as u64);
         Ok(())
@@ -117,7 +128,7 @@ impl<'a> Batch<'a> {
     /// Removes a chunk, if it exists. Its entry must be removed later.
     pub(super) fn remove_chunk(&mut self, key: &[u8]) -> Result<(), Error> {
         assert_eq!(key.first(), Some(&chunk::KIND));
-        self.throttle.wait_for_room(self.tree, 1)?;
+        self.throttle.wait_for_room(self.tree, REMOVAL_WRITES)?;
         if let Some(value) = self.tree.remove(key).map_err(write_error)? {
             self.throttle.subtract_stored(value.len().saturating_sub(FRAME_BYTES) as u64);
         }
@@ -139,7 +150,7 @@ impl<'a> Batch<'a> {
             self.sum_changed = false;
         }
         self.operations = 0;
-        self.throttle.wait_for_room(self.tree, CHUNKS_PER_BATCH)?;
+        self.throttle.wait_for_room(self.tree, BATCH_WRITES)?;
         self.tree.apply_batch(std::mem::take(&mut self.batch)).map_err(write_error)
     }
 }

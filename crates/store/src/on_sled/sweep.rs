@@ -12,7 +12,7 @@ use super::write::ShardWriter;
 use crate::api::Error;
 use crate::layout::entry::{self, Entry};
 use crate::layout::{Version, change, chunk, dropped, unframe};
-use crate::limits::{BATCH_OPERATIONS_MAX, CHUNKS_PER_BATCH, SWEEP_KEYS_MAX};
+use crate::limits::{BATCH_OPERATIONS_MAX, BATCH_WRITES, SWEEP_KEYS_MAX};
 
 /// Keys that may still be removed or inspected in this call.
 struct Budget(usize);
@@ -168,7 +168,7 @@ impl ShardWriter {
                 let keys = keys.map_err(read_error)?;
                 let mut batch = sled::Batch::default();
                 keys.iter().for_each(|key| batch.remove(key));
-                throttle.wait_for_room(tree, CHUNKS_PER_BATCH)?;
+                throttle.wait_for_room(tree, BATCH_WRITES)?;
                 tree.apply_batch(batch).map_err(write_error)?;
                 Ok(keys.len())
             });

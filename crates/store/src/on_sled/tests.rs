@@ -553,6 +553,21 @@ fn sleds_threads_are_never_all_busy_with_writes() {
     assert!((2..SLEDS_THREADS).contains(&most), "{most} under way at one time");
 }
 
+/// Fails if sled splits or rewrites its pages otherwise than `Batch::reserve_chunk` expects.
+#[test]
+fn long_values_are_written_about_once() {
+    const MEBIBYTES: u64 = 16;
+    let place = Place::new();
+    let store = place.open();
+    for key in 0..MEBIBYTES {
+        let part = part(format!("long-{key}"), vec![key as u8; 1 << 20]);
+        store.put(SHARD, CheckpointNumber(1), &[part]).unwrap();
+    }
+    switch_to(&store, 1);
+    let bytes = store.bytes_on_disk().unwrap();
+    assert!(bytes < (MEBIBYTES << 20) * 3 / 2, "{bytes} bytes on disk");
+}
+
 #[test]
 fn setting_a_store_aside_again_after_a_power_cut_is_no_error() {
     use crate::{OnDisk, Stores};

@@ -147,9 +147,8 @@ impl ShardWriter {
             let mut batch = Batch::new(&self.shard.tree, &mut self.sum, &self.throttle);
             open.begin(&mut batch)?;
             open.note_changes(&mut batch, &names)?;
-            for (part, name) in parts.iter().zip(&names) {
-                open.insert(&mut batch, name, &part.value)?;
-            }
+            let values = parts.iter().map(|part| &part.value[..]);
+            open.insert(&mut batch, &names, values)?;
             batch.commit()
         });
         self.open.insert(number.0, open);
@@ -214,7 +213,7 @@ impl ShardWriter {
             open.note_changes(&mut batch, std::slice::from_ref(&name))?;
             match here {
                 true => batch.insert(entry::key(&name, version), &Entry::Removed.encode())?,
-                false => open.insert(&mut batch, &name, &switch.meta)?,
+                false => open.insert(&mut batch, &[name], std::iter::once(&switch.meta[..]))?,
             }
         }
         batch.commit()?;
@@ -281,8 +280,29 @@ impl OpenCheckpoint {
         Ok(())
     }
 
+    /// Writes the values of these names, once the keys of all their chunks are reserved.
+    fn insert<'a>(
+        &mut self,
+        batch: &mut Batch<'_>,
+        names: &[Vec<u8>],
+        values: impl Iterator<Item = &'a [u8]> + Clone,
+    ) -> Result<(), Error> {
+        let long = values.clone().filter(|value| value.len() > INLINE_BYTES_MAX);
+        for (sequence, value) in (self.next_sequence..).zip(long) {
+            for (number, _) in (0..).zip(value.chunks(CHUNK_BYTES)) {
+                batch.reserve_chunk(&chunk::key(self.version, sequence, number))?;
+            }
+        }
+        names.iter().zip(values).try_for_each(|(name, value)| self.insert_one(batch, name, value))
+    }
+
     /// Writes a value: chunks first, if it is long, then its entry.
-    fn insert(&mut self, batch: &mut Batch<'_>, name: &[u8], value: &[u8]) -> Result<(), Error> {
+    fn insert_one(
+        &mut self,
+        batch: &mut Batch<'_>,
+        name: &[u8],
+        value: &[u8],
+    ) -> Result<(), Error> {
         let entry = if value.len() <= INLINE_BYTES_MAX {
             Entry::Here(value.to_vec())
         } else {
