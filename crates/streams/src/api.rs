@@ -15,8 +15,10 @@ pub mod split;
 pub mod string;
 
 pub(crate) mod key;
+pub(crate) mod number;
 pub(crate) mod read;
 mod reply_size;
 pub mod restore;
 pub(crate) mod session;
 pub(crate) mod settings;
+pub(crate) mod texts;

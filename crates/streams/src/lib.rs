@@ -38,6 +38,7 @@ mod shard;
 pub use api::key::KeyType;
 pub use api::session::{Admit, NotAdmitted, Origin, SEQUENCE_FIRST};
 pub use api::settings::ShardSettings;
+pub use api::texts::Texts;
 pub use api::{
     command, delivery, error, event, glob, id, limits, policy, query, reply, restore, split, string,
 };

@@ -199,10 +199,7 @@ impl Gateway {
                 }
                 request = self.setup.requests.recv() => {
                     let Some(request) = request else { return };
-                    self.accept(request);
-                    while let Ok(request) = self.setup.requests.try_recv() {
-                        self.accept(request);
-                    }
+                    self.accept_queued(Some(request));
                 }
                 change = self.setup.route.changed() => match change {
                     Change::Leader => {}
@@ -214,8 +211,15 @@ impl Gateway {
         }
     }
 
-    fn accept(&mut self, request: GatewayRequest) {
+    /// Accepts a request that was taken from the queue, and all that are still in it.
+    fn accept_queued(&mut self, mut taken: Option<GatewayRequest>) {
         let deadline = Instant::now() + self.setup.timeout;
+        while let Some(request) = taken.take().or_else(|| self.setup.requests.try_recv().ok()) {
+            self.accept(request, deadline);
+        }
+    }
+
+    fn accept(&mut self, request: GatewayRequest, deadline: Instant) {
         match request {
             GatewayRequest::Write { command, answer, bytes, send_state } => {
                 let waiter = Some(answer);
@@ -313,7 +317,7 @@ impl Gateway {
         let first = self.unsent;
         let from = to_index(first - self.lowest);
         let most = to_index(self.sendable() - first);
-        let mut commands = Vec::new();
+        let mut commands = Vec::with_capacity(most);
         let mut bytes = 0;
         for slot in self.slots.iter_mut().skip(from).take(most) {
             if bytes >= MESSAGE_BYTES {

@@ -23,7 +23,6 @@ use bytes::{BufMut, Bytes, BytesMut};
 use openraft::impls::leader_id_std;
 use openraft::vote::RaftLeaderId;
 use openraft::{EntryPayload, RaftTypeConfig};
-use streams::event::Event;
 use streams::reply::{Entry as StreamEntry, Reply};
 
 use crate::runtime::Runtime;
@@ -77,8 +76,6 @@ pub(crate) struct Applied(pub(crate) Arc<Outcomes>);
 pub(crate) struct Outcomes {
     /// Data shards: a list for each run of the batch, with a reply for each of its commands.
     pub(crate) runs: Vec<Vec<Reply<StreamEntry>>>,
-    /// Key events, for blocked readers.
-    pub(crate) events: Vec<Event>,
     /// The meta group's reply, encoded.
     pub(crate) meta: Bytes,
 }

@@ -142,8 +142,8 @@ pub(super) fn id_message(id: EntryId) -> v1::EntryId {
 
 /// Converts an entry into a message; `None` if the entry has been deleted.
 pub(super) fn entry_message(entry: Entry) -> Option<v1::Entry> {
-    let mut parts = entry.fields?.into_iter();
-    let mut fields = Vec::with_capacity(parts.len() / 2);
+    let texts = entry.fields?;
+    let (mut parts, mut fields) = (texts.slices(), Vec::with_capacity(texts.count() / 2));
     while let (Some(name), Some(value)) = (parts.next(), parts.next()) {
         fields.push(v1::Field { name, value });
     }

@@ -61,7 +61,7 @@ async fn add_group(node: &Node, key: &Bytes, number: u64) {
 
 fn check(entries: &[Entry], id: EntryId, value: &Bytes) {
     let [entry] = entries else { panic!("{} entries", entries.len()) };
-    assert_eq!((entry.id, &entry.fields.as_ref().unwrap()[1]), (id, value));
+    assert_eq!((entry.id, entry.fields.as_ref().unwrap().iter().nth(1)), (id, Some(&value[..])));
 }
 
 /// The requests are sent in one message. One message with all replies would be too large and cut

@@ -189,7 +189,7 @@ impl Cluster {
             };
             let mut found: BTreeMap<u64, EntryId> = BTreeMap::new();
             for entry in entries {
-                let value = &entry.fields.unwrap()[1];
+                let value = entry.fields.as_ref().unwrap().iter().nth(1).unwrap();
                 let value = std::str::from_utf8(value).unwrap().parse().unwrap();
                 let twice = found.insert(value, entry.id);
                 assert_eq!(twice, None, "seed {seed}: {value} is there twice");

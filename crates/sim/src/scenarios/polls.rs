@@ -56,8 +56,8 @@ fn delivered(reply: Reply<Entry>) -> Option<u64> {
         return None;
     };
     let [(_, entries)] = &streams[..] else { panic!("{streams:?}") };
-    let value = entries[0].fields.as_ref().unwrap()[1].clone();
-    Some(std::str::from_utf8(&value).unwrap().parse().unwrap())
+    let value = entries[0].fields.as_ref().unwrap().iter().nth(1).unwrap();
+    Some(std::str::from_utf8(value).unwrap().parse().unwrap())
 }
 
 #[test]

@@ -13,6 +13,7 @@ use super::id::StreamNumber;
 use super::key::KeyType;
 use super::policy::{Policy, Redriven, Retention};
 use super::read::{ReadFrom, ReadGroup};
+use super::texts::Texts;
 
 /// An entry, named by its stream and id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,7 +27,7 @@ pub struct EntryRef {
 pub struct Entry {
     pub id: EntryId,
     /// Name, value, name, value; `None` if the entry was deleted or trimmed.
-    pub fields: Option<Vec<Bytes>>,
+    pub fields: Option<Texts>,
 }
 
 /// The reply to a command or query.

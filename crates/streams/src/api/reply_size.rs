@@ -5,6 +5,7 @@ use bytes::Bytes;
 
 use super::error::Refusal;
 use super::reply::{Claimed, Entry, EntryRef, GroupFullInfo, Reply};
+use super::texts::Texts;
 
 /// An item of a list without its name; also the reply itself.
 const ITEM_BYTES: usize = 24;
@@ -135,7 +136,7 @@ impl Reply<EntryRef> {
 }
 
 fn entry_bytes(entry: &Entry) -> usize {
-    let fields = entry.fields.iter().flatten();
+    let fields = entry.fields.iter().flat_map(Texts::iter);
     ITEM_BYTES + fields.map(|field| FIELD_BYTES + field.len()).sum::<usize>()
 }
 

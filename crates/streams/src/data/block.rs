@@ -19,7 +19,9 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::api::error::Fault;
 use crate::api::id::{BlockKey, StreamNumber};
 use crate::api::limits::BLOCK_ENTRIES_MAX;
-use crate::encoding::primitives::{Put, number_len, read_number};
+use crate::api::number::{number_len, read_number};
+use crate::api::texts::{Texts, each_text};
+use crate::encoding::primitives::Put;
 
 use super::{resp_size, steps};
 
@@ -52,6 +54,9 @@ const VERSION: u8 = 1;
 
 /// The size of the header, which precedes the first entry.
 const HEADER_BYTES: usize = 35;
+
+/// The most room that an open block gets in advance: a full one with the default settings.
+const ROOM_BYTES_MAX: usize = 5 << 10;
 
 /// A sealed block.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -133,9 +138,9 @@ impl Block {
         Entries { bytes: &self.bytes, at: HEADER_BYTES, base: self.base, position: 0 }
     }
 
-    /// The names and values of one of its entries, as slices of the block.
-    pub(crate) fn texts(&self, entry: &RawEntry<'_>) -> Vec<Bytes> {
-        texts_of(entry.texts, entry.texts_count, |text| self.bytes.slice_ref(text))
+    /// The names and values of one of its entries, as a slice of the block.
+    pub(crate) fn texts(&self, entry: &RawEntry<'_>) -> Texts {
+        Texts::of_encoded(entry.texts_count, self.bytes.slice_ref(entry.texts))
     }
 }
 
@@ -152,12 +157,12 @@ pub(crate) struct RawEntry<'a> {
 impl RawEntry<'_> {
     /// Copies of its names and values.
     pub(crate) fn texts(&self) -> Vec<Bytes> {
-        texts_of(self.texts, self.texts_count, Bytes::copy_from_slice)
+        each_text(self.texts).map(Bytes::copy_from_slice).collect()
     }
 
     /// Its size in a RESP2 reply.
     pub(crate) fn resp_bytes(&self) -> u64 {
-        let lengths = texts(self.texts).map(|text| text.len() as u64);
+        let lengths = each_text(self.texts).map(|text| text.len() as u64);
         resp_size::entry(self.id, self.texts_count as u64, lengths)
     }
 }
@@ -174,6 +179,7 @@ pub(crate) struct Entries<'a> {
 impl<'a> Iterator for Entries<'a> {
     type Item = RawEntry<'a>;
 
+    #[inline]
     fn next(&mut self) -> Option<RawEntry<'a>> {
         steps::count();
         let (length, used) = read_number(self.bytes.get(self.at..)?)?;
@@ -199,6 +205,9 @@ impl<'a> Iterator for Entries<'a> {
     }
 }
 
+/// Entries for which a search has room at first: a block of 4,096 bytes with entries of 100.
+const SEEN_AHEAD: usize = 40;
+
 /// Finds entries of one block. However many are searched for, each entry is decoded only once.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Search {
@@ -218,6 +227,9 @@ impl Search {
     /// time.
     pub(crate) fn find<'a>(&mut self, entries: Entries<'a>, id: EntryId) -> Option<RawEntry<'a>> {
         let bytes = entries.bytes;
+        if self.seen.is_empty() {
+            self.seen.reserve(SEEN_AHEAD);
+        }
         let mut rest = match self.seen.last() {
             Some(last) => {
                 let position = u16::try_from(self.seen.len()).ok()?;
@@ -241,26 +253,9 @@ impl Search {
     }
 }
 
-/// Each name and value of an entry. Ends early if the entry is damaged.
-fn texts(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
-    std::iter::from_fn(move || {
-        let (length, used) = read_number(rest)?;
-        let end = used.checked_add(usize::try_from(length).ok()?)?;
-        let text = rest.get(used..end)?;
-        rest = &rest[end..];
-        Some(text)
-    })
-}
-
-fn texts_of(raw: &[u8], count: usize, take: impl FnMut(&[u8]) -> Bytes) -> Vec<Bytes> {
-    let mut list = Vec::with_capacity(count);
-    list.extend(texts(raw).map(take));
-    list
-}
-
 fn texts_are_whole(raw: &[u8], count: usize) -> bool {
     let (mut found, mut bytes) = (0, 0);
-    for text in texts(raw) {
+    for text in each_text(raw) {
         found += 1;
         bytes += text.len() + number_len(text.len() as u64);
     }
@@ -277,9 +272,13 @@ pub(crate) struct OpenBlock {
 }
 
 impl OpenBlock {
-    /// An empty block, whose first entry will have the id `base`.
-    pub(crate) fn new(base: EntryId) -> Self {
-        Self { buffer: vec![0; HEADER_BYTES], entries: 0, base, last: base }
+    /// An empty block, whose first entry will have the id `base`. It probably gets as large as the
+    /// block before it, which had `last_bytes`: with that much room it is not copied as it grows.
+    pub(crate) fn after(last_bytes: usize, base: EntryId) -> Self {
+        let room = (last_bytes + last_bytes / 64).clamp(HEADER_BYTES, ROOM_BYTES_MAX);
+        let mut buffer = Vec::with_capacity(room);
+        buffer.resize(HEADER_BYTES, 0);
+        Self { buffer, entries: 0, base, last: base }
     }
 
     /// Reopens a block, to append to it again.
@@ -329,6 +328,11 @@ impl OpenBlock {
         self.buffer.len()
     }
 
+    /// The memory that the block takes, with its room for more entries.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.buffer.capacity()
+    }
+
     pub(crate) fn entries(&self) -> Entries<'_> {
         Entries { bytes: &self.buffer, at: HEADER_BYTES, base: self.base, position: 0 }
     }
@@ -342,7 +346,7 @@ impl OpenBlock {
     pub(crate) fn has_names(&self, fields: &[Bytes]) -> bool {
         self.entries().next().is_some_and(|first| {
             first.texts_count == fields.len()
-                && texts(first.texts)
+                && each_text(first.texts)
                     .step_by(2)
                     .zip(fields.iter().step_by(2))
                     .all(|(mine, other)| mine == other)
@@ -350,9 +354,8 @@ impl OpenBlock {
     }
 
     /// Copies of the names and values of one of its entries.
-    pub(crate) fn texts(&self, entry: &RawEntry<'_>) -> Vec<Bytes> {
-        let copy = Bytes::copy_from_slice(entry.texts);
-        texts_of(&copy, entry.texts_count, |text| copy.slice_ref(text))
+    pub(crate) fn texts(&self, entry: &RawEntry<'_>) -> Texts {
+        Texts::of_encoded(entry.texts_count, Bytes::copy_from_slice(entry.texts))
     }
 
     /// Writes the header and makes the block immutable.
@@ -385,7 +388,7 @@ mod tests {
     use super::*;
 
     fn sample() -> Block {
-        let mut open = OpenBlock::new(EntryId::new(5, 1));
+        let mut open = OpenBlock::after(0, EntryId::new(5, 1));
         open.push(EntryId::new(5, 1), &[Bytes::from("item"), Bytes::from("7")]);
         open.push(EntryId::new(5, 9), &[Bytes::from("item"), Bytes::from("")]);
         open.push(EntryId::new(700, 2), &[Bytes::from("a"), Bytes::from("b")]);
@@ -411,7 +414,7 @@ mod tests {
         let ids: Vec<EntryId> = block.entries().map(|entry| entry.id).collect();
         assert_eq!(ids, [EntryId::new(5, 1), EntryId::new(5, 9), EntryId::new(700, 2)]);
         let third = block.entries().nth(2).unwrap();
-        assert_eq!(block.texts(&third), [Bytes::from("a"), Bytes::from("b")]);
+        assert_eq!(block.texts(&third), Texts::from_iter(["a", "b"]));
     }
 
     #[test]

@@ -2,7 +2,6 @@
 //! the same way for every client and on every node.
 
 use base::EntryId;
-use bytes::Bytes;
 
 use crate::api::reply::Entry;
 
@@ -52,9 +51,9 @@ pub(crate) fn stream(key: &[u8]) -> u64 {
 impl Entry {
     /// The size of the entry in a RESP2 reply.
     pub(crate) fn resp_bytes(&self) -> u64 {
-        let length = |text: &Bytes| text.len() as u64;
+        let length = |text: &[u8]| text.len() as u64;
         match &self.fields {
-            Some(fields) => entry(self.id, fields.len() as u64, fields.iter().map(length)),
+            Some(fields) => entry(self.id, fields.count() as u64, fields.iter().map(length)),
             None => deleted(self.id),
         }
     }
@@ -67,9 +66,7 @@ mod tests {
     #[test]
     fn sizes_are_the_lengths_of_the_replies() {
         let check = |entry: &Entry, text: &str| assert_eq!(entry.resp_bytes(), text.len() as u64);
-        let fields = |texts: &[&str]| {
-            Some(texts.iter().map(|text| Bytes::copy_from_slice(text.as_bytes())).collect())
-        };
+        let fields = |texts: &[&str]| Some(texts.iter().collect());
         let of = EntryId::new(12, 3);
         let two_fields = Entry { id: of, fields: fields(&["item", "0123456789"]) };
         check(&two_fields, "*2\r\n$4\r\n12-3\r\n*2\r\n$4\r\nitem\r\n$10\r\n0123456789\r\n");

@@ -357,6 +357,7 @@ impl Stream {
         fields: &[Bytes],
         settings: &ShardSettings,
     ) -> bool {
+        let last_bytes = self.tail.as_ref().map_or(0, |tail| tail.open.bytes_count());
         let sealed = match &self.tail {
             Some(tail) if tail.is_full_for(id, fields, settings) => self.seal(),
             _ => false,
@@ -366,7 +367,7 @@ impl Stream {
             None => {
                 let number = BlockNumber(self.block_next);
                 self.block_next += 1;
-                self.tail = Some(Tail::with_first(number, id, fields));
+                self.tail = Some(Tail::with_first(number, id, fields, last_bytes));
             }
         }
         self.length += 1;
@@ -565,8 +566,8 @@ fn bound(name: &[u8]) -> std::ops::Bound<&[u8]> {
 }
 
 impl Tail {
-    fn with_first(number: BlockNumber, id: EntryId, fields: &[Bytes]) -> Self {
-        let mut open = OpenBlock::new(id);
+    fn with_first(number: BlockNumber, id: EntryId, fields: &[Bytes], last_bytes: usize) -> Self {
+        let mut open = OpenBlock::after(last_bytes, id);
         open.push(id, fields);
         Self {
             number,

@@ -52,7 +52,9 @@ impl Batch {
     /// Encodes the batch.
     pub fn encode(&self) -> Bytes {
         let version = self.version();
-        let mut buffer = Vec::with_capacity(256);
+        let of_run = |run: &CommandRun| run.commands.iter().map(likely_bytes).sum::<usize>();
+        let bytes = self.runs.iter().map(|run| OTHER_BYTES + of_run(run)).sum::<usize>();
+        let mut buffer = Vec::with_capacity(OTHER_BYTES + bytes);
         buffer.put_u8(version);
         buffer.put_number(self.stamp.now_ms);
         buffer.put_list(&self.runs, |to, run| put_run(to, run, version));
@@ -79,6 +81,16 @@ impl Batch {
             if batch.version() == version { Ok(batch) } else { Err(from.damaged("version")) }
         })
     }
+}
+
+/// Room for the head of a batch or run, or for a command other than an append.
+const OTHER_BYTES: usize = 48;
+
+/// About the size of an encoded command. With this much room, a batch of appends is not copied as
+/// it grows, and takes no more memory in the journal's cache than it needs.
+fn likely_bytes(command: &Command) -> usize {
+    let Command::Add(add) = command else { return OTHER_BYTES };
+    add.key.len() + add.fields.iter().map(|text| text.len() + 2).sum::<usize>() + 8
 }
 
 fn put_run(buffer: &mut Vec<u8>, run: &CommandRun, version: u8) {

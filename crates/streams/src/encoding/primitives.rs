@@ -1,13 +1,14 @@
 //! The primitives of every encoding: numbers, byte strings, ids.
 //!
-//! Numbers are LEB128: 7 bits a byte, low bits first, the top bit set if more bytes follow. A byte
-//! string is its length as a number and its bytes. Decoding accepts any input: bad bytes are a
-//! [`Fault`], and memory is never allocated ahead of the bytes that exist.
+//! Numbers are LEB128. A byte string is its length as a number and its bytes. Decoding accepts any
+//! input: bad bytes are a [`Fault`], and memory is never allocated ahead of the bytes that exist.
 
 use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::error::Fault;
+use crate::api::number::{read_number, write_number};
+use crate::api::texts::Texts;
 
 /// Appends primitives to a buffer.
 pub(crate) trait Put {
@@ -18,12 +19,8 @@ pub(crate) trait Put {
         self.put_u8(u8::from(value));
     }
 
-    fn put_number(&mut self, mut value: u64) {
-        while value >= 0x80 {
-            self.put_u8(value.to_le_bytes()[0] | 0x80);
-            value >>= 7;
-        }
-        self.put_u8(value.to_le_bytes()[0]);
+    fn put_number(&mut self, value: u64) {
+        write_number(value, |byte| self.put_u8(byte));
     }
 
     /// A signed number, zigzag-encoded, so that small numbers of either sign are short.
@@ -68,6 +65,12 @@ pub(crate) trait Put {
         }
     }
 
+    /// The same bytes as a list of byte strings.
+    fn put_texts(&mut self, texts: &Texts) {
+        self.put_size(texts.count());
+        self.put_raw(texts.encoded());
+    }
+
     /// The number of items, and each item.
     fn put_list<T>(&mut self, items: &[T], mut put: impl FnMut(&mut Self, &T)) {
         self.put_size(items.len());
@@ -87,12 +90,6 @@ impl Put for Vec<u8> {
     fn put_raw(&mut self, bytes: &[u8]) {
         self.extend_from_slice(bytes);
     }
-}
-
-/// The number of bytes that [`Put::put_number`] writes.
-pub(crate) fn number_len(value: u64) -> usize {
-    let bits = 64 - (value | 1).leading_zeros() as usize;
-    bits.div_ceil(7)
 }
 
 /// Reads primitives from a shared buffer. Byte strings are slices of it, not copies.
@@ -123,6 +120,7 @@ impl Reader {
         Ok(value)
     }
 
+    #[cold]
     pub(crate) fn damaged(&self, detail: &str) -> Fault {
         Fault::Damaged { what: self.what, detail: format!("{detail} at byte {}", self.at) }
     }
@@ -171,11 +169,19 @@ impl Reader {
     }
 
     pub(crate) fn raw(&mut self, length: usize) -> Result<Bytes, Fault> {
+        let start = self.at;
+        self.skip(length)?;
+        Ok(self.bytes.slice(start..self.at))
+    }
+
+    fn skip(&mut self, length: usize) -> Result<(), Fault> {
         let end = self.at.checked_add(length).filter(|end| *end <= self.bytes.len());
-        let end = end.ok_or_else(|| self.damaged("end of data"))?;
-        let slice = self.bytes.slice(self.at..end);
-        self.at = end;
-        Ok(slice)
+        self.at = end.ok_or_else(|| self.damaged("end of data"))?;
+        Ok(())
+    }
+
+    fn size(&mut self) -> Result<usize, Fault> {
+        usize::try_from(self.number()?).map_err(|_| self.damaged("length"))
     }
 
     pub(crate) fn u64_le(&mut self) -> Result<u64, Fault> {
@@ -191,9 +197,19 @@ impl Reader {
     }
 
     pub(crate) fn bytes(&mut self) -> Result<Bytes, Fault> {
-        let length = self.number()?;
-        let length = usize::try_from(length).map_err(|_| self.damaged("length"))?;
+        let length = self.size()?;
         self.raw(length)
+    }
+
+    /// A list of byte strings, as one slice.
+    pub(crate) fn texts(&mut self) -> Result<Texts, Fault> {
+        let count = self.size()?;
+        let start = self.at;
+        for _ in 0..count {
+            let length = self.size()?;
+            self.skip(length)?;
+        }
+        Ok(Texts::of_encoded(count, self.bytes.slice(start..self.at)))
     }
 
     pub(crate) fn id(&mut self) -> Result<EntryId, Fault> {
@@ -236,50 +252,9 @@ impl Reader {
     }
 }
 
-/// The number at the start of a slice, and its length. Only the shortest encoding of a number is
-/// valid.
-#[inline]
-pub(crate) fn read_number(bytes: &[u8]) -> Option<(u64, usize)> {
-    let first = *bytes.first()?;
-    if first < 0x80 {
-        return Some((u64::from(first), 1));
-    }
-    let mut value = 0u64;
-    for (at, byte) in bytes.iter().take(10).enumerate() {
-        let bits = u64::from(byte & 0x7f);
-        if at == 9 && *byte > 1 {
-            return None;
-        }
-        value |= bits << (7 * at);
-        if *byte < 0x80 {
-            return (*byte != 0).then_some((value, at + 1));
-        }
-    }
-    None
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_number_decodes_to_itself_and_has_the_predicted_length() {
-        for value in [0, 1, 127, 128, 300, 1 << 31, u64::MAX - 1, u64::MAX] {
-            let mut buffer = Vec::new();
-            buffer.put_number(value);
-            assert_eq!(buffer.len(), number_len(value));
-            assert_eq!(read_number(&buffer), Some((value, buffer.len())));
-            assert_eq!(read_number(&buffer[..buffer.len() - 1]), None);
-        }
-    }
-
-    #[test]
-    fn a_number_has_one_valid_encoding() {
-        assert_eq!(read_number(&[0x80, 0x00]), None);
-        assert_eq!(read_number(&[0xff; 11]), None);
-        let above = [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x02];
-        assert_eq!(read_number(&above), None);
-    }
 
     #[test]
     fn a_damaged_count_allocates_nothing() {

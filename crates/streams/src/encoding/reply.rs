@@ -73,13 +73,11 @@ impl EncodedEntry for EntryRef {
 impl EncodedEntry for Entry {
     fn put(&self, to: &mut Vec<u8>) {
         to.put_id(self.id);
-        to.put_option(self.fields.as_ref(), |to, fields| {
-            to.put_list(fields, |to, text| to.put_bytes(text));
-        });
+        to.put_option(self.fields.as_ref(), Put::put_texts);
     }
 
     fn read(from: &mut Reader) -> Result<Self, Fault> {
-        Ok(Self { id: from.id()?, fields: from.option(|from| from.list(Reader::bytes))? })
+        Ok(Self { id: from.id()?, fields: from.option(Reader::texts)? })
     }
 }
 

@@ -17,10 +17,7 @@ pub(crate) fn resolve(
     reply: Reply<EntryRef>,
 ) -> Result<Reply<Entry>, Fault> {
     let mut finder = Finder::new(state, blocks);
-    let mut existing = |entries: Vec<EntryRef>| -> Result<Vec<Entry>, Fault> {
-        let all = entries.into_iter().map(|entry| finder.entry(entry));
-        all.filter(|entry| entry.as_ref().map_or(true, |entry| entry.fields.is_some())).collect()
-    };
+    let mut existing = |entries| existing(&mut finder, entries);
     Ok(match reply {
         Reply::Entries(entries) => Reply::Entries(existing(entries)?),
         Reply::Streams(streams) => Reply::Streams(by_stream(streams, |entry| finder.entry(entry))?),
@@ -82,6 +79,12 @@ pub(crate) fn resolve(
     })
 }
 
+fn existing(finder: &mut Finder<'_>, entries: Vec<EntryRef>) -> Result<Vec<Entry>, Fault> {
+    let mut all = each(entries, |entry| finder.entry(entry))?;
+    all.retain(|entry| entry.fields.is_some());
+    Ok(all)
+}
+
 fn fetched(
     finder: &mut Finder<'_>,
     entries: Vec<Fetched<EntryRef>>,
@@ -89,15 +92,21 @@ fn fetched(
     let one = |Fetched { entry, number, deliveries }| {
         Ok(Fetched { entry: finder.entry(entry)?, number, deliveries })
     };
-    entries.into_iter().map(one).collect()
+    each(entries, one)
 }
 
 fn by_stream<T, U>(
     streams: Vec<(Bytes, Vec<T>)>,
     mut one: impl FnMut(T) -> Result<U, Fault>,
 ) -> Result<Vec<(Bytes, Vec<U>)>, Fault> {
-    let all = |(key, items): (Bytes, Vec<T>)| {
-        Ok((key, items.into_iter().map(&mut one).collect::<Result<_, Fault>>()?))
-    };
-    streams.into_iter().map(all).collect()
+    each(streams, |(key, items)| Ok((key, each(items, &mut one)?)))
+}
+
+/// Converts each item. Collecting results would start with an empty list, and copy it as it grows.
+fn each<T, U>(items: Vec<T>, mut one: impl FnMut(T) -> Result<U, Fault>) -> Result<Vec<U>, Fault> {
+    let mut all = Vec::with_capacity(items.len());
+    for item in items {
+        all.push(one(item)?);
+    }
+    Ok(all)
 }

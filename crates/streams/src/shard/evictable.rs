@@ -88,7 +88,7 @@ pub(crate) fn evictable_bytes(stream: &Stream) -> Option<usize> {
     }
     let in_groups = stream.groups.values().map(|group| group.pending.len() + group.consumers.len());
     let items = stream.index.len() + stream.idempotence.additions.len() + in_groups.sum::<usize>();
-    let open_bytes = stream.tail.as_ref().map_or(0, |tail| tail.open.bytes_count());
+    let open_bytes = stream.tail.as_ref().map_or(0, |tail| tail.open.memory_bytes());
     let bytes = STREAM_BYTES + open_bytes + groups * GROUP_BYTES + items * ITEM_BYTES;
     (groups + items <= ITEMS_MAX).then_some(bytes)
 }

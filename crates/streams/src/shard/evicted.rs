@@ -18,9 +18,10 @@ use std::sync::Arc;
 use base::EntryId;
 
 use crate::api::id::StreamNumber;
+use crate::api::number::read_number;
 use crate::data::group::ConsumerNumber;
 use crate::data::stream::Stream;
-use crate::encoding::primitives::{Put, read_number};
+use crate::encoding::primitives::Put;
 
 /// What is known of a key whether its stream is in memory or not.
 #[derive(Clone, Copy, Debug)]

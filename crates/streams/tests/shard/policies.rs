@@ -235,7 +235,10 @@ impl Test {
         let Reply::Entries(dead) = self.shard.answer(stamp, &range) else { panic!() };
         let origins: Vec<String> = dead
             .iter()
-            .map(|entry| String::from_utf8(entry.fields.as_ref().unwrap()[5].to_vec()).unwrap())
+            .map(|entry| {
+                String::from_utf8(entry.fields.as_ref().unwrap().iter().nth(5).unwrap().to_vec())
+                    .unwrap()
+            })
             .collect();
         let unique: BTreeSet<&String> = origins.iter().collect();
         assert_eq!(unique.len(), origins.len(), "an entry is given up twice");

@@ -236,7 +236,7 @@ pub(crate) fn entry_refs() -> Vec<EntryRef> {
 }
 
 pub(crate) fn entries() -> Vec<Entry> {
-    let fields = Some(vec![b("item"), b("7")]);
+    let fields = Some(["item", "7"].iter().collect());
     vec![Entry { id: id(1, 2), fields }, Entry { id: id(3, 4), fields: None }]
 }
 

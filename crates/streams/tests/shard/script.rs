@@ -495,6 +495,7 @@ fn entry(entry: &Entry) -> String {
     match &entry.fields {
         None => format!("{} gone", entry.id),
         Some(fields) => {
+            let fields: Vec<_> = fields.slices().collect();
             let pairs =
                 fields.chunks(2).map(|pair| format!("{}={}", text(&pair[0]), text(&pair[1])));
             format!("{} {}", entry.id, pairs.collect::<Vec<_>>().join(" "))

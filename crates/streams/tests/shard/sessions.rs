@@ -224,7 +224,7 @@ fn a_kept_reply_lists_entries_trimmed_since_without_fields() {
     let Reply::Streams(streams) = state.resolve(&none, reply).unwrap() else {
         panic!("of streams");
     };
-    let fields = Some(vec![Bytes::from_static(b"f"), Bytes::from_static(b"v")]);
+    let fields = Some(["f", "v"].iter().collect());
     let trimmed = Entry { id: EntryId::new(100, 0), fields: None };
     assert_eq!(streams, [(key(), vec![trimmed, Entry { id: EntryId::new(100, 1), fields }])]);
 }

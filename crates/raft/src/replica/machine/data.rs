@@ -141,11 +141,8 @@ impl Data {
         &self.state
     }
 
-    fn send_events(&self, events: &[Event]) {
-        let is_wanted = |one: &&EventSender| one.wanted.load(Ordering::SeqCst);
-        for one in self.event_senders.iter().filter(is_wanted).filter(|_| !events.is_empty()) {
-            drop(one.events.send(events.to_vec()));
-        }
+    fn wanting_events(&self) -> impl Iterator<Item = &EventSender> {
+        self.event_senders.iter().filter(|one| one.wanted.load(Ordering::SeqCst))
     }
 
     /// Answers a query from the log entries applied so far.
@@ -211,14 +208,14 @@ impl Data {
     }
 
     /// Applies the commands of a run in order. Stops early when their replies reach
-    /// [`RUN_REPLY_BYTES_MAX`].
+    /// [`RUN_REPLY_BYTES_MAX`]. `events` is `None` if nobody wants them.
     fn apply_run(
         &mut self,
         run: &CommandRun,
         stamp: Stamp,
-        outcomes: &mut Outcomes,
+        events: &mut Option<Vec<Event>>,
         answer: bool,
-    ) -> Result<(), Broken> {
+    ) -> Result<Vec<Reply<Entry>>, Broken> {
         let mut replies = Vec::with_capacity(if answer { run.commands.len() } else { 0 });
         let mut cost_bytes = 0;
         if run.skips {
@@ -230,7 +227,7 @@ impl Data {
             }
             let reply = match self.state.admit(&run.origin, sequence, run.lowest_unanswered) {
                 Admit::Apply => {
-                    let reply = self.apply_new(run, sequence, stamp, command, outcomes)?;
+                    let reply = self.apply_new(run, sequence, stamp, command, events)?;
                     cost_bytes += self.state.copied_bytes();
                     reply
                 }
@@ -247,8 +244,7 @@ impl Data {
                 replies.push(self.resolve(reply)?);
             }
         }
-        outcomes.runs.push(replies);
-        Ok(())
+        Ok(replies)
     }
 
     fn apply_new(
@@ -257,7 +253,7 @@ impl Data {
         sequence: u64,
         stamp: Stamp,
         command: &Command,
-        outcomes: &mut Outcomes,
+        events: &mut Option<Vec<Event>>,
     ) -> Result<Reply<EntryRef>, Broken> {
         let Self { state, blocks, .. } = self;
         let applied = match run.splits < state.splits() {
@@ -265,7 +261,11 @@ impl Data {
             false => blocks.open(|blocks| state.apply(blocks, stamp, command))?,
         };
         self.state.keep(&run.origin, sequence, &applied.reply);
-        outcomes.events.extend(applied.events);
+        let has_expired = |event: &&Event| matches!(event, Event::Expired { .. });
+        self.expired += applied.events.iter().filter(has_expired).count() as u64;
+        if let Some(events) = events {
+            events.extend(applied.events);
+        }
         Ok(applied.reply)
     }
 
@@ -367,12 +367,13 @@ impl Machine for Data {
             batch.stamp.now_ms = clock.wall_ms();
         }
         let mut outcomes = Outcomes::default();
+        let mut events = self.wanting_events().next().map(|_| Vec::new());
         for run in &batch.runs {
-            self.apply_run(run, batch.stamp, &mut outcomes, answer)?;
+            outcomes.runs.push(self.apply_run(run, batch.stamp, &mut events, answer)?);
         }
-        let has_expired = |event: &&Event| matches!(event, Event::Expired { .. });
-        self.expired += outcomes.events.iter().filter(has_expired).count() as u64;
-        self.send_events(&outcomes.events);
+        if let Some(events) = events.filter(|events| !events.is_empty()) {
+            self.wanting_events().for_each(|one| drop(one.events.send(events.clone())));
+        }
         self.shrink();
         Ok(outcomes)
     }

@@ -26,9 +26,7 @@ impl Gateway {
         };
         let (routing, old) = (self.setup.routing.clone(), self.setup.shard);
         routing.change(|table| {
-            while let Ok(request) = self.setup.requests.try_recv() {
-                self.accept(request);
-            }
+            self.accept_queued(None);
             let new = ShardId(table.map.len());
             (table.map, self.is_map_outdated) = (next.map, false);
             table.gateways.push(next.new);

@@ -87,12 +87,12 @@ async fn a_command_can_be_withdrawn_unless_a_leader_may_have_proposed_it() {
     let mut ask = || {
         let (answer, pending) = crate::api::answer::Pending::new();
         let (command, send_state) = (slot(0, Instant::now()).0.command, SendState::default());
-        gateway.accept(GatewayRequest::Write {
+        gateway.accept_queued(Some(GatewayRequest::Write {
             command,
             answer,
             bytes: 1000,
             send_state: send_state.clone(),
-        });
+        }));
         pending.withdrawable(send_state)
     };
     let (mut first, mut second, mut third) = (ask(), ask(), ask());
@@ -128,12 +128,12 @@ async fn an_empty_reply_is_ignored_once_the_command_was_sent_to_another_leader()
         let mut gateway = alone();
         let (answer, mut outcome) = oneshot::channel();
         let command = slot(0, Instant::now()).0.command;
-        gateway.accept(GatewayRequest::Write {
+        gateway.accept_queued(Some(GatewayRequest::Write {
             command,
             answer,
             bytes: 1000,
             send_state: SendState::default(),
-        });
+        }));
         gateway.send_run(NodeId(2));
         let first = gateway.attempt;
         gateway.restart();

@@ -58,7 +58,10 @@ async fn responses_come_in_the_order_of_the_requests_even_when_shards_answer_in_
     assert_eq!(next(&mut responses).await, None);
     let sent: Vec<u64> = (0..100).flat_map(|at| 10 * at..10 * at + at % 10).collect();
     let values = server.shards.entries("s").into_iter().map(|entry| {
-        String::from_utf8(entry.fields.unwrap()[1].to_vec()).unwrap().parse::<u64>().unwrap()
+        str::from_utf8(entry.fields.unwrap().iter().nth(1).unwrap())
+            .unwrap()
+            .parse::<u64>()
+            .unwrap()
     });
     assert_eq!(values.collect::<Vec<_>>(), sent);
 }

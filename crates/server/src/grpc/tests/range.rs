@@ -1,7 +1,6 @@
 //! `Range` and `Describe`.
 
 use base::EntryId;
-use bytes::Bytes;
 use rpc::v1;
 use streams::error::Refusal;
 use streams::reply::{Entry, GroupInfo, Reply, StreamInfo, StreamSummary};
@@ -11,9 +10,8 @@ use super::super::limits::{CLIENT_MESSAGE_BYTES, PAGE_BYTES, PAGE_ENTRIES_FIRST}
 use super::{TestServer, in_time, info};
 
 fn entries(count: u64, bytes: usize) -> Vec<Entry> {
-    let value = Bytes::from(vec![b'x'; bytes]);
-    let entry =
-        |seq| Entry { id: EntryId::new(1, seq), fields: Some(vec!["n".into(), value.clone()]) };
+    let fields = streams::Texts::from_iter(["n", &"x".repeat(bytes)]);
+    let entry = |seq| Entry { id: EntryId::new(1, seq), fields: Some(fields.clone()) };
     (1..=count).map(entry).collect()
 }
 

@@ -69,9 +69,8 @@ pub(crate) fn get(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<()
         out.unsigned(slow.id);
         out.unsigned(slow.at_ms / 1000);
         out.unsigned(u64::try_from(slow.took.as_micros()).unwrap_or(u64::MAX));
-        out.array(slow.args.len());
-        slow.args.iter().for_each(|arg| out.bulk(arg));
-        out.bulk(slow.client_address);
+        out.written(&slow.args);
+        out.bulk(slow.client_address.to_string());
         out.bulk(slow.client_name);
     }
     Ok(())

@@ -189,7 +189,10 @@ fn delivery(out: &mut Writer<'_>, delivery: &Delivery<Entry>) {
 fn id_and_fields(out: &mut Writer<'_>, entry: &Entry) {
     id(out, entry.id);
     match &entry.fields {
-        Some(fields) => each(out, fields, |out, field| out.bulk(field)),
+        Some(fields) => {
+            out.array(fields.count());
+            fields.iter().for_each(|text| out.bulk(text));
+        }
         None => out.null_array(),
     }
 }
@@ -404,7 +407,7 @@ mod tests {
     }
 
     fn five() -> Entry {
-        Entry { id: EntryId::new(5, 1), fields: Some(vec!["a".into(), "1".into()]) }
+        Entry { id: EntryId::new(5, 1), fields: Some(["a", "1"].iter().collect()) }
     }
 
     #[test]

@@ -115,6 +115,10 @@ impl Client {
         self.info.lock().clone()
     }
 
+    pub(crate) fn name(&self) -> String {
+        self.info.lock().name.clone()
+    }
+
     pub(crate) fn update_info(&self, change: impl FnOnce(&mut ClientInfo)) {
         change(&mut self.info.lock());
     }

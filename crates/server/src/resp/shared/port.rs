@@ -185,8 +185,8 @@ impl PortState {
                 at_ms: self.clock.wall_ms(),
                 took: *took,
                 args: redact::for_slow_log(args),
-                client_address: client.address.to_string(),
-                client_name: client.info().name,
+                client_address: client.address,
+                client_name: client.name(),
             };
             self.slow_log.push(slow, settings.slow_count_max.get());
         }

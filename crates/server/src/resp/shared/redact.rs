@@ -1,9 +1,11 @@
 //! Requests in the form that other clients may see them, in the slow log and by MONITOR: shortened,
 //! and never with a password.
 
+use std::borrow::Cow;
 use std::fmt::Write;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
+use resp::{Protocol, Writer};
 
 use crate::access::audit;
 use crate::resp::limits;
@@ -36,23 +38,25 @@ pub(crate) fn for_audit<'a>(
     }
 }
 
-/// Shortens the arguments for the slow log. The last one tells how many are missing.
-pub(crate) fn for_slow_log(args: &[Bytes]) -> Vec<Bytes> {
-    let cut = |arg: &Bytes| shortened(arg, limits::SLOW_ARG_BYTES_MAX);
-    match args.len() {
-        count if count > limits::SLOW_ARGS_MAX => {
-            let shown = limits::SLOW_ARGS_MAX - 1;
-            let rest = format!("... ({} more arguments)", count - shown);
-            args[..shown].iter().map(cut).chain([rest.into()]).collect()
-        }
-        _ => args.iter().map(cut).collect(),
+/// The shortened arguments for the slow log, as an array of RESP. The last one tells how many are
+/// missing. With pipelines every request is slow, so this allocates only once.
+pub(crate) fn for_slow_log(args: &[Bytes]) -> BytesMut {
+    let is_cut = args.len() > limits::SLOW_ARGS_MAX;
+    let (shown, rest) = args.split_at(if is_cut { limits::SLOW_ARGS_MAX - 1 } else { args.len() });
+    let room = |arg: &Bytes| arg.len().min(limits::SLOW_ARG_BYTES_MAX) + 48;
+    let mut written = BytesMut::with_capacity(shown.iter().map(room).sum());
+    let mut out = Writer::new(&mut written, Protocol::Resp2);
+    out.array(shown.len() + usize::from(is_cut));
+    shown.iter().for_each(|arg| out.bulk(shortened(arg, limits::SLOW_ARG_BYTES_MAX)));
+    if is_cut {
+        out.bulk(format!("... ({} more arguments)", rest.len()));
     }
+    written
 }
 
-/// Copies an argument: a slice would keep the whole input buffer of its request in memory.
-fn shortened(arg: &[u8], bytes_max: usize) -> Bytes {
+fn shortened(arg: &[u8], bytes_max: usize) -> Cow<'_, [u8]> {
     if arg.len() <= bytes_max {
-        return Bytes::copy_from_slice(arg);
+        return arg.into();
     }
     let rest = format!("... ({} more bytes)", arg.len() - bytes_max);
     [&arg[..bytes_max], rest.as_bytes()].concat().into()
@@ -96,6 +100,10 @@ mod tests {
     #[test]
     fn the_slow_log_shortens_requests_and_tells_what_is_missing() {
         let args = vec![Bytes::from(vec![b'x'; 200]); 40];
+        let for_slow_log = |args: &[Bytes]| -> Vec<Bytes> {
+            let kept = resp::ReplyParser::new().next(&mut for_slow_log(args)).unwrap().unwrap();
+            kept.as_items().unwrap().iter().map(|arg| arg.as_bytes().unwrap().clone()).collect()
+        };
         let kept = for_slow_log(&args);
         assert_eq!(kept.len(), 32);
         assert_eq!(kept[0], format!("{}... (72 more bytes)", "x".repeat(128)));

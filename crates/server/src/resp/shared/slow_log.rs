@@ -1,9 +1,10 @@
 //! The newest slow requests, for SLOWLOG. Their number and the bytes of each are bounded.
 
 use std::collections::VecDeque;
+use std::net::SocketAddr;
 use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::BytesMut;
 use parking_lot::Mutex;
 
 /// One slow request.
@@ -13,9 +14,9 @@ pub(crate) struct SlowRequest {
     /// Wall-clock time of the reply.
     pub(crate) at_ms: u64,
     pub(crate) took: Duration,
-    /// Shortened, see [`super::redact`].
-    pub(crate) args: Vec<Bytes>,
-    pub(crate) client_address: String,
+    /// Shortened, as an array of RESP: see [`super::redact::for_slow_log`].
+    pub(crate) args: BytesMut,
+    pub(crate) client_address: SocketAddr,
     pub(crate) client_name: String,
 }
 

@@ -79,7 +79,7 @@ impl Stream {
     pub(crate) fn alive(&self) -> Vec<Entry> {
         let all = self.nodes.iter().flat_map(|node| &node.entries);
         let alive = all.filter(|entry| !entry.deleted);
-        alive.map(|e| Entry { id: e.id, fields: Some(e.fields.clone()) }).collect()
+        alive.map(|e| Entry { id: e.id, fields: Some(e.fields.iter().collect()) }).collect()
     }
 
     pub(crate) fn length(&self) -> u64 {
@@ -469,8 +469,8 @@ impl Room {
         match &entry.fields {
             None => text += "*-1\r\n",
             Some(fields) => {
-                text += &format!("*{}\r\n", fields.len());
-                for field in fields {
+                text += &format!("*{}\r\n", fields.count());
+                for field in fields.iter() {
                     text += &format!("${}\r\n{}\r\n", field.len(), "x".repeat(field.len()));
                 }
             }

@@ -20,6 +20,12 @@ fn data(store: &Memory, cache_bytes: usize) -> Data {
     Data::new(SHARD, Arc::new(store.clone()), cache, StreamsMemory::new(cache_bytes))
 }
 
+/// The only receiver of the machine's events.
+fn listen(data: &mut Data) -> EventReceiver {
+    data.event_senders.clear();
+    data.events_while(Arc::new(true.into()))
+}
+
 /// A machine with its checkpoints, and the proposals since the last one.
 struct Kept {
     data: Data,
@@ -168,10 +174,11 @@ fn evictions_checkpoints_and_reloads_change_neither_replies_nor_hash() {
             first += count;
             let batch = Batch { stamp: Stamp { now_ms }, runs: vec![run] };
             let proposal = batch.encode();
+            let (mut of_plain, mut of_kept) = (listen(&mut plain), listen(&mut kept.data));
             let expected = plain.apply(&proposal, true).unwrap();
             let got = kept.apply(&proposal);
             assert_eq!(got.runs, expected.runs, "seed {seed} step {step} {batch:?}");
-            assert_eq!(got.events, expected.events);
+            assert_eq!(of_kept.events.try_recv(), of_plain.events.try_recv());
             assert_eq!(kept.data.hash(), plain.hash(), "seed {seed} step {step} {batch:?}");
             match by.below(12) {
                 0 => kept.checkpoint(),

@@ -1,0 +1,84 @@
+//! The names and values of an entry in a reply. They stay encoded as blocks and messages have them,
+//! so that a reply needs no allocation for each entry.
+
+use std::fmt;
+
+use bytes::Bytes;
+
+use super::number::{read_number, write_number};
+
+/// A list of byte strings: name, value, name, value.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct Texts {
+    count: usize,
+    /// The length and the bytes of each text.
+    encoded: Bytes,
+}
+
+impl Texts {
+    /// `encoded` must contain exactly `count` texts.
+    pub(crate) fn of_encoded(count: usize, encoded: Bytes) -> Self {
+        Self { count, encoded }
+    }
+
+    pub(crate) fn encoded(&self) -> &[u8] {
+        &self.encoded
+    }
+
+    /// The number of names and values together.
+    pub fn count(&self) -> usize {
+        self.count
+    }
+
+    /// Each name and value.
+    pub fn iter(&self) -> impl Iterator<Item = &[u8]> {
+        each_text(&self.encoded)
+    }
+
+    /// Each name and value, as a slice that shares the memory of the list.
+    pub fn slices(&self) -> impl Iterator<Item = Bytes> {
+        self.iter().map(|text| self.encoded.slice_ref(text))
+    }
+}
+
+/// The texts of an encoded list. Ends early if the list is damaged.
+#[inline]
+pub(crate) fn each_text(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || {
+        let (length, used) = read_number(rest)?;
+        let (text, after) = rest.get(used..)?.split_at_checked(usize::try_from(length).ok()?)?;
+        rest = after;
+        Some(text)
+    })
+}
+
+impl<T: AsRef<[u8]>> FromIterator<T> for Texts {
+    fn from_iter<I: IntoIterator<Item = T>>(texts: I) -> Self {
+        let (mut count, mut encoded) = (0, Vec::new());
+        for text in texts {
+            write_number(text.as_ref().len() as u64, |byte| encoded.push(byte));
+            encoded.extend_from_slice(text.as_ref());
+            count += 1;
+        }
+        Self { count, encoded: encoded.into() }
+    }
+}
+
+impl fmt::Debug for Texts {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_list().entries(self.slices()).finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn texts_of_any_length_come_back_as_they_were() {
+        let given = [0, 1, 127, 128, 20_000, 0].map(|length| vec![b'x'; length]);
+        let texts = Texts::from_iter(&given);
+        assert_eq!(texts.count(), given.len());
+        assert!(texts.iter().eq(&given) && texts.slices().eq(given));
+    }
+}
