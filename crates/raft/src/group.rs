@@ -12,3 +12,4 @@ pub(crate) mod shard;
 pub(crate) mod slots;
 pub(crate) mod snapshot_receive;
 pub(crate) mod snapshot_send;
+pub(crate) mod spares;

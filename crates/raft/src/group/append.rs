@@ -17,6 +17,7 @@ use tokio::time::{Instant, Sleep};
 
 use crate::api::limits::time_on_slowest_line;
 use crate::group::commit_notice::CommitNotice;
+use crate::group::spares::{Eager, Spare};
 use crate::replica::state::Replica;
 use crate::runtime::types::TypeConfig;
 use crate::transport::link::{Lane, Message};
@@ -54,6 +55,8 @@ pub(crate) struct AppendStream<S> {
     input: Option<S>,
     /// `None` for heartbeats, and for the meta group, whose commits other nodes wait for.
     notice: Option<CommitNotice>,
+    /// `None` in the same cases.
+    spare: Option<Spare>,
     in_flight: VecDeque<usize>,
     in_flight_bytes: usize,
     number: u64,
@@ -80,12 +83,19 @@ where
             session: None,
             input: Some(input),
             notice,
+            spare: None,
             in_flight: VecDeque::new(),
             in_flight_bytes: 0,
             number: 0,
             deadline,
             ended: false,
         }
+    }
+
+    /// Lets the follower become a spare one beside the `eager` ones of its shard.
+    pub(crate) fn among(mut self, eager: &Eager) -> Self {
+        self.spare = self.notice.as_ref().map(|_| Spare::new(eager.clone(), self.target.peer));
+        self
     }
 
     fn session(&mut self) -> Result<u64, RPCError<TypeConfig>> {
@@ -125,9 +135,16 @@ where
         Ok(())
     }
 
-    fn reply_arrived(&mut self) {
+    fn reply_arrived(&mut self, appended: &Appended) {
         self.in_flight_bytes -= self.in_flight.pop_front().unwrap_or(0);
         self.await_oldest();
+        if let (Some(spare), Ok(Some(matched))) = (&mut self.spare, appended) {
+            let (me, replica) = (self.target.router.me().node, &self.target.replica);
+            spare.note_load(replica.last_index(), replica.applied().map_or(0, |it| it.index));
+            spare.acknowledged(matched.index, |faster| {
+                replica.is_quorum(|node| node == me || faster.contains(&node))
+            });
+        }
     }
 
     /// Restarts the timeout for the oldest request, because the requests before it are answered.
@@ -170,6 +187,10 @@ where
 
     /// Sends pending requests while the window has room. An error ends the session.
     fn poll_input(&mut self, context: &mut Context<'_>) -> Result<(), RPCError<TypeConfig>> {
+        if self.spare.as_mut().is_some_and(|spare| spare.is_paused(context)) {
+            return Ok(());
+        }
+        let mut has_sent_entries = false;
         while self.has_room() {
             let Some(input) = self.input.as_mut() else { break };
             let next = match (Pin::new(input).poll_next(context), &mut self.notice) {
@@ -181,9 +202,13 @@ where
                 }
                 (Poll::Pending, notice) => {
                     let due = notice.as_mut().and_then(|notice| notice.take_due(context));
+                    if let Some(spare) = self.spare.as_mut().filter(|_| has_sent_entries) {
+                        spare.sent_all();
+                    }
                     return due.map_or(Ok(()), |append| self.send(&append));
                 }
             };
+            has_sent_entries |= next.as_ref().is_some_and(|append| !append.entries.is_empty());
             next.map_or(Ok(()), |append| self.send(&append))?;
         }
         Ok(())
@@ -207,7 +232,7 @@ where
             None => Poll::Pending,
         };
         if let Poll::Ready(Some(appended)) = answer {
-            this.reply_arrived();
+            this.reply_arrived(&appended);
             if appended.is_err() {
                 this.log_lost_entries(&appended);
                 return this.end(Ok(appended));

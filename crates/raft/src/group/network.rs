@@ -20,6 +20,7 @@ use openraft::raft::{
 
 use crate::group::append::{AppendStream, Target};
 use crate::group::snapshot_send;
+use crate::group::spares::Eager;
 use crate::replica::snapshot::{Snapshot, SnapshotData};
 use crate::replica::state::Replica;
 use crate::runtime::types::{DecodeError, TypeConfig, Vote};
@@ -44,6 +45,7 @@ pub(crate) struct Network {
     /// to a heartbeat would renew nothing, and a candidate would have started another election by
     /// then.
     pub(crate) timeout: Duration,
+    pub(crate) eager: Eager,
 }
 
 /// A network client for one peer.
@@ -55,12 +57,21 @@ pub(crate) struct Client {
     lane: Lane,
     /// See [`Network::timeout`].
     timeout: Duration,
+    eager: Eager,
 }
 
 impl Network {
     fn client(&self, target: u64, lane: Lane) -> Client {
-        let Self { router, replica, timeout } = self.clone();
-        Client { router, shard: replica.shard(), replica, peer: NodeId(target), lane, timeout }
+        let Self { router, replica, timeout, eager } = self.clone();
+        Client {
+            router,
+            shard: replica.shard(),
+            replica,
+            peer: NodeId(target),
+            lane,
+            timeout,
+            eager,
+        }
     }
 }
 
@@ -121,7 +132,8 @@ impl NetStreamAppend<TypeConfig> for Client {
             },
             replica: self.replica.clone(),
         };
-        let stream: BoxStream<'s, _> = Box::pin(AppendStream::new(target, input));
+        let stream: BoxStream<'s, _> =
+            Box::pin(AppendStream::new(target, input).among(&self.eager));
         Box::pin(std::future::ready(Ok(stream)))
     }
 }

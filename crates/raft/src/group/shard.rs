@@ -18,13 +18,14 @@ use crate::group::feed::Feed;
 use crate::group::leadership::Leadership;
 use crate::group::network::Network;
 use crate::group::slots::Slots;
+use crate::group::spares::Eager;
 use crate::replica::log::LogStore;
 use crate::replica::machine::Fatal;
 use crate::replica::machine::data::Data;
 use crate::replica::state::Replica;
 use crate::replica::state_machine::StateMachine;
 use crate::runtime::Thread;
-use crate::runtime::types::{Metrics, TypeConfig, decode_vote};
+use crate::runtime::types::{Metrics, TypeConfig, decode_vote, is_quorum};
 use crate::transport::router::Router;
 
 pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
@@ -116,7 +117,8 @@ impl Group {
         let shard = replica.shard();
         let config = config(shard, times, quiet).validate().map_err(|error| error.to_string())?;
         let leadership = Leadership::new(router.clone(), times.election.1);
-        let network = Network { router, replica: replica.clone(), timeout: times.election.1 };
+        let (timeout, eager) = (times.election.1, Eager::default());
+        let network = Network { router, replica: replica.clone(), timeout, eager };
         let log = LogStore::new(journal, node, shard, fatal);
         let machine = StateMachine(replica.clone());
         let raft = Raft::new(node.0, Arc::new(config), network, log, machine).await;
@@ -182,11 +184,7 @@ impl Group {
     /// Whether these nodes are a quorum of the membership in effect.
     pub(crate) fn is_quorum(&self, nodes: &[NodeId]) -> bool {
         let server = self.raft.server_metrics();
-        let server = server.borrow_watched();
-        server.membership_config.get_joint_config().iter().all(|voters| {
-            let among = |voter: &&u64| nodes.contains(&NodeId(**voter));
-            2 * voters.iter().filter(among).count() > voters.len()
-        })
+        is_quorum(&server.borrow_watched().membership_config, |node| nodes.contains(&node))
     }
 
     /// Waits until this replica no longer takes `leader` for the leader.

@@ -12,7 +12,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use base::ShardId;
+use base::{NodeId, ShardId};
 use bytes::{BufMut, Bytes, BytesMut};
 use journal::Journal;
 use openraft::EntryPayload;
@@ -27,7 +27,7 @@ use crate::replica::log::to_journal;
 use crate::replica::machine::{Broken, Contents, Dirty, Fatal, Machine, stored_parts};
 use crate::runtime::types::{
     Applied, Entry, LogId, Reader, SnapshotMeta, StoredMembership, encode_log_id,
-    encode_stored_membership,
+    encode_stored_membership, is_quorum,
 };
 
 /// A received snapshot is staged under a number this far above the current one. Checkpoints
@@ -303,6 +303,11 @@ impl Replica {
             positions.purge = positions.purge.max(purge);
             is_higher
         });
+    }
+
+    /// Whether the nodes that meet a condition are a quorum of the applied membership.
+    pub(crate) fn is_quorum(&self, meets: impl Fn(NodeId) -> bool) -> bool {
+        is_quorum(&self.inner.lock().membership, meets)
     }
 
     /// The last applied log entry and the membership after it.

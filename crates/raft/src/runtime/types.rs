@@ -19,6 +19,7 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use base::Fields;
+use base::NodeId;
 use bytes::{BufMut, Bytes, BytesMut};
 use openraft::impls::leader_id_std;
 use openraft::vote::RaftLeaderId;
@@ -65,6 +66,13 @@ impl fmt::Display for Proposal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Debug::fmt(self, f)
     }
+}
+
+/// Whether the nodes that meet a condition are a quorum of a membership.
+pub(crate) fn is_quorum(membership: &StoredMembership, meets: impl Fn(NodeId) -> bool) -> bool {
+    membership.get_joint_config().iter().all(|voters| {
+        2 * voters.iter().filter(|voter| meets(NodeId(**voter))).count() > voters.len()
+    })
 }
 
 /// The result of applying a log entry. Cheap to clone.

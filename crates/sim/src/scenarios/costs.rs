@@ -4,9 +4,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use base::ShardId;
 use futures::future::join_all;
+use tokio::time::{Instant, sleep};
 
-use super::scenario_with;
+use super::{append, scenario_with};
 use crate::cluster::Cluster;
 use crate::connection::Connection;
 use crate::options::Options;
@@ -67,11 +69,42 @@ async fn measure(cluster: &Cluster, connections: usize, pipeline: usize, turns: 
 fn appends_cost_no_more_syncs_frames_and_allocations_than_they_did() {
     scenario_with(fast, async |cluster| {
         for (connections, pipeline, turns, limits) in [
-            (1, 1, 300, Costs { syncs: 3.2, frames: 4.5, allocations: 160.0 }),
-            (50, 1, 60, Costs { syncs: 0.35, frames: 0.72, allocations: 45.0 }),
-            (50, 16, 10, Costs { syncs: 0.035, frames: 0.045, allocations: 20.5 }),
+            (1, 1, 300, Costs { syncs: 3.2, frames: 4.5, allocations: 156.0 }),
+            (50, 1, 60, Costs { syncs: 0.27, frames: 0.6, allocations: 41.0 }),
+            (50, 16, 10, Costs { syncs: 0.03, frames: 0.04, allocations: 19.0 }),
         ] {
             measure(cluster, connections, pipeline, turns).await.assert_within(&limits);
         }
+    });
+}
+
+/// Under load one follower gets its log entries late. It must take over when the other one stalls.
+#[test]
+fn a_stall_of_either_follower_delays_appends_by_milliseconds_only() {
+    const STALL: Duration = Duration::from_millis(80);
+    scenario_with(fast, async |cluster| {
+        let leader = cluster.leader(ShardId(0));
+        let (node, until) = (cluster.node(leader), Instant::now() + 12 * STALL);
+        let client = async |number: u64| {
+            let mut longest = Duration::ZERO;
+            sleep(Duration::from_millis(number)).await;
+            while Instant::now() < until {
+                let began = Instant::now();
+                append(&node, "stream".into(), "value").await;
+                longest = longest.max(began.elapsed());
+            }
+            longest
+        };
+        let stalls = async {
+            for follower in cluster.all_but(leader).repeat(2) {
+                sleep(2 * STALL).await;
+                cluster.net.slow_down(follower, STALL / 2);
+                sleep(STALL).await;
+                cluster.net.slow_down(follower, Duration::ZERO);
+            }
+        };
+        let (longest, ()) = tokio::join!(join_all((0..8).map(client)), stalls);
+        println!("{longest:?}");
+        assert!(longest.iter().all(|it| *it < STALL / 4), "{longest:?}");
     });
 }
