@@ -20,6 +20,11 @@ use clap::Parser;
 use tests::{damage, power_cut};
 use tool::{bench, chaos, conformance, fuzz, import, memory, overload, run_tests, soak, waiters};
 
+/// As in `weir bench`. A load shares the machine with the servers that it measures, and parsing
+/// large replies is mostly allocation.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Benchmarks and fault campaigns on clusters of real processes.
 #[derive(Parser)]
 #[command(name = "trials")]

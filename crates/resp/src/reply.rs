@@ -81,13 +81,9 @@ impl ReplyParser {
 
     /// Adds a value to the innermost aggregate. Returns the reply if it is complete now.
     fn close(&mut self, mut value: Value) -> Option<Value> {
-        while let Some(mut open) = self.open.pop() {
+        while let Some(open) = self.open.last_mut() {
             open.items.push(value);
-            if open.items.len() < open.items_count {
-                self.open.push(open);
-                return None;
-            }
-            value = open.into_value();
+            value = self.open.pop_if(|open| open.items.len() == open.items_count)?.into_value();
         }
         Some(value)
     }
