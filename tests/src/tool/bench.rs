@@ -91,7 +91,7 @@ enum What {
 
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let redis = if arguments.alone { None } else { Some(Redis::start()?) };
-    let cluster = Cluster::start(&Options { shards: arguments.shards, ..Options::default() })?;
+    let mut cluster = Cluster::start(&Options { shards: arguments.shards, ..Options::default() })?;
     let mut sides: Vec<Side> = redis.iter().map(Side::redis).collect();
     sides.push(Side::weir(&cluster));
     let plan = Plan {
@@ -131,6 +131,8 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
         };
         show(&table, arguments.json)?;
     }
+    // The nodes of `scripts/pgo` write their counts only when they end in good order.
+    cluster.stop()?;
     anyhow::ensure!(missed.is_empty(), "slower than required: {}", missed.join("; "));
     Ok(())
 }
