@@ -87,8 +87,9 @@ fn a_stall_of_either_follower_delays_appends_by_milliseconds_only() {
         let (node, until) = (cluster.node(leader), Instant::now() + 12 * STALL);
         let client = async |number: u64| {
             let mut longest = Duration::ZERO;
-            sleep(Duration::from_millis(number)).await;
             while Instant::now() < until {
+                // Clients that return at different times make log entries overlap.
+                sleep(Duration::from_millis(number % 4)).await;
                 let began = Instant::now();
                 append(&node, "stream".into(), "value").await;
                 longest = longest.max(began.elapsed());
@@ -103,8 +104,9 @@ fn a_stall_of_either_follower_delays_appends_by_milliseconds_only() {
                 cluster.net.slow_down(follower, Duration::ZERO);
             }
         };
-        let (longest, ()) = tokio::join!(join_all((0..8).map(client)), stalls);
-        println!("{longest:?}");
-        assert!(longest.iter().all(|it| *it < STALL / 4), "{longest:?}");
+        let (longest, ()) = tokio::join!(join_all((0..16).map(client)), stalls);
+        let longest = longest.into_iter().max().unwrap();
+        println!("the longest append took {longest:?}");
+        assert!(longest < STALL / 4, "{longest:?}");
     });
 }
