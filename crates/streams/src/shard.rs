@@ -8,4 +8,6 @@ pub(crate) mod scan_index;
 pub(crate) mod session;
 pub(crate) mod slots;
 pub(crate) mod state;
+pub(crate) mod stub;
+pub(crate) mod stubs;
 pub(crate) mod view;

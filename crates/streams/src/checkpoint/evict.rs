@@ -13,8 +13,8 @@ use crate::api::id::StreamNumber;
 use crate::api::query::Query;
 use crate::api::reply::{EntryRef, Reply};
 use crate::data::block::Blocks;
-use crate::shard::evicted::Stub;
 use crate::shard::state::State;
+use crate::shard::stub::Stub;
 
 use super::hash::hash_input;
 use super::load::Loader;
@@ -45,7 +45,7 @@ impl State {
         let Some(stream) = self.streams.get(&number).filter(|it| !it.changed.listed) else {
             return;
         };
-        self.evicted.insert(Stub::new(stream, &hash_input(stream)));
+        self.evicted.insert(Stub(&Stub::encode(stream, &hash_input(stream))));
         self.names.remove(&stream.key);
         self.streams.remove(&number);
     }
@@ -87,14 +87,14 @@ impl State {
         blocks: &dyn Blocks,
         reply: &Reply<EntryRef>,
     ) -> Result<(), Fault> {
-        let mut stubs = Vec::new();
+        let mut keys = Vec::new();
         let mut last = None;
         reply.each_entry(&mut |entry| {
             if last.replace(entry.stream) != Some(entry.stream) {
-                stubs.extend(self.evicted.numbered(entry.stream).cloned());
+                keys.extend(self.evicted.numbered(entry.stream).map(|stub| stub.key().to_vec()));
             }
         });
-        stubs.iter().try_for_each(|stub| self.load_key(blocks, stub.key()))
+        keys.iter().try_for_each(|key| self.load_key(blocks, key))
     }
 
     /// Loads the stream of a key if it is evicted. Fails unless the store has exactly the stream
@@ -104,7 +104,7 @@ impl State {
             return Ok(());
         }
         let Some(stub) = self.evicted.get(key) else { return Ok(()) };
-        let number = stub.outline().number;
+        let number = stub.number();
         let mut loader = Loader::of_stream();
         for (key, value) in blocks.stream_parts(number).ok_or(Fault::StreamMissing(number))? {
             loader.part(&key, &value)?;

@@ -12,10 +12,12 @@ use crate::data::group::{Group, GroupNumber};
 use crate::data::part_key::PartKey;
 use crate::data::stream::{Deletions, Stream};
 use crate::shard::evictable::evictable_bytes;
-use crate::shard::evicted::{Evicted, Stub};
+use crate::shard::evicted::Evicted;
 use crate::shard::scan_index::ScanIndex;
 use crate::shard::slots::Departed;
 use crate::shard::state::State;
+use crate::shard::stub::Stub;
+use crate::shard::stubs::Stubs;
 
 use super::hash::hash_input;
 use super::values::{self, Counters, Header};
@@ -51,7 +53,7 @@ pub struct Loader {
     /// The number and name of its last group, to which the next parts of a group belong.
     open_group: Option<(GroupNumber, Bytes)>,
     /// The streams evicted so far; `None` if all streams stay in memory.
-    stubs: Option<Vec<Stub>>,
+    stubs: Option<Stubs>,
     /// Set if some of the keys have departed in a split.
     at_cut: Option<Counters>,
 }
@@ -67,7 +69,7 @@ impl Loader {
 
     /// Evicts each stream that can be evicted as soon as its last part was added.
     pub fn evicting(self) -> Self {
-        Self { stubs: Some(Vec::new()), ..self }
+        Self { stubs: Some(Stubs::default()), ..self }
     }
 
     /// Starts without a header, for the parts of one stream.
@@ -199,8 +201,8 @@ impl Loader {
         }
         state.expiring.extend(stream.expires_ms.map(|expires_ms| (expires_ms, number)));
         if let Some(stubs) = self.stubs.as_mut().filter(|_| evictable_bytes(&stream).is_some()) {
-            stubs.push(Stub::new(&stream, &hash_input(&stream)));
-            return Ok(());
+            let is_new = stubs.insert(Stub(&Stub::encode(&stream, &hash_input(&stream))));
+            return if is_new { Ok(()) } else { Err(damaged("stream twice")) };
         }
         state.strings_bytes += stream.string_charge();
         if stream.needs_upkeep() {

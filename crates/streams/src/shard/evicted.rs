@@ -1,224 +1,131 @@
-//! The streams that are only in the store. Each leaves a stub in memory: what lists of keys, expiry,
-//! blocked reads and the hash of the state need, so that none of them reads the store.
-//!
-//! ```text
-//! stub        size | key | number | bytes of blocks | groups | expiry ms?
-//!             | last live id XOR last id | size | hash input | sighting ...
-//! hash input  length | last id | the rest of what the stream adds to the hash
-//! sighting    group number | consumer number | when the leader last saw that consumer
-//! ```
-//! Numbers are LEB128. A stub is one allocation, and is never stored or sent.
+//! The streams that are only in the store: their stubs, by number and by key.
 
-use std::borrow::Borrow;
-use std::cmp::Ordering;
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound::{Included, Unbounded};
-use std::sync::Arc;
-
-use base::EntryId;
+use std::collections::BTreeMap;
+use std::ops::Bound::{Excluded, Included, Unbounded};
 
 use crate::api::id::StreamNumber;
-use crate::api::number::read_number;
-use crate::data::group::ConsumerNumber;
-use crate::data::stream::Stream;
-use crate::encoding::primitives::Put;
 
-/// What is known of a key whether its stream is in memory or not.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Outline {
-    pub(crate) number: StreamNumber,
-    pub(crate) length: u64,
-    /// The size of all blocks.
-    pub(crate) bytes: u64,
-    pub(crate) last_id: EntryId,
-    pub(crate) last_live_id: EntryId,
-    pub(crate) groups_count: u64,
-    pub(crate) expires_ms: Option<u64>,
-}
+use super::stub::{Outline, Stub};
+use super::stubs::Stubs;
 
-impl Outline {
-    pub(crate) fn of(stream: &Stream) -> Self {
-        Self {
-            number: stream.number,
-            length: stream.length,
-            bytes: stream.blocks_bytes(),
-            last_id: stream.last_id,
-            last_live_id: stream.last_live_id(),
-            groups_count: stream.groups.len() as u64,
-            expires_ms: stream.expires_ms,
-        }
-    }
-}
+/// The most numbers in a section. A search looks up six of their stubs.
+const SECTION_NUMBERS_MAX: usize = 64;
 
-fn take_number(from: &mut &[u8]) -> u64 {
-    let (number, size) = read_number(from).expect("`Stub::new` wrote a number here");
-    *from = &from[size..];
-    number
-}
-
-fn take_bytes<'a>(from: &mut &'a [u8]) -> &'a [u8] {
-    let size = take_number(from) as usize;
-    from.split_off(..size).expect("`Stub::new` wrote this many bytes")
-}
-
-/// What an evicted stream leaves in memory. Stubs compare by their keys.
-#[derive(Clone, Debug)]
-pub(crate) struct Stub(Arc<[u8]>);
-
-impl Stub {
-    /// `hash_input` is what the stream adds to the hash of the state, after its number and key.
-    pub(crate) fn new(stream: &Stream, hash_input: &[u8]) -> Self {
-        let mut to = Vec::with_capacity(stream.key.len() + hash_input.len() + 64);
-        let Outline { number, bytes, groups_count, last_id, last_live_id, .. } =
-            Outline::of(stream);
-        to.put_bytes(&stream.key);
-        [number.0, bytes, groups_count].into_iter().for_each(|number| to.put_number(number));
-        to.put_option(stream.expires_ms, Put::put_number);
-        // Mostly two zeros.
-        to.put_number(last_live_id.ms ^ last_id.ms);
-        to.put_number(last_live_id.seq ^ last_id.seq);
-        to.put_bytes(hash_input);
-        for group in stream.groups.values() {
-            let seen = group.consumers.iter().filter(|(_, it)| it.seen_by_leader_ms > it.seen_ms);
-            let sightings = seen.flat_map(|(at, it)| [group.number.0, at.0, it.seen_by_leader_ms]);
-            sightings.for_each(|number| to.put_number(number));
-        }
-        Self(to.into())
-    }
-
-    pub(crate) fn key(&self) -> &[u8] {
-        take_bytes(&mut &self.0[..])
-    }
-
-    pub(crate) fn outline(&self) -> Outline {
-        self.read().0
-    }
-
-    pub(crate) fn hash_input(&self) -> &[u8] {
-        self.read().1
-    }
-
-    /// The outline, the hash input and the sightings.
-    fn read(&self) -> (Outline, &[u8], &[u8]) {
-        let from = &mut &self.0[..];
-        take_bytes(from);
-        let [number, bytes, groups_count, has_expiry] = [(); 4].map(|()| take_number(from));
-        let expires_ms = (has_expiry != 0).then(|| take_number(from));
-        let [live_ms, live_seq] = [(); 2].map(|()| take_number(from));
-        let hash_input = take_bytes(from);
-        let mut head = hash_input;
-        let [length, ms, seq] = [(); 3].map(|()| take_number(&mut head));
-        let outline = Outline {
-            number: StreamNumber(number),
-            length,
-            bytes,
-            last_id: EntryId::new(ms, seq),
-            last_live_id: EntryId::new(ms ^ live_ms, seq ^ live_seq),
-            groups_count,
-            expires_ms,
-        };
-        (outline, hash_input, from)
-    }
-
-    /// Gives the stream, loaded again, what only the leader knew of its consumers.
-    pub(crate) fn restore_sightings(&self, stream: &mut Stream) {
-        let mut sightings = self.read().2;
-        while !sightings.is_empty() {
-            let [group, consumer, seen_ms] = [(); 3].map(|()| take_number(&mut sightings));
-            let group = stream.groups.values_mut().find(|it| it.number.0 == group);
-            let number = ConsumerNumber(consumer);
-            if let Some(consumer) = group.and_then(|it| it.consumers.get_unstored_mut(&number)) {
-                consumer.seen_by_leader_ms = seen_ms;
-            }
-        }
-    }
-}
-
-impl Borrow<[u8]> for Stub {
-    fn borrow(&self) -> &[u8] {
-        self.key()
-    }
-}
-
-impl Ord for Stub {
-    fn cmp(&self, other: &Self) -> Ordering {
-        self.key().cmp(other.key())
-    }
-}
-
-impl PartialOrd for Stub {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl PartialEq for Stub {
-    fn eq(&self, other: &Self) -> bool {
-        self.key() == other.key()
-    }
-}
-
-impl Eq for Stub {}
-
-/// The stubs of a shard, by key and by number.
+/// The stubs of a shard.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Evicted {
-    by_key: BTreeSet<Stub>,
-    by_number: BTreeMap<StreamNumber, Stub>,
+    stubs: Stubs,
+    /// Their numbers in the byte order of their keys, in sections, so that few keys are in memory
+    /// twice. A section is under a key that is above all keys before it and above none of its own.
+    /// No section is empty.
+    sections: BTreeMap<Box<[u8]>, Vec<StreamNumber>>,
 }
 
 impl Evicted {
-    /// Sorts many stubs at once, which is faster than inserting them and fills the trees' nodes.
-    /// `None` if two have the same key or number.
-    pub(crate) fn of(stubs: Vec<Stub>) -> Option<Self> {
-        let count = stubs.len();
-        let by_number = stubs.iter().map(|stub| (stub.outline().number, stub.clone())).collect();
-        let all = Self { by_number, by_key: stubs.into_iter().collect() };
-        (all.by_key.len() == count && all.by_number.len() == count).then_some(all)
+    /// Sorts many stubs at once, which is faster than inserting them. `None` if two have the same key.
+    pub(crate) fn of(stubs: Stubs) -> Option<Self> {
+        let mut keys = Vec::with_capacity(stubs.len());
+        keys.extend(stubs.iter().map(|stub| (stub.key(), stub.number())));
+        keys.sort_unstable();
+        if keys.windows(2).any(|pair| pair[0].0 == pair[1].0) {
+            return None;
+        }
+        let numbers = |keys: &[(_, StreamNumber)]| keys.iter().map(|it| it.1).collect();
+        let sections = keys.chunks(SECTION_NUMBERS_MAX).map(|it| (it[0].0.into(), numbers(it)));
+        Some(Self { sections: sections.collect(), stubs })
     }
 
     /// The stubs whose keys meet a condition, and the others.
     pub(crate) fn partition(self, meets: impl Fn(&[u8]) -> bool) -> (Self, Self) {
-        // Trees are built much faster from whole lists than item by item.
-        let by_key: (Vec<_>, Vec<_>) = self.by_key.into_iter().partition(|it| meets(it.key()));
-        let by_number: (Vec<_>, Vec<_>) =
-            self.by_number.into_iter().partition(|(_, it)| meets(it.key()));
-        let of = |by_key, by_number| Self {
-            by_key: BTreeSet::from_iter(by_key),
-            by_number: BTreeMap::from_iter(by_number),
-        };
-        (of(by_key.0, by_number.0), of(by_key.1, by_number.1))
+        let (met, others) = self.stubs.partition(|stub| meets(stub.key()));
+        // Searching this list touches far less memory than searching the stubs.
+        let numbers: Vec<_> = met.iter().map(Stub::number).collect();
+        let mut both = [met, others].map(|stubs| Self { stubs, sections: BTreeMap::new() });
+        for (bound, section) in self.sections {
+            let halves = section.iter().partition(|it| numbers.binary_search(it).is_ok());
+            for (evicted, mut half) in both.iter_mut().zip(<[Vec<_>; 2]>::from(halves)) {
+                half.shrink_to_fit();
+                evicted.sections.extend((!half.is_empty()).then(|| (bound.clone(), half)));
+            }
+        }
+        both.into()
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.by_number.len()
+        self.stubs.len()
     }
 
-    pub(crate) fn get(&self, key: &[u8]) -> Option<&Stub> {
-        self.by_key.get(key)
+    pub(crate) fn get(&self, key: &[u8]) -> Option<Stub<'_>> {
+        let section = self.section_of(key)?;
+        self.numbered(section[search(&self.stubs, section, key).ok()?])
     }
 
-    pub(crate) fn numbered(&self, number: StreamNumber) -> Option<&Stub> {
-        self.by_number.get(&number)
+    pub(crate) fn numbered(&self, number: StreamNumber) -> Option<Stub<'_>> {
+        self.stubs.get(number)
     }
 
     /// The stubs in the byte order of their keys, from the key `from` on.
-    pub(crate) fn by_key<'a>(&'a self, from: &[u8]) -> impl Iterator<Item = &'a Stub> + use<'a> {
-        self.by_key.range::<[u8], _>((Included(from), Unbounded))
+    pub(crate) fn by_key<'a>(&'a self, from: &[u8]) -> impl Iterator<Item = Stub<'a>> + use<'a> {
+        let first = self.section_of(from).unwrap_or_default();
+        let (Ok(at) | Err(at)) = search(&self.stubs, first, from);
+        let later = self.sections.range::<[u8], _>((Excluded(from), Unbounded));
+        let numbers = first[at..].iter().chain(later.flat_map(|(_, section)| section));
+        numbers.map(|number| listed(&self.stubs, *number))
     }
 
-    pub(crate) fn by_number(&self) -> impl Iterator<Item = &Stub> {
-        self.by_number.values()
+    pub(crate) fn by_number(&self) -> impl Iterator<Item = Stub<'_>> {
+        self.stubs.iter()
     }
 
-    pub(crate) fn insert(&mut self, stub: Stub) {
-        self.by_number.insert(stub.outline().number, stub.clone());
-        self.by_key.insert(stub);
+    /// Adds a stub whose key and number are not taken.
+    pub(crate) fn insert(&mut self, stub: Stub<'_>) {
+        assert!(self.stubs.insert(stub), "a stream is evicted once");
+        let key = stub.key();
+        let up_to_key = self.sections.range_mut::<[u8], _>((Unbounded, Included(key)));
+        let section = match up_to_key.map(|(_, section)| section).next_back() {
+            Some(section) => section,
+            None => self.sections.entry(Box::default()).or_default(),
+        };
+        let (Ok(at) | Err(at)) = search(&self.stubs, section, key);
+        // A section grows by little at a time: most are never filled.
+        section.reserve_exact(1);
+        section.insert(at, stub.number());
+        if section.len() > SECTION_NUMBERS_MAX {
+            let upper = section.split_off(SECTION_NUMBERS_MAX / 2);
+            *section = section.to_vec();
+            self.sections.insert(listed(&self.stubs, upper[0]).key().into(), upper);
+        }
     }
 
     pub(crate) fn remove(&mut self, key: &[u8]) -> Option<Outline> {
-        let outline = self.by_key.take(key)?.outline();
-        self.by_number.remove(&outline.number);
+        let mut up_to_key = self.sections.range_mut::<[u8], _>((Unbounded, Included(key)));
+        let (bound, section) = up_to_key.next_back()?;
+        let number = section.remove(search(&self.stubs, section, key).ok()?);
+        section.shrink_to_fit();
+        if section.is_empty() {
+            let bound = bound.clone();
+            self.sections.remove(&bound);
+        }
+        let outline = listed(&self.stubs, number).outline();
+        self.stubs.remove(number);
         Some(outline)
     }
+
+    /// The only section that can have a key.
+    fn section_of(&self, key: &[u8]) -> Option<&[StreamNumber]> {
+        Some(self.sections.range::<[u8], _>((Unbounded, Included(key))).next_back()?.1)
+    }
 }
+
+/// The stub of a number from a section.
+fn listed(stubs: &Stubs, number: StreamNumber) -> Stub<'_> {
+    stubs.get(number).expect("sections list only the numbers of stubs")
+}
+
+/// Where a key is in a section, or else where it would be.
+fn search(stubs: &Stubs, section: &[StreamNumber], key: &[u8]) -> Result<usize, usize> {
+    section.binary_search_by(|number| listed(stubs, *number).key().cmp(key))
+}
+
+#[cfg(test)]
+mod tests;

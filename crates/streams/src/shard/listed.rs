@@ -10,15 +10,15 @@ use crate::api::key::KeyType;
 use crate::api::policy::Retention;
 use crate::data::stream::Stream;
 
-use super::evicted::{Outline, Stub};
 use super::state::State;
+use super::stub::{Outline, Stub};
 
 /// A key that exists.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Listed<'a> {
     Loaded(&'a Stream),
     /// Never a string, nor a stream with a retention.
-    Evicted(&'a Stub),
+    Evicted(Stub<'a>),
 }
 
 impl<'a> Listed<'a> {
@@ -40,7 +40,7 @@ impl<'a> Listed<'a> {
     pub(crate) fn number(self) -> StreamNumber {
         match self {
             Self::Loaded(stream) => stream.number,
-            Self::Evicted(stub) => stub.outline().number,
+            Self::Evicted(stub) => stub.number(),
         }
     }
 

@@ -7,7 +7,7 @@ use base::planted::{Bug, is_planted};
 use bytes::Bytes;
 
 use super::evictable::Evictable;
-use super::evicted::{Evicted, Stub};
+use super::evicted::Evicted;
 use super::listed::Listed;
 use super::restoring::Restoring;
 use crate::api::command::Stamp;
@@ -20,6 +20,7 @@ use crate::data::stream::Stream;
 use super::scan_index::ScanIndex;
 use super::session::Sessions;
 use super::slots::{Departed, Ownership};
+use super::stub::Stub;
 
 /// The streams, groups and sessions of one shard.
 ///
@@ -136,8 +137,8 @@ impl State {
     }
 
     /// Notes it if a stream that is not in memory has a stub. Always `None`.
-    fn miss<T>(&self, stub: Option<&Stub>) -> Option<T> {
-        self.missed.set(Some(stub?.outline().number));
+    fn miss<T>(&self, stub: Option<Stub<'_>>) -> Option<T> {
+        self.missed.set(Some(stub?.number()));
         None
     }
 

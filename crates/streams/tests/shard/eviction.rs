@@ -49,9 +49,9 @@ fn bytes_of(state: State) -> isize {
     before - fuzz::allocated_bytes()
 }
 
-/// The limit leaves room for the allocator's rounding and for the streams that are in use.
+/// Of the 300 bytes that a node may take for a stream, the rest is for sled and the caches.
 #[test]
-fn a_stream_that_is_not_used_takes_at_most_210_bytes() {
+fn a_stream_that_is_not_used_takes_at_most_125_bytes() {
     const STREAMS: isize = 5_000;
     let mut shard = Stored::default();
     for number in 0..3 * STREAMS {
@@ -67,7 +67,7 @@ fn a_stream_that_is_not_used_takes_at_most_210_bytes() {
     assert_eq!(loaded.hash(), shard.state.hash());
     let each = [bytes_of(shard.state), loading, bytes_of(loaded)].map(|all| all / STREAMS);
     println!("bytes a stream when evicted, while loading, after loading: {each:?}");
-    assert!(each.iter().all(|bytes| (50..=210).contains(bytes)), "{each:?}");
+    assert!(each.iter().all(|bytes| (50..=125).contains(bytes)), "{each:?}");
 }
 
 #[test]

@@ -1,0 +1,137 @@
+//! What an evicted stream leaves in memory: what lists of keys, expiry, blocked reads and the hash of
+//! the state need, so that none of them reads the store.
+//!
+//! ```text
+//! stub        number | size | key | bytes of blocks | groups | expiry ms?
+//!             | last live id XOR last id | size | hash input | sighting ...
+//! hash input  length | last id | the rest of what the stream adds to the hash
+//! sighting    group number | consumer number | when the leader last saw that consumer
+//! ```
+//! Numbers are LEB128. A stub is never stored or sent.
+
+use base::EntryId;
+
+use crate::api::id::StreamNumber;
+use crate::api::number::read_number;
+use crate::data::group::ConsumerNumber;
+use crate::data::stream::Stream;
+use crate::encoding::primitives::Put;
+
+/// What is known of a key whether its stream is in memory or not.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Outline {
+    pub(crate) number: StreamNumber,
+    pub(crate) length: u64,
+    /// The size of all blocks.
+    pub(crate) bytes: u64,
+    pub(crate) last_id: EntryId,
+    pub(crate) last_live_id: EntryId,
+    pub(crate) groups_count: u64,
+    pub(crate) expires_ms: Option<u64>,
+}
+
+impl Outline {
+    pub(crate) fn of(stream: &Stream) -> Self {
+        Self {
+            number: stream.number,
+            length: stream.length,
+            bytes: stream.blocks_bytes(),
+            last_id: stream.last_id,
+            last_live_id: stream.last_live_id(),
+            groups_count: stream.groups.len() as u64,
+            expires_ms: stream.expires_ms,
+        }
+    }
+}
+
+fn take_number(from: &mut &[u8]) -> u64 {
+    let (number, size) = read_number(from).expect("`Stub::encode` wrote a number here");
+    *from = &from[size..];
+    number
+}
+
+pub(super) fn take_bytes<'a>(from: &mut &'a [u8]) -> &'a [u8] {
+    let size = take_number(from) as usize;
+    from.split_off(..size).expect("`Stub::encode` wrote this many bytes")
+}
+
+/// The result of [`Stub::encode`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Stub<'a>(pub(crate) &'a [u8]);
+
+impl<'a> Stub<'a> {
+    /// `hash_input` is what the stream adds to the hash of the state, after its number and key.
+    pub(crate) fn encode(stream: &Stream, hash_input: &[u8]) -> Vec<u8> {
+        let mut to = Vec::with_capacity(stream.key.len() + hash_input.len() + 64);
+        let Outline { number, bytes, groups_count, last_id, last_live_id, .. } =
+            Outline::of(stream);
+        to.put_number(number.0);
+        to.put_bytes(&stream.key);
+        [bytes, groups_count].into_iter().for_each(|number| to.put_number(number));
+        to.put_option(stream.expires_ms, Put::put_number);
+        // Mostly two zeros.
+        to.put_number(last_live_id.ms ^ last_id.ms);
+        to.put_number(last_live_id.seq ^ last_id.seq);
+        to.put_bytes(hash_input);
+        for group in stream.groups.values() {
+            let seen = group.consumers.iter().filter(|(_, it)| it.seen_by_leader_ms > it.seen_ms);
+            let sightings = seen.flat_map(|(at, it)| [group.number.0, at.0, it.seen_by_leader_ms]);
+            sightings.for_each(|number| to.put_number(number));
+        }
+        to
+    }
+
+    pub(crate) fn number(self) -> StreamNumber {
+        StreamNumber(take_number(&mut { self.0 }))
+    }
+
+    pub(crate) fn key(self) -> &'a [u8] {
+        let from = &mut { self.0 };
+        take_number(from);
+        take_bytes(from)
+    }
+
+    pub(crate) fn outline(self) -> Outline {
+        self.read().0
+    }
+
+    pub(crate) fn hash_input(self) -> &'a [u8] {
+        self.read().1
+    }
+
+    /// The outline, the hash input and the sightings.
+    fn read(self) -> (Outline, &'a [u8], &'a [u8]) {
+        let from = &mut { self.0 };
+        let number = take_number(from);
+        take_bytes(from);
+        let [bytes, groups_count, has_expiry] = [(); 3].map(|()| take_number(from));
+        let expires_ms = (has_expiry != 0).then(|| take_number(from));
+        let [live_ms, live_seq] = [(); 2].map(|()| take_number(from));
+        let hash_input = take_bytes(from);
+        let mut head = hash_input;
+        let [length, ms, seq] = [(); 3].map(|()| take_number(&mut head));
+        let outline = Outline {
+            number: StreamNumber(number),
+            length,
+            bytes,
+            last_id: EntryId::new(ms, seq),
+            last_live_id: EntryId::new(ms ^ live_ms, seq ^ live_seq),
+            groups_count,
+            expires_ms,
+        };
+        (outline, hash_input, from)
+    }
+
+    /// Gives the stream, loaded again, what only the leader knew of its consumers.
+    pub(crate) fn restore_sightings(self, stream: &mut Stream) {
+        let mut sightings = self.read().2;
+        while !sightings.is_empty() {
+            let [group, consumer, seen_ms] = [(); 3].map(|()| take_number(&mut sightings));
+            let group = stream.groups.values_mut().find(|it| it.number.0 == group);
+            let number = ConsumerNumber(consumer);
+            if let Some(consumer) = group.and_then(|it| it.consumers.get_unstored_mut(&number)) {
+                consumer.seen_by_leader_ms = seen_ms;
+            }
+        }
+    }
+}

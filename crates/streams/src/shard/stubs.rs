@@ -1,0 +1,100 @@
+//! Stubs by the numbers of their streams. Those of neighbouring numbers share one allocation: an
+//! allocation and a place in a tree for each would add more than half to their size.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use crate::api::id::StreamNumber;
+use crate::encoding::primitives::Put;
+
+use super::stub::{Stub, take_bytes};
+
+/// The numbers that share a page. A search reads the page up to its stub, and a change copies it.
+const PAGE_NUMBERS: u64 = 16;
+
+/// Stubs with different numbers.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Stubs {
+    /// The size and the bytes of each stub, in the order of their numbers. No page is empty.
+    pages: BTreeMap<u64, Box<[u8]>>,
+    count: usize,
+}
+
+impl Stubs {
+    pub(crate) fn len(&self) -> usize {
+        self.count
+    }
+
+    pub(crate) fn get(&self, number: StreamNumber) -> Option<Stub<'_>> {
+        each(self.pages.get(&page_of(number))?).find(|stub| stub.number() == number)
+    }
+
+    /// The stubs in the order of their numbers.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = Stub<'_>> {
+        self.pages.values().flat_map(|page| each(page))
+    }
+
+    /// Adds a stub. Returns false, and does nothing, if its number is taken.
+    pub(crate) fn insert(&mut self, stub: Stub<'_>) -> bool {
+        let page = self.pages.entry(page_of(stub.number())).or_default();
+        let place = place_in(page, stub.number());
+        if place.is_empty() {
+            let mut size = Vec::new();
+            size.put_size(stub.0.len());
+            *page = [&page[..place.start], &size, stub.0, &page[place.end..]].concat().into();
+            self.count += 1;
+        }
+        place.is_empty()
+    }
+
+    pub(crate) fn remove(&mut self, number: StreamNumber) {
+        let Some(page) = self.pages.get_mut(&page_of(number)) else { return };
+        let place = place_in(page, number);
+        self.count -= usize::from(!place.is_empty());
+        *page = [&page[..place.start], &page[place.end..]].concat().into();
+        if page.is_empty() {
+            self.pages.remove(&page_of(number));
+        }
+    }
+
+    /// The stubs that meet a condition, and the others.
+    pub(crate) fn partition(self, meets: impl Fn(Stub<'_>) -> bool) -> (Self, Self) {
+        let mut both = [Self::default(), Self::default()];
+        let mut halves = [Vec::new(), Vec::new()];
+        for (at, page) in self.pages {
+            for stub in each(&page) {
+                let side = usize::from(!meets(stub));
+                halves[side].put_bytes(stub.0);
+                both[side].count += 1;
+            }
+            for (stubs, half) in both.iter_mut().zip(&mut halves).filter(|it| !it.1.is_empty()) {
+                stubs.pages.insert(at, half[..].into());
+                half.clear();
+            }
+        }
+        both.into()
+    }
+}
+
+fn page_of(number: StreamNumber) -> u64 {
+    number.0 / PAGE_NUMBERS
+}
+
+fn each(mut page: &[u8]) -> impl Iterator<Item = Stub<'_>> {
+    std::iter::from_fn(move || (!page.is_empty()).then(|| Stub(take_bytes(&mut page))))
+}
+
+/// The bytes of a page that hold the stub with a number. If it has none, the empty range where it
+/// would be.
+fn place_in(page: &[u8], number: StreamNumber) -> Range<usize> {
+    let (mut rest, mut start) = (page, 0);
+    while !rest.is_empty() {
+        let found = Stub(take_bytes(&mut rest)).number();
+        let end = page.len() - rest.len();
+        if found >= number {
+            return start..if found == number { end } else { start };
+        }
+        start = end;
+    }
+    start..start
+}
