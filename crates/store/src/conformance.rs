@@ -417,6 +417,9 @@ fn misuse_is_refused(store: &dyn Store) {
     refused(store.switch(SHARD, Switch { number: one, removed, ..Switch::default() }));
     put(store, 1, b"a", b"1");
     refused(store.put(SHARD, one, &[part(b"a", "2")]));
+    put(store, 1, b"c", b"1");
+    put(store, 1, b"b", b"1");
+    refused(store.put(SHARD, one, &[part(b"c", "2")]));
     let removed = vec![Bytes::from("a")];
     refused(store.switch(SHARD, Switch { number: one, removed, ..Switch::default() }));
 }

@@ -204,12 +204,15 @@ fn sweep_older(
     budget: &mut Budget,
 ) -> Result<(), Error> {
     let at = entry::key(name, version);
-    let older = (Bound::Excluded(at.clone()), entry::after(name));
-    for record in shard.tree.range(older) {
+    let mut newest = None;
+    for record in shard.tree.range((Bound::Included(at.clone()), entry::after(name))) {
         let (key, value) = record.map_err(read_error)?;
-        remove_entry(shard, batch, &key, &value, budget)?;
+        match key == at {
+            true => newest = Some(value),
+            false => remove_entry(shard, batch, &key, &value, budget)?,
+        }
     }
-    let Some(value) = shard.tree.get(&at).map_err(read_error)? else { return Ok(()) };
+    let Some(value) = newest else { return Ok(()) };
     let entry = unframe(&at, &value).and_then(Entry::decode);
     if entry.map_err(|error| damaged(shard.id, name, error))? == Entry::Removed {
         remove_entry(shard, batch, &at, &value, budget)?;

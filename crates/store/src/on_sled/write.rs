@@ -51,6 +51,8 @@ struct OpenCheckpoint {
     version: Version,
     next_sequence: u32,
     next_change: u32,
+    /// No greater name has an entry under this version.
+    greatest: Vec<u8>,
 }
 
 impl ShardWriter {
@@ -134,7 +136,8 @@ impl ShardWriter {
 
     fn take_open(&mut self, number: CheckpointNumber) -> OpenCheckpoint {
         let version = Version { number: number.0, attempt: self.next_attempt };
-        let new = || OpenCheckpoint { version, next_sequence: 0, next_change: 0 };
+        let new =
+            || OpenCheckpoint { version, next_sequence: 0, next_change: 0, greatest: Vec::new() };
         self.open.remove(&number.0).unwrap_or_else(new)
     }
 
@@ -143,7 +146,7 @@ impl ShardWriter {
         self.check_number(number)?;
         let mut open = self.take_open(number);
         let names: Vec<Vec<u8>> = parts.iter().map(|part| entry::part_name(&part.key)).collect();
-        let result = self.check_unwritten(open.version, &names).and_then(|()| {
+        let result = self.check_unwritten(&open, &names).and_then(|()| {
             let mut batch = Batch::new(&self.shard.tree, &mut self.sum, &self.throttle);
             open.begin(&mut batch)?;
             open.note_changes(&mut batch, &names)?;
@@ -157,11 +160,11 @@ impl ShardWriter {
 
     /// Refuses names that occur twice or have an entry under this version already: the sum counts
     /// each record once.
-    fn check_unwritten(&self, version: Version, names: &[Vec<u8>]) -> Result<(), Error> {
+    fn check_unwritten(&self, open: &OpenCheckpoint, names: &[Vec<u8>]) -> Result<(), Error> {
         let mut seen = BTreeSet::new();
         for name in names {
-            let there = self.shard.tree.contains_key(entry::key(name, version));
-            if !seen.insert(name) || there.map_err(read_error)? {
+            let is_written = || self.shard.tree.contains_key(entry::key(name, open.version));
+            if !seen.insert(name) || *name <= open.greatest && is_written().map_err(read_error)? {
                 return Err(Error::Misuse("a key is written twice under one number"));
             }
         }
@@ -186,7 +189,7 @@ impl ShardWriter {
         let removed: Vec<Vec<u8>> = removed.into_iter().collect();
         let mut open = self.take_open(switch.number);
         let version = open.version;
-        if let Err(error) = self.check_unwritten(version, &removed) {
+        if let Err(error) = self.check_unwritten(&open, &removed) {
             self.open.insert(switch.number.0, open);
             return Err(error);
         }
@@ -273,6 +276,9 @@ impl OpenCheckpoint {
 
     /// Records which names this version is about to write.
     fn note_changes(&mut self, batch: &mut Batch<'_>, names: &[Vec<u8>]) -> Result<(), Error> {
+        if let Some(greatest) = names.iter().max().filter(|it| **it > self.greatest) {
+            self.greatest.clone_from(greatest);
+        }
         for record in change::encode(names) {
             batch.insert(change::key(self.version, self.next_change), &record)?;
             self.next_change += 1;

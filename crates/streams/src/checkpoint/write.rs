@@ -42,6 +42,8 @@ impl State {
             dropped_prefixes: std::mem::take(&mut self.dropped_prefixes),
             ..CheckpointParts::default()
         };
+        // In this order the store visits each of its pages once.
+        self.changed.sort_unstable();
         for number in std::mem::take(&mut self.changed) {
             if let Some(stream) = self.streams.get_mut(&number)
                 && std::mem::take(&mut stream.changed.listed)
