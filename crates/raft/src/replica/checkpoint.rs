@@ -49,7 +49,7 @@ const NEAR: u64 = 64;
 /// Conditions under which a shard is checkpointed. One is enough.
 #[derive(Clone, Debug)]
 pub(crate) struct Options {
-    /// The shard has this many dirty bytes.
+    /// The shard has this many dirty bytes, or has deleted as many.
     pub(crate) dirty_bytes: usize,
     /// This many parts have changed.
     pub(crate) dirty_parts: usize,
@@ -352,6 +352,7 @@ impl Checkpointer {
         let due = |watched: &Watched| {
             let dirty = watched.replica.dirty();
             dirty.bytes >= self.options.dirty_bytes
+                || dirty.freed_bytes >= self.options.dirty_bytes as u64
                 || watched.replica.is_checkpoint_requested()
                 || dirty.parts >= self.options.dirty_parts
                 || Some(watched.replica.shard()) == oldest

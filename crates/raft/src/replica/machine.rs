@@ -91,6 +91,8 @@ pub(crate) fn stored_parts<'a>(
 pub(crate) struct Dirty {
     pub(crate) bytes: usize,
     pub(crate) parts: usize,
+    /// Deleted data, which keeps its space in the store until the next checkpoint.
+    pub(crate) freed_bytes: u64,
 }
 
 /// The changes that a checkpoint makes in the store.

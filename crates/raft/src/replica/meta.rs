@@ -39,7 +39,7 @@ impl Machine for MetaMachine {
 
     fn dirty(&self) -> Dirty {
         let parts = usize::from(self.changed);
-        Dirty { bytes: parts * 1024, parts }
+        Dirty { bytes: parts * 1024, parts, freed_bytes: 0 }
     }
 
     fn checkpoint(&mut self) -> Contents {

@@ -316,7 +316,7 @@ pub(super) static CHECKPOINT: SectionSpec = SectionSpec {
         "dirty_bytes",
         Size(64 * KIB, GIB),
         Default("8MiB"),
-        "Changed bytes of a shard that start a checkpoint. More makes a restart apply more.",
+        "Changed or deleted bytes of a shard that start a checkpoint. More makes a restart apply more.",
     )],
 };
 

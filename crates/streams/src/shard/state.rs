@@ -20,7 +20,7 @@ use crate::data::stream::Stream;
 use super::scan_index::ScanIndex;
 use super::session::Sessions;
 use super::slots::{Departed, Ownership};
-use super::stub::Stub;
+use super::stub::{Outline, Stub};
 
 /// The streams, groups and sessions of one shard.
 ///
@@ -79,6 +79,8 @@ pub struct State {
 pub struct Dirty {
     pub bytes: usize,
     pub parts: usize,
+    /// The blocks of deleted and trimmed streams, whose space on disk the checkpoint would free.
+    pub freed_bytes: u64,
 }
 
 impl State {
@@ -173,14 +175,15 @@ impl State {
     /// store. Returns whether the key existed.
     pub(crate) fn drop_stream(&mut self, key: &[u8]) -> bool {
         let loaded = self.names.remove(key).and_then(|number| self.streams.remove(&number));
-        let (number, expires_ms, is_stored) = if let Some(stream) = loaded {
+        let (outline, is_stored) = if let Some(stream) = loaded {
             self.strings_bytes -= stream.string_charge();
-            (stream.number, stream.expires_ms, stream.changed.stored)
+            (Outline::of(&stream), stream.changed.stored)
         } else if let Some(outline) = self.evicted.remove(key) {
-            (outline.number, outline.expires_ms, true)
+            (outline, true)
         } else {
             return false;
         };
+        let Outline { number, expires_ms, bytes, .. } = outline;
         self.scan_index.remove(key, number);
         if let Some(last_ms) = expires_ms {
             self.expiring.remove(&(last_ms, number));
@@ -189,6 +192,7 @@ impl State {
         self.evictable.remove(number);
         if is_stored {
             self.dropped_prefixes.push(part_key::stream_prefix(number));
+            self.dirty.freed_bytes += bytes;
         }
         self.dirty.parts += 1;
         self.dirty.bytes += 16;
@@ -204,6 +208,7 @@ impl State {
             keys.iter().for_each(|key| _ = self.drop_stream(key));
             return keys;
         }
+        self.dirty.freed_bytes += self.listed_by_number().map(|it| it.outline().bytes).sum::<u64>();
         self.names.clear();
         self.evicted = Evicted::default();
         self.evictable = Evictable::default();

@@ -164,3 +164,19 @@ fn no_blocked_reader_sleeps_on_because_its_stream_is_evicted() {
     assert_eq!(state.undelivered(b"s", b"g", 0, 10), Undelivered::Unknown);
     assert_eq!(state.claimable_ms(&group_read()), Some(0));
 }
+
+#[test]
+fn deleted_blocks_count_as_freed_whether_their_stream_is_evicted_or_not() {
+    let append = format!("xadd s * value {}", "x".repeat(1000));
+    for (line, entries) in [("del s", 100), ("flush", 100), ("xtrim s maxlen 40", 60)] {
+        for is_loaded in [false, true] {
+            let mut shard = evicted(&[&append[..]; 100]);
+            if is_loaded {
+                shard.load_and_answer(STAMP, &query("xrange s - + count 1"));
+            }
+            shard.apply(STAMP, &command(line));
+            let freed_bytes = shard.state.dirty().freed_bytes;
+            assert!(freed_bytes.abs_diff(entries * 1000) < 5000, "{line}: {freed_bytes}");
+        }
+    }
+}

@@ -5,6 +5,7 @@
 use store::{CheckpointNumber, PUT_PARTS_MAX, Part, Store, Switch, SwitchFault};
 
 use super::*;
+use crate::replica::machine::cells::Cells;
 use crate::rig::{Life, Machinery, SHARD};
 
 fn cuts() -> u64 {
@@ -147,6 +148,22 @@ fn a_shard_is_checkpointed_when_it_is_old_and_has_changes_and_not_otherwise() {
     assert_eq!(life.replica.dirty().bytes, 0);
 }
 
+/// Otherwise the space stays in use for half a minute, and the next load pays for the sweep.
+#[test]
+fn a_large_deletion_is_checkpointed_at_once() {
+    let machinery = Machinery::new(1);
+    let mut life = machinery.start();
+    machinery.append(&life);
+    life.apply_some(1);
+    for (freed_bytes, is_due) in
+        [(CHECKPOINT_DIRTY_BYTES - 1, false), (CHECKPOINT_DIRTY_BYTES, true)]
+    {
+        life.replica.with(|cells: &mut Cells| cells.freed_bytes = freed_bytes as u64);
+        life.settle();
+        assert_eq!(life.replica.checkpoint().is_some(), is_due);
+    }
+}
+
 #[test]
 fn a_checkpoint_takes_everything_that_was_applied_to_the_store() {
     let machinery = Machinery::new(1);
@@ -186,7 +203,7 @@ fn when_all_shards_together_hold_too_much_one_is_checkpointed_though_it_holds_li
     life.apply_some(1);
     life.settle();
     assert_eq!(life.replica.checkpoint(), None);
-    life.replica.with(|cells: &mut crate::replica::machine::cells::Cells| cells.filling = true);
+    life.replica.with(|cells: &mut Cells| cells.filling = true);
     life.settle();
     assert_eq!(life.replica.checkpoint().unwrap().meta.last_log_id, life.replica.applied());
 }

@@ -12,6 +12,7 @@ pub(crate) struct Cells {
     count: u64,
     changed: BTreeSet<Bytes>,
     bytes: usize,
+    pub(crate) freed_bytes: u64,
     pub(crate) switched: u64,
     pub(crate) filling: bool,
 }
@@ -34,7 +35,7 @@ impl Machine for Cells {
     }
 
     fn dirty(&self) -> Dirty {
-        Dirty { bytes: self.bytes, parts: self.changed.len() }
+        Dirty { bytes: self.bytes, parts: self.changed.len(), freed_bytes: self.freed_bytes }
     }
 
     fn is_filling(&self) -> bool {
@@ -50,7 +51,7 @@ impl Machine for Cells {
                 None => contents.removed.push(name),
             }
         }
-        self.bytes = 0;
+        (self.bytes, self.freed_bytes) = (0, 0);
         contents
     }
 

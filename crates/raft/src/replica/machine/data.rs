@@ -379,8 +379,8 @@ impl Machine for Data {
     }
 
     fn dirty(&self) -> Dirty {
-        let streams::Dirty { bytes, parts } = self.state.dirty();
-        Dirty { bytes, parts }
+        let streams::Dirty { bytes, parts, freed_bytes } = self.state.dirty();
+        Dirty { bytes, parts, freed_bytes }
     }
 
     fn is_filling(&self) -> bool {
