@@ -13,7 +13,8 @@ use tests::wait;
 /// Each node must stay below 300 MB at its peak, use at most 4 times the payload plus 512 MiB of disk, and be ready
 /// within 10 s of a restart. Every entry must be readable before and after it.
 ///
-/// With `--streams`, creates many short streams instead. Each may take 300 bytes of a restarted node's memory.
+/// With `--streams`, creates many short streams instead. Each may take 300 bytes of a restarted node's memory, and a
+/// restart may take 10 s for each million. No node may ever take 4 GiB.
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     /// Entries to append
@@ -32,6 +33,7 @@ const RESTART_MAX: Duration = Duration::from_secs(10);
 const DISK_ROOM: u64 = 512 << 20;
 const PAGE: usize = 2_000;
 const STREAM_BYTES_MAX: u64 = 300;
+const MANY_RESIDENT_MAX: u64 = 4 << 30;
 const STREAM_ENTRIES: u64 = 3;
 /// Every so many streams one is read after the restart.
 const READ_EVERY: usize = 100;
@@ -64,7 +66,7 @@ fn one_stream(
     fill(cluster, arguments)?;
     let filled = wait::now() - began;
     check(format!("{} entries in {:.0} s", arguments.entries, filled.as_secs_f64()), true);
-    check_peaks(cluster, "filling", check)?;
+    check_peaks(cluster, "filling", RESIDENT_MAX, check)?;
     let allowed = 4 * arguments.entries * arguments.payload as u64 + DISK_ROOM;
     for index in 0..cluster.nodes.len() {
         let used = disk_bytes(&cluster.data_dir(index));
@@ -76,11 +78,11 @@ fn one_stream(
     let rate = count as f64 / (wait::now() - began).as_secs_f64();
     let what = format!("{count} entries read from the beginning, {rate:.0} per second");
     check(what, count == arguments.entries);
-    check_peaks(cluster, "reading", check)?;
-    check_restart(cluster, check)?;
+    check_peaks(cluster, "reading", RESIDENT_MAX, check)?;
+    check_restart(cluster, RESTART_MAX, check)?;
     let count = read_all(cluster, 1)?;
     check(format!("{count} entries after the restart"), count == arguments.entries);
-    check_peaks(cluster, "a restart of node 2", check)
+    check_peaks(cluster, "a restart of node 2", RESIDENT_MAX, check)
 }
 
 fn many_streams(
@@ -106,7 +108,8 @@ fn many_streams(
     let listed = count_keys(cluster)?;
     let seconds = (wait::now() - began).as_secs_f64();
     check(format!("{listed} keys listed by SCAN in {seconds:.1} s"), listed == streams);
-    check_restart(cluster, check)?;
+    check_peaks(cluster, "filling", MANY_RESIDENT_MAX, check)?;
+    check_restart(cluster, RESTART_MAX.mul_f64((streams as f64 / 1e6).max(1.0)), check)?;
     let (mut client, began, mut reads) = (cluster.nodes[1].client()?, wait::now(), 0);
     for key in (0..streams).step_by(READ_EVERY).map(stream_key) {
         let reply = client.call(&["XRANGE", &key, "-", "+"])?;
@@ -118,7 +121,7 @@ fn many_streams(
     check(format!("{reads} streams read one after the other, {rate:.0} per second"), true);
     let bytes = bytes_each(cluster)?;
     check(format!("{bytes} bytes a stream after the restart"), bytes <= STREAM_BYTES_MAX);
-    Ok(())
+    check_peaks(cluster, "a restart of node 2", MANY_RESIDENT_MAX, check)
 }
 
 fn stream_key(number: u64) -> String {
@@ -142,14 +145,15 @@ fn count_keys(cluster: &Cluster) -> anyhow::Result<u64> {
 /// Restarts node 2, and checks the time until the cluster is ready.
 fn check_restart(
     cluster: &mut Cluster,
+    within: Duration,
     check: &mut impl FnMut(String, bool),
 ) -> anyhow::Result<()> {
     cluster.nodes[1].stop()?;
     let began = wait::now();
     cluster.nodes[1].start()?;
-    cluster.wait_ready(Duration::from_secs(120))?;
+    cluster.wait_ready(12 * within)?;
     let restart = wait::now() - began;
-    check(format!("ready {:.1} s after a restart", restart.as_secs_f64()), restart < RESTART_MAX);
+    check(format!("ready {:.1} s after a restart", restart.as_secs_f64()), restart < within);
     Ok(())
 }
 
@@ -157,12 +161,13 @@ fn check_restart(
 fn check_peaks(
     cluster: &Cluster,
     after: &str,
+    bytes_max: u64,
     check: &mut impl FnMut(String, bool),
 ) -> anyhow::Result<()> {
     for node in &cluster.nodes {
         let peak = node.resident_peak_bytes().context("resident memory is unknown")?;
         let what = format!("node {}: peak of {} MB after {after}", node.id, peak / 1_000_000);
-        check(what, peak < RESIDENT_MAX);
+        check(what, peak < bytes_max);
     }
     Ok(())
 }
