@@ -1,6 +1,7 @@
 //! How each query is answered. A query changes nothing.
 
 pub(crate) mod answer;
+pub(crate) mod found;
 mod info;
 mod keys;
 mod lag;

@@ -90,8 +90,8 @@ pub enum Reply<E> {
     Watched(Vec<Option<u64>>),
     /// EXEC: the reply to each step.
     Transaction(Vec<Reply<E>>),
-    /// A reply that contains its entries, because a later step of its transaction, or a split, may
-    /// remove them.
+    /// A reply that contains its entries: that to a query of a range, or one whose entries a later
+    /// step of its transaction, or a split, may remove.
     Resolved(Box<Reply<Entry>>),
     /// GET, RANDOMKEY, OBJECT ENCODING: a text.
     Text(Bytes),

@@ -200,15 +200,7 @@ impl Origin {
 impl Stream {
     /// The names and values of an entry; `None` if it doesn't exist.
     fn fields(&self, blocks: &dyn Blocks, id: EntryId) -> Result<Option<Vec<Bytes>>, Fault> {
-        let Some(span) = self.locate(id) else { return Ok(None) };
-        let mut fields = None;
-        self.visit(blocks, &span, false, |live| {
-            if live.id == id {
-                fields = Some(live.texts());
-            }
-            live.id < id
-        })?;
-        Ok(fields)
+        self.find(blocks, id, |entry| entry.texts().iter().map(Bytes::copy_from_slice).collect())
     }
 }
 

@@ -32,7 +32,7 @@ impl Stream {
         match self.locate(id) {
             None => Ok(false),
             Some(span) if span.is_edge(id) => Ok(true),
-            Some(span) => Ok(self.position(blocks, &span, id)?.is_some()),
+            Some(_) => Ok(self.find(blocks, id, |_| ())?.is_some()),
         }
     }
 

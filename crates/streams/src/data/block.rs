@@ -135,12 +135,8 @@ impl Block {
     }
 
     pub(crate) fn entries(&self) -> Entries<'_> {
-        Entries { bytes: &self.bytes, at: HEADER_BYTES, base: self.base, position: 0 }
-    }
-
-    /// The names and values of one of its entries, as a slice of the block.
-    pub(crate) fn texts(&self, entry: &RawEntry<'_>) -> Texts {
-        Texts::of_encoded(entry.texts_count, self.bytes.slice_ref(entry.texts))
+        let (bytes, sealed) = (&self.bytes, Some(&self.bytes));
+        Entries { bytes, sealed, at: HEADER_BYTES, base: self.base, position: 0 }
     }
 }
 
@@ -152,12 +148,18 @@ pub(crate) struct RawEntry<'a> {
     pub(crate) position: u16,
     pub(crate) texts_count: usize,
     texts: &'a [u8],
+    /// The block, if it is sealed.
+    sealed: Option<&'a Bytes>,
 }
 
 impl RawEntry<'_> {
-    /// Copies of its names and values.
-    pub(crate) fn texts(&self) -> Vec<Bytes> {
-        each_text(self.texts).map(Bytes::copy_from_slice).collect()
+    /// Its names and values: a slice of a sealed block, or a copy from an open one.
+    pub(crate) fn texts(&self) -> Texts {
+        let encoded = match self.sealed {
+            Some(block) => block.slice_ref(self.texts),
+            None => Bytes::copy_from_slice(self.texts),
+        };
+        Texts::of_encoded(self.texts_count, encoded)
     }
 
     /// Its size in a RESP2 reply.
@@ -171,6 +173,8 @@ impl RawEntry<'_> {
 #[derive(Clone, Debug)]
 pub(crate) struct Entries<'a> {
     bytes: &'a [u8],
+    /// The same bytes, if the block is sealed.
+    sealed: Option<&'a Bytes>,
     at: usize,
     base: EntryId,
     position: u16,
@@ -198,6 +202,7 @@ impl<'a> Iterator for Entries<'a> {
             position: self.position,
             texts_count: usize::try_from(texts_count).ok()?,
             texts: rest,
+            sealed: self.sealed,
         };
         self.at = end;
         self.position = self.position.checked_add(1)?;
@@ -226,7 +231,7 @@ impl Search {
     /// The entry with this id, deleted or not. `entries` must be all entries of the same block each
     /// time.
     pub(crate) fn find<'a>(&mut self, entries: Entries<'a>, id: EntryId) -> Option<RawEntry<'a>> {
-        let bytes = entries.bytes;
+        let Entries { bytes, sealed, .. } = entries;
         if self.seen.is_empty() {
             self.seen.reserve(SEEN_AHEAD);
         }
@@ -249,7 +254,7 @@ impl Search {
         let at = self.seen.binary_search_by(|seen| seen.id.cmp(&id)).ok()?;
         let Seen { texts_count, texts, .. } = self.seen.get(at)?;
         let (position, texts) = (u16::try_from(at).ok()?, bytes.get(texts.clone())?);
-        Some(RawEntry { id, position, texts_count: *texts_count, texts })
+        Some(RawEntry { id, position, texts_count: *texts_count, texts, sealed })
     }
 }
 
@@ -334,7 +339,13 @@ impl OpenBlock {
     }
 
     pub(crate) fn entries(&self) -> Entries<'_> {
-        Entries { bytes: &self.buffer, at: HEADER_BYTES, base: self.base, position: 0 }
+        Entries {
+            bytes: &self.buffer,
+            sealed: None,
+            at: HEADER_BYTES,
+            base: self.base,
+            position: 0,
+        }
     }
 
     /// The encoded entries, for the hash of the state.
@@ -351,11 +362,6 @@ impl OpenBlock {
                     .zip(fields.iter().step_by(2))
                     .all(|(mine, other)| mine == other)
         })
-    }
-
-    /// Copies of the names and values of one of its entries.
-    pub(crate) fn texts(&self, entry: &RawEntry<'_>) -> Texts {
-        Texts::of_encoded(entry.texts_count, Bytes::copy_from_slice(entry.texts))
     }
 
     /// Writes the header and makes the block immutable.
@@ -414,7 +420,7 @@ mod tests {
         let ids: Vec<EntryId> = block.entries().map(|entry| entry.id).collect();
         assert_eq!(ids, [EntryId::new(5, 1), EntryId::new(5, 9), EntryId::new(700, 2)]);
         let third = block.entries().nth(2).unwrap();
-        assert_eq!(block.texts(&third), Texts::from_iter(["a", "b"]));
+        assert_eq!(third.texts(), Texts::from_iter(["a", "b"]));
     }
 
     #[test]
@@ -428,7 +434,7 @@ mod tests {
                 let mut changed = bytes.clone();
                 changed[at] ^= flip;
                 if let Ok(block) = Block::decode(&Bytes::from(changed)) {
-                    block.entries().for_each(|entry| drop(block.texts(&entry)));
+                    block.entries().for_each(|entry| drop(entry.texts()));
                 }
             }
         }

@@ -5,7 +5,7 @@ use base::EntryId;
 use crate::api::error::Fault;
 use crate::api::limits::{READ_BYTES_MAX, READ_ENTRIES_MAX};
 
-use super::block::Blocks;
+use super::block::{Blocks, RawEntry};
 use super::budget::{ReadBudget, blocks_bytes_max};
 use super::stream::{Span, Stream};
 
@@ -63,26 +63,39 @@ impl RangeRead {
         blocks: &dyn Blocks,
         budget: &mut ReadBudget,
     ) -> Result<Vec<EntryId>, Fault> {
-        let mut ids: Vec<EntryId> = Vec::new();
+        self.collect(stream, blocks, budget, |entry| entry.id)
+    }
+
+    /// What `read` makes of each entry of [`RangeRead::ids`].
+    pub(crate) fn collect<T>(
+        &self,
+        stream: &Stream,
+        blocks: &dyn Blocks,
+        budget: &mut ReadBudget,
+        read: impl Fn(&RawEntry<'_>) -> T,
+    ) -> Result<Vec<T>, Fault> {
+        let mut found = Vec::new();
         let mut bytes = 0;
         for span in self.spans(stream) {
-            let enough = ids.len() as u64 >= self.entries_max || bytes >= self.bytes_max;
+            let enough = found.len() as u64 >= self.entries_max || bytes >= self.bytes_max;
             if enough || budget.is_spent() {
                 break;
             }
+            let wanted = self.entries_max - found.len() as u64;
+            found.reserve(wanted.min(u64::from(span.live)) as usize);
             stream.visit(blocks, &span, self.reverse, |entry| {
                 if self.start <= entry.id && entry.id <= self.end {
                     if !budget.admit(|| entry.resp_bytes()) {
                         return false;
                     }
-                    ids.push(entry.id);
+                    found.push(read(entry));
                     budget.charge_texts(entry.texts_count as u64);
                 }
-                (ids.len() as u64) < self.entries_max
+                (found.len() as u64) < self.entries_max
             })?;
             bytes += span.bytes;
             budget.charge_blocks(span.bytes);
         }
-        Ok(ids)
+        Ok(found)
     }
 }

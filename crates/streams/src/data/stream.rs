@@ -306,38 +306,31 @@ impl Stream {
         Ok(())
     }
 
-    /// The size of an entry in a RESP2 reply; `None` if it doesn't exist.
-    pub(crate) fn resp_bytes(
+    /// What `read` makes of an entry; `None` if the entry doesn't exist.
+    pub(crate) fn find<T>(
         &self,
         blocks: &dyn Blocks,
         id: EntryId,
-    ) -> Result<Option<u64>, Fault> {
+        read: impl Fn(&RawEntry<'_>) -> T,
+    ) -> Result<Option<T>, Fault> {
         let Some(span) = self.locate(id) else { return Ok(None) };
         let mut found = None;
         self.visit(blocks, &span, false, |live| {
             if live.id == id {
-                found = Some(live.resp_bytes());
+                found = Some(read(live));
             }
             live.id < id
         })?;
         Ok(found)
     }
 
-    /// The position of an id in this block; `None` if the id doesn't exist.
-    pub(crate) fn position(
+    /// The size of an entry in a RESP2 reply; `None` if it doesn't exist.
+    pub(crate) fn resp_bytes(
         &self,
         blocks: &dyn Blocks,
-        span: &Span<'_>,
         id: EntryId,
-    ) -> Result<Option<u16>, Fault> {
-        let mut found = None;
-        self.visit(blocks, span, false, |live| {
-            if live.id == id {
-                found = Some(live.position);
-            }
-            live.id < id
-        })?;
-        Ok(found)
+    ) -> Result<Option<u64>, Fault> {
+        self.find(blocks, id, |entry| entry.resp_bytes())
     }
 
     /// Whether an id that was ever in the stream still exists. Reads the block only if the index
@@ -346,7 +339,7 @@ impl Stream {
         match self.locate(id) {
             None => Ok(false),
             Some(span) if span.is_edge(id) || span.deletions.is_none() && !self.rewound => Ok(true),
-            Some(span) => Ok(self.position(blocks, &span, id)?.is_some()),
+            Some(_) => Ok(self.find(blocks, id, |_| ())?.is_some()),
         }
     }
 

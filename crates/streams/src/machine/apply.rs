@@ -59,7 +59,7 @@ impl State {
         if self.slots.owned.is_some() && !self.owns(query.keys()) {
             return Ok(Reply::Refused(Refusal::Misplaced));
         }
-        let reply = answer(self.at(self.clock.max(stamp).now_ms), blocks, query)?;
+        let reply = answer::<Entry>(self.at(self.clock.max(stamp).now_ms), blocks, query)?;
         self.check_loaded().map(|()| reply)
     }
 

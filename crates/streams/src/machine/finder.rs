@@ -8,7 +8,7 @@ use base::EntryId;
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
 use crate::api::reply::{Entry, EntryRef};
-use crate::data::block::{Block, Blocks, OpenBlock, RawEntry, Search};
+use crate::data::block::{Block, Blocks, OpenBlock, Search};
 use crate::data::stream::Span;
 use crate::shard::state::State;
 
@@ -47,18 +47,12 @@ impl<'a> Finder<'a> {
         let Some(CurrentBlock { span, source, search, .. }) = &mut self.current else {
             return Ok(Entry { id, fields: None });
         };
-        let is_live = |found: &RawEntry<'_>| !span.is_deleted(found.position);
-        let fields = match source {
-            Source::Sealed(block) => {
-                let found = search.find(block.entries(), id).filter(is_live);
-                found.map(|found| block.texts(&found))
-            }
-            Source::Open(open) => {
-                let found = search.find(open.entries(), id).filter(is_live);
-                found.map(|found| open.texts(&found))
-            }
+        let entries = match source {
+            Source::Sealed(block) => block.entries(),
+            Source::Open(open) => open.entries(),
         };
-        Ok(Entry { id, fields })
+        let live = search.find(entries, id).filter(|found| !span.is_deleted(found.position));
+        Ok(Entry { id, fields: live.map(|found| found.texts()) })
     }
 
     /// The only block that can contain the id; `None` if the id doesn't exist.

@@ -8,6 +8,7 @@ use crate::api::reply::{Deleted, EntryRef, Reply};
 use crate::commands::context::ApplyContext;
 use crate::data::block::Blocks;
 use crate::queries;
+use crate::queries::found::Found;
 use crate::shard::state::State;
 use crate::shard::view::View;
 
@@ -75,12 +76,12 @@ impl Applied {
 }
 
 /// Answers a query from a view. A refusal is a reply.
-pub(super) fn answer(
+pub(super) fn answer<E: Found>(
     view: View<'_>,
     blocks: &dyn Blocks,
     query: &Query,
 ) -> Result<Reply<EntryRef>, Fault> {
-    match queries::answer::answer(view, blocks, query) {
+    match queries::answer::answer::<E>(view, blocks, query) {
         Ok(reply) => Ok(reply),
         Err(Stop::Refused(refusal)) => Ok(Reply::Refused(refusal)),
         Err(Stop::Fault(fault)) => Err(fault),

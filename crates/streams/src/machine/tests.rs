@@ -7,6 +7,7 @@ use crate::api::command::{
     Add, AddId, AutoClaim, Claim, Command, GroupStart, Keep, Nack, NackMode, ReadFrom, ReadGroup,
     References, Stamp, Step, Transaction, Trim,
 };
+use crate::api::id::StreamNumber;
 use crate::api::query::Query;
 use crate::api::reply::{EntryRef, Reply};
 use crate::data::block::NoBlocks;
@@ -213,20 +214,34 @@ fn the_cost_of_a_transaction_is_linear_in_its_steps() {
 }
 
 #[test]
-fn resolving_a_reply_decodes_each_entry_once() {
+fn a_range_decodes_each_entry_once() {
     // Sealed blocks, and an open one at the end.
     let state = state(250, 0);
     for reverse in [false, true] {
         let query =
             Query::Range { key: KEY, start: EntryId::MIN, end: EntryId::MAX, count: None, reverse };
-        let reply = state.answer(&NoBlocks, Stamp::default(), &query).unwrap();
         let taken = steps::of(|| {
+            let reply = state.answer(&NoBlocks, Stamp::default(), &query).unwrap();
             let reply = state.resolve(&NoBlocks, reply).unwrap();
             let Reply::Entries(entries) = reply else { panic!("{reply:?}") };
             assert_eq!(entries.len(), 250);
             assert!(entries.iter().all(|entry| entry.fields.is_some()));
         });
         // One step for each entry, and a few to find the blocks.
+        assert!(taken <= 300, "{taken} steps");
+    }
+}
+
+#[test]
+fn resolving_a_reply_decodes_each_entry_once() {
+    let state = state(250, 0);
+    let named = |id| EntryRef { stream: StreamNumber(0), id };
+    let forward: Vec<EntryRef> = ids(250).into_iter().map(named).collect();
+    for entries in [forward.iter().copied().rev().collect(), forward] {
+        let taken = steps::of(|| {
+            let reply = state.resolve(&NoBlocks, Reply::Entries(entries)).unwrap();
+            assert!(matches!(reply, Reply::Entries(found) if found.len() == 250));
+        });
         assert!(taken <= 300, "{taken} steps");
     }
 }

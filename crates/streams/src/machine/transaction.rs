@@ -42,8 +42,8 @@ impl State {
                     applied.reply
                 }
                 Step::Query(query) => {
-                    let reply =
-                        answer(self.at(self.clock.now_ms).replicated_only(), blocks, query)?;
+                    let view = self.at(self.clock.now_ms).replicated_only();
+                    let reply = answer::<EntryRef>(view, blocks, query)?;
                     // Descriptions and lists of names have no limit of their own.
                     match reply.kept_bytes() as u64 > TRANSACTION_REPLY_BYTES_MAX {
                         true => Reply::Refused(Refusal::TransactionReadsTooMuch),

@@ -16,10 +16,11 @@ use crate::data::stream::Stream;
 use crate::shard::listed::Listed;
 use crate::shard::view::View;
 
+use super::found::Found;
 use super::{info, keys, pages, pending, string};
 
-/// Answers a query from a view of the state.
-pub(crate) fn answer(view: View<'_>, blocks: &dyn Blocks, query: &Query) -> Outcome {
+/// Answers a query from a view of the state. `E` is the form of the entries of XRANGE and XREAD.
+pub(crate) fn answer<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Query) -> Outcome {
     if query.needs_streams() && query.keys().any(|key| view.is_string(key)) {
         return Err(Refusal::WrongType.into());
     }
@@ -31,11 +32,14 @@ pub(crate) fn answer(view: View<'_>, blocks: &dyn Blocks, query: &Query) -> Outc
             (Some(_), Some(0)) => Reply::Nil,
             (Some(stream), count) => {
                 let range = RangeRead::range(*start, *end, *reverse, count.unwrap_or(0));
-                let ids = range.ids(stream, blocks, &mut ReadBudget::unbounded())?;
-                Reply::Entries(stream.entry_refs(ids))
+                let budget = &mut ReadBudget::unbounded();
+                let found = range.collect(stream, blocks, budget, |entry| E::of(stream, entry))?;
+                E::reply(Reply::Entries(found))
             }
         },
-        Query::Read { count, limits, streams } => read(view, blocks, *count, *limits, streams)?,
+        Query::Read { count, limits, streams } => {
+            E::reply(read(view, blocks, *count, *limits, streams)?)
+        }
         Query::PendingSummary { key, group } => pending::summary(view, key, group)?,
         Query::PendingRange { key, group, min_idle_ms, start, end, count, consumer } => {
             let range = pending::Range {
@@ -80,38 +84,41 @@ pub(crate) fn answer(view: View<'_>, blocks: &dyn Blocks, query: &Query) -> Outc
     Ok(reply)
 }
 
-fn read(
+fn read<E: Found>(
     view: View<'_>,
     blocks: &dyn Blocks,
     count: u64,
     limits: ReadLimits,
     streams: &[(Bytes, After)],
-) -> Outcome {
+) -> Result<Reply<E>, Fault> {
     let mut found = Vec::new();
     let mut budget = ReadBudget::new(limits);
     for (key, after) in streams {
         let Some(stream) = view.stream(key).filter(|stream| stream.length > 0) else { continue };
         budget.start_stream(key);
-        let ids = match range_after(stream, *after, count, streams.len()) {
-            Some(range) => range.ids(stream, blocks, &mut budget)?,
+        let entries = match range_after(stream, *after, count, streams.len()) {
+            Some(range) => range.collect(stream, blocks, &mut budget, |it| E::of(stream, it))?,
             None if *after == After::Newest => newest(stream, blocks, &mut budget)?,
             None => Vec::new(),
         };
-        if !ids.is_empty() {
-            found.push((stream.key.clone(), stream.entry_refs(ids)));
+        if !entries.is_empty() {
+            found.push((stream.key.clone(), entries));
         }
     }
     if found.is_empty() { Ok(Reply::Nil) } else { Ok(Reply::Streams(found)) }
 }
 
-fn newest(
+fn newest<E: Found>(
     stream: &Stream,
     blocks: &dyn Blocks,
     budget: &mut ReadBudget,
-) -> Result<Vec<EntryId>, Fault> {
+) -> Result<Vec<E>, Fault> {
     let id = stream.last_live_id();
     let bytes = if budget.limits_bytes() { stream.resp_bytes(blocks, id)? } else { None };
-    Ok(if budget.admit(|| bytes.unwrap_or(0)) { vec![id] } else { Vec::new() })
+    if !budget.admit(|| bytes.unwrap_or(0)) {
+        return Ok(Vec::new());
+    }
+    Ok(Vec::from_iter(E::with_id(stream, blocks, id)?))
 }
 
 fn range_after(stream: &Stream, after: After, count: u64, streams: usize) -> Option<RangeRead> {

@@ -103,7 +103,7 @@ fn an_evicted_stream_is_never_taken_for_a_missing_one() {
 
     let mut state = shard.state.clone();
     state.load_for_query(&shard, &range).unwrap();
-    let kept = state.answer(&shard, STAMP, &range).unwrap();
+    let kept = state.answer(&shard, STAMP, &Query::Stream { key: "s".into() }).unwrap();
     let unloaded = shard.state.clone().resolve(&shard, kept.clone());
     assert_eq!(unloaded, Err(Fault::StreamNotLoaded(number)));
     let mut later = shard.state.clone();
