@@ -9,6 +9,7 @@ use std::any::Any;
 use base::ShardId;
 use bytes::Bytes;
 use store::{Store, Unwanted};
+pub(crate) use streams::Dirty;
 use streams::error::Fault;
 
 use crate::runtime::types::{DecodeError, Outcomes};
@@ -84,15 +85,6 @@ pub(crate) fn stored_parts<'a>(
         };
         parts.into_iter().map(|part| Ok((part.key, part.value))).chain(error)
     })
-}
-
-/// Amount of changed data.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Dirty {
-    pub(crate) bytes: usize,
-    pub(crate) parts: usize,
-    /// Deleted data, which keeps its space in the store until the next checkpoint.
-    pub(crate) freed_bytes: u64,
 }
 
 /// The changes that a checkpoint makes in the store.

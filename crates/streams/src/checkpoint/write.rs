@@ -130,6 +130,7 @@ impl Stream {
             }
         }
         parts.removed.append(&mut self.changed.removed);
+        self.changed.freed_bytes = 0;
         parts.dropped_prefixes.append(&mut self.changed.dropped_prefixes);
         self.changed.stored = true;
     }

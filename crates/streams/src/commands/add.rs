@@ -58,6 +58,7 @@ impl ApplyContext<'_> {
             Some(trim) => stream.trim(self.blocks, &trim.with_limit(&settings))?,
             None => 0,
         };
+        self.state.dirty.freed_bytes += stream.take_freed_bytes();
         self.events.push(Event::Added { key: add.key.clone(), id });
         if trimmed > 0 {
             self.events.push(Event::Trimmed { key: add.key.clone() });

@@ -20,10 +20,9 @@ impl ApplyContext<'_> {
     pub(super) fn trim(&mut self, key: &Bytes, trim: &Trim) -> Outcome {
         let trim = trim.with_limit(&self.state.settings);
         let Some(stream) = self.state.stream_mut(key) else { return Ok(Reply::Count(0)) };
-        let bytes_before = stream.sealed_bytes;
         let trimmed = stream.trim(self.blocks, &trim)?;
+        self.state.dirty.freed_bytes += stream.take_freed_bytes();
         if trimmed > 0 {
-            self.state.dirty.freed_bytes += bytes_before.saturating_sub(stream.sealed_bytes);
             self.events.push(Event::Trimmed { key: key.clone() });
             self.state.dirty.bytes += 64;
         }

@@ -98,6 +98,8 @@ pub(crate) struct Changed {
     pub(crate) sealed: Vec<BlockNumber>,
     /// The keys of parts of earlier checkpoints that are obsolete.
     pub(crate) removed: Vec<Bytes>,
+    /// See [`Stream::take_freed_bytes`].
+    pub(crate) freed_bytes: u64,
     /// The prefixes of keys whose parts are all obsolete.
     pub(crate) dropped_prefixes: Vec<Bytes>,
     /// Whether a checkpoint contains the stream, and an open block of it.
@@ -405,17 +407,22 @@ impl Stream {
                 self.changed.tail = true;
             }
             Some(number) => {
-                if let Some(meta) = self.index.remove(&base) {
-                    self.length -= u64::from(meta.live);
-                    self.sealed_bytes -= u64::from(meta.bytes);
-                }
+                let Some(BlockMeta { live, bytes, .. }) = self.index.remove(&base) else { return };
+                self.length -= u64::from(live);
+                self.sealed_bytes -= u64::from(bytes);
                 self.deletions.remove(&number);
                 let resident = self.resident.remove(&number);
                 if resident.is_none_or(|resident| resident.stored) {
                     self.changed.removed.push(part_key::block_part_key(self.block_key(number)));
+                    self.changed.freed_bytes += u64::from(bytes);
                 }
             }
         }
+    }
+
+    /// The size of the stored blocks that were removed since the last call or checkpoint.
+    pub(crate) fn take_freed_bytes(&mut self) -> u64 {
+        std::mem::take(&mut self.changed.freed_bytes)
     }
 
     /// Deletes the entries at these positions of a block. `left` are the first and the last id that

@@ -379,8 +379,7 @@ impl Machine for Data {
     }
 
     fn dirty(&self) -> Dirty {
-        let streams::Dirty { bytes, parts, freed_bytes } = self.state.dirty();
-        Dirty { bytes, parts, freed_bytes }
+        self.state.dirty()
     }
 
     fn is_filling(&self) -> bool {
