@@ -5,8 +5,11 @@
 //! The cache has two generations. A value that is used moves to the young one. When the young one
 //! reaches half of the allowed size, the old one is dropped and the young one becomes old. This
 //! approximates least recently used without a list.
+//!
+//! Values that were written and never read wait in a short queue instead. Most are read soon or
+//! never, so they must neither displace those in use nor make a node take all of its memory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use base::ShardId;
 use parking_lot::Mutex;
@@ -14,6 +17,9 @@ use parking_lot::Mutex;
 /// Most dirty bytes, however much memory there is. Writes stop until the checkpoint with all dirty
 /// data is written, and clients wait only so long. The store writes some 40 MB/s.
 const DIRTY_BYTES_MAX: usize = 128 << 20;
+
+/// The divisor of the budget for values that were never read.
+const UNREAD_PART: usize = 8;
 
 /// A cache of values `V` by shard and key `K`, shared by all shards of a node.
 #[derive(Debug)]
@@ -26,6 +32,11 @@ pub(crate) struct Cache<K, V> {
 struct Inner<K, V> {
     young: Generation<K, V>,
     old: Generation<K, V>,
+    unread: Generation<K, V>,
+    /// The keys that were added to `unread`, oldest first, with their bytes. A key that was read
+    /// since keeps its place, so that the queue is bounded.
+    written: VecDeque<((ShardId, K), usize)>,
+    written_bytes: usize,
     /// Dirty bytes of each shard.
     dirty: BTreeMap<ShardId, usize>,
     dirty_bytes: usize,
@@ -49,6 +60,9 @@ impl<K: Ord + Copy, V: Clone> Cache<K, V> {
         let inner = Inner {
             young: Generation::default(),
             old: Generation::default(),
+            unread: Generation::default(),
+            written: VecDeque::new(),
+            written_bytes: 0,
             dirty: BTreeMap::new(),
             dirty_bytes: 0,
         };
@@ -61,14 +75,25 @@ impl<K: Ord + Copy, V: Clone> Cache<K, V> {
         if let Some((value, _)) = inner.young.values.get(&(shard, key)) {
             return Some(value.clone());
         }
-        let (value, bytes) = inner.old.take(&(shard, key))?;
+        let (value, bytes) =
+            inner.old.take(&(shard, key)).or_else(|| inner.unread.take(&(shard, key)))?;
         inner.insert((shard, key), value.clone(), bytes, self.budget_bytes);
         Some(value)
     }
 
-    /// Caches a value that occupies `bytes`.
+    /// Caches a value that was read, and occupies `bytes`.
     pub(crate) fn insert(&self, shard: ShardId, key: K, value: V, bytes: usize) {
         self.inner.lock().insert((shard, key), value, bytes, self.budget_bytes);
+    }
+
+    /// Caches a value that was written, and occupies `bytes`.
+    pub(crate) fn insert_unread(&self, shard: ShardId, key: K, value: V, bytes: usize) {
+        let mut inner = self.inner.lock();
+        inner.remove(&(shard, key));
+        inner.unread.insert((shard, key), value, bytes);
+        inner.written.push_back(((shard, key), bytes));
+        inner.written_bytes += bytes;
+        inner.shrink(self.budget_bytes);
     }
 
     /// Drops a shard's values, because its state was replaced.
@@ -76,6 +101,7 @@ impl<K: Ord + Copy, V: Clone> Cache<K, V> {
         let mut inner = self.inner.lock();
         inner.young.retain(|at| at != shard);
         inner.old.retain(|at| at != shard);
+        inner.unread.retain(|at| at != shard);
     }
 
     /// Sets a shard's dirty bytes.
@@ -111,21 +137,32 @@ impl<K: Ord + Copy, V: Clone> Cache<K, V> {
     #[cfg(test)]
     pub(crate) fn bytes(&self) -> usize {
         let inner = self.inner.lock();
-        inner.young.bytes + inner.old.bytes
+        inner.young.bytes + inner.old.bytes + inner.unread.bytes
     }
 }
 
 impl<K: Ord + Copy, V> Inner<K, V> {
     fn insert(&mut self, key: (ShardId, K), value: V, bytes: usize, budget_bytes: usize) {
-        self.young.take(&key);
-        self.old.take(&key);
-        self.young.values.insert(key, (value, bytes));
-        self.young.bytes += bytes;
+        self.remove(&key);
+        self.young.insert(key, value, bytes);
         self.shrink(budget_bytes);
     }
 
+    fn remove(&mut self, key: &(ShardId, K)) {
+        for generation in [&mut self.young, &mut self.old, &mut self.unread] {
+            generation.take(key);
+        }
+    }
+
     fn shrink(&mut self, budget_bytes: usize) {
-        let allowed = budget_bytes.saturating_sub(self.dirty_bytes);
+        let free = budget_bytes.saturating_sub(self.dirty_bytes);
+        while self.written_bytes > free / UNREAD_PART
+            && let Some((key, bytes)) = self.written.pop_front()
+        {
+            self.written_bytes -= bytes;
+            self.unread.take(&key);
+        }
+        let allowed = free - self.unread.bytes;
         if self.young.bytes > allowed / 2 {
             self.old = std::mem::take(&mut self.young);
         }
@@ -136,6 +173,12 @@ impl<K: Ord + Copy, V> Inner<K, V> {
 }
 
 impl<K: Ord + Copy, V> Generation<K, V> {
+    /// Adds a value whose key is new.
+    fn insert(&mut self, key: (ShardId, K), value: V, bytes: usize) {
+        self.values.insert(key, (value, bytes));
+        self.bytes += bytes;
+    }
+
     fn take(&mut self, key: &(ShardId, K)) -> Option<(V, usize)> {
         let taken = self.values.remove(key)?;
         self.bytes -= taken.1;
@@ -199,9 +242,24 @@ mod tests {
     }
 
     #[test]
+    fn values_that_nobody_reads_take_little_memory_and_displace_nothing() {
+        let cache = Cache::new(8000);
+        cache.insert(A, 0, 0, 100);
+        cache.insert_unread(A, 1, 1, 100);
+        assert_eq!(cache.get(A, 1), Some(1));
+        (2..500).for_each(|key| cache.insert_unread(A, key, key, 100));
+        assert_eq!(cache.bytes(), 200 + 8000 / UNREAD_PART);
+        let is_cached = [0, 1, 489, 490].map(|key| cache.get(A, key).is_some());
+        assert_eq!(is_cached, [true, true, false, true]);
+        cache.set_dirty(B, 8000);
+        assert_eq!(cache.bytes(), 0);
+    }
+
+    #[test]
     fn a_value_inserted_again_counts_once() {
         let cache = Cache::new(1000);
         cache.insert(A, 0, 1, 100);
+        cache.insert_unread(A, 0, 2, 50);
         cache.insert(A, 0, 2, 150);
         assert_eq!((cache.get(A, 0), cache.bytes()), (Some(2), 150));
     }
@@ -210,6 +268,7 @@ mod tests {
     fn forgetting_a_shard_leaves_the_others() {
         let cache = Cache::new(1000);
         cache.insert(A, 0, 1, 100);
+        cache.insert_unread(A, 1, 1, 100);
         cache.insert(B, 0, 2, 100);
         cache.forget(A);
         assert_eq!((cache.get(A, 0), cache.get(B, 0), cache.bytes()), (None, Some(2), 100));

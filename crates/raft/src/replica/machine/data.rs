@@ -316,13 +316,8 @@ impl BlockReader {
         let bytes = self.store.get(self.shard, &part)?.ok_or_else(|| damaged("it is missing"))?;
         let block = Block::decode(&bytes).map_err(|fault| damaged(&fault.to_string()))?;
         let block = Arc::new(block);
-        self.keep(key, &block);
+        self.cache.insert(self.shard, key, block.clone(), cached_bytes(&block));
         Ok(block)
-    }
-
-    fn keep(&self, key: BlockKey, block: &Arc<Block>) {
-        let bytes = block.bytes().len() + BLOCK_OVERHEAD_BYTES;
-        self.cache.insert(self.shard, key, block.clone(), bytes);
     }
 }
 
@@ -359,6 +354,10 @@ impl Blocks for Reads<'_> {
 
 /// Approximate memory that a cached block uses beside its bytes.
 const BLOCK_OVERHEAD_BYTES: usize = 160;
+
+fn cached_bytes(block: &Block) -> usize {
+    block.bytes().len() + BLOCK_OVERHEAD_BYTES
+}
 
 impl Machine for Data {
     fn apply(&mut self, proposal: &Bytes, answer: bool) -> Result<Outcomes, Broken> {
@@ -402,7 +401,8 @@ impl Machine for Data {
 
     fn switched(&mut self) {
         for (key, block) in self.state.release() {
-            self.blocks.keep(key, &block);
+            let bytes = cached_bytes(&block);
+            self.blocks.cache.insert_unread(self.blocks.shard, key, block, bytes);
         }
     }
 
