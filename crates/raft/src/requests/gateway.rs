@@ -196,6 +196,7 @@ impl Gateway {
                     while let Ok(result) = self.results.try_recv() {
                         self.handle(result);
                     }
+                    self.gather_reads().await;
                 }
                 request = self.setup.requests.recv() => {
                     let Some(request) = request else { return };
@@ -208,6 +209,16 @@ impl Gateway {
                 },
                 () = tokio::time::sleep_until(wake) => self.expire(),
             }
+        }
+    }
+
+    /// Lets connections write their replies and read their sockets once before the next read call
+    /// leaves, so that more reads share its round trip. Not while commands are pending.
+    async fn gather_reads(&mut self) {
+        let is_call_due = self.sent_reads.is_empty() && !self.waiting_reads.is_empty();
+        if is_call_due && self.slots.is_empty() {
+            tokio::task::yield_now().await;
+            self.accept_queued(None);
         }
     }
 
