@@ -49,6 +49,8 @@ impl<S: Socket> Connection<S> {
         }
         while !self.output.is_empty() {
             match self.stream.try_write(&self.output) {
+                // The next reply then starts at the front of the buffer, and is never moved there.
+                Ok(bytes) if bytes == self.output.len() => self.output.clear(),
                 Ok(bytes) => self.output.advance(bytes),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
                 Err(error) => return Err(error),

@@ -2,13 +2,14 @@
 //! reply that the connection writes itself.
 
 use std::io;
+use std::mem::MaybeUninit;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt;
 use resp::{Parsed, Writer};
 use streams::command::{Command, ReadFrom};
-use tokio::io::AsyncReadExt;
+use tokio::io::{AsyncReadExt, ReadBuf};
 use tokio::time::Instant;
 
 use super::reply_queue::PendingRequest;
@@ -52,13 +53,7 @@ impl ShardRequest {
 impl<S: Socket> Connection<S> {
     /// Reads what the socket has, without waiting.
     pub(super) fn receive(&mut self) -> io::Result<()> {
-        let missing = self.parser.bytes_missing(&self.input);
-        // The buffer at most doubles: a length that was only announced takes no memory.
-        let most = self.input.len().clamp(limits::READ_BYTES, limits::READ_BYTES_MAX);
-        self.input.reserve(missing.clamp(limits::READ_BYTES, most));
-        // `try_read_buf` would cost another system call for each request: it leaves a socket marked
-        // as readable after a read that emptied it.
-        match self.stream.read_buf(&mut self.input).now_or_never().transpose()? {
+        match self.read_socket()? {
             None => {}
             Some(0) => self.phase = Phase::Closing,
             Some(bytes) => {
@@ -67,6 +62,26 @@ impl<S: Socket> Connection<S> {
             }
         }
         Ok(())
+    }
+
+    /// Appends to the input. Returns the number of bytes, or `None` if the socket has nothing.
+    ///
+    /// `try_read_buf` would cost another system call for each request: it leaves a socket marked as
+    /// readable after a read that emptied it.
+    fn read_socket(&mut self) -> io::Result<Option<usize>> {
+        if self.input.is_empty() {
+            // A pending request keeps its buffer alive, so the buffer is no larger than what came.
+            let mut room = [MaybeUninit::uninit(); limits::READ_BYTES];
+            let mut arrived = ReadBuf::uninit(&mut room);
+            let bytes = self.stream.read_buf(&mut arrived).now_or_never().transpose()?;
+            self.input.extend_from_slice(arrived.filled());
+            return Ok(bytes);
+        }
+        let missing = self.parser.bytes_missing(&self.input);
+        // The buffer at most doubles: a length that was only announced takes no memory.
+        let most = self.input.len().clamp(limits::READ_BYTES, limits::READ_BYTES_MAX);
+        self.input.reserve(missing.clamp(limits::READ_BYTES, most));
+        self.stream.read_buf(&mut self.input).now_or_never().transpose()
     }
 
     /// Starts every complete request in the input buffer that the limits and the order allow.
