@@ -75,27 +75,22 @@ where
 {
     /// Opens no session yet: the first request does. openraft backs off only after an error that
     /// the stream yields. An earlier error would make it retry at once, for ever.
-    pub(crate) fn new(target: Target, input: S) -> Self {
+    pub(crate) fn new(target: Target, eager: &Eager, input: S) -> Self {
         let deadline = Box::pin(tokio::time::sleep(target.timeout));
-        let notice = (target.lane == Lane::Log && !target.shard.is_meta()).then(CommitNotice::new);
+        let may_delay = target.lane == Lane::Log && !target.shard.is_meta();
+        let spare = may_delay.then(|| Spare::new(eager.clone(), target.peer));
         Self {
             target,
             session: None,
             input: Some(input),
-            notice,
-            spare: None,
+            notice: may_delay.then(CommitNotice::new),
+            spare,
             in_flight: VecDeque::new(),
             in_flight_bytes: 0,
             number: 0,
             deadline,
             ended: false,
         }
-    }
-
-    /// Lets the follower become a spare one beside the `eager` ones of its shard.
-    pub(crate) fn among(mut self, eager: &Eager) -> Self {
-        self.spare = self.notice.as_ref().map(|_| Spare::new(eager.clone(), self.target.peer));
-        self
     }
 
     fn session(&mut self) -> Result<u64, RPCError<TypeConfig>> {
@@ -316,7 +311,7 @@ mod tests {
             let vote = crate::runtime::types::Vote::new(1, 1);
             let append =
                 Append { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
-            AppendStream::new(target.clone(), futures::stream::iter([append]))
+            AppendStream::new(target.clone(), &Eager::default(), futures::stream::iter([append]))
         };
         let answer = |session| {
             let head = encode_appended(&Ok(None));
@@ -348,7 +343,7 @@ mod tests {
         let vote = crate::runtime::types::Vote::new(1, 1);
         let append = Append { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
         let appends = futures::stream::iter([append]).chain(futures::stream::pending());
-        let mut answers = AppendStream::new(target, appends);
+        let mut answers = AppendStream::new(target, &Eager::default(), appends);
         assert!(answers.next().now_or_never().is_none());
         let session = link.0.lock()[0].session;
         let head = encode_appended(&Ok(Some(log_id(1, matched))));
@@ -388,7 +383,8 @@ mod tests {
             }
         };
         let appends = futures::stream::iter([append(3 << 20), append(100)]);
-        let mut answers = AppendStream::new(target, appends.chain(futures::stream::pending()));
+        let mut answers =
+            AppendStream::new(target, &Eager::default(), appends.chain(futures::stream::pending()));
         assert!(answers.next().now_or_never().is_none());
         let moving = time_on_slowest_line(3 << 20);
         assert!(moving > timeout, "a session that ignores the size would have ended");
@@ -411,7 +407,7 @@ mod tests {
         let target = Target { router, peer: PEER, shard, lane: Lane::Log, timeout, replica };
         let (requests, mut input) = mpsc::unbounded_channel();
         let input = futures::stream::poll_fn(move |context| input.poll_recv(context));
-        let mut answers = AppendStream::new(target, input);
+        let mut answers = AppendStream::new(target, &Eager::default(), input);
         for (index, gap) in (1..).zip(gaps) {
             for entries in [vec![crate::rig::entry(index)], Vec::new()] {
                 let vote = crate::runtime::types::Vote::new(1, 1);

@@ -132,8 +132,7 @@ impl NetStreamAppend<TypeConfig> for Client {
             },
             replica: self.replica.clone(),
         };
-        let stream: BoxStream<'s, _> =
-            Box::pin(AppendStream::new(target, input).among(&self.eager));
+        let stream: BoxStream<'s, _> = Box::pin(AppendStream::new(target, &self.eager, input));
         Box::pin(std::future::ready(Ok(stream)))
     }
 }
