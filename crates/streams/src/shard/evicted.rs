@@ -15,9 +15,9 @@ const SECTION_NUMBERS_MAX: usize = 64;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Evicted {
     stubs: Stubs,
-    /// Their numbers in the byte order of their keys, in sections, so that few keys are in memory
-    /// twice. A section is under a key that is above all keys before it and above none of its own.
-    /// No section is empty.
+    /// Their numbers in the byte order of their keys, cut into sections, so that the map needs only
+    /// one key for each section. That key is a lower bound: the section has the streams from this
+    /// key up to that of the next section. No section is empty.
     sections: BTreeMap<Box<[u8]>, Vec<StreamNumber>>,
 }
 
@@ -40,15 +40,25 @@ impl Evicted {
         let (met, others) = self.stubs.partition(|stub| meets(stub.key()));
         // Searching this list touches far less memory than searching the stubs.
         let numbers: Vec<_> = met.iter().map(Stub::number).collect();
-        let mut both = [met, others].map(|stubs| Self { stubs, sections: BTreeMap::new() });
+        let (mut met, mut others) = (Self::unsorted(met), Self::unsorted(others));
         for (bound, section) in self.sections {
-            let halves = section.iter().partition(|it| numbers.binary_search(it).is_ok());
-            for (evicted, mut half) in both.iter_mut().zip(<[Vec<_>; 2]>::from(halves)) {
-                half.shrink_to_fit();
-                evicted.sections.extend((!half.is_empty()).then(|| (bound.clone(), half)));
-            }
+            let (yes, no) = section.iter().partition(|it| numbers.binary_search(it).is_ok());
+            met.add_section(&bound, yes);
+            others.add_section(&bound, no);
         }
-        both.into()
+        (met, others)
+    }
+
+    /// Stubs whose sections are yet to be added.
+    fn unsorted(stubs: Stubs) -> Self {
+        Self { stubs, sections: BTreeMap::new() }
+    }
+
+    fn add_section(&mut self, bound: &[u8], mut numbers: Vec<StreamNumber>) {
+        if !numbers.is_empty() {
+            numbers.shrink_to_fit();
+            self.sections.insert(bound.into(), numbers);
+        }
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -92,6 +102,7 @@ impl Evicted {
         section.insert(at, stub.number());
         if section.len() > SECTION_NUMBERS_MAX {
             let upper = section.split_off(SECTION_NUMBERS_MAX / 2);
+            // Frees the room of the upper half. The allocator would not shrink it in place.
             *section = section.to_vec();
             self.sections.insert(listed(&self.stubs, upper[0]).key().into(), upper);
         }

@@ -50,7 +50,7 @@ fn take_number(from: &mut &[u8]) -> u64 {
     number
 }
 
-pub(super) fn take_bytes<'a>(from: &mut &'a [u8]) -> &'a [u8] {
+fn take_bytes<'a>(from: &mut &'a [u8]) -> &'a [u8] {
     let size = take_number(from) as usize;
     from.split_off(..size).expect("`Stub::encode` wrote this many bytes")
 }

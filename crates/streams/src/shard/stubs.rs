@@ -1,13 +1,16 @@
 //! Stubs by the numbers of their streams. Those of neighbouring numbers share one allocation: an
 //! allocation and a place in a tree for each would add more than half to their size.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::api::id::StreamNumber;
+use crate::api::number::number_len;
+use crate::api::texts::each_text;
 use crate::encoding::primitives::Put;
 
-use super::stub::{Stub, take_bytes};
+use super::stub::Stub;
 
 /// The numbers that share a page. A search reads the page up to its stub, and a change copies it.
 const PAGE_NUMBERS: u64 = 16;
@@ -59,20 +62,23 @@ impl Stubs {
 
     /// The stubs that meet a condition, and the others.
     pub(crate) fn partition(self, meets: impl Fn(Stub<'_>) -> bool) -> (Self, Self) {
-        let mut both = [Self::default(), Self::default()];
-        let mut halves = [Vec::new(), Vec::new()];
+        let (mut met, mut others) = (Self::default(), Self::default());
         for (at, page) in self.pages {
-            for stub in each(&page) {
-                let side = usize::from(!meets(stub));
-                halves[side].put_bytes(stub.0);
-                both[side].count += 1;
-            }
-            for (stubs, half) in both.iter_mut().zip(&mut halves).filter(|it| !it.1.is_empty()) {
-                stubs.pages.insert(at, half[..].into());
-                half.clear();
-            }
+            let (yes, no): (Vec<_>, Vec<_>) = each(&page).partition(|stub| meets(*stub));
+            met.add_page(at, &yes);
+            others.add_page(at, &no);
         }
-        both.into()
+        (met, others)
+    }
+
+    fn add_page(&mut self, at: u64, stubs: &[Stub<'_>]) {
+        if !stubs.is_empty() {
+            // A size takes one byte or two, unless the stub is very long.
+            let mut page = Vec::with_capacity(stubs.iter().map(|stub| stub.0.len() + 2).sum());
+            stubs.iter().for_each(|stub| page.put_bytes(stub.0));
+            self.pages.insert(at, page.into());
+            self.count += stubs.len();
+        }
     }
 }
 
@@ -80,21 +86,21 @@ fn page_of(number: StreamNumber) -> u64 {
     number.0 / PAGE_NUMBERS
 }
 
-fn each(mut page: &[u8]) -> impl Iterator<Item = Stub<'_>> {
-    std::iter::from_fn(move || (!page.is_empty()).then(|| Stub(take_bytes(&mut page))))
+fn each(page: &[u8]) -> impl Iterator<Item = Stub<'_>> {
+    each_text(page).map(Stub)
 }
 
 /// The bytes of a page that hold the stub with a number. If it has none, the empty range where it
 /// would be.
 fn place_in(page: &[u8], number: StreamNumber) -> Range<usize> {
-    let (mut rest, mut start) = (page, 0);
-    while !rest.is_empty() {
-        let found = Stub(take_bytes(&mut rest)).number();
-        let end = page.len() - rest.len();
-        if found >= number {
-            return start..if found == number { end } else { start };
+    let mut start = 0;
+    for stub in each(page) {
+        let end = start + number_len(stub.0.len() as u64) + stub.0.len();
+        match stub.number().cmp(&number) {
+            Ordering::Less => start = end,
+            Ordering::Equal => return start..end,
+            Ordering::Greater => break,
         }
-        start = end;
     }
     start..start
 }
