@@ -42,6 +42,13 @@ impl Connection {
         })
     }
 
+    /// Only counts the items of the next replies: see [`ReplyParser::shallow`]. No reply may be
+    /// under way.
+    #[must_use]
+    pub fn shallow(self) -> Self {
+        Self { parser: ReplyParser::shallow(), ..self }
+    }
+
     /// Queues a request for [`Connection::flush`].
     pub fn queue<A: AsRef<[u8]>>(&mut self, args: &[A]) {
         write_request(&mut self.output, args);

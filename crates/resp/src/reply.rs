@@ -9,6 +9,9 @@ use crate::limits;
 use crate::number::signed;
 use crate::value::Value;
 
+/// The line of a length of up to five digits.
+const SHORT_LINE_BYTES: usize = 8;
+
 /// The server doesn't speak RESP. The client must close the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReplyError {
@@ -31,6 +34,10 @@ pub struct ReplyParser {
     open: Vec<Open>,
     /// The bytes of the input known to contain no line end.
     scanned: usize,
+    /// See [`ReplyParser::shallow`].
+    is_shallow: bool,
+    /// The announced values that a shallow parser has yet to skip.
+    unskipped: usize,
 }
 
 /// An aggregate whose items have not all arrived.
@@ -54,15 +61,25 @@ impl ReplyParser {
         Self::default()
     }
 
+    /// A parser that only counts the items of an aggregate: each becomes [`Value::Null`]. Building
+    /// the values of a long reply costs a load generator as much as the reply costs its server.
+    pub fn shallow() -> Self {
+        Self { is_shallow: true, ..Self::default() }
+    }
+
     /// Takes the next complete reply out of `input`; `None` if more bytes are needed.
     pub fn next(&mut self, input: &mut BytesMut) -> Result<Option<Value>, ReplyError> {
         loop {
+            if self.unskipped > 0 {
+                return self.skip_items(input);
+            }
             match self.step(input)? {
                 Step::Incomplete => return Ok(None),
                 Step::Opened(open) if open.items_count > 0 => {
                     if self.open.len() == limits::REPLY_DEPTH_MAX {
                         return Err(ReplyError::Depth);
                     }
+                    self.unskipped = if self.is_shallow { open.items_count } else { 0 };
                     self.open.push(open);
                 }
                 Step::Opened(open) => {
@@ -77,6 +94,29 @@ impl ReplyParser {
                 }
             }
         }
+    }
+
+    /// Skips the values inside the open aggregate. Returns it once all have arrived.
+    fn skip_items(&mut self, input: &mut BytesMut) -> Result<Option<Value>, ReplyError> {
+        let mut rest = &input[..];
+        while self.unskipped > 0
+            && let Some(end) = self.line_end(rest)?
+        {
+            let text = rest[1..end].strip_suffix(b"\r").ok_or(ReplyError::End)?;
+            let (bytes, items) = match rest[0] {
+                b'$' | b'=' | b'!' => (length(text)?.map_or(0, |it| it.saturating_add(2)), 0),
+                b'*' | b'~' | b'>' => (0, length(text)?.unwrap_or(0)),
+                b'%' => (0, length(text)?.unwrap_or(0).saturating_mul(2)),
+                _ => (0, 0),
+            };
+            let Some(after) = rest[end + 1..].get(bytes..) else { break };
+            (rest, self.scanned) = (after, 0);
+            self.unskipped = (self.unskipped - 1).saturating_add(items);
+        }
+        input.advance(input.len() - rest.len());
+        let Some(mut open) = self.open.pop_if(|_| self.unskipped == 0) else { return Ok(None) };
+        open.items.resize(open.items_count, Value::Null);
+        Ok(Some(open.into_value()))
     }
 
     /// Adds a value to the innermost aggregate. Returns the reply if it is complete now.
@@ -140,7 +180,7 @@ impl ReplyParser {
         Ok(Step::Whole(match kind {
             b'$' => Value::Bulk(text),
             b'!' => Value::Error(text),
-            _ if bytes >= 4 => Value::Verbatim(text.slice(..3), text.slice(4..)),
+            _ if bytes >= 4 => Value::Verbatim([text[0], text[1], text[2]], text.slice(4..)),
             _ => return Err(ReplyError::Number),
         }))
     }
@@ -164,7 +204,10 @@ impl ReplyParser {
             Some(other) => return Err(ReplyError::Kind(*other)),
         }
         let from = self.scanned.min(input.len());
-        let found = memchr::memchr(b'\n', &input[from..]).map(|found| from + found);
+        let rest = &input[from..];
+        // Most lines are short lengths, for which a search with vectors takes longer to set up.
+        let near = rest.iter().take(SHORT_LINE_BYTES).position(|byte| *byte == b'\n');
+        let found = near.or_else(|| memchr::memchr(b'\n', rest)).map(|found| from + found);
         if found.unwrap_or(input.len()) > limits::LINE_BYTES_MAX {
             return Err(ReplyError::Line);
         }

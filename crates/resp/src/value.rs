@@ -34,7 +34,7 @@ pub enum Value {
     /// `,`
     Double(f64),
     /// `=`: the format in three letters, and the text.
-    Verbatim(Bytes, Bytes),
+    Verbatim([u8; 3], Bytes),
     /// `(`: digits, possibly with a sign.
     BigNumber(Bytes),
 }

@@ -2,11 +2,11 @@
 
 use std::rc::Rc;
 
-use load::{Step, Turn};
+use load::{Connection, Step, Turn};
 use resp::Value;
 
 use super::{Measured, Plan, Requests, Side, Table, prepare};
-use crate::speed;
+use crate::grpc::block_on;
 
 const STREAM: &str = "weir-range";
 const ENTRIES: usize = 10_000;
@@ -42,7 +42,10 @@ pub(super) fn measure(
     let turn = |connection, turn| -> Option<Turn> {
         Some(Rc::new([Step::default().read(&request(command, connection, turn), check)]))
     };
-    speed::measure(side, &side.load(connections, plan.limit), &turn).map(Some)
+    let load = side.load(connections, plan.limit);
+    // Otherwise the load's one thread would be the limit for every side.
+    let open = async |index| load.open(index).await.map(Connection::shallow);
+    Ok(Some(Measured::of_load(side, || block_on(load.run_over(open, &turn)))?.0))
 }
 
 /// Runs `work` while the sides have the stream.

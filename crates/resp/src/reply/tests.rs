@@ -7,7 +7,15 @@ use crate::write::Protocol;
 
 /// Every reply in the bytes, fed in pieces of the given sizes (the rest at once).
 fn parse(bytes: &[u8], pieces: &[usize]) -> Result<Vec<Value>, ReplyError> {
-    let (mut parser, mut input) = (ReplyParser::new(), BytesMut::new());
+    parse_with(ReplyParser::new(), bytes, pieces)
+}
+
+fn parse_with(
+    mut parser: ReplyParser,
+    bytes: &[u8],
+    pieces: &[usize],
+) -> Result<Vec<Value>, ReplyError> {
+    let mut input = BytesMut::new();
     let (mut replies, mut rest) = (Vec::new(), bytes);
     for piece in pieces.iter().copied().chain([usize::MAX]) {
         let (now, later) = rest.split_at(piece.min(rest.len()));
@@ -57,7 +65,7 @@ fn value() -> impl Strategy<Value = Value> {
         bytes().prop_map(Value::Bulk),
         any::<bool>().prop_map(Value::Boolean),
         Just(Value::Null),
-        "[a-z ]{0,9}".prop_map(|text| Value::Verbatim("txt".into(), text.into())),
+        "[a-z ]{0,9}".prop_map(|text| Value::Verbatim(*b"txt", text.into())),
     ];
     leaf.prop_recursive(3, 24, 5, |inner| {
         let items = || proptest::collection::vec(inner.clone(), 0..5);
@@ -70,6 +78,18 @@ fn value() -> impl Strategy<Value = Value> {
     })
 }
 
+/// A value with null in the place of each item.
+fn emptied(value: &Value) -> Value {
+    let nulls = |items: &[Value]| vec![Value::Null; items.len()];
+    match value {
+        Value::Array(items) => Value::Array(nulls(items)),
+        Value::Set(items) => Value::Set(nulls(items)),
+        Value::Push(items) => Value::Push(nulls(items)),
+        Value::Map(pairs) => Value::Map(vec![(Value::Null, Value::Null); pairs.len()]),
+        scalar => scalar.clone(),
+    }
+}
+
 proptest! {
     #[test]
     fn written_replies_are_parsed_in_any_pieces(
@@ -78,6 +98,8 @@ proptest! {
     ) {
         let mut bytes = BytesMut::new();
         values.iter().for_each(|value| value.write(&mut bytes, Protocol::Resp3));
+        let shallow = parse_with(ReplyParser::shallow(), &bytes, &pieces);
+        prop_assert_eq!(shallow, Ok(values.iter().map(emptied).collect()));
         prop_assert_eq!(parse(&bytes, &pieces), Ok(values));
     }
 
@@ -90,5 +112,6 @@ proptest! {
         pieces in proptest::collection::vec(0usize..6, 0..20),
     ) {
         drop(parse(&bytes, &pieces));
+        drop(parse_with(ReplyParser::shallow(), &bytes, &pieces));
     }
 }
