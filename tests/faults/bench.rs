@@ -10,7 +10,9 @@ use tests::compared::etcd::Etcd;
 use tests::compared::nats::Nats;
 use tests::compared::redis::Redis;
 use tests::speed::{self, Plan, Requests, Side, Table, prepare};
-use tests::speed::{commands, comparison, conditions, cycle, groups, production, range, wake};
+use tests::speed::{
+    commands, comparison, conditions, cycle, groups, long_stream, production, range, wake,
+};
 
 /// The values of a table's column.
 fn measured(table: &Table, column: &str) -> Vec<String> {
@@ -115,4 +117,14 @@ fn the_backup_that_is_measured_holds_entries() {
     let table = production::backup(&plan).unwrap();
     // The first requests of all connections alone are 128 KiB.
     assert!(measured(&table, "MiB")[0].parse::<f64>().unwrap() > 0.1, "{}", table.text());
+}
+
+#[test]
+fn a_long_stream_is_measured_beside_a_short_one() {
+    let limit = Duration::from_secs(1);
+    let plan =
+        Plan { sides: &[], rounds: 1, turns: 10, limit, connections: 2, groups: 0, streams: 1 };
+    let table = long_stream::run(&plan, 100_000).unwrap();
+    assert_eq!(measured(&table, "stream"), ["short", "long"].repeat(4));
+    assert_figures(&table, "p50 ms");
 }

@@ -6,6 +6,7 @@ pub mod comparison;
 pub mod conditions;
 pub mod cycle;
 pub mod groups;
+pub mod long_stream;
 pub mod measured;
 pub mod production;
 pub mod queue;

@@ -9,8 +9,8 @@ use tests::compared::etcd::Etcd;
 use tests::compared::nats::Nats;
 use tests::compared::redis::Redis;
 use tests::speed::{
-    Plan, Side, Table, commands, comparison, conditions, cycle, groups, production, queue, range,
-    wake,
+    Plan, Side, Table, commands, comparison, conditions, cycle, groups, long_stream, production,
+    queue, range, wake,
 };
 
 /// Compare Weir with Redis: appends, queue cycles, wake-ups, ranges, many groups, and every stream command
@@ -48,6 +48,9 @@ pub(crate) struct Arguments {
     /// Streams that appends are spread over
     #[arg(long, default_value_t = 8)]
     streams: usize,
+    /// Entries of the long stream; 100,000,000 take a quarter of an hour and 20 GB of disk
+    #[arg(long, default_value_t = 1_000_000)]
+    entries: usize,
     /// Shards of the Weir cluster
     #[arg(long, default_value_t = 1)]
     shards: u16,
@@ -79,6 +82,8 @@ enum What {
     Wake,
     /// Ranges of 100 entries.
     Range,
+    /// A long stream beside one with a hundredth of its entries.
+    LongStream,
     /// Many groups on one stream.
     Groups,
     /// Every stream command; those below 10,000 per second are marked.
@@ -126,6 +131,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
             What::Backup => production::backup(&plan)?,
             What::Wake => wake::run(&plan)?,
             What::Range => range::run(&plan)?,
+            What::LongStream => long_stream::run(&plan, arguments.entries)?,
             What::Groups => groups::run(&plan)?,
             What::Commands => commands::run(&plan, &arguments.command)?,
         };
