@@ -89,24 +89,30 @@ pub fn run(plan: &Plan<'_>) -> anyhow::Result<Table> {
     Ok(table)
 }
 
-/// Compares the end of a long load on the plan's last side with its beginning.
+/// Compares the end of a long load with its beginning. Redis shows how much the machine itself varies.
 ///
 /// # Errors
 /// A connection broke, or a reply was unexpected.
 pub fn steady(plan: &Plan<'_>) -> anyhow::Result<Table> {
-    let (appends, side) = (appends(plan), plan.sides.last().context("there is no side")?);
-    let (measured, report) =
-        appends.measure(side, &appends.load(side, plan.limit * LONG), |_| true)?;
-    let (part, all) = (plan.limit.as_secs() as usize, report.duration.as_secs() as usize);
-    let mean = |from: usize| {
-        Some(report.each_second.iter().skip(from).take(part).sum::<u64>() as f64 / part as f64)
-    };
-    let (first, last) = (mean(0), mean(all.saturating_sub(part)));
+    let (appends, long) = (appends(plan), plan.limit * LONG);
+    let (part, all) = (plan.limit.as_secs() as usize, long.as_secs() as usize);
     let title = format!("Appends a second in the first and the last {part} of {all} s");
-    let mut table = Table::new(title, &["first", "last", "ratio", "all", "p99 ms"]);
-    let whole = [rate(Some(measured.per_second)), ms(measured.p99_ms)];
-    table
-        .rows
-        .push([rate(first), rate(last), ratio(last, first)].into_iter().chain(whole).collect());
+    let mut table = Table::new(title, &["system", "first", "last", "ratio", "all", "p99 ms"]);
+    for side in plan.sides {
+        plan.settle();
+        let (measured, report) = appends.measure(side, &appends.load(side, long), |_| true)?;
+        let mean = |from: usize| {
+            Some(report.each_second.iter().skip(from).take(part).sum::<u64>() as f64 / part as f64)
+        };
+        let (first, last) = (mean(0), mean(all - part));
+        table.rows.push(vec![
+            side.name.to_owned(),
+            rate(first),
+            rate(last),
+            ratio(last, first),
+            rate(Some(measured.per_second)),
+            ms(measured.p99_ms),
+        ]);
+    }
     Ok(table)
 }
