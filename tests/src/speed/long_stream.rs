@@ -37,7 +37,7 @@ fn append() -> Turn {
 
 /// A cluster whose stream has the ids from `1-0` on.
 fn filled(name: &'static str, entries: usize) -> Result<(Cluster, Side)> {
-    // The smallest memory, so that both streams are mostly read from the store.
+    // The smallest memory: its cache holds about a million of these entries.
     let extra = "[limits]\nmemory = \"64MiB\"\n".to_owned();
     let cluster = Cluster::start(&Options { extra, ..Options::default() })?;
     let side = Side { name, ..Side::weir(&cluster) };

@@ -48,7 +48,7 @@ pub(crate) struct Arguments {
     /// Streams that appends are spread over
     #[arg(long, default_value_t = 8)]
     streams: usize,
-    /// Entries of the long stream; 100,000,000 take a quarter of an hour and 20 GB of disk
+    /// Entries of the long stream; 100,000,000 take ten minutes and 15 GB of disk
     #[arg(long, default_value_t = 1_000_000)]
     entries: usize,
     /// Shards of the Weir cluster
