@@ -72,19 +72,40 @@ pub(super) fn progress(group: &Group, split: &Split) -> SplitProgress {
 }
 
 /// Takes this node's part in every split, until the node stops or fails.
+///
+/// Copying and leading each look for the split by themselves. Either may find none while the meta
+/// group is rebuilt, and must then resume without waiting for the other to end.
 pub(super) async fn run(node: Arc<Inner>) {
+    let copy = async {
+        loop {
+            let (running, split) = next_split(&node).await;
+            if let Err(failure) = fork::run(running, split).await {
+                return node.context.fail(failure);
+            }
+        }
+    };
+    let lead = async {
+        loop {
+            let (running, split) = next_split(&node).await;
+            let leader = Leader { node: &node, running, waits_since: None, has_campaigned: false };
+            leader.run(split.number).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = copy => {}
+        () = lead => {}
+    }
+}
+
+/// Waits until this node knows of a split that is under way.
+async fn next_split(node: &Inner) -> (&Running, Split) {
     loop {
         sleep(IDLE).await;
-        let Some(running) = node.running() else { continue };
-        let Some(split) = running.meta().and_then(|meta| meta.split()) else { continue };
-        let lead = async {
-            Leader { node: &node, running, waits_since: None, has_campaigned: false }
-                .run(split.number)
-                .await;
-            Ok(())
-        };
-        if let Err(failure) = tokio::try_join!(biased; fork::run(running, split), lead) {
-            return node.context.fail(failure);
+        if let Some(running) = node.running()
+            && let Some(split) = running.meta().and_then(|meta| meta.split())
+        {
+            return (running, split);
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Shards that are split while they work.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use base::{NodeId, ShardId, SlotId, slot_of};
@@ -176,6 +177,27 @@ fn a_leader_that_is_lost_at_any_moment_of_a_split_costs_only_a_failover() {
             writes.without_errors(cluster);
             assert!(writes.longest < Duration::from_secs(5), "{after_ms}: {:?}", writes.longest);
             cluster.settle(&writes).await;
+        });
+    }
+}
+
+/// While its meta group is rebuilt, a node knows of no split. Both remaining voters are needed.
+#[test]
+fn a_split_finishes_after_a_node_has_rebuilt_its_meta_group() {
+    for sync_ms in (20..100).step_by(10) {
+        scenario_with(one_shard, async |cluster| {
+            let leader = cluster.leader(OLD);
+            cluster.crash(cluster.other(leader));
+            let follower = cluster.other(leader);
+            cluster.call(follower, async |node| node.split_shard(OLD, MIDDLE).await).await.unwrap();
+            // The shard's copy can't begin without its leader.
+            cluster.process(leader).gate.close();
+            cluster.machines[&follower].pace_us.store(sync_ms * 1000, Ordering::Relaxed);
+            cluster.call(follower, async |node| node.panic_core(ShardId::META).await).await;
+            sleep(Duration::from_secs(2)).await;
+            cluster.machines[&follower].pace_us.store(0, Ordering::Relaxed);
+            cluster.process(leader).gate.open();
+            cluster.split_ends(2).await;
         });
     }
 }
