@@ -19,7 +19,7 @@ const STREAM: &str = "weir-long";
 const FIELDS: &str = "d 0123456789abcdef";
 /// How many times longer the long stream is.
 const FACTOR: usize = 100;
-/// A prime: the ranges of successive turns are this many entries apart.
+/// The ranges of successive turns are this many entries apart, modulo the length.
 const STRIDE: usize = 61_803_403;
 /// Progress is shown after this many entries.
 const FILL_STEP: usize = 5_000_000;
