@@ -56,7 +56,6 @@ impl ApplyContext<'_> {
             stream.drop_span(sealed, base);
         }
         let removed = before - stream.length;
-        self.state.dirty.freed_bytes += stream.take_freed_bytes();
         if removed > 0 {
             self.state.dirty.bytes += 64;
             self.events.push(Event::Trimmed { key: key.clone() });

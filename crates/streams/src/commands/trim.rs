@@ -21,7 +21,6 @@ impl ApplyContext<'_> {
         let trim = trim.with_limit(&self.state.settings);
         let Some(stream) = self.state.stream_mut(key) else { return Ok(Reply::Count(0)) };
         let trimmed = stream.trim(self.blocks, &trim)?;
-        self.state.dirty.freed_bytes += stream.take_freed_bytes();
         if trimmed > 0 {
             self.events.push(Event::Trimmed { key: key.clone() });
             self.state.dirty.bytes += 64;

@@ -40,7 +40,19 @@ impl State {
         };
         let applied = Applied { reply, events: context.events };
         self.restore_watched(&applied);
+        self.count_freed(&applied.events);
         Ok(applied)
+    }
+
+    /// Adds the blocks that a command has removed to the space that a checkpoint would free.
+    fn count_freed(&mut self, events: &[Event]) {
+        for event in events {
+            if let Event::Trimmed { key } | Event::Deleted { key } = event
+                && let Some(stream) = self.names.get(key).and_then(|it| self.streams.get_mut(it))
+            {
+                self.dirty.freed_bytes += stream.take_freed_bytes();
+            }
+        }
     }
 
     /// Restores the numbers that WATCH returned for streams, if the command has changed nothing.

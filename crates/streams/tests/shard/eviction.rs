@@ -168,7 +168,9 @@ fn no_blocked_reader_sleeps_on_because_its_stream_is_evicted() {
 #[test]
 fn deleted_blocks_count_as_freed_whether_their_stream_is_evicted_or_not() {
     let append = format!("xadd s * value {}", "x".repeat(1000));
-    let trims = [("xtrim s maxlen 40", 60), ("xadd s maxlen 41 * f v", 60)];
+    let ids: String = (0..60).map(|seq| format!(" {}-{seq}", STAMP.now_ms)).collect();
+    let delete = format!("xdel s{ids}");
+    let trims = [("xtrim s maxlen 40", 60), ("xadd s maxlen 41 * f v", 60), (&delete, 60)];
     for (line, entries) in [("del s", 100), ("flush", 100)].into_iter().chain(trims) {
         for is_loaded in [false, true] {
             let mut shard = evicted(&[&append[..]; 100]);
