@@ -213,10 +213,10 @@ impl Gateway {
     }
 
     /// Lets connections write their replies and read their sockets once before the next read call
-    /// leaves, so that more reads share its round trip. Not while commands are pending.
+    /// leaves, so that more reads share its round trip. Commands never wait for this.
     async fn gather_reads(&mut self) {
-        let is_call_due = self.sent_reads.is_empty() && !self.waiting_reads.is_empty();
-        if is_call_due && self.slots.is_empty() {
+        let would_send = self.sent_reads.is_empty() && !self.waiting_reads.is_empty();
+        if would_send && self.slots.is_empty() {
             tokio::task::yield_now().await;
             self.accept_queued(None);
         }

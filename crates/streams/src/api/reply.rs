@@ -1,8 +1,8 @@
 //! Replies to commands and queries, as data: the RESP and gRPC servers write them in their
 //! protocols.
 //!
-//! `apply` and `answer` return a `Reply<EntryRef>`, which names entries without their fields. The
-//! leader alone has a client to answer, and resolves it to a `Reply<Entry>`.
+//! `apply` and `answer` return a `Reply<EntryRef>`, which names entries without their fields unless
+//! it is [`Reply::Resolved`]. Only a replica with a client to answer resolves it to a `Reply<Entry>`.
 
 use base::EntryId;
 use bytes::Bytes;
@@ -90,8 +90,8 @@ pub enum Reply<E> {
     Watched(Vec<Option<u64>>),
     /// EXEC: the reply to each step.
     Transaction(Vec<Reply<E>>),
-    /// A reply that contains its entries: that to a query of a range, or one whose entries a later
-    /// step of its transaction, or a split, may remove.
+    /// A reply that already contains its entries. Ranges are read that way at once. Other replies
+    /// are resolved early if a split, or a later step of their transaction, may remove the entries.
     Resolved(Box<Reply<Entry>>),
     /// GET, RANDOMKEY, OBJECT ENCODING: a text.
     Text(Bytes),

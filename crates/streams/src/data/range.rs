@@ -66,7 +66,7 @@ impl RangeRead {
         self.collect(stream, blocks, budget, |entry| entry.id)
     }
 
-    /// What `read` makes of each entry of [`RangeRead::ids`].
+    /// The result of `read` for each entry of [`RangeRead::ids`].
     pub(crate) fn collect<T>(
         &self,
         stream: &Stream,
