@@ -346,9 +346,19 @@ impl Cluster {
     /// # Errors
     /// The node ended with an error, or a node is not ready in time.
     pub fn restart(&mut self, index: usize) -> anyhow::Result<()> {
+        self.time_restart(index, READY_WAIT).map(drop)
+    }
+
+    /// As [`Cluster::restart`]. Returns the time from the node's start until all are ready.
+    ///
+    /// # Errors
+    /// The node ended with an error, or a node is not ready within `limit`.
+    pub fn time_restart(&mut self, index: usize, limit: Duration) -> anyhow::Result<Duration> {
         self.nodes[index].stop()?;
+        let began = wait::now();
         self.nodes[index].start()?;
-        self.wait_ready(READY_WAIT)
+        self.wait_ready(limit)?;
+        Ok(wait::now() - began)
     }
 
     /// Sends SIGTERM to all nodes that were started from here, and waits for exit code 0 from each.

@@ -58,10 +58,8 @@ impl Cluster {
 
     /// Adds a machine for a new node.
     pub(crate) fn add(&mut self, id: NodeId) {
-        let machine = Machine::new(id, START_MS, self.entropy.next_u64());
-        let most = u64::try_from(self.options.disk.as_micros()).unwrap_or(u64::MAX);
-        machine.pace_us.store(most, Ordering::Relaxed);
-        self.machines.insert(id, machine);
+        self.machines.insert(id, Machine::new(id, START_MS, self.entropy.next_u64()));
+        self.set_pace(id, self.options.disk);
         self.members.insert(id, member(id));
     }
 
@@ -175,6 +173,14 @@ impl Cluster {
             clock.drift(0);
             let behind_ms = latest_ms.saturating_sub(clock.wall_ms());
             clock.jump(i64::try_from(behind_ms).unwrap_or(i64::MAX).saturating_add(AHEAD_MS));
+        }
+    }
+
+    /// Sets the longest time that a sync takes on a node's disk.
+    pub(crate) fn set_pace(&self, id: NodeId, most: Duration) {
+        if let Some(machine) = self.machines.get(&id) {
+            let most = u64::try_from(most.as_micros()).unwrap_or(u64::MAX);
+            machine.pace_us.store(most, Ordering::Relaxed);
         }
     }
 

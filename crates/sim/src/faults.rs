@@ -8,7 +8,6 @@ mod replace;
 mod split;
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use base::{Entropy, NodeId, ShardId};
@@ -234,7 +233,7 @@ impl Faults {
             }
             Recovery::FastLink(id) => cluster.net.slow_down(id, Duration::ZERO),
             Recovery::InOrder => cluster.net.set_delay(cluster.options.delay),
-            Recovery::FastDisk(id) => set_pace(cluster, id, cluster.options.disk),
+            Recovery::FastDisk(id) => cluster.set_pace(id, cluster.options.disk),
             Recovery::RoomOnDisk(id) => {
                 if let Some(machine) = cluster.machines.get(&id) {
                     machine.disk.set_capacity(u64::MAX);
@@ -485,7 +484,7 @@ impl Faults {
                 cluster
                     .trace
                     .fault(format!("the disk of {one} takes up to {most:?} for each write"));
-                set_pace(cluster, one, most);
+                cluster.set_pace(one, most);
                 self.schedule(cluster.below(15_000), Recovery::FastDisk(one));
             }
             Kind::FullDisk => {
@@ -533,11 +532,4 @@ fn random_shard(cluster: &Cluster) -> ShardId {
 fn down_time(cluster: &Cluster) -> Duration {
     let most_ms = if cluster.entropy.below(2) == 0 { 300 } else { 4_000 };
     cluster.below(most_ms)
-}
-
-fn set_pace(cluster: &Cluster, id: NodeId, most: Duration) {
-    if let Some(machine) = cluster.machines.get(&id) {
-        let most = u64::try_from(most.as_micros()).unwrap_or(u64::MAX);
-        machine.pace_us.store(most, Ordering::Relaxed);
-    }
 }

@@ -12,7 +12,6 @@ use super::table::{ms, ratio};
 use super::{Measured, Plan, Requests, Side, Table, measure, tell};
 use crate::cluster::{Cluster, Options};
 use crate::figures::median;
-use crate::wait;
 
 const STREAM: &str = "weir-long";
 /// Entries are small, so that three copies of a hundred million fit on a common disk.
@@ -42,11 +41,11 @@ fn filled(name: &'static str, entries: usize) -> Result<(Cluster, Side)> {
     let cluster = Cluster::start(&Options { extra, ..Options::default() })?;
     let side = Side { name, ..Side::weir(&cluster) };
     let (addresses, append) = (vec![side.leader.clone()], append());
-    let load = Load { addresses, pipeline: FILL_PIPELINE, ..side.load(1, FILL_TIMEOUT) };
+    let load =
+        Load { addresses, pipeline: FILL_PIPELINE, whole: true, ..side.load(1, FILL_TIMEOUT) };
     for done in (0..entries).step_by(FILL_STEP) {
         tell(&format!("filling the {name} stream: {done} of {entries}"));
         let count = FILL_STEP.min(entries - done);
-        let load = Load { whole: true, ..load.clone() };
         measure(&side, &load, &|_, at| (at < count).then(|| Rc::clone(&append)))?;
     }
     Ok((cluster, side))
@@ -72,11 +71,7 @@ fn trims(plan: &Plan<'_>, side: &Side, entries: usize) -> Result<Measured> {
 /// The milliseconds from the start of a node until the cluster is ready.
 fn restart(cluster: &mut Cluster) -> Result<f64> {
     let follower = (cluster.leader_of_most().unwrap_or(0) + 1) % cluster.nodes.len();
-    cluster.nodes[follower].stop()?;
-    let began = wait::now();
-    cluster.nodes[follower].start()?;
-    cluster.wait_ready(RESTART_TIMEOUT)?;
-    Ok((wait::now() - began).as_secs_f64() * 1e3)
+    Ok(cluster.time_restart(follower, RESTART_TIMEOUT)?.as_secs_f64() * 1e3)
 }
 
 /// Measures ranges, appends, trims and restarts with `entries` entries, and with a hundredth.

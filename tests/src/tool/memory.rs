@@ -148,11 +148,7 @@ fn check_restart(
     within: Duration,
     check: &mut impl FnMut(String, bool),
 ) -> anyhow::Result<()> {
-    cluster.nodes[1].stop()?;
-    let began = wait::now();
-    cluster.nodes[1].start()?;
-    cluster.wait_ready(12 * within)?;
-    let restart = wait::now() - began;
+    let restart = cluster.time_restart(1, 12 * within)?;
     check(format!("ready {:.1} s after a restart", restart.as_secs_f64()), restart < within);
     Ok(())
 }

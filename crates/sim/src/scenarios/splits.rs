@@ -1,7 +1,6 @@
 //! Shards that are split while they work.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use base::{NodeId, ShardId, SlotId, slot_of};
@@ -192,10 +191,10 @@ fn a_split_finishes_after_a_node_has_rebuilt_its_meta_group() {
             cluster.call(follower, async |node| node.split_shard(OLD, MIDDLE).await).await.unwrap();
             // The shard's copy can't begin without its leader.
             cluster.process(leader).gate.close();
-            cluster.machines[&follower].pace_us.store(sync_ms * 1000, Ordering::Relaxed);
+            cluster.set_pace(follower, Duration::from_millis(sync_ms));
             cluster.call(follower, async |node| node.panic_core(ShardId::META).await).await;
             sleep(Duration::from_secs(2)).await;
-            cluster.machines[&follower].pace_us.store(0, Ordering::Relaxed);
+            cluster.set_pace(follower, Duration::ZERO);
             cluster.process(leader).gate.open();
             cluster.split_ends(2).await;
         });
