@@ -12,6 +12,7 @@ use bytes::Bytes;
 use raft::GrpcLink;
 use raft::{Driver, Member, Node, Options, Outcome, Shards, World};
 use store::Memory;
+use streams::Texts;
 use streams::command::{
     Add, Command, ExpireCondition, ExpireTime, GroupStart, ReadFrom, ReadGroup,
 };
@@ -132,7 +133,7 @@ fn key(number: u64) -> Bytes {
 }
 
 fn add(key: Bytes, value: u64) -> Command {
-    let fields = vec![Bytes::from_static(b"n"), Bytes::from(value.to_string())];
+    let fields = Texts::of(&[Bytes::from_static(b"n"), Bytes::from(value.to_string())]);
     Command::Add(Add { key, fields, ..Add::default() })
 }
 

@@ -30,6 +30,7 @@ use std::time::Duration;
 use base::{EntryId, NodeId, ShardId};
 use bytes::Bytes;
 use raft::{Failure, Node, Reads, ShardStatus, Shards};
+use streams::Texts;
 use streams::command::{Add, Command};
 use streams::reply::Reply;
 use tokio::time::{Instant, sleep, timeout};
@@ -216,7 +217,7 @@ impl Cluster {
 
 /// The command that appends an entry with one field.
 fn add(key: Bytes, value: impl Into<Bytes>) -> Command {
-    let fields = vec![Bytes::from_static(b"value"), value.into()];
+    let fields = Texts::of(&[Bytes::from_static(b"value"), value.into()]);
     Command::Add(Add { key, fields, ..Add::default() })
 }
 

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use streams::command::{
     Add, AddId, Command, GroupStart, Keep, ReadFrom, ReadGroup, References, Stamp, Trim,
 };
-use streams::{Admit, Batch, CommandRun, NoBlocks, Origin, State};
+use streams::{Admit, Batch, CommandRun, NoBlocks, Origin, State, Texts};
 
 const ENTRIES: u64 = 1_000_000;
 const PAYLOAD_BYTES: usize = 100;
@@ -43,7 +43,10 @@ fn add_command(key: u64, trim: Option<Trim>) -> Command {
     Command::Add(Add {
         key: Bytes::from(format!("stream-{key}")),
         id: AddId::Auto,
-        fields: vec![Bytes::from_static(b"payload"), Bytes::from(vec![b'x'; PAYLOAD_BYTES])],
+        fields: Texts::of(&[
+            Bytes::from_static(b"payload"),
+            Bytes::from(vec![b'x'; PAYLOAD_BYTES]),
+        ]),
         must_exist: false,
         trim,
         producer: None,

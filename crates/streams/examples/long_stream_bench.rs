@@ -12,7 +12,7 @@ use bytes::Bytes;
 use streams::command::{Add, Command, Keep, References, Stamp, Trim};
 use streams::id::{BlockKey, StreamNumber};
 use streams::query::Query;
-use streams::{Block, Blocks, State};
+use streams::{Block, Blocks, State, Texts};
 
 const KEY: Bytes = Bytes::from_static(b"s");
 const SHORT: u64 = 1_000_000;
@@ -76,7 +76,7 @@ fn timed(run: impl FnOnce()) -> Duration {
 impl Shard {
     /// Appends entries whose ids are their numbers in milliseconds, then makes a checkpoint.
     fn append(&mut self, count: u64) -> Duration {
-        let fields = vec![Bytes::from("f"), Bytes::from("v")];
+        let fields = Texts::of(&["f", "v"]);
         let add = Command::Add(Add { key: KEY, fields, ..Add::default() });
         let (end, mut elapsed) = (self.entries + count, Duration::ZERO);
         while self.entries < end {

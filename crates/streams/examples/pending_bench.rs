@@ -13,7 +13,7 @@ use streams::command::{
 use streams::policy::{DeadLetter, Policy};
 use streams::query::Query;
 use streams::reply::Reply;
-use streams::{NoBlocks, State, UpkeepPosition};
+use streams::{NoBlocks, State, Texts, UpkeepPosition};
 
 const ENTRIES: u64 = 1_000_000;
 const CONSUMERS: u64 = 100;
@@ -151,7 +151,7 @@ fn add() -> Command {
     Command::Add(Add {
         key: name("s"),
         id: AddId::Auto,
-        fields: vec![name("f"), name("v")],
+        fields: Texts::of(&["f", "v"]),
         must_exist: false,
         trim: None,
         producer: None,

@@ -17,7 +17,7 @@ pub(crate) fn command_bytes(command: &Command) -> usize {
     let bytes = match command {
         Command::Add(add) | Command::AddIfLast { add, .. } => {
             let once = add.producer.as_ref().map_or(0, |once| once.name.len() + once.id.len());
-            add.key.len() + sum(&add.fields) + once
+            add.key.len() + add.fields.encoded_bytes() + once
         }
         Command::Delete { key, ids }
         | Command::DeleteWith { key, ids, .. }

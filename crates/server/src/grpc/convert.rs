@@ -6,6 +6,7 @@ use bytes::Bytes;
 use rpc::v1;
 use rpc::v1::append_request::Id;
 use rpc::v1::trim;
+use streams::Texts;
 use streams::command::{Add, AddId, Command, Keep, Producer, References, Trim};
 use streams::reply::Entry;
 
@@ -34,7 +35,8 @@ pub(super) fn append(
     if request.fields.is_empty() {
         return Err(Failure::invalid("NO_FIELDS", "an entry needs at least one field"));
     }
-    let fields = request.fields.into_iter().flat_map(|field| [field.name, field.value]).collect();
+    let texts: Vec<_> = request.fields.iter().flat_map(|it| [&it.name, &it.value]).collect();
+    let fields = Texts::of(&texts);
     let trim = request.trim.map(trim).transpose()?;
     let producer = producer(request.producer, request.request_id, id)?;
     let add = Add { key, id, fields, must_exist: request.must_exist, trim, producer };

@@ -69,9 +69,9 @@ async fn measure(cluster: &Cluster, connections: usize, pipeline: usize, turns: 
 fn appends_cost_no_more_syncs_frames_and_allocations_than_they_did() {
     scenario_with(fast, async |cluster| {
         for (connections, pipeline, turns, limits) in [
-            (1, 1, 300, Costs { syncs: 3.2, frames: 4.5, allocations: 156.0 }),
-            (50, 1, 60, Costs { syncs: 0.27, frames: 0.6, allocations: 41.0 }),
-            (50, 16, 10, Costs { syncs: 0.03, frames: 0.04, allocations: 19.0 }),
+            (1, 1, 300, Costs { syncs: 3.2, frames: 4.5, allocations: 152.0 }),
+            (50, 1, 60, Costs { syncs: 0.27, frames: 0.6, allocations: 37.0 }),
+            (50, 16, 10, Costs { syncs: 0.03, frames: 0.04, allocations: 15.5 }),
         ] {
             measure(cluster, connections, pipeline, turns).await.assert_within(&limits);
         }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use base::{EntryId, NodeId, ShardId};
 use bytes::Bytes;
 use raft::Shards;
+use streams::Texts;
 use streams::command::{Add, AddId, Command, Producer};
 use streams::reply::Reply;
 use tokio::time::Instant;
@@ -28,7 +29,7 @@ async fn produce(cluster: &Cluster, on: NodeId) -> Vec<EntryId> {
         let add = Add {
             key: STREAM,
             id: AddId::Auto,
-            fields: vec![Bytes::from_static(b"f"), id.clone()],
+            fields: Texts::of(&[Bytes::from_static(b"f"), id.clone()]),
             must_exist: false,
             trim: None,
             producer: Some(Producer { name: Bytes::from_static(b"p"), id }),

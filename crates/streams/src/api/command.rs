@@ -10,6 +10,7 @@ use super::restore::Piece;
 use super::settings::ShardSettings;
 use super::split::SplitStep;
 use super::string::StringCommand;
+use super::texts::Texts;
 
 pub use super::key::{ExpireCondition, ExpireTime};
 pub use super::read::{ReadFrom, ReadGroup, ReadLimits};
@@ -222,7 +223,7 @@ impl Command {
 pub struct Add {
     pub key: Bytes,
     pub id: AddId,
-    pub fields: Vec<Bytes>,
+    pub fields: Texts,
     /// NOMKSTREAM: reply nil if the stream doesn't exist, instead of creating it.
     pub must_exist: bool,
     pub trim: Option<Trim>,

@@ -1,11 +1,11 @@
-//! The names and values of an entry in a reply. They stay encoded as blocks and messages have them,
-//! so that a reply needs no allocation for each entry.
+//! The names and values of an entry, in a command or a reply. They stay encoded as blocks and
+//! messages have them, so that neither a replica nor a reply needs an allocation for each entry.
 
 use std::fmt;
 
 use bytes::Bytes;
 
-use super::number::{read_number, write_number};
+use super::number::{number_len, read_number, write_number};
 
 /// A list of byte strings: name, value, name, value.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -16,6 +16,23 @@ pub struct Texts {
 }
 
 impl Texts {
+    /// A copy of these texts.
+    pub fn of<T: AsRef<[u8]>>(texts: &[T]) -> Self {
+        let lengths = texts.iter().map(|text| text.as_ref().len());
+        let bytes = lengths.map(|length| number_len(length as u64) + length).sum();
+        Self::written(Vec::with_capacity(bytes), texts)
+    }
+
+    fn written(mut encoded: Vec<u8>, texts: impl IntoIterator<Item: AsRef<[u8]>>) -> Self {
+        let mut count = 0;
+        for text in texts {
+            write_number(text.as_ref().len() as u64, |byte| encoded.push(byte));
+            encoded.extend_from_slice(text.as_ref());
+            count += 1;
+        }
+        Self { count, encoded: encoded.into() }
+    }
+
     /// `encoded` must contain exactly `count` texts.
     pub(crate) fn of_encoded(count: usize, encoded: Bytes) -> Self {
         Self { count, encoded }
@@ -28,6 +45,21 @@ impl Texts {
     /// The number of names and values together.
     pub fn count(&self) -> usize {
         self.count
+    }
+
+    /// The bytes of all names and values.
+    pub fn bytes_count(&self) -> usize {
+        self.iter().map(<[u8]>::len).sum()
+    }
+
+    /// The bytes that the list takes, with the length of each text.
+    pub fn encoded_bytes(&self) -> usize {
+        self.encoded.len()
+    }
+
+    /// Each name.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &[u8]> {
+        self.iter().step_by(2)
     }
 
     /// Each name and value.
@@ -54,13 +86,7 @@ pub(crate) fn each_text(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
 
 impl<T: AsRef<[u8]>> FromIterator<T> for Texts {
     fn from_iter<I: IntoIterator<Item = T>>(texts: I) -> Self {
-        let (mut count, mut encoded) = (0, Vec::new());
-        for text in texts {
-            write_number(text.as_ref().len() as u64, |byte| encoded.push(byte));
-            encoded.extend_from_slice(text.as_ref());
-            count += 1;
-        }
-        Self { count, encoded: encoded.into() }
+        Self::written(Vec::new(), texts)
     }
 }
 
@@ -79,6 +105,7 @@ mod tests {
         let given = [0, 1, 127, 128, 20_000, 0].map(|length| vec![b'x'; length]);
         let texts = Texts::from_iter(&given);
         assert_eq!(texts.count(), given.len());
+        assert_eq!((&texts, texts.bytes_count()), (&Texts::of(&given), 20_256));
         assert!(texts.iter().eq(&given) && texts.slices().eq(given));
     }
 }

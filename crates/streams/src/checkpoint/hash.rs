@@ -5,9 +5,10 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
 
 use crate::api::settings::ShardSettings;
+use crate::data::deletions::Deletions;
 use crate::data::group::{Group, Owner};
 use crate::data::idempotence::Idempotence;
-use crate::data::stream::{Deletions, Stream};
+use crate::data::stream::Stream;
 use crate::encoding::primitives::Put;
 use crate::encoding::reply::put_reply;
 use crate::encoding::{put_policy, put_retention};

@@ -58,7 +58,6 @@ impl ApplyContext<'_> {
             Some(trim) => stream.trim(self.blocks, &trim.with_limit(&settings))?,
             None => 0,
         };
-        self.state.dirty.freed_bytes += stream.take_freed_bytes();
         self.events.push(Event::Added { key: add.key.clone(), id });
         if trimmed > 0 {
             self.events.push(Event::Trimmed { key: add.key.clone() });
@@ -66,7 +65,7 @@ impl ApplyContext<'_> {
         // A rough estimate of what the next checkpoint writes for this entry.
         let dirty = &mut self.state.dirty;
         dirty.bytes += add.producer.as_ref().map_or(0, |it| it.name.len() + it.id.len() + 32);
-        dirty.bytes += add.fields.iter().map(|text| text.len() + 2).sum::<usize>() + 16;
+        dirty.bytes += add.fields.encoded_bytes() + 16;
         dirty.parts += 2 * usize::from(sealed);
         Ok(Reply::Added(id))
     }

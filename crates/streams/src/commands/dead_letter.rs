@@ -11,6 +11,7 @@ use crate::api::event::Event;
 use crate::api::limits::{DELIVERIES_MAX, REDRIVE_ENTRIES_MAX};
 use crate::api::policy::{RedriveRange, Redriven};
 use crate::api::reply::{Deleted, Reply};
+use crate::api::texts::Texts;
 use crate::data::block::Blocks;
 use crate::data::budget::ReadBudget;
 use crate::data::range::RangeRead;
@@ -60,7 +61,7 @@ struct Origin {
     id: EntryId,
     group: Bytes,
     /// The entry's own fields.
-    fields: Vec<Bytes>,
+    fields: Texts,
 }
 
 impl ApplyContext<'_> {
@@ -82,7 +83,7 @@ impl ApplyContext<'_> {
             if self.state.at(self.now_ms).is_dead_letter_blocked(group) {
                 break;
             }
-            let Some(mut fields) = stream.fields(self.blocks, entry.id)? else { continue };
+            let Some(own) = stream.fields(self.blocks, entry.id)? else { continue };
             let story = [
                 key.clone(),
                 text(&entry.id),
@@ -91,9 +92,8 @@ impl ApplyContext<'_> {
                 text(&entry.deliveries),
                 entry.reason.text(),
             ];
-            for (name, value) in STORY.into_iter().zip(story) {
-                fields.extend([Bytes::from_static(name.as_bytes()), value]);
-            }
+            let story = STORY.iter().zip(&story).flat_map(|(name, value)| [name.as_bytes(), value]);
+            let fields = own.iter().chain(story).collect();
             let add = Add { key: dead.key.clone(), fields, ..Add::default() };
             self.expire_key(&add.key);
             let added = match is_planted(Bug::GivenUpLost) {
@@ -155,7 +155,7 @@ impl ApplyContext<'_> {
         let blocks = self.blocks;
         let Some(dead) = self.state.stream(key) else { return Ok(Deleted::Missing) };
         let Some(fields) = dead.fields(blocks, id)? else { return Ok(Deleted::Missing) };
-        let Some(origin) = Origin::read(fields) else { return Ok(Deleted::Kept) };
+        let Some(origin) = Origin::read(&fields) else { return Ok(Deleted::Kept) };
         if only.is_some_and(|(stream, group)| *stream != origin.stream || *group != origin.group) {
             return Ok(Deleted::Missing);
         }
@@ -186,9 +186,11 @@ impl ApplyContext<'_> {
 
 impl Origin {
     /// Reads the fields of a dead letter; `None` if it is none.
-    fn read(mut fields: Vec<Bytes>) -> Option<Self> {
-        let own = fields.len().checked_sub(2 * STORY.len())?;
-        let story = fields.split_off(own);
+    fn read(all: &Texts) -> Option<Self> {
+        let own = all.count().checked_sub(2 * STORY.len())?;
+        let fields = all.iter().take(own).collect();
+        // Copies: an event keeps them, and a slice would keep the whole block.
+        let story: Vec<Bytes> = all.iter().skip(own).map(Bytes::copy_from_slice).collect();
         let names = story.iter().step_by(2);
         let is_story = names.zip(STORY).all(|(name, expected)| *name == expected.as_bytes());
         let id = id_of(&story[3])?;
@@ -199,8 +201,8 @@ impl Origin {
 
 impl Stream {
     /// The names and values of an entry; `None` if it doesn't exist.
-    fn fields(&self, blocks: &dyn Blocks, id: EntryId) -> Result<Option<Vec<Bytes>>, Fault> {
-        self.find(blocks, id, |entry| entry.texts().iter().map(Bytes::copy_from_slice).collect())
+    fn fields(&self, blocks: &dyn Blocks, id: EntryId) -> Result<Option<Texts>, Fault> {
+        self.find(blocks, id, |entry| entry.texts())
     }
 }
 

@@ -32,7 +32,7 @@ impl Stream {
         match self.locate(id) {
             None => Ok(false),
             Some(span) if span.is_edge(id) => Ok(true),
-            Some(_) => Ok(self.find(blocks, id, |_| ())?.is_some()),
+            Some(span) => Ok(self.find_in(blocks, &span, id, |_| ())?.is_some()),
         }
     }
 

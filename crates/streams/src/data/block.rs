@@ -297,22 +297,17 @@ impl OpenBlock {
     }
 
     /// Appends an entry. Its id must be above the last one.
-    pub(crate) fn push(&mut self, id: EntryId, fields: &[Bytes]) {
+    pub(crate) fn push(&mut self, id: EntryId, fields: &Texts) {
         debug_assert!(self.entries == 0 || id > self.last, "ids ascend");
         let ms = id.ms - self.base.ms;
         let seq = if ms == 0 { id.seq - self.base.seq } else { id.seq };
-        let texts: usize =
-            fields.iter().map(|text| number_len(text.len() as u64) + text.len()).sum();
-        let numbers = number_len(ms) + number_len(seq) + number_len(fields.len() as u64);
-        let length = numbers + texts;
+        let numbers = number_len(ms) + number_len(seq) + number_len(fields.count() as u64);
+        let length = numbers + fields.encoded_bytes();
         self.buffer.reserve(length + number_len(length as u64));
         self.buffer.put_size(length);
         self.buffer.put_number(ms);
         self.buffer.put_number(seq);
-        self.buffer.put_size(fields.len());
-        for text in fields {
-            self.buffer.put_bytes(text);
-        }
+        self.buffer.put_texts(fields);
         self.entries += 1;
         self.last = id;
     }
@@ -354,13 +349,10 @@ impl OpenBlock {
     }
 
     /// Whether these fields have the names of the first entry, in the same order.
-    pub(crate) fn has_names(&self, fields: &[Bytes]) -> bool {
+    pub(crate) fn has_names(&self, fields: &Texts) -> bool {
         self.entries().next().is_some_and(|first| {
-            first.texts_count == fields.len()
-                && each_text(first.texts)
-                    .step_by(2)
-                    .zip(fields.iter().step_by(2))
-                    .all(|(mine, other)| mine == other)
+            first.texts_count == fields.count()
+                && each_text(first.texts).step_by(2).eq(fields.names())
         })
     }
 
@@ -395,9 +387,9 @@ mod tests {
 
     fn sample() -> Block {
         let mut open = OpenBlock::after(0, EntryId::new(5, 1));
-        open.push(EntryId::new(5, 1), &[Bytes::from("item"), Bytes::from("7")]);
-        open.push(EntryId::new(5, 9), &[Bytes::from("item"), Bytes::from("")]);
-        open.push(EntryId::new(700, 2), &[Bytes::from("a"), Bytes::from("b")]);
+        open.push(EntryId::new(5, 1), &Texts::of(&["item", "7"]));
+        open.push(EntryId::new(5, 9), &Texts::of(&["item", ""]));
+        open.push(EntryId::new(700, 2), &Texts::of(&["a", "b"]));
         open.seal()
     }
 
@@ -443,8 +435,8 @@ mod tests {
     #[test]
     fn names_are_compared_with_the_first_entry() {
         let open = OpenBlock::reopen(&sample());
-        assert!(open.has_names(&[Bytes::from("item"), Bytes::from("8")]));
-        assert!(!open.has_names(&[Bytes::from("items"), Bytes::from("8")]));
-        assert!(!open.has_names(&vec![Bytes::from("item"); 4]));
+        assert!(open.has_names(&Texts::of(&["item", "8"])));
+        assert!(!open.has_names(&Texts::of(&["items", "8"])));
+        assert!(!open.has_names(&Texts::of(&["item"; 4])));
     }
 }

@@ -9,31 +9,32 @@
 //! Each element is its encoding, which is short for integers, followed by its length.
 
 use base::EntryId;
-use bytes::Bytes;
+
+use crate::api::texts::Texts;
 
 /// The size of a node with its first entry.
-pub(crate) fn node_bytes(fields: &[Bytes]) -> u32 {
+pub(crate) fn node_bytes(fields: &Texts) -> u32 {
     const HEADER_AND_END: u32 = 7;
     const COUNTS: u32 = 2 * 2;
     const TERMINATOR: u32 = 2;
-    let pairs = (fields.len() / 2) as i64;
-    let names: u32 = fields.iter().step_by(2).map(|name| text_bytes(name)).fold(0, add);
+    let pairs = (fields.count() / 2) as i64;
+    let names: u32 = fields.names().map(text_bytes).fold(0, add);
     let master = HEADER_AND_END + COUNTS + integer_bytes(pairs) + TERMINATOR;
     add(add(master, names), entry_bytes(fields, true, EntryId::MIN, EntryId::MIN))
 }
 
 /// The size that an entry adds to a node whose first entry ever had the id `base`.
-pub(crate) fn entry_bytes(fields: &[Bytes], same_names: bool, base: EntryId, id: EntryId) -> u32 {
+pub(crate) fn entry_bytes(fields: &Texts, same_names: bool, base: EntryId, id: EntryId) -> u32 {
     const FLAGS: u32 = 2;
-    let pairs = (fields.len() / 2) as i64;
+    let pairs = (fields.count() / 2) as i64;
     let ms = integer_bytes(id.ms.wrapping_sub(base.ms) as i64);
     let seq = integer_bytes(id.seq.wrapping_sub(base.seq) as i64);
-    let values: u32 = fields.iter().skip(1).step_by(2).map(|value| text_bytes(value)).fold(0, add);
+    let values: u32 = fields.iter().skip(1).step_by(2).map(text_bytes).fold(0, add);
     let fixed = FLAGS + ms + seq;
     if same_names {
         return add(fixed + integer_bytes(pairs + 3), values);
     }
-    let names: u32 = fields.iter().step_by(2).map(|name| text_bytes(name)).fold(0, add);
+    let names: u32 = fields.names().map(text_bytes).fold(0, add);
     let counts = integer_bytes(pairs) + integer_bytes(2 * pairs + 4);
     add(add(fixed + counts, values), names)
 }

@@ -20,21 +20,21 @@ use bytes::Bytes;
 
 use crate::api::error::Fault;
 use crate::api::id::{BlockKey, BlockNumber, StreamNumber};
-use crate::api::limits::BLOCK_ENTRIES_MAX;
 use crate::api::policy::Retention;
 use crate::api::reply::EntryRef;
 use crate::api::settings::ShardSettings;
+use crate::api::texts::Texts;
 
-use super::block::{Block, Blocks, OpenBlock, RawEntry};
+use super::block::{Block, Blocks, RawEntry};
 use super::chunks::ChunkMap;
+use super::deletions::Deletions;
 use super::group::{Group, GroupNumber};
 use super::idempotence::Idempotence;
-use super::{listpack, part_key};
+use super::part_key;
+use super::tail::Tail;
 
 /// Sealed blocks in a chunk of the index.
 pub(crate) const INDEX_CHUNK_ITEMS: usize = 64;
-
-const _: () = assert!(BLOCK_ENTRIES_MAX <= 128, "a bitmap of deleted entries is a u128");
 
 /// The index entry of a sealed block, under the block's base id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,39 +50,12 @@ pub(crate) struct BlockMeta {
     pub(crate) live: u16,
 }
 
-/// The entries deleted from a block.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Deletions {
-    /// Bit n is set if the entry at position n is deleted.
-    pub(crate) bits: u128,
-    /// The first and the last live id.
-    pub(crate) first: EntryId,
-    pub(crate) last: EntryId,
-}
-
-impl Deletions {
-    pub(crate) fn has(&self, position: u16) -> bool {
-        self.bits & (1 << position) != 0
-    }
-}
-
 /// A sealed block that stays in memory until the store has it.
 #[derive(Clone, Debug)]
 pub(crate) struct Resident {
     pub(crate) block: Arc<Block>,
     /// Whether a checkpoint contains the block.
     pub(crate) stored: bool,
-}
-
-/// The open block at the end of a stream.
-#[derive(Clone, Debug)]
-pub(crate) struct Tail {
-    pub(crate) number: BlockNumber,
-    pub(crate) open: OpenBlock,
-    pub(crate) live: u16,
-    pub(crate) deletions: Option<Deletions>,
-    /// The size that Redis's listpack would have.
-    pub(crate) listpack_bytes: u32,
 }
 
 /// What changed since the last checkpoint, apart from the chunked maps.
@@ -308,16 +281,26 @@ impl Stream {
         Ok(())
     }
 
-    /// What `read` makes of an entry; `None` if the entry doesn't exist.
+    /// Finds an entry and returns the result of `read` for it; `None` if the entry doesn't exist.
     pub(crate) fn find<T>(
         &self,
         blocks: &dyn Blocks,
         id: EntryId,
         read: impl Fn(&RawEntry<'_>) -> T,
     ) -> Result<Option<T>, Fault> {
-        let Some(span) = self.locate(id) else { return Ok(None) };
+        self.locate(id).map_or(Ok(None), |span| self.find_in(blocks, &span, id, read))
+    }
+
+    /// As [`Stream::find`], in the block that [`Stream::locate`] has returned.
+    pub(crate) fn find_in<T>(
+        &self,
+        blocks: &dyn Blocks,
+        span: &Span<'_>,
+        id: EntryId,
+        read: impl Fn(&RawEntry<'_>) -> T,
+    ) -> Result<Option<T>, Fault> {
         let mut found = None;
-        self.visit(blocks, &span, false, |live| {
+        self.visit(blocks, span, false, |live| {
             if live.id == id {
                 found = Some(read(live));
             }
@@ -341,17 +324,12 @@ impl Stream {
         match self.locate(id) {
             None => Ok(false),
             Some(span) if span.is_edge(id) || span.deletions.is_none() && !self.rewound => Ok(true),
-            Some(_) => Ok(self.find(blocks, id, |_| ())?.is_some()),
+            Some(span) => Ok(self.find_in(blocks, &span, id, |_| ())?.is_some()),
         }
     }
 
     /// Appends an entry, whose id must be above the last one. Returns whether that sealed a block.
-    pub(crate) fn append(
-        &mut self,
-        id: EntryId,
-        fields: &[Bytes],
-        settings: &ShardSettings,
-    ) -> bool {
+    pub(crate) fn append(&mut self, id: EntryId, fields: &Texts, settings: &ShardSettings) -> bool {
         let last_bytes = self.tail.as_ref().map_or(0, |tail| tail.open.bytes_count());
         let sealed = match &self.tail {
             Some(tail) if tail.is_full_for(id, fields, settings) => self.seal(),
@@ -563,38 +541,4 @@ impl Stream {
 
 fn bound(name: &[u8]) -> std::ops::Bound<&[u8]> {
     std::ops::Bound::Included(name)
-}
-
-impl Tail {
-    fn with_first(number: BlockNumber, id: EntryId, fields: &[Bytes], last_bytes: usize) -> Self {
-        let mut open = OpenBlock::after(last_bytes, id);
-        open.push(id, fields);
-        Self {
-            number,
-            open,
-            live: 1,
-            deletions: None,
-            listpack_bytes: listpack::node_bytes(fields),
-        }
-    }
-
-    /// Whether the next entry begins a new block: by Redis's rule, and if its id wouldn't ascend in
-    /// this block because XSETID moved the stream back over deleted ids.
-    fn is_full_for(&self, id: EntryId, fields: &[Bytes], settings: &ShardSettings) -> bool {
-        let texts: usize = fields.iter().map(Bytes::len).sum();
-        u64::from(self.listpack_bytes) + texts as u64 >= settings.block_bytes()
-            || usize::from(self.open.entries_count()) >= settings.block_entries()
-            || id <= self.open.last()
-    }
-
-    fn push(&mut self, id: EntryId, fields: &[Bytes]) {
-        let same = self.open.has_names(fields);
-        let bytes = listpack::entry_bytes(fields, same, self.open.base(), id);
-        self.listpack_bytes = self.listpack_bytes.saturating_add(bytes);
-        self.open.push(id, fields);
-        self.live += 1;
-        if let Some(deletions) = &mut self.deletions {
-            deletions.last = id;
-        }
-    }
 }

@@ -90,7 +90,7 @@ const OTHER_BYTES: usize = 48;
 /// it grows, and takes no more memory in the journal's cache than it needs.
 fn likely_bytes(command: &Command) -> usize {
     let Command::Add(add) = command else { return OTHER_BYTES };
-    add.key.len() + add.fields.iter().map(|text| text.len() + 2).sum::<usize>() + 8
+    add.key.len() + add.fields.encoded_bytes() + 10
 }
 
 fn put_run(buffer: &mut Vec<u8>, run: &CommandRun, version: u8) {

@@ -273,7 +273,7 @@ pub(super) fn put_add(to: &mut Vec<u8>, add: &Add) {
             to.put_id(id);
         }
     }
-    to.put_list(&add.fields, |to, text| to.put_bytes(text));
+    to.put_texts(&add.fields);
     to.put_bool(add.must_exist);
     to.put_option(add.trim.as_ref(), put_trim);
 }
@@ -291,8 +291,8 @@ fn read_add(from: &mut Reader) -> Result<Add, Fault> {
         3 => AddId::Exact(from.id()?),
         _ => return Err(from.damaged("unknown form of id")),
     };
-    let fields = from.list(Reader::bytes)?;
-    if fields.is_empty() || fields.len() % 2 != 0 {
+    let fields = from.texts()?;
+    if fields.count() == 0 || fields.count() % 2 != 0 {
         return Err(from.damaged("fields that are not pairs"));
     }
     let (must_exist, trim) = (from.bool()?, from.option(read_trim)?);

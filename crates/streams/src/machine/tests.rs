@@ -10,6 +10,7 @@ use crate::api::command::{
 use crate::api::id::StreamNumber;
 use crate::api::query::Query;
 use crate::api::reply::{EntryRef, Reply};
+use crate::api::texts::Texts;
 use crate::data::block::NoBlocks;
 use crate::data::steps;
 use crate::shard::state::State;
@@ -29,7 +30,7 @@ fn group(number: u64) -> Bytes {
 }
 
 fn add(id: AddId) -> Command {
-    let fields = vec![Bytes::from("f"), Bytes::from("v")];
+    let fields = Texts::of(&["f", "v"]);
     Command::Add(Add { key: KEY, id, fields, must_exist: false, trim: None, producer: None })
 }
 

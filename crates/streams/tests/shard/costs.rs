@@ -5,7 +5,6 @@ use super::samples;
 use super::stored::Stored;
 use base::EntryId;
 use bytes::Bytes;
-use streams::ShardSettings;
 use streams::command::{
     Add, AddId, AutoClaim, Claim, Command, GroupStart, Keep, ReadFrom, ReadGroup, ReadLimits,
     References, Stamp, Step, Transaction, Trim,
@@ -14,6 +13,7 @@ use streams::error::Refusal;
 use streams::limits::{NAME_BYTES_MAX, READ_BYTES_ALL_MAX, READ_TEXTS_MAX};
 use streams::query::{After, Query};
 use streams::reply::{Entry, Reply};
+use streams::{ShardSettings, Texts};
 
 const STAMP: Stamp = Stamp { now_ms: 10 };
 
@@ -26,7 +26,7 @@ fn group() -> Bytes {
 }
 
 fn add(value: Bytes) -> Command {
-    let fields = vec![Bytes::from_static(b"f"), value];
+    let fields = Texts::of(&[Bytes::from_static(b"f"), value]);
     Command::Add(Add {
         key: key(),
         id: AddId::Auto,
@@ -456,7 +456,7 @@ fn pending_entries_count_as_copied_bytes() {
 #[test]
 fn a_read_is_limited_in_field_names_and_values() {
     let mut shard = Stored::default();
-    let fields = vec![Bytes::new(); 1 << 19];
+    let fields = Texts::of(&vec![""; 1 << 19]);
     for _ in 0..20 {
         let add = Add {
             key: key(),

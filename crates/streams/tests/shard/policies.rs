@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base::{Entropy, EntryId, SeededEntropy};
 use bytes::Bytes;
-use streams::UpkeepPosition;
 use streams::command::{Add, Command, GroupStart, Nack, NackMode, ReadFrom, ReadGroup, Stamp};
 use streams::policy::{DeadLetter, Policy};
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
+use streams::{Texts, UpkeepPosition};
 
 use super::stored::Stored;
 
@@ -102,7 +102,7 @@ impl Test {
     }
 
     fn add(&mut self) {
-        let fields = vec![b("f"), b("v")];
+        let fields = Texts::of(&["f", "v"]);
         let reply = self.apply(Command::Add(Add { key: b("s"), fields, ..Add::default() }));
         let Reply::Added(id) = reply else { panic!("{reply:?}") };
         self.new.insert(id);

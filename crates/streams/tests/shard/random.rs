@@ -3,6 +3,7 @@
 use base::{Entropy, EntryId, SeededEntropy};
 use bytes::Bytes;
 use streams::ShardSettings;
+use streams::Texts;
 use streams::command::{
     Add, AddId, AutoClaim, Claim, Command, Delivered, ExpireCondition, ExpireTime, GroupStart,
     Keep, Nack, NackMode, Producer, ReadFrom, ReadGroup, ReadLimits, References, Step as Taken,
@@ -85,7 +86,7 @@ impl Script {
         (0..1 + self.below(6)).map(|_| self.id()).collect()
     }
 
-    fn fields(&self) -> Vec<Bytes> {
+    fn fields(&self) -> Texts {
         let mut fields = Vec::new();
         for _ in 0..1 + self.below(8) / 6 {
             fields.push(self.name(&["item", "item", "item", "item", "17", "x"]));
@@ -96,7 +97,7 @@ impl Script {
                 _ => Bytes::from(vec![b'v'; bytes as usize]),
             });
         }
-        fields
+        Texts::of(&fields)
     }
 
     fn trim(&self) -> Trim {

@@ -19,7 +19,7 @@ use streams::reply::{
     GroupInfo, IdempotenceInfo, PendingDetail, PendingEntry, PendingSummary, PreviousDelivery,
     Reply, StreamFullInfo, StreamInfo, StreamSummary,
 };
-use streams::{Admit, Batch, CommandRun, NoBlocks, Origin, State};
+use streams::{Admit, Batch, CommandRun, NoBlocks, Origin, State, Texts};
 
 fn b(text: &'static str) -> Bytes {
     Bytes::from_static(text.as_bytes())
@@ -30,7 +30,7 @@ fn id(ms: u64, seq: u64) -> EntryId {
 }
 
 fn add(id: AddId, trim: Option<Trim>) -> Command {
-    let fields = vec![b("item"), b("7"), b(""), Bytes::from_static(&[0, 255])];
+    let fields = Texts::of(&[b("item"), b("7"), b(""), Bytes::from_static(&[0, 255])]);
     Command::Add(Add {
         key: b("orders"),
         id,

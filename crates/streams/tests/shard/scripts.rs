@@ -16,8 +16,8 @@ use std::path::{Path, PathBuf};
 use super::script::{self, Request, Words};
 use super::stored::Stored;
 use bytes::Bytes;
-use streams::UpkeepPosition;
 use streams::command::{Add, AddId, Command, Stamp};
+use streams::{Texts, UpkeepPosition};
 
 #[derive(Default)]
 struct Runner {
@@ -80,7 +80,7 @@ impl Runner {
 
     fn fill(&mut self, key: &Bytes, count: u64) -> String {
         for number in 0..count {
-            let fields = vec![Bytes::from_static(b"f"), Bytes::from(number.to_string())];
+            let fields = Texts::of(&[Bytes::from_static(b"f"), Bytes::from(number.to_string())]);
             let (key, id) = (key.clone(), AddId::Auto);
             let add = Command::Add(Add {
                 key,

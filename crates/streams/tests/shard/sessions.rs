@@ -9,7 +9,7 @@ use streams::command::{
 };
 use streams::limits::{KEPT_REPLIES_MAX, KEPT_REPLY_BYTES_MAX};
 use streams::reply::{Entry, Reply};
-use streams::{Admit, NoBlocks, NotAdmitted, Origin, State};
+use streams::{Admit, NoBlocks, NotAdmitted, Origin, State, Texts};
 
 const STAMP: Stamp = Stamp { now_ms: 100 };
 
@@ -22,7 +22,7 @@ fn key() -> Bytes {
 }
 
 fn add() -> Command {
-    let fields = vec![Bytes::from_static(b"f"), Bytes::from_static(b"v")];
+    let fields = Texts::of(&["f", "v"]);
     Command::Add(Add {
         key: key(),
         id: AddId::Auto,

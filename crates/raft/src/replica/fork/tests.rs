@@ -14,7 +14,7 @@ use streams::command::{
 use streams::query::Query;
 use streams::reply::Reply;
 use streams::split::SplitStep;
-use streams::{Batch, CommandRun, Origin};
+use streams::{Batch, CommandRun, Origin, Texts};
 use topology::Meta;
 
 use super::*;
@@ -201,7 +201,7 @@ fn command(by: &dyn Entropy) -> Command {
 }
 
 fn entry(key: Bytes, bytes: usize) -> Add {
-    Add { key, fields: vec!["f".into(), vec![7; bytes].into()], ..Add::default() }
+    Add { key, fields: Texts::of(&[b"f".to_vec(), vec![7; bytes]]), ..Add::default() }
 }
 
 /// Compares the entries, groups and pending entries of a half with those of the whole shard.

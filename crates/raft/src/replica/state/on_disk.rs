@@ -12,7 +12,7 @@ use store::{Sled, Store};
 use streams::command::{Add, AddId, Command, Keep, References, Stamp, Trim};
 use streams::query::Query;
 use streams::reply::{Entry as StreamEntry, Reply};
-use streams::{Batch, CommandRun, Origin};
+use streams::{Batch, CommandRun, Origin, Texts};
 use tempfile::TempDir;
 
 use crate::replica::checkpoint::{Checkpointer, Options, Step};
@@ -128,7 +128,7 @@ fn add(key: &str, bytes: usize) -> Command {
     Command::Add(Add {
         key: Bytes::copy_from_slice(key.as_bytes()),
         id: AddId::Auto,
-        fields: vec![Bytes::from_static(b"f"), Bytes::from(vec![b'v'; bytes])],
+        fields: Texts::of(&[Bytes::from_static(b"f"), Bytes::from(vec![b'v'; bytes])]),
         must_exist: false,
         trim: None,
         producer: None,

@@ -1,6 +1,7 @@
 //! Tests of the gateway: deadlines, withdrawal, changes of leaders, and the sizes of messages.
 
 use bytes::Bytes;
+use streams::Texts;
 use streams::command::{Add, AddId};
 
 use super::*;
@@ -13,7 +14,7 @@ fn slot(uncertain_sends: u32, deadline: Instant) -> (Slot, Answer) {
     let add = Add {
         key: Bytes::from_static(b"k"),
         id: AddId::Auto,
-        fields: vec![Bytes::from_static(b"f"), Bytes::from(vec![0; 1000])],
+        fields: Texts::of(&[Bytes::from_static(b"f"), Bytes::from(vec![0; 1000])]),
         must_exist: false,
         trim: None,
         producer: None,

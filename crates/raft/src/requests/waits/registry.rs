@@ -300,12 +300,12 @@ fn entries_wanted(query: &Query) -> u64 {
 #[cfg(test)]
 mod tests {
     use base::EntryId;
-    use streams::NoBlocks;
     use streams::command::{
         Add, AddId, Command, GroupStart, ReadFrom, ReadGroup, ReadLimits, Stamp,
     };
     use streams::policy::Policy;
     use streams::query::After;
+    use streams::{NoBlocks, Texts};
 
     use super::*;
 
@@ -340,7 +340,7 @@ mod tests {
             self.apply(&Command::Add(Add {
                 key: key(stream),
                 id: AddId::Exact(EntryId::new(ms, 0)),
-                fields: vec![key("f"), key("v")],
+                fields: Texts::of(&["f", "v"]),
                 must_exist: false,
                 trim: None,
                 producer: None,

@@ -2,6 +2,7 @@
 
 use base::EntryId;
 use bytes::Bytes;
+use streams::Texts;
 use streams::command::{Add, AddId, Command, Producer};
 
 use super::xtrim::TrimOptions;
@@ -56,8 +57,8 @@ pub(crate) fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
     if id == AddId::Exact(EntryId::MIN) {
         return Err(SyntaxError::AddZero);
     }
-    let (key, fields) = (args[1].clone(), fields.to_vec());
-    let producer = producer.map(|producer| producer.with_fields(&fields));
+    let producer = producer.map(|producer| producer.with_fields(fields));
+    let (key, fields) = (args[1].clone(), Texts::of(fields));
     let add = Add { key, id, fields, must_exist, trim, producer };
     Ok(match last_id {
         Some(last_id) => Command::AddIfLast { last_id, add },
@@ -127,7 +128,7 @@ mod tests {
 
     fn check(line: &str, expected: Result<(AddId, &str, bool, Option<Trim>), SyntaxError>) {
         let expected = expected.map(|(id, fields, must_exist, trim)| {
-            let (key, fields) = (Bytes::from("s"), args(fields));
+            let (key, fields) = (Bytes::from("s"), Texts::of(&args(fields)));
             Command::Add(Add { key, id, fields, must_exist, trim, producer: None })
         });
         assert_eq!(parse(&args(line)), expected, "{line}");

@@ -104,10 +104,10 @@ impl<S: Socket> Connection<S> {
     /// Prepares a request for EXEC. The error of a malformed one becomes its part of EXEC's reply.
     fn queued_request(&self, row: &'static Row) -> QueuedRequest {
         let (args, protocol) = (&self.args, self.session.protocol);
-        let read = |query| QueuedRequest::Step(Step::Query(query), ReplyForm::NullArray);
+        let read = |query| QueuedRequest::Step(Box::new(Step::Query(query)), ReplyForm::NullArray);
         let write = |command| {
             let form = reply_form_of(&command);
-            QueuedRequest::Step(Step::Command(command), form)
+            QueuedRequest::Step(Box::new(Step::Command(command)), form)
         };
         let request = match &row.handler {
             Handler::Local(_) | Handler::Configure(_) => {
@@ -260,7 +260,7 @@ fn split(requests: Vec<QueuedRequest>) -> (Vec<Step>, Vec<ExecPart>) {
     let mut steps = Vec::new();
     let part = |request| match request {
         QueuedRequest::Step(step, form) => {
-            steps.push(step);
+            steps.push(*step);
             ExecPart::Reply(ReplyPart::Step(form))
         }
         QueuedRequest::Replied(written) => ExecPart::Reply(ReplyPart::Written(written)),

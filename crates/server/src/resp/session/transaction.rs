@@ -45,7 +45,7 @@ pub(crate) struct TransactionQueue {
 #[derive(Debug)]
 pub(crate) enum QueuedRequest {
     /// A step of the shard's transaction.
-    Step(Step, ReplyForm),
+    Step(Box<Step>, ReplyForm),
     /// Run by the connection when EXEC arrives.
     Local(&'static Spec, Vec<Bytes>),
     /// Its reply is known already: an error, for example.
@@ -127,7 +127,7 @@ impl TransactionQueue {
     /// Whether EXEC would change something or send messages to other clients.
     pub(crate) fn writes(&self) -> bool {
         self.requests.iter().flatten().any(|request| match request {
-            QueuedRequest::Step(step, _) => matches!(step, Step::Command(_)),
+            QueuedRequest::Step(step, _) => matches!(**step, Step::Command(_)),
             QueuedRequest::Local(spec, _) => spec.publishes(),
             QueuedRequest::Replied(_) => false,
         })

@@ -324,7 +324,7 @@ impl Model {
         let empty = Stream::default();
         let id = self.keys.get(&add.key).unwrap_or(&empty).next_id(self.now, add.id)?;
         let stream = self.keys.entry(add.key.clone()).or_default();
-        stream.append(id, &add.fields, &self.settings);
+        stream.append(id, &add.fields.slices().collect::<Vec<_>>(), &self.settings);
         if let Some(producer) = &add.producer {
             stream.produced.added += 1;
             stream.produced.list.push((self.now, producer.clone(), id));

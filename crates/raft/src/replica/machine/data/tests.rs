@@ -3,6 +3,7 @@
 
 use base::{Entropy, EntryId, Incarnation, NodeId, SeededEntropy};
 use store::{CheckpointNumber, Memory, PUT_PARTS_MAX, Part, Switch};
+use streams::Texts;
 use streams::command::{
     Add, AddId, AutoClaim, Claim, GroupStart, Keep, ReadFrom, References, Trim,
 };
@@ -145,10 +146,10 @@ fn command(by: &dyn Entropy, now_ms: u64) -> Command {
         _ => Command::Add(Add {
             key,
             id: AddId::Auto,
-            fields: vec![
+            fields: Texts::of(&[
                 Bytes::from_static(b"field"),
                 Bytes::from(vec![b'v'; usize::try_from(by.below(600)).unwrap()]),
-            ],
+            ]),
             must_exist: false,
             trim: None,
             producer: None,
@@ -205,7 +206,7 @@ fn add(value: &str) -> Command {
     Command::Add(Add {
         key: Bytes::from_static(b"k"),
         id: AddId::Auto,
-        fields: vec![Bytes::from_static(b"f"), Bytes::copy_from_slice(value.as_bytes())],
+        fields: Texts::of(&[Bytes::from_static(b"f"), Bytes::copy_from_slice(value.as_bytes())]),
         must_exist: false,
         trim: None,
         producer: None,

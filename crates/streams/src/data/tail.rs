@@ -1,0 +1,65 @@
+//! The open block at the end of a stream, and the rule for when it is full.
+
+use base::EntryId;
+
+use crate::api::id::BlockNumber;
+use crate::api::settings::ShardSettings;
+use crate::api::texts::Texts;
+
+use super::block::OpenBlock;
+use super::deletions::Deletions;
+use super::listpack;
+
+/// The open block at the end of a stream.
+#[derive(Clone, Debug)]
+pub(crate) struct Tail {
+    pub(crate) number: BlockNumber,
+    pub(crate) open: OpenBlock,
+    pub(crate) live: u16,
+    pub(crate) deletions: Option<Deletions>,
+    /// The size that Redis's listpack would have.
+    pub(crate) listpack_bytes: u32,
+}
+
+impl Tail {
+    pub(super) fn with_first(
+        number: BlockNumber,
+        id: EntryId,
+        fields: &Texts,
+        last_bytes: usize,
+    ) -> Self {
+        let mut open = OpenBlock::after(last_bytes, id);
+        open.push(id, fields);
+        Self {
+            number,
+            open,
+            live: 1,
+            deletions: None,
+            listpack_bytes: listpack::node_bytes(fields),
+        }
+    }
+
+    /// Whether the next entry begins a new block: by Redis's rule, and if its id wouldn't ascend in
+    /// this block because XSETID moved the stream back over deleted ids.
+    pub(super) fn is_full_for(
+        &self,
+        id: EntryId,
+        fields: &Texts,
+        settings: &ShardSettings,
+    ) -> bool {
+        u64::from(self.listpack_bytes) + fields.bytes_count() as u64 >= settings.block_bytes()
+            || usize::from(self.open.entries_count()) >= settings.block_entries()
+            || id <= self.open.last()
+    }
+
+    pub(super) fn push(&mut self, id: EntryId, fields: &Texts) {
+        let same = self.open.has_names(fields);
+        let bytes = listpack::entry_bytes(fields, same, self.open.base(), id);
+        self.listpack_bytes = self.listpack_bytes.saturating_add(bytes);
+        self.open.push(id, fields);
+        self.live += 1;
+        if let Some(deletions) = &mut self.deletions {
+            deletions.last = id;
+        }
+    }
+}
