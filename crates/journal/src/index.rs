@@ -10,6 +10,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 use crate::format::ShardState;
+use crate::limits::COMMITTED_CACHE_BYTES;
 use crate::queue::RecordPosition;
 use crate::types::{LogId, LogState, Record};
 
@@ -158,15 +159,21 @@ impl ShardLog {
         }
     }
 
-    /// Drops the oldest payloads until at most `bytes` are left, but none that isn't in a segment
-    /// yet: those are in batches from `unwritten` on.
+    /// Drops the oldest payloads until at most `bytes` are left, and committed ones until at most
+    /// [`COMMITTED_CACHE_BYTES`] are. Drops none that isn't in a segment yet: those are in batches
+    /// from `unwritten` on.
     pub(crate) fn shrink_recent(&mut self, bytes: usize, unwritten: u64) {
         while self.unwritten.front().is_some_and(|(batch, _)| *batch < unwritten) {
             self.unwritten.pop_front();
         }
         let written = self.unwritten.front().map_or(u64::MAX, |(_, first)| *first);
         let mut oldest = self.end() - self.recent.len() as u64;
-        while self.recent_bytes > bytes && oldest < written {
+        let committed = self.state.committed.map(|id| id.index);
+        let bytes_max = |index| match Some(index) <= committed {
+            true => bytes.min(COMMITTED_CACHE_BYTES),
+            false => bytes,
+        };
+        while self.recent_bytes > bytes_max(oldest) && oldest < written {
             let payload = self.recent.pop_front().expect("its bytes are counted");
             self.recent_bytes -= payload.len();
             oldest += 1;
@@ -216,5 +223,29 @@ impl ShardLog {
         }
         let oldest = self.terms.front_mut().expect("a slot has a term");
         oldest.index = oldest.index.max(self.first);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn committed_entries_leave_memory_early_but_only_once_they_are_written() {
+        let mut log = ShardLog::default();
+        let payload = Bytes::from(vec![0; COMMITTED_CACHE_BYTES / 2]);
+        for index in 0..10 {
+            let record = Record { term: 1, index, kind: 0, payload: payload.clone() };
+            log.push_recent(record, RecordPosition { batch: index, offset: 0 });
+        }
+        let mut oldest_cached = |committed: Option<u64>, unwritten| {
+            log.state.committed = committed.map(|index| LogId { term: 1, index });
+            log.shrink_recent(usize::MAX, unwritten);
+            (0..10).find(|index| log.recent(*index).is_some())
+        };
+        assert_eq!(oldest_cached(None, 2), Some(0));
+        assert_eq!(oldest_cached(Some(4), 3), Some(3));
+        assert_eq!(oldest_cached(Some(4), 10), Some(5));
+        assert_eq!(oldest_cached(Some(9), 10), Some(8));
     }
 }

@@ -17,6 +17,11 @@ pub(crate) const SPARES_MAX: usize = 2;
 /// one begins: on a full disk no write would begin it.
 pub(crate) const FREE_EARLY_MIN: u64 = 4;
 
+/// A log keeps committed entries in memory only while its cache is smaller than this. They are
+/// applied at once, and a follower that lags by more gets them from the segments. Memory that is
+/// freed early is soon reused, which costs less than new pages do.
+pub(crate) const COMMITTED_CACHE_BYTES: usize = 2 * 1024 * 1024;
+
 /// Reads of old entries are merged if they are at most this many bytes apart.
 pub(crate) const READ_GAP_BYTES: u64 = 4 * 1024;
 
