@@ -136,7 +136,7 @@ impl Committer {
     /// Work that can wait until the callbacks have run.
     fn upkeep(&mut self) -> Result<(), DiskError> {
         self.free_early()?;
-        let has_room = self.active.fill_ahead(self.shared.options.segment_bytes)?;
+        let has_room = self.active.fill_ahead(&self.shared.options)?;
         // A used-up quota often shows here first. The store can't continue once it meets the quota,
         // so this must stop further appends.
         if !has_room && let Some(make_room) = &mut self.make_room {

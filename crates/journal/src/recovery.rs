@@ -48,7 +48,7 @@ fn create(disk: &dyn Disk, dir: &Path, options: &Options) -> Result<Recovered, D
         shards: BTreeMap::new(),
     };
     let mut active = ActiveSegment::prepare(disk, dir, &head, None)?;
-    active.fill_ahead(options.segment_bytes)?;
+    active.fill_ahead(options)?;
     active.publish(disk, dir)?;
     let mut segments = Segments::default();
     segments.live.insert(1, Arc::clone(&active.segment));
@@ -85,7 +85,7 @@ fn reopen(
     };
     let mut active = ActiveSegment::prepare(disk, dir, &head, spares.pop())?;
     rewrite(dir, &mut active, &mut replay, synced, tail)?;
-    active.fill_ahead(options.segment_bytes)?;
+    active.fill_ahead(options)?;
     active.publish(disk, dir)?;
     live.insert(head.number, Arc::clone(&active.segment));
     let positions = std::mem::take(&mut replay.positions);

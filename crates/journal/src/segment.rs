@@ -11,6 +11,7 @@ use base::{Access, Disk, DiskFile};
 use crate::error::{DiskError, IoContext};
 use crate::format::{Seed, SegmentHead, put_segment_head};
 use crate::limits::FILL_BYTES;
+use crate::options::Options;
 use crate::types::Position;
 
 /// The temporary name of a new segment's file.
@@ -207,9 +208,14 @@ impl ActiveSegment {
     /// Writes zeros ahead when few are left, so that a sync of a batch needn't also make a new file
     /// length durable. That batch's sync covers the zeros, too. False if the disk is full, which is
     /// no error: the zeros only save time.
-    pub(crate) fn fill_ahead(&mut self, segment_bytes: u64) -> Result<bool, DiskError> {
+    ///
+    /// The journals of a cluster grow alike. The salt decides how few zeros are "few", so that they
+    /// don't all pause at once: a majority replies while one node writes its zeros.
+    pub(crate) fn fill_ahead(&mut self, options: &Options) -> Result<bool, DiskError> {
+        let segment_bytes = options.segment_bytes;
         let slice = FILL_BYTES.min(segment_bytes / 4);
-        if self.filled >= segment_bytes || self.offset + slice / 2 < self.filled {
+        let few = slice / 2 + options.salt % slice;
+        if self.filled >= segment_bytes || self.offset + few < self.filled {
             return Ok(true);
         }
         let mut has_room = true;
@@ -230,5 +236,39 @@ impl ActiveSegment {
         self.segment.bytes.store(self.filled, Ordering::Relaxed);
         self.dirty = true;
         Ok(has_room)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use base::SimDisk;
+
+    use super::*;
+    use crate::format::ShardStates;
+
+    /// The batches after which a segment gets more zeros.
+    fn filled_after(salt: u64) -> Vec<usize> {
+        let options = Options { segment_bytes: 400_000, salt, ..Options::default() };
+        let (disk, dir) = (SimDisk::new(1), Path::new("/journal"));
+        disk.create_dir_all(dir).unwrap();
+        let head =
+            SegmentHead { number: 1, salt, previous_end: 0, oldest: 1, shards: ShardStates::new() };
+        let mut active = ActiveSegment::prepare(&disk, dir, &head, None).unwrap();
+        active.fill_ahead(&options).unwrap();
+        let fills = |_: &usize| {
+            let before = active.filled;
+            active.write(&[1; 1000]).unwrap();
+            assert_eq!(active.filled, before, "a batch has outrun the zeros");
+            active.fill_ahead(&options).unwrap();
+            active.filled > before
+        };
+        (0..390).filter(fills).collect()
+    }
+
+    #[test]
+    fn journals_with_the_same_batches_write_their_zeros_at_different_times() {
+        let (one, other) = (filled_after(10_000), filled_after(70_000));
+        assert_eq!((one.len(), other.len()), (3, 3));
+        assert!(one.iter().all(|batch| !other.contains(batch)), "{one:?} {other:?}");
     }
 }
