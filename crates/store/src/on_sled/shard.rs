@@ -71,10 +71,13 @@ impl ShardReader {
         };
         let bad = |detail: &str| damaged(self.id, name, detail);
         let mut value = BytesMut::with_capacity(bytes.min(crate::limits::PART_VALUE_BYTES_MAX));
+        // One descent through the tree for each page, not for each chunk.
+        let mut records = self.tree.range(chunk::key(version, sequence, 0)..);
         for number in 0..chunks {
             let key = chunk::key(version, sequence, number);
-            let stored = self.tree.get(&key).map_err(read_error)?;
-            let stored = stored.ok_or_else(|| bad("a chunk is missing"))?;
+            let record = records.next().transpose().map_err(read_error)?;
+            let record = record.filter(|(found, _)| *found == key);
+            let (_, stored) = record.ok_or_else(|| bad("a chunk is missing"))?;
             let payload = unframe(&key, &stored).map_err(|error| bad(error.0))?;
             value.extend_from_slice(payload);
         }
