@@ -9,6 +9,10 @@
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
+use base::SystemClock;
+use parking_lot::Mutex;
+
+use super::courtesy::Courtesy;
 use super::error::write_error;
 use crate::api::Error;
 use crate::layout::sum::{self, Sum};
@@ -25,12 +29,14 @@ pub(super) struct Throttle {
     unflushed_bytes: AtomicUsize,
     /// Bytes of all stored chunks.
     stored_bytes: AtomicU64,
+    courtesy: Mutex<Courtesy>,
 }
 
 impl Throttle {
     /// Announces a change for which sled may write `bytes`, and flushes first if that would exceed
-    /// the limit.
+    /// the limit. Other threads get a turn here, where the writer holds none of sled's locks.
     pub(super) fn wait_for_room(&self, tree: &sled::Tree, bytes: usize) -> Result<(), Error> {
+        self.courtesy.lock().offer(&SystemClock, std::thread::yield_now);
         if self.unflushed_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes <= UNFLUSHED_BYTES_MAX {
             return Ok(());
         }

@@ -13,6 +13,7 @@
 
 mod batch;
 mod check;
+mod courtesy;
 mod error;
 mod make;
 mod shard;
