@@ -9,6 +9,9 @@ use crate::limits;
 use crate::number::signed;
 use crate::value::Value;
 
+/// The line of a length of up to five digits.
+const SHORT_LINE_BYTES: usize = 8;
+
 /// The server doesn't speak RESP. The client must close the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReplyError {
@@ -202,7 +205,9 @@ impl ReplyParser {
         }
         let from = self.scanned.min(input.len());
         let rest = &input[from..];
-        let found = memchr::memchr(b'\n', rest).map(|found| from + found);
+        // Most lines are short lengths, for which a search with vectors takes longer to set up.
+        let near = rest.iter().take(SHORT_LINE_BYTES).position(|byte| *byte == b'\n');
+        let found = near.or_else(|| memchr::memchr(b'\n', rest)).map(|found| from + found);
         if found.unwrap_or(input.len()) > limits::LINE_BYTES_MAX {
             return Err(ReplyError::Line);
         }
