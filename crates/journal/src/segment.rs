@@ -205,17 +205,17 @@ impl ActiveSegment {
         Ok(())
     }
 
-    /// Writes zeros ahead when few are left, so that a sync of a batch needn't also make a new file
+    /// Writes zeros ahead of the batches, so that a sync of a batch needn't also make a new file
     /// length durable. That batch's sync covers the zeros, too. False if the disk is full, which is
     /// no error: the zeros only save time.
     ///
-    /// The journals of a cluster grow alike. The salt decides how few zeros are "few", so that they
-    /// don't all pause at once: a majority replies while one node writes its zeros.
+    /// More are written when a margin of zeros is left. The journals of a cluster grow alike, so the
+    /// margin is random: a majority then replies while one node writes its zeros.
     pub(crate) fn fill_ahead(&mut self, options: &Options) -> Result<bool, DiskError> {
         let segment_bytes = options.segment_bytes;
         let slice = FILL_BYTES.min(segment_bytes / 4);
-        let few = slice / 2 + options.salt % slice;
-        if self.filled >= segment_bytes || self.offset + few < self.filled {
+        let margin = slice / 2 + options.salt % slice;
+        if self.filled >= segment_bytes || self.offset + margin < self.filled {
             return Ok(true);
         }
         let mut has_room = true;

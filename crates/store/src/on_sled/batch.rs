@@ -12,8 +12,8 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use base::SystemClock;
 use parking_lot::Mutex;
 
-use super::courtesy::Courtesy;
 use super::error::write_error;
+use super::yielder::Yielder;
 use crate::api::Error;
 use crate::layout::sum::{self, Sum};
 use crate::layout::{FRAME_BYTES, chunk, frame};
@@ -29,14 +29,14 @@ pub(super) struct Throttle {
     unflushed_bytes: AtomicUsize,
     /// Bytes of all stored chunks.
     stored_bytes: AtomicU64,
-    courtesy: Mutex<Courtesy>,
+    yielder: Mutex<Yielder>,
 }
 
 impl Throttle {
     /// Announces a change for which sled may write `bytes`, and flushes first if that would exceed
     /// the limit. Other threads get a turn here, where the writer holds none of sled's locks.
     pub(super) fn wait_for_room(&self, tree: &sled::Tree, bytes: usize) -> Result<(), Error> {
-        self.courtesy.lock().offer(&SystemClock, std::thread::yield_now);
+        self.yielder.lock().offer(&SystemClock, std::thread::yield_now);
         if self.unflushed_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes <= UNFLUSHED_BYTES_MAX {
             return Ok(());
         }

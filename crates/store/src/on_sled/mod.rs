@@ -13,13 +13,13 @@
 
 mod batch;
 mod check;
-mod courtesy;
 mod error;
 mod make;
 mod shard;
 mod sweep;
 mod view;
 mod write;
+mod yielder;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! The entries that were deleted from a block. The block itself keeps them.
+//! Marks deleted entries. A block is never written again, so their bytes stay in it.
 
 use base::EntryId;
 
