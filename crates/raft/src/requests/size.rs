@@ -1,7 +1,7 @@
 //! Approximate sizes of commands and queries, in bytes. They count against limits.
 
 use bytes::Bytes;
-use streams::command::{Command, Step};
+use streams::command::{Add, Command, Step};
 use streams::delivery::{Action, Fetch, Token};
 use streams::policy::{Policy, RedriveRange};
 use streams::query::Query;
@@ -15,10 +15,7 @@ pub(crate) fn command_bytes(command: &Command) -> usize {
     let each = |part: &Bytes| part.len() + size_of::<Bytes>();
     let sum = |parts: &[Bytes]| parts.iter().map(each).sum::<usize>();
     let bytes = match command {
-        Command::Add(add) | Command::AddIfLast { add, .. } => {
-            let once = add.producer.as_ref().map_or(0, |once| once.name.len() + once.id.len());
-            add.key.len() + add.fields.encoded_bytes() + once
-        }
+        Command::Add(add) | Command::AddIfLast { add, .. } => add_bytes(add),
         Command::Delete { key, ids }
         | Command::DeleteWith { key, ids, .. }
         | Command::Redrive { key, ids, .. } => key.len() + ids.len() * ID,
@@ -78,6 +75,13 @@ pub(crate) fn command_bytes(command: &Command) -> usize {
         | Command::Misplaced => 0,
     };
     OVERHEAD + bytes
+}
+
+fn add_bytes(add: &Add) -> usize {
+    let once = add.producer.as_ref().map_or(0, |once| once.name.len() + once.id.len());
+    // A node with an older program makes a slice of each name and value.
+    let slices = add.fields.count() * size_of::<Bytes>();
+    add.key.len() + add.fields.encoded_bytes() + slices + once
 }
 
 fn policy_bytes(policy: &Policy) -> usize {
