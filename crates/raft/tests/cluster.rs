@@ -133,7 +133,7 @@ fn key(number: u64) -> Bytes {
 }
 
 fn add(key: Bytes, value: u64) -> Command {
-    let fields = Texts::of(&[Bytes::from_static(b"n"), Bytes::from(value.to_string())]);
+    let fields = Texts::of([Bytes::from_static(b"n"), Bytes::from(value.to_string())]);
     Command::Add(Add { key, fields, ..Add::default() })
 }
 

@@ -217,7 +217,7 @@ impl Cluster {
 
 /// The command that appends an entry with one field.
 fn add(key: Bytes, value: impl Into<Bytes>) -> Command {
-    let fields = Texts::of(&[Bytes::from_static(b"value"), value.into()]);
+    let fields = Texts::of([Bytes::from_static(b"value"), value.into()]);
     Command::Add(Add { key, fields, ..Add::default() })
 }
 

@@ -43,10 +43,7 @@ fn add_command(key: u64, trim: Option<Trim>) -> Command {
     Command::Add(Add {
         key: Bytes::from(format!("stream-{key}")),
         id: AddId::Auto,
-        fields: Texts::of(&[
-            Bytes::from_static(b"payload"),
-            Bytes::from(vec![b'x'; PAYLOAD_BYTES]),
-        ]),
+        fields: Texts::of([Bytes::from_static(b"payload"), Bytes::from(vec![b'x'; PAYLOAD_BYTES])]),
         must_exist: false,
         trim,
         producer: None,

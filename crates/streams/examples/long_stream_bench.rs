@@ -76,7 +76,7 @@ fn timed(run: impl FnOnce()) -> Duration {
 impl Shard {
     /// Appends entries whose ids are their numbers in milliseconds, then makes a checkpoint.
     fn append(&mut self, count: u64) -> Duration {
-        let fields = Texts::of(&["f", "v"]);
+        let fields = Texts::of(["f", "v"]);
         let add = Command::Add(Add { key: KEY, fields, ..Add::default() });
         let (end, mut elapsed) = (self.entries + count, Duration::ZERO);
         while self.entries < end {

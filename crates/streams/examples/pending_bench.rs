@@ -151,7 +151,7 @@ fn add() -> Command {
     Command::Add(Add {
         key: name("s"),
         id: AddId::Auto,
-        fields: Texts::of(&["f", "v"]),
+        fields: Texts::of(["f", "v"]),
         must_exist: false,
         trim: None,
         producer: None,

@@ -222,7 +222,7 @@ mod tests {
     /// Otherwise a read of a whole long stream of short fields would always be refused.
     #[test]
     fn entries_that_are_too_many_for_the_link_are_left_for_the_next_read() {
-        let fields = streams::Texts::from_iter([vec![b'v'; 1 << 20]]);
+        let fields = streams::Texts::of([vec![b'v'; 1 << 20]]);
         let entry = |seq| Entry { id: EntryId::new(1, seq), fields: Some(fields.clone()) };
         let entries: Vec<Entry> = (0..200).map(entry).collect();
         let mut range = Reply::Entries(entries.clone());

@@ -35,8 +35,7 @@ pub(super) fn append(
     if request.fields.is_empty() {
         return Err(Failure::invalid("NO_FIELDS", "an entry needs at least one field"));
     }
-    let texts: Vec<_> = request.fields.iter().flat_map(|it| [&it.name, &it.value]).collect();
-    let fields = Texts::of(&texts);
+    let fields = Texts::of(request.fields.iter().flat_map(|it| [&it.name, &it.value]));
     let trim = request.trim.map(trim).transpose()?;
     let producer = producer(request.producer, request.request_id, id)?;
     let add = Add { key, id, fields, must_exist: request.must_exist, trim, producer };

@@ -29,7 +29,7 @@ async fn produce(cluster: &Cluster, on: NodeId) -> Vec<EntryId> {
         let add = Add {
             key: STREAM,
             id: AddId::Auto,
-            fields: Texts::of(&[Bytes::from_static(b"f"), id.clone()]),
+            fields: Texts::of([Bytes::from_static(b"f"), id.clone()]),
             must_exist: false,
             trim: None,
             producer: Some(Producer { name: Bytes::from_static(b"p"), id }),

@@ -83,7 +83,7 @@ async fn write_padded(node: &Node, value: u64, padding: Bytes, writes: &Mutex<Wr
     let [value_name, padding_name] = names;
     let add = Add {
         key: key.clone(),
-        fields: Texts::of(&[value_name, Bytes::from(value.to_string()), padding_name, padding]),
+        fields: Texts::of([value_name, Bytes::from(value.to_string()), padding_name, padding]),
         ..Add::default()
     };
     let began = Instant::now();

@@ -17,14 +17,11 @@ pub struct Texts {
 
 impl Texts {
     /// A copy of these texts.
-    pub fn of<T: AsRef<[u8]>>(texts: &[T]) -> Self {
-        let lengths = texts.iter().map(|text| text.as_ref().len());
+    pub fn of(texts: impl IntoIterator<Item: AsRef<[u8]>, IntoIter: Clone>) -> Self {
+        let texts = texts.into_iter();
+        let lengths = texts.clone().map(|text| text.as_ref().len());
         let bytes = lengths.map(|length| number_len(length as u64) + length).sum();
-        Self::written(Vec::with_capacity(bytes), texts)
-    }
-
-    fn written(mut encoded: Vec<u8>, texts: impl IntoIterator<Item: AsRef<[u8]>>) -> Self {
-        let mut count = 0;
+        let (mut count, mut encoded) = (0, Vec::with_capacity(bytes));
         for text in texts {
             write_number(text.as_ref().len() as u64, |byte| encoded.push(byte));
             encoded.extend_from_slice(text.as_ref());
@@ -47,12 +44,12 @@ impl Texts {
         self.count
     }
 
-    /// The bytes of all names and values.
-    pub fn bytes_count(&self) -> usize {
+    /// The bytes of all names and values, without their lengths.
+    pub fn text_bytes(&self) -> usize {
         self.iter().map(<[u8]>::len).sum()
     }
 
-    /// The bytes that the list takes, with the length of each text.
+    /// The bytes of all names and values, with their lengths.
     pub fn encoded_bytes(&self) -> usize {
         self.encoded.len()
     }
@@ -63,7 +60,7 @@ impl Texts {
     }
 
     /// Each name and value.
-    pub fn iter(&self) -> impl Iterator<Item = &[u8]> {
+    pub fn iter(&self) -> impl Iterator<Item = &[u8]> + Clone {
         each_text(&self.encoded)
     }
 
@@ -75,19 +72,13 @@ impl Texts {
 
 /// The texts of an encoded list. Ends early if the list is damaged.
 #[inline]
-pub(crate) fn each_text(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
+pub(crate) fn each_text(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> + Clone {
     std::iter::from_fn(move || {
         let (length, used) = read_number(rest)?;
         let (text, after) = rest.get(used..)?.split_at_checked(usize::try_from(length).ok()?)?;
         rest = after;
         Some(text)
     })
-}
-
-impl<T: AsRef<[u8]>> FromIterator<T> for Texts {
-    fn from_iter<I: IntoIterator<Item = T>>(texts: I) -> Self {
-        Self::written(Vec::new(), texts)
-    }
 }
 
 impl fmt::Debug for Texts {
@@ -103,9 +94,8 @@ mod tests {
     #[test]
     fn texts_of_any_length_come_back_as_they_were() {
         let given = [0, 1, 127, 128, 20_000, 0].map(|length| vec![b'x'; length]);
-        let texts = Texts::from_iter(&given);
-        assert_eq!(texts.count(), given.len());
-        assert_eq!((&texts, texts.bytes_count()), (&Texts::of(&given), 20_256));
+        let texts = Texts::of(&given);
+        assert_eq!((texts.count(), texts.text_bytes()), (given.len(), 20_256));
         assert!(texts.iter().eq(&given) && texts.slices().eq(given));
     }
 }

@@ -93,7 +93,7 @@ impl ApplyContext<'_> {
                 entry.reason.text(),
             ];
             let story = STORY.iter().zip(&story).flat_map(|(name, value)| [name.as_bytes(), value]);
-            let fields = own.iter().chain(story).collect();
+            let fields = Texts::of(own.iter().chain(story));
             let add = Add { key: dead.key.clone(), fields, ..Add::default() };
             self.expire_key(&add.key);
             let added = match is_planted(Bug::GivenUpLost) {
@@ -188,14 +188,14 @@ impl Origin {
     /// Reads the fields of a dead letter; `None` if it is none.
     fn read(all: &Texts) -> Option<Self> {
         let own = all.count().checked_sub(2 * STORY.len())?;
-        let fields = all.iter().take(own).collect();
+        let story = all.iter().skip(own);
+        if own == 0 || !story.clone().step_by(2).eq(STORY.map(str::as_bytes)) {
+            return None;
+        }
         // Copies: an event keeps them, and a slice would keep the whole block.
-        let story: Vec<Bytes> = all.iter().skip(own).map(Bytes::copy_from_slice).collect();
-        let names = story.iter().step_by(2);
-        let is_story = names.zip(STORY).all(|(name, expected)| *name == expected.as_bytes());
-        let id = id_of(&story[3])?;
-        let (stream, group) = (story[1].clone(), story[5].clone());
-        (is_story && own > 0).then_some(Self { stream, id, group, fields })
+        let mut values = story.skip(1).step_by(2).map(Bytes::copy_from_slice);
+        let (stream, id, group) = (values.next()?, id_of(&values.next()?)?, values.next()?);
+        Some(Self { stream, id, group, fields: Texts::of(all.iter().take(own)) })
     }
 }
 

@@ -387,9 +387,9 @@ mod tests {
 
     fn sample() -> Block {
         let mut open = OpenBlock::after(0, EntryId::new(5, 1));
-        open.push(EntryId::new(5, 1), &Texts::of(&["item", "7"]));
-        open.push(EntryId::new(5, 9), &Texts::of(&["item", ""]));
-        open.push(EntryId::new(700, 2), &Texts::of(&["a", "b"]));
+        open.push(EntryId::new(5, 1), &Texts::of(["item", "7"]));
+        open.push(EntryId::new(5, 9), &Texts::of(["item", ""]));
+        open.push(EntryId::new(700, 2), &Texts::of(["a", "b"]));
         open.seal()
     }
 
@@ -412,7 +412,7 @@ mod tests {
         let ids: Vec<EntryId> = block.entries().map(|entry| entry.id).collect();
         assert_eq!(ids, [EntryId::new(5, 1), EntryId::new(5, 9), EntryId::new(700, 2)]);
         let third = block.entries().nth(2).unwrap();
-        assert_eq!(third.texts(), Texts::from_iter(["a", "b"]));
+        assert_eq!(third.texts(), Texts::of(["a", "b"]));
     }
 
     #[test]
@@ -435,8 +435,8 @@ mod tests {
     #[test]
     fn names_are_compared_with_the_first_entry() {
         let open = OpenBlock::reopen(&sample());
-        assert!(open.has_names(&Texts::of(&["item", "8"])));
-        assert!(!open.has_names(&Texts::of(&["items", "8"])));
-        assert!(!open.has_names(&Texts::of(&["item"; 4])));
+        assert!(open.has_names(&Texts::of(["item", "8"])));
+        assert!(!open.has_names(&Texts::of(["items", "8"])));
+        assert!(!open.has_names(&Texts::of(["item"; 4])));
     }
 }

@@ -66,7 +66,7 @@ mod tests {
     #[test]
     fn sizes_are_the_lengths_of_the_replies() {
         let check = |entry: &Entry, text: &str| assert_eq!(entry.resp_bytes(), text.len() as u64);
-        let fields = |texts: &[&str]| Some(texts.iter().collect());
+        let fields = |texts: &[&str]| Some(crate::Texts::of(texts));
         let of = EntryId::new(12, 3);
         let two_fields = Entry { id: of, fields: fields(&["item", "0123456789"]) };
         check(&two_fields, "*2\r\n$4\r\n12-3\r\n*2\r\n$4\r\nitem\r\n$10\r\n0123456789\r\n");

@@ -47,7 +47,7 @@ impl Tail {
         fields: &Texts,
         settings: &ShardSettings,
     ) -> bool {
-        u64::from(self.listpack_bytes) + fields.bytes_count() as u64 >= settings.block_bytes()
+        u64::from(self.listpack_bytes) + fields.text_bytes() as u64 >= settings.block_bytes()
             || usize::from(self.open.entries_count()) >= settings.block_entries()
             || id <= self.open.last()
     }

@@ -30,7 +30,7 @@ fn group(number: u64) -> Bytes {
 }
 
 fn add(id: AddId) -> Command {
-    let fields = Texts::of(&["f", "v"]);
+    let fields = Texts::of(["f", "v"]);
     Command::Add(Add { key: KEY, id, fields, must_exist: false, trim: None, producer: None })
 }
 

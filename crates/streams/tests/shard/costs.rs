@@ -26,7 +26,7 @@ fn group() -> Bytes {
 }
 
 fn add(value: Bytes) -> Command {
-    let fields = Texts::of(&[Bytes::from_static(b"f"), value]);
+    let fields = Texts::of([Bytes::from_static(b"f"), value]);
     Command::Add(Add {
         key: key(),
         id: AddId::Auto,
@@ -667,7 +667,7 @@ fn names_in_replies_count_against_the_limit_of_a_transaction() {
 #[test]
 fn the_size_of_a_reply_includes_its_entries() {
     let field = Bytes::from(vec![b'x'; 100 << 10]);
-    let large = |entry: Entry| Entry { fields: Some([&field, &field].iter().collect()), ..entry };
+    let large = |entry: Entry| Entry { fields: Some(Texts::of([&field, &field])), ..entry };
     let entries: Vec<Entry> = samples::entries().into_iter().map(large).collect();
     let mut with_entries = 0;
     for reply in samples::replies(&entries) {

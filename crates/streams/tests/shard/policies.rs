@@ -102,7 +102,7 @@ impl Test {
     }
 
     fn add(&mut self) {
-        let fields = Texts::of(&["f", "v"]);
+        let fields = Texts::of(["f", "v"]);
         let reply = self.apply(Command::Add(Add { key: b("s"), fields, ..Add::default() }));
         let Reply::Added(id) = reply else { panic!("{reply:?}") };
         self.new.insert(id);

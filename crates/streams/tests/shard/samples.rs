@@ -30,7 +30,7 @@ fn id(ms: u64, seq: u64) -> EntryId {
 }
 
 fn add(id: AddId, trim: Option<Trim>) -> Command {
-    let fields = Texts::of(&[b("item"), b("7"), b(""), Bytes::from_static(&[0, 255])]);
+    let fields = Texts::of([b("item"), b("7"), b(""), Bytes::from_static(&[0, 255])]);
     Command::Add(Add {
         key: b("orders"),
         id,
@@ -236,7 +236,7 @@ pub(crate) fn entry_refs() -> Vec<EntryRef> {
 }
 
 pub(crate) fn entries() -> Vec<Entry> {
-    let fields = Some(["item", "7"].iter().collect());
+    let fields = Some(Texts::of(["item", "7"]));
     vec![Entry { id: id(1, 2), fields }, Entry { id: id(3, 4), fields: None }]
 }
 

@@ -14,7 +14,7 @@ use super::stored::Stored;
 const NOW: Stamp = Stamp { now_ms: 1 };
 
 fn add(shard: &mut Stored, key: &Bytes) {
-    let fields = Texts::of(&["f", "v"]);
+    let fields = Texts::of(["f", "v"]);
     let (key, id) = (key.clone(), AddId::Auto);
     let add = Command::Add(Add { key, id, fields, must_exist: false, trim: None, producer: None });
     assert!(matches!(shard.apply(NOW, &add), Reply::Added(_)));

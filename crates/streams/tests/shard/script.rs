@@ -223,7 +223,7 @@ impl Words {
         Add {
             key,
             id,
-            fields: self.0.drain(..).map(Bytes::from).collect(),
+            fields: streams::Texts::of(std::mem::take(&mut self.0)),
             must_exist,
             trim,
             producer,

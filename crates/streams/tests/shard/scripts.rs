@@ -80,7 +80,7 @@ impl Runner {
 
     fn fill(&mut self, key: &Bytes, count: u64) -> String {
         for number in 0..count {
-            let fields = Texts::of(&[Bytes::from_static(b"f"), Bytes::from(number.to_string())]);
+            let fields = Texts::of([Bytes::from_static(b"f"), Bytes::from(number.to_string())]);
             let (key, id) = (key.clone(), AddId::Auto);
             let add = Command::Add(Add {
                 key,

@@ -22,7 +22,7 @@ fn key() -> Bytes {
 }
 
 fn add() -> Command {
-    let fields = Texts::of(&["f", "v"]);
+    let fields = Texts::of(["f", "v"]);
     Command::Add(Add {
         key: key(),
         id: AddId::Auto,
@@ -224,7 +224,7 @@ fn a_kept_reply_lists_entries_trimmed_since_without_fields() {
     let Reply::Streams(streams) = state.resolve(&none, reply).unwrap() else {
         panic!("of streams");
     };
-    let fields = Some(["f", "v"].iter().collect());
+    let fields = Some(Texts::of(["f", "v"]));
     let trimmed = Entry { id: EntryId::new(100, 0), fields: None };
     assert_eq!(streams, [(key(), vec![trimmed, Entry { id: EntryId::new(100, 1), fields }])]);
 }

@@ -29,7 +29,7 @@ fn split(state: &mut State, number: u64, steps: &[SplitStep]) -> SplitProgress {
 }
 
 fn add(key: Bytes) -> Command {
-    Command::Add(Add { key, fields: Texts::of(&["f", "v"]), ..Add::default() })
+    Command::Add(Add { key, fields: Texts::of(["f", "v"]), ..Add::default() })
 }
 
 #[test]
@@ -86,7 +86,7 @@ fn a_reply_that_the_old_shard_keeps_has_its_entries_after_they_have_departed() {
 #[test]
 fn kept_replies_too_large_to_store_do_not_prevent_a_cut() {
     let (mut state, origin) = (State::new(), Origin { node: NodeId(1), ..Origin::default() });
-    let fields = Texts::of(&[b"f".to_vec(), vec![0; SPLIT_KEPT_BYTES_MAX as usize / 100]]);
+    let fields = Texts::of([b"f".to_vec(), vec![0; SPLIT_KEPT_BYTES_MAX as usize / 100]]);
     apply(&mut state, Command::Add(Add { key: DEPARTS, fields, ..Add::default() }));
     let query = Query::Stream { key: DEPARTS };
     let reply = state.answer(&NoBlocks, Stamp::default(), &query).unwrap();

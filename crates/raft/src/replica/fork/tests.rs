@@ -21,8 +21,8 @@ use super::*;
 use crate::api::format::{self, InUse};
 use crate::replica::bundles::Bundled;
 use crate::replica::checkpoint::{Checkpointer, Options};
-use crate::replica::machine::data::{BlockCache, StreamsMemory};
 use crate::replica::machine::{Machine, stored_parts};
+use crate::replica::machine::data::{BlockCache, StreamsMemory};
 use crate::replica::state::Setup;
 use crate::runtime::types::{Entry, Proposal, log_id};
 
@@ -201,7 +201,7 @@ fn command(by: &dyn Entropy) -> Command {
 }
 
 fn entry(key: Bytes, bytes: usize) -> Add {
-    Add { key, fields: Texts::of(&[b"f".to_vec(), vec![7; bytes]]), ..Add::default() }
+    Add { key, fields: Texts::of([b"f".to_vec(), vec![7; bytes]]), ..Add::default() }
 }
 
 /// Compares the entries, groups and pending entries of a half with those of the whole shard.

@@ -128,7 +128,7 @@ fn add(key: &str, bytes: usize) -> Command {
     Command::Add(Add {
         key: Bytes::copy_from_slice(key.as_bytes()),
         id: AddId::Auto,
-        fields: Texts::of(&[Bytes::from_static(b"f"), Bytes::from(vec![b'v'; bytes])]),
+        fields: Texts::of([Bytes::from_static(b"f"), Bytes::from(vec![b'v'; bytes])]),
         must_exist: false,
         trim: None,
         producer: None,

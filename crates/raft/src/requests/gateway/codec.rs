@@ -166,7 +166,7 @@ mod tests {
 
     #[test]
     fn messages_round_trip_and_truncated_ones_are_refused() {
-        let entry = Entry { id: EntryId::new(7, 9), fields: Some(["f"].iter().collect()) };
+        let entry = Entry { id: EntryId::new(7, 9), fields: Some(streams::Texts::of(["f"])) };
         let replies = vec![Reply::Ok, Reply::Entries(vec![entry]), Reply::Refused(Refusal::Stale)];
         for outcome in [
             Ok(replies),

@@ -14,7 +14,7 @@ fn slot(uncertain_sends: u32, deadline: Instant) -> (Slot, Answer) {
     let add = Add {
         key: Bytes::from_static(b"k"),
         id: AddId::Auto,
-        fields: Texts::of(&[Bytes::from_static(b"f"), Bytes::from(vec![0; 1000])]),
+        fields: Texts::of([Bytes::from_static(b"f"), Bytes::from(vec![0; 1000])]),
         must_exist: false,
         trim: None,
         producer: None,

@@ -340,7 +340,7 @@ mod tests {
             self.apply(&Command::Add(Add {
                 key: key(stream),
                 id: AddId::Exact(EntryId::new(ms, 0)),
-                fields: Texts::of(&["f", "v"]),
+                fields: Texts::of(["f", "v"]),
                 must_exist: false,
                 trim: None,
                 producer: None,

@@ -168,7 +168,7 @@ impl Inner {
     fn add(&mut self, add: Add) -> Outcome {
         let entries = self.entries.entry(add.key).or_default();
         let id = EntryId::new(1, entries.len() as u64 + 1);
-        entries.push(Entry { id, fields: Some(add.fields.iter().collect()) });
+        entries.push(Entry { id, fields: Some(add.fields.clone()) });
         Ok(Reply::Added(id))
     }
 

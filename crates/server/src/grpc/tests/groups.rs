@@ -28,7 +28,7 @@ async fn entries_fetched_for_a_cancelled_call_are_released() {
     let server = TestServer::start().await;
     let groups = GroupsService::new(server.shards.clone(), server.stopping.clone());
     let token = Token { id: EntryId::new(1, 2), number: 3 };
-    let entry = Entry { id: token.id, fields: Some(["n", "v"].iter().collect()) };
+    let entry = Entry { id: token.id, fields: Some(streams::Texts::of(["n", "v"])) };
     let entries = vec![Fetched { entry, number: token.number, deliveries: 1 }];
     server.shards.script(Ok(Reply::Fetched { entries, ack_wait_ms: None }));
     server.shards.delay_writes();

@@ -10,7 +10,7 @@ use super::super::limits::{CLIENT_MESSAGE_BYTES, PAGE_BYTES, PAGE_ENTRIES_FIRST}
 use super::{TestServer, in_time, info};
 
 fn entries(count: u64, bytes: usize) -> Vec<Entry> {
-    let fields = streams::Texts::from_iter(["n", &"x".repeat(bytes)]);
+    let fields = streams::Texts::of(["n", &"x".repeat(bytes)]);
     let entry = |seq| Entry { id: EntryId::new(1, seq), fields: Some(fields.clone()) };
     (1..=count).map(entry).collect()
 }

@@ -128,7 +128,7 @@ mod tests {
 
     fn check(line: &str, expected: Result<(AddId, &str, bool, Option<Trim>), SyntaxError>) {
         let expected = expected.map(|(id, fields, must_exist, trim)| {
-            let (key, fields) = (Bytes::from("s"), Texts::of(&args(fields)));
+            let (key, fields) = (Bytes::from("s"), Texts::of(args(fields)));
             Command::Add(Add { key, id, fields, must_exist, trim, producer: None })
         });
         assert_eq!(parse(&args(line)), expected, "{line}");

@@ -76,7 +76,7 @@ pub(super) fn check_command(command: Command, port: &PortState) -> Result<Comman
     match &command {
         Command::Add(add) | Command::AddIfLast { add, .. } => {
             let bytes_max = port.options.entry_bytes_max;
-            if add.fields.bytes_count() > bytes_max {
+            if add.fields.text_bytes() > bytes_max {
                 return Err(SyntaxError::EntryTooBig { bytes_max });
             }
         }

@@ -407,7 +407,7 @@ mod tests {
     }
 
     fn five() -> Entry {
-        Entry { id: EntryId::new(5, 1), fields: Some(["a", "1"].iter().collect()) }
+        Entry { id: EntryId::new(5, 1), fields: Some(streams::Texts::of(["a", "1"])) }
     }
 
     #[test]

@@ -79,7 +79,7 @@ impl Stream {
     pub(crate) fn alive(&self) -> Vec<Entry> {
         let all = self.nodes.iter().flat_map(|node| &node.entries);
         let alive = all.filter(|entry| !entry.deleted);
-        alive.map(|e| Entry { id: e.id, fields: Some(e.fields.iter().collect()) }).collect()
+        alive.map(|e| Entry { id: e.id, fields: Some(streams::Texts::of(&e.fields)) }).collect()
     }
 
     pub(crate) fn length(&self) -> u64 {

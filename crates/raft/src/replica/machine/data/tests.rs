@@ -146,7 +146,7 @@ fn command(by: &dyn Entropy, now_ms: u64) -> Command {
         _ => Command::Add(Add {
             key,
             id: AddId::Auto,
-            fields: Texts::of(&[
+            fields: Texts::of([
                 Bytes::from_static(b"field"),
                 Bytes::from(vec![b'v'; usize::try_from(by.below(600)).unwrap()]),
             ]),
@@ -206,7 +206,7 @@ fn add(value: &str) -> Command {
     Command::Add(Add {
         key: Bytes::from_static(b"k"),
         id: AddId::Auto,
-        fields: Texts::of(&[Bytes::from_static(b"f"), Bytes::copy_from_slice(value.as_bytes())]),
+        fields: Texts::of([Bytes::from_static(b"f"), Bytes::copy_from_slice(value.as_bytes())]),
         must_exist: false,
         trim: None,
         producer: None,
