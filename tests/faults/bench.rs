@@ -125,6 +125,6 @@ fn a_long_stream_is_measured_beside_a_short_one() {
     let plan =
         Plan { sides: &[], rounds: 1, turns: 10, limit, connections: 2, groups: 0, streams: 1 };
     let table = long_stream::run(&plan, 100_000).unwrap();
-    assert_eq!(measured(&table, "stream"), ["short", "long"].repeat(4));
+    assert_eq!(measured(&table, "stream"), ["short", "long"].repeat(5));
     assert_figures(&table, "p50 ms");
 }

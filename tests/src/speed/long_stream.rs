@@ -98,16 +98,18 @@ pub fn run(plan: &Plan<'_>, entries: usize) -> Result<Table> {
         measure(side, &side.load(plan.connections, plan.limit), &|_, _| Some(Rc::clone(&append)))
     })?;
     compare("trim a block", &|side| trims(&plan, side, few))?;
-    let mut base = None;
-    for (side, mut cluster) in plan.sides.iter().zip([short, long]) {
-        let all = (0..plan.rounds).map(|_| restart(&mut cluster)).collect::<Result<Vec<_>>>()?;
-        let took = median(all);
-        let against = base.map(|base| ratio(Some(base), took)).unwrap_or_default();
-        let took_ms = ms(took.unwrap_or_default());
-        let row = ["restart", side.name, "", &took_ms, "", "", &against];
-        table.rows.push(row.map(str::to_owned).into());
-        base = took;
-        cluster.stop()?;
+    let mut clusters = [short, long];
+    // The store reads all that was written since it was last opened, so the first restart differs.
+    for (what, rounds) in [("first restart", 1), ("later restart", plan.rounds)] {
+        let mut base = None;
+        for (side, cluster) in plan.sides.iter().zip(&mut clusters) {
+            let took = median((0..rounds).map(|_| restart(cluster)).collect::<Result<Vec<_>>>()?);
+            let against = base.map(|base| ratio(Some(base), took)).unwrap_or_default();
+            let row = [what, side.name, "", &ms(took.unwrap_or_default()), "", "", &against];
+            table.rows.push(row.map(str::to_owned).into());
+            base = took;
+        }
     }
+    clusters.iter_mut().try_for_each(Cluster::stop)?;
     Ok(table)
 }

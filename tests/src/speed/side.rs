@@ -99,6 +99,12 @@ impl Side {
         Self { name, promise, protocol, addresses, leader, wait, newest, pid, pids }
     }
 
+    /// The same servers, with all connections at the leader or the primary.
+    #[must_use]
+    pub fn at_leader(&self) -> Self {
+        Self { addresses: vec![self.leader.clone()], ..self.clone() }
+    }
+
     /// A load of one turn after the other on each connection. An unexpected reply ends it.
     pub fn load(&self, connections: usize, duration: Duration) -> Load {
         let (addresses, ends_at_error) = (self.addresses.clone(), true);

@@ -54,6 +54,9 @@ pub(crate) struct Arguments {
     /// Shards of the Weir cluster
     #[arg(long, default_value_t = 1)]
     shards: u16,
+    /// Send single commands to Weir's leader only, not to the three nodes in turn
+    #[arg(long)]
+    at_leader: bool,
     /// Measure Weir alone
     #[arg(long)]
     alone: bool,
@@ -133,6 +136,10 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
             What::Range => range::run(&plan)?,
             What::LongStream => long_stream::run(&plan, arguments.entries)?,
             What::Groups => groups::run(&plan)?,
+            What::Commands if arguments.at_leader => {
+                let sides: Vec<Side> = sides.iter().map(Side::at_leader).collect();
+                commands::run(&Plan { sides: &sides, ..plan }, &arguments.command)?
+            }
             What::Commands => commands::run(&plan, &arguments.command)?,
         };
         show(&table, arguments.json)?;
