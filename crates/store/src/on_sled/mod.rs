@@ -15,6 +15,7 @@ mod batch;
 mod check;
 mod error;
 mod make;
+mod scan;
 mod shard;
 mod sweep;
 mod view;
@@ -75,8 +76,8 @@ struct Writer {
 
 impl Sled {
     /// Opens the store in `dir`, or creates one there if the directory is missing or empty. Reads
-    /// every small record, which may take minutes with much data. A damaged shard answers
-    /// [`Error::Damaged`] from then on; the others work.
+    /// every small record, and all that was written since the store was last opened, which may take
+    /// minutes. A damaged shard answers [`Error::Damaged`] from then on; the others work.
     pub fn open(dir: &Path, options: Options) -> Result<Self, Error> {
         catching_panic(|| {
             let (db, synced) = make::open(dir, options)?;
