@@ -15,7 +15,6 @@ mod batch;
 mod check;
 mod error;
 mod make;
-mod scan;
 mod shard;
 mod sweep;
 mod view;
