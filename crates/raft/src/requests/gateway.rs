@@ -24,34 +24,32 @@ use base::planted::{Bug, is_planted};
 use base::{NodeId, ShardId};
 use streams::command::Command;
 use streams::error::Refusal;
-use streams::query::Query;
 use streams::reply::{Entry, Reply};
 use streams::{CommandRun, Origin};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use crate::api::answer::{Outcome, ProposeError};
-use crate::api::format::TERMS;
 use crate::api::limits::MESSAGE_BYTES;
 use crate::api::send_state::SendState;
 use crate::requests::empty_reads::may_lack_log_entry;
 use crate::requests::gateway::handle::{Budget, GatewayRequest, NextMap, PENDING_OVERHEAD_BYTES};
 use crate::requests::pace::{Pace, Waiting};
-use crate::requests::queued::{
-    Queries, QueuedRun, ReadOutcome, ReadRequest, RequestError, RunOutcome,
-};
+use crate::requests::queued::{QueuedRun, ReadOutcome, RequestError, RunOutcome};
 use crate::requests::route::{Change, Route};
 use crate::requests::routing::Routing;
-use crate::requests::size::{command_bytes, query_bytes};
+use crate::requests::size::command_bytes;
 use crate::transport::router::Router;
 
 mod calls;
 pub(crate) mod codec;
 pub(crate) mod handle;
 mod own_replica;
+mod reads;
 mod split;
 
-use calls::{call_reads, call_run};
+use calls::call_run;
+use reads::{PendingRead, Reads};
 
 /// The most sequence numbers in use at once, from the lowest unanswered one. Must stay below
 /// [`KEPT_REPLIES_MAX`](streams::limits::KEPT_REPLIES_MAX), the number of replies that the shard
@@ -79,26 +77,6 @@ struct Slot {
     awaits_next_map: bool,
     /// The attempt in which the command was last sent.
     attempt: u64,
-}
-
-struct PendingRead {
-    query: Query,
-    /// `None` once answered, which includes a deadline that passed while the call was in flight.
-    waiter: Option<oneshot::Sender<Outcome>>,
-    deadline: Instant,
-}
-
-impl PendingRead {
-    /// Whether a client still waits for the reply.
-    fn is_open(&self) -> bool {
-        self.waiter.as_ref().is_some_and(|waiter| !waiter.is_closed())
-    }
-
-    fn answer(&mut self, outcome: Outcome) {
-        if let Some(waiter) = self.waiter.take() {
-            drop(waiter.send(outcome));
-        }
-    }
 }
 
 /// The result of a run or of queries that were sent to the leader.
@@ -135,16 +113,7 @@ pub(crate) struct Gateway {
     /// Runs of this attempt that are in flight.
     calls: usize,
     pace: Pace,
-    waiting_reads: VecDeque<PendingRead>,
-    /// The queries of the call in flight. There is only one such call at a time, because the leader
-    /// answers only the first queries of a call if the replies are large. A second call could
-    /// answer later queries from an earlier state than the repeated ones, or its queries would have
-    /// to wait for them.
-    sent_reads: Vec<PendingRead>,
-    /// The number of the latest read call. Results of earlier calls are ignored.
-    read_call: u64,
-    /// Whether the replies to the last read call were above [`own_replica::LARGE_BYTES`].
-    has_large_replies: bool,
+    reads: Reads,
     /// See [`Gateway::splits`]. `None` before the first request, when the node may have no map.
     splits: Option<u16>,
     /// Whether the shard has refused a request because of a split.
@@ -167,10 +136,7 @@ impl Gateway {
             attempt: 0,
             calls: 0,
             pace: Pace::default(),
-            waiting_reads: VecDeque::new(),
-            sent_reads: Vec::new(),
-            read_call: 0,
-            has_large_replies: false,
+            reads: Reads::default(),
             splits: None,
             is_map_outdated: false,
             next_map: None,
@@ -212,16 +178,6 @@ impl Gateway {
         }
     }
 
-    /// Lets connections write their replies and read their sockets once before the next read call
-    /// leaves, so that more reads share its round trip. Commands never wait for this.
-    async fn gather_reads(&mut self) {
-        let would_send = self.sent_reads.is_empty() && !self.waiting_reads.is_empty();
-        if would_send && self.slots.is_empty() {
-            tokio::task::yield_now().await;
-            self.accept_queued(None);
-        }
-    }
-
     /// Accepts a request that was taken from the queue, and all that are still in it.
     fn accept_queued(&mut self, mut taken: Option<GatewayRequest>) {
         let deadline = Instant::now() + self.setup.timeout;
@@ -248,7 +204,7 @@ impl Gateway {
                 });
             }
             GatewayRequest::Read { query, answer } => {
-                self.waiting_reads.push_back(PendingRead { query, waiter: Some(answer), deadline });
+                self.reads.waiting.push_back(PendingRead { query, waiter: Some(answer), deadline });
             }
             GatewayRequest::Split(next) => self.next_map = Some(next),
         }
@@ -257,15 +213,7 @@ impl Gateway {
     /// Marks all unanswered commands and queries to be sent again.
     fn restart(&mut self) {
         self.send_again();
-        self.read_again();
-    }
-
-    /// Puts the queries in flight back at the front of the queue, and ignores the result of their
-    /// call.
-    fn read_again(&mut self) {
-        self.read_call += 1;
-        let sent = std::mem::take(&mut self.sent_reads);
-        sent.into_iter().rev().for_each(|one| self.waiting_reads.push_front(one));
+        self.reads.send_again();
     }
 
     /// Starts a new attempt: all unanswered commands are sent again, from the lowest number.
@@ -297,11 +245,9 @@ impl Gateway {
     fn wake_at(&self) -> Instant {
         let far = Instant::now() + Duration::from_secs(3600);
         let oldest = self.slots.iter().find(|slot| slot.waiter.is_some()).map(|slot| slot.deadline);
-        let mut reads = self.sent_reads.iter().chain(&self.waiting_reads);
-        let read = reads.find(|one| one.waiter.is_some()).map(|one| one.deadline);
-        let waits = self.unsent < self.next() || !self.waiting_reads.is_empty();
+        let waits = self.unsent < self.next() || !self.reads.waiting.is_empty();
         let retry = self.setup.route.retry_at().filter(|_| waits);
-        [oldest, read, retry].into_iter().flatten().fold(far, Instant::min)
+        [oldest, self.reads.deadline(), retry].into_iter().flatten().fold(far, Instant::min)
     }
 
     /// Sends pending requests, as far as the limits on calls and sequence numbers allow.
@@ -311,7 +257,7 @@ impl Gateway {
         while self.unsent < self.sendable() && (here || self.is_call_due()) {
             self.send_run(target);
         }
-        if !self.waiting_reads.is_empty() && self.sent_reads.is_empty() && !self.is_paused() {
+        if self.reads.is_call_due() && !self.is_paused() {
             self.send_reads(target);
         }
     }
@@ -371,46 +317,6 @@ impl Gateway {
         });
     }
 
-    /// Sends waiting queries to the leader in one call.
-    fn send_reads(&mut self, target: NodeId) {
-        // Skip queries whose client is gone.
-        self.waiting_reads.retain(PendingRead::is_open);
-        let mut bytes = 0;
-        while bytes < MESSAGE_BYTES
-            && self.sent_reads.len() < QUERIES_MAX
-            && let Some(read) = self.waiting_reads.pop_front()
-        {
-            bytes += query_bytes(&read.query);
-            self.sent_reads.push(read);
-        }
-        if self.sent_reads.is_empty() {
-            return;
-        }
-        let list = self.sent_reads.iter().map(|one| one.query.clone()).collect();
-        let queries = Queries { splits: self.splits(), list };
-        self.read_call += 1;
-        let (results, call) = (self.result_sender.clone(), self.read_call);
-        let outcome = if let Some(here) = self.setup.route.here() {
-            let (answer, outcome) = oneshot::channel();
-            drop(here.reader.send(ReadRequest { queries, follower: None, answer }));
-            futures::future::Either::Left(async move {
-                outcome.await.unwrap_or(Err(RequestError::OutcomeUnknown))?.replies()
-            })
-        } else {
-            let (router, shard) = (self.setup.router.clone(), self.setup.shard);
-            let replica = self.setup.route.replica().filter(|_| router.format.get() >= TERMS);
-            let replica = replica.cloned().and_then(|replica| {
-                let (node, large) = (self.setup.origin.node, self.has_large_replies);
-                Some((own_replica::describe(node, &replica.group, &queries.list, large)?, replica))
-            });
-            futures::future::Either::Right(call_reads(router, target, shard, queries, replica))
-        };
-        crate::runtime::spawn(async move {
-            let outcome = outcome.await;
-            drop(results.send(CallResult::Reads { call, outcome }));
-        });
-    }
-
     /// Handles the result of a call.
     fn handle(&mut self, result: CallResult) {
         match result {
@@ -420,11 +326,7 @@ impl Gateway {
                 }
                 self.handle_run(attempt, first..first + count as u64, outcome);
             }
-            // Results of earlier read calls are ignored.
-            CallResult::Reads { call, outcome } if call == self.read_call => {
-                self.handle_reads(outcome)
-            }
-            CallResult::Reads { .. } => {}
+            CallResult::Reads { call, outcome } => self.handle_reads(call, outcome),
         }
     }
 
@@ -514,43 +416,12 @@ impl Gateway {
         self.unsent = self.unsent.max(self.lowest);
     }
 
-    fn handle_reads(&mut self, outcome: ReadOutcome) {
-        match outcome {
-            Ok(replies) if replies.contains(&Reply::Refused(Refusal::ShardSplit)) => {
-                self.is_map_outdated = true;
-            }
-            Ok(replies) if (1..=self.sent_reads.len()).contains(&replies.len()) => {
-                // Only a follower needs to know.
-                self.has_large_replies = self.setup.route.here().is_none()
-                    && replies.iter().map(Reply::approximate_bytes).sum::<usize>()
-                        >= own_replica::LARGE_BYTES;
-                // If the replies are large, the leader answers only the first queries.
-                let answered = self.sent_reads.drain(..replies.len());
-                answered.zip(replies).for_each(|(mut one, reply)| one.answer(Ok(reply)));
-            }
-            failed => {
-                self.setup.route.refused(match failed {
-                    Err(RequestError::NotLeader(leader)) => leader,
-                    Ok(_) | Err(RequestError::OutcomeUnknown) => None,
-                });
-                self.setup.route.pause();
-            }
-        }
-        self.read_again();
-    }
-
     /// Answers requests whose deadline has passed.
     fn expire(&mut self) {
         let now = Instant::now();
         let numbered = to_index(self.never_sent - self.lowest);
         self.setup.budget.give_back(expire_slots(&mut self.slots, numbered, now));
-        // Reads are in the order of their deadlines. The call in flight continues for those that
-        // remain.
-        let reads = self.sent_reads.iter_mut().chain(&mut self.waiting_reads);
-        let late = reads.take_while(|one| one.deadline <= now);
-        late.for_each(|one| one.answer(Err(ProposeError::Expired)));
-        // Without a leader, nothing else removes answered reads.
-        while self.waiting_reads.pop_front_if(|one| one.waiter.is_none()).is_some() {}
+        self.reads.expire(now);
     }
 }
 
@@ -579,9 +450,6 @@ fn expire_slots(slots: &mut VecDeque<Slot>, numbered: usize, now: Instant) -> us
     slots.drain(numbered..numbered + gone);
     freed
 }
-
-/// The most queries in one call: all their replies come in one message.
-const QUERIES_MAX: usize = 1024;
 
 /// Whether the shard refused a command because an earlier one is missing, or because it keeps too
 /// many replies. Everything from the lowest unanswered number must then be sent again.

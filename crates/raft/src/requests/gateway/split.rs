@@ -53,11 +53,7 @@ impl Gateway {
         }
         self.slots.truncate(numbered);
         self.drop_answered();
-        self.read_again();
-        let reads = self.waiting_reads.drain(..);
-        requests.extend(
-            reads.filter_map(|it| Some(Request::Read { query: it.query, answer: it.waiter? })),
-        );
+        requests.extend(self.reads.take_requests());
         requests
     }
 

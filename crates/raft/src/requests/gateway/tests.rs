@@ -3,9 +3,12 @@
 use bytes::Bytes;
 use streams::Texts;
 use streams::command::{Add, AddId};
+use streams::query::Query;
 
 use super::*;
 use crate::requests::gateway::handle::Handle;
+use crate::requests::queued::Queries;
+use crate::requests::size::query_bytes;
 
 type Answer = oneshot::Receiver<Outcome>;
 
@@ -179,17 +182,17 @@ fn read(key: Bytes) -> (PendingRead, Answer) {
 async fn a_change_of_leaders_sends_reads_again_as_promptly_as_writes() {
     let mut gateway = alone();
     let (pending, mut answer) = read(Bytes::from_static(b"k"));
-    gateway.waiting_reads.push_back(pending);
+    gateway.reads.waiting.push_back(pending);
     gateway.send_reads(NodeId(2));
-    let first = gateway.read_call;
-    assert_eq!((gateway.sent_reads.len(), gateway.waiting_reads.len()), (1, 0));
+    let first = gateway.reads.call;
+    assert_eq!((gateway.reads.sent.len(), gateway.reads.waiting.len()), (1, 0));
     gateway.restart();
-    assert_eq!((gateway.sent_reads.len(), gateway.waiting_reads.len()), (0, 1));
+    assert_eq!((gateway.reads.sent.len(), gateway.reads.waiting.len()), (0, 1));
     gateway.send_reads(NodeId(3));
     gateway.handle(CallResult::Reads { call: first, outcome: Ok(vec![Reply::Count(1)]) });
     assert!(answer.try_recv().is_err(), "the result of the first call is ignored");
     gateway
-        .handle(CallResult::Reads { call: gateway.read_call, outcome: Ok(vec![Reply::Count(2)]) });
+        .handle(CallResult::Reads { call: gateway.reads.call, outcome: Ok(vec![Reply::Count(2)]) });
     assert_eq!(answer.try_recv().unwrap(), Ok(Reply::Count(2)));
 }
 
@@ -201,15 +204,15 @@ async fn a_query_in_flight_expires_and_the_others_are_still_answered() {
     let ((first, mut late), (mut second, mut answer)) =
         (read(Bytes::from_static(b"a")), read(Bytes::from_static(b"b")));
     second.deadline += Duration::from_secs(1);
-    gateway.waiting_reads.extend([first, second]);
+    gateway.reads.waiting.extend([first, second]);
     gateway.send_reads(NodeId(2));
-    assert_eq!(gateway.wake_at(), gateway.sent_reads[0].deadline);
+    assert_eq!(gateway.wake_at(), gateway.reads.sent[0].deadline);
     tokio::time::advance(Duration::from_secs(9)).await;
     gateway.expire();
     assert_eq!(late.try_recv().unwrap(), Err(ProposeError::Expired));
-    assert_eq!(gateway.wake_at(), gateway.sent_reads[1].deadline);
+    assert_eq!(gateway.wake_at(), gateway.reads.sent[1].deadline);
     let replies = vec![Reply::Count(1), Reply::Count(2)];
-    gateway.handle(CallResult::Reads { call: gateway.read_call, outcome: Ok(replies) });
+    gateway.handle(CallResult::Reads { call: gateway.reads.call, outcome: Ok(replies) });
     assert_eq!(answer.try_recv().unwrap(), Ok(Reply::Count(2)));
 }
 
@@ -218,11 +221,11 @@ async fn a_query_in_flight_expires_and_the_others_are_still_answered() {
 async fn expired_queries_are_removed_while_there_is_no_leader() {
     let mut gateway = alone();
     let (read, mut answer) = read(Bytes::from_static(b"a"));
-    gateway.waiting_reads.push_back(read);
+    gateway.reads.waiting.push_back(read);
     tokio::time::advance(Duration::from_secs(9)).await;
     gateway.expire();
     assert_eq!(answer.try_recv().unwrap(), Err(ProposeError::Expired));
-    assert!(gateway.waiting_reads.is_empty());
+    assert!(gateway.reads.waiting.is_empty());
 }
 
 /// A message that is too large for the link would break the connection every time.
@@ -232,11 +235,11 @@ async fn queries_with_large_names_are_sent_in_several_messages() {
     let mut answers = Vec::new();
     for _ in 0..20 {
         let (pending, answer) = read(Bytes::from(vec![b'k'; 200 << 10]));
-        gateway.waiting_reads.push_back(pending);
+        gateway.reads.waiting.push_back(pending);
         answers.push(answer);
     }
     gateway.send_reads(NodeId(2));
-    assert_eq!((gateway.sent_reads.len(), gateway.waiting_reads.len()), (3, 17));
+    assert_eq!((gateway.reads.sent.len(), gateway.reads.waiting.len()), (3, 17));
 }
 
 /// If names didn't count, queries with large names would share a message that is too large for the

@@ -1,0 +1,175 @@
+//! The reads of a gateway. Those that arrive while a call is in flight share the next one.
+//!
+//! There is only one call at a time, because the leader answers only the first queries of a call if
+//! the replies are large. A second call could answer later queries from an earlier state than the
+//! repeated ones, or its queries would have to wait for them.
+
+use std::collections::VecDeque;
+
+use base::NodeId;
+use futures::future::Either;
+use streams::error::Refusal;
+use streams::query::Query;
+use streams::reply::Reply;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::calls::call_reads;
+use super::handle::Request;
+use super::{CallResult, Gateway, own_replica};
+use crate::api::answer::{Outcome, ProposeError};
+use crate::api::format::TERMS;
+use crate::api::limits::MESSAGE_BYTES;
+use crate::requests::queued::{Queries, ReadOutcome, ReadRequest, RequestError};
+use crate::requests::size::query_bytes;
+
+/// The most queries in one call: all their replies come in one message.
+const QUERIES_MAX: usize = 1024;
+
+pub(super) struct PendingRead {
+    pub(super) query: Query,
+    /// `None` once answered, which includes a deadline that passed while the call was in flight.
+    pub(super) waiter: Option<oneshot::Sender<Outcome>>,
+    pub(super) deadline: Instant,
+}
+
+impl PendingRead {
+    /// Whether a client still waits for the reply.
+    fn is_open(&self) -> bool {
+        self.waiter.as_ref().is_some_and(|waiter| !waiter.is_closed())
+    }
+
+    fn answer(&mut self, outcome: Outcome) {
+        if let Some(waiter) = self.waiter.take() {
+            drop(waiter.send(outcome));
+        }
+    }
+}
+
+/// The unanswered reads, in the order of their deadlines.
+#[derive(Default)]
+pub(super) struct Reads {
+    /// The reads of the call in flight.
+    pub(super) sent: Vec<PendingRead>,
+    pub(super) waiting: VecDeque<PendingRead>,
+    /// The number of the latest call. Results of earlier calls are ignored.
+    pub(super) call: u64,
+    /// Whether the replies to the last call were above [`own_replica::LARGE_BYTES`].
+    has_large_replies: bool,
+}
+
+impl Reads {
+    /// Whether reads wait although no call is in flight.
+    pub(super) fn is_call_due(&self) -> bool {
+        self.sent.is_empty() && !self.waiting.is_empty()
+    }
+
+    /// The earliest deadline.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        let mut reads = self.sent.iter().chain(&self.waiting);
+        reads.find(|one| one.waiter.is_some()).map(|one| one.deadline)
+    }
+
+    /// Puts the reads in flight back at the front of the queue, and ignores the result of their call.
+    pub(super) fn send_again(&mut self) {
+        self.call += 1;
+        self.sent.drain(..).rev().for_each(|one| self.waiting.push_front(one));
+    }
+
+    /// Answers the reads whose deadline has passed. The call in flight continues for the others.
+    pub(super) fn expire(&mut self, now: Instant) {
+        let reads = self.sent.iter_mut().chain(&mut self.waiting);
+        let late = reads.take_while(|one| one.deadline <= now);
+        late.for_each(|one| one.answer(Err(ProposeError::Expired)));
+        // Without a leader, nothing else removes answered reads.
+        while self.waiting.pop_front_if(|one| one.waiter.is_none()).is_some() {}
+    }
+
+    /// Removes all reads, to be sent by other gateways.
+    pub(super) fn take_requests(&mut self) -> impl Iterator<Item = Request> {
+        self.send_again();
+        let reads = self.waiting.drain(..);
+        reads.filter_map(|it| Some(Request::Read { query: it.query, answer: it.waiter? }))
+    }
+
+    /// Starts a call with as many reads as fit into a message, and returns their queries. `None` if
+    /// all clients have gone.
+    fn begin_call(&mut self) -> Option<Vec<Query>> {
+        self.waiting.retain(PendingRead::is_open);
+        let mut bytes = 0;
+        while bytes < MESSAGE_BYTES
+            && self.sent.len() < QUERIES_MAX
+            && let Some(read) = self.waiting.pop_front()
+        {
+            bytes += query_bytes(&read.query);
+            self.sent.push(read);
+        }
+        self.call += 1;
+        (!self.sent.is_empty()).then(|| self.sent.iter().map(|one| one.query.clone()).collect())
+    }
+}
+
+impl Gateway {
+    /// Lets connections write their replies and read their sockets once before the next call leaves,
+    /// so that more reads share its round trip. Commands never wait for this.
+    pub(super) async fn gather_reads(&mut self) {
+        if self.reads.is_call_due() && self.slots.is_empty() {
+            tokio::task::yield_now().await;
+            self.accept_queued(None);
+        }
+    }
+
+    /// Sends waiting reads to the leader in one call.
+    pub(super) fn send_reads(&mut self, target: NodeId) {
+        let Some(list) = self.reads.begin_call() else { return };
+        let queries = Queries { splits: self.splits(), list };
+        let (results, call) = (self.result_sender.clone(), self.reads.call);
+        let outcome = if let Some(here) = self.setup.route.here() {
+            let (answer, outcome) = oneshot::channel();
+            drop(here.reader.send(ReadRequest { queries, follower: None, answer }));
+            Either::Left(async move {
+                outcome.await.unwrap_or(Err(RequestError::OutcomeUnknown))?.replies()
+            })
+        } else {
+            let (router, shard) = (self.setup.router.clone(), self.setup.shard);
+            let replica = self.setup.route.replica().filter(|_| router.format.get() >= TERMS);
+            let replica = replica.cloned().and_then(|replica| {
+                let (node, large) = (self.setup.origin.node, self.reads.has_large_replies);
+                Some((own_replica::describe(node, &replica.group, &queries.list, large)?, replica))
+            });
+            Either::Right(call_reads(router, target, shard, queries, replica))
+        };
+        crate::runtime::spawn(async move {
+            let outcome = outcome.await;
+            drop(results.send(CallResult::Reads { call, outcome }));
+        });
+    }
+
+    pub(super) fn handle_reads(&mut self, call: u64, outcome: ReadOutcome) {
+        if call != self.reads.call {
+            return;
+        }
+        match outcome {
+            Ok(replies) if replies.contains(&Reply::Refused(Refusal::ShardSplit)) => {
+                self.is_map_outdated = true;
+            }
+            Ok(replies) if (1..=self.reads.sent.len()).contains(&replies.len()) => {
+                // Only a follower needs to know.
+                self.reads.has_large_replies = self.setup.route.here().is_none()
+                    && replies.iter().map(Reply::approximate_bytes).sum::<usize>()
+                        >= own_replica::LARGE_BYTES;
+                // If the replies are large, the leader answers only the first queries.
+                let answered = self.reads.sent.drain(..replies.len());
+                answered.zip(replies).for_each(|(mut one, reply)| one.answer(Ok(reply)));
+            }
+            failed => {
+                self.setup.route.refused(match failed {
+                    Err(RequestError::NotLeader(leader)) => leader,
+                    Ok(_) | Err(RequestError::OutcomeUnknown) => None,
+                });
+                self.setup.route.pause();
+            }
+        }
+        self.reads.send_again();
+    }
+}
