@@ -209,8 +209,8 @@ impl ActiveSegment {
     /// length durable. That batch's sync covers the zeros, too. False if the disk is full, which is
     /// no error: the zeros only save time.
     ///
-    /// More are written when a margin of zeros is left. The journals of a cluster grow alike, so the
-    /// margin is random: a majority then replies while one node writes its zeros.
+    /// It writes more zeros before the last ones are used up, and how long before differs from node
+    /// to node. The journals of a cluster grow alike, and would otherwise all pause at once.
     pub(crate) fn fill_ahead(&mut self, options: &Options) -> Result<bool, DiskError> {
         let segment_bytes = options.segment_bytes;
         let slice = FILL_BYTES.min(segment_bytes / 4);

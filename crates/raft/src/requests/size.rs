@@ -9,10 +9,12 @@ use streams::query::Query;
 const OVERHEAD: usize = 64;
 const ID: usize = 16;
 
+/// What a value takes besides its text. Otherwise many empty values would count as nothing.
+const SLICE: usize = size_of::<Bytes>();
+
 /// The approximate size of a command in memory.
 pub(crate) fn command_bytes(command: &Command) -> usize {
-    // Many empty values take more memory than their text.
-    let each = |part: &Bytes| part.len() + size_of::<Bytes>();
+    let each = |part: &Bytes| part.len() + SLICE;
     let sum = |parts: &[Bytes]| parts.iter().map(each).sum::<usize>();
     let bytes = match command {
         Command::Add(add) | Command::AddIfLast { add, .. } => add_bytes(add),
@@ -80,7 +82,7 @@ pub(crate) fn command_bytes(command: &Command) -> usize {
 fn add_bytes(add: &Add) -> usize {
     let once = add.producer.as_ref().map_or(0, |once| once.name.len() + once.id.len());
     // A node with an older program makes a slice of each name and value.
-    let slices = add.fields.count() * size_of::<Bytes>();
+    let slices = add.fields.count() * SLICE;
     add.key.len() + add.fields.encoded_bytes() + slices + once
 }
 
