@@ -9,6 +9,7 @@ pub(crate) mod holds;
 pub(crate) mod log;
 pub(crate) mod machine;
 pub(crate) mod meta;
+pub(crate) mod parts;
 pub(crate) mod repair;
 pub(crate) mod snapshot;
 pub(crate) mod state;

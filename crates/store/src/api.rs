@@ -29,7 +29,7 @@ pub struct Part {
 
 /// Says which parts [`Store::parts`] leaves out. `None` if the part with this key is wanted.
 /// Otherwise the last key of a range that starts with it and has no wanted part.
-pub type Unwanted<'a> = &'a dyn Fn(&[u8]) -> Option<Bytes>;
+pub type Unwanted<'a> = &'a (dyn Fn(&[u8]) -> Option<Bytes> + Sync);
 
 /// Consecutive parts of a checkpoint, in the order of their keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

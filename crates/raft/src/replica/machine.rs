@@ -8,7 +8,7 @@ use std::any::Any;
 
 use base::ShardId;
 use bytes::Bytes;
-use store::{Store, Unwanted};
+use store::Unwanted;
 pub(crate) use streams::Dirty;
 use streams::error::Fault;
 
@@ -64,28 +64,6 @@ pub(crate) trait Machine: Any + Send {
 
 /// Parts of a checkpoint, in order of their keys.
 pub(crate) type Parts<'a> = dyn Iterator<Item = Result<(Bytes, Bytes), Broken>> + 'a;
-
-/// The wanted parts of a shard's checkpoint whose keys have a prefix, in order. Reads them page by
-/// page.
-pub(crate) fn stored_parts<'a>(
-    store: &'a dyn Store,
-    shard: ShardId,
-    prefix: &'a [u8],
-    unwanted: Unwanted<'a>,
-) -> impl Iterator<Item = Result<(Bytes, Bytes), Broken>> + 'a {
-    let first = store.parts(shard, prefix, None, unwanted);
-    let pages = std::iter::successors(Some(first), move |page| {
-        let after = page.as_ref().ok()?.next.as_deref()?;
-        Some(store.parts(shard, prefix, Some(after), unwanted))
-    });
-    pages.flat_map(|page| {
-        let (parts, error) = match page {
-            Ok(page) => (page.parts, None),
-            Err(error) => (Vec::new(), Some(Err(error.into()))),
-        };
-        parts.into_iter().map(|part| Ok((part.key, part.value))).chain(error)
-    })
-}
 
 /// The changes that a checkpoint makes in the store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -24,7 +24,8 @@ use tokio::sync::watch;
 use crate::replica::fork::{Fork, ForkStatus};
 use crate::replica::holds::Holds;
 use crate::replica::log::to_journal;
-use crate::replica::machine::{Broken, Contents, Dirty, Fatal, Machine, stored_parts};
+use crate::replica::machine::{Broken, Contents, Dirty, Fatal, Machine};
+use crate::replica::parts::with_all_parts;
 use crate::runtime::types::{
     Applied, Entry, LogId, Reader, SnapshotMeta, StoredMembership, encode_log_id,
     encode_stored_membership, is_quorum,
@@ -408,8 +409,9 @@ impl Replica {
     fn load(&self, inner: &mut Inner) -> Result<(), Broken> {
         let Some(root) = self.store.root(self.shard)? else { return Ok(()) };
         let meta = RootMeta::decode(&root.meta).map_err(|error| self.damaged("root", &error))?;
-        let mut parts = stored_parts(&*self.store, self.shard, b"", inner.machine.unwanted());
-        inner.machine.load(&meta.header, &mut parts)?;
+        with_all_parts(&*self.store, self.shard, inner.machine.unwanted(), |parts| {
+            inner.machine.load(&meta.header, parts)
+        })?;
         inner.applied = meta.snapshot.last_log_id;
         inner.membership = meta.snapshot.last_membership.clone();
         inner.in_progress = None;

@@ -31,6 +31,12 @@ impl Sum {
         self.hashes = self.hashes.wrapping_add(hash(key));
     }
 
+    /// Adds the records of another sum.
+    pub(crate) fn merge(&mut self, other: Self) {
+        self.count = self.count.wrapping_add(other.count);
+        self.hashes = self.hashes.wrapping_add(other.hashes);
+    }
+
     pub(crate) fn subtract(&mut self, key: &[u8]) {
         self.count = self.count.wrapping_sub(1);
         self.hashes = self.hashes.wrapping_sub(hash(key));

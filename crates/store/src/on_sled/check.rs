@@ -6,6 +6,7 @@ use base::ShardId;
 use bytes::Bytes;
 
 use super::error::{damaged, read_error};
+use super::scan;
 use crate::api::{Error, Store};
 use crate::layout::catalogue::ShardRecord;
 use crate::layout::entry::{self, Entry};
@@ -23,6 +24,8 @@ pub(super) struct Checked {
     pub(super) versions: BTreeSet<Version>,
     /// Bytes of the chunks that entries refer to.
     pub(super) chunks_bytes: u64,
+    /// The sum that the tree states.
+    promised: Option<Sum>,
 }
 
 /// Reads every record except chunks and compares them with the sum. This detects any missing
@@ -32,15 +35,14 @@ pub(super) fn shallow(
     tree: &sled::Tree,
     listed: ShardRecord,
 ) -> Result<Checked, Error> {
-    let mut checked = Checked::default();
-    let mut promised = None;
-    for record in tree.range(..[chunk::KIND]) {
-        let (key, value) = record.map_err(read_error)?;
-        let read = checked.take(&key, &value, &mut promised);
-        read.map_err(|error| damaged(id, &key, error))?;
-    }
-    if promised.unwrap_or_default() != checked.sum {
-        let (there, should) = (checked.sum.count, promised.unwrap_or_default().count);
+    let take = |checked: &mut Checked, key: &[u8], value: &[u8]| {
+        checked.take(key, value).map_err(|error| damaged(id, key, error))
+    };
+    let pieces = scan::fold(tree, vec![]..vec![chunk::KIND], scan::threads_count(), take)?;
+    let checked = pieces.into_iter().fold(Checked::default(), Checked::merge);
+    let promised = checked.promised.unwrap_or_default();
+    if promised != checked.sum {
+        let (there, should) = (checked.sum.count, promised.count);
         let detail = format!("records are missing: {there} of {should}, or others");
         return Err(damaged(id, sum::KEY, detail));
     }
@@ -51,18 +53,23 @@ pub(super) fn shallow(
 }
 
 impl Checked {
-    fn take(
-        &mut self,
-        key: &[u8],
-        value: &[u8],
-        promised: &mut Option<Sum>,
-    ) -> Result<(), FormatError> {
+    fn merge(mut self, other: Self) -> Self {
+        self.sum.merge(other.sum);
+        self.root = self.root.or(other.root);
+        self.drops.extend(other.drops);
+        self.versions.extend(other.versions);
+        self.chunks_bytes += other.chunks_bytes;
+        self.promised = self.promised.or(other.promised);
+        self
+    }
+
+    fn take(&mut self, key: &[u8], value: &[u8]) -> Result<(), FormatError> {
         let payload = unframe(key, value)?;
         if Sum::counts(key) {
             self.sum.add(key);
         }
         match key.first() {
-            _ if key == sum::KEY => *promised = Some(Sum::decode(payload)?),
+            _ if key == sum::KEY => self.promised = Some(Sum::decode(payload)?),
             _ if key == root::KEY => self.root = Some(RootRecord::decode(payload)?),
             Some(&change::KIND) => {
                 self.versions.insert(change::decode_key(key)?);

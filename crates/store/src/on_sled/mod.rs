@@ -15,6 +15,7 @@ mod batch;
 mod check;
 mod error;
 mod make;
+mod scan;
 mod shard;
 mod sweep;
 mod view;

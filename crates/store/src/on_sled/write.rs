@@ -64,7 +64,7 @@ impl ShardWriter {
         throttle: Arc<Throttle>,
         old: Vec<sled::Tree>,
     ) -> Result<Self, Error> {
-        let Checked { sum, root, drops, versions, chunks_bytes } = checked;
+        let Checked { sum, root, drops, versions, chunks_bytes, .. } = checked;
         throttle.add_stored(chunks_bytes);
         let current = root.as_ref().map(|root| root.version);
         let passed: BTreeSet<Version> =

@@ -21,8 +21,9 @@ use super::*;
 use crate::api::format::{self, InUse};
 use crate::replica::bundles::Bundled;
 use crate::replica::checkpoint::{Checkpointer, Options};
+use crate::replica::machine::Machine;
 use crate::replica::machine::data::{BlockCache, StreamsMemory};
-use crate::replica::machine::{Machine, stored_parts};
+use crate::replica::parts::stored_parts;
 use crate::replica::state::Setup;
 use crate::runtime::types::{Entry, Proposal, log_id};
 

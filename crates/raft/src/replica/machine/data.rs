@@ -23,8 +23,9 @@ use streams::{
 };
 use tokio::sync::mpsc;
 
-use super::{Broken, Contents, Dirty, Machine, Parts, stored_parts};
+use super::{Broken, Contents, Dirty, Machine, Parts};
 use crate::replica::cache::Cache;
+use crate::replica::parts::stored_parts;
 use crate::runtime::types::Outcomes;
 
 /// Cache for the blocks of all shards of a node.
