@@ -49,7 +49,7 @@ mod reads;
 mod split;
 
 use calls::call_run;
-use reads::{PendingRead, Reads};
+use reads::{PendingRead, ReadQueue};
 
 /// The most sequence numbers in use at once, from the lowest unanswered one. Must stay below
 /// [`KEPT_REPLIES_MAX`](streams::limits::KEPT_REPLIES_MAX), the number of replies that the shard
@@ -113,7 +113,7 @@ pub(crate) struct Gateway {
     /// Runs of this attempt that are in flight.
     calls: usize,
     pace: Pace,
-    reads: Reads,
+    reads: ReadQueue,
     /// See [`Gateway::splits`]. `None` before the first request, when the node may have no map.
     splits: Option<u16>,
     /// Whether the shard has refused a request because of a split.
@@ -136,7 +136,7 @@ impl Gateway {
             attempt: 0,
             calls: 0,
             pace: Pace::default(),
-            reads: Reads::default(),
+            reads: ReadQueue::default(),
             splits: None,
             is_map_outdated: false,
             next_map: None,

@@ -11,7 +11,7 @@ use base::Clock;
 const TURN: Duration = Duration::from_micros(100);
 
 /// The writer spends at most a quarter of the time waiting for other threads.
-const TIME_PER_WAIT: u32 = 4;
+const WAIT_SHARE: u32 = 4;
 
 /// The longest total wait in one burst: enough for an ordinary checkpoint.
 const BURST: Duration = Duration::from_millis(250);
@@ -33,8 +33,8 @@ impl Yielder {
         }
         yield_now();
         let waited = clock.monotonic() - now;
-        let refills_since = self.empty_until.max(now.saturating_sub(BURST * TIME_PER_WAIT));
-        self.empty_until = refills_since + waited * TIME_PER_WAIT;
+        let refills_since = self.empty_until.max(now.saturating_sub(BURST * WAIT_SHARE));
+        self.empty_until = refills_since + waited * WAIT_SHARE;
         self.turn_ends_at = now + waited + TURN;
     }
 }

@@ -48,7 +48,7 @@ impl PendingRead {
 
 /// The unanswered reads, in the order of their deadlines.
 #[derive(Default)]
-pub(super) struct Reads {
+pub(super) struct ReadQueue {
     /// The reads of the call in flight.
     pub(super) sent: Vec<PendingRead>,
     pub(super) waiting: VecDeque<PendingRead>,
@@ -58,7 +58,7 @@ pub(super) struct Reads {
     has_large_replies: bool,
 }
 
-impl Reads {
+impl ReadQueue {
     /// Whether reads wait although no call is in flight.
     pub(super) fn is_call_due(&self) -> bool {
         self.sent.is_empty() && !self.waiting.is_empty()
