@@ -23,8 +23,25 @@ struct ShardCommits {
     terms: BTreeMap<u64, (u64, NodeId)>,
     /// The highest commit index reported by any node.
     committed_index: u64,
+    /// The voters by a replica that has the entry at that index. Empty until one was seen.
+    voters: Vec<NodeId>,
     /// The last term whose leader was checked.
     led_term: u64,
+}
+
+impl ShardCommits {
+    /// Notes the commit index that a node reports. A follower may know that index long before it has
+    /// the entries up to it, and those may change the voters.
+    fn note(&mut self, node: NodeId, shard: &ShardStatus) {
+        if shard.committed_index > self.committed_index {
+            (self.committed_index, self.voters) = (shard.committed_index, Vec::new());
+        }
+        let leads = shard.elected == Some(node);
+        let held_index = if leads { shard.committed_index } else { shard.applied_index };
+        if held_index >= self.committed_index {
+            self.voters.clone_from(&shard.voters);
+        }
+    }
 }
 
 /// The committed entries seen so far.
@@ -67,7 +84,7 @@ impl CommitChecks {
     /// journal are the same on all nodes, and never change.
     fn compare(&mut self, process: &Process, generation: u64, shard: &ShardStatus) {
         let known = self.shards.entry(shard.shard).or_default();
-        known.committed_index = known.committed_index.max(shard.committed_index);
+        known.note(process.id, shard);
         let from = self.compared.entry((process.id, generation, shard.shard)).or_insert(1);
         for index in *from..=shard.applied_index {
             let Some(term) = process.node.term_of(shard.shard, index) else { continue };
@@ -84,7 +101,7 @@ impl CommitChecks {
     }
 
     /// No majority lacks an entry that any node reports as committed. Skipped while the voters
-    /// change, because two majorities count then.
+    /// change, because two majorities count then, and while the running nodes have missed a change.
     fn check_quorums(&self, statuses: &Statuses<'_>) {
         for (id, known) in &self.shards {
             let replicas: Vec<_> = statuses
@@ -99,7 +116,7 @@ impl CommitChecks {
             else {
                 continue;
             };
-            if replicas.iter().any(|(_, shard)| shard.voters != voters) {
+            if known.voters != voters || replicas.iter().any(|(_, shard)| shard.voters != voters) {
                 continue;
             }
             let lacks = |(process, shard): &&(&Process, &ShardStatus)| {
@@ -124,4 +141,25 @@ fn has(process: &Process, shard: &ShardStatus, index: u64) -> bool {
     // openraft reports the last index a little after the journal has it.
     let is_there = || node.term_of(shard.shard, index).is_some() || shard.last_index >= index;
     shard.checkpoint_index >= index || (node.is_synced(shard.shard, index) && is_there())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn status(committed_index: u64, applied_index: u64, voters: &[u64]) -> ShardStatus {
+        let (elected, voters) = (Some(NodeId(2)), voters.iter().copied().map(NodeId).collect());
+        ShardStatus { committed_index, applied_index, elected, voters, ..ShardStatus::default() }
+    }
+
+    #[test]
+    fn a_commit_is_judged_by_the_voters_of_a_replica_that_has_it() {
+        let (mut known, behind) = (ShardCommits::default(), status(83, 23, &[1, 2, 3, 4]));
+        known.note(NodeId(1), &status(23, 23, &[1, 2, 3, 4]));
+        known.note(NodeId(1), &behind);
+        assert_eq!((known.committed_index, known.voters.len()), (83, 0));
+        known.note(NodeId(2), &status(83, 80, &[1, 2, 3]));
+        known.note(NodeId(1), &behind);
+        assert_eq!(known.voters, [1, 2, 3].map(NodeId));
+    }
 }
