@@ -146,7 +146,7 @@ impl Fork {
             self.copy_changes(replica, changes)?;
         } else if !self.has_copied_all && may_grow {
             self.copy_next(replica)?;
-        } else if is_cut_stored {
+        } else if self.has_copied_all && is_cut_stored {
             self.finish(replica);
         } else {
             self.request_checkpoints(replica);

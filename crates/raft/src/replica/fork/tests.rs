@@ -302,3 +302,18 @@ fn a_copy_waits_for_disk_space_unless_the_shard_is_cut_and_some_is_left() {
     assert!(!step(&shards.replica, DiskSpace::Exhausted).unwrap());
     assert!(step(&shards.replica, DiskSpace::Short).unwrap());
 }
+
+/// The new shard would run on the state in memory, and lose the missing parts at its next start.
+#[test]
+fn a_copy_that_a_full_disk_has_stopped_does_not_become_the_new_shard() {
+    let mut shards = Shards::new(1);
+    shards.work(100);
+    shards.split(SplitStep::Begin { first: SlotId(0), cut: CUT, last: SlotId(16_383) });
+    shards.split(SplitStep::Cut);
+    shards.checkpoint();
+    let mut forked = shards.begin_fork();
+    while step(&shards.replica, DiskSpace::Exhausted).unwrap() {}
+    assert!(matches!(forked.try_recv(), Err(oneshot::error::TryRecvError::Empty)));
+    while step(&shards.replica, DiskSpace::Enough).unwrap() {}
+    assert!(forked.try_recv().is_ok());
+}
