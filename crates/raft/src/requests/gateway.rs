@@ -257,7 +257,7 @@ impl Gateway {
         while self.unsent < self.sendable() && (here || self.is_call_due()) {
             self.send_run(target);
         }
-        if self.reads.is_call_due() && !self.is_paused() {
+        if self.reads.needs_call() && !self.is_paused() {
             self.send_reads(target);
         }
     }

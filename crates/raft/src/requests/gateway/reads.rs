@@ -60,7 +60,7 @@ pub(super) struct ReadQueue {
 
 impl ReadQueue {
     /// Whether reads wait although no call is in flight.
-    pub(super) fn is_call_due(&self) -> bool {
+    pub(super) fn needs_call(&self) -> bool {
         self.sent.is_empty() && !self.waiting.is_empty()
     }
 
@@ -113,7 +113,7 @@ impl Gateway {
     /// Lets connections write their replies and read their sockets once before the next call leaves,
     /// so that more reads share its round trip. Commands never wait for this.
     pub(super) async fn gather_reads(&mut self) {
-        if self.reads.is_call_due() && self.slots.is_empty() {
+        if self.reads.needs_call() && self.slots.is_empty() {
             tokio::task::yield_now().await;
             self.accept_queued(None);
         }
