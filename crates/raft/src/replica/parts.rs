@@ -9,7 +9,7 @@ use crate::replica::machine::{Broken, Parts};
 /// A checkpoint with fewer pages is not worth a thread.
 const PAGES_WITHOUT_THREAD: usize = 8;
 
-/// Pages that wait for the loader at most.
+/// The reading thread is at most this many pages ahead of the loader.
 const PAGES_AHEAD: usize = 2;
 
 /// The wanted parts of a shard's checkpoint whose keys have a prefix, in order.

@@ -38,7 +38,7 @@ pub(super) fn shallow(
     let take = |checked: &mut Checked, key: &[u8], value: &[u8]| {
         checked.take(key, value).map_err(|error| damaged(id, key, error))
     };
-    let pieces = scan::fold(tree, vec![]..vec![chunk::KIND], scan::threads_count(), take)?;
+    let pieces = scan::fold(tree, vec![]..vec![chunk::KIND], *scan::THREADS_COUNT, take)?;
     let checked = pieces.into_iter().fold(Checked::default(), Checked::merge);
     let promised = checked.promised.unwrap_or_default();
     if promised != checked.sum {

@@ -2,6 +2,7 @@
 //! threads read in rounds, and between rounds the ranges that are left are halved by their keys.
 
 use std::ops::Range;
+use std::sync::LazyLock;
 
 use super::error::{catching_panic, read_error};
 use crate::api::Error;
@@ -9,7 +10,8 @@ use crate::api::Error;
 /// Records that a thread reads in a round: some 30 ms. A tree with fewer gets no thread.
 const ROUND_RECORDS: usize = if cfg!(test) { 50 } else { 32_768 };
 
-/// A reader may split a page, and so start a write. This many stay below sled's seven threads.
+/// Even a reader can start a write, by splitting a page, and sled can deadlock with seven writes in
+/// progress (see [`super::batch`]).
 const THREADS_MAX: usize = 4;
 
 /// Ranges whose keys differ only behind this many bytes are not halved.
@@ -17,10 +19,9 @@ const MIDDLE_BYTES: usize = 64;
 
 type Keys = Range<Vec<u8>>;
 
-/// The number of threads for [`fold`] on this machine.
-pub(super) fn threads_count() -> usize {
-    std::thread::available_parallelism().map_or(1, usize::from).min(THREADS_MAX)
-}
+/// The number of threads for [`fold`] on this machine. Asked for once, because that reads files.
+pub(super) static THREADS_COUNT: LazyLock<usize> =
+    LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from).min(THREADS_MAX));
 
 /// Passes each record of a range to `add`, once and in any order. Returns what was gathered, in
 /// several pieces. Nobody may write to the tree meanwhile.
