@@ -17,7 +17,7 @@ use crate::api::limits::time_on_slowest_line;
 use crate::api::status::{DiskSpace, ShardStatus};
 use crate::group::leadership::LeaseWarnings;
 use crate::group::shard::Group;
-use crate::node::context::ballast;
+use crate::node::context::{Context, ballast};
 use crate::node::inner::Inner;
 use crate::node::running::Running;
 use crate::node::volume::room;
@@ -58,20 +58,13 @@ pub(crate) async fn run(node: Arc<Inner>) {
     let mut stalls = Stalls::default();
     let mut lease_warnings = LeaseWarnings::default();
     let mut waited_for = None;
+    // A split's copy can resume before the first round, and must not do so on a full disk.
+    measure_disk(&node);
     loop {
         tokio::time::sleep(EVERY).await;
         log_missing(&node, &mut waited_for);
-        let disk_free = measure_disk(&node);
+        measure_disk(&node);
         let Some(running) = node.running() else { continue };
-        let options = &node.context.options;
-        // If the disk doesn't report its free space, the previous state stays.
-        if let Some(free) = disk_free {
-            running.set_disk_space(match free.checked_sub(options.disk_free_min) {
-                None => DiskSpace::Exhausted,
-                Some(spare) if spare < options.kept_bytes => DiskSpace::Short,
-                Some(_) => DiskSpace::Enough,
-            });
-        }
         node.context.router.set_pressed(running.is_pressed());
         // Nodes that share no shard exchange little else, and each frame tells free space and
         // clock.
@@ -243,19 +236,26 @@ fn is_available(node: &Inner, peer: NodeId) -> bool {
     peer.connected && !peer.leaving
 }
 
-/// Returns the free disk space, and reports the space for appends to the peers. Deletes the ballast
-/// file if the disk is nearly full.
-fn measure_disk(node: &Inner) -> Option<u64> {
-    let ballast = ballast(&node.context.options, &node.context.world);
+/// Reports the free disk space to the peers and to the checkpointer. Deletes the ballast file if the
+/// disk is nearly full. If the disk doesn't report its free space, the previous state stays.
+fn measure_disk(node: &Inner) {
+    let Context { options, world, router, .. } = &*node.context;
+    let ballast = ballast(options, world);
     match ballast.release_if_low() {
         Ok(true) => tracing::warn!("the disk is nearly full: the ballast file is deleted"),
         Ok(false) => {}
         Err(error) => tracing::warn!(%error, "cannot delete the ballast file"),
     }
     let corrections = node.running().map(|running| &*running.corrections);
-    let room = room(&node.context.options, &*node.context.world.disk, &ballast, corrections)?;
-    node.context.router.set_disk_free(room.for_appends);
-    Some(room.free)
+    let Some(room) = room(options, &*world.disk, &ballast, corrections) else { return };
+    router.set_disk_free(room.for_appends);
+    if let Some(running) = node.running() {
+        running.set_disk_space(match room.free.checked_sub(options.disk_free_min) {
+            None => DiskSpace::Exhausted,
+            Some(spare) if spare < options.kept_bytes => DiskSpace::Short,
+            Some(_) => DiskSpace::Enough,
+        });
+    }
 }
 
 /// Transfers one leadership from this node to the connected follower that leads the fewest shards,

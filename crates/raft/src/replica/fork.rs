@@ -47,6 +47,7 @@ pub(crate) struct Fork {
     /// Whether the copy has reached the last key, and how many checkpoints it has followed since.
     has_copied_all: bool,
     followed: u32,
+    waits_for_space: bool,
     /// The old shard's checkpoints that the copy has yet to follow, oldest first.
     changes: VecDeque<Changes>,
     done: Option<oneshot::Sender<Forked>>,
@@ -97,6 +98,7 @@ pub(crate) fn begin(replica: &Replica, number: u64, new: ShardId) -> oneshot::Re
         copied_upto: None,
         has_copied_all: false,
         followed: 0,
+        waits_for_space: false,
         changes: VecDeque::new(),
         done: Some(done),
     };
@@ -135,18 +137,16 @@ impl Fork {
         });
         self.status.is_awaited = progress == SplitProgress::Cut;
         let is_wanted = self.done.as_ref().is_some_and(|done| !done.is_closed());
-        let may_grow = match space {
-            DiskSpace::Enough => true,
-            DiskSpace::Short => self.status.is_awaited,
-            DiskSpace::Exhausted => false,
-        };
         if !is_wanted || !progress.can_copy() {
             self.done = None;
         } else if let Some(changes) = self.changes.pop_front() {
             self.copy_changes(replica, changes)?;
-        } else if !self.has_copied_all && may_grow {
+        } else if !self.has_copied_all {
+            if !self.may_grow(replica, space) {
+                return Ok(false);
+            }
             self.copy_next(replica)?;
-        } else if self.has_copied_all && is_cut_stored {
+        } else if is_cut_stored {
             self.finish(replica);
         } else {
             self.request_checkpoints(replica);
@@ -155,11 +155,22 @@ impl Fork {
         Ok(true)
     }
 
+    /// Whether the disk has space for more of the copy. Logs when a wait for space begins.
+    fn may_grow(&mut self, replica: &Replica, space: DiskSpace) -> bool {
+        let may_grow = match space {
+            DiskSpace::Enough => true,
+            DiskSpace::Short => self.status.is_awaited,
+            DiskSpace::Exhausted => false,
+        };
+        if !may_grow && !self.waits_for_space {
+            tracing::warn!(shard = %replica.shard, "a split waits for free disk space");
+        }
+        self.waits_for_space = !may_grow;
+        may_grow
+    }
+
     /// Has the old shard write one checkpoint after the other, so that the one with the cut is small.
     fn request_checkpoints(&mut self, replica: &Replica) {
-        if !self.has_copied_all {
-            return;
-        }
         let unsaved = replica.dirty();
         self.status.is_ready |= self.followed >= READY_CHECKPOINTS
             || (unsaved.bytes < READY_BYTES && unsaved.parts < READY_PARTS);

@@ -161,6 +161,47 @@ fn a_split_finishes_after_a_power_cut_of_all_nodes_at_any_moment() {
     }
 }
 
+/// The copy has to begin again after the first power cut, and finds no space. The second one shows
+/// whether the new shard is whole in the stores.
+#[test]
+fn a_split_that_finds_all_disks_full_after_the_cut_waits_for_space_and_loses_nothing() {
+    const FREE_MIN: u64 = 1 << 30;
+    let change = |options: &mut Options| {
+        one_shard(options);
+        options.disk_free_min = FREE_MIN;
+    };
+    let has_new_shard = |cluster: &Cluster| {
+        let mut roots = cluster.machines.values().filter_map(|it| it.store.root(NEW).unwrap());
+        roots.any(|root| !raft::is_unfinished_fork(&root))
+    };
+    scenario_with(change, async |cluster| {
+        let writes = cluster.load(&cluster.all(), 1).end().await;
+        // The cut waits some time for node 3, whose copy never gets ready. When it comes, the other
+        // two write no checkpoints either, so nobody finishes a copy.
+        cluster.node(NodeId(3)).hold_checkpoints(true);
+        cluster.begin_split(OLD, MIDDLE).await;
+        sleep(Duration::from_secs(5)).await;
+        cluster.processes().for_each(|process| process.node.hold_checkpoints(true));
+        let stage = |it: &Cluster| it.node(NodeId(1)).outline().split.map(|split| split.stage);
+        let is_cut = |it: &Cluster| stage(it) == Some(SplitStage::Finishing);
+        cluster.until("cut", Duration::from_secs(40), is_cut).await;
+        cluster.machines.values().for_each(|it| it.disk.set_capacity(FREE_MIN));
+        cluster.crash_and_start_all().await;
+        // Long enough for a checkpoint of the old shard, which has the cut.
+        sleep(Duration::from_secs(60)).await;
+        assert!(is_cut(cluster) && !has_new_shard(cluster));
+        let delete = format!("DEL {STAYS}");
+        assert_eq!(cluster.ask(NodeId(1), &[&delete]).await, [Value::Integer(0)]);
+        let replies = cluster.ask(NodeId(1), &[&format!("XLEN {DEPARTS}")]).await;
+        let is_down = matches!(&replies[0], Value::Error(text) if text.starts_with(b"CLUSTERDOWN"));
+        assert!(is_down, "{replies:?}");
+        cluster.machines.values().for_each(|it| it.disk.set_capacity(u64::MAX));
+        cluster.split_ends(2).await;
+        cluster.crash_and_start_all().await;
+        cluster.settle(&writes).await;
+    });
+}
+
 /// The next leader may propose the cut again before it has applied the first one.
 #[test]
 fn a_leader_that_is_lost_at_any_moment_of_a_split_costs_only_a_failover() {
