@@ -23,7 +23,9 @@ struct ShardCommits {
     terms: BTreeMap<u64, (u64, NodeId)>,
     /// The highest commit index reported by any node.
     committed_index: u64,
-    /// The voters by a replica that has the entry at that index. Empty until one was seen.
+    /// The highest commit index reported by a replica that has the entry, and the voters that this
+    /// replica reported with it.
+    held_index: u64,
     voters: Vec<NodeId>,
     /// The last term whose leader was checked.
     led_term: u64,
@@ -33,12 +35,11 @@ impl ShardCommits {
     /// Notes the commit index that a node reports. A follower may know that index long before it has
     /// the entries up to it, and those may change the voters.
     fn note(&mut self, node: NodeId, shard: &ShardStatus) {
-        if shard.committed_index > self.committed_index {
-            (self.committed_index, self.voters) = (shard.committed_index, Vec::new());
-        }
+        self.committed_index = self.committed_index.max(shard.committed_index);
         let leads = shard.elected == Some(node);
         let held_index = if leads { shard.committed_index } else { shard.applied_index };
-        if held_index >= self.committed_index {
+        if held_index >= self.held_index {
+            self.held_index = held_index;
             self.voters.clone_from(&shard.voters);
         }
     }
@@ -100,8 +101,8 @@ impl CommitChecks {
         *from = (*from).max(shard.applied_index + 1);
     }
 
-    /// No majority lacks an entry that any node reports as committed. Skipped while the voters
-    /// change, because two majorities count then, and while the running nodes have missed a change.
+    /// No majority lacks an entry that a replica has as committed. Skipped while the voters change,
+    /// because two majorities count then, and while the running nodes have missed a change.
     fn check_quorums(&self, statuses: &Statuses<'_>) {
         for (id, known) in &self.shards {
             let replicas: Vec<_> = statuses
@@ -122,14 +123,14 @@ impl CommitChecks {
             let lacks = |(process, shard): &&(&Process, &ShardStatus)| {
                 voters.contains(&process.id)
                     && process.began.elapsed() > RESYNC_TIME
-                    && !has(process, shard, known.committed_index)
+                    && !has(process, shard, known.held_index)
             };
             let lacking: Vec<NodeId> =
                 replicas.iter().filter(lacks).map(|(process, _)| process.id).collect();
             assert!(
                 lacking.len() <= (voters.len() - 1) / 2,
                 "{lacking:?} lack committed entry {} of shard {id}",
-                known.committed_index
+                known.held_index
             );
         }
     }
@@ -157,9 +158,9 @@ mod tests {
         let (mut known, behind) = (ShardCommits::default(), status(83, 23, &[1, 2, 3, 4]));
         known.note(NodeId(1), &status(23, 23, &[1, 2, 3, 4]));
         known.note(NodeId(1), &behind);
-        assert_eq!((known.committed_index, known.voters.len()), (83, 0));
+        assert_eq!((known.committed_index, known.held_index, known.voters.len()), (83, 23, 4));
         known.note(NodeId(2), &status(83, 80, &[1, 2, 3]));
         known.note(NodeId(1), &behind);
-        assert_eq!(known.voters, [1, 2, 3].map(NodeId));
+        assert_eq!((known.held_index, known.voters), (83, [1, 2, 3].map(NodeId).to_vec()));
     }
 }
