@@ -58,19 +58,9 @@ impl Removals {
         trims.map(|(_, removal)| removal).chain(self.deletes.get(&id).into_iter().flatten())
     }
 
-    /// Removals other than `op` that may have removed an entry.
-    fn others(&self, id: Id, op: &Op) -> impl Iterator<Item = &Removal> {
-        self.covering(id).filter(|other| (other.call, other.done) != (op.call, Some(op.ret)))
-    }
-
-    /// Whether only `op` can have removed an entry before its reply arrived.
+    /// Whether only the deletion `op` can have removed an entry before its reply arrived.
     pub(crate) fn is_alone(&self, id: Id, op: &Op) -> bool {
-        self.others(id, op).all(|other| other.call > op.ret)
-    }
-
-    /// Whether an entry may still have existed for `op` to remove.
-    pub(crate) fn is_open(&self, id: Id, op: &Op) -> bool {
-        !self.others(id, op).any(|other| other.done.is_some_and(|done| done < op.call))
+        self.covering(id).filter(|removal| removal.call <= op.ret).count() == 1
     }
 
     /// Whether a removal requested before `by` may have removed an entry.

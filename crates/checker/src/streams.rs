@@ -237,7 +237,7 @@ fn deleted_once(stream: Stream, ops: &[&Op], removals: &Removals, found: &mut Fo
     for op in ops {
         let What::Delete { ids, outcome: Outcome::Ok(count) } = &op.what else { continue };
         let least = ids.iter().filter(|id| removals.is_alone(**id, op)).count() as u64;
-        let most = ids.iter().filter(|id| removals.is_open(**id, op)).count() as u64;
+        let most = ids.iter().filter(|id| !removals.is_gone(**id, op.call)).count() as u64;
         if *count < least || *count > most {
             found.add(4, || {
                 format!(

@@ -432,6 +432,14 @@ fn deletions_that_count_too_much_or_too_little() {
     });
 }
 
+/// In the simulation, two requests of one batch can have exactly the same times.
+#[test]
+fn of_two_deletions_with_the_same_times_only_one_has_to_count() {
+    let (mut ops, end) = with_removal(Outcome::Ok(1));
+    ops.push(delete(100, &[2], Outcome::Ok(0)));
+    assert_eq!(check(&ops, &end).violations, []);
+}
+
 #[test]
 fn a_group_behind_its_own_delivery() {
     wrong(12, "decreased", |ops, _| ops.push(group(78, 2, 2)));
