@@ -14,6 +14,8 @@ use topology::ShardMap;
 use crate::api::bus::Bus;
 use crate::api::failure::Failure;
 use crate::api::options::Options;
+use crate::api::status::DiskSpace;
+use crate::node::volume::{self, SpaceCorrections};
 use crate::node::world::World;
 use crate::requests::gateway::handle::Budget;
 use crate::requests::routing::Routing;
@@ -113,6 +115,20 @@ impl Context {
 
     pub(crate) fn is_formed(&self) -> bool {
         self.identity().is_some_and(|identity| identity.forming == Forming::Formed)
+    }
+
+    /// Measures the free disk space and reports it to the peers. Deletes the ballast file if the
+    /// disk is nearly full. Returns `None` if the disk doesn't report its free space.
+    pub(crate) fn measure_disk(&self, corrections: Option<&SpaceCorrections>) -> Option<DiskSpace> {
+        let ballast = ballast(&self.options, &self.world);
+        match ballast.release_if_low() {
+            Ok(true) => tracing::warn!("the disk is nearly full: the ballast file is deleted"),
+            Ok(false) => {}
+            Err(error) => tracing::warn!(%error, "cannot delete the ballast file"),
+        }
+        let room = volume::room(&self.options, &*self.world.disk, &ballast, corrections)?;
+        self.router.set_disk_free(room.for_appends);
+        Some(room.space)
     }
 
     /// Ends the node. Only the first failure is reported.

@@ -19,7 +19,7 @@ use topology::Meta;
 use super::volume::{self, SpaceCorrections};
 use crate::api::bus::Bus;
 use crate::api::failure::Failure;
-use crate::api::status::{DiskSpace, ShardStatus};
+use crate::api::status::ShardStatus;
 use crate::api::subscription::Subscriber;
 use crate::group::shard::{Group, GroupSetup, Times};
 use crate::node::context::{Context, ballast, bytes};
@@ -65,7 +65,7 @@ pub(crate) struct Running {
     context: Arc<Context>,
     stopping: Arc<AtomicBool>,
     hold_checkpoints: watch::Sender<bool>,
-    pub(crate) corrections: Arc<SpaceCorrections>,
+    corrections: Arc<SpaceCorrections>,
     threads: Mutex<Vec<std::thread::JoinHandle<()>>>,
     tasks: Mutex<Vec<JoinHandle<()>>>,
     skipped: Mutex<Vec<String>>,
@@ -109,6 +109,8 @@ impl Running {
         };
         running.start_committer(committer);
         running.start_checkpointer();
+        // Before any shard starts: a split's copy must not resume on a full disk.
+        running.measure_disk();
         if matches!(context.world.driver, Driver::Thread) {
             let (store, corrections) =
                 (Arc::downgrade(&running.store), running.corrections.clone());
@@ -407,9 +409,12 @@ impl Running {
         self.cache.set_dirty(shard, 0);
     }
 
-    /// Sets the disk space. If it is short, the journal frees space before appends must be refused.
-    pub(crate) fn set_disk_space(&self, space: DiskSpace) {
-        self.checkpointer.set_disk_space(space);
+    /// Measures the free disk space, and reports it to the peers and to the checkpointer. If the
+    /// disk doesn't report it, the previous state stays.
+    pub(super) fn measure_disk(&self) {
+        if let Some(space) = self.context.measure_disk(Some(&self.corrections)) {
+            self.checkpointer.set_disk_space(space);
+        }
     }
 }
 

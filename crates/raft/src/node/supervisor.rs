@@ -14,13 +14,11 @@ use topology::{Meta, NodeState};
 
 use crate::api::failure::Failure;
 use crate::api::limits::time_on_slowest_line;
-use crate::api::status::{DiskSpace, ShardStatus};
+use crate::api::status::ShardStatus;
 use crate::group::leadership::LeaseWarnings;
 use crate::group::shard::Group;
-use crate::node::context::{Context, ballast};
 use crate::node::inner::Inner;
 use crate::node::running::Running;
-use crate::node::volume::room;
 
 /// Time between two rounds.
 const EVERY: Duration = Duration::from_millis(500);
@@ -58,13 +56,14 @@ pub(crate) async fn run(node: Arc<Inner>) {
     let mut stalls = Stalls::default();
     let mut lease_warnings = LeaseWarnings::default();
     let mut waited_for = None;
-    // A split's copy can resume before the first round, and must not do so on a full disk.
-    measure_disk(&node);
     loop {
         tokio::time::sleep(EVERY).await;
         log_missing(&node, &mut waited_for);
-        measure_disk(&node);
-        let Some(running) = node.running() else { continue };
+        let Some(running) = node.running() else {
+            node.context.measure_disk(None);
+            continue;
+        };
+        running.measure_disk();
         node.context.router.set_pressed(running.is_pressed());
         // Nodes that share no shard exchange little else, and each frame tells free space and
         // clock.
@@ -234,28 +233,6 @@ fn accepts_entries(node: &Inner, peer: NodeId) -> bool {
 fn is_available(node: &Inner, peer: NodeId) -> bool {
     let peer = node.context.router.peer(peer);
     peer.connected && !peer.leaving
-}
-
-/// Reports the free disk space to the peers and to the checkpointer. Deletes the ballast file if the
-/// disk is nearly full. If the disk doesn't report its free space, the previous state stays.
-fn measure_disk(node: &Inner) {
-    let Context { options, world, router, .. } = &*node.context;
-    let ballast = ballast(options, world);
-    match ballast.release_if_low() {
-        Ok(true) => tracing::warn!("the disk is nearly full: the ballast file is deleted"),
-        Ok(false) => {}
-        Err(error) => tracing::warn!(%error, "cannot delete the ballast file"),
-    }
-    let corrections = node.running().map(|running| &*running.corrections);
-    let Some(room) = room(options, &*world.disk, &ballast, corrections) else { return };
-    router.set_disk_free(room.for_appends);
-    if let Some(running) = node.running() {
-        running.set_disk_space(match room.free.checked_sub(options.disk_free_min) {
-            None => DiskSpace::Exhausted,
-            Some(spare) if spare < options.kept_bytes => DiskSpace::Short,
-            Some(_) => DiskSpace::Enough,
-        });
-    }
 }
 
 /// Transfers one leadership from this node to the connected follower that leads the fewest shards,

@@ -15,6 +15,7 @@ use journal::guard::Ballast;
 use store::Store;
 
 use crate::api::options::Options;
+use crate::api::status::DiskSpace;
 
 const MIB: u64 = 1 << 20;
 
@@ -176,12 +177,13 @@ impl SpaceCorrections {
     }
 }
 
-/// Space left on the volume, to be compared with `disk_free_min`.
+/// Space left on the volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Room {
     /// On the file system alone.
-    pub(crate) free: u64,
-    /// For appends, as reported to peers: includes free space inside the store's file.
+    pub(crate) space: DiskSpace,
+    /// Bytes for appends, which peers compare with `disk_free_min`. Includes free space inside the
+    /// store's file.
     pub(crate) for_appends: u64,
 }
 
@@ -208,7 +210,12 @@ pub(crate) fn room(
         corrections.is_short.store(is_short, Ordering::Relaxed);
         if counts { corrections.reusable.load(Ordering::Relaxed) } else { 0 }
     });
-    Some(Room { free: left, for_appends: left.saturating_add(reusable) })
+    let space = match left.checked_sub(options.disk_free_min) {
+        None => DiskSpace::Exhausted,
+        Some(spare) if spare < options.kept_bytes => DiskSpace::Short,
+        Some(_) => DiskSpace::Enough,
+    };
+    Some(Room { space, for_appends: left.saturating_add(reusable) })
 }
 
 /// Converts a volume's free bytes to the number that is compared with `disk_free_min`.
@@ -329,7 +336,7 @@ mod tests {
         let takes = |options: &Options| {
             let options = Options { ballast_bytes: 0, ..options.clone() };
             let room = room(&options, &*disk, &ballast, Some(&corrections)).unwrap();
-            assert!(room.free < options.disk_free_min);
+            assert_eq!(room.space, DiskSpace::Exhausted);
             room.for_appends >= options.disk_free_min
         };
         assert!(takes(&unset) && !takes(&set));
