@@ -101,8 +101,9 @@ impl CommitChecks {
         *from = (*from).max(shard.applied_index + 1);
     }
 
-    /// No majority lacks an entry that a replica has as committed. Skipped while the voters change,
-    /// because two majorities count then, and while the running nodes have missed a change.
+    /// Checks that a majority has the last committed entry that any replica holds. Skipped while
+    /// the voters change, because two majorities count then, and while the running nodes have
+    /// missed a change.
     fn check_quorums(&self, statuses: &Statuses<'_>) {
         for (id, known) in &self.shards {
             let replicas: Vec<_> = statuses

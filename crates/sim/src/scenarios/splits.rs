@@ -161,8 +161,8 @@ fn a_split_finishes_after_a_power_cut_of_all_nodes_at_any_moment() {
     }
 }
 
-/// The copy has to begin again after the first power cut, and finds no space. The second one shows
-/// whether the new shard is whole in the stores.
+/// The copy has to begin again after the first power cut, and finds no space. Another power cut at
+/// the end shows whether the stores have the whole new shard.
 #[test]
 fn a_split_that_finds_all_disks_full_after_the_cut_waits_for_space_and_loses_nothing() {
     const FREE_MIN: u64 = 1 << 30;
@@ -176,8 +176,8 @@ fn a_split_that_finds_all_disks_full_after_the_cut_waits_for_space_and_loses_not
     };
     scenario_with(change, async |cluster| {
         let writes = cluster.load(&cluster.all(), 1).end().await;
-        // The cut waits some time for node 3, whose copy never gets ready. When it comes, the other
-        // two write no checkpoints either, so nobody finishes a copy.
+        // Node 3 never gets its copy ready, which delays the cut. During that delay the other nodes
+        // stop their checkpoints too, so no node finishes its copy.
         cluster.node(NodeId(3)).hold_checkpoints(true);
         cluster.begin_split(OLD, MIDDLE).await;
         sleep(Duration::from_secs(5)).await;
@@ -193,7 +193,7 @@ fn a_split_that_finds_all_disks_full_after_the_cut_waits_for_space_and_loses_not
         let delete = format!("DEL {STAYS}");
         assert_eq!(cluster.ask(NodeId(1), &[&delete]).await, [Value::Integer(0)]);
         let replies = cluster.ask(NodeId(1), &[&format!("XLEN {DEPARTS}")]).await;
-        let is_down = matches!(&replies[0], Value::Error(text) if text.starts_with(b"CLUSTERDOWN"));
+        let is_down = replies[0].as_error().is_some_and(|text| text.starts_with("CLUSTERDOWN"));
         assert!(is_down, "{replies:?}");
         cluster.machines.values().for_each(|it| it.disk.set_capacity(u64::MAX));
         cluster.split_ends(2).await;

@@ -19,7 +19,8 @@ const MIDDLE_BYTES: usize = 64;
 
 type Keys = Range<Vec<u8>>;
 
-/// The number of threads for [`fold`] on this machine. Asked for once, because that reads files.
+/// The number of threads for [`fold`] on this machine. It is computed only once, because the
+/// standard library reads cgroup files for it.
 pub(super) static THREADS_COUNT: LazyLock<usize> =
     LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from).min(THREADS_MAX));
 
