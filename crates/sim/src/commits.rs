@@ -21,8 +21,8 @@ const RESYNC_TIME: Duration = Duration::from_secs(3);
 struct ShardCommits {
     /// The term of each committed entry found in any journal, and the node that had it first.
     terms: BTreeMap<u64, (u64, NodeId)>,
-    /// The highest commit index reported by any node.
-    committed_index: u64,
+    /// For each term, the highest commit index that a node has reported in it.
+    committed_indexes: BTreeMap<u64, u64>,
     /// The highest commit index reported by a replica that has the entry, and the voters that this
     /// replica reported with it.
     held_index: u64,
@@ -35,13 +35,19 @@ impl ShardCommits {
     /// Notes the commit index that a node reports. A follower may know that index long before it has
     /// the entries up to it, and those may change the voters.
     fn note(&mut self, node: NodeId, shard: &ShardStatus) {
-        self.committed_index = self.committed_index.max(shard.committed_index);
+        let highest = self.committed_indexes.entry(shard.term).or_default();
+        *highest = shard.committed_index.max(*highest);
         let leads = shard.elected == Some(node);
         let held_index = if leads { shard.committed_index } else { shard.applied_index };
         if held_index >= self.held_index {
             self.held_index = held_index;
             self.voters.clone_from(&shard.voters);
         }
+    }
+
+    /// The highest commit index that was reported in `term` or before it.
+    fn committed_until(&self, term: u64) -> u64 {
+        self.committed_indexes.range(..=term).map(|(_, index)| *index).max().unwrap_or(0)
     }
 }
 
@@ -65,19 +71,19 @@ impl CommitChecks {
         self.check_quorums(statuses);
     }
 
-    /// Leader completeness: the leader of a new term has everything committed before the last
-    /// check. Older leaders are skipped, because they may have been paused when they were elected.
+    /// Leader completeness: the leader of a new term has everything committed up to that term. Later
+    /// commits don't count, because a late vote can elect a leader after the next term has begun.
     fn check_leader(&mut self, process: &Process, shard: &ShardStatus) {
         let known = self.shards.entry(shard.shard).or_default();
         if shard.elected != Some(process.id) || shard.term <= known.led_term {
             return;
         }
         known.led_term = shard.term;
+        let index = known.committed_until(shard.term);
         assert!(
-            has(process, shard, known.committed_index),
-            "{} leads without committed entry {}: {shard:?}",
-            process.id,
-            known.committed_index
+            has(process, shard, index),
+            "{} leads without committed entry {index}: {shard:?}",
+            process.id
         );
     }
 
@@ -159,9 +165,18 @@ mod tests {
         let (mut known, behind) = (ShardCommits::default(), status(83, 23, &[1, 2, 3, 4]));
         known.note(NodeId(1), &status(23, 23, &[1, 2, 3, 4]));
         known.note(NodeId(1), &behind);
-        assert_eq!((known.committed_index, known.held_index, known.voters.len()), (83, 23, 4));
+        assert_eq!((known.committed_until(0), known.held_index, known.voters.len()), (83, 23, 4));
         known.note(NodeId(2), &status(83, 80, &[1, 2, 3]));
         known.note(NodeId(1), &behind);
         assert_eq!((known.held_index, known.voters), (83, [1, 2, 3].map(NodeId).to_vec()));
+    }
+
+    #[test]
+    fn a_leader_need_not_have_the_commits_of_later_terms() {
+        let mut known = ShardCommits::default();
+        for (term, index) in [(3, 923), (3, 900), (4, 0), (5, 928)] {
+            known.note(NodeId(3), &ShardStatus { term, ..status(index, index, &[2, 3, 5]) });
+        }
+        assert_eq!([2, 3, 4, 5].map(|term| known.committed_until(term)), [0, 923, 923, 928]);
     }
 }
