@@ -142,6 +142,7 @@ async fn install(group: &Group, vote: Vote, snapshot: Snapshot) -> Result<Vote, 
     let stopped = group.feed.stop();
     // Waits until earlier appends are answered. If the peer is too slow, their replies are lost.
     drop(timeout(DRAIN_TIMEOUT, stopped.drained()).await);
+    commit_if_in_log(group, vote, &meta).await?;
     let installed = group.raft.install_full_snapshot(vote, snapshot).await;
     drop(stopped);
     let response = installed.map_err(|error| error.to_string())?;
@@ -149,10 +150,73 @@ async fn install(group: &Group, vote: Vote, snapshot: Snapshot) -> Result<Vote, 
     Ok(response.vote)
 }
 
+/// Commits the snapshot's last entry if the log already has it, so that openraft ignores the
+/// snapshot. The log can be that long because of appends that were still in flight when the leader
+/// chose to send a snapshot. If openraft installed it, it would apply no later entry of the log until
+/// a new one arrives.
+///
+/// This is an empty append that the leader could have sent itself. Its reply is not needed: a
+/// conflict is the usual case, and openraft checks the vote again for the snapshot.
+async fn commit_if_in_log(group: &Group, vote: Vote, meta: &SnapshotMeta) -> Result<(), String> {
+    let last = meta.last_log_id;
+    let append = wire::Append { vote, prev_log_id: last, entries: Vec::new(), leader_commit: last };
+    group.raft.append_entries(append).await.map(drop).map_err(|error| error.to_string())
+}
+
 #[cfg(test)]
 mod tests {
+    use openraft::EntryPayload;
+
     use super::*;
-    use crate::rig::Machinery;
+    use crate::group::shard::{GroupSetup, Times};
+    use crate::replica::snapshot::tests::{at, chunks, receive};
+    use crate::rig::{Life, ME, Machinery, PEER, alone, entry, hash_at, last_log_id};
+    use crate::runtime::types::{Entry, log_id};
+
+    /// Starts the group of a replica whose peers are unreachable.
+    async fn group_of(life: &Life) -> Group {
+        let second = Duration::from_secs(1);
+        let setup = GroupSetup {
+            node: ME,
+            map: None,
+            replica: life.replica.clone(),
+            journal: life.journal.clone(),
+            router: alone(),
+            times: Times { heartbeat: second, election: (second * 5, second * 10) },
+            fatal: Arc::new(|_, broken| panic!("{broken}")),
+            quiet: false,
+        };
+        Group::start(setup).await.unwrap()
+    }
+
+    #[test]
+    fn a_snapshot_does_not_hold_back_later_entries_of_the_log() {
+        let (chunks, meta) = chunks(&at(&Machinery::new(1), 10));
+        let mut life = Machinery::new(2).start();
+        let staged = receive(&life, &chunks).unwrap();
+        let snapshot = Snapshot { meta, snapshot: SnapshotData::Staged(staged) };
+        let (vote, last) = (Vote::new_committed(1, PEER.0), last_log_id(15));
+        let first = Entry { log_id: log_id(1, 0), payload: EntryPayload::Blank };
+        let entries = std::iter::once(first).chain((1..=15).map(entry)).collect();
+        let uncommitted = wire::Append { vote, prev_log_id: None, entries, leader_commit: None };
+        let commit =
+            wire::Append { vote, prev_log_id: last, entries: Vec::new(), leader_commit: last };
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+        runtime.block_on(async {
+            let group = group_of(&life).await;
+            tokio::spawn(async move {
+                while life.committer.step().is_ok() {
+                    tokio::task::yield_now().await;
+                }
+            });
+            assert!(group.raft.append_entries(uncommitted).await.unwrap().is_success());
+            assert_eq!(install(&group, vote, snapshot).await, Ok(vote));
+            assert!(group.raft.append_entries(commit).await.unwrap().is_success());
+            let wait = group.raft.wait(Some(Duration::from_secs(30)));
+            wait.applied_index(Some(15), "all entries are applied").await.unwrap();
+            assert_eq!(group.replica.hash(), (last, hash_at(15)));
+        });
+    }
 
     /// Otherwise a partial snapshot would occupy the disk for as long as the connection lives, even
     /// if another node leads whose log is enough.

@@ -430,4 +430,4 @@ fn checked(chunk: &Bytes) -> Result<&[u8], DecodeError> {
 #[cfg(test)]
 mod fuzz;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

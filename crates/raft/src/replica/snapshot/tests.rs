@@ -13,7 +13,7 @@ use crate::rig::{Life, Machinery, SHARD, hash_at};
 use base::NodeId;
 
 /// A replica with `index` log entries applied and checkpointed.
-fn at(machinery: &Machinery, index: u64) -> Life {
+pub(crate) fn at(machinery: &Machinery, index: u64) -> Life {
     let mut life = machinery.start();
     grow(machinery, &mut life, index);
     life
@@ -39,13 +39,13 @@ fn reader(life: &Life) -> (SnapshotReader, SnapshotMeta) {
     (snapshot.snapshot.reader().unwrap(), snapshot.meta)
 }
 
-fn chunks(life: &Life) -> (Vec<Bytes>, SnapshotMeta) {
+pub(crate) fn chunks(life: &Life) -> (Vec<Bytes>, SnapshotMeta) {
     let (mut reader, meta) = reader(life);
     let chunks = std::iter::from_fn(|| reader.next_chunk().unwrap()).collect();
     (chunks, meta)
 }
 
-fn receive(life: &Life, chunks: &[Bytes]) -> Result<Staged, SnapshotError> {
+pub(crate) fn receive(life: &Life, chunks: &[Bytes]) -> Result<Staged, SnapshotError> {
     let mut writer = SnapshotWriter::new(&life.replica);
     for chunk in chunks {
         writer.accept(chunk)?;
