@@ -24,6 +24,19 @@ pub fn pause(length: Duration) {
 pub fn until<T>(
     what: &str,
     limit: Duration,
+    check: impl FnMut() -> Result<T, String>,
+) -> anyhow::Result<T> {
+    until_with_pause(CHECK_EVERY, what, limit, check)
+}
+
+/// As [`until`], with another pause between two checks.
+///
+/// # Errors
+/// As [`until`].
+pub fn until_with_pause<T>(
+    between: Duration,
+    what: &str,
+    limit: Duration,
     mut check: impl FnMut() -> Result<T, String>,
 ) -> anyhow::Result<T> {
     let end = now() + limit;
@@ -33,7 +46,7 @@ pub fn until<T>(
             Err(why) if now() >= end => {
                 anyhow::bail!("waited {} s for {what}: {why}", limit.as_secs());
             }
-            Err(_) => pause(CHECK_EVERY),
+            Err(_) => pause(between),
         }
     }
 }

@@ -41,12 +41,14 @@ pub struct Woken {
 /// # Errors
 /// They are not, in time.
 pub fn until_blocked(client: &mut Client, count: usize) -> anyhow::Result<()> {
+    wait::until("readers to be blocked", BLOCKED_WAIT, || check_blocked(client, count))
+}
+
+/// Fails with the node's reply unless this many of its clients are blocked.
+fn check_blocked(client: &mut Client, count: usize) -> Result<(), String> {
+    let info = client.text("INFO clients");
     // Line ends are escaped in the displayed reply.
-    let wanted = format!("blocked_clients:{count}\\r");
-    wait::until("readers to be blocked", BLOCKED_WAIT, || {
-        let info = client.text("INFO clients");
-        if info.contains(&wanted) { Ok(()) } else { Err(info) }
-    })
+    if info.contains(&format!("blocked_clients:{count}\\r")) { Ok(()) } else { Err(info) }
 }
 
 impl Pair<'_> {
@@ -63,7 +65,14 @@ impl Pair<'_> {
         let mut woken = Woken { reader: Histogram::new(3)?, producer: Histogram::new(3)? };
         for _ in 0..self.times {
             reader.send_line(read)?;
-            until_blocked(&mut looker, 1)?;
+            // A machine that was idle answers more slowly. A pause would therefore count against the
+            // system whose reader is not yet blocked at the first check.
+            wait::until_with_pause(
+                Duration::ZERO,
+                "the reader to be blocked",
+                BLOCKED_WAIT,
+                || check_blocked(&mut looker, 1),
+            )?;
             self.wake(&mut writer, &mut reader, &mut woken)?;
         }
         writer.ask(&format!("DEL {STREAM}"));
