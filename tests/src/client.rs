@@ -148,12 +148,11 @@ impl Client {
             if let Some(value) = self.parser.next(&mut self.input).map_err(io::Error::other)? {
                 return Ok(value);
             }
-            let before = self.input.len();
-            self.input.resize(before + READ_BYTES, 0);
-            let read = self.stream.read(&mut self.input[before..]);
-            self.input.truncate(before + *read.as_ref().unwrap_or(&0));
-            if read? == 0 {
-                return Err(io::ErrorKind::UnexpectedEof.into());
+            // On the stack: 10,000 clients with such a buffer each would spend seconds on new pages.
+            let mut received = [0; READ_BYTES];
+            match self.stream.read(&mut received)? {
+                0 => return Err(io::ErrorKind::UnexpectedEof.into()),
+                bytes => self.input.extend_from_slice(&received[..bytes]),
             }
         }
     }
