@@ -8,6 +8,7 @@ use bytes::BytesMut;
 use resp::write_request;
 use tests::client::Client;
 use tests::cluster::{Cluster, Options};
+use tests::speed::wake::check_blocked;
 use tests::wait;
 
 const WOKEN_WITHIN: Duration = Duration::from_secs(20);
@@ -18,20 +19,13 @@ fn send(client: &mut Client, line: &str) {
     client.send(&bytes).unwrap();
 }
 
-/// Number of blocked clients of a node.
-fn blocked_count(client: &mut Client) -> usize {
-    let info = client.text("INFO clients");
-    let (_, after) = info.split_once("blocked_clients:").unwrap();
-    after.split(|letter: char| !letter.is_ascii_digit()).next().unwrap().parse().unwrap()
-}
-
 /// Waits until nodes have these numbers of blocked clients, given as pairs of index and number.
 fn until_blocked(cluster: &Cluster, counts: &[(usize, usize)]) {
     for (index, count) in counts {
         let mut client = cluster.client(*index);
-        wait::until("clients to be blocked", WOKEN_WITHIN, || match blocked_count(&mut client) {
-            found if found == *count => Ok(()),
-            found => Err(format!("{found} of {count} on node {}", index + 1)),
+        wait::until("clients to be blocked", WOKEN_WITHIN, || {
+            check_blocked(&mut client, *count)
+                .map_err(|info| format!("not {count} on node {}: {info}", index + 1))
         })
         .unwrap();
     }

@@ -9,6 +9,7 @@ use tests::client::{Client, http_get};
 use tests::cluster::{Cluster, Login, Options, READY_WAIT, Site};
 use tests::conformance::{Kind, Server};
 use tests::grpc::{block_on, numbered};
+use tests::speed::wake::check_blocked;
 use tests::{extent, skips, wait};
 use weir_client::{Error, Policy, Position};
 
@@ -56,12 +57,8 @@ fn random_rules_allow_and_deny_what_they_do_in_a_reference_server() {
 }
 
 fn wait_for_blocked(cluster: &Cluster, index: usize) {
-    wait::until("a blocked reader", READY_WAIT, || {
-        Some(cluster.client(index).text("INFO clients"))
-            .filter(|it| !it.contains("blocked_clients:1"))
-            .map_or(Ok(()), Err)
-    })
-    .unwrap();
+    wait::until("a blocked reader", READY_WAIT, || check_blocked(&mut cluster.client(index), 1))
+        .unwrap();
 }
 
 fn log_in(cluster: &Cluster, index: usize, user: &str) -> Client {

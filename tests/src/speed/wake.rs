@@ -44,8 +44,11 @@ pub fn until_blocked(client: &mut Client, count: usize) -> anyhow::Result<()> {
     wait::until("readers to be blocked", BLOCKED_WAIT, || check_blocked(client, count))
 }
 
-/// Fails with the node's reply unless this many of its clients are blocked.
-fn check_blocked(client: &mut Client, count: usize) -> Result<(), String> {
+/// Checks that a node has exactly `count` blocked clients.
+///
+/// # Errors
+/// The node's reply to `INFO clients`, if it has another number.
+pub fn check_blocked(client: &mut Client, count: usize) -> Result<(), String> {
     let info = client.text("INFO clients");
     // Line ends are escaped in the displayed reply.
     if info.contains(&format!("blocked_clients:{count}\\r")) { Ok(()) } else { Err(info) }
@@ -65,8 +68,8 @@ impl Pair<'_> {
         let mut woken = Woken { reader: Histogram::new(3)?, producer: Histogram::new(3)? };
         for _ in 0..self.times {
             reader.send_line(read)?;
-            // A machine that was idle answers more slowly. A pause would therefore count against the
-            // system whose reader is not yet blocked at the first check.
+            // No pause between checks: the XADD after a pause is slower, because the machine was
+            // idle. That would count only against the system whose reader takes longer to block.
             wait::until_with_pause(
                 Duration::ZERO,
                 "the reader to be blocked",
