@@ -148,7 +148,7 @@ impl Client {
             if let Some(value) = self.parser.next(&mut self.input).map_err(io::Error::other)? {
                 return Ok(value);
             }
-            // On the stack: 10,000 clients with such a buffer each would spend seconds on new pages.
+            // On the stack: with a buffer in each of 10,000 clients, page faults take seconds.
             let mut received = [0; READ_BYTES];
             match self.stream.read(&mut received)? {
                 0 => return Err(io::ErrorKind::UnexpectedEof.into()),

@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use base::{Clock, SystemClock};
 
-/// The entries of a block, and its bytes if their values have 16.
 const BLOCK_ENTRIES: u64 = 100;
+/// About the size of a block whose entries have values of 16 bytes.
 const BLOCK_BYTES: usize = 2_400;
-/// Holds the short stream whole.
+/// The short stream fits into this cache, and the long one does not.
 const CACHE_BYTES: u64 = 64 << 20;
-/// Keeps fewer segments unflushed than sled has threads, as the store does.
+/// Flushes this often because sled can deadlock when many segments wait to be written.
 const BLOCKS_PER_FLUSH: u64 = 500;
 const READS: u64 = 100_000;
 /// Successive reads are this many blocks apart, modulo the length.
