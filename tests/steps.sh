@@ -31,6 +31,7 @@ summary() { # also after a failure
 
 tools() { install_tools; }
 formatting() { cargo fmt --all --check; }
+linting() { scripts/lint; }
 build() { "${lint[@]}" cargo "${cargo_test[@]}" --all-targets --no-run; }
 tests() {
     if [ -n "${WEIR_TEST_FULL:-}" ]; then
