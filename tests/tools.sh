@@ -22,6 +22,7 @@ install_tools() {
     local missing=()
     install_compared
     command -v git >/dev/null || missing+=(git)
+    command -v openssl >/dev/null || missing+=(openssl)
     command -v python3 >/dev/null || missing+=(python3)
     command -v npm >/dev/null || missing+=(nodejs npm)
     python3 -m venv --help >/dev/null 2>&1 || missing+=(python3-venv)

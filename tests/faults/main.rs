@@ -2,6 +2,7 @@
 //! tests on the same cluster would notice.
 #![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
 
+mod authority;
 mod backup;
 mod bad_config;
 mod bad_data;

@@ -1,14 +1,26 @@
-//! A small certificate authority, for those who have none. Keys are ECDSA P-256.
+//! A small certificate authority, for those who have none. New keys are ECDSA P-256. It never
+//! returns a certificate that its own certificate does not verify.
 
 use std::time::Duration;
 
 use base::NodeId;
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose};
+use rcgen::{
+    BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyIdMethod, KeyPair,
+    KeyUsagePurpose, SigningKey,
+};
+use rustls::RootCertStore;
+use rustls::pki_types::CertificateDer;
+use x509_parser::certificate::X509Certificate;
+use x509_parser::extensions::ParsedExtension;
 
-use crate::pem::{KeyedCertificate, peer_name};
+use crate::pem::{self, KeyedCertificate, peer_name};
+use crate::verify::{self, Purpose};
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// The position of the issuer's name among the signed fields of a certificate (RFC 5280, 4.1).
+const ISSUER_FIELD: usize = 3;
 
 /// How long a certificate is valid. It begins a day early, for machines whose clock is slow.
 #[derive(Clone, Copy, Debug)]
@@ -20,8 +32,9 @@ pub struct Validity {
 /// Whom a certificate identifies.
 #[derive(Clone, Copy, Debug)]
 pub enum Subject<'a> {
-    /// A node, to its clients, under this host name or IP address and on loopback.
-    Server(&'a str),
+    /// A node, to its clients: under its host name or IP address, under the names that all nodes
+    /// share, and on loopback.
+    Server { host: &'a str, shared_names: &'a [String] },
     /// A node, to its peers.
     Peer(NodeId),
     /// A client with this name.
@@ -29,7 +42,14 @@ pub enum Subject<'a> {
 }
 
 /// Signs certificates.
-pub struct Authority(Issuer<'static, KeyPair>);
+pub struct Authority {
+    issuer: Issuer<'static, KeyPair>,
+    /// The authority's name, as its certificate encodes it.
+    name_der: Vec<u8>,
+    /// The authority's certificate alone.
+    root: RootCertStore,
+    expiry_s: u64,
+}
 
 impl Authority {
     /// Creates the certificate and the key of a new authority.
@@ -42,46 +62,115 @@ impl Authority {
         let mut params = params(&name, Vec::new(), validity)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        with_new_key(|key| params.self_signed(key))
+        let key = KeyPair::generate().map_err(text)?;
+        Ok(keyed(params.self_signed(&key).map_err(text)?.der(), &key))
     }
 
-    /// # Errors
-    /// The certificate or the key does not decode.
-    pub fn open(own: &KeyedCertificate) -> Result<Self, String> {
-        let (chain, key) = own.parse()?;
-        let issuer =
-            KeyPair::try_from(&key).and_then(|key| Issuer::from_ca_cert_der(&chain[0], key));
-        issuer.map(Self).map_err(|error| error.to_string())
-    }
-
-    /// Creates a key and signs its certificate.
+    /// Opens the authority that the key belongs to. The file may have several: an old and a new
+    /// one, while the authority is replaced.
     ///
     /// # Errors
-    /// The name is invalid.
+    /// The certificate or the key does not decode, or they do not belong together.
+    pub fn open(own: &KeyedCertificate) -> Result<Self, String> {
+        let (all, key) = own.parse()?;
+        let key = KeyPair::try_from(&key).map_err(text)?;
+        let (der, parsed) = all
+            .iter()
+            .filter_map(|der| Some((der, pem::decode(der)?)))
+            .filter(|(_, it)| *it.public_key().subject_public_key.data == *key.public_key_raw())
+            .max_by_key(|(_, it)| it.validity().not_after)
+            .ok_or(pem::FOREIGN_KEY)?;
+        let mut root = RootCertStore::empty();
+        root.add(der.clone()).map_err(text)?;
+        let mut params = CertificateParams::default();
+        params.key_identifier_method = key_identifier(&parsed);
+        Ok(Self {
+            issuer: Issuer::new(params, key),
+            name_der: parsed.subject().as_raw().to_vec(),
+            root,
+            expiry_s: pem::expiry_s(der).unwrap_or(0),
+        })
+    }
+
+    /// Creates a key, signs its certificate, and verifies that as a peer or a client will.
+    ///
+    /// # Errors
+    /// A name is invalid, or the authority may not sign for it, or has expired.
     pub fn issue(
         &self,
         subject: Subject<'_>,
         validity: Validity,
     ) -> Result<KeyedCertificate, String> {
-        let (name, hosts, purposes) = match subject {
-            Subject::Server(host) => {
-                let loopback =
-                    ["localhost", "127.0.0.1", "::1"].into_iter().filter(|it| *it != host);
-                let hosts = std::iter::once(host).chain(loopback).map(str::to_owned).collect();
-                (host.to_owned(), hosts, vec![ServerAuth])
+        if self.expiry_s < validity.now_ms / 1000 {
+            return Err("the authority has expired: replace it".to_owned());
+        }
+        let (name, hosts, purposes): (_, _, &[Purpose]) = match subject {
+            Subject::Server { host, shared_names } => {
+                (host.to_owned(), server_names(host, shared_names), &[Purpose::Server])
             }
-            Subject::Peer(node) => {
-                (peer_name(node), vec![peer_name(node)], vec![ServerAuth, ClientAuth])
-            }
-            Subject::Client(name) => (name.to_owned(), Vec::new(), vec![ClientAuth]),
+            Subject::Peer(node) => (peer_name(node), vec![peer_name(node)], &Purpose::OF_PEER),
+            Subject::Client(name) => (name.to_owned(), Vec::new(), &[Purpose::Client]),
         };
         let mut params = params(&name, hosts, validity)?;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        params.extended_key_usages = purposes;
+        params.extended_key_usages = Vec::from_iter(purposes.iter().map(|it| match it {
+            Purpose::Server => ServerAuth,
+            Purpose::Client => ClientAuth,
+        }));
         // Python verifies strictly from 3.13 on, and requires this extension.
         params.use_authority_key_identifier_extension = true;
-        with_new_key(|key| params.signed_by(key, &self.0))
+        let key = KeyPair::generate().map_err(text)?;
+        let chain = [self.sign(params.signed_by(&key, &self.issuer).map_err(text)?.der())?];
+        verify::chain(&chain, &self.root, purposes, validity.now_ms).map_err(|why| {
+            format!("the authority does not verify the certificate that it signs for {name}: {why}")
+        })?;
+        Ok(keyed(&chain[0], &key))
     }
+
+    /// Puts the authority's exact name into a certificate of rcgen, and signs it again. rcgen keeps
+    /// one value for each attribute of a name, so it cannot write `DC=com,DC=corp`.
+    fn sign(&self, draft: &[u8]) -> Result<CertificateDer<'static>, String> {
+        let mut parts = split(draft)?;
+        let mut fields = split(&parts[0])?;
+        fields[ISSUER_FIELD].clone_from(&self.name_der);
+        parts[0] = join(&fields);
+        let signature = self.issuer.key().sign(&parts[0]).map_err(text)?;
+        parts[2] =
+            yasna::construct_der(|it| it.write_bitvec_bytes(&signature, signature.len() * 8));
+        Ok(join(&parts).into())
+    }
+}
+
+/// The elements of a DER sequence.
+fn split(sequence: &[u8]) -> Result<Vec<Vec<u8>>, String> {
+    yasna::parse_der(sequence, |it| it.collect_sequence_of(|element| element.read_der()))
+        .map_err(text)
+}
+
+/// The DER sequence of these elements.
+fn join(elements: &[Vec<u8>]) -> Vec<u8> {
+    yasna::construct_der(|writer| {
+        writer.write_sequence(|to| elements.iter().for_each(|it| to.next().write_der(it)));
+    })
+}
+
+/// How the certificates that an authority signs refer to its key.
+fn key_identifier(authority: &X509Certificate<'_>) -> KeyIdMethod {
+    let stated = authority.iter_extensions().find_map(|it| match it.parsed_extension() {
+        ParsedExtension::SubjectKeyIdentifier(id) => Some(id.0.to_vec()),
+        _ => None,
+    });
+    stated.map_or(KeyIdMethod::Sha256, KeyIdMethod::PreSpecified)
+}
+
+fn server_names(host: &str, shared_names: &[String]) -> Vec<String> {
+    let mut names = vec![host.to_owned()];
+    for name in shared_names.iter().map(String::as_str).chain(["localhost", "127.0.0.1", "::1"]) {
+        if !names.iter().any(|it| it == name) {
+            names.push(name.to_owned());
+        }
+    }
+    names
 }
 
 fn params(name: &str, hosts: Vec<String>, validity: Validity) -> Result<CertificateParams, String> {
@@ -93,10 +182,10 @@ fn params(name: &str, hosts: Vec<String>, validity: Validity) -> Result<Certific
     Ok(params)
 }
 
-fn with_new_key(
-    sign: impl FnOnce(&KeyPair) -> Result<rcgen::Certificate, rcgen::Error>,
-) -> Result<KeyedCertificate, String> {
-    let key = KeyPair::generate().map_err(|error| error.to_string())?;
-    let certificate = sign(&key).map_err(|error| error.to_string())?;
-    Ok(KeyedCertificate { certificate: certificate.pem().into(), key: key.serialize_pem().into() })
+fn keyed(certificate: &[u8], key: &KeyPair) -> KeyedCertificate {
+    KeyedCertificate { certificate: pem::encode(certificate), key: key.serialize_pem().into() }
+}
+
+fn text(error: impl ToString) -> String {
+    error.to_string()
 }

@@ -10,6 +10,7 @@ mod policy;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod verify;
 
 pub use authority::{Authority, Subject, Validity};
 pub use connector::{Connector, is_plain_reply};

@@ -7,6 +7,10 @@ use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::ParsedCertificate;
+use x509_parser::certificate::X509Certificate;
+
+/// The error for a key and a certificate that were not made together.
+pub(crate) const FOREIGN_KEY: &str = "the key does not belong to the certificate";
 
 /// A certificate, followed by any intermediate ones, and its private key. Both are PEM.
 #[derive(Clone, PartialEq, Eq)]
@@ -61,16 +65,23 @@ pub(crate) fn roots(pem: &[u8]) -> Result<RootCertStore, String> {
 
 /// When a certificate expires, in seconds since 1970.
 pub(crate) fn expiry_s(certificate: &CertificateDer<'_>) -> Option<u64> {
-    let (_, parsed) = x509_parser::parse_x509_certificate(certificate).ok()?;
-    u64::try_from(parsed.validity().not_after.timestamp()).ok()
+    u64::try_from(decode(certificate)?.validity().not_after.timestamp()).ok()
+}
+
+pub(crate) fn decode(certificate: &[u8]) -> Option<X509Certificate<'_>> {
+    x509_parser::parse_x509_certificate(certificate).ok().map(|(_, parsed)| parsed)
+}
+
+/// A certificate in PEM form.
+pub(crate) fn encode(certificate: &[u8]) -> Vec<u8> {
+    let config = ::pem::EncodeConfig::new().set_line_ending(::pem::LineEnding::LF);
+    ::pem::encode_config(&::pem::Pem::new("CERTIFICATE", certificate), config).into()
 }
 
 /// Says why rustls refuses a certificate with its key.
 pub(crate) fn explain(error: rustls::Error) -> String {
     match error {
-        rustls::Error::InconsistentKeys(_) => {
-            "the key does not belong to the certificate".to_owned()
-        }
+        rustls::Error::InconsistentKeys(_) => FOREIGN_KEY.to_owned(),
         error => error.to_string(),
     }
 }

@@ -57,7 +57,10 @@ async fn new_connections_use_the_replaced_credentials() {
 
 #[tokio::test]
 async fn a_plain_client_is_served_until_tls_is_required() {
-    let own = credentials(&Authority::create(validity()).unwrap(), Subject::Server("a"));
+    let own = credentials(
+        &Authority::create(validity()).unwrap(),
+        Subject::Server { host: "a", shared_names: &[] },
+    );
     for policy in [Policy::Both(own.clone()), Policy::Required(own)] {
         let (mut client, accepted) = sockets().await;
         client.write_all(b"PING\r\n").await.unwrap();

@@ -73,15 +73,15 @@ pub struct Site {
 }
 
 impl Site {
+    /// A directory without files and nodes.
+    pub fn empty() -> Result<Self> {
+        let dir = tempfile::Builder::new().prefix("weir-test-").tempdir()?;
+        Ok(Self { nodes: Vec::new(), uses_tls: false, dir, ports: Ports::take(NODES_MAX)? })
+    }
+
     /// Runs `weir config init` with these options, and starts the nodes.
     pub fn start(nodes: u64, options: &str) -> Result<Self> {
-        let dir = tempfile::Builder::new().prefix("weir-test-").tempdir()?;
-        let mut site = Self {
-            nodes: Vec::new(),
-            uses_tls: options.contains("--tls"),
-            dir,
-            ports: Ports::take(NODES_MAX)?,
-        };
+        let mut site = Self { uses_tls: options.contains("--tls"), ..Self::empty()? };
         site.start_nodes(nodes, &format!("init {options}"))?;
         site.wait_ready().map(|()| site)
     }

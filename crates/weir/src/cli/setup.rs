@@ -32,6 +32,10 @@ pub(crate) struct Init {
     /// Create certificates, and require TLS on every port.
     #[arg(long)]
     pub(crate) tls: bool,
+    /// A name that the certificates of all nodes carry, for clients that reach every node under one
+    /// name. May be repeated.
+    #[arg(long, value_name = "NAME", requires = "tls", value_parser = shared_name)]
+    pub(crate) shared_name: Vec<String>,
     /// The cluster's name.
     #[arg(long, default_value = "weir")]
     #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
@@ -77,6 +81,10 @@ pub(crate) struct Create {
     #[arg(long, value_name = "ID", default_value_t = 1)]
     #[arg(value_parser = value_parser!(u32).range(1..))]
     pub(crate) first_id: u32,
+    /// A name that the certificates of all nodes carry, for clients that reach every node under one
+    /// name. May be repeated [default: the earlier ones, in DIR/shared-names].
+    #[arg(long, value_name = "NAME", value_parser = shared_name)]
+    pub(crate) shared_name: Vec<String>,
     /// Create DIR/client-NAME.pem and DIR/client-NAME.key, for nodes with `security.client_ca`.
     #[arg(long, value_name = "NAME", value_parser = name)]
     pub(crate) client: Vec<String>,
@@ -112,6 +120,17 @@ pub(crate) fn host(text: &str) -> Result<Host, String> {
         }
         Some(ip) => Ok(Host { name: ip.to_string(), port }),
         None => Ok(Host { name: name(host)?.to_ascii_lowercase(), port }),
+    }
+}
+
+/// A host name or an IP address for the certificates of all nodes.
+pub(crate) fn shared_name(text: &str) -> Result<String, String> {
+    match host(text)? {
+        Host { port: Some(_), .. } => Err("a certificate names no port: leave it out".to_owned()),
+        Host { name, .. } if name.ends_with(".peer.weir") => {
+            Err("such a name identifies one node to its peers: choose another".to_owned())
+        }
+        Host { name, .. } => Ok(name),
     }
 }
 

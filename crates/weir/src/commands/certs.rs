@@ -1,7 +1,7 @@
 //! `weir certs create`: an authority in a directory, and certificates for nodes and clients.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use base::{Clock, NodeId, SystemClock};
 use server::config::Cluster;
@@ -19,9 +19,13 @@ const AUTHORITY_DAYS: u16 = 3650;
 pub(super) const SETTINGS: &str = "client_cert = \"server.pem\"\nclient_key = \"server.key\"\n\
     peer_cert = \"peer.pem\"\npeer_key = \"peer.key\"\npeer_ca = \"ca.pem\"";
 
+/// The file with the names that all nodes share, one a line. Later commands keep these names.
+const SHARED_NAMES: &str = "shared-names";
+
 pub(super) fn run(CertsCommand::Create(args): &CertsCommand) -> Result<(), Failed> {
-    let (nodes, is_new) = (nodes(args)?, !args.dir.join("ca.pem").exists());
-    let issuer = Issuer::open(&args.dir, args.days)?;
+    let nodes = nodes(args)?;
+    let is_new = !args.dir.join("ca.pem").exists();
+    let mut issuer = Issuer::open(&args.dir, args.days, &args.shared_name)?;
     if is_new {
         out::print(format!(
             "Created a new authority in {}. To renew certificates, name the --dir of the old one \
@@ -29,18 +33,19 @@ pub(super) fn run(CertsCommand::Create(args): &CertsCommand) -> Result<(), Faile
             args.dir.display()
         ));
     }
+    let mut lines = Vec::new();
+    let also: String = issuer.shared_names.iter().map(|name| format!(", {name}")).collect();
     for (&id, host) in &nodes {
-        let dir = args.dir.join(format!("node-{id}"));
-        issuer.write_node(&dir, NodeId(id), host)?;
-        out::print(format!("{}: certificates of node {id} at {}", dir.display(), host));
+        let dir = issuer.sign_node(NodeId(id), host)?;
+        lines.push(format!("{}: certificates of node {id} at {host}{also}", dir.display()));
     }
     for name in &args.client {
-        issuer.write(&args.dir, &format!("client-{name}"), Subject::Client(name))?;
-        out::print(format!(
-            "{}/client-{name}.pem, .key: certificate of {name}",
-            args.dir.display()
-        ));
+        issuer.sign(&args.dir, &format!("client-{name}"), Subject::Client(name))?;
+        lines
+            .push(format!("{}/client-{name}.pem, .key: certificate of {name}", args.dir.display()));
     }
+    issuer.write()?;
+    lines.into_iter().for_each(out::print);
     out::print(format!(
         "They are valid for {} days. Clients need {}.",
         args.days,
@@ -70,7 +75,7 @@ fn nodes(args: &Create) -> Result<BTreeMap<u64, String>, Failed> {
             file.display()
         )));
     }
-    match named.is_empty() && args.client.is_empty() {
+    match named.is_empty() && (args.client.is_empty() || !args.shared_name.is_empty()) {
         false => Ok(named),
         true if !args.dir.exists() => Err(Failed::request(format!(
             "there is no directory {}: name that of the authority with --dir, or create a new one \
@@ -85,42 +90,111 @@ fn nodes(args: &Create) -> Result<BTreeMap<u64, String>, Failed> {
     }
 }
 
-/// The authority of a directory.
+/// The authority of a directory. It writes certificates only once all of them are signed and
+/// verified, because running nodes may read the files.
 pub(super) struct Issuer {
+    dir: PathBuf,
     authority: Authority,
-    certificate: Vec<u8>,
+    /// The content of `ca.pem`.
+    trusted: Vec<u8>,
     validity: Validity,
+    shared_names: Vec<String>,
+    unwritten: Vec<File>,
+}
+
+/// A file that is yet to be written.
+struct File {
+    path: PathBuf,
+    content: Vec<u8>,
+    readers: Readers,
 }
 
 impl Issuer {
     /// Creates the authority if the directory has none. Its certificates are valid for `days`.
-    pub(super) fn open(dir: &Path, days: u16) -> Result<Self, Failed> {
+    /// Without `shared_names`, the earlier ones stay.
+    pub(super) fn open(dir: &Path, days: u16, shared_names: &[String]) -> Result<Self, Failed> {
         let now_ms = SystemClock.wall_ms();
-        let (certificate, key) = (dir.join("ca.pem"), dir.join("ca.key"));
+        let certificate = dir.join("ca.pem");
+        let key = dir.join("ca.key");
         if !certificate.exists() && !key.exists() {
             let created = Authority::create(Validity { now_ms, days: days.max(AUTHORITY_DAYS) });
-            save(dir, "ca", &created.map_err(Failed::machine)?)?;
+            write_all(&pair(dir, "ca", created.map_err(Failed::machine)?))?;
         }
         let own =
             KeyedCertificate { certificate: files::read(&certificate)?, key: files::read(&key)? };
-        let authority = Authority::open(&own)
-            .map_err(|why| Failed::request(format!("the authority in {}: {why}", dir.display())))?;
-        Ok(Self { authority, certificate: own.certificate, validity: Validity { now_ms, days } })
+        let authority = Authority::open(&own).map_err(|why| {
+            Failed::request(format!(
+                "cannot sign with {} and {}: {why}; copy both files of the authority that the \
+                 nodes trust there",
+                certificate.display(),
+                key.display()
+            ))
+        })?;
+        Ok(Self {
+            dir: dir.to_owned(),
+            authority,
+            trusted: own.certificate,
+            validity: Validity { now_ms, days },
+            shared_names: match shared_names {
+                [] => read_shared_names(&dir.join(SHARED_NAMES))?,
+                given => given.to_vec(),
+            },
+            unwritten: Vec::new(),
+        })
     }
 
-    /// Writes the files that [`SETTINGS`] names.
-    pub(super) fn write_node(&self, dir: &Path, node: NodeId, host: &str) -> Result<(), Failed> {
-        files::write(&dir.join("ca.pem"), &self.certificate, Readers::All)?;
-        self.write(dir, "server", Subject::Server(host))?;
-        self.write(dir, "peer", Subject::Peer(node))
+    /// Prepares the files that [`SETTINGS`] names. Returns their directory.
+    pub(super) fn sign_node(&mut self, node: NodeId, host: &str) -> Result<PathBuf, Failed> {
+        let dir = self.dir.join(format!("node-{node}"));
+        let content = self.trusted.clone();
+        self.unwritten.push(File { path: dir.join("ca.pem"), content, readers: Readers::All });
+        let shared_names = &self.shared_names.clone();
+        self.sign(&dir, "server", Subject::Server { host, shared_names })?;
+        self.sign(&dir, "peer", Subject::Peer(node))?;
+        Ok(dir)
     }
 
-    fn write(&self, dir: &Path, name: &str, subject: Subject<'_>) -> Result<(), Failed> {
-        save(dir, name, &self.authority.issue(subject, self.validity).map_err(Failed::request)?)
+    fn sign(&mut self, dir: &Path, name: &str, subject: Subject<'_>) -> Result<(), Failed> {
+        let issued = self.authority.issue(subject, self.validity).map_err(|why| {
+            Failed::request(format!("{}: {why}", self.dir.join("ca.pem").display()))
+        })?;
+        self.unwritten.extend(pair(dir, name, issued));
+        Ok(())
+    }
+
+    /// Writes all that was signed.
+    pub(super) fn write(self) -> Result<(), Failed> {
+        if !self.shared_names.is_empty() {
+            let lines = self.shared_names.join("\n") + "\n";
+            files::write(&self.dir.join(SHARED_NAMES), lines, Readers::All)?;
+        }
+        write_all(&self.unwritten)
     }
 }
 
-fn save(dir: &Path, name: &str, issued: &KeyedCertificate) -> Result<(), Failed> {
-    files::write(&dir.join(format!("{name}.key")), &issued.key, Readers::Owner)?;
-    files::write(&dir.join(format!("{name}.pem")), &issued.certificate, Readers::All)
+fn read_shared_names(path: &Path) -> Result<Vec<String>, Failed> {
+    if !path.exists() {
+        return Ok(Vec::new());
+    }
+    let invalid = |name, why| Failed::request(format!("{}: {name}: {why}", path.display()));
+    let text = String::from_utf8_lossy(tls::without_mark(&files::read(path)?)).into_owned();
+    text.split_whitespace()
+        .map(|name| setup::shared_name(name).map_err(|why| invalid(name, why)))
+        .collect()
+}
+
+/// The files `NAME.key` and `NAME.pem`.
+fn pair(
+    dir: &Path,
+    name: &str,
+    KeyedCertificate { certificate, key }: KeyedCertificate,
+) -> [File; 2] {
+    [
+        File { path: dir.join(format!("{name}.key")), content: key, readers: Readers::Owner },
+        File { path: dir.join(format!("{name}.pem")), content: certificate, readers: Readers::All },
+    ]
+}
+
+fn write_all(all: &[File]) -> Result<(), Failed> {
+    all.iter().try_for_each(|file| files::write(&file.path, &file.content, file.readers))
 }

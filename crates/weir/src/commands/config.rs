@@ -52,7 +52,8 @@ fn init(args: &Init) -> Result<(), Failed> {
     if !password.exists() {
         files::write(&password, login::new_password() + "\n", Readers::Owner)?;
     }
-    write(dir, cluster, &nodes, args.tls)?;
+    let issuer = args.tls.then(|| Issuer::open(dir, CERTIFICATE_DAYS, &args.shared_name));
+    write(dir, cluster, &nodes, issuer.transpose()?)?;
     let absolute =
         |name| shell_word(&std::path::absolute(dir).unwrap_or_else(|_| dir.clone()).join(name));
     let addresses: Vec<String> =
@@ -110,7 +111,9 @@ fn add(args: &Machines, lost: Option<u64>) -> Result<(), Failed> {
         .filter(|section| !is_lost(section))
         .collect::<Vec<_>>()
         .join("[[node]]");
-    write(&args.dir, text, &nodes, args.dir.join("ca.pem").exists())?;
+    let has_tls = ["ca.pem", "ca.key"].iter().any(|name| args.dir.join(name).exists());
+    let issuer = has_tls.then(|| Issuer::open(&args.dir, CERTIFICATE_DAYS, &[]));
+    write(&args.dir, text, &nodes, issuer.transpose()?)?;
     let option = |node: &NewNode| {
         format!(" --config {}", shell_word(&args.dir.join(format!("node-{}/node.toml", node.id))))
     };
@@ -148,18 +151,26 @@ fn place(hosts: &[Host], mut taken: Vec<Host>, first_id: u64) -> Result<Vec<NewN
 }
 
 /// Adds the nodes to the text of `cluster.toml`, writes their files, and says how to start them.
-fn write(dir: &Path, mut cluster: String, nodes: &[NewNode], tls: bool) -> Result<(), Failed> {
+fn write(
+    dir: &Path,
+    mut cluster: String,
+    nodes: &[NewNode],
+    issuer: Option<Issuer>,
+) -> Result<(), Failed> {
     cluster.extend(nodes.iter().map(|node| member_text(node.id, &node.host, node.port)));
-    let issuer = tls.then(|| Issuer::open(dir, CERTIFICATE_DAYS)).transpose()?;
     let password = files::read(&dir.join("password"))?;
+    let tls = issuer.is_some();
+    if let Some(mut issuer) = issuer {
+        for node in nodes {
+            issuer.sign_node(NodeId(node.id), &node.host)?;
+        }
+        issuer.write()?;
+    }
     for node in nodes {
         let dir = dir.join(format!("node-{}", node.id));
         files::write(&dir.join("cluster.toml"), &cluster, Readers::All)?;
         files::write(&dir.join("node.toml"), node_text(node, tls), Readers::All)?;
         files::write(&dir.join("password"), &password, Readers::Owner)?;
-        if let Some(issuer) = &issuer {
-            issuer.write_node(&dir, NodeId(node.id), &node.host)?;
-        }
         let next = match node.is_packaged {
             true => format!("copy the files in {} to /etc/weir", dir.display()),
             false => format!("weir server --config {}", shell_word(&dir.join("node.toml"))),
