@@ -1,4 +1,5 @@
-//! Functions of at most 70 lines, files of at most 600 without their tests.
+//! Functions of at most 70 lines, files of at most 600 without their tests. A function that is a
+//! single `match` is a table: only its arms are limited, so that no match needs a default.
 
 use syn::spanned::Spanned;
 use syn::visit::{self, Visit};
@@ -27,12 +28,30 @@ struct Found<'a> {
 impl Found<'_> {
     fn function(&mut self, signature: &syn::Signature, block: &syn::Block) {
         let start = signature.span().start().line;
-        let lines = block.span().end().line - start + 1;
+        let lines = match table(block) {
+            Some(table) => table.arms.iter().map(lines_of).max().unwrap_or(0),
+            None => block.span().end().line - start + 1,
+        };
         if lines > FUNCTION_LINES_MAX {
             let (path, name) = (self.path, &signature.ident);
             self.broken.push(format!("{path}:{start}: {name} has {lines} lines, at most 70"));
         }
     }
+}
+
+fn lines_of(arm: &syn::Arm) -> usize {
+    arm.span().end().line - arm.span().start().line + 1
+}
+
+/// The `match` that is all of a function's body, alone or inside `Ok(..)`.
+fn table(block: &syn::Block) -> Option<&syn::ExprMatch> {
+    let [syn::Stmt::Expr(body, None)] = &block.stmts[..] else { return None };
+    let body = match body {
+        syn::Expr::Call(call) if call.args.len() == 1 => &call.args[0],
+        body => body,
+    };
+    let syn::Expr::Match(table) = body else { return None };
+    Some(table)
 }
 
 impl<'ast> Visit<'ast> for Found<'_> {

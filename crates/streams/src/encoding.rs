@@ -5,24 +5,23 @@
 //! reused. Decoding accepts any input: it fails with a [`Fault`](crate::error::Fault) and never
 //! panics.
 
+mod arguments;
 pub(crate) mod batch;
 mod command;
-mod deliveries;
-mod delivery_replies;
-mod keys;
-mod policies;
+mod descriptions;
 mod policy_values;
 pub(crate) mod primitives;
 mod query;
 mod reads;
 mod refusal;
 pub(crate) mod reply;
+pub(crate) mod restore;
 pub(crate) mod split;
 mod strings;
+mod tags;
 
-pub(crate) use keys::read_settings;
+pub(crate) use arguments::read_settings;
 pub(crate) use policy_values::{put_policy, put_retention, read_policy, read_retention};
 
 #[cfg(test)]
 pub(crate) mod fuzz;
-pub(crate) mod restore;

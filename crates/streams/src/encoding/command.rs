@@ -1,56 +1,30 @@
 //! Commands as bytes: a tag, then the fields in the order of the type.
+#![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
 use bytes::Bytes;
 
-use super::restore::{put_piece, read_restore};
-use crate::api::command::{
-    Add, AddId, AutoClaim, Claim, Command, Delivered, Keep, Nack, NackMode, Producer, References,
-    Step, Transaction, Trim,
-};
+use crate::api::command::{AutoClaim, Command, Step, Transaction};
+use crate::api::delivery::Fetch;
 use crate::api::error::Fault;
+use crate::api::policy::RedriveRange;
 
-use super::deliveries;
-use super::keys;
-use super::policies;
+use super::arguments::{
+    condition_tag, put_add, put_claim, put_nack, put_references, put_settlement, put_time,
+    put_trim, read_add, read_claim, read_condition, read_nack, read_references, read_settings,
+    read_settlement, read_time, read_trim,
+};
+use super::policy_values::{put_policy, put_retention, read_policy, read_retention};
 use super::primitives::{Put, Reader};
 use super::query::{put_query, read_query};
 use super::reads::{
     put_start, put_tagged_read, read_group_read, read_limited_group_read, read_start,
 };
+use super::restore::{put_piece, read_restore};
 use super::split::{put_split, read_split};
 use super::strings;
+use super::tags::CommandTag as Tag;
 
 const VERSION: u8 = 1;
-
-/// The first byte of a command. A number is never reused; `keys` has those from 60 to 79,
-/// `policies` those from 100 on, `deliveries` those from 120 on.
-pub(super) mod tag {
-    pub(super) const ADD: u8 = 1;
-    pub(super) const TRIM: u8 = 2;
-    pub(super) const DELETE: u8 = 3;
-    pub(super) const SET_ID: u8 = 4;
-    pub(super) const GROUP_CREATE: u8 = 5;
-    pub(super) const GROUP_SET_ID: u8 = 6;
-    pub(super) const GROUP_DESTROY: u8 = 7;
-    pub(super) const CONSUMER_CREATE: u8 = 8;
-    pub(super) const CONSUMER_DELETE: u8 = 9;
-    pub(super) const READ_GROUP: u8 = 10;
-    pub(super) const ACK: u8 = 11;
-    pub(super) const CLAIM: u8 = 12;
-    pub(super) const AUTO_CLAIM: u8 = 13;
-    pub(super) const REMOVE: u8 = 14;
-    pub(super) const VOID: u8 = 15;
-    pub(super) const MISPLACED: u8 = 16;
-    pub(super) const SPLIT: u8 = 17;
-    pub(super) const READ_GROUP_LIMITED: u8 = 40;
-    pub(super) const DELETE_WITH: u8 = 41;
-    pub(super) const ACK_DELETE: u8 = 42;
-    pub(super) const NACK: u8 = 43;
-    pub(super) const CONFIGURE: u8 = 44;
-    pub(crate) const TRANSACTION: u8 = 67;
-    pub(super) const STRING: u8 = 80;
-    pub(super) const RESTORE: u8 = 126;
-}
 
 impl Command {
     /// Encodes the command.
@@ -66,50 +40,51 @@ impl Command {
     }
 }
 
+#[expect(clippy::too_many_lines, reason = "a table with one arm for each command")]
 pub(super) fn put_command(to: &mut Vec<u8>, command: &Command) {
     match command {
         Command::Add(add) => put_add(to, add),
         Command::Configure { key, duration_ms, ids_max } => {
-            to.put_tagged(tag::CONFIGURE, &[key]);
+            to.put_tagged(Tag::Configure, &[key]);
             to.put_option(*duration_ms, Put::put_number);
             to.put_option(*ids_max, Put::put_number);
         }
         Command::SetId { key, last_id, entries_added, max_deleted_id } => {
-            to.put_u8(tag::SET_ID);
+            to.put_tag(Tag::SetId);
             to.put_bytes(key);
             to.put_id(*last_id);
             to.put_option(*entries_added, Put::put_number);
             to.put_option(*max_deleted_id, Put::put_id);
         }
         Command::GroupCreate { key, group, start, make_stream, entries_read } => {
-            to.put_tagged(tag::GROUP_CREATE, &[key, group]);
+            to.put_tagged(Tag::GroupCreate, &[key, group]);
             put_start(to, *start);
             to.put_bool(*make_stream);
             to.put_option(*entries_read, Put::put_number);
         }
         Command::GroupSetId { key, group, start, entries_read } => {
-            to.put_tagged(tag::GROUP_SET_ID, &[key, group]);
+            to.put_tagged(Tag::GroupSetId, &[key, group]);
             put_start(to, *start);
             to.put_option(*entries_read, Put::put_number);
         }
-        Command::GroupDestroy { key, group } => to.put_tagged(tag::GROUP_DESTROY, &[key, group]),
+        Command::GroupDestroy { key, group } => to.put_tagged(Tag::GroupDestroy, &[key, group]),
         Command::ConsumerCreate { key, group, consumer } => {
-            to.put_tagged(tag::CONSUMER_CREATE, &[key, group, consumer]);
+            to.put_tagged(Tag::ConsumerCreate, &[key, group, consumer]);
         }
         Command::ConsumerDelete { key, group, consumer } => {
-            to.put_tagged(tag::CONSUMER_DELETE, &[key, group, consumer]);
+            to.put_tagged(Tag::ConsumerDelete, &[key, group, consumer]);
         }
         Command::ReadGroup(read) => {
-            put_tagged_read(to, read, tag::READ_GROUP, tag::READ_GROUP_LIMITED);
+            put_tagged_read(to, read, Tag::ReadGroup, Tag::ReadGroupLimited);
         }
         Command::Ack { key, group, ids } => {
-            to.put_tagged(tag::ACK, &[key, group]);
+            to.put_tagged(Tag::Ack, &[key, group]);
             to.put_list(ids, |to, id| to.put_id(*id));
         }
         Command::Nack(nack) => put_nack(to, nack),
         Command::Claim(claim) => put_claim(to, claim),
         Command::AutoClaim(claim) => {
-            to.put_tagged(tag::AUTO_CLAIM, &[&claim.key, &claim.group, &claim.consumer]);
+            to.put_tagged(Tag::AutoClaim, &[&claim.key, &claim.group, &claim.consumer]);
             to.put_number(claim.min_idle_ms);
             to.put_id(claim.start);
             to.put_number(claim.count);
@@ -117,97 +92,185 @@ pub(super) fn put_command(to: &mut Vec<u8>, command: &Command) {
         }
         Command::Transaction(transaction) => put_transaction(to, transaction),
         Command::String(command) => {
-            to.put_u8(tag::STRING);
+            to.put_tag(Tag::String);
             strings::put_command(to, command);
         }
-        Command::Void => to.put_u8(tag::VOID),
-        Command::Misplaced => to.put_u8(tag::MISPLACED),
-        _ => put_deletion(to, command),
-    }
-}
-
-/// Commands that remove entries or streams; `keys` has the rest.
-fn put_deletion(to: &mut Vec<u8>, command: &Command) {
-    match command {
+        Command::Void => to.put_tag(Tag::Void),
+        Command::Misplaced => to.put_tag(Tag::Misplaced),
         Command::Trim { key, trim } => {
-            to.put_u8(tag::TRIM);
+            to.put_tag(Tag::Trim);
             to.put_bytes(key);
             put_trim(to, trim);
         }
         Command::Delete { key, ids } => {
-            to.put_u8(tag::DELETE);
+            to.put_tag(Tag::Delete);
             to.put_bytes(key);
             to.put_list(ids, |to, id| to.put_id(*id));
         }
         Command::DeleteWith { key, ids, references } => {
-            to.put_tagged(tag::DELETE_WITH, &[key]);
+            to.put_tagged(Tag::DeleteWith, &[key]);
             to.put_list(ids, |to, id| to.put_id(*id));
             put_references(to, *references);
         }
         Command::AckDelete { key, group, ids, references } => {
-            to.put_tagged(tag::ACK_DELETE, &[key, group]);
+            to.put_tagged(Tag::AckDelete, &[key, group]);
             to.put_list(ids, |to, id| to.put_id(*id));
             put_references(to, *references);
         }
         Command::Remove { keys } => {
-            to.put_u8(tag::REMOVE);
+            to.put_tag(Tag::Remove);
             to.put_list(keys, |to, key| to.put_bytes(key));
         }
-        _ if policies::put_command_of_policies(to, command) => {}
+        Command::Expire { key, time, condition } => {
+            to.put_tag(Tag::Expire);
+            to.put_bytes(key);
+            put_time(to, *time);
+            to.put_u8(condition_tag(*condition));
+        }
+        Command::Persist { key } => {
+            to.put_tag(Tag::Persist);
+            to.put_bytes(key);
+        }
+        Command::ExpireDue => to.put_tag(Tag::ExpireDue),
+        Command::Rename { key, to: new, only_new } => {
+            to.put_tag(Tag::Rename);
+            to.put_bytes(key);
+            to.put_bytes(new);
+            to.put_bool(*only_new);
+        }
+        Command::Copy { key, to: new, replace } => {
+            to.put_tag(Tag::Copy);
+            to.put_bytes(key);
+            to.put_bytes(new);
+            to.put_bool(*replace);
+        }
+        Command::Flush => to.put_tag(Tag::Flush),
+        Command::Watch { keys } => {
+            to.put_tag(Tag::Watch);
+            to.put_list(keys, |to, key| to.put_bytes(key));
+        }
+        Command::Set(settings) => {
+            to.put_tag(Tag::Set);
+            settings.numbers().into_iter().for_each(|number| to.put_number(number));
+        }
+        Command::AddIfLast { last_id, add } => {
+            to.put_tag(Tag::AddIfLast);
+            to.put_id(*last_id);
+            put_add(to, add);
+        }
+        Command::SetRetention { key, changes, duration_ms, ids_max } => {
+            to.put_tag(Tag::SetRetention);
+            to.put_bytes(key);
+            put_retention(to, *changes);
+            to.put_option(*duration_ms, Put::put_number);
+            to.put_option(*ids_max, Put::put_number);
+        }
+        Command::NackFor { nack, delay_ms } => {
+            to.put_tag(Tag::NackFor);
+            to.put_number(*delay_ms);
+            put_nack(to, nack);
+        }
+        Command::SetPolicy { key, group, policy } => {
+            to.put_tag(Tag::SetPolicy);
+            to.put_bytes(key);
+            to.put_bytes(group);
+            to.put_option(policy.as_deref(), put_policy);
+        }
+        Command::Redrive { key, ids, add_missing } => {
+            to.put_tag(Tag::Redrive);
+            to.put_bytes(key);
+            to.put_list(ids, |to, id| to.put_id(*id));
+            to.put_bool(*add_missing);
+        }
+        Command::GroupDue { key, group, ids } => {
+            to.put_tag(Tag::GroupDue);
+            to.put_bytes(key);
+            to.put_bytes(group);
+            to.put_list(ids, |to, id| to.put_id(*id));
+        }
+        Command::Retain { key, retention, from } => {
+            to.put_tag(Tag::Retain);
+            to.put_bytes(key);
+            put_retention(to, *retention);
+            to.put_id(*from);
+        }
+        Command::Fetch(fetch) => {
+            to.put_tagged(Tag::Fetch, &[&fetch.key, &fetch.group, &fetch.consumer]);
+            to.put_number(fetch.entries_max);
+            to.put_number(fetch.bytes_max);
+        }
+        Command::Settle { key, group, settlements } => {
+            to.put_tagged(Tag::Settle, &[key, group]);
+            to.put_list(settlements, put_settlement);
+        }
+        Command::RedriveRange(range) => {
+            to.put_tagged(Tag::RedriveRange, &[&range.key]);
+            to.put_id(range.start);
+            to.put_id(range.end);
+            to.put_option(range.origin.as_ref(), |to, (stream, group)| {
+                to.put_bytes(stream);
+                to.put_bytes(group);
+            });
+            to.put_bool(range.add_missing);
+        }
+        Command::GroupEnsure { key, group, start, policy } => {
+            to.put_tagged(Tag::GroupEnsure, &[key, group]);
+            put_start(to, *start);
+            put_policy(to, policy);
+        }
         Command::Split { number, step } => {
-            to.put_u8(tag::SPLIT);
+            to.put_tag(Tag::Split);
             put_split(to, *number, *step);
         }
         Command::Restore { attempt, piece } => {
-            to.put_u8(tag::RESTORE);
+            to.put_tag(Tag::Restore);
             put_piece(to, *attempt, piece);
         }
-        _ if deliveries::put_command(to, command) => {}
-        _ => keys::put_command(to, command),
     }
 }
 
+#[expect(clippy::too_many_lines, reason = "a table with one arm for each command")]
 pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
-    Ok(match from.u8()? {
-        tag::ADD => Command::Add(read_add(from)?),
-        tag::TRIM => Command::Trim { key: from.bytes()?, trim: read_trim(from)? },
-        tag::DELETE => Command::Delete { key: from.bytes()?, ids: from.list(Reader::id)? },
-        tag::SET_ID => Command::SetId {
+    Ok(match Tag::read(from)? {
+        Tag::Add => Command::Add(read_add(from)?),
+        Tag::Trim => Command::Trim { key: from.bytes()?, trim: read_trim(from)? },
+        Tag::Delete => Command::Delete { key: from.bytes()?, ids: from.list(Reader::id)? },
+        Tag::SetId => Command::SetId {
             key: from.bytes()?,
             last_id: from.id()?,
             entries_added: from.option(Reader::number)?,
             max_deleted_id: from.option(Reader::id)?,
         },
-        tag::GROUP_CREATE => Command::GroupCreate {
+        Tag::GroupCreate => Command::GroupCreate {
             key: from.bytes()?,
             group: from.bytes()?,
             start: read_start(from)?,
             make_stream: from.bool()?,
             entries_read: from.option(Reader::number)?,
         },
-        tag::GROUP_SET_ID => Command::GroupSetId {
+        Tag::GroupSetId => Command::GroupSetId {
             key: from.bytes()?,
             group: from.bytes()?,
             start: read_start(from)?,
             entries_read: from.option(Reader::number)?,
         },
-        tag::GROUP_DESTROY => Command::GroupDestroy { key: from.bytes()?, group: from.bytes()? },
-        tag::CONSUMER_CREATE => Command::ConsumerCreate {
+        Tag::GroupDestroy => Command::GroupDestroy { key: from.bytes()?, group: from.bytes()? },
+        Tag::ConsumerCreate => Command::ConsumerCreate {
             key: from.bytes()?,
             group: from.bytes()?,
             consumer: from.bytes()?,
         },
-        tag::CONSUMER_DELETE => Command::ConsumerDelete {
+        Tag::ConsumerDelete => Command::ConsumerDelete {
             key: from.bytes()?,
             group: from.bytes()?,
             consumer: from.bytes()?,
         },
-        tag::READ_GROUP => Command::ReadGroup(read_group_read(from)?),
-        tag::ACK => {
+        Tag::ReadGroup => Command::ReadGroup(read_group_read(from)?),
+        Tag::Ack => {
             Command::Ack { key: from.bytes()?, group: from.bytes()?, ids: from.list(Reader::id)? }
         }
-        tag::CLAIM => Command::Claim(read_claim(from)?),
-        tag::AUTO_CLAIM => Command::AutoClaim(AutoClaim {
+        Tag::Claim => Command::Claim(read_claim(from)?),
+        Tag::AutoClaim => Command::AutoClaim(AutoClaim {
             key: from.bytes()?,
             group: from.bytes()?,
             consumer: from.bytes()?,
@@ -216,218 +279,111 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
             count: from.number()?,
             just_id: from.bool()?,
         }),
-        tag::REMOVE => Command::Remove { keys: from.list(Reader::bytes)? },
-        tag::VOID => Command::Void,
-        tag::MISPLACED => Command::Misplaced,
-        tag => return read_further_command(tag, from),
-    })
-}
-
-fn read_further_command(tag: u8, from: &mut Reader) -> Result<Command, Fault> {
-    Ok(match tag {
-        tag::DELETE_WITH => Command::DeleteWith {
+        Tag::Remove => Command::Remove { keys: from.list(Reader::bytes)? },
+        Tag::Void => Command::Void,
+        Tag::Misplaced => Command::Misplaced,
+        Tag::DeleteWith => Command::DeleteWith {
             key: from.bytes()?,
             ids: from.list(Reader::id)?,
             references: read_references(from)?,
         },
-        tag::ACK_DELETE => Command::AckDelete {
+        Tag::AckDelete => Command::AckDelete {
             key: from.bytes()?,
             group: from.bytes()?,
             ids: from.list(Reader::id)?,
             references: read_references(from)?,
         },
-        tag::CONFIGURE => Command::Configure {
+        Tag::Configure => Command::Configure {
             key: from.bytes()?,
             duration_ms: from.option(Reader::number)?,
             ids_max: from.option(Reader::number)?,
         },
-        tag::NACK => Command::Nack(read_nack(from)?),
-        tag::READ_GROUP_LIMITED => Command::ReadGroup(read_limited_group_read(from)?),
-        tag::TRANSACTION => Command::Transaction(read_transaction(from)?),
-        tag::STRING => Command::String(strings::read_command(from)?),
-        tag::SPLIT => return read_split(from),
-        tag::RESTORE => return read_restore(from),
-        tag @ 120.. => return deliveries::read_command(tag, from),
-        tag @ ..100 => return keys::read_command(tag, from),
-        tag => return policies::read_command_of_policies(tag, from),
-    })
-}
-
-/// The form of an automatic id with a producer's id (IDMP).
-const ADD_IDEMPOTENT: u8 = 40;
-
-pub(super) fn put_add(to: &mut Vec<u8>, add: &Add) {
-    to.put_u8(tag::ADD);
-    to.put_bytes(&add.key);
-    match add.id {
-        AddId::Auto => match &add.producer {
-            None => to.put_u8(1),
-            Some(producer) => to.put_tagged(ADD_IDEMPOTENT, &[&producer.name, &producer.id]),
+        Tag::Nack => Command::Nack(read_nack(from)?),
+        Tag::ReadGroupLimited => Command::ReadGroup(read_limited_group_read(from)?),
+        Tag::Transaction => Command::Transaction(read_transaction(from)?),
+        Tag::String => Command::String(strings::read_command(from)?),
+        Tag::Split => read_split(from)?,
+        Tag::Restore => read_restore(from)?,
+        Tag::Expire => Command::Expire {
+            key: from.bytes()?,
+            time: read_time(from)?,
+            condition: read_condition(from)?,
         },
-        AddId::Ms(ms) => {
-            to.put_u8(2);
-            to.put_number(ms);
+        Tag::Persist => Command::Persist { key: from.bytes()? },
+        Tag::ExpireDue => Command::ExpireDue,
+        Tag::Rename => {
+            Command::Rename { key: from.bytes()?, to: from.bytes()?, only_new: from.bool()? }
         }
-        AddId::Exact(id) => {
-            to.put_u8(3);
-            to.put_id(id);
+        Tag::Copy => Command::Copy { key: from.bytes()?, to: from.bytes()?, replace: from.bool()? },
+        Tag::Flush => Command::Flush,
+        Tag::Watch => Command::Watch { keys: from.list(Reader::bytes)? },
+        Tag::Set => Command::Set(read_settings(from)?),
+        Tag::AddIfLast => {
+            let last_id = from.id()?;
+            from.expect_tag(Tag::Add)?;
+            Command::AddIfLast { last_id, add: read_add(from)? }
         }
-    }
-    to.put_texts(&add.fields);
-    to.put_bool(add.must_exist);
-    to.put_option(add.trim.as_ref(), put_trim);
-}
-
-fn read_add(from: &mut Reader) -> Result<Add, Fault> {
-    let key = from.bytes()?;
-    let mut producer = None;
-    let id = match from.u8()? {
-        1 => AddId::Auto,
-        ADD_IDEMPOTENT => {
-            producer = Some(Producer { name: from.bytes()?, id: from.bytes()? });
-            AddId::Auto
-        }
-        2 => AddId::Ms(from.number()?),
-        3 => AddId::Exact(from.id()?),
-        _ => return Err(from.damaged("unknown form of id")),
-    };
-    let fields = from.texts()?;
-    if fields.count() == 0 || fields.count() % 2 != 0 {
-        return Err(from.damaged("fields that are not pairs"));
-    }
-    let (must_exist, trim) = (from.bool()?, from.option(read_trim)?);
-    Ok(Add { key, id, fields, must_exist, trim, producer })
-}
-
-fn put_references(to: &mut Vec<u8>, references: References) {
-    to.put_u8(match references {
-        References::Keep => 1,
-        References::Delete => 2,
-        References::Acked => 3,
-    });
-}
-
-fn read_references(from: &mut Reader) -> Result<References, Fault> {
-    match from.u8()? {
-        1 => Ok(References::Keep),
-        2 => Ok(References::Delete),
-        3 => Ok(References::Acked),
-        _ => Err(from.damaged("unknown handling of references")),
-    }
-}
-
-/// The first byte of a trim says what it keeps. Unless references stay, [`TRIM_REFERENCES`] and
-/// what happens to them come before that.
-const TRIM_NEWEST: u8 = 1;
-const TRIM_FROM: u8 = 2;
-const TRIM_REFERENCES: u8 = 40;
-
-fn put_trim(to: &mut Vec<u8>, trim: &Trim) {
-    if trim.references != References::Keep {
-        to.put_u8(TRIM_REFERENCES);
-        put_references(to, trim.references);
-    }
-    match trim.keep {
-        Keep::Newest(count) => {
-            to.put_u8(TRIM_NEWEST);
-            to.put_number(count);
-        }
-        Keep::From(id) => {
-            to.put_u8(TRIM_FROM);
-            to.put_id(id);
-        }
-    }
-    to.put_bool(trim.approximate);
-    to.put_option(trim.limit, Put::put_number);
-}
-
-fn read_trim(from: &mut Reader) -> Result<Trim, Fault> {
-    let (mut first, mut references) = (from.u8()?, References::Keep);
-    if first == TRIM_REFERENCES {
-        (references, first) = (read_references(from)?, from.u8()?);
-        if references == References::Keep {
-            return Err(from.damaged("a trim tagged for references keeps them"));
-        }
-    }
-    let keep = match first {
-        TRIM_NEWEST => Keep::Newest(from.number()?),
-        TRIM_FROM => Keep::From(from.id()?),
-        _ => return Err(from.damaged("unknown trim")),
-    };
-    Ok(Trim { keep, approximate: from.bool()?, limit: from.option(Reader::number)?, references })
-}
-
-pub(super) fn put_nack(to: &mut Vec<u8>, nack: &Nack) {
-    to.put_tagged(tag::NACK, &[&nack.key, &nack.group]);
-    to.put_u8(match nack.mode {
-        NackMode::Silent => 1,
-        NackMode::Fail => 2,
-        NackMode::Fatal => 3,
-    });
-    to.put_list(&nack.ids, |to, id| to.put_id(*id));
-    to.put_option(nack.deliveries, Put::put_number);
-    to.put_bool(nack.force);
-}
-
-fn read_nack(from: &mut Reader) -> Result<Nack, Fault> {
-    Ok(Nack {
-        key: from.bytes()?,
-        group: from.bytes()?,
-        mode: match from.u8()? {
-            1 => NackMode::Silent,
-            2 => NackMode::Fail,
-            3 => NackMode::Fatal,
-            _ => return Err(from.damaged("unknown mode of release")),
+        Tag::SetRetention => Command::SetRetention {
+            key: from.bytes()?,
+            changes: read_retention(from)?,
+            duration_ms: from.option(Reader::number)?,
+            ids_max: from.option(Reader::number)?,
         },
-        ids: from.list(Reader::id)?,
-        deliveries: from.option(Reader::number)?,
-        force: from.bool()?,
-    })
-}
-
-fn put_claim(to: &mut Vec<u8>, claim: &Claim) {
-    to.put_tagged(tag::CLAIM, &[&claim.key, &claim.group, &claim.consumer]);
-    to.put_number(claim.min_idle_ms);
-    to.put_list(&claim.ids, |to, id| to.put_id(*id));
-    match claim.delivered {
-        None => to.put_u8(0),
-        Some(Delivered::IdleMs(ms)) => {
-            to.put_u8(1);
-            to.put_number(ms);
+        Tag::NackFor => {
+            let delay_ms = from.number()?;
+            from.expect_tag(Tag::Nack)?;
+            Command::NackFor { nack: read_nack(from)?, delay_ms }
         }
-        Some(Delivered::AtMs(ms)) => {
-            to.put_u8(2);
-            to.put_number(ms);
-        }
-    }
-    to.put_option(claim.deliveries, Put::put_number);
-    to.put_bool(claim.force);
-    to.put_bool(claim.just_id);
-    to.put_option(claim.last_id, Put::put_id);
-}
-
-fn read_claim(from: &mut Reader) -> Result<Claim, Fault> {
-    Ok(Claim {
-        key: from.bytes()?,
-        group: from.bytes()?,
-        consumer: from.bytes()?,
-        min_idle_ms: from.number()?,
-        ids: from.list(Reader::id)?,
-        delivered: match from.u8()? {
-            0 => None,
-            1 => Some(Delivered::IdleMs(from.number()?)),
-            2 => Some(Delivered::AtMs(from.number()?)),
-            _ => return Err(from.damaged("unknown delivery time")),
+        Tag::SetPolicy => Command::SetPolicy {
+            key: from.bytes()?,
+            group: from.bytes()?,
+            policy: from.option(read_policy)?.map(Box::new),
         },
-        deliveries: from.option(Reader::number)?,
-        force: from.bool()?,
-        just_id: from.bool()?,
-        last_id: from.option(Reader::id)?,
+        Tag::Redrive => Command::Redrive {
+            key: from.bytes()?,
+            ids: from.list(Reader::id)?,
+            add_missing: from.bool()?,
+        },
+        Tag::GroupDue => Command::GroupDue {
+            key: from.bytes()?,
+            group: from.bytes()?,
+            ids: from.list(Reader::id)?,
+        },
+        Tag::Retain => Command::Retain {
+            key: from.bytes()?,
+            retention: read_retention(from)?,
+            from: from.id()?,
+        },
+        Tag::Fetch => Command::Fetch(Fetch {
+            key: from.bytes()?,
+            group: from.bytes()?,
+            consumer: from.bytes()?,
+            entries_max: from.number()?,
+            bytes_max: from.number()?,
+        }),
+        Tag::Settle => Command::Settle {
+            key: from.bytes()?,
+            group: from.bytes()?,
+            settlements: from.list(read_settlement)?,
+        },
+        Tag::RedriveRange => Command::RedriveRange(RedriveRange {
+            key: from.bytes()?,
+            start: from.id()?,
+            end: from.id()?,
+            origin: from.option(|from| Ok((from.bytes()?, from.bytes()?)))?,
+            add_missing: from.bool()?,
+        }),
+        Tag::GroupEnsure => Command::GroupEnsure {
+            key: from.bytes()?,
+            group: from.bytes()?,
+            start: read_start(from)?,
+            policy: Box::new(read_policy(from)?),
+        },
     })
 }
 
 fn put_transaction(to: &mut Vec<u8>, transaction: &Transaction) {
-    to.put_u8(tag::TRANSACTION);
+    to.put_tag(Tag::Transaction);
     to.put_list(&transaction.watched, |to, (key, number)| {
         to.put_bytes(key);
         to.put_option(*number, Put::put_number);
@@ -454,7 +410,7 @@ fn read_transaction(from: &mut Reader) -> Result<Transaction, Fault> {
 fn read_step(from: &mut Reader) -> Result<Step, Fault> {
     match from.u8()? {
         // Checked before it is read: the input must not decide how deep the recursion goes.
-        1 if from.peek() == Some(tag::TRANSACTION) => {
+        1 if from.peek() == Some(Tag::Transaction.into()) => {
             Err(from.damaged("transaction in a transaction"))
         }
         1 => read_command(from).map(Step::Command),

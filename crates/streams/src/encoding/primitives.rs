@@ -37,9 +37,13 @@ pub(crate) trait Put {
         self.put_raw(bytes);
     }
 
+    fn put_tag(&mut self, tag: impl Into<u8>) {
+        self.put_u8(tag.into());
+    }
+
     /// A tag, and the byte strings that follow it.
-    fn put_tagged(&mut self, tag: u8, texts: &[&Bytes]) {
-        self.put_u8(tag);
+    fn put_tagged(&mut self, tag: impl Into<u8>, texts: &[&Bytes]) {
+        self.put_tag(tag);
         texts.iter().for_each(|text| self.put_bytes(text));
     }
 
@@ -134,6 +138,11 @@ impl Reader {
     /// The next byte, without reading it.
     pub(crate) fn peek(&self) -> Option<u8> {
         self.bytes.get(self.at).copied()
+    }
+
+    /// Reads a tag that can only be this one.
+    pub(crate) fn expect_tag(&mut self, tag: impl Into<u8>) -> Result<(), Fault> {
+        if self.u8()? == tag.into() { Ok(()) } else { Err(self.damaged("unexpected tag")) }
     }
 
     pub(crate) fn bool(&mut self) -> Result<bool, Fault> {

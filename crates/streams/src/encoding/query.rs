@@ -1,44 +1,21 @@
 //! Queries as bytes, for peers: a tag, then the fields in the order of the type.
+#![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
 use bytes::Bytes;
 
 use crate::api::error::Fault;
-use crate::api::query::{After, Query};
+use crate::api::key::KeyType;
+use crate::api::query::{After, KeyAttribute, Query};
 use crate::api::read::ReadLimits;
 use crate::api::string::StringAttribute;
 
-use super::keys;
-use super::policies;
 use super::primitives::{Put, Reader};
 use super::reads::{
     put_read_limits, put_tagged_read, read_group_read, read_limited_group_read, read_read_limits,
 };
+use super::tags::QueryTag as Tag;
 
 const VERSION: u8 = 1;
-
-/// The first byte of a query. A number is never reused; `keys` has those from 60 to 79.
-mod tag {
-    pub(super) const LENGTH: u8 = 1;
-    pub(super) const RANGE: u8 = 2;
-    pub(super) const READ: u8 = 3;
-    pub(super) const PENDING_SUMMARY: u8 = 4;
-    pub(super) const PENDING_RANGE: u8 = 5;
-    pub(super) const STREAM: u8 = 6;
-    pub(super) const STREAM_FULL: u8 = 7;
-    pub(super) const GROUPS: u8 = 8;
-    pub(super) const CONSUMERS: u8 = 9;
-    pub(super) const EXISTS: u8 = 10;
-    pub(super) const TYPE: u8 = 11;
-    pub(super) const KEYS_COUNT: u8 = 12;
-    pub(super) const WOULD_DELIVER: u8 = 13;
-    pub(super) const LAST_IDS: u8 = 80;
-    pub(super) const STRING: u8 = 81;
-    pub(super) const STRINGS: u8 = 82;
-    pub(super) const STREAM_PAGE: u8 = 83;
-    pub(super) const GROUP_PAGE: u8 = 84;
-    pub(super) const READ_LIMITED: u8 = 40;
-    pub(super) const WOULD_DELIVER_LIMITED: u8 = 41;
-}
 
 const STRING_ATTRIBUTES: [StringAttribute; 3] =
     [StringAttribute::Value, StringAttribute::Length, StringAttribute::Digest];
@@ -57,11 +34,12 @@ impl Query {
     }
 }
 
+#[expect(clippy::too_many_lines, reason = "a table with one arm for each query")]
 pub(super) fn put_query(to: &mut Vec<u8>, query: &Query) {
     match query {
-        Query::Length { key } => to.put_tagged(tag::LENGTH, &[key]),
+        Query::Length { key } => to.put_tagged(Tag::Length, &[key]),
         Query::Range { key, start, end, count, reverse } => {
-            to.put_tagged(tag::RANGE, &[key]);
+            to.put_tagged(Tag::Range, &[key]);
             to.put_id(*start);
             to.put_id(*end);
             to.put_option(*count, Put::put_number);
@@ -69,7 +47,7 @@ pub(super) fn put_query(to: &mut Vec<u8>, query: &Query) {
         }
         Query::Read { count, limits, streams } => {
             let plain = *limits == ReadLimits::default();
-            to.put_u8(if plain { tag::READ } else { tag::READ_LIMITED });
+            to.put_tag(if plain { Tag::Read } else { Tag::ReadLimited });
             to.put_number(*count);
             to.put_list(streams, |to, (key, after)| {
                 to.put_bytes(key);
@@ -79,76 +57,101 @@ pub(super) fn put_query(to: &mut Vec<u8>, query: &Query) {
                 put_read_limits(to, *limits);
             }
         }
-        Query::PendingSummary { key, group } => to.put_tagged(tag::PENDING_SUMMARY, &[key, group]),
+        Query::PendingSummary { key, group } => to.put_tagged(Tag::PendingSummary, &[key, group]),
         Query::PendingRange { key, group, min_idle_ms, start, end, count, consumer } => {
-            to.put_tagged(tag::PENDING_RANGE, &[key, group]);
+            to.put_tagged(Tag::PendingRange, &[key, group]);
             to.put_number(*min_idle_ms);
             to.put_id(*start);
             to.put_id(*end);
             to.put_number(*count);
             to.put_option(consumer.as_ref(), |to, name| to.put_bytes(name));
         }
-        Query::Stream { key } => to.put_tagged(tag::STREAM, &[key]),
+        Query::Stream { key } => to.put_tagged(Tag::Stream, &[key]),
         Query::StreamFull { key, count } => {
-            to.put_tagged(tag::STREAM_FULL, &[key]);
+            to.put_tagged(Tag::StreamFull, &[key]);
             to.put_number(*count);
         }
-        Query::Groups { key } => to.put_tagged(tag::GROUPS, &[key]),
-        Query::Consumers { key, group } => to.put_tagged(tag::CONSUMERS, &[key, group]),
-        Query::Exists { keys } => put_keys(to, tag::EXISTS, keys),
-        Query::Type { key } => to.put_tagged(tag::TYPE, &[key]),
-        Query::KeysCount => to.put_u8(tag::KEYS_COUNT),
-        Query::LastIds { keys } => put_keys(to, tag::LAST_IDS, keys),
-        Query::Strings { keys } => put_keys(to, tag::STRINGS, keys),
+        Query::Groups { key } => to.put_tagged(Tag::Groups, &[key]),
+        Query::Consumers { key, group } => to.put_tagged(Tag::Consumers, &[key, group]),
+        Query::Exists { keys } => put_keys(to, Tag::Exists, keys),
+        Query::Type { key } => to.put_tagged(Tag::Type, &[key]),
+        Query::KeysCount => to.put_tag(Tag::KeysCount),
+        Query::LastIds { keys } => put_keys(to, Tag::LastIds, keys),
+        Query::Strings { keys } => put_keys(to, Tag::Strings, keys),
         Query::String { key, attribute } => {
-            to.put_tagged(tag::STRING, &[key]);
+            to.put_tagged(Tag::String, &[key]);
             to.put_choice(&STRING_ATTRIBUTES, attribute);
         }
         Query::WouldDeliver(read) => {
-            put_tagged_read(to, read, tag::WOULD_DELIVER, tag::WOULD_DELIVER_LIMITED);
+            put_tagged_read(to, read, Tag::WouldDeliver, Tag::WouldDeliverLimited);
         }
         Query::StreamPage { prefix, from, count } => {
-            to.put_tagged(tag::STREAM_PAGE, &[prefix, from]);
+            to.put_tagged(Tag::StreamPage, &[prefix, from]);
             to.put_number(*count);
         }
         Query::GroupPage { key, from, count } => {
-            to.put_tagged(tag::GROUP_PAGE, &[key, from]);
+            to.put_tagged(Tag::GroupPage, &[key, from]);
             to.put_number(*count);
         }
-        _ if policies::put_query_of_policies(to, query) => {}
-        _ => keys::put_query(to, query),
+        Query::Policy { key, group } => to.put_tagged(Tag::Policy, &[key, group]),
+        Query::Scan { position, count, pattern, only } => {
+            to.put_tag(match only {
+                None => Tag::Scan,
+                Some(KeyType::Stream) => Tag::ScanStreams,
+                Some(KeyType::String) => Tag::ScanStrings,
+            });
+            to.put_number(*position);
+            to.put_number(*count);
+            to.put_option(pattern.as_ref(), |to, pattern| to.put_bytes(pattern));
+        }
+        Query::Keys { pattern } => {
+            to.put_tag(Tag::Keys);
+            to.put_bytes(pattern);
+        }
+        Query::KeyAt { position } => {
+            to.put_tag(Tag::KeyAt);
+            to.put_number(*position);
+        }
+        Query::Object { key, attribute } => {
+            to.put_tag(Tag::Object);
+            to.put_bytes(key);
+            to.put_u8(attribute_tag(*attribute));
+        }
+        Query::Lifetime { key, absolute, in_ms } => {
+            to.put_tag(Tag::Lifetime);
+            to.put_bytes(key);
+            to.put_bool(*absolute);
+            to.put_bool(*in_ms);
+        }
     }
 }
 
-fn put_keys(to: &mut Vec<u8>, tag: u8, keys: &[Bytes]) {
-    to.put_u8(tag);
-    to.put_list(keys, |to, key| to.put_bytes(key));
-}
-
 pub(super) fn read_query(from: &mut Reader) -> Result<Query, Fault> {
-    Ok(match from.u8()? {
-        tag::LENGTH => Query::Length { key: from.bytes()? },
-        tag::RANGE => Query::Range {
+    Ok(match Tag::read(from)? {
+        Tag::Length => Query::Length { key: from.bytes()? },
+        Tag::Range => Query::Range {
             key: from.bytes()?,
             start: from.id()?,
             end: from.id()?,
             count: from.option(Reader::number)?,
             reverse: from.bool()?,
         },
-        tag::READ => {
-            let (count, streams) = (from.number()?, read_streams(from)?);
+        Tag::Read => {
+            let count = from.number()?;
+            let streams = read_streams(from)?;
             Query::Read { count, limits: ReadLimits::default(), streams }
         }
-        tag::READ_LIMITED => {
-            let (count, streams, limits) =
-                (from.number()?, read_streams(from)?, read_read_limits(from)?);
+        Tag::ReadLimited => {
+            let count = from.number()?;
+            let streams = read_streams(from)?;
+            let limits = read_read_limits(from)?;
             if limits == ReadLimits::default() {
                 return Err(from.damaged("a limited read without limits"));
             }
             Query::Read { count, limits, streams }
         }
-        tag::PENDING_SUMMARY => Query::PendingSummary { key: from.bytes()?, group: from.bytes()? },
-        tag::PENDING_RANGE => Query::PendingRange {
+        Tag::PendingSummary => Query::PendingSummary { key: from.bytes()?, group: from.bytes()? },
+        Tag::PendingRange => Query::PendingRange {
             key: from.bytes()?,
             group: from.bytes()?,
             min_idle_ms: from.number()?,
@@ -157,29 +160,42 @@ pub(super) fn read_query(from: &mut Reader) -> Result<Query, Fault> {
             count: from.number()?,
             consumer: from.option(Reader::bytes)?,
         },
-        tag::STREAM => Query::Stream { key: from.bytes()? },
-        tag::STREAM_FULL => Query::StreamFull { key: from.bytes()?, count: from.number()? },
-        tag::GROUPS => Query::Groups { key: from.bytes()? },
-        tag::CONSUMERS => Query::Consumers { key: from.bytes()?, group: from.bytes()? },
-        tag::EXISTS => Query::Exists { keys: from.list(Reader::bytes)? },
-        tag::TYPE => Query::Type { key: from.bytes()? },
-        tag::KEYS_COUNT => Query::KeysCount,
-        tag::LAST_IDS => Query::LastIds { keys: from.list(Reader::bytes)? },
-        tag::WOULD_DELIVER => Query::WouldDeliver(read_group_read(from)?),
-        tag::WOULD_DELIVER_LIMITED => Query::WouldDeliver(read_limited_group_read(from)?),
-        tag::STRING => {
+        Tag::Stream => Query::Stream { key: from.bytes()? },
+        Tag::StreamFull => Query::StreamFull { key: from.bytes()?, count: from.number()? },
+        Tag::Groups => Query::Groups { key: from.bytes()? },
+        Tag::Consumers => Query::Consumers { key: from.bytes()?, group: from.bytes()? },
+        Tag::Exists => Query::Exists { keys: from.list(Reader::bytes)? },
+        Tag::Type => Query::Type { key: from.bytes()? },
+        Tag::KeysCount => Query::KeysCount,
+        Tag::LastIds => Query::LastIds { keys: from.list(Reader::bytes)? },
+        Tag::WouldDeliver => Query::WouldDeliver(read_group_read(from)?),
+        Tag::WouldDeliverLimited => Query::WouldDeliver(read_limited_group_read(from)?),
+        Tag::String => {
             Query::String { key: from.bytes()?, attribute: from.choice(&STRING_ATTRIBUTES)? }
         }
-        tag::STRINGS => Query::Strings { keys: from.list(Reader::bytes)? },
-        tag::STREAM_PAGE => {
+        Tag::Strings => Query::Strings { keys: from.list(Reader::bytes)? },
+        Tag::StreamPage => {
             Query::StreamPage { prefix: from.bytes()?, from: from.bytes()?, count: from.number()? }
         }
-        tag::GROUP_PAGE => {
+        Tag::GroupPage => {
             Query::GroupPage { key: from.bytes()?, from: from.bytes()?, count: from.number()? }
         }
-        tag @ ..100 => return keys::read_query(tag, from),
-        tag => return policies::read_query_of_policies(tag, from),
+        Tag::Policy => Query::Policy { key: from.bytes()?, group: from.bytes()? },
+        Tag::Scan => read_scan(from, None)?,
+        Tag::ScanStreams => read_scan(from, Some(KeyType::Stream))?,
+        Tag::ScanStrings => read_scan(from, Some(KeyType::String))?,
+        Tag::Keys => Query::Keys { pattern: from.bytes()? },
+        Tag::KeyAt => Query::KeyAt { position: from.number()? },
+        Tag::Object => Query::Object { key: from.bytes()?, attribute: read_attribute(from)? },
+        Tag::Lifetime => {
+            Query::Lifetime { key: from.bytes()?, absolute: from.bool()?, in_ms: from.bool()? }
+        }
     })
+}
+
+fn put_keys(to: &mut Vec<u8>, tag: Tag, keys: &[Bytes]) {
+    to.put_tag(tag);
+    to.put_list(keys, |to, key| to.put_bytes(key));
 }
 
 fn read_streams(from: &mut Reader) -> Result<Vec<(Bytes, After)>, Fault> {
@@ -204,4 +220,30 @@ fn read_after(from: &mut Reader) -> Result<After, Fault> {
         3 => Ok(After::Newest),
         _ => Err(from.damaged("unknown position to read from")),
     }
+}
+
+fn read_scan(from: &mut Reader, only: Option<KeyType>) -> Result<Query, Fault> {
+    let (position, count) = (from.number()?, from.number()?);
+    Ok(Query::Scan { position, count, pattern: from.option(Reader::bytes)?, only })
+}
+
+fn attribute_tag(attribute: KeyAttribute) -> u8 {
+    match attribute {
+        KeyAttribute::Encoding => 1,
+        KeyAttribute::References => 2,
+        KeyAttribute::IdleTime => 3,
+        KeyAttribute::Frequency => 4,
+        KeyAttribute::Bytes => 5,
+    }
+}
+
+fn read_attribute(from: &mut Reader) -> Result<KeyAttribute, Fault> {
+    Ok(match from.u8()? {
+        1 => KeyAttribute::Encoding,
+        2 => KeyAttribute::References,
+        3 => KeyAttribute::IdleTime,
+        4 => KeyAttribute::Frequency,
+        5 => KeyAttribute::Bytes,
+        _ => return Err(from.damaged("unknown attribute of a key")),
+    })
 }

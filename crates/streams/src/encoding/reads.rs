@@ -8,9 +8,14 @@ use super::primitives::{Put, Reader};
 
 /// Writes a group read behind the tag `plain`, or behind `limited` if it has MAXCOUNT, MAXSIZE or
 /// CLAIM.
-pub(super) fn put_tagged_read(to: &mut Vec<u8>, read: &ReadGroup, plain: u8, limited: u8) {
+pub(super) fn put_tagged_read<T: Into<u8>>(
+    to: &mut Vec<u8>,
+    read: &ReadGroup,
+    plain: T,
+    limited: T,
+) {
     let is_plain = read.limits == ReadLimits::default() && read.claim_idle_ms.is_none();
-    to.put_u8(if is_plain { plain } else { limited });
+    to.put_tag(if is_plain { plain } else { limited });
     put_group_read(to, read);
     if !is_plain {
         put_read_limits(to, read.limits);

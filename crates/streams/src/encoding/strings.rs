@@ -4,7 +4,7 @@
 use crate::api::error::Fault;
 use crate::api::string::{Condition, Expiry, Extension, SetReply, StringCommand};
 
-use super::keys::{put_time, read_time};
+use super::arguments::{put_time, read_time};
 use super::primitives::{Put, Reader};
 
 /// A number is never reused.

@@ -1,0 +1,261 @@
+//! The arguments of commands as bytes.
+
+use crate::api::command::{
+    Add, AddId, Claim, Delivered, ExpireCondition, ExpireTime, Keep, Nack, NackMode, Producer,
+    References, Trim,
+};
+use crate::api::delivery::{Action, Token};
+use crate::api::error::Fault;
+use crate::api::settings::ShardSettings;
+
+use super::primitives::{Put, Reader};
+use super::tags::CommandTag as Tag;
+
+/// The form of an automatic id with a producer's id (IDMP).
+const ADD_IDEMPOTENT: u8 = 40;
+
+pub(super) fn put_add(to: &mut Vec<u8>, add: &Add) {
+    to.put_tag(Tag::Add);
+    to.put_bytes(&add.key);
+    match add.id {
+        AddId::Auto => match &add.producer {
+            None => to.put_u8(1),
+            Some(producer) => to.put_tagged(ADD_IDEMPOTENT, &[&producer.name, &producer.id]),
+        },
+        AddId::Ms(ms) => {
+            to.put_u8(2);
+            to.put_number(ms);
+        }
+        AddId::Exact(id) => {
+            to.put_u8(3);
+            to.put_id(id);
+        }
+    }
+    to.put_texts(&add.fields);
+    to.put_bool(add.must_exist);
+    to.put_option(add.trim.as_ref(), put_trim);
+}
+
+pub(super) fn read_add(from: &mut Reader) -> Result<Add, Fault> {
+    let key = from.bytes()?;
+    let mut producer = None;
+    let id = match from.u8()? {
+        1 => AddId::Auto,
+        ADD_IDEMPOTENT => {
+            producer = Some(Producer { name: from.bytes()?, id: from.bytes()? });
+            AddId::Auto
+        }
+        2 => AddId::Ms(from.number()?),
+        3 => AddId::Exact(from.id()?),
+        _ => return Err(from.damaged("unknown form of id")),
+    };
+    let fields = from.texts()?;
+    if fields.count() == 0 || fields.count() % 2 != 0 {
+        return Err(from.damaged("fields that are not pairs"));
+    }
+    let (must_exist, trim) = (from.bool()?, from.option(read_trim)?);
+    Ok(Add { key, id, fields, must_exist, trim, producer })
+}
+
+pub(super) fn put_references(to: &mut Vec<u8>, references: References) {
+    to.put_u8(match references {
+        References::Keep => 1,
+        References::Delete => 2,
+        References::Acked => 3,
+    });
+}
+
+pub(super) fn read_references(from: &mut Reader) -> Result<References, Fault> {
+    match from.u8()? {
+        1 => Ok(References::Keep),
+        2 => Ok(References::Delete),
+        3 => Ok(References::Acked),
+        _ => Err(from.damaged("unknown handling of references")),
+    }
+}
+
+/// The first byte of a trim says what it keeps. Unless references stay, [`TRIM_REFERENCES`] and
+/// what happens to them come before that.
+const TRIM_NEWEST: u8 = 1;
+const TRIM_FROM: u8 = 2;
+const TRIM_REFERENCES: u8 = 40;
+
+pub(super) fn put_trim(to: &mut Vec<u8>, trim: &Trim) {
+    if trim.references != References::Keep {
+        to.put_u8(TRIM_REFERENCES);
+        put_references(to, trim.references);
+    }
+    match trim.keep {
+        Keep::Newest(count) => {
+            to.put_u8(TRIM_NEWEST);
+            to.put_number(count);
+        }
+        Keep::From(id) => {
+            to.put_u8(TRIM_FROM);
+            to.put_id(id);
+        }
+    }
+    to.put_bool(trim.approximate);
+    to.put_option(trim.limit, Put::put_number);
+}
+
+pub(super) fn read_trim(from: &mut Reader) -> Result<Trim, Fault> {
+    let (mut first, mut references) = (from.u8()?, References::Keep);
+    if first == TRIM_REFERENCES {
+        (references, first) = (read_references(from)?, from.u8()?);
+        if references == References::Keep {
+            return Err(from.damaged("a trim tagged for references keeps them"));
+        }
+    }
+    let keep = match first {
+        TRIM_NEWEST => Keep::Newest(from.number()?),
+        TRIM_FROM => Keep::From(from.id()?),
+        _ => return Err(from.damaged("unknown trim")),
+    };
+    Ok(Trim { keep, approximate: from.bool()?, limit: from.option(Reader::number)?, references })
+}
+
+pub(super) fn put_nack(to: &mut Vec<u8>, nack: &Nack) {
+    to.put_tagged(Tag::Nack, &[&nack.key, &nack.group]);
+    to.put_u8(match nack.mode {
+        NackMode::Silent => 1,
+        NackMode::Fail => 2,
+        NackMode::Fatal => 3,
+    });
+    to.put_list(&nack.ids, |to, id| to.put_id(*id));
+    to.put_option(nack.deliveries, Put::put_number);
+    to.put_bool(nack.force);
+}
+
+pub(super) fn read_nack(from: &mut Reader) -> Result<Nack, Fault> {
+    Ok(Nack {
+        key: from.bytes()?,
+        group: from.bytes()?,
+        mode: match from.u8()? {
+            1 => NackMode::Silent,
+            2 => NackMode::Fail,
+            3 => NackMode::Fatal,
+            _ => return Err(from.damaged("unknown mode of release")),
+        },
+        ids: from.list(Reader::id)?,
+        deliveries: from.option(Reader::number)?,
+        force: from.bool()?,
+    })
+}
+
+pub(super) fn put_claim(to: &mut Vec<u8>, claim: &Claim) {
+    to.put_tagged(Tag::Claim, &[&claim.key, &claim.group, &claim.consumer]);
+    to.put_number(claim.min_idle_ms);
+    to.put_list(&claim.ids, |to, id| to.put_id(*id));
+    match claim.delivered {
+        None => to.put_u8(0),
+        Some(Delivered::IdleMs(ms)) => {
+            to.put_u8(1);
+            to.put_number(ms);
+        }
+        Some(Delivered::AtMs(ms)) => {
+            to.put_u8(2);
+            to.put_number(ms);
+        }
+    }
+    to.put_option(claim.deliveries, Put::put_number);
+    to.put_bool(claim.force);
+    to.put_bool(claim.just_id);
+    to.put_option(claim.last_id, Put::put_id);
+}
+
+pub(super) fn read_claim(from: &mut Reader) -> Result<Claim, Fault> {
+    Ok(Claim {
+        key: from.bytes()?,
+        group: from.bytes()?,
+        consumer: from.bytes()?,
+        min_idle_ms: from.number()?,
+        ids: from.list(Reader::id)?,
+        delivered: match from.u8()? {
+            0 => None,
+            1 => Some(Delivered::IdleMs(from.number()?)),
+            2 => Some(Delivered::AtMs(from.number()?)),
+            _ => return Err(from.damaged("unknown delivery time")),
+        },
+        deliveries: from.option(Reader::number)?,
+        force: from.bool()?,
+        just_id: from.bool()?,
+        last_id: from.option(Reader::id)?,
+    })
+}
+
+pub(super) fn put_settlement(to: &mut Vec<u8>, (token, action): &(Token, Action)) {
+    to.put_id(token.id);
+    to.put_number(token.number);
+    match action {
+        Action::Ack => to.put_u8(1),
+        Action::Retry { delay_ms } => {
+            to.put_u8(2);
+            to.put_option(*delay_ms, Put::put_number);
+        }
+        Action::Release => to.put_u8(3),
+        Action::Extend => to.put_u8(4),
+        Action::DeadLetter { reason } => to.put_tagged(5, &[reason]),
+    }
+}
+
+pub(super) fn read_settlement(from: &mut Reader) -> Result<(Token, Action), Fault> {
+    let token = Token { id: from.id()?, number: from.number()? };
+    let action = match from.u8()? {
+        1 => Action::Ack,
+        2 => Action::Retry { delay_ms: from.option(Reader::number)? },
+        3 => Action::Release,
+        4 => Action::Extend,
+        5 => Action::DeadLetter { reason: from.bytes()? },
+        _ => return Err(from.damaged("unknown settlement")),
+    };
+    Ok((token, action))
+}
+
+pub(super) fn put_time(to: &mut Vec<u8>, time: ExpireTime) {
+    let (tag, ms) = match time {
+        ExpireTime::InMs(ms) => (1, ms),
+        ExpireTime::AtMs(ms) => (2, ms),
+    };
+    to.put_u8(tag);
+    to.put_signed(ms);
+}
+
+pub(super) fn read_time(from: &mut Reader) -> Result<ExpireTime, Fault> {
+    match from.u8()? {
+        1 => from.signed().map(ExpireTime::InMs),
+        2 => from.signed().map(ExpireTime::AtMs),
+        _ => Err(from.damaged("unknown time")),
+    }
+}
+
+pub(super) fn condition_tag(condition: ExpireCondition) -> u8 {
+    match condition {
+        ExpireCondition::Always => 0,
+        ExpireCondition::WithoutExpiry => 1,
+        ExpireCondition::WithExpiry => 2,
+        ExpireCondition::Later => 3,
+        ExpireCondition::Earlier => 4,
+        ExpireCondition::WithExpiryEarlier => 5,
+    }
+}
+
+pub(super) fn read_condition(from: &mut Reader) -> Result<ExpireCondition, Fault> {
+    Ok(match from.u8()? {
+        0 => ExpireCondition::Always,
+        1 => ExpireCondition::WithoutExpiry,
+        2 => ExpireCondition::WithExpiry,
+        3 => ExpireCondition::Later,
+        4 => ExpireCondition::Earlier,
+        5 => ExpireCondition::WithExpiryEarlier,
+        _ => return Err(from.damaged("unknown condition")),
+    })
+}
+
+pub(crate) fn read_settings(from: &mut Reader) -> Result<ShardSettings, Fault> {
+    let mut numbers = [0; 5];
+    for number in &mut numbers {
+        *number = from.number()?;
+    }
+    Ok(ShardSettings::from_numbers(numbers))
+}

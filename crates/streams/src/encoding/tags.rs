@@ -1,0 +1,159 @@
+//! The first byte of each command, query and reply. A number is never reused.
+
+use crate::api::error::Fault;
+
+use super::primitives::Reader;
+
+/// Defines an enum of tags. Decoders match on it, so a tag without a decoder doesn't compile, and
+/// neither does a number that is given twice.
+macro_rules! tags {
+    ($(#[$doc:meta])* $name:ident, $unknown:literal { $($tag:ident = $number:literal,)* }) => {
+        $(#[$doc])*
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        #[repr(u8)]
+        pub(super) enum $name {
+            $($tag = $number,)*
+        }
+
+        impl $name {
+            pub(super) fn read(from: &mut Reader) -> Result<Self, Fault> {
+                match from.u8()? {
+                    $($number => Ok(Self::$tag),)*
+                    _ => Err(from.damaged($unknown)),
+                }
+            }
+        }
+
+        impl From<$name> for u8 {
+            fn from(tag: $name) -> Self {
+                tag as Self
+            }
+        }
+    };
+}
+
+tags! {
+    CommandTag, "unknown command" {
+        Add = 1,
+        Trim = 2,
+        Delete = 3,
+        SetId = 4,
+        GroupCreate = 5,
+        GroupSetId = 6,
+        GroupDestroy = 7,
+        ConsumerCreate = 8,
+        ConsumerDelete = 9,
+        ReadGroup = 10,
+        Ack = 11,
+        Claim = 12,
+        AutoClaim = 13,
+        Remove = 14,
+        Void = 15,
+        Misplaced = 16,
+        Split = 17,
+        ReadGroupLimited = 40,
+        DeleteWith = 41,
+        AckDelete = 42,
+        Nack = 43,
+        Configure = 44,
+        Expire = 60,
+        Persist = 61,
+        ExpireDue = 62,
+        Rename = 63,
+        Copy = 64,
+        Flush = 65,
+        Watch = 66,
+        Transaction = 67,
+        Set = 68,
+        String = 80,
+        AddIfLast = 100,
+        SetRetention = 101,
+        NackFor = 102,
+        SetPolicy = 103,
+        Redrive = 104,
+        GroupDue = 105,
+        Retain = 106,
+        Fetch = 120,
+        Settle = 121,
+        RedriveRange = 122,
+        GroupEnsure = 123,
+        Restore = 126,
+    }
+}
+
+tags! {
+    QueryTag, "unknown query" {
+        Length = 1,
+        Range = 2,
+        Read = 3,
+        PendingSummary = 4,
+        PendingRange = 5,
+        Stream = 6,
+        StreamFull = 7,
+        Groups = 8,
+        Consumers = 9,
+        Exists = 10,
+        Type = 11,
+        KeysCount = 12,
+        WouldDeliver = 13,
+        ReadLimited = 40,
+        WouldDeliverLimited = 41,
+        Scan = 60,
+        Keys = 61,
+        KeyAt = 62,
+        Object = 63,
+        Lifetime = 64,
+        ScanStreams = 65,
+        ScanStrings = 66,
+        LastIds = 80,
+        String = 81,
+        Strings = 82,
+        StreamPage = 83,
+        GroupPage = 84,
+        Policy = 100,
+    }
+}
+
+tags! {
+    /// The `Extended` tags have fields that the first released version doesn't know.
+    ReplyTag, "unknown reply" {
+        Ok = 1,
+        Nil = 2,
+        Count = 3,
+        Added = 4,
+        Entries = 5,
+        Ids = 6,
+        Streams = 7,
+        AutoClaimedEntries = 8,
+        AutoClaimedIds = 9,
+        PendingSummary = 10,
+        Pending = 11,
+        Stream = 12,
+        StreamFull = 13,
+        Groups = 14,
+        Consumers = 15,
+        Type = 16,
+        Refused = 17,
+        Deliveries = 40,
+        Deleted = 41,
+        PendingReleased = 42,
+        StreamExtended = 43,
+        StreamFullExtended = 44,
+        GroupsExtended = 45,
+        NoKey = 60,
+        Text = 61,
+        Keys = 62,
+        Scanned = 63,
+        Signed = 64,
+        Watched = 65,
+        Transaction = 66,
+        Resolved = 67,
+        Strings = 68,
+        Policy = 100,
+        Fetched = 120,
+        Settled = 121,
+        Redriven = 122,
+        StreamPage = 124,
+        GroupPage = 125,
+    }
+}
