@@ -4,7 +4,7 @@
 pub(crate) mod answer;
 pub(crate) mod bus;
 pub(crate) mod failure;
-pub mod format;
+pub(crate) mod format;
 pub(crate) mod limits;
 pub(crate) mod notice;
 pub(crate) mod options;

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use base::{NodeId, ShardId, SlotId};
+use base::{Feature, Format, NodeId, ShardId, SlotId};
 use bytes::Bytes;
 use futures::FutureExt;
 use streams::command::Command;
@@ -160,7 +160,7 @@ impl Node {
     ///
     /// # Errors
     /// One line that says why not.
-    pub async fn finish_upgrade(&self) -> Result<u32, String> {
+    pub async fn finish_upgrade(&self) -> Result<Format, String> {
         upgrade::finish(&self.0, self.0.context.options.request_timeout).await
     }
 
@@ -170,7 +170,7 @@ impl Node {
     /// # Errors
     /// One line that says why not.
     pub async fn change_members(&self, change: MemberChange) -> Result<(), String> {
-        self.require_format(format::MEMBERS)?;
+        self.require_format(Feature::Members)?;
         self.0.change_members(change).boxed().await?;
         // The change is committed in any case. This only makes the next status show it.
         drop(self.current_meta().await);
@@ -184,7 +184,7 @@ impl Node {
     /// # Errors
     /// One line that says why not.
     pub async fn split_shard(&self, shard: ShardId, cut: SlotId) -> Result<ShardId, String> {
-        self.require_format(format::SPLITS)?;
+        self.require_format(Feature::Splits)?;
         split::begin(&self.0, shard, cut).boxed().await
     }
 
@@ -239,7 +239,7 @@ impl Node {
         based_on: u64,
         changes: UserChanges,
     ) -> Result<bool, ProposeError> {
-        self.check_format(format::USERS)?;
+        self.check_format(Feature::Users)?;
 
         // Boxed: the type of this future is too deep for the compiler in callers.
         users::change(&self.0, based_on, changes).boxed().await
@@ -297,7 +297,7 @@ impl Node {
     fn fit_format<R>(
         &self,
         request: &mut R,
-        needed: fn(&R) -> u32,
+        needed: fn(&R) -> Feature,
         rewrite: fn(&mut R),
     ) -> Result<(), ProposeError> {
         self.check_format(needed(request)).or_else(|_| {
@@ -307,27 +307,30 @@ impl Node {
     }
 
     /// [`Node::check_format`] with an error for operators.
-    fn require_format(&self, needed: u32) -> Result<(), String> {
+    fn require_format(&self, needed: Feature) -> Result<(), String> {
         self.check_format(needed)
             .map_err(|error| format!("{error}: upgrade all nodes, then run `weir upgrade finish`"))
     }
 
     /// Refuses what older programs in the cluster couldn't apply.
-    fn check_format(&self, needed: u32) -> Result<(), ProposeError> {
-        if needed <= self.format() {
+    fn check_format(&self, needed: Feature) -> Result<(), ProposeError> {
+        if self.format().has(needed) {
             return Ok(());
         }
         // Just after a cluster has formed, this node may not have adopted the format yet.
         let meta = self.0.running().and_then(Running::meta);
-        let used = meta.map_or(format::FIRST, |meta| format::of(&meta));
-        if needed <= used { Ok(()) } else { Err(ProposeError::NeedsFormat { needed, used }) }
+        let used = meta.map_or(Format::FIRST, |meta| meta.format());
+        match used.has(needed) {
+            true => Ok(()),
+            false => Err(ProposeError::NeedsFormat { needed: needed.since(), used }),
+        }
     }
 }
 
 impl Shards for Node {
     fn write(&self, shard: ShardId, mut command: Command) -> Pending {
         if let Err(error) =
-            self.fit_format(&mut command, format::of_command, format::scans_without_types)
+            self.fit_format(&mut command, Command::feature, format::scans_without_types)
         {
             return Pending::ready(Err(error));
         }
@@ -340,8 +343,7 @@ impl Shards for Node {
     }
 
     fn read(&self, shard: ShardId, mut query: Query) -> Pending {
-        if let Err(error) =
-            self.fit_format(&mut query, format::of_query, format::scan_without_types)
+        if let Err(error) = self.fit_format(&mut query, Query::feature, format::scan_without_types)
         {
             return Pending::ready(Err(error));
         }
@@ -376,7 +378,7 @@ impl Shards for Node {
         self.0.running().and_then(settings::applied).unwrap_or_default()
     }
 
-    fn format(&self) -> u32 {
+    fn format(&self) -> Format {
         self.0.context.router.format.get()
     }
 

@@ -110,8 +110,6 @@ pub struct ClusterSettings {
 /// The settings that this crate reads itself: the cluster's format, and the replicas of a shard.
 pub const FORMAT_SETTING: &str = "format";
 pub const REPLICAS_SETTING: &str = "replicas";
-/// The first format with placements.
-pub const PLACING_FORMAT: u32 = 5;
 /// Each replica slows writes down, and nine survive the loss of four.
 pub const REPLICAS_MAX: u64 = 9;
 

@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use base::{NodeId, ShardId};
+use base::{Format, NodeId, ShardId};
 use streams::reply::{Entry, Reply};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -104,7 +104,7 @@ pub enum ProposeError {
     DiskFull(NodeId),
     /// The cluster's format doesn't allow the request yet: an older program couldn't apply it.
     #[error("the cluster's format is {used}, and this needs {needed}")]
-    NeedsFormat { needed: u32, used: u32 },
+    NeedsFormat { needed: Format, used: Format },
     /// The deadline passed; the write may have happened, or may still happen.
     #[error("the write may have happened")]
     Unknown,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
 
-use base::{NodeId, ShardId};
+use base::{Format, NodeId, ShardId};
 use streams::command::Command;
 use streams::query::Query;
 use tokio::time::Instant;
@@ -78,8 +78,8 @@ pub trait Shards: Send + Sync + 'static {
     fn configure(&self, values: BTreeMap<String, u64>) -> Pending;
 
     /// The cluster's format version, as far as this node knows: see [`crate::api::format`].
-    fn format(&self) -> u32 {
-        self.inner().map_or(crate::api::format::FIRST, Shards::format)
+    fn format(&self) -> Format {
+        self.inner().map_or(Format::FIRST, Shards::format)
     }
 
     /// The bus on which clients publish to all nodes and listen; `None` where it isn't supported.

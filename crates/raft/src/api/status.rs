@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use base::{ClusterId, NodeId, ShardId, SlotId};
+use base::{ClusterId, Format, NodeId, ShardId, SlotId};
 use topology::{NodeState, ShardMap, SplitStage};
 
 /// A node's view of the cluster.
@@ -26,7 +26,7 @@ pub struct NodeStatus {
     /// The id that a replacement node would get.
     pub node_id_next: u64,
     /// The format by which this node accepts or refuses requests.
-    pub format: u32,
+    pub format: Format,
     /// Whether the cluster has formed. Forming needs every node; after that a majority is enough.
     pub formed: bool,
     /// `None` until this node has the map from the meta group.

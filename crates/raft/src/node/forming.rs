@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use base::{ClusterId, Entropy, Incarnation, NodeId, ShardId};
+use base::{ClusterId, Entropy, Format, Incarnation, NodeId, ShardId};
 use journal::Witness;
 use journal::guard::{Forming, GuardError, Identity, save_witness};
 use openraft::errors::{InitializeError, RaftError};
@@ -22,7 +22,6 @@ use topology::meta::{FORMAT_SETTING, REPLICAS_SETTING};
 use topology::{MetaCommand, NodeState};
 
 use crate::api::failure::Failure;
-use crate::api::format;
 use crate::group::shard::Group;
 use crate::node::inner::Inner;
 use crate::node::running::Running;
@@ -348,9 +347,9 @@ async fn finish(node: &Arc<Inner>) -> bool {
     // If all members know the newest format, the cluster starts with it: a new cluster has no
     // earlier version to return to.
     let members = node.context.options.members.keys().copied();
-    if meta::check_format_known(&node.context.router, members, u64::from(format::KNOWN)).is_ok() {
+    if meta::check_format_known(&node.context.router, members, Format::NEWEST).is_ok() {
         let values = [
-            (FORMAT_SETTING, format::KNOWN.into()),
+            (FORMAT_SETTING, Format::NEWEST.number().into()),
             (REPLICAS_SETTING, node.context.options.replicas),
         ];
         let command = MetaCommand::Configure {

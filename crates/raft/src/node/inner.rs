@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use base::{NodeId, ShardId};
 use parking_lot::Mutex;
-use streams::command::{Command, Step};
-use streams::string::StringCommand;
+use streams::command::Command;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use topology::{MemberChange, Meta, MetaCommand};
@@ -173,7 +172,7 @@ impl Inner {
     /// If a command needs disk space, returns a node with too little of it: the shard's leader, or
     /// any such voter if no majority of the voters has enough.
     pub(crate) fn low_disk(&self, shard: ShardId, command: &Command) -> Option<NodeId> {
-        if !needs_disk_space(command) {
+        if !command.needs_disk_space() {
             return None;
         }
         self.running()?.low_disk(shard, self.context.options.disk_free_min)
@@ -219,34 +218,6 @@ impl Inner {
 
 /// How long this node may take to apply what the meta group has committed.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(4);
-
-fn needs_disk_space(command: &Command) -> bool {
-    match command {
-        Command::Transaction(transaction) => transaction.steps.iter().any(|step| match step {
-            Step::Command(command) => needs_disk_space(command),
-            Step::Query(_) => false,
-        }),
-        Command::String(command) => matches!(
-            command,
-            StringCommand::Set { .. }
-                | StringCommand::Append { .. }
-                | StringCommand::Increment { .. }
-        ),
-        command => matches!(
-            command,
-            Command::Add(_)
-                | Command::AddIfLast { .. }
-                | Command::GroupDue { .. }
-                | Command::Redrive { .. }
-                | Command::RedriveRange(_)
-                | Command::Restore { .. }
-                | Command::GroupEnsure { .. }
-                | Command::Copy { .. }
-                | Command::GroupCreate { .. }
-                | Command::ConsumerCreate { .. }
-        ),
-    }
-}
 
 /// How often waiting requests are checked for their timeout.
 const EXPIRE_EVERY: Duration = Duration::from_millis(50);

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::ShardId;
+use base::{Feature, ShardId};
 use bytes::Bytes;
 use futures::future::join_all;
 use topology::{MemberChange, Meta, MetaCommand, NodeState};
@@ -12,7 +12,6 @@ use topology::{MemberChange, Meta, MetaCommand, NodeState};
 use super::inner::Inner;
 use super::moves;
 use super::running::Running;
-use crate::api::format;
 use crate::group::shard::Group;
 use crate::requests::meta;
 use crate::transport::router::call::Method;
@@ -68,7 +67,7 @@ async fn ask_for_members(node: &Inner) {
     for peer in router
         .connected_peers()
         .into_iter()
-        .filter(|peer| router.peer(*peer).format >= format::MEMBERS)
+        .filter(|peer| router.peer(*peer).format.has(Feature::Members))
     {
         let reply =
             router.call(peer, ShardId::META, Method::Members, Bytes::new(), CALL_TIMEOUT).await;
@@ -120,7 +119,7 @@ pub(super) async fn report(node: Arc<Inner>) {
     let mut reports = router.reports.subscribe();
     loop {
         let is_spread = node.running().and_then(Running::meta).is_some_and(|meta| meta.is_spread());
-        if let Some(running) = node.running().filter(|_| router.format.get() >= format::MEMBERS) {
+        if let Some(running) = node.running().filter(|_| router.format.has(Feature::Members)) {
             let replicas =
                 running.groups().iter().map(|group| (group.shard, group.leading_term())).collect();
             router.report(&Report { wants_events: bus.listeners_want_events(), replicas });

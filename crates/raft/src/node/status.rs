@@ -72,7 +72,7 @@ impl Inner {
             replicas: meta.replicas(),
             unsaved_bytes: self.running().map_or(0, |running| running.dirty_bytes() as u64),
             node_id_next: meta.node_next().0,
-            format: crate::api::format::of(&meta),
+            format: meta.format(),
             formed: self.context.is_formed() || self.formed_elsewhere.load(Ordering::Relaxed),
             map: meta.map(),
             ..NodeStatus::default()

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::api::format::{self, KNOWN};
+use base::Format;
+
+use crate::api::format;
 use crate::node::inner::Inner;
 use crate::requests::meta::check_format_known;
 
@@ -11,26 +13,26 @@ use crate::requests::meta::check_format_known;
 ///
 /// # Errors
 /// Names a member that may not know the format, or says why the meta group refused the change.
-pub(crate) async fn finish(node: &Arc<Inner>, deadline: Duration) -> Result<u32, String> {
+pub(crate) async fn finish(node: &Arc<Inner>, deadline: Duration) -> Result<Format, String> {
     let group = node.meta_group()?;
     let meta = crate::replica::meta::view(&group.replica);
     if meta.map().is_none() {
         return Err("the cluster is forming: wait until it is ready".to_owned());
     }
-    if format::of(&meta) < KNOWN {
+    if meta.format() < Format::NEWEST {
         // The leader checks this too, unless it runs a version that doesn't.
-        check_format_known(&node.context.router, format::members(&meta), u64::from(KNOWN))?;
+        check_format_known(&node.context.router, format::members(&meta), Format::NEWEST)?;
         crate::requests::meta::propose(
             &node.context.router,
             &group,
-            &format::command(KNOWN),
+            &format::command(Format::NEWEST),
             deadline,
         )
         .await?;
         tracing::info!(
-            format = KNOWN,
+            format = Format::NEWEST.number(),
             "the cluster uses a new format: no node can go back to an earlier version"
         );
     }
-    Ok(KNOWN.max(format::of(&meta)))
+    Ok(Format::NEWEST.max(meta.format()))
 }

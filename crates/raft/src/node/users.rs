@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::{NodeId, ShardId};
+use base::{Feature, NodeId, ShardId};
 use bytes::Bytes;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use topology::{Meta, MetaCommand, MetaReply, UserChanges, Users};
@@ -18,7 +18,6 @@ use topology::{Meta, MetaCommand, MetaReply, UserChanges, Users};
 use super::inner::Inner;
 use super::running::Running;
 use crate::api::answer::ProposeError;
-use crate::api::format;
 use crate::api::users::LEASE;
 use crate::group::shard::Group;
 use crate::replica::meta::view;
@@ -53,7 +52,7 @@ pub(super) async fn run(node: Arc<Inner>) {
             // present.
             let is_member = meta.state_of(node.context.options.node).is_some();
             member_since = member_since.or(is_member.then(Instant::now));
-            let has_waited = format::of(&meta) < format::USERS
+            let has_waited = !meta.format().has(Feature::Users)
                 || member_since.is_some_and(|it| it.elapsed() >= FIRST_WAIT);
             if known.revision() == 0 && (known.is_current() || (is_member && has_waited)) {
                 known.confirm(Instant::now());

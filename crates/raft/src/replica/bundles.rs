@@ -9,7 +9,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use base::ShardId;
+use base::{Feature, ShardId};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use store::{
@@ -18,7 +18,7 @@ use store::{
 use streams::id::BlockKey;
 use streams::{block_of_part, block_part_key};
 
-use crate::api::format::{BUNDLES, InUse};
+use crate::api::format::InUse;
 
 mod layout;
 
@@ -295,7 +295,7 @@ impl Store for Bundled {
 
     fn put(&self, shard: ShardId, number: CheckpointNumber, parts: &[Part]) -> Result<(), Error> {
         // Too many parts are the store's to refuse.
-        if self.format.get() < BUNDLES || parts.len() > PUT_PARTS_MAX {
+        if !self.format.has(Feature::Bundles) || parts.len() > PUT_PARTS_MAX {
             return self.store.put(shard, number, parts);
         }
         self.store.raise_format()?;

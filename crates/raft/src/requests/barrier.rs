@@ -9,8 +9,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::NodeId;
 use base::planted::{Bug, is_planted};
+use base::{Feature, NodeId};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -19,7 +19,6 @@ use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::raft::linearizable_read::LinearizerOption;
 use parking_lot::Mutex;
 
-use crate::api::format::TERMS;
 use crate::api::options::Reads;
 use crate::group::shard::Group;
 use crate::requests::queued::{Follower, RequestError};
@@ -62,7 +61,7 @@ impl Barrier {
         if self.reads == Reads::Lease {
             return self.position().await;
         }
-        if self.router.format.get() < TERMS {
+        if !self.router.format.has(Feature::ReadsByTerm) {
             return confirm_by_heartbeat(&self.group).await;
         }
         let position = self.position().await?;

@@ -9,14 +9,14 @@ use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use base::NodeId;
+use base::{Feature, NodeId};
 use streams::command::{Command, ReadGroup};
 use streams::error::Refusal;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
 use streams::{CommandRun, Origin};
 
-use crate::api::format::{InUse, SKIPS_NUMBERS};
+use crate::api::format::InUse;
 use crate::group::shard::Group;
 use crate::replica::machine::data::Data;
 use crate::requests::barrier::Barrier;
@@ -117,7 +117,7 @@ impl EmptyReads {
     /// missing (all below `before` are present), or if the run was applied before: its replies are
     /// kept.
     fn empty_replies(&self, run: &CommandRun, before: u64) -> Option<Vec<Reply<Entry>>> {
-        if self.format.get() < SKIPS_NUMBERS {
+        if !self.format.has(Feature::SkippedNumbers) {
             return None;
         }
         let reads = run.commands.iter().map(|command| match command {
@@ -147,7 +147,7 @@ impl EmptyReads {
     /// Whether a run that is about to be proposed skips sequence numbers. Everything that its
     /// gateway sent before must be applied.
     pub(crate) fn skips(&self, run: &CommandRun) -> bool {
-        self.format.get() >= SKIPS_NUMBERS
+        self.format.has(Feature::SkippedNumbers)
             && run.first <= self.answered(run)
             && run.first > self.last_applied(run) + 1
     }

@@ -3,13 +3,12 @@
 
 use std::time::Duration;
 
-use base::{NodeId, ShardId};
+use base::{Format, NodeId, ShardId};
 use bytes::Bytes;
 use openraft::errors::{ClientWriteError, RaftError};
 use topology::{MemberChange, MetaCommand, MetaReply, NodeState};
 
 use crate::api::format;
-use crate::api::format::KNOWN;
 use crate::group::shard::Group;
 use crate::replica::meta::view;
 use crate::requests::barrier::confirm_by_heartbeat;
@@ -163,7 +162,7 @@ pub(crate) async fn propose_here(
 pub(crate) fn check_format_known(
     router: &Router,
     members: impl Iterator<Item = NodeId>,
-    format: u64,
+    format: Format,
 ) -> Result<(), String> {
     let me = router.me().node;
     for member in members {
@@ -173,8 +172,8 @@ pub(crate) fn check_format_known(
                 "node {member} does not answer, and every node must support format {format}: start the node, or replace it"
             ));
         }
-        let known = if member == me { KNOWN } else { peer.format };
-        if u64::from(known) < format {
+        let known = if member == me { Format::NEWEST } else { peer.format };
+        if known < format {
             return Err(format!(
                 "node {member} runs a version that supports only format {known}, not {format}: upgrade it first"
             ));
@@ -201,11 +200,13 @@ mod tests {
     #[test]
     fn a_format_needs_the_confirmation_of_every_member() {
         let router = crate::rig::hearing(Arc::default(), [2, 3]);
+        let second = Format::of(2u32);
         let all = || [1, 2, 3].map(NodeId).into_iter();
-        let refused = check_format_known(&router, all(), 2).unwrap_err();
+        let refused = check_format_known(&router, all(), second).unwrap_err();
         assert!(refused.contains("node 2 runs a version that supports only format"), "{refused}");
-        let away = check_format_known(&router, [NodeId(1), NodeId(4)].into_iter(), 2).unwrap_err();
+        let away =
+            check_format_known(&router, [NodeId(1), NodeId(4)].into_iter(), second).unwrap_err();
         assert!(away.contains("node 4 does not answer"), "{away}");
-        assert_eq!(check_format_known(&router, [NodeId(1)].into_iter(), 2), Ok(()));
+        assert_eq!(check_format_known(&router, [NodeId(1)].into_iter(), second), Ok(()));
     }
 }

@@ -1,5 +1,7 @@
 //! Approximate sizes of commands and queries, in bytes. They count against limits.
 
+#![deny(clippy::wildcard_enum_match_arm)]
+
 use bytes::Bytes;
 use streams::command::{Add, Command, Step};
 use streams::delivery::{Action, Fetch, Token};
@@ -120,7 +122,22 @@ pub(crate) fn query_bytes(query: &Query) -> usize {
         Query::StreamPage { prefix, from, .. } => prefix.len() + from.len(),
         Query::GroupPage { from, .. } => from.len(),
         Query::WouldDeliver(read) => read.group.len() + read.consumer.len(),
-        _ => 0,
+        Query::Scan { pattern: None, .. }
+        | Query::Length { .. }
+        | Query::Range { .. }
+        | Query::Read { .. }
+        | Query::Stream { .. }
+        | Query::StreamFull { .. }
+        | Query::Groups { .. }
+        | Query::String { .. }
+        | Query::Strings { .. }
+        | Query::Exists { .. }
+        | Query::Type { .. }
+        | Query::KeysCount
+        | Query::LastIds { .. }
+        | Query::KeyAt { .. }
+        | Query::Lifetime { .. }
+        | Query::Object { .. } => 0,
     };
     OVERHEAD + names + query.keys().map(|key| key.len() + OVERHEAD).sum::<usize>()
 }

@@ -14,13 +14,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use base::{Clock, ClusterId, Incarnation, NodeId, ShardId};
+use base::{Clock, ClusterId, Format, Incarnation, NodeId, ShardId};
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{mpsc, oneshot, watch};
 use topology::{Meta, Nodes};
 
-use crate::api::format::{self, InUse};
+use crate::api::format::InUse;
 use crate::api::notice::Notice;
 use crate::transport::link::{
     Envelope, Frame, Greeting, Lane, Link, LinkHandler, Message, SendError,
@@ -483,7 +483,7 @@ impl Drop for ForgetCall<'_> {
 impl LinkHandler for Router {
     fn greeting(&self, peer: NodeId) -> Greeting {
         let Me { cluster, node, incarnation, cluster_checksum } = self.me();
-        let format = format::KNOWN;
+        let format = Format::NEWEST.number();
         Greeting { cluster, from: node, to: peer, incarnation, cluster_checksum, format }
     }
 
@@ -505,7 +505,7 @@ impl LinkHandler for Router {
                 me.node
             ));
         }
-        let known = greeting.format.max(format::FIRST);
+        let known = Format::of(greeting.format);
         self.peers.lock().entry(from).or_default().format = known;
         self.format.admits(from, known)
     }

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use base::NodeId;
+use base::{Format, NodeId};
 use futures::{Stream, StreamExt, TryFutureExt};
 use raft::{MemberChange, NodeState, PeerStatus, ShardPlacement, ShardStatus, Shards};
 use rpc::v1;
@@ -80,8 +80,8 @@ impl Cluster for ClusterService {
             shards: status.shards.into_iter().map(shard_message).collect(),
             node_id_next: status.node_id_next,
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            format: status.format,
-            format_known: raft::format::KNOWN,
+            format: status.format.number(),
+            format_known: Format::NEWEST.number(),
             waits_for,
             slots: status.map.as_ref().map(splits::slots_messages).unwrap_or_default(),
             split: status.split.as_ref().map(splits::split_message),
@@ -94,7 +94,7 @@ impl Cluster for ClusterService {
     ) -> Answer<v1::FinishUpgradeResponse> {
         let finished = self.members.finish_upgrade().map_err(refused);
         let format = Permit::of(&request).audited("upgrade finish", finished).await?;
-        Ok(Response::new(v1::FinishUpgradeResponse { format }))
+        Ok(Response::new(v1::FinishUpgradeResponse { format: format.number() }))
     }
 
     async fn set_user(&self, request: Request<v1::SetUserRequest>) -> Answer<v1::SetUserResponse> {

@@ -51,7 +51,7 @@ impl Members for NoMembers {
         Box::pin(std::future::ready(Err("the members are fixed".to_owned())))
     }
 
-    fn finish_upgrade(&self) -> BoxFuture<'_, Result<u32, String>> {
+    fn finish_upgrade(&self) -> BoxFuture<'_, Result<base::Format, String>> {
         Box::pin(std::future::ready(Err("no members".to_owned())))
     }
 }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::NodeId;
+use base::{Format, NodeId};
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, StreamExt};
 use raft::{Member, MemberChange, NodeStatus, Shards};
@@ -64,7 +64,7 @@ pub trait Members: Send + Sync + 'static {
 
     /// Enables the newest format that this node knows. Returns the format then in use, or the
     /// reason for a refusal in one line.
-    fn finish_upgrade(&self) -> BoxFuture<'_, Result<u32, String>>;
+    fn finish_upgrade(&self) -> BoxFuture<'_, Result<Format, String>>;
 }
 
 /// The operations of a node that [`NodeMembers`] needs.
@@ -76,7 +76,7 @@ pub trait Roster: Shards {
     fn change(&self, change: MemberChange) -> BoxFuture<'_, Result<(), String>>;
 
     /// Implements [`Members::finish_upgrade`].
-    fn finish_upgrade(&self) -> BoxFuture<'_, Result<u32, String>>;
+    fn finish_upgrade(&self) -> BoxFuture<'_, Result<Format, String>>;
 }
 
 impl Roster for raft::Node {
@@ -84,7 +84,7 @@ impl Roster for raft::Node {
         Box::pin(self.replace(old, member))
     }
 
-    fn finish_upgrade(&self) -> BoxFuture<'_, Result<u32, String>> {
+    fn finish_upgrade(&self) -> BoxFuture<'_, Result<Format, String>> {
         Box::pin(self.finish_upgrade())
     }
 
@@ -111,7 +111,7 @@ impl<R: Roster> Members for NodeMembers<R> {
         steps.boxed()
     }
 
-    fn finish_upgrade(&self) -> BoxFuture<'_, Result<u32, String>> {
+    fn finish_upgrade(&self) -> BoxFuture<'_, Result<Format, String>> {
         self.0.finish_upgrade()
     }
 

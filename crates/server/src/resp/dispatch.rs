@@ -9,9 +9,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use base::ShardId;
+use base::{Feature, ShardId};
 use bytes::Bytes;
-use raft::format::SKIPS_NUMBERS;
 use raft::{Outcome, Pending, Shards};
 use streams::command::{Command, ReadGroup};
 use streams::query::Query;
@@ -284,7 +283,7 @@ pub(crate) fn proposes_at_once<'a>(
     mut keys: impl Iterator<Item = &'a Bytes>,
 ) -> bool {
     let Some(first) = keys.next().map(|key| shards.shard_of(key)) else { return false };
-    shards.format() >= SKIPS_NUMBERS && keys.all(|key| shards.shard_of(key) == first)
+    shards.format().has(Feature::SkippedNumbers) && keys.all(|key| shards.shard_of(key) == first)
 }
 
 /// The shard of the first key. Requests without keys, or with keys of several shards, are handled

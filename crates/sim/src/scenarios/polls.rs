@@ -3,10 +3,9 @@
 
 use std::time::Duration;
 
-use base::{EntryId, NodeId, ShardId};
+use base::{EntryId, Feature, NodeId, ShardId};
 use bytes::Bytes;
 use raft::Shards;
-use raft::format::SKIPS_NUMBERS;
 use streams::command::{Command, GroupStart, ReadFrom, ReadGroup};
 use streams::reply::{Entry, Reply};
 use tokio::time::{Instant, sleep};
@@ -45,7 +44,7 @@ async fn with_group(cluster: &Cluster) -> ShardId {
     }
     // Otherwise the leader would add the cluster's settings to the log in its own time.
     cluster.call(NodeId(1), async |node| node.configure(Default::default()).await).await.unwrap();
-    assert!(cluster.processes().all(|process| process.node.format() >= SKIPS_NUMBERS));
+    assert!(cluster.processes().all(|process| process.node.format().has(Feature::SkippedNumbers)));
     shard
 }
 

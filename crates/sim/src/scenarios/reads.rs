@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use base::{NodeId, ShardId};
+use base::{Format, NodeId, ShardId};
 use futures::future::join_all;
 use raft::{Outcome, Shards};
 use streams::query::Query;
@@ -36,7 +36,7 @@ async fn length(cluster: &Cluster, node: NodeId) -> Outcome {
 async fn with_entry(cluster: &Cluster) {
     append(&cluster.node(NodeId(1)), key(0), "first").await;
     let knows_format = |cluster: &Cluster| {
-        cluster.processes().all(|process| process.node.format() == raft::format::KNOWN)
+        cluster.processes().all(|process| process.node.format() == Format::NEWEST)
     };
     cluster.until("in the newest format", Duration::from_secs(5), knows_format).await;
 }

@@ -12,11 +12,16 @@ use super::split::SplitStep;
 use super::string::StringCommand;
 use super::texts::Texts;
 
+mod properties;
+
 pub use super::key::{ExpireCondition, ExpireTime};
 pub use super::read::{ReadFrom, ReadGroup, ReadLimits};
 
 /// A change, ordered by the log. Whoever builds a command checks the rules that need no state:
 /// arity, `LIMIT` without `~`, a malformed id.
+///
+/// The compiler names every place that a new variant needs: its properties, its encoding, its size
+/// and its function.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
     /// XADD.
@@ -123,99 +128,6 @@ pub enum Command {
     /// Takes the place of a command that reached a shard which doesn't own its keys. It is refused,
     /// and uses up its sequence number.
     Misplaced,
-}
-
-impl Command {
-    /// Every key that the command names, in its order.
-    pub fn keys(&self) -> impl Iterator<Item = &Bytes> {
-        let (one, many, read): (Option<&Bytes>, &[Bytes], &[(Bytes, ReadFrom)]) = match self {
-            Self::Add(add) | Self::AddIfLast { add, .. } => (Some(&add.key), &[], &[]),
-            Self::Configure { key, .. }
-            | Self::Trim { key, .. }
-            | Self::Delete { key, .. }
-            | Self::DeleteWith { key, .. }
-            | Self::AckDelete { key, .. }
-            | Self::SetId { key, .. }
-            | Self::GroupCreate { key, .. }
-            | Self::GroupSetId { key, .. }
-            | Self::GroupDestroy { key, .. }
-            | Self::ConsumerCreate { key, .. }
-            | Self::ConsumerDelete { key, .. }
-            | Self::Ack { key, .. }
-            | Self::Expire { key, .. }
-            | Self::Persist { key }
-            | Self::SetRetention { key, .. }
-            | Self::SetPolicy { key, .. }
-            | Self::Redrive { key, .. }
-            | Self::RedriveRange(RedriveRange { key, .. })
-            | Self::GroupEnsure { key, .. }
-            | Self::Fetch(Fetch { key, .. })
-            | Self::Settle { key, .. }
-            | Self::Restore { piece: Piece { key, .. }, .. }
-            | Self::GroupDue { key, .. }
-            | Self::Retain { key, .. } => (Some(key), &[], &[]),
-            Self::Nack(nack) | Self::NackFor { nack, .. } => (Some(&nack.key), &[], &[]),
-            Self::Claim(claim) => (Some(&claim.key), &[], &[]),
-            Self::AutoClaim(claim) => (Some(&claim.key), &[], &[]),
-            Self::Rename { key, to, .. } | Self::Copy { key, to, .. } => {
-                (Some(key), std::slice::from_ref(to), &[])
-            }
-            Self::Remove { keys } | Self::Watch { keys } => (None, keys, &[]),
-            Self::Transaction(_) | Self::String(_) => (None, &[], &[]),
-            Self::ReadGroup(read) => (None, &[], &read.streams),
-            Self::Flush
-            | Self::ExpireDue
-            | Self::Set(_)
-            | Self::Split { .. }
-            | Self::Void
-            | Self::Misplaced => (None, &[], &[]),
-        };
-        let nested = match self {
-            Self::Transaction(transaction) => transaction.keys(),
-            Self::String(command) => command.keys(),
-            _ => Vec::new(),
-        };
-        one.into_iter().chain(many).chain(read.iter().map(|(key, _)| key)).chain(nested)
-    }
-
-    /// Whether the command is refused if one of its keys is not a stream.
-    pub(crate) fn needs_streams(&self) -> bool {
-        !matches!(
-            self,
-            Self::String(_)
-                | Self::Remove { .. }
-                | Self::Expire { .. }
-                | Self::Persist { .. }
-                | Self::Rename { .. }
-                | Self::Copy { .. }
-                | Self::Watch { .. }
-                | Self::Restore { .. }
-                | Self::Transaction(_)
-        )
-    }
-
-    /// The names of keys, groups and consumers that the command may create.
-    pub(crate) fn new_names(&self) -> impl Iterator<Item = &Bytes> {
-        let [one, two] = match self {
-            Self::Add(add) | Self::AddIfLast { add, .. } => [Some(&add.key), None],
-            Self::SetPolicy { policy, .. } => {
-                let dead_letter = policy.as_ref().and_then(|policy| policy.dead_letter.as_ref());
-                [dead_letter.map(|dead_letter| &dead_letter.key), None]
-            }
-            Self::Restore { piece, .. } => [Some(&piece.key), None],
-            Self::Fetch(fetch) => [Some(&fetch.consumer), None],
-            Self::GroupCreate { key, group, .. } | Self::GroupEnsure { key, group, .. } => {
-                [Some(key), Some(group)]
-            }
-            Self::Rename { to, .. } | Self::Copy { to, .. } => [Some(to), None],
-            Self::ConsumerCreate { consumer, .. } => [Some(consumer), None],
-            Self::ReadGroup(read) => [Some(&read.consumer), None],
-            Self::Claim(claim) => [Some(&claim.consumer), None],
-            Self::AutoClaim(claim) => [Some(&claim.consumer), None],
-            _ => [None, None],
-        };
-        one.into_iter().chain(two)
-    }
 }
 
 /// XADD. `fields` is non-empty and of even length: name, value, name, value.

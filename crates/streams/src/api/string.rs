@@ -1,6 +1,8 @@
 //! Commands and queries on keys of the type string: the sessions, counters and locks that frameworks
 //! keep beside their streams.
+#![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
+use base::Feature;
 use bytes::Bytes;
 
 use super::key::ExpireTime;
@@ -59,14 +61,46 @@ impl StringCommand {
         }
     }
 
+    /// What the cluster's format must have before the command may enter a log.
+    pub(crate) fn feature(&self) -> Feature {
+        match self {
+            Self::Set { .. }
+            | Self::GetExpire { .. }
+            | Self::GetDelete { .. }
+            | Self::Append { .. }
+            | Self::Increment { .. }
+            | Self::DeleteIf { .. }
+            | Self::Unlock { .. }
+            | Self::ExtendLock { .. }
+            | Self::LockLifetime { .. } => Feature::Strings,
+        }
+    }
+
+    /// Whether the command is refused while disk space is low.
+    pub(crate) fn needs_disk_space(&self) -> bool {
+        match self {
+            Self::Set { .. } | Self::Append { .. } | Self::Increment { .. } => true,
+            Self::GetExpire { .. }
+            | Self::GetDelete { .. }
+            | Self::DeleteIf { .. }
+            | Self::Unlock { .. }
+            | Self::ExtendLock { .. }
+            | Self::LockLifetime { .. } => false,
+        }
+    }
+
     /// Whether the reply may contain a whole string.
     pub fn returns_value(&self) -> bool {
-        matches!(
-            self,
-            Self::Set { reply: SetReply::Previous, .. }
-                | Self::GetExpire { .. }
-                | Self::GetDelete { .. }
-        )
+        match self {
+            Self::Set { reply, .. } => *reply == SetReply::Previous,
+            Self::GetExpire { .. } | Self::GetDelete { .. } => true,
+            Self::Append { .. }
+            | Self::Increment { .. }
+            | Self::DeleteIf { .. }
+            | Self::Unlock { .. }
+            | Self::ExtendLock { .. }
+            | Self::LockLifetime { .. } => false,
+        }
     }
 }
 

@@ -3,12 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use base::{NodeId, ShardId};
+use base::{Feature, Format, NodeId, ShardId};
 
-use super::{
-    Addresses, FORMAT_SETTING, Meta, Node, NodeState, PLACING_FORMAT, REPLICAS_MAX,
-    REPLICAS_SETTING,
-};
+use super::{Addresses, FORMAT_SETTING, Meta, Node, NodeState, REPLICAS_MAX, REPLICAS_SETTING};
 
 /// Every node has a connection to every other one.
 const NODES_MAX: usize = 100;
@@ -119,9 +116,14 @@ impl Meta {
         self.placements.is_empty() || self.placements.values().any(|it| it.holders.contains(&node))
     }
 
+    /// The cluster's format. It is a setting, which released programs keep without understanding it.
+    pub fn format(&self) -> Format {
+        self.settings.values.get(FORMAT_SETTING).map_or(Format::FIRST, |number| Format::of(*number))
+    }
+
     /// Records that every node has every shard, once the format allows placements and that is true.
     pub(super) fn begin_placing(&mut self) {
-        let is_allowed = self.settings.values.get(FORMAT_SETTING) >= Some(&PLACING_FORMAT.into());
+        let is_allowed = self.format().has(Feature::Members);
         let Some(map) = self.map().filter(|_| {
             is_allowed && self.placements.is_empty() && self.replacements().next().is_none()
         }) else {

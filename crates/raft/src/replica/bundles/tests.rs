@@ -1,6 +1,6 @@
 //! A store with bundles shows the same parts as one without.
 
-use base::{Entropy, SeededEntropy};
+use base::{Entropy, Format, SeededEntropy};
 use store::Memory;
 use streams::id::{BlockNumber, StreamNumber};
 use topology::Meta;
@@ -8,16 +8,18 @@ use topology::Meta;
 use super::*;
 use crate::api::format;
 
+const BUNDLES: Format = Feature::Bundles.since();
+
 const SHARD: ShardId = ShardId(1);
 
-fn set_format(used: &InUse, format: u32) {
+fn set_format(used: &InUse, format: Format) {
     let mut meta = Meta::default();
     meta.apply(format::command(format));
     used.follow(&meta).unwrap();
 }
 
 /// A store with bundles, and the store below it.
-fn bundled(format: u32) -> (Bundled, Memory) {
+fn bundled(format: Format) -> (Bundled, Memory) {
     let (below, used) = (Memory::new(), InUse::default());
     set_format(&used, format);
     (Bundled::new(Arc::new(below.clone()), used), below)
@@ -53,7 +55,7 @@ fn bundles_have_the_documented_bytes() {
 
 #[test]
 fn no_bundle_is_written_before_the_format_allows_it() {
-    let (store, below) = bundled(BUNDLES - 1);
+    let (store, below) = bundled(Format::FIRST);
     let blocks: Vec<Part> = (0..20).map(|number| block(1, number, 100)).collect();
     save(&store, &blocks, Vec::new(), Vec::new());
     assert_eq!(keys(&below), blocks.into_iter().map(|part| part.key).collect::<Vec<_>>());
@@ -122,7 +124,7 @@ fn assert_same(entropy: &SeededEntropy, store: &dyn Store, plain: &Memory, writt
 fn random_checkpoints_show_the_same_parts_as_without_bundles() {
     for seed in 0..30 {
         let (entropy, plain) = (SeededEntropy::new(seed), Memory::new());
-        let (store, below) = bundled(BUNDLES - 1);
+        let (store, below) = bundled(Format::FIRST);
         let (mut next, mut written) = ([0; 3], Vec::<Bytes>::new());
         for checkpoint in 0..8 {
             if checkpoint == 1 {

@@ -66,7 +66,7 @@ fn open(store: &Arc<dyn Store>, journal: &Journal, memory: usize) -> (Arc<Replic
 impl Shards {
     fn new(seed: u64) -> Self {
         let (mut meta, in_use) = (Meta::default(), InUse::default());
-        meta.apply(format::command(format::KNOWN));
+        meta.apply(format::command(base::Format::NEWEST));
         in_use.follow(&meta).unwrap();
         let store: Arc<dyn Store> = Arc::new(Bundled::new(Arc::new(Memory::new()), in_use));
         let (journal, committer) = crate::rig::Machinery::new(seed).journal();

@@ -37,24 +37,12 @@ pub(super) async fn call_run(
     bytes: usize,
 ) -> RunOutcome {
     let mut timeout = CALL_TIMEOUT + 2 * time_on_slowest_line(bytes);
-    if run.commands.iter().any(may_return_entries) {
+    if run.commands.iter().any(Command::returns_data) {
         timeout += ENTRIES_TIMEOUT;
     }
     let content = Batch { stamp: Stamp::default(), runs: vec![run] }.encode();
     let called = router.call(leader, shard, Method::Run, content, timeout).await;
     outcome_of(called, codec::decode_outcome)
-}
-
-fn may_return_entries(command: &Command) -> bool {
-    match command {
-        Command::String(command) => command.returns_value(),
-        Command::ReadGroup(_)
-        | Command::Fetch(_)
-        | Command::Claim(_)
-        | Command::AutoClaim(_)
-        | Command::Transaction(_) => true,
-        _ => false,
-    }
 }
 
 /// Sends queries to the leader and returns the replies. With a `replica`, the leader may leave them

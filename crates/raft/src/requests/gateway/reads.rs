@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 
-use base::NodeId;
+use base::{Feature, NodeId};
 use futures::future::Either;
 use streams::error::Refusal;
 use streams::query::Query;
@@ -18,7 +18,6 @@ use super::calls::call_reads;
 use super::handle::Request;
 use super::{CallResult, Gateway, own_replica};
 use crate::api::answer::{Outcome, ProposeError};
-use crate::api::format::TERMS;
 use crate::api::limits::MESSAGE_BYTES;
 use crate::requests::queued::{Queries, ReadOutcome, ReadRequest, RequestError};
 use crate::requests::size::query_bytes;
@@ -132,7 +131,8 @@ impl Gateway {
             })
         } else {
             let (router, shard) = (self.setup.router.clone(), self.setup.shard);
-            let replica = self.setup.route.replica().filter(|_| router.format.get() >= TERMS);
+            let replica =
+                self.setup.route.replica().filter(|_| router.format.has(Feature::ReadsByTerm));
             let replica = replica.cloned().and_then(|replica| {
                 let (node, large) = (self.setup.origin.node, self.reads.has_large_replies);
                 Some((own_replica::describe(node, &replica.group, &queries.list, large)?, replica))

@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use base::Format;
+
 use crate::transport::link::Envelope;
 
 /// How long the fastest frame determines a peer's clock. Longer than an overloaded machine delays
@@ -26,7 +28,7 @@ pub(crate) struct Peer {
     /// The peer is shutting down and accepts no leadership.
     pub(crate) leaving: bool,
     /// The newest format that the peer's program supports, from its last greeting.
-    pub(crate) format: u32,
+    pub(crate) format: Format,
 }
 
 impl Peer {

@@ -1,6 +1,6 @@
 //! The status code and details of every refusal and failure.
 
-use base::{NodeId, ShardId};
+use base::{Format, NodeId, ShardId};
 use raft::{Outcome, ProposeError};
 use rpc::v1;
 use rpc::v1::append_request::Id;
@@ -65,7 +65,7 @@ fn table() -> Vec<(Outcome, Code, &'static str, Option<&'static str>)> {
         (Err(ProposeError::Overloaded("memory")), ResourceExhausted, "OVERLOADED", Some("NONE")),
         (Err(ProposeError::DiskFull(NodeId(3))), ResourceExhausted, "DISK_FULL", Some("NONE")),
         (
-            Err(ProposeError::NeedsFormat { needed: 3, used: 1 }),
+            Err(ProposeError::NeedsFormat { needed: Format::of(3u32), used: Format::FIRST }),
             Failed,
             "FORMAT_TOO_OLD",
             Some("NONE"),

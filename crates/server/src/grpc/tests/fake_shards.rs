@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 
-use base::{EntryId, NodeId, ShardId};
+use base::{EntryId, Format, NodeId, ShardId};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use raft::{Member, NodeStatus, Outcome, PeerStatus, Pending, ShardStatus, Shards};
@@ -69,7 +69,7 @@ impl FakeShards {
             peers: (1..=3).map(peer).collect(),
             shards: vec![shard],
             node_id_next: 4,
-            format: raft::format::FIRST,
+            format: Format::FIRST,
             ..NodeStatus::default()
         };
         let inner = Inner { status, ..Inner::default() };
@@ -271,7 +271,7 @@ impl Roster for FakeShards {
         Box::pin(std::future::ready(Err("the members are fixed".to_owned())))
     }
 
-    fn finish_upgrade(&self) -> BoxFuture<'_, Result<u32, String>> {
-        Box::pin(std::future::ready(Ok(raft::format::KNOWN)))
+    fn finish_upgrade(&self) -> BoxFuture<'_, Result<Format, String>> {
+        Box::pin(std::future::ready(Ok(Format::NEWEST)))
     }
 }

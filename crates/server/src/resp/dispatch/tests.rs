@@ -2,8 +2,8 @@
 
 use std::sync::Mutex;
 
-use base::EntryId;
 use base::NodeId;
+use base::{EntryId, Format};
 use raft::{NodeStatus, ProposeError, Subscription};
 use streams::SCAN_POSITION_BITS;
 use streams::command::{ReadFrom, ReadLimits};
@@ -20,7 +20,7 @@ type Answer = (oneshot::Sender<Outcome>, String);
 /// key names its shard.
 #[derive(Default)]
 struct ScriptedShards {
-    format: u32,
+    format: Format,
     pending: Mutex<BTreeMap<ShardId, Answer>>,
 }
 
@@ -63,7 +63,7 @@ impl Shards for ScriptedShards {
         raft::settings::Settings::default()
     }
 
-    fn format(&self) -> u32 {
+    fn format(&self) -> Format {
         self.format
     }
 
@@ -113,7 +113,10 @@ fn group_read(streams: &[(&'static str, ReadFrom)]) -> ReadGroup {
 
 #[test]
 fn a_group_read_of_one_shard_is_proposed_without_a_probe() {
-    let script = Arc::new(ScriptedShards { format: SKIPS_NUMBERS, ..ScriptedShards::default() });
+    let script = Arc::new(ScriptedShards {
+        format: Feature::SkippedNumbers.since(),
+        ..ScriptedShards::default()
+    });
     let shards: Arc<dyn Shards> = script.clone();
     let streams = |names: [&'static str; 2]| group_read(&names.map(|name| (name, ReadFrom::New)));
     let mut answer = PendingAnswer::read_group(&shards, streams(["a1", "a2"]));

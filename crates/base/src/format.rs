@@ -1,0 +1,112 @@
+//! The format of a cluster: which data may appear in the log, on disk and between peers.
+//!
+//! Nodes are upgraded one at a time, and may be downgraded, so a new feature stays unused until the
+//! cluster's format has it. Code asks for a [`Feature`]; only [`Feature::since`] knows the numbers.
+
+use std::fmt;
+
+/// The number of a format. A cluster's format is never lowered, because log entries in the newer
+/// format stay in its log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Format(u32);
+
+/// Something that programs before a certain format can't read, or would apply differently.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Feature {
+    /// Everything that the first release has: streams, groups, expiry and transactions.
+    Streams,
+    /// A batch may skip sequence numbers, so group reads that find nothing need no log entry.
+    SkippedNumbers,
+    /// Policies of groups, retention of streams, and IFLAST.
+    Policies,
+    /// Keys that are strings.
+    Strings,
+    /// Deliveries with tokens, pages of streams and groups, and the redrive of a range.
+    Tokens,
+    /// The meta group stores users.
+    Users,
+    /// Keys are restored from a backup.
+    Restore,
+    /// The number of nodes can change, and a node need not have every shard.
+    Members,
+    /// Nodes tell a leader their term to confirm its reads, and followers answer reads.
+    ReadsByTerm,
+    /// The store keeps consecutive blocks of a stream together.
+    Bundles,
+    /// Shards are split: the steps in the logs, the slots in checkpoints, `splits` in requests.
+    Splits,
+    /// Shards switch to strict rules for policies, dead letters and retention.
+    StrictRules,
+}
+
+impl Feature {
+    /// The first format that has the feature.
+    pub const fn since(self) -> Format {
+        Format(match self {
+            Self::Streams => 1,
+            Self::SkippedNumbers => 2,
+            Self::Policies => 3,
+            Self::Strings | Self::Tokens => 4,
+            Self::Users | Self::Restore | Self::Members => 5,
+            Self::ReadsByTerm | Self::Bundles => 6,
+            Self::Splits => 7,
+            Self::StrictRules => 8,
+        })
+    }
+}
+
+impl Format {
+    /// The format of the first release, which announces none.
+    pub const FIRST: Self = Self(1);
+
+    /// The newest format that this program supports.
+    pub const NEWEST: Self = Self(8);
+
+    /// The format with a number from a peer or from the meta group's settings. 0 is
+    /// [`Format::FIRST`].
+    pub fn of(number: impl Into<u64>) -> Self {
+        Self(u32::try_from(number.into()).unwrap_or(u32::MAX)).max(Self::FIRST)
+    }
+
+    /// The number that peers, settings and backups carry.
+    pub fn number(self) -> u32 {
+        self.0
+    }
+
+    /// Whether a cluster with this format may use the feature.
+    pub fn has(self, feature: Feature) -> bool {
+        self >= feature.since()
+    }
+}
+
+impl Default for Format {
+    fn default() -> Self {
+        Self::FIRST
+    }
+}
+
+impl fmt::Display for Format {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_format_has_its_own_features_and_all_earlier_ones() {
+        let released = Format::of(7u32);
+        assert!(released.has(Feature::Streams));
+        assert!(released.has(Feature::Splits));
+        assert!(!released.has(Feature::StrictRules));
+        assert!(Format::NEWEST.has(Feature::StrictRules));
+    }
+
+    #[test]
+    fn a_number_out_of_range_is_never_taken_for_a_format_in_between() {
+        assert_eq!(Format::of(0u32), Format::FIRST);
+        assert!(Format::of((1u64 << 32) + 2) > Format::NEWEST);
+    }
+}

@@ -1,0 +1,337 @@
+//! What the rest of the program must know about each command. No match here has a default, so a new
+//! command doesn't compile until every question is answered for it.
+#![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
+
+use base::Feature;
+use bytes::Bytes;
+
+use crate::api::delivery::Fetch;
+use crate::api::policy::RedriveRange;
+use crate::api::restore::Piece;
+
+use super::{Command, ReadFrom, Step};
+
+impl Command {
+    /// Every key that the command names, in its order.
+    pub fn keys(&self) -> impl Iterator<Item = &Bytes> {
+        let mut nested = Vec::new();
+        let (one, many, read): (Option<&Bytes>, &[Bytes], &[(Bytes, ReadFrom)]) = match self {
+            Self::Add(add) | Self::AddIfLast { add, .. } => (Some(&add.key), &[], &[]),
+            Self::Configure { key, .. }
+            | Self::Trim { key, .. }
+            | Self::Delete { key, .. }
+            | Self::DeleteWith { key, .. }
+            | Self::AckDelete { key, .. }
+            | Self::SetId { key, .. }
+            | Self::GroupCreate { key, .. }
+            | Self::GroupSetId { key, .. }
+            | Self::GroupDestroy { key, .. }
+            | Self::ConsumerCreate { key, .. }
+            | Self::ConsumerDelete { key, .. }
+            | Self::Ack { key, .. }
+            | Self::Expire { key, .. }
+            | Self::Persist { key }
+            | Self::SetRetention { key, .. }
+            | Self::SetPolicy { key, .. }
+            | Self::Redrive { key, .. }
+            | Self::RedriveRange(RedriveRange { key, .. })
+            | Self::GroupEnsure { key, .. }
+            | Self::Fetch(Fetch { key, .. })
+            | Self::Settle { key, .. }
+            | Self::Restore { piece: Piece { key, .. }, .. }
+            | Self::GroupDue { key, .. }
+            | Self::Retain { key, .. } => (Some(key), &[], &[]),
+            Self::Nack(nack) | Self::NackFor { nack, .. } => (Some(&nack.key), &[], &[]),
+            Self::Claim(claim) => (Some(&claim.key), &[], &[]),
+            Self::AutoClaim(claim) => (Some(&claim.key), &[], &[]),
+            Self::Rename { key, to, .. } | Self::Copy { key, to, .. } => {
+                (Some(key), std::slice::from_ref(to), &[])
+            }
+            Self::Remove { keys } | Self::Watch { keys } => (None, keys, &[]),
+            Self::Transaction(transaction) => {
+                nested = transaction.keys();
+                (None, &[], &[])
+            }
+            Self::String(command) => {
+                nested = command.keys();
+                (None, &[], &[])
+            }
+            Self::ReadGroup(read) => (None, &[], &read.streams),
+            Self::Flush
+            | Self::ExpireDue
+            | Self::Set(_)
+            | Self::Split { .. }
+            | Self::Void
+            | Self::Misplaced => (None, &[], &[]),
+        };
+        one.into_iter().chain(many).chain(read.iter().map(|(key, _)| key)).chain(nested)
+    }
+
+    /// What the cluster's format must have before the command may enter a log.
+    pub fn feature(&self) -> Feature {
+        match self {
+            Self::Add(_)
+            | Self::Configure { .. }
+            | Self::Trim { .. }
+            | Self::DeleteWith { .. }
+            | Self::AckDelete { .. }
+            | Self::Delete { .. }
+            | Self::SetId { .. }
+            | Self::GroupCreate { .. }
+            | Self::GroupSetId { .. }
+            | Self::GroupDestroy { .. }
+            | Self::ConsumerCreate { .. }
+            | Self::ConsumerDelete { .. }
+            | Self::ReadGroup(_)
+            | Self::Ack { .. }
+            | Self::Nack(_)
+            | Self::Claim(_)
+            | Self::AutoClaim(_)
+            | Self::Remove { .. }
+            | Self::Expire { .. }
+            | Self::Persist { .. }
+            | Self::Rename { .. }
+            | Self::Copy { .. }
+            | Self::Flush
+            | Self::ExpireDue
+            | Self::Watch { .. }
+            | Self::Set(_)
+            | Self::Void
+            | Self::Misplaced => Feature::Streams,
+            Self::AddIfLast { .. }
+            | Self::SetRetention { .. }
+            | Self::NackFor { .. }
+            | Self::SetPolicy { .. }
+            | Self::Redrive { .. }
+            | Self::GroupDue { .. }
+            | Self::Retain { .. } => Feature::Policies,
+            Self::String(command) => command.feature(),
+            Self::RedriveRange(_)
+            | Self::GroupEnsure { .. }
+            | Self::Fetch(_)
+            | Self::Settle { .. } => Feature::Tokens,
+            Self::Restore { .. } => Feature::Restore,
+            Self::Split { .. } => Feature::Splits,
+            Self::Transaction(transaction) => {
+                let features = transaction.steps.iter().map(Step::feature);
+                features.max_by_key(|feature| feature.since()).unwrap_or(Feature::Streams)
+            }
+        }
+    }
+
+    /// Whether the command is refused while disk space is low. Commands that free space, or that
+    /// workers need to finish their entries, are not.
+    pub fn needs_disk_space(&self) -> bool {
+        match self {
+            Self::String(command) => command.needs_disk_space(),
+            Self::Transaction(transaction) => transaction.steps.iter().any(Step::needs_disk_space),
+            Self::Add(_)
+            | Self::AddIfLast { .. }
+            | Self::GroupCreate { .. }
+            | Self::ConsumerCreate { .. }
+            | Self::Redrive { .. }
+            | Self::RedriveRange(_)
+            | Self::Restore { .. }
+            | Self::GroupEnsure { .. }
+            | Self::Copy { .. }
+            | Self::GroupDue { .. } => true,
+            Self::Configure { .. }
+            | Self::SetRetention { .. }
+            | Self::Trim { .. }
+            | Self::DeleteWith { .. }
+            | Self::AckDelete { .. }
+            | Self::Delete { .. }
+            | Self::SetId { .. }
+            | Self::GroupSetId { .. }
+            | Self::GroupDestroy { .. }
+            | Self::ConsumerDelete { .. }
+            | Self::ReadGroup(_)
+            | Self::Ack { .. }
+            | Self::Nack(_)
+            | Self::NackFor { .. }
+            | Self::SetPolicy { .. }
+            | Self::Fetch(_)
+            | Self::Settle { .. }
+            | Self::Claim(_)
+            | Self::AutoClaim(_)
+            | Self::Remove { .. }
+            | Self::Expire { .. }
+            | Self::Persist { .. }
+            | Self::Rename { .. }
+            | Self::Flush
+            | Self::ExpireDue
+            | Self::Retain { .. }
+            | Self::Watch { .. }
+            | Self::Set(_)
+            | Self::Split { .. }
+            | Self::Void
+            | Self::Misplaced => false,
+        }
+    }
+
+    /// Whether the reply may contain entries or a whole string, and so may be large.
+    pub fn returns_data(&self) -> bool {
+        match self {
+            Self::String(command) => command.returns_value(),
+            Self::ReadGroup(_)
+            | Self::Fetch(_)
+            | Self::Claim(_)
+            | Self::AutoClaim(_)
+            | Self::Transaction(_) => true,
+            Self::Add(_)
+            | Self::AddIfLast { .. }
+            | Self::Configure { .. }
+            | Self::SetRetention { .. }
+            | Self::Trim { .. }
+            | Self::DeleteWith { .. }
+            | Self::AckDelete { .. }
+            | Self::Delete { .. }
+            | Self::SetId { .. }
+            | Self::GroupCreate { .. }
+            | Self::GroupSetId { .. }
+            | Self::GroupDestroy { .. }
+            | Self::ConsumerCreate { .. }
+            | Self::ConsumerDelete { .. }
+            | Self::Ack { .. }
+            | Self::Nack(_)
+            | Self::NackFor { .. }
+            | Self::SetPolicy { .. }
+            | Self::Redrive { .. }
+            | Self::RedriveRange(_)
+            | Self::Restore { .. }
+            | Self::GroupEnsure { .. }
+            | Self::Settle { .. }
+            | Self::Remove { .. }
+            | Self::Expire { .. }
+            | Self::Persist { .. }
+            | Self::Rename { .. }
+            | Self::Copy { .. }
+            | Self::Flush
+            | Self::ExpireDue
+            | Self::GroupDue { .. }
+            | Self::Retain { .. }
+            | Self::Watch { .. }
+            | Self::Set(_)
+            | Self::Split { .. }
+            | Self::Void
+            | Self::Misplaced => false,
+        }
+    }
+
+    /// Whether the command is refused if one of its keys is not a stream.
+    pub(crate) fn needs_streams(&self) -> bool {
+        match self {
+            Self::Restore { .. }
+            | Self::String(_)
+            | Self::Remove { .. }
+            | Self::Expire { .. }
+            | Self::Persist { .. }
+            | Self::Rename { .. }
+            | Self::Copy { .. }
+            | Self::Watch { .. }
+            | Self::Transaction(_) => false,
+            Self::Add(_)
+            | Self::AddIfLast { .. }
+            | Self::Configure { .. }
+            | Self::SetRetention { .. }
+            | Self::Trim { .. }
+            | Self::DeleteWith { .. }
+            | Self::AckDelete { .. }
+            | Self::Delete { .. }
+            | Self::SetId { .. }
+            | Self::GroupCreate { .. }
+            | Self::GroupSetId { .. }
+            | Self::GroupDestroy { .. }
+            | Self::ConsumerCreate { .. }
+            | Self::ConsumerDelete { .. }
+            | Self::ReadGroup(_)
+            | Self::Ack { .. }
+            | Self::Nack(_)
+            | Self::NackFor { .. }
+            | Self::SetPolicy { .. }
+            | Self::Redrive { .. }
+            | Self::RedriveRange(_)
+            | Self::GroupEnsure { .. }
+            | Self::Fetch(_)
+            | Self::Settle { .. }
+            | Self::Claim(_)
+            | Self::AutoClaim(_)
+            | Self::Flush
+            | Self::ExpireDue
+            | Self::GroupDue { .. }
+            | Self::Retain { .. }
+            | Self::Set(_)
+            | Self::Split { .. }
+            | Self::Void
+            | Self::Misplaced => true,
+        }
+    }
+
+    /// The names of keys, groups and consumers that the command may create.
+    pub(crate) fn new_names(&self) -> impl Iterator<Item = &Bytes> {
+        let [one, two] = match self {
+            Self::Add(add) | Self::AddIfLast { add, .. } => [Some(&add.key), None],
+            Self::SetPolicy { policy, .. } => {
+                let dead_letter = policy.as_ref().and_then(|policy| policy.dead_letter.as_ref());
+                [dead_letter.map(|dead_letter| &dead_letter.key), None]
+            }
+            Self::Restore { piece, .. } => [Some(&piece.key), None],
+            Self::Fetch(fetch) => [Some(&fetch.consumer), None],
+            Self::GroupCreate { key, group, .. } | Self::GroupEnsure { key, group, .. } => {
+                [Some(key), Some(group)]
+            }
+            Self::Rename { to, .. } | Self::Copy { to, .. } => [Some(to), None],
+            Self::ConsumerCreate { consumer, .. } => [Some(consumer), None],
+            Self::ReadGroup(read) => [Some(&read.consumer), None],
+            Self::Claim(claim) => [Some(&claim.consumer), None],
+            Self::AutoClaim(claim) => [Some(&claim.consumer), None],
+            // These check each of their keys when they come to it.
+            Self::String(_) | Self::Transaction(_) => [None, None],
+            Self::Configure { .. }
+            | Self::SetRetention { .. }
+            | Self::Trim { .. }
+            | Self::DeleteWith { .. }
+            | Self::AckDelete { .. }
+            | Self::Delete { .. }
+            | Self::SetId { .. }
+            | Self::GroupSetId { .. }
+            | Self::GroupDestroy { .. }
+            | Self::ConsumerDelete { .. }
+            | Self::Ack { .. }
+            | Self::Nack(_)
+            | Self::NackFor { .. }
+            | Self::Redrive { .. }
+            | Self::RedriveRange(_)
+            | Self::Settle { .. }
+            | Self::Remove { .. }
+            | Self::Expire { .. }
+            | Self::Persist { .. }
+            | Self::Flush
+            | Self::ExpireDue
+            | Self::GroupDue { .. }
+            | Self::Retain { .. }
+            | Self::Watch { .. }
+            | Self::Set(_)
+            | Self::Split { .. }
+            | Self::Void
+            | Self::Misplaced => [None, None],
+        };
+        one.into_iter().chain(two)
+    }
+}
+
+impl Step {
+    fn feature(&self) -> Feature {
+        match self {
+            Self::Command(command) => command.feature(),
+            Self::Query(query) => query.feature(),
+        }
+    }
+
+    fn needs_disk_space(&self) -> bool {
+        match self {
+            Self::Command(command) => command.needs_disk_space(),
+            Self::Query(_) => false,
+        }
+    }
+}
