@@ -10,6 +10,7 @@ mod bad_input;
 mod behind;
 mod bench;
 mod blocking;
+mod certificates;
 mod chaos;
 mod clients;
 mod conformance;

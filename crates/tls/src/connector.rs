@@ -9,6 +9,7 @@ use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
+use crate::flaw;
 use crate::pem::{self, KeyedCertificate};
 use crate::stream::Stream;
 
@@ -28,6 +29,7 @@ impl Connector {
             .with_root_certificates(pem::roots(authorities)?);
         let config = match own.map(KeyedCertificate::parse).transpose()? {
             Some((chain, key)) => {
+                flaw::check_version(&chain[0], None)?;
                 builder.with_client_auth_cert(chain, key).map_err(pem::explain)?
             }
             None => builder.with_no_client_auth(),

@@ -5,11 +5,13 @@ use std::sync::Arc;
 
 use base::NodeId;
 use parking_lot::RwLock;
-use rustls::ServerConfig;
+use rustls::pki_types::CertificateDer;
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
+use rustls::{RootCertStore, ServerConfig};
 
 use crate::connector::{Connector, provider};
+use crate::flaw::{self, Flaw};
 use crate::pem::{self, KeyedCertificate};
 
 /// A certificate and the authorities of those who may connect. Clones share them.
@@ -23,6 +25,9 @@ pub(crate) struct Loaded {
     pub(crate) http: Arc<ServerConfig>,
     connector: Option<Connector>,
     expiry_s: u64,
+    chain: Vec<CertificateDer<'static>>,
+    /// The node that the certificate names, and the authorities with which its peers verify it.
+    peer: Option<(NodeId, RootCertStore)>,
     source: (KeyedCertificate, Option<Vec<u8>>),
 }
 
@@ -38,6 +43,7 @@ impl Credentials {
         node: Option<NodeId>,
     ) -> Result<Self, String> {
         let (chain, key) = own.parse()?;
+        flaw::check_version(&chain[0], node)?;
         if let Some(node) = node.filter(|node| !pem::names(&chain[0], *node)) {
             let name = pem::peer_name(node);
             return Err(format!(
@@ -76,6 +82,8 @@ impl Credentials {
                 .map(|all| Connector::new(all, Some(&own)))
                 .transpose()?,
             expiry_s,
+            chain,
+            peer: node.zip(authorities.as_deref().map(pem::roots).transpose()?),
             source: (own, authorities),
         };
         Ok(Self(Arc::new(RwLock::new(Arc::new(loaded)))))
@@ -90,6 +98,12 @@ impl Credentials {
     /// When the certificate or its authority expires, in seconds since 1970.
     pub fn expiry_s(&self) -> u64 {
         self.loaded().expiry_s
+    }
+
+    /// Why the other side of a connection would refuse the certificate at this time.
+    pub fn flaw(&self, now_ms: u64) -> Option<Flaw> {
+        let loaded = self.loaded();
+        Flaw::of(&loaded.chain, loaded.peer.as_ref().map(|(node, roots)| (*node, roots)), now_ms)
     }
 
     /// Dials with this certificate; `None` without authorities.

@@ -5,6 +5,7 @@
 mod authority;
 mod connector;
 mod credentials;
+mod flaw;
 mod pem;
 mod policy;
 mod stream;
@@ -15,6 +16,7 @@ mod verify;
 pub use authority::{Authority, Subject, Validity};
 pub use connector::{Connector, is_plain_reply};
 pub use credentials::Credentials;
+pub use flaw::{Flaw, explain_handshake};
 pub use pem::{KeyedCertificate, peer_name, without_mark};
 pub use policy::{Policy, Protocol, REFUSAL};
 pub use stream::{PeerCertificate, Stream};

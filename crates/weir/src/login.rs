@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use server::config::Password;
 use tls::{Connector, KeyedCertificate};
 use weir_client::Builder;
 
@@ -61,16 +62,15 @@ pub(crate) fn new_password() -> String {
     base::random_hex(64)
 }
 
-/// Reads the password from the first line of a file. Nodes accept every line of theirs, so both can
-/// use the same file.
+/// The first password of a file, as a node reads it; empty if the file has none.
 pub(crate) fn password(path: &Path) -> Result<String, Failed> {
-    let text = std::fs::read_to_string(path)
-        .map_err(|error| Failed::request(format!("{}: {error}", path.display())))?;
-    let mut lines = text.lines().filter(|line| !line.is_empty());
-    let first = lines.next().unwrap_or_default();
-    // For nodes of the first released version a byte-order mark is part of a single password.
-    let mark = if lines.next().is_some() { "\u{feff}" } else { "" };
-    Ok(first.strip_prefix(mark).unwrap_or(first).to_owned())
+    let first = Password::of(&files::read(path)?).map(|all| all.bytes()).unwrap_or_default();
+    String::from_utf8(first).map_err(|_| {
+        Failed::request(format!(
+            "{}: the password is neither UTF-8 nor UTF-16 text: save the file as UTF-8",
+            path.display()
+        ))
+    })
 }
 
 #[cfg(test)]
@@ -81,7 +81,16 @@ mod tests {
     fn the_first_line_of_a_password_file_is_the_password() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("password");
-        for text in ["new", "new\n", "new\r\nold\r\n", "\nnew\nold", "\u{feff}new\nold"] {
+        for text in [
+            "new",
+            "new\n",
+            "new\r\nold\r\n",
+            "\nnew\nold",
+            "\u{feff}new\nold",
+            "\u{feff}new",
+            " \n# note\nnew",
+            "n\0e\0w\0",
+        ] {
             std::fs::write(&file, text).unwrap();
             assert_eq!(password(&file), Ok("new".to_owned()), "{text:?}");
         }

@@ -1,6 +1,8 @@
 //! The passwords of clients, and their file, with one password a line. Passwords that are read again apply
 //! to all connections at once.
 
+mod lines;
+
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -45,24 +47,15 @@ impl Password {
         *self.0.write() = new;
     }
 
-    /// The passwords of a file: each line that is not blank, and the whole text, line ends and byte-order
-    /// mark included. The whole text is one since files written for the first release had a single
-    /// password, of any bytes.
-    fn of(text: &[u8]) -> Option<Self> {
-        let without = |text: &[u8], end: &[u8]| text.strip_suffix(end).unwrap_or(text).to_vec();
-        let whole = without(&without(text, b"\n"), b"\r");
-        if whole.is_empty() {
-            return None;
-        }
-        let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
-        let lines = text.split(|byte| *byte == b'\n').map(|line| without(line, b"\r"));
-        let mut all: Vec<_> = lines.filter(|line| !line.trim_ascii().is_empty()).collect();
-        if !all.contains(&whole) {
-            // A single line stays first, as the one that `bytes` returns.
-            let at = if whole.contains(&b'\n') { all.len() } else { 0 };
-            all.insert(at, whole);
-        }
-        Some(Self(Arc::new(RwLock::new(all))))
+    /// The passwords in the content of a file; `None` if it has none.
+    pub fn of(file: &[u8]) -> Option<Self> {
+        let all = lines::passwords(file);
+        (!all.is_empty()).then(|| Self(Arc::new(RwLock::new(all))))
+    }
+
+    /// Whether the file has nothing but lines that would be comments beside a password.
+    pub(crate) fn is_like_comment(&self) -> bool {
+        lines::is_like_comment(&self.bytes())
     }
 }
 
@@ -92,7 +85,7 @@ impl PasswordFile {
         let path = self.0.display();
         let bytes = super::files::read_secret(&self.0)?;
         if bytes.len() > PASSWORDS_BYTES_MAX + "\r\n".len() {
-            return Err(format!("at most {PASSWORDS_BYTES_MAX} bytes"));
+            return Err(format!("{path} may have at most {PASSWORDS_BYTES_MAX} bytes"));
         }
         Password::of(&bytes).ok_or_else(|| format!("{path} is empty"))
     }
@@ -138,8 +131,6 @@ mod tests {
             (b"\xff\x00\n", b"\xff\x00"),
         ] {
             accepts(file, &[meant], &[b"other"]);
-            let is_first = Password::of(file).unwrap().bytes() == meant;
-            assert_eq!(is_first, !meant.contains(&b'\n'), "{}", file.escape_ascii());
         }
         for empty in [b"".as_slice(), b"\n", b"\r\n"] {
             assert!(Password::of(empty).is_none());
@@ -150,6 +141,7 @@ mod tests {
     fn a_byte_order_mark_and_empty_lines_are_no_part_of_a_password() {
         accepts(b"\xef\xbb\xbfsecret\r\n", &[b"secret"], &[]);
         accepts(b"secret\n\n", &[b"secret"], &[]);
+        assert_eq!(Password::of(b"\xef\xbb\xbfsecret\r\n").unwrap().bytes(), b"secret");
     }
 
     #[test]

@@ -1,13 +1,15 @@
 //! Reads passwords and certificates again on SIGHUP and when their files have changed, and reports
-//! certificates that expire soon. If a file is invalid, the old content stays in use.
+//! certificates that expire soon. If a file is invalid, or a new certificate would be refused, the
+//! old content stays in use.
 
 use std::future::pending;
+use std::mem::discriminant;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use base::Clock;
-use tls::Credentials;
+use tls::{Credentials, Flaw};
 use tokio::signal::unix::Signal;
 
 use crate::config::{Password, PasswordFile, Security, Tls, TlsFiles};
@@ -27,6 +29,11 @@ pub(super) async fn follow(security: Security, clock: Arc<dyn Clock>, mut hangup
             tracing::info!("ignored SIGHUP: there is no password file and no certificate");
         }
     }
+    if security.password.as_ref().is_some_and(Password::is_like_comment) {
+        tracing::warn!(
+            "security.password_file has only lines like comments: they are the passwords"
+        );
+    }
     let passwords = security.password.zip(security.password_file);
     let mut passwords = passwords.map(|(used, file)| Rotation::new("password_file", used, file));
     let rotation = |(key, tls): (_, Tls)| {
@@ -34,17 +41,17 @@ pub(super) async fn follow(security: Security, clock: Arc<dyn Clock>, mut hangup
     };
     let sides = [("client_cert", security.clients), ("peer_cert", security.peers)];
     let mut certificates: Vec<_> = sides.into_iter().filter_map(rotation).collect();
-    let mut warned_days = None;
     loop {
-        if let Some(first) = certificates.iter().min_by_key(|it| it.used.expiry_s()) {
-            report_expiry(first, clock.wall_ms() / 1000, &mut warned_days);
+        if let Some(first) = certificates.iter().map(|it| it.used.expiry_s()).min() {
+            CERTIFICATE_EXPIRY.store(first, Ordering::Relaxed);
         }
+        certificates.iter_mut().for_each(|it| it.check_used(clock.wall_ms()));
         let is_requested = tokio::time::timeout(READ_INTERVAL, hung_up(&mut hangup)).await.is_ok();
         if let Some(passwords) = &mut passwords {
-            passwords.read(is_requested).await;
+            passwords.read(is_requested, clock.wall_ms()).await;
         }
         for certificate in &mut certificates {
-            certificate.read(is_requested).await;
+            certificate.read(is_requested, clock.wall_ms()).await;
         }
     }
 }
@@ -56,13 +63,16 @@ async fn hung_up(hangup: &mut Option<Signal>) {
     }
 }
 
-fn report_expiry(of: &Rotation<TlsFiles>, now_s: u64, warned_days: &mut Option<u64>) {
-    CERTIFICATE_EXPIRY.store(of.used.expiry_s(), Ordering::Relaxed);
-    let (key, days) = (of.key, of.used.expiry_s().saturating_sub(now_s).div_ceil(86_400));
-    match days {
-        _ if warned_days.replace(days) == Some(days) || days > WARNING_DAYS => {}
-        0 => tracing::error!("security.{key} or its authority has expired: renew it"),
-        _ => tracing::warn!("security.{key} or its authority expires within {days} days: renew it"),
+/// What is wrong with a file, and what the operator should do.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Fault {
+    cause: String,
+    next_step: String,
+}
+
+impl From<Flaw> for Fault {
+    fn from(flaw: Flaw) -> Self {
+        Self { cause: flaw.to_string(), next_step: flaw.remedy() }
     }
 }
 
@@ -73,6 +83,8 @@ trait Source: Clone + Send + 'static {
     const NAME: &str;
 
     fn load(&self) -> Result<Self::Content, String>;
+    /// Why a content that has loaded must not take the place of the one in use.
+    fn objection(used: &Self::Content, new: &Self::Content, now_ms: u64) -> Option<Fault>;
     fn replace(used: &Self::Content, new: &Self::Content);
 }
 
@@ -82,6 +94,14 @@ impl Source for PasswordFile {
 
     fn load(&self) -> Result<Password, String> {
         self.read()
+    }
+
+    /// Without this, removing the last password would turn the comments into passwords.
+    fn objection(used: &Password, new: &Password, _now_ms: u64) -> Option<Fault> {
+        (new.is_like_comment() && !used.is_like_comment()).then(|| Fault {
+            cause: "the file has only comments".to_owned(),
+            next_step: "add a password".to_owned(),
+        })
     }
 
     fn replace(used: &Password, new: &Password) {
@@ -97,6 +117,16 @@ impl Source for TlsFiles {
         self.read()
     }
 
+    /// A certificate may be renewed with a flaw that the one in use has, too: some clients accept
+    /// it. Any certificate is better than an expired one.
+    fn objection(used: &Credentials, new: &Credentials, now_ms: u64) -> Option<Fault> {
+        let flaw = new.flaw(now_ms)?;
+        let is_no_worse = used.flaw(now_ms).is_some_and(|old| {
+            matches!(old, Flaw::Expired(_)) || discriminant(&old) == discriminant(&flaw)
+        });
+        (!is_no_worse).then(|| flaw.into())
+    }
+
     fn replace(used: &Credentials, new: &Credentials) {
         used.replace(new);
     }
@@ -108,43 +138,77 @@ struct Rotation<S: Source> {
     used: S::Content,
     source: S,
     last: Option<Result<S::Content, String>>,
-    /// The last error that was logged.
-    logged: Option<String>,
+    /// Why the files are not used.
+    refused: Option<Fault>,
+    /// What is wrong with the content in use.
+    warned: Option<Fault>,
 }
 
 impl<S: Source> Rotation<S> {
     fn new(key: &'static str, used: S::Content, source: S) -> Self {
-        Self { key, used, source, last: None, logged: None }
+        Self { key, used, source, last: None, refused: None, warned: None }
     }
 
     /// Reads the files. A requested read applies the content at once. Otherwise two reads in a row
     /// must agree, because an editor may still be writing.
-    async fn read(&mut self, is_requested: bool) {
+    async fn read(&mut self, is_requested: bool, now_ms: u64) {
         let source = self.source.clone();
         // Not on this thread: the disk may hang.
         let Ok(now) = tokio::task::spawn_blocking(move || source.load()).await else { return };
         if is_requested || self.last.as_ref() == Some(&now) {
-            self.apply(&now, is_requested);
+            self.apply(&now, is_requested, now_ms);
         }
         self.last = Some(now);
     }
 
-    fn apply(&mut self, content: &Result<S::Content, String>, is_requested: bool) {
-        let (key, name) = (self.key, S::NAME);
-        match content {
-            Ok(new) => {
-                self.logged = None;
-                if *new != self.used || is_requested {
-                    S::replace(&self.used, new);
-                    tracing::info!("security.{key}: read the {name} again");
-                }
-            }
-            Err(error) if is_requested || self.logged.as_ref() != Some(error) => {
-                tracing::warn!("security.{key}: {error}; the old {name} stay valid");
-                self.logged = Some(error.clone());
-            }
-            Err(_) => {}
+    fn apply(&mut self, content: &Result<S::Content, String>, is_requested: bool, now_ms: u64) {
+        let Self { key, .. } = *self;
+        let name = S::NAME;
+        let refused = match content {
+            Ok(new) if *new == self.used && !is_requested => None,
+            Ok(new) => S::objection(&self.used, new, now_ms).or_else(|| {
+                S::replace(&self.used, new);
+                tracing::info!("security.{key}: read the {name} again");
+                None
+            }),
+            Err(error) => Some(Fault {
+                cause: error.clone(),
+                next_step: "correct the file: the node cannot start with it".to_owned(),
+            }),
+        };
+        let refused = refused.map(|Fault { cause, next_step }| Fault {
+            cause: format!("security.{key}: {cause}; the old {name} stay valid"),
+            next_step,
+        });
+        if let Some(fault) = refused.as_ref().filter(|_| is_requested || refused != self.refused) {
+            tracing::warn!("{}; {}", fault.cause, fault.next_step);
         }
+        self.refused = refused;
+    }
+}
+
+impl Rotation<TlsFiles> {
+    /// Reports a flaw of the certificate in use, or its near expiry, whenever the text changes.
+    fn check_used(&mut self, now_ms: u64) {
+        let Self { key, .. } = *self;
+        let days = self.used.expiry_s().saturating_sub(now_ms / 1000).div_ceil(86_400);
+        let expiry = |when: String| Fault {
+            cause: format!("security.{key} or its authority {when}"),
+            next_step: "renew it with `weir certs create` or your own authority".to_owned(),
+        };
+        let fault = match self.used.flaw(now_ms) {
+            _ if days == 0 => Some(expiry("has expired".to_owned())),
+            Some(flaw) => {
+                Some(Fault { cause: format!("security.{key}: {flaw}"), next_step: flaw.remedy() })
+            }
+            None => (days <= WARNING_DAYS).then(|| expiry(format!("expires within {days} days"))),
+        };
+        match fault.as_ref().filter(|_| fault != self.warned) {
+            Some(fault) if days == 0 => tracing::error!("{}: {}", fault.cause, fault.next_step),
+            Some(fault) => tracing::warn!("{}; {}", fault.cause, fault.next_step),
+            None => {}
+        }
+        self.warned = fault;
     }
 }
 
@@ -167,19 +231,19 @@ mod tests {
         let password = file.read().unwrap();
         let mut rotation = Rotation::new("password_file", password.clone(), file);
         write("new\nold\n");
-        rotation.read(false).await;
+        rotation.read(false, 0).await;
         assert!(!password.matches(b"new"), "an editor may still be writing");
-        rotation.read(false).await;
+        rotation.read(false, 0).await;
         assert!(password.matches(b"new") && password.matches(b"old"));
-        for bad in ["", "\n"] {
+        for bad in ["", "\n", "# only a comment\n"] {
             write(bad);
-            rotation.read(false).await;
-            rotation.read(false).await;
-            rotation.read(true).await;
+            rotation.read(false, 0).await;
+            rotation.read(false, 0).await;
+            rotation.read(true, 0).await;
             assert!(password.matches(b"new") && password.matches(b"old"));
         }
         write("new\n");
-        rotation.read(true).await;
+        rotation.read(true, 0).await;
         assert!(
             password.matches(b"new") && !password.matches(b"old"),
             "SIGHUP applies the file at once"

@@ -130,6 +130,9 @@ fn obstacle_in(status: &NodeStatus) -> String {
 pub(super) fn failed(args: &Cluster, error: &Error) -> Failed {
     match error {
         Error::Unauthenticated(_) => Failed::request(match &args.login.password_file {
+            Some(path) if crate::login::password(path).is_ok_and(|it| it.is_empty()) => {
+                format!("wrong password: {} is empty", path.display())
+            }
             Some(path) if let Some(user) = &args.login.user => format!(
                 "wrong user or password: {} does not have the password of {user}",
                 path.display()

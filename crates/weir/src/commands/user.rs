@@ -28,7 +28,7 @@ pub(super) fn run(command: &Command) -> Result<(), Failed> {
 async fn add(args: &Add) -> Result<(), Failed> {
     let (name, failed) = (&args.name, |error| cluster::failed(&args.cluster, &error));
     let password = match &args.new_password_file {
-        Some(path) => login::password(path)?.trim_start_matches('\u{feff}').to_owned(),
+        Some(path) => login::password(path)?,
         None => login::new_password(),
     };
     if password.is_empty() {

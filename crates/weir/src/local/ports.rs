@@ -75,6 +75,9 @@ async fn wrong_tls(address: &str, tls: Option<&Connector>) -> Option<String> {
         Err(error) if tls::is_plain_reply(&error) => {
             Some(format!("{address} has no TLS: leave out --tls-ca, and unset WEIR_TLS_CA"))
         }
+        Err(error) if let Some(why) = tls::explain_handshake(&error) => {
+            Some(format!("TLS with {address} fails: {why}"))
+        }
         // rustls reports its own errors as invalid data.
         Err(error) if error.kind() == std::io::ErrorKind::InvalidData => Some(format!(
             "TLS with {address} fails: {error}; check --tls-ca, --tls-cert, and that the node has a \

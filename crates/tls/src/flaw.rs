@@ -1,0 +1,122 @@
+//! Why a certificate that loads will be refused by the other side of a connection, and how to mend
+//! it. No text depends on the present time, so that each is logged once.
+
+use std::fmt;
+
+use base::NodeId;
+use rustls::RootCertStore;
+use rustls::pki_types::CertificateDer;
+use x509_parser::x509::X509Version;
+
+use crate::pem;
+use crate::verify::{self, Purpose};
+
+/// What is wrong with a node's certificate.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Flaw {
+    /// It has expired, at this time.
+    Expired(String),
+    /// It is valid only from this time on.
+    NotValidYet(String),
+    /// It is marked as an authority's. OpenSSL accepts that of a server, and rustls does not.
+    AuthorityAsLeaf { node: Option<NodeId> },
+    /// Its extended key usage does not allow a server.
+    NotForServers,
+    /// The authorities of the peers do not verify it, for this reason.
+    Unverified(String),
+}
+
+impl Flaw {
+    /// The first flaw of a certificate. `peer` is set for a certificate that peers will verify.
+    pub(crate) fn of(
+        chain: &[CertificateDer<'_>],
+        peer: Option<(NodeId, &RootCertStore)>,
+        now_ms: u64,
+    ) -> Option<Self> {
+        let own = pem::decode(chain.first()?)?;
+        let now_s = (now_ms / 1000).cast_signed();
+        let validity = own.validity();
+        let usage = own.extended_key_usage().ok().flatten();
+        if validity.not_after.timestamp() < now_s {
+            Some(Self::Expired(validity.not_after.to_string()))
+        } else if validity.not_before.timestamp() > now_s {
+            Some(Self::NotValidYet(validity.not_before.to_string()))
+        } else if own.is_ca() {
+            Some(Self::AuthorityAsLeaf { node: peer.map(|(node, _)| node) })
+        } else if usage.is_some_and(|it| !it.value.server_auth) {
+            Some(Self::NotForServers)
+        } else {
+            verify::chain(chain, peer?.1, &Purpose::OF_PEER, now_ms).err().map(Self::Unverified)
+        }
+    }
+
+    /// What the operator should do.
+    pub fn remedy(&self) -> String {
+        match self {
+            Self::Expired(_) => {
+                "renew it with `weir certs create` or your own authority".to_owned()
+            }
+            Self::NotValidYet(_) => "check this node's clock, or wait until then".to_owned(),
+            Self::AuthorityAsLeaf { node } => openssl_line(*node),
+            Self::NotForServers => {
+                "use the node's own certificate, with the extended key usage serverAuth".to_owned()
+            }
+            Self::Unverified(_) => "add its authority to security.peer_ca on every node first; it \
+                                    needs its intermediate certificates in its own file, and must \
+                                    allow both serverAuth and clientAuth"
+                .to_owned(),
+        }
+    }
+}
+
+impl fmt::Display for Flaw {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Expired(time) => write!(f, "the certificate has expired, on {time}"),
+            Self::NotValidYet(time) => write!(f, "the certificate is not valid before {time}"),
+            Self::AuthorityAsLeaf { .. } => f.write_str(
+                "the certificate is that of an authority (CA:TRUE), which peers and the `weir` \
+                 command refuse",
+            ),
+            Self::NotForServers => f.write_str("the certificate is not for servers"),
+            Self::Unverified(why) => {
+                write!(f, "security.peer_ca does not verify the certificate: {why}")
+            }
+        }
+    }
+}
+
+/// Refuses the old version of X.509 that `openssl x509 -req` writes unless it is given extensions.
+pub(crate) fn check_version(own: &CertificateDer<'_>, node: Option<NodeId>) -> Result<(), String> {
+    match pem::decode(own).is_some_and(|it| it.version() != X509Version::V3) {
+        true => Err(format!(
+            "the certificate is X.509 version 1, and only version 3 can name a host; {}",
+            openssl_line(node)
+        )),
+        false => Ok(()),
+    }
+}
+
+/// The command for a certificate of version 3 that is no authority's. It needs OpenSSL 3.
+fn openssl_line(node: Option<NodeId>) -> String {
+    let name = node.map_or_else(|| "HOST".to_owned(), pem::peer_name);
+    format!(
+        "sign a new one for the same key with `openssl req -x509 -key KEY -CA ca.pem -CAkey ca.key \
+         -days 730 -subj /CN={name} -addext subjectAltName=DNS:{name} -addext \
+         basicConstraints=CA:FALSE -out CERT`"
+    )
+}
+
+/// Says in plain words why a handshake has failed, where rustls has only a name for it.
+pub fn explain_handshake(error: &std::io::Error) -> Option<String> {
+    // rustls hides these errors of its verifier behind a trait object.
+    let text = error.to_string();
+    let cause = if text.contains("CaUsedAsEndEntity") {
+        "that of an authority (CA:TRUE)"
+    } else if text.contains("UnsupportedCertVersion") {
+        "X.509 version 1"
+    } else {
+        return None;
+    };
+    Some(format!("the node's certificate is {cause}; {}", openssl_line(None)))
+}
