@@ -26,7 +26,7 @@ const FENCED: &[(&str, &[&str])] = &[
     ("openraft", &["raft"]),
     ("tonic", &["rpc", "raft", "server", "weir-client", "sim", "tests"]),
     ("prost", &["rpc", "tests"]),
-    ("rustls", &["tls"]),
+    ("rustls", &["tls", "weir-client"]),
     ("tokio", &["tls", "load", "raft", "server", "weir-client", "weir", "sim", "tests"]),
     ("clap", &["weir", "sim", "tests"]),
 ];

@@ -1,6 +1,9 @@
 //! `Client` and its `Builder`: the known nodes, a connection to each, and the node that calls go
 //! to.
 
+mod provider;
+mod tls;
+
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
@@ -14,12 +17,13 @@ use rpc::v1::groups_client::GroupsClient;
 use rpc::v1::streams_client::StreamsClient;
 use tonic::Request;
 use tonic::metadata::{Ascii, MetadataValue};
-use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
+use tonic::transport::{Channel, Endpoint};
 
 use crate::{Error, limits};
 
 /// A client of a Weir cluster. Clones are cheap and share one connection to each node. A node
-/// serves at most 128 concurrent calls on a connection; for more, build several clients.
+/// serves 2,000 tails, consumers and `append_many` calls on a connection, and refuses further ones with
+/// [`Error::Exhausted`]; for more, build several clients.
 #[derive(Clone)]
 pub struct Client(pub(crate) Arc<Inner>);
 
@@ -29,7 +33,7 @@ pub struct Builder {
     addresses: Vec<String>,
     password: Option<String>,
     user: Option<String>,
-    tls: Option<ClientTlsConfig>,
+    tls: Option<tls::Settings>,
     timeout: Option<Duration>,
 }
 
@@ -78,10 +82,17 @@ impl Builder {
     }
 
     /// Connects with TLS, to nodes whose certificate one of these authorities (PEM) has signed.
+    ///
+    /// The cryptography is the first of these. The client installs no provider for the process.
+    ///
+    /// 1. The rustls `CryptoProvider` that the application has installed before [`Builder::build`].
+    /// 2. That of the feature `aws-lc-rs` or `ring`, which enables rustls's feature of the same name.
+    /// 3. That of the default feature `graviola`, which leaves rustls's features to the application.
+    ///    It needs an x86-64 processor with AVX2 and ADX, or a 64-bit ARM with AES. On older ones
+    ///    `build` fails and asks for 1 or 2. Other architectures get `aws-lc-rs` instead.
     #[must_use]
     pub fn tls(mut self, authorities: impl AsRef<[u8]>) -> Self {
-        self.tls =
-            Some(self.tls.unwrap_or_default().ca_certificate(Certificate::from_pem(authorities)));
+        self.tls.get_or_insert_default().authorities.push(authorities.as_ref().to_vec());
         self
     }
 
@@ -89,8 +100,8 @@ impl Builder {
     /// too.
     #[must_use]
     pub fn certificate(mut self, certificate: impl AsRef<[u8]>, key: impl AsRef<[u8]>) -> Self {
-        self.tls =
-            Some(self.tls.unwrap_or_default().identity(Identity::from_pem(certificate, key)));
+        let identity = (certificate.as_ref().to_vec(), key.as_ref().to_vec());
+        self.tls.get_or_insert_default().identity = Some(identity);
         self
     }
 
@@ -115,7 +126,7 @@ impl Builder {
         let known = self
             .addresses
             .iter()
-            .map(|address| Node::new(address, self.tls.clone()))
+            .map(|address| Node::new(address, self.tls.as_ref()))
             .collect::<Result<Vec<_>, _>>()?;
         if known.is_empty() {
             return Err(Error::Address(String::new()));
@@ -149,22 +160,12 @@ fn secret_header(text: &str) -> Result<MetadataValue<Ascii>, Error> {
 }
 
 impl Node {
-    fn new(address: &str, tls: Option<ClientTlsConfig>) -> Result<Self, Error> {
+    fn new(address: &str, tls: Option<&tls::Settings>) -> Result<Self, Error> {
         let invalid = || Error::Address(address.to_owned());
         let port = address.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
         port.ok_or_else(invalid)?;
-        let scheme = if tls.is_some() { "https" } else { "http" };
-        let mut endpoint =
-            Endpoint::from_shared(format!("{scheme}://{address}")).map_err(|_| invalid())?;
-        if let Some(tls) = tls {
-            let host =
-                endpoint.uri().host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
-            endpoint = endpoint.tls_config(tls.domain_name(host)).map_err(|error| {
-                let cause = std::error::Error::source(&error).unwrap_or(&error);
-                Error::Invalid(crate::Detail::new(format!("invalid TLS settings: {cause}")))
-            })?;
-        }
-        let channel = endpoint
+        let endpoint = Endpoint::from_shared(format!("http://{address}"))
+            .map_err(|_| invalid())?
             .connect_timeout(limits::CONNECT_TIMEOUT)
             .tcp_nodelay(true)
             .http2_keep_alive_interval(limits::KEEPALIVE_INTERVAL)
@@ -173,8 +174,17 @@ impl Node {
             .initial_connection_window_size(limits::CONNECTION_WINDOW_BYTES)
             // h2 counts a reply to a call that the client has cancelled as a protocol error, and
             // closes the connection after 1,024 of them by default.
-            .http2_max_local_error_reset_streams(None::<usize>)
-            .connect_lazy();
+            .http2_max_local_error_reset_streams(None::<usize>);
+        let channel = match tls {
+            None => endpoint.connect_lazy(),
+            Some(tls) => {
+                let host = endpoint.uri().host().unwrap_or_default().trim_matches(['[', ']']);
+                let connector = tls.connector(host)?;
+                // The endpoint itself says `http`, so that tonic adds no TLS of its own.
+                let origin = format!("https://{address}").parse().map_err(|_| invalid())?;
+                endpoint.origin(origin).connect_with_connector_lazy(connector)
+            }
+        };
         Ok(Self { address: address.to_owned(), channel })
     }
 }
