@@ -11,7 +11,7 @@ use std::time::Duration;
 use client::{Client, EntryId, Error};
 use futures::StreamExt;
 use rpc::v1::{self, streams_client::StreamsClient};
-use tests::cluster::{Cluster, Node, Options, READY_WAIT};
+use tests::cluster::{Cluster, Node, Options, READY_WAIT, Site};
 use tests::grpc::{block_on, client, numbered, read_numbered};
 use tests::shell::installed;
 use tests::{skips, wait};
@@ -253,4 +253,25 @@ fn a_delivery_is_settled_at_another_node_after_its_own_has_gone() {
             assert_eq!(after.unwrap().unwrap().entry.id, id);
         });
     }
+}
+
+#[test]
+fn a_user_who_may_only_consume_can_state_the_policy_that_a_group_has() {
+    let site = Site::start(1, "--shards 1").unwrap();
+    let reader = site.add_user("worker", "--read orders").unwrap();
+    let nodes = [site.nodes[0].grpc()];
+    let policy = |deliveries_max| Policy::default().dead_letter(deliveries_max, "{orders}:dead");
+    block_on(async {
+        let group = reader.grpc(&nodes).group("orders", "billing");
+        let denied = group.create(policy(5), Position::Start).await;
+        assert!(matches!(denied, Err(Error::Denied(_))), "{denied:?}");
+        let owned = site.login().grpc(&nodes).group("orders", "billing");
+        owned.create(policy(5), Position::Start).await.unwrap();
+        let mut owner = site.client(&site.nodes[0].resp()).unwrap();
+        owner.ask("ACL LOG RESET");
+        assert_eq!(group.create(policy(5), Position::Start).await, Ok(()));
+        assert_eq!(owner.ask("ACL LOG").as_items(), Some(&[][..]));
+        let denied = group.create(policy(6), Position::Start).await;
+        assert!(matches!(denied, Err(Error::Denied(_))), "{denied:?}");
+    });
 }

@@ -3,6 +3,8 @@
 //! others where `tests/clients/install` has installed their libraries. Also asks `weir` for each of its commands in documents.
 #![expect(clippy::unwrap_used, reason = "a test ends at what it did not expect")]
 
+mod dependents;
+mod outage;
 mod queue;
 
 use std::collections::BTreeSet;
@@ -66,6 +68,12 @@ impl Printed {
             let address = cluster.nodes[(first + at) % 3].resp();
             text = text.replace(printed, address.rsplit_once(':').unwrap().1);
         }
+        Self { text, dir: tempfile::tempdir().unwrap() }
+    }
+
+    /// A page whose programs take their addresses from the environment.
+    fn unchanged(page: &str) -> Self {
+        let text = std::fs::read_to_string(top().join(page)).unwrap();
         Self { text, dir: tempfile::tempdir().unwrap() }
     }
 

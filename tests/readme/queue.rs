@@ -9,26 +9,31 @@ use tests::{skips, wait};
 
 use crate::{PATIENCE, Printed, Program, installed, is_done, top, value};
 
-/// Starts the workers. Those over gRPC connect to the leader first; redis-py knows one other node.
-fn start_workers(
-    cluster: &Cluster,
-    leader: usize,
+/// Whether the libraries of the programs are installed. If not, it reports a skipped test.
+pub(crate) fn has_libraries() -> bool {
+    let has = installed().join("grpc-node/node_modules").exists();
+    if !has {
+        skips::skip("the programs of docs/grpc.md: run tests/clients/grpc/install");
+    }
+    has
+}
+
+/// Starts the programs of docs/grpc.md, which is the last page of `printed`.
+pub(crate) fn start_grpc_workers(
     printed: &Printed,
+    variables: &[(&str, String)],
 ) -> BTreeMap<&'static str, Program> {
-    let nodes = [0, 1, 2].map(|at| cluster.nodes[(leader + at) % 3].grpc()).join(",");
     let command = |program: std::path::PathBuf| {
         let mut command = Command::new(program);
-        command.current_dir(top()).env("WEIR_NODE", &nodes);
+        command.current_dir(top()).envs(variables.iter().cloned());
         command.env("NODE_PATH", installed().join("grpc-node/node_modules"));
         command
     };
-    let [redis_py, python] = printed.blocks("python")[..] else { panic!("two programs") };
-    let (node, rust) = (printed.blocks("js")[0], printed.blocks("rust")[0]);
+    let [python, node, rust] = ["python", "js", "rust"].map(|it| printed.blocks(it).pop().unwrap());
     assert!(include_str!("../clients/grpc/worker.rs").ends_with(rust), "the Rust program differs");
-    assert!([python, node, rust].iter().all(|program| program.lines().count() < 60));
+    assert!([python, node, rust].iter().all(|program| program.lines().count() < 70));
     let rust = command(env!("CARGO_BIN_EXE_printed-worker").into());
     BTreeMap::from([
-        ("ann", printed.python("ann.py", redis_py)),
         (
             "python",
             printed.start(command(installed().join("grpc-python/bin/python")), "python.py", python),
@@ -38,7 +43,20 @@ fn start_workers(
     ])
 }
 
-fn billed(worker: &Program) -> BTreeSet<u64> {
+/// Starts the workers. Those over gRPC know the leader first; redis-py knows one other node.
+fn start_workers(
+    cluster: &Cluster,
+    leader: usize,
+    printed: &Printed,
+) -> BTreeMap<&'static str, Program> {
+    let nodes = [0, 1, 2].map(|at| cluster.nodes[(leader + at) % 3].grpc()).join(",");
+    let mut workers = start_grpc_workers(printed, &[("WEIR_NODE", nodes)]);
+    let [redis_py, _] = printed.blocks("python")[..] else { panic!("two programs") };
+    workers.insert("ann", printed.python("ann.py", redis_py));
+    workers
+}
+
+pub(crate) fn billed(worker: &Program) -> BTreeSet<u64> {
     worker.said().lines().filter_map(|line| line.strip_prefix("billed ")?.parse().ok()).collect()
 }
 
@@ -91,8 +109,8 @@ impl Shop {
 
 #[test]
 fn workers_of_both_protocols_handle_every_entry_though_the_leader_and_two_of_them_die() {
-    if !installed().join("grpc-node/node_modules").exists() {
-        return skips::skip("the programs of docs/grpc.md: run tests/clients/grpc/install");
+    if !has_libraries() {
+        return;
     }
     let mut cluster = Cluster::start(&Options::one_shard()).unwrap();
     let leader = cluster.leader_of_most().unwrap();

@@ -1,13 +1,19 @@
 //! gRPC and RESP on the same streams, through any node.
 
+use std::time::Duration;
+
 use client::{Append, EntryId, Error};
-use futures::TryStreamExt;
-use rpc::v1::{self, streams_client::StreamsClient};
+use futures::{StreamExt, TryStreamExt};
+use rpc::v1::{self, groups_client::GroupsClient, streams_client::StreamsClient};
 use tests::grpc::{block_on, client, numbered, read_numbered};
+use tonic::Code;
 
 use crate::cluster;
 
 const ENTRIES: usize = 200;
+
+/// A test that waits longer for one step has hung.
+const STEP_MAX: Duration = Duration::from_secs(60);
 
 #[test]
 fn every_node_serves_every_stream_and_both_protocols_see_the_same() {
@@ -95,4 +101,115 @@ fn entries_and_streams_are_removed_over_grpc() {
         }
     });
     assert_eq!(client.text("EXISTS removed"), ":0");
+}
+
+#[test]
+fn a_stream_and_its_fields_can_be_named_as_text() {
+    let cluster = cluster();
+    block_on(async {
+        let address = format!("http://{}", cluster.nodes[0].grpc());
+        let mut streams = StreamsClient::connect(address).await.unwrap();
+        // Enough streams for every shard.
+        for name in (0..16).map(|number| format!("text-{number}")) {
+            let append = v1::AppendRequest {
+                stream_text: name.clone(),
+                fields_text: vec![v1::TextField { name: "job".into(), value: "7".into() }],
+                id: Some(v1::append_request::Id::Ms(1)),
+                ..Default::default()
+            };
+            streams.append(append).await.unwrap();
+            let stored = cluster.client(1).text(&format!("XRANGE {name} - +"));
+            assert!(stored.contains("'job'") && stored.contains("'7'"), "{stored}");
+            let range = v1::RangeRequest { stream_text: name.clone(), ..Default::default() };
+            let page = streams.range(range).await.unwrap().into_inner().message().await.unwrap();
+            assert_eq!(page.unwrap().entries.len(), 1);
+            let describe = v1::DescribeRequest { stream_text: name, ..Default::default() };
+            assert_eq!(streams.describe(describe).await.unwrap().into_inner().length, 1);
+        }
+    });
+}
+
+#[test]
+fn calls_above_the_limit_of_a_connection_are_refused_and_keep_no_other_waiting() {
+    const STATED: usize = 2000;
+    let cluster = cluster();
+    let steps = async {
+        let address = format!("http://{}", cluster.nodes[0].grpc());
+        let mut streams = StreamsClient::connect(address).await.unwrap();
+        let shared = streams.clone();
+        let tail = || async {
+            let request = v1::TailRequest { stream: "tailed".into(), ..Default::default() };
+            shared.clone().tail(request).await.map(tonic::Response::into_inner)
+        };
+        let mut tails = futures::future::try_join_all((0..STATED).map(|_| tail())).await.unwrap();
+        let refused = tail().await.unwrap_err();
+        assert_eq!(refused.code(), Code::ResourceExhausted);
+        assert!(refused.message().contains("has 2000 open calls"), "{refused:?}");
+        streams.append(v1::AppendRequest::from(numbered("tailed", 0))).await.unwrap();
+        for responses in &mut tails {
+            responses.message().await.unwrap();
+            assert_eq!(responses.message().await.unwrap().unwrap().entries.len(), 1);
+        }
+        // The node learns of the cancellation a moment later.
+        tails.pop();
+        while tail().await.is_err() {}
+    };
+    block_on(async { tokio::time::timeout(STEP_MAX, steps).await.unwrap() });
+}
+
+#[test]
+fn an_entry_that_is_too_large_for_a_worker_is_named_and_does_not_stop_its_group() {
+    let cluster = cluster();
+    // 1.6 MB of names and values, and 4.6 MB in a message.
+    let fields = (0..500_000).flat_map(|at| [if at % 5 == 0 { "nnn" } else { "nn" }, "v"]);
+    let add: Vec<_> = ["XADD", "wide", "1-1"].into_iter().chain(fields).collect();
+    let mut redis = cluster.client(0);
+    assert_eq!(redis.call(&add).unwrap().as_text(), Some("1-1"));
+    redis.ask("XADD wide 1-2 n v");
+    for group in ["fetch", "consume", "first-release"] {
+        redis.ask(&format!("XGROUP CREATE wide {group} 0"));
+    }
+    block_on(async {
+        let address = format!("http://{}", cluster.nodes[0].grpc());
+        let mut groups = GroupsClient::connect(address).await.unwrap();
+        let fetch = v1::FetchRequest {
+            stream: "wide".into(),
+            group: "fetch".into(),
+            entries_max: 10,
+            ..Default::default()
+        };
+        let failed = groups.fetch(fetch.clone()).await.unwrap_err();
+        assert!(failed.message().starts_with("entry 1-1 needs"), "{failed:?}");
+        let next = groups.fetch(fetch).await.unwrap().into_inner().deliveries;
+        assert_eq!(next[0].entry.as_ref().unwrap().id, Some(v1::EntryId { ms: 1, seq: 2 }));
+        let token = failed.message().rsplit(' ').next().unwrap().to_owned();
+        let ack = v1::Settlement { token, action: v1::Action::Ack.into(), ..Default::default() };
+        let settle = v1::SettleRequest {
+            stream: "wide".into(),
+            group: "fetch".into(),
+            settlements: vec![ack],
+            ..Default::default()
+        };
+        let results = groups.settle(settle).await.unwrap().into_inner().results;
+        assert_eq!(results, [i32::from(v1::SettleResult::Settled)]);
+
+        let groups = groups.max_decoding_message_size(64 << 20);
+        let consume = async |group: &str, credit_bytes| {
+            let first = v1::ConsumeRequest {
+                stream: "wide".into(),
+                group: group.into(),
+                credit_bytes,
+                ..Default::default()
+            };
+            let credit = v1::ConsumeRequest { credit_entries: 1, ..Default::default() };
+            let requests = futures::stream::iter([first, credit]).chain(futures::stream::pending());
+            let responses = groups.clone().consume(requests).await.unwrap().into_inner();
+            responses.skip(1).next().await.unwrap().map(|response| response.deliveries.len())
+        };
+        let failed = consume("consume", 0).await.unwrap_err();
+        assert!(failed.message().starts_with("entry 1-1 needs"), "{failed:?}");
+        // As the first release of `weir-client` calls, which accepts such an entry.
+        assert_eq!(consume("first-release", 1).await.unwrap(), 1);
+    });
+    redis.ask("DEL wide");
 }

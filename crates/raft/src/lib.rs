@@ -27,7 +27,7 @@ mod rig;
 mod runtime;
 mod transport;
 
-pub use api::answer::{Observer, Outcome, Pending, ProposeError};
+pub use api::answer::{AdminError, Observer, Outcome, Pending, ProposeError};
 pub use api::bus::{Bus, BusListener};
 pub use api::failure::Failure;
 pub use api::notice::Notice;

@@ -14,7 +14,7 @@ use streams::reply::Reply;
 use tokio::time::Instant;
 use topology::{MemberChange, Meta, MetaCommand, MetaReply, ShardMap, UserChanges};
 
-use crate::api::answer::{Pending, ProposeError};
+use crate::api::answer::{AdminError, Pending, ProposeError};
 use crate::api::bus::Bus;
 use crate::api::failure::Failure;
 use crate::api::format;
@@ -160,7 +160,7 @@ impl Node {
     ///
     /// # Errors
     /// One line that says why not.
-    pub async fn finish_upgrade(&self) -> Result<Format, String> {
+    pub async fn finish_upgrade(&self) -> Result<Format, AdminError> {
         upgrade::finish(&self.0, self.0.context.options.request_timeout).await
     }
 
@@ -169,7 +169,7 @@ impl Node {
     ///
     /// # Errors
     /// One line that says why not.
-    pub async fn change_members(&self, change: MemberChange) -> Result<(), String> {
+    pub async fn change_members(&self, change: MemberChange) -> Result<(), AdminError> {
         self.require_format(Feature::Members)?;
         self.0.change_members(change).boxed().await?;
         // The change is committed in any case. This only makes the next status show it.
@@ -183,7 +183,7 @@ impl Node {
     ///
     /// # Errors
     /// One line that says why not.
-    pub async fn split_shard(&self, shard: ShardId, cut: SlotId) -> Result<ShardId, String> {
+    pub async fn split_shard(&self, shard: ShardId, cut: SlotId) -> Result<ShardId, AdminError> {
         self.require_format(Feature::Splits)?;
         split::begin(&self.0, shard, cut).boxed().await
     }
@@ -193,7 +193,7 @@ impl Node {
     ///
     /// # Errors
     /// One line that says why not.
-    pub async fn cancel_split(&self) -> Result<(), String> {
+    pub async fn cancel_split(&self) -> Result<(), AdminError> {
         split::cancel(&self.0).boxed().await
     }
 
@@ -255,12 +255,13 @@ impl Node {
     ///
     /// # Errors
     /// One line that says why not.
-    pub async fn replace(&self, lost: NodeId, member: Member) -> Result<NodeId, String> {
+    pub async fn replace(&self, lost: NodeId, member: Member) -> Result<NodeId, AdminError> {
         let meta = self.0.meta_group()?;
         if lost == self.0.context.options.node {
             return Err(format!(
                 "node {lost} answers: move it with --living, or stop it and ask another node"
-            ));
+            )
+            .into());
         }
         crate::requests::meta::check_lost(&self.0.context.router, lost)?;
         let command = MetaCommand::Replace { lost, addresses: member.into() };
@@ -269,7 +270,7 @@ impl Node {
             .await?
         {
             MetaReply::Node(id) => Ok(id),
-            _ => Err("the meta group assigned no id".into()),
+            _ => Err(AdminError::Unknown("the meta group assigned no id".into())),
         }
     }
 }

@@ -63,3 +63,20 @@ fn every_file_names_its_go_and_java_package() {
         assert!(options.java_multiple_files(), "{}", file.name());
     }
 }
+
+/// JSON writes bytes in base64, so a key that is typed into such a field names another stream.
+#[test]
+fn every_request_can_name_its_stream_as_text() {
+    let messages = files().into_iter().flat_map(|file| file.message_type);
+    for request in messages.filter(|message| message.name().ends_with("Request")) {
+        let names_stream_as = |kind| {
+            request.field.iter().any(|it| it.name().starts_with("stream") && it.r#type() == kind)
+        };
+        assert_eq!(
+            names_stream_as(Type::String),
+            names_stream_as(Type::Bytes),
+            "{}",
+            request.name()
+        );
+    }
+}

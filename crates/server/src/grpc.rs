@@ -11,6 +11,7 @@ mod backend;
 mod backup;
 mod cluster;
 mod convert;
+mod cut_off;
 mod deadline;
 mod error;
 mod groups;
@@ -26,6 +27,7 @@ mod splits;
 mod streams;
 mod tonic_errors;
 mod users;
+mod waiting;
 
 #[cfg(test)]
 mod fuzz;
@@ -45,6 +47,7 @@ use tonic::service::interceptor::InterceptorLayer;
 use tonic::transport::Server;
 
 use cluster::ClusterService;
+use cut_off::CutOff;
 pub use groups::GroupsService;
 pub use members::{Members, NodeMembers, Progress, ReplaceError, Roster};
 pub use options::Options;
@@ -76,10 +79,17 @@ pub async fn serve(
 ) -> Result<(), Error> {
     let incoming = accept::incoming(listener, options.connections_max, options.tls.clone())
         .map(|connection| connection.map(authority::AnyAuthority::new));
+    let cut_off = CutOff::default();
     // The deadline counts from here. Layers inside the router run only when the call gets its turn.
     let router = limits::apply(Server::builder())
         .layer(InterceptorLayer::new(deadline::Deadline::attach))
-        .add_routes(routes(shards, members, &options, stopping.clone())?);
+        .add_routes(routes(
+            Arc::clone(&shards),
+            members,
+            &options,
+            stopping.clone(),
+            cut_off.clone(),
+        )?);
     let drain_timeout = async {
         stopping.cancelled().await;
         tokio::time::sleep(limits::DRAIN_TIMEOUT).await;
@@ -87,6 +97,7 @@ pub async fn serve(
     tokio::select! {
         served = router.serve_with_incoming_shutdown(incoming, stopping.cancelled()) => Ok(served?),
         () = drain_timeout => Ok(()),
+        never = cut_off.watch(shards) => match never {},
     }
 }
 
@@ -95,13 +106,15 @@ fn routes(
     members: Arc<dyn Members>,
     options: &Options,
     stopping: CancellationToken,
+    cut_off: CutOff,
 ) -> Result<Routes, Error> {
     let message_bytes_max = options.entry_bytes_max + limits::MESSAGE_ROOM_BYTES;
     let streams = StreamsService::new(Arc::clone(&shards), options, stopping.clone());
     let streams = v1::streams_server::StreamsServer::new(streams)
         .max_decoding_message_size(message_bytes_max)
         .max_encoding_message_size(usize::MAX);
-    let groups = GroupsService::new(Arc::clone(&shards), stopping.clone());
+    let groups =
+        GroupsService::new(Arc::clone(&shards), stopping.clone()).accepting(message_bytes_max);
     let groups = v1::groups_server::GroupsServer::new(groups)
         .max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES)
         .max_encoding_message_size(usize::MAX);
@@ -117,6 +130,8 @@ fn routes(
         .add_service(health);
     let router = routes
         .into_axum_router()
+        .layer(from_fn_with_state(cut_off, cut_off::end_calls))
+        .layer(from_fn(waiting::admit))
         .layer(from_fn_with_state(Arc::clone(&options.access), auth::admit))
         .layer(from_fn(tonic_errors::translate));
     Ok(Routes::from(router))

@@ -106,8 +106,12 @@ pub(crate) async fn range(process: &Process, delay: &Delay, key: &str) -> Option
 pub(crate) async fn describe(process: &Process, delay: &Delay, key: &str) -> Option<Group> {
     let stream = Bytes::copy_from_slice(key.as_bytes());
     let service = process.grpc();
-    let calling =
-        async move { service.describe(Request::new(v1::DescribeRequest { stream })).await.ok() };
+    let calling = async move {
+        service
+            .describe(Request::new(v1::DescribeRequest { stream, ..Default::default() }))
+            .await
+            .ok()
+    };
     let description = call_node(process, delay, calling).await??.into_inner();
     let group = |group: &v1::GroupDescription| {
         let id = group.last_delivered_id.unwrap_or_default();
@@ -168,10 +172,7 @@ async fn call_node<T: Send + 'static>(
 fn surely_did_nothing(status: &Status) -> bool {
     let details = status.get_error_details();
     let outcome = details.error_info().and_then(|info| info.metadata.get("outcome"));
-    match (outcome, status.code()) {
-        (Some(outcome), _) => outcome == "NONE",
-        (None, code) => code == tonic::Code::InvalidArgument || code == tonic::Code::NotFound,
-    }
+    outcome.is_some_and(|outcome| outcome == "NONE")
 }
 
 /// An entry's value field: the value and the length of its padding.

@@ -185,7 +185,9 @@ impl Cluster {
 
     /// Asks a node once to replace a lost one. Returns the id of the new node.
     async fn request_replacement(&self, on: NodeId, lost: NodeId) -> Result<NodeId, String> {
-        self.call(on, async |node| node.replace(lost, replacement_of(lost)).await).await
+        self.call(on, async |node| node.replace(lost, replacement_of(lost)).await)
+            .await
+            .map_err(String::from)
     }
 
     /// Has a lost node replaced by a new one, whose machine it adds but doesn't start. Retries

@@ -52,7 +52,7 @@ impl Client {
     ) -> Result<BoxStream<'static, Result<Vec<Piece>, Error>>, Error> {
         let responses = self.unary(
             Effect::Read,
-            v1::BackupRequest { shard, streams, shards_count },
+            v1::BackupRequest { shard, streams, shards_count, ..Default::default() },
             |node, request| async move {
                 node.cluster().max_decoding_message_size(MESSAGE_BYTES_MAX).backup(request).await
             },

@@ -38,7 +38,7 @@ impl Client {
     ///
     /// [`Error::NotFound`] if the stream does not exist.
     pub async fn describe(&self, stream: impl Into<bytes::Bytes>) -> Result<Description, Error> {
-        let message = rpc::v1::DescribeRequest { stream: stream.into() };
+        let message = rpc::v1::DescribeRequest { stream: stream.into(), ..Default::default() };
         let response = self.unary(Effect::Read, message, method!(streams, describe));
         Ok(response.await?.into())
     }

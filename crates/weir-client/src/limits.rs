@@ -13,8 +13,9 @@ pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// but a distant node needs at least this long.
 pub const TURN_MIN: Duration = Duration::from_secs(2);
 
-/// How long a connection may be idle before the client sends an HTTP/2 ping.
-pub const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
+/// How long a node may be silent during a call before the client sends an HTTP/2 ping. Together with
+/// [`KEEPALIVE_TIMEOUT`] it is the time for which a frozen node holds up a consumer.
+pub const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How long the client waits for the reply to a ping before it closes the connection.
 pub const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -27,8 +28,8 @@ pub const PAUSE_FIRST: Duration = Duration::from_millis(50);
 pub const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The largest response message: a page of entries, or one entry of the greatest size that a node
-/// can be configured to accept.
-pub const MESSAGE_BYTES_MAX: usize = 64 << 20;
+/// can be configured to accept (64 MiB), with the tags and lengths of half a million fields.
+pub const MESSAGE_BYTES_MAX: usize = 72 << 20;
 
 /// The size at which `append_many` sends a message. Large enough to make the cost of each message
 /// negligible, and below every node's limit.

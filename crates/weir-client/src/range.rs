@@ -81,8 +81,8 @@ impl Range {
             end: self.end.map(v1::EntryId::from),
             limit: self.limit.unwrap_or(0),
             reverse: self.reverse,
-            after: None,
             message_bytes_max: limits::MESSAGE_BYTES_MAX as u64,
+            ..v1::RangeRequest::default()
         }
     }
 }

@@ -21,7 +21,14 @@ async fn bill(order: Entry, deliveries: u64) -> Verdict {
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Error> {
     let nodes = std::env::var("WEIR_NODE").expect("WEIR_NODE names the nodes");
-    let client = Client::connect(nodes.split(','))?;
+    let mut builder = Client::builder(nodes.split(','));
+    if let Ok(password) = std::env::var("WEIR_PASSWORD") {
+        builder = builder.password(password);
+    }
+    if let Ok(path) = std::env::var("WEIR_TLS_CA") {
+        builder = builder.tls(std::fs::read(path).expect("WEIR_TLS_CA names a file"));
+    }
+    let client = builder.build()?;
     let group = client.group("orders", "billing");
     let policy = Policy::default().ack_wait(Duration::from_secs(5)).dead_letter(5, "{orders}:dead");
     group.create(policy, Position::Start).await?;

@@ -88,6 +88,35 @@ impl Future for Pending {
     }
 }
 
+/// Why a change of the cluster's nodes, shards or format failed, in one line for operators.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AdminError {
+    /// Nothing was changed. A plain text converts to this.
+    #[error("{0}")]
+    Refused(String),
+    /// The change was proposed. It may be recorded, now or later.
+    #[error("{0}")]
+    Unknown(String),
+}
+
+impl From<String> for AdminError {
+    fn from(why: String) -> Self {
+        Self::Refused(why)
+    }
+}
+
+impl From<&str> for AdminError {
+    fn from(why: &str) -> Self {
+        Self::Refused(why.to_owned())
+    }
+}
+
+impl From<AdminError> for String {
+    fn from(error: AdminError) -> Self {
+        error.to_string()
+    }
+}
+
 /// Why there is no reply. The variants differ in who must act.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {

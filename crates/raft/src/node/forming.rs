@@ -363,7 +363,7 @@ async fn finish(node: &Arc<Inner>) -> bool {
     let nodes = nodes.map(|(id, member)| (*id, member.clone().into())).collect();
     let command = MetaCommand::Form { shards: node.context.first_map.len(), nodes };
     let made = meta::propose(&node.context.router, &meta, &command, TIMEOUT).await;
-    made.inspect_err(|why| tracing::info!(why, "the cluster has not formed yet")).is_ok()
+    made.inspect_err(|why| tracing::info!(%why, "the cluster has not formed yet")).is_ok()
 }
 
 /// Runs on the other listed nodes. Returns whether any node reports that this cluster is formed.

@@ -12,7 +12,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use topology::{MemberChange, Meta, MetaCommand};
 
-use crate::api::answer::{Outcome, ProposeError};
+use crate::api::answer::{AdminError, Outcome, ProposeError};
 use crate::api::failure::Failure;
 use crate::api::options::Options;
 use crate::api::users::KnownUsers;
@@ -140,7 +140,7 @@ impl Inner {
         Ok(crate::replica::meta::view(&group.replica))
     }
 
-    pub(super) async fn change_members(&self, change: MemberChange) -> Result<(), String> {
+    pub(super) async fn change_members(&self, change: MemberChange) -> Result<(), AdminError> {
         let (group, command) = (self.meta_group()?, MetaCommand::Members(change));
         meta::propose(&self.context.router, &group, &command, self.context.options.request_timeout)
             .await

@@ -56,7 +56,7 @@ pub(super) async fn run(node: Arc<Inner>) {
 /// Proposes a change that the next round repeats if it fails.
 async fn record(node: &Inner, change: MemberChange) {
     if let Err(why) = node.change_members(change).await {
-        tracing::debug!(why, "a change of members is not recorded yet");
+        tracing::debug!(%why, "a change of members is not recorded yet");
     }
 }
 

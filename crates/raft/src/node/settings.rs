@@ -44,7 +44,7 @@ pub(crate) async fn configure(node: Arc<Inner>, values: BTreeMap<String, u64>) -
         Ok(MetaReply::Configured(revision)) => revision,
         Ok(_) => return Err(ProposeError::Stopped),
         Err(why) => {
-            tracing::warn!(why, "the meta group did not accept the settings");
+            tracing::warn!(%why, "the meta group did not accept the settings");
             return Err(ProposeError::Unknown);
         }
     };

@@ -21,6 +21,7 @@ use topology::{MetaCommand, Split, SplitChange, SplitStage};
 use super::fork::{self, ForkStage};
 use super::inner::Inner;
 use super::running::Running;
+use crate::api::answer::AdminError;
 use crate::group::shard::Group;
 use crate::replica::checkpoint;
 use crate::replica::machine::data::Data;
@@ -38,15 +39,19 @@ pub(super) const BUSY: Duration = Duration::from_millis(5);
 const STRAGGLERS_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Records a split, and returns the new shard.
-pub(super) async fn begin(node: &Inner, shard: ShardId, cut: SlotId) -> Result<ShardId, String> {
+pub(super) async fn begin(
+    node: &Inner,
+    shard: ShardId,
+    cut: SlotId,
+) -> Result<ShardId, AdminError> {
     let number = node.current_meta().await?.split_next();
     record(node, number, SplitChange::Begin { shard, cut }).await?;
-    let new = node.current_meta().await?.split_off(shard, cut);
-    new.ok_or_else(|| "the split was cancelled at once".to_owned())
+    let new = node.current_meta().await.map_err(AdminError::Unknown)?.split_off(shard, cut);
+    new.ok_or_else(|| AdminError::Unknown("the split was cancelled at once".to_owned()))
 }
 
 /// Records that the split under way is to be given up.
-pub(super) async fn cancel(node: &Inner) -> Result<(), String> {
+pub(super) async fn cancel(node: &Inner) -> Result<(), AdminError> {
     let split = node.current_meta().await?.split().ok_or("no shard is being split")?;
     record(node, split.number, SplitChange::Cancel).await?;
     // The change is committed in any case. This only makes the next status show it.
@@ -54,7 +59,7 @@ pub(super) async fn cancel(node: &Inner) -> Result<(), String> {
     Ok(())
 }
 
-async fn record(node: &Inner, number: u64, change: SplitChange) -> Result<(), String> {
+async fn record(node: &Inner, number: u64, change: SplitChange) -> Result<(), AdminError> {
     let (context, command) = (&node.context, MetaCommand::Split { number, change });
     meta::propose(&context.router, &node.meta_group()?, &command, context.options.request_timeout)
         .await
@@ -254,7 +259,7 @@ impl Leader<'_> {
     async fn record(&self, split: Split, change: SplitChange) {
         match record(self.node, split.number, change).await {
             Ok(()) => tracing::debug!(shard = %split.shard, ?change, "recorded a step of a split"),
-            Err(why) => tracing::debug!(why, "a step of a split is not recorded yet"),
+            Err(why) => tracing::debug!(%why, "a step of a split is not recorded yet"),
         }
     }
 }

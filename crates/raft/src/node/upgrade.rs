@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use base::Format;
 
+use crate::api::answer::AdminError;
 use crate::api::format;
 use crate::node::inner::Inner;
 use crate::requests::meta::check_format_known;
@@ -13,11 +14,11 @@ use crate::requests::meta::check_format_known;
 ///
 /// # Errors
 /// Names a member that may not know the format, or says why the meta group refused the change.
-pub(crate) async fn finish(node: &Arc<Inner>, deadline: Duration) -> Result<Format, String> {
+pub(crate) async fn finish(node: &Arc<Inner>, deadline: Duration) -> Result<Format, AdminError> {
     let group = node.meta_group()?;
     let meta = crate::replica::meta::view(&group.replica);
     if meta.map().is_none() {
-        return Err("the cluster is forming: wait until it is ready".to_owned());
+        return Err("the cluster is forming: wait until it is ready".into());
     }
     if meta.format() < Format::NEWEST {
         // The leader checks this too, unless it runs a version that doesn't.

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use openraft::errors::{ClientWriteError, RaftError};
 use topology::{MemberChange, MetaCommand, MetaReply, NodeState};
 
+use crate::api::answer::AdminError;
 use crate::api::format;
 use crate::group::shard::Group;
 use crate::replica::meta::view;
@@ -30,11 +31,13 @@ pub(crate) async fn propose(
     group: &Group,
     command: &MetaCommand,
     deadline: Duration,
-) -> Result<MetaReply, String> {
+) -> Result<MetaReply, AdminError> {
     let here = |command| propose_here(router, group, command);
     match propose_with(router, group, command, deadline, here).await {
-        None => Err("no majority of the nodes answers: start them first".into()),
-        Some(MetaReply::Refused(why)) => Err(why),
+        None => {
+            Err(AdminError::Unknown("no majority of the nodes answers: start them first".into()))
+        }
+        Some(MetaReply::Refused(why)) => Err(AdminError::Refused(why)),
         Some(reply) => Ok(reply),
     }
 }

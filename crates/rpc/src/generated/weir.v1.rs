@@ -333,6 +333,9 @@ pub struct BackupRequest {
     /// The keys to return; empty for all.
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub streams: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// More keys, as text. Servers before format 8 ignore this field.
+    #[prost(string, repeated, tag = "4")]
+    pub streams_text: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The number of shards that the cluster had when the whole backup began, without the meta group.
     /// The call is refused if a split has changed it, because the backup would lack keys. May be 0
     /// only if no shard of the cluster was ever split.
@@ -1976,12 +1979,21 @@ pub struct FetchRequest {
     /// The most entries to deliver, up to 1000; 0 is 1.
     #[prost(uint32, tag = "6")]
     pub entries_max: u32,
-    /// The most bytes of names and values, up to 1 MiB; 0 is 1 MiB. The first entry may be larger.
+    /// The most bytes of entries, up to 1 MiB; 0 is 1 MiB. The first entry may be larger.
     #[prost(uint64, tag = "7")]
     pub bytes_max: u64,
     /// How long to wait if there is no entry. The wait also ends shortly before the call's deadline.
     #[prost(uint32, tag = "8")]
     pub wait_ms: u32,
+    /// The largest response that the client accepts, in bytes. 0 is 4 MiB, the default of gRPC
+    /// libraries, or 1 MiB more than the server's `entry_bytes_max` if that is more.
+    ///
+    /// A larger entry fails the call with RESOURCE_EXHAUSTED, reason `ENTRY_ABOVE_MESSAGE_LIMIT`. The
+    /// metadata has its `entry_id`, `entry_bytes` and `token`. It counts as delivered, so the next call
+    /// gets the entries behind it: settle it with the token, or leave it to the group's policy. Servers
+    /// before format 8 ignore this field.
+    #[prost(uint64, tag = "9")]
+    pub message_bytes_max: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FetchResponse {
@@ -2025,7 +2037,7 @@ pub struct SettleResponse {
     #[prost(enumeration = "SettleResult", repeated, tag = "1")]
     pub results: ::prost::alloc::vec::Vec<i32>,
 }
-/// The names count in the first request of a call only.
+/// The names and `message_bytes_max` count in the first request of a call only.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ConsumeRequest {
     #[prost(string, tag = "1")]
@@ -2049,6 +2061,9 @@ pub struct ConsumeRequest {
     /// At most 1000.
     #[prost(message, repeated, tag = "8")]
     pub settlements: ::prost::alloc::vec::Vec<Settlement>,
+    /// As in `FetchRequest`.
+    #[prost(uint64, tag = "9")]
+    pub message_bytes_max: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ConsumeResponse {
@@ -2341,7 +2356,7 @@ pub mod groups_client {
         }
         /// Creates a group, and its stream if that is missing. Succeeds without a change if the group
         /// exists with the same policy, so every worker may call it when it starts. With another policy it
-        /// fails with ALREADY_EXISTS.
+        /// fails with ALREADY_EXISTS. A user who may not set this policy may still find that it exists.
         pub async fn create_group(
             &mut self,
             request: impl tonic::IntoRequest<super::CreateGroupRequest>,
@@ -2482,7 +2497,8 @@ pub mod groups_client {
             self.inner.unary(req, path, codec).await
         }
         /// Delivers entries: first those that are due again, then new ones. Returns as soon as there is
-        /// one. It may be repeated after any error: entries of a lost response fall due again.
+        /// one. It may be repeated after any error: entries of a lost response fall due again. If the
+        /// node loses the majority during the wait, the call fails with the reason `CUT_OFF`.
         pub async fn fetch(
             &mut self,
             request: impl tonic::IntoRequest<super::FetchRequest>,
@@ -2632,7 +2648,7 @@ pub mod groups_server {
     pub trait Groups: std::marker::Send + std::marker::Sync + 'static {
         /// Creates a group, and its stream if that is missing. Succeeds without a change if the group
         /// exists with the same policy, so every worker may call it when it starts. With another policy it
-        /// fails with ALREADY_EXISTS.
+        /// fails with ALREADY_EXISTS. A user who may not set this policy may still find that it exists.
         async fn create_group(
             &self,
             request: tonic::Request<super::CreateGroupRequest>,
@@ -2678,7 +2694,8 @@ pub mod groups_server {
             tonic::Status,
         >;
         /// Delivers entries: first those that are due again, then new ones. Returns as soon as there is
-        /// one. It may be repeated after any error: entries of a lost response fall due again.
+        /// one. It may be repeated after any error: entries of a lost response fall due again. If the
+        /// node loses the majority during the wait, the call fails with the reason `CUT_OFF`.
         async fn fetch(
             &self,
             request: tonic::Request<super::FetchRequest>,
@@ -3376,12 +3393,19 @@ pub mod groups_server {
 /// One entry to append.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AppendRequest {
-    /// The key of the stream, not empty. A missing stream is created.
+    /// The key of the stream as bytes, which JSON writes in base64. A missing stream is created.
     #[prost(bytes = "bytes", tag = "1")]
     pub stream: ::prost::bytes::Bytes,
+    /// Instead of `stream`: the key as text. Servers before format 8 refuse it with `NO_STREAM`.
+    #[prost(string, tag = "10")]
+    pub stream_text: ::prost::alloc::string::String,
     /// At least one.
     #[prost(message, repeated, tag = "2")]
     pub fields: ::prost::alloc::vec::Vec<Field>,
+    /// Instead of `fields`: names and values as text. Servers before format 8 refuse them with
+    /// `NO_FIELDS`.
+    #[prost(message, repeated, tag = "11")]
+    pub fields_text: ::prost::alloc::vec::Vec<TextField>,
     /// If the stream does not exist, fail with NOT_FOUND, reason `STREAM_NOT_FOUND`, instead of
     /// creating it.
     #[prost(bool, tag = "5")]
@@ -3422,6 +3446,14 @@ pub mod append_request {
         #[prost(uint64, tag = "4")]
         Ms(u64),
     }
+}
+/// A `Field` whose name and value are text.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TextField {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub value: ::prost::alloc::string::String,
 }
 /// Which of a stream's oldest entries to remove.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3503,8 +3535,11 @@ pub struct Failure {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RangeRequest {
+    /// The key of the stream, as bytes or as text: see `AppendRequest`.
     #[prost(bytes = "bytes", tag = "1")]
     pub stream: ::prost::bytes::Bytes,
+    #[prost(string, tag = "8")]
+    pub stream_text: ::prost::alloc::string::String,
     /// The smallest id to read, inclusive. If unset, the read starts at the first entry.
     #[prost(message, optional, tag = "2")]
     pub start: ::core::option::Option<EntryId>,
@@ -3559,8 +3594,11 @@ pub struct TailResponse {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DescribeRequest {
+    /// The key of the stream, as bytes or as text: see `AppendRequest`.
     #[prost(bytes = "bytes", tag = "1")]
     pub stream: ::prost::bytes::Bytes,
+    #[prost(string, tag = "2")]
+    pub stream_text: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DescribeResponse {

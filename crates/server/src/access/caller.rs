@@ -79,6 +79,16 @@ impl Caller {
         })
     }
 
+    /// Whether [`Caller::check`] would pass by the rules at the login. It records nothing.
+    pub(crate) fn may<'a>(
+        &self,
+        command: &'static Command,
+        objects: impl IntoIterator<Item = Object<'a>>,
+    ) -> bool {
+        let objects = objects.into_iter().collect();
+        self.login.user.check(&Request { command, first_argument: None, objects }).is_ok()
+    }
+
     /// Whether the user may use a key or channel at all.
     pub(crate) fn sees(&self, object: Object<'_>) -> bool {
         self.login.user.allows(object)

@@ -2,6 +2,7 @@
 
 use std::future::Future;
 use std::io;
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -13,10 +14,10 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Sleep;
-use tonic::transport::server::{Connected, TcpConnectInfo};
+use tonic::transport::server::Connected;
 use tracing::warn;
 
-use super::limits::FIRST_BYTE_TIMEOUT;
+use super::limits::{FIRST_BYTE_TIMEOUT, WAITING_CALLS_MAX};
 use crate::descriptors::{ConnectionKind, leaves_reserve};
 use crate::linger::Linger;
 
@@ -87,11 +88,24 @@ impl Connection {
     }
 }
 
-impl Connected for Connection {
-    type ConnectInfo = TcpConnectInfo;
+/// What the calls of a connection share. Each has it among its extensions.
+#[derive(Clone, Debug)]
+pub(super) struct ConnectionInfo {
+    /// The client's address.
+    pub(super) from: Option<SocketAddr>,
+    /// One permit for each call that may wait without end.
+    pub(super) waiting_places: Arc<Semaphore>,
+}
 
-    fn connect_info(&self) -> TcpConnectInfo {
-        self.stream.socket().connect_info()
+impl Connected for Connection {
+    type ConnectInfo = ConnectionInfo;
+
+    /// tonic calls this once for a connection.
+    fn connect_info(&self) -> ConnectionInfo {
+        ConnectionInfo {
+            from: self.stream.socket().peer_addr().ok(),
+            waiting_places: Arc::new(Semaphore::new(WAITING_CALLS_MAX as usize)),
+        }
     }
 }
 

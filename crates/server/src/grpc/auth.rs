@@ -8,9 +8,10 @@ use axum::middleware::Next;
 use axum::response::Response;
 use bytes::Bytes;
 use streams::command::Command;
-use tonic::transport::server::TcpConnectInfo;
+use streams::policy::Policy;
 use tonic::{Code, Status};
 
+use super::accept::ConnectionInfo;
 use super::deadline::Deadline;
 use super::error::Failure;
 use crate::access::caller::{Caller, Rejection};
@@ -56,6 +57,9 @@ pub(super) const METHODS: &[(&str, &str)] = &[
     ("Cluster/DeleteUser", "acl|deluser"),
 ];
 
+/// The command whose permission a policy needs.
+const SET_POLICY: &str = "xgroup|setpolicy";
+
 /// The caller of a method, and the method's command. A call from inside the process has neither,
 /// and may do everything.
 #[derive(Clone, Debug, Default)]
@@ -99,7 +103,7 @@ fn permit(
     command: Option<&'static acl::Command>,
 ) -> Result<Permit, Failure> {
     let header = request.headers().get("authorization").map(|value| value.as_bytes());
-    let from = request.extensions().get().and_then(TcpConnectInfo::remote_addr);
+    let from = request.extensions().get::<ConnectionInfo>().and_then(|connection| connection.from);
     let caller = Caller::authenticate(
         access,
         header,
@@ -115,12 +119,19 @@ fn command(name: &str) -> &'static acl::Command {
 }
 
 fn not_current() -> Failure {
-    Failure::new(
+    Failure::refused(
         Code::Unavailable,
         "NO_LEADER",
         "this node cannot confirm the cluster's users; try another node",
     )
-    .with("outcome", "NONE")
+}
+
+/// The keys that a policy for a group of the stream `key` affects.
+fn policy_objects<'a>(key: &'a Bytes, policy: &'a Policy) -> impl Iterator<Item = Object<'a>> {
+    let written = |key: &'a Bytes| Object::Key(key, Permission::WRITE);
+    // Dead letters are copies of the stream's entries.
+    let copies = move |dead| [written(dead), Object::Key(key, Permission::BOTH)];
+    policy.dead_letter.iter().flat_map(move |dead| copies(&dead.key)).chain([written(key)])
 }
 
 impl Permit {
@@ -153,7 +164,7 @@ impl Permit {
 
     /// Checks the keys of a command, and what else it changes.
     pub(super) fn check_command<'a>(&self, command: &'a Command) -> Result<(), Failure> {
-        let written = |key| Object::Key(key, Permission::WRITE);
+        let written = |key: &'a Bytes| Object::Key(key, Permission::WRITE);
         self.check_keys(command.keys())?;
         match command {
             Command::Settle { key, .. } => self.check(Some("xack"), [written(key)]),
@@ -165,10 +176,7 @@ impl Permit {
             }
             Command::GroupEnsure { key, policy, .. }
             | Command::SetPolicy { key, policy: Some(policy), .. } => {
-                // Dead letters are copies of the stream's entries.
-                let copies = |dead: &'a Bytes| [written(dead), Object::Key(key, Permission::BOTH)];
-                let dead = policy.dead_letter.iter().flat_map(|dead| copies(&dead.key));
-                self.check(Some("xgroup|setpolicy"), dead.chain([written(key)]))
+                self.check(Some(SET_POLICY), policy_objects(key, policy))
             }
             // Its policy may name any stream.
             Command::Restore { piece, .. } if streams::names_dead_letter(piece) => {
@@ -183,6 +191,12 @@ impl Permit {
             ),
             _ => Ok(()),
         }
+    }
+
+    /// Whether the caller may give a group of the stream `key` this policy. It logs no denial.
+    pub(super) fn may_set_policy(&self, key: &Bytes, policy: &Policy) -> bool {
+        let Some((caller, _)) = &self.0 else { return true };
+        caller.may(command(SET_POLICY), policy_objects(key, policy))
     }
 
     /// Whether a list may show this key.
@@ -229,13 +243,13 @@ impl Permit {
 
 impl From<Rejection> for Failure {
     fn from(rejection: Rejection) -> Self {
-        let unauthenticated = |text| Self::new(Code::Unauthenticated, "UNAUTHENTICATED", text);
+        let unauthenticated = |text| Self::refused(Code::Unauthenticated, "UNAUTHENTICATED", text);
         match rejection {
             Rejection::NoPassword => unauthenticated(
                 "the call has no password: send the metadata `authorization: Bearer <password>`",
             ),
             Rejection::WrongPassword => unauthenticated("wrong password"),
-            Rejection::Denied(why) => Self::new(Code::PermissionDenied, "NO_PERMISSION", why),
+            Rejection::Denied(why) => Self::refused(Code::PermissionDenied, "NO_PERMISSION", why),
         }
     }
 }

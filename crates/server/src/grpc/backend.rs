@@ -107,7 +107,7 @@ impl Backend {
         }
     }
 
-    fn shard_of(&self, key: Option<&Bytes>) -> ShardId {
+    pub(super) fn shard_of(&self, key: Option<&Bytes>) -> ShardId {
         self.shards.shard_of(key.map_or(&[], |key| key))
     }
 

@@ -62,7 +62,8 @@ impl Backups {
         backend: Backend,
         request: v1::BackupRequest,
     ) -> Result<Responses<v1::BackupResponse>, Failure> {
-        let v1::BackupRequest { shard, streams, shards_count } = request;
+        let v1::BackupRequest { shard, mut streams, streams_text, shards_count } = request;
+        streams.extend(streams_text.into_iter().map(Bytes::from));
         check_permission(&backend, &streams)?;
         let shard = u16::try_from(shard)
             .map(ShardId)
@@ -106,7 +107,8 @@ fn check_permission(backend: &Backend, streams: &[Bytes]) -> Result<(), Failure>
 /// Refuses a backup that could lack keys because of a split. `listed` is the number of shards that
 /// the client will read; 0 from programs that do not know splits.
 fn check_shards(meta: &Meta, listed: u32) -> Result<(), Failure> {
-    let refused = |reason, why: String| Err(Failure::new(Code::FailedPrecondition, reason, why));
+    let refused =
+        |reason, why: String| Err(Failure::refused(Code::FailedPrecondition, reason, why));
     if let Some(split) = meta.split() {
         let shard = split.shard;
         let why = format!("shard {shard} is being split; begin a new backup when that has ended");
@@ -167,5 +169,5 @@ fn message(Piece { key, number, is_last, parts }: Piece) -> v1::Piece {
 }
 
 fn given_up(why: impl Into<String>) -> Failure {
-    Failure::new(Code::Unavailable, "BACKUP_GIVEN_UP", why).with("outcome", "NONE")
+    Failure::refused(Code::Unavailable, "BACKUP_GIVEN_UP", why)
 }

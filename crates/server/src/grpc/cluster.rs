@@ -53,7 +53,7 @@ impl ClusterService {
         action: String,
         change: MemberChange,
     ) -> Answer<v1::NodeChange> {
-        permit.audited(&action, self.members.change(change).map_err(refused)).await?;
+        permit.audited(&action, self.members.change(change).map_err(Failure::from)).await?;
         Ok(Response::new(v1::NodeChange {}))
     }
 }
@@ -92,7 +92,7 @@ impl Cluster for ClusterService {
         &self,
         request: Request<v1::FinishUpgradeRequest>,
     ) -> Answer<v1::FinishUpgradeResponse> {
-        let finished = self.members.finish_upgrade().map_err(refused);
+        let finished = self.members.finish_upgrade().map_err(Failure::from);
         let format = Permit::of(&request).audited("upgrade finish", finished).await?;
         Ok(Response::new(v1::FinishUpgradeResponse { format: format.number() }))
     }
@@ -276,15 +276,10 @@ where
             step = steps.next() => step.map(|step| (step, Some((steps, stopping)))),
             () = stopping.cancelled() => {
                 let message = "this node is stopping; repeat the same command at another node";
-                let failure = Failure::new(Code::DeadlineExceeded, "STOPPING", message);
-                Some((Err(failure.with("outcome", "UNKNOWN").into()), None))
+                Some((Err(Failure::unknown("STOPPING", message).into()), None))
             }
         }
     })
-}
-
-fn refused(reason: String) -> Failure {
-    Failure::new(Code::FailedPrecondition, "REFUSED", reason)
 }
 
 fn replace_failure(error: &ReplaceError) -> Failure {
@@ -293,9 +288,12 @@ fn replace_failure(error: &ReplaceError) -> Failure {
         ReplaceError::WrongId { .. } => (Code::InvalidArgument, "WRONG_NODE_ID"),
         ReplaceError::MemberAlready(_) => (Code::InvalidArgument, "MEMBER_ALREADY"),
         ReplaceError::Unreachable(..) => (Code::InvalidArgument, "UNREACHABLE_ADDRESS"),
-        ReplaceError::Refused(_) => (Code::FailedPrecondition, "REFUSED"),
+        ReplaceError::RecordedAs { .. } => {
+            return Failure::invalid("WRONG_NODE_ID", error.to_string()).after_changes();
+        }
+        ReplaceError::Cluster(error) => return error.clone().into(),
     };
-    Failure::new(code, reason, error.to_string())
+    Failure::refused(code, reason, error.to_string())
 }
 
 fn node_message(peer: PeerStatus) -> v1::Node {

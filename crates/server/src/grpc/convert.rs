@@ -18,7 +18,7 @@ pub(super) fn append(
     request: v1::AppendRequest,
     entry_bytes_max: usize,
 ) -> Result<Command, Failure> {
-    let key = stream_key(request.stream)?;
+    let key = bytes_or_text_key(request.stream, request.stream_text)?;
     let id = match request.id {
         None => AddId::Auto,
         Some(Id::Ms(ms)) => AddId::Ms(ms),
@@ -27,15 +27,16 @@ pub(super) fn append(
         }
         Some(Id::ExactId(id)) => AddId::Exact(entry_id(id)),
     };
-    let bytes = fields_bytes(&request.fields);
+    let fields = fields(request.fields, request.fields_text)?;
+    let bytes = fields_bytes(&fields);
     if bytes > entry_bytes_max {
         let message = format!("the entry has {bytes} bytes; at most {entry_bytes_max} are allowed");
         return Err(Failure::invalid("ENTRY_TOO_BIG", message));
     }
-    if request.fields.is_empty() {
+    if fields.is_empty() {
         return Err(Failure::invalid("NO_FIELDS", "an entry needs at least one field"));
     }
-    let fields = Texts::of(request.fields.iter().flat_map(|it| [&it.name, &it.value]));
+    let fields = Texts::of(fields.iter().flat_map(|it| [&it.name, &it.value]));
     let trim = request.trim.map(trim).transpose()?;
     let producer = producer(request.producer, request.request_id, id)?;
     let add = Add { key, id, fields, must_exist: request.must_exist, trim, producer };
@@ -43,6 +44,16 @@ pub(super) fn append(
         Some(last_id) => Command::AddIfLast { last_id: entry_id(last_id), add },
         None => Command::Add(add),
     })
+}
+
+/// The fields of an append, which has them as bytes or as text.
+fn fields(bytes: Vec<v1::Field>, text: Vec<v1::TextField>) -> Result<Vec<v1::Field>, Failure> {
+    let field = |it: v1::TextField| v1::Field { name: it.name.into(), value: it.value.into() };
+    match text.is_empty() {
+        true => Ok(bytes),
+        false if bytes.is_empty() => Ok(text.into_iter().map(field).collect()),
+        false => Err(Failure::invalid("TWO_FIELDS", "`fields` and `fields_text` are both set")),
+    }
 }
 
 fn producer(name: String, request_id: String, id: AddId) -> Result<Option<Producer>, Failure> {
@@ -62,7 +73,16 @@ fn producer(name: String, request_id: String, id: AddId) -> Result<Option<Produc
     }
 }
 
-/// The key of a stream that is given as text or as bytes.
+/// The key of a request that has the bytes in `stream` and the text in `stream_text`.
+pub(super) fn bytes_or_text_key(bytes: Bytes, text: String) -> Result<Bytes, Failure> {
+    match text.is_empty() {
+        true => stream_key(bytes),
+        false if bytes.is_empty() => Ok(text.into()),
+        false => Err(Failure::invalid("TWO_STREAMS", "`stream` and `stream_text` are both set")),
+    }
+}
+
+/// The key of a request that has the text in `stream` and the bytes in `stream_bytes`.
 pub(super) fn either_key(text: String, bytes: Bytes) -> Result<Bytes, Failure> {
     stream_key(either("stream", "TWO_STREAMS", text, bytes)?)
 }
@@ -92,13 +112,21 @@ pub(super) fn text_or_bytes(name: Bytes) -> (String, Bytes) {
     }
 }
 
+/// The largest response that a client accepts, from the `message_bytes_max` of its request.
+pub(super) fn message_bytes_max(requested: u64, default: usize) -> usize {
+    match requested {
+        0 => default,
+        bytes => usize::try_from(bytes).unwrap_or(usize::MAX),
+    }
+}
+
 /// The number of items in a page of a list.
 pub(super) fn page_size(requested: u32) -> u64 {
     u64::from(if requested == 0 { ITEMS_MAX } else { requested.min(ITEMS_MAX) })
 }
 
 /// Checks the key of a stream.
-pub(super) fn stream_key(key: Bytes) -> Result<Bytes, Failure> {
+fn stream_key(key: Bytes) -> Result<Bytes, Failure> {
     if key.is_empty() {
         return Err(Failure::invalid("NO_STREAM", "`stream` is empty"));
     }
@@ -121,8 +149,11 @@ pub(super) fn trim(trim: v1::Trim) -> Result<Trim, Failure> {
 
 /// The approximate memory that an unanswered append uses, in bytes.
 pub(super) fn append_bytes(request: &v1::AppendRequest) -> usize {
+    let text_bytes = |it: &v1::TextField| size_of::<v1::Field>() + it.name.len() + it.value.len();
     APPEND_ROOM_BYTES
         + request.stream.len()
+        + request.stream_text.len()
+        + request.fields_text.iter().map(text_bytes).sum::<usize>()
         + request.producer.len()
         + request.request_id.len()
         + fields_bytes(&request.fields)

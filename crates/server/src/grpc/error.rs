@@ -1,14 +1,15 @@
 //! gRPC errors: the status code, reason and metadata of every refusal and failure. `types.proto`
 //! describes them for clients.
 //!
-//! The matches on [`Refusal`] have no catch-all arm, so a new refusal must get a code here.
+//! No [`Failure`] can be made without its [`Outcome`]. The match on [`Refusal`] has no catch-all arm,
+//! so a new refusal must get a code and an outcome here.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::OnceLock;
 use std::time::Duration;
 
 use base::{NodeId, ShardId};
-use raft::{NodeStatus, ProposeError, Shards};
+use raft::{AdminError, NodeStatus, ProposeError, Shards};
 use rpc::v1;
 use streams::error::Refusal;
 use tonic::Code::{
@@ -29,8 +30,18 @@ pub(super) struct Failure {
     code: Code,
     reason: &'static str,
     message: String,
+    outcome: Outcome,
     metadata: BTreeMap<&'static str, String>,
     retry_after: Option<Duration>,
+}
+
+/// What a failed request has done: the metadata `outcome`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Outcome {
+    /// Nothing was changed.
+    None,
+    /// Something may have been changed, or may still be.
+    Unknown,
 }
 
 /// Whether a call can change data. A failed write may have an unknown outcome, a failed read has
@@ -41,27 +52,82 @@ pub(super) enum Effect {
     Read,
 }
 
+impl Effect {
+    /// The outcome of a request that got no reply.
+    pub(super) fn unanswered(self) -> Outcome {
+        match self {
+            Self::Write => Outcome::Unknown,
+            Self::Read => Outcome::None,
+        }
+    }
+}
+
 impl Failure {
-    pub(super) fn new(code: Code, reason: &'static str, message: impl Into<String>) -> Self {
-        let (message, metadata) = (message.into(), BTreeMap::new());
-        Self { code, reason, message, metadata, retry_after: None }
+    pub(super) fn new(
+        outcome: Outcome,
+        code: Code,
+        reason: &'static str,
+        message: impl Into<String>,
+    ) -> Self {
+        let message = message.into();
+        Self { code, reason, message, outcome, metadata: BTreeMap::new(), retry_after: None }
+    }
+
+    /// The request has changed nothing, and never will.
+    pub(super) fn refused(code: Code, reason: &'static str, message: impl Into<String>) -> Self {
+        Self::new(Outcome::None, code, reason, message)
+    }
+
+    /// The request may have changed something, and the node does not learn whether it has.
+    pub(super) fn unknown(reason: &'static str, message: impl Into<String>) -> Self {
+        Self::new(Outcome::Unknown, DeadlineExceeded, reason, message)
     }
 
     /// The request is invalid.
     pub(super) fn invalid(reason: &'static str, message: impl Into<String>) -> Self {
-        Self::new(InvalidArgument, reason, message)
+        Self::refused(InvalidArgument, reason, message)
     }
 
     /// The node is stopping and did not begin the call.
     pub(super) fn stopping() -> Self {
-        Self::new(Unavailable, "STOPPING", "the node is stopping; retry at another one")
-            .with("outcome", "NONE")
+        Self::refused(Unavailable, "STOPPING", "the node is stopping; retry at another one")
     }
 
     /// The reply has the wrong type for `request`, which is a bug in Weir.
     pub(super) fn unexpected_reply(request: &'static str) -> Self {
         let message = format!("{request} got a reply of the wrong type; please report this bug");
-        Self::new(Code::Internal, "UNEXPECTED_REPLY", message)
+        Self::new(Outcome::Unknown, Code::Internal, "UNEXPECTED_REPLY", message)
+    }
+
+    /// The response with this entry has `bytes`, and the client accepts `bytes_max`. `advice` is the
+    /// alternative to a higher limit.
+    pub(super) fn entry_too_large(
+        entry: &v1::Entry,
+        bytes: usize,
+        bytes_max: usize,
+        advice: &str,
+    ) -> Self {
+        let v1::EntryId { ms, seq } = entry.id.unwrap_or_default();
+        let message = format!(
+            "entry {ms}-{seq} needs a response of {bytes} bytes, but the client accepts {bytes_max}; \
+             raise `message_bytes_max` in the request and the limit of your gRPC library, or {advice}"
+        );
+        Self::refused(ResourceExhausted, "ENTRY_ABOVE_MESSAGE_LIMIT", message)
+            .with("entry_id", format!("{ms}-{seq}"))
+            .with("entry_bytes", bytes.to_string())
+    }
+
+    pub(super) fn code(&self) -> Code {
+        self.code
+    }
+
+    pub(super) fn outcome(&self) -> Outcome {
+        self.outcome
+    }
+
+    /// The failure of one step of a request whose other steps may have changed something.
+    pub(super) fn after_changes(self) -> Self {
+        Self { outcome: Outcome::Unknown, ..self }
     }
 
     pub(super) fn with(mut self, name: &'static str, value: impl Into<String>) -> Self {
@@ -79,7 +145,7 @@ impl Failure {
     /// Keeps only the code, the reason and the outcome.
     pub(super) fn without_details(mut self) -> Self {
         self.message.clear();
-        self.metadata.retain(|name, _| *name == "outcome");
+        self.metadata.clear();
         self
     }
 
@@ -96,13 +162,33 @@ impl Failure {
         self.retry_after = Some(wait);
         self
     }
+
+    /// The metadata as clients get it.
+    fn metadata(&self) -> HashMap<String, String> {
+        let outcome = match self.outcome {
+            Outcome::None => "NONE",
+            Outcome::Unknown => "UNKNOWN",
+        };
+        let others = self.metadata.iter().map(|(name, value)| (*name, value.as_str()));
+        let all = others.chain([("outcome", outcome)]);
+        all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+    }
+}
+
+/// Both have one code and reason, which programs know. Only the outcome tells them apart.
+impl From<AdminError> for Failure {
+    fn from(error: AdminError) -> Self {
+        let (outcome, why) = match error {
+            AdminError::Refused(why) => (Outcome::None, why),
+            AdminError::Unknown(why) => (Outcome::Unknown, why),
+        };
+        Self::new(outcome, FailedPrecondition, "REFUSED", why)
+    }
 }
 
 impl From<Failure> for Status {
     fn from(failure: Failure) -> Self {
-        let metadata: HashMap<String, String> =
-            failure.metadata.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
-        let mut details = ErrorDetails::with_error_info(failure.reason, DOMAIN, metadata);
+        let mut details = ErrorDetails::with_error_info(failure.reason, DOMAIN, failure.metadata());
         if failure.retry_after.is_some() {
             details.set_retry_info(failure.retry_after);
         }
@@ -112,97 +198,81 @@ impl From<Failure> for Status {
 
 impl From<Failure> for v1::Failure {
     fn from(failure: Failure) -> Self {
-        let metadata = failure.metadata.into_iter();
         v1::Failure {
+            metadata: failure.metadata(),
             code: failure.code as i32,
             message: failure.message,
             reason: failure.reason.to_owned(),
-            metadata: metadata.map(|(name, value)| (name.to_owned(), value)).collect(),
         }
     }
 }
 
 /// The error for a refusal by the state machine.
+#[deny(clippy::wildcard_enum_match_arm)]
 pub(super) fn refusal_failure(refusal: &Refusal) -> Failure {
-    let (code, reason, message) = describe(refusal);
-    let failure = Failure::new(code, reason, message);
-    match refusal {
-        Refusal::Stale => failure.with("outcome", "UNKNOWN"),
-        Refusal::TooManyKept => failure.with("outcome", "NONE").retry_after(RETRY_AFTER),
-        Refusal::Misplaced | Refusal::ShardSplit => failure.with("outcome", "NONE"),
-        Refusal::LastIdDiffers(last_id) => failure.with("last_id", last_id.to_string()),
-        _ => failure,
-    }
-}
-
-/// The code, the reason and the message of a refusal.
-fn describe(refusal: &Refusal) -> (Code, &'static str, &'static str) {
+    let failed = |reason, message| Failure::refused(FailedPrecondition, reason, message);
+    let missing = |reason, message| Failure::refused(NotFound, reason, message);
+    let exhausted = |reason, message| Failure::refused(ResourceExhausted, reason, message);
     match refusal {
         Refusal::IdNotAbove => {
-            (FailedPrecondition, "ID_NOT_ABOVE", "the id must be greater than the stream's last id")
+            failed("ID_NOT_ABOVE", "the id must be greater than the stream's last id")
         }
         Refusal::IdsExhausted => {
-            (FailedPrecondition, "IDS_EXHAUSTED", "the last id is the greatest possible one")
+            failed("IDS_EXHAUSTED", "the last id is the greatest possible one")
         }
         Refusal::NoKey | Refusal::GroupNeedsKey => {
-            (NotFound, "STREAM_NOT_FOUND", "the stream does not exist")
+            missing("STREAM_NOT_FOUND", "the stream does not exist")
         }
         Refusal::NoGroupForRead { .. }
         | Refusal::NoGroup { .. }
         | Refusal::NoGroupForKey { .. } => {
-            (NotFound, "GROUP_NOT_FOUND", "the stream or group does not exist")
+            missing("GROUP_NOT_FOUND", "the stream or group does not exist")
         }
         Refusal::GroupExists => {
-            (AlreadyExists, "GROUP_EXISTS", "the group exists with another policy")
+            Failure::refused(AlreadyExists, "GROUP_EXISTS", "the group exists with another policy")
         }
         Refusal::SetIdBelowLast => {
-            (FailedPrecondition, "ID_BELOW_LAST", "the id is smaller than the stream's last entry")
+            failed("ID_BELOW_LAST", "the id is smaller than the stream's last entry")
         }
         Refusal::SetIdBelowDeleted | Refusal::SetIdBelowGivenDeleted => {
-            (FailedPrecondition, "ID_BELOW_DELETED", "the id is below the greatest deleted one")
+            failed("ID_BELOW_DELETED", "the id is below the greatest deleted one")
         }
         Refusal::SetIdAddedBelowLength => {
-            (FailedPrecondition, "ADDED_BELOW_LENGTH", "the count is smaller than the length")
+            failed("ADDED_BELOW_LENGTH", "the count is smaller than the length")
         }
-        Refusal::NotRestorable => (InvalidArgument, "NOT_RESTORABLE", "the pieces do not fit"),
-        Refusal::TooBigToCopy => {
-            (FailedPrecondition, "TOO_BIG_TO_COPY", "the stream is too large to copy")
-        }
+        Refusal::NotRestorable => Failure::invalid("NOT_RESTORABLE", "the pieces do not fit"),
+        Refusal::TooBigToCopy => failed("TOO_BIG_TO_COPY", "the stream is too large to copy"),
         Refusal::TransactionReadsTooMuch => {
-            (FailedPrecondition, "READS_TOO_MUCH", "the transaction exceeds the limit for reads")
+            failed("READS_TOO_MUCH", "the transaction exceeds the limit for reads")
         }
-        Refusal::NameTooLong => (InvalidArgument, "NAME_TOO_LONG", "a name may have at most 1 MiB"),
+        Refusal::NameTooLong => Failure::invalid("NAME_TOO_LONG", "a name may have at most 1 MiB"),
         Refusal::AnswerTooLarge => {
-            (ResourceExhausted, "ANSWER_TOO_LARGE", "the reply would be too large; request less")
+            exhausted("ANSWER_TOO_LARGE", "the reply would be too large; request less")
         }
-        Refusal::NoFrequency => {
-            (FailedPrecondition, "NOT_COUNTED", "the server does not count key accesses")
+        Refusal::NoFrequency => failed("NOT_COUNTED", "the server does not count key accesses"),
+        Refusal::LastIdDiffers(last_id) => {
+            failed("LAST_ID_DIFFERS", "the stream has a different last id")
+                .with("last_id", last_id.to_string())
         }
-        Refusal::LastIdDiffers(_) => {
-            (FailedPrecondition, "LAST_ID_DIFFERS", "the stream has a different last id")
-        }
-        Refusal::DeadLetterIsSource | Refusal::DeadLetterElsewhere => (
-            InvalidArgument,
+        Refusal::DeadLetterIsSource | Refusal::DeadLetterElsewhere => Failure::invalid(
             "DEAD_LETTER_ELSEWHERE",
             "the dead-letter stream must be another one in the same slot, like {orders}:dead for orders",
         ),
-        Refusal::NoPolicy => (FailedPrecondition, "NO_POLICY", "the group has no policy"),
-        Refusal::IdsAreNoTimes => (
-            FailedPrecondition,
-            "IDS_ARE_NO_TIMES",
-            "an age needs ids that are times in milliseconds",
-        ),
+        Refusal::NoPolicy => failed("NO_POLICY", "the group has no policy"),
+        Refusal::IdsAreNoTimes => {
+            failed("IDS_ARE_NO_TIMES", "an age needs ids that are times in milliseconds")
+        }
         Refusal::WrongType | Refusal::String(_) => {
-            (FailedPrecondition, "WRONG_TYPE", "the key is a string, not a stream")
+            failed("WRONG_TYPE", "the key is a string, not a stream")
         }
         Refusal::Stale => {
-            (DeadlineExceeded, "STALE", "the write may have happened; its reply is lost")
+            Failure::unknown("STALE", "the write may have happened; its reply is lost")
         }
-        Refusal::TooManyKept => {
-            (ResourceExhausted, "OVERLOADED", "too many unanswered writes; retry later")
-        }
+        Refusal::TooManyKept => exhausted("OVERLOADED", "too many unanswered writes; retry later")
+            .retry_after(RETRY_AFTER),
         Refusal::Misplaced | Refusal::ShardSplit => {
-            (Unavailable, "MISPLACED", "the shard does not own the stream's slot; retry")
+            let message = "the shard does not own the stream's slot; retry";
+            Failure::refused(Unavailable, "MISPLACED", message)
         }
     }
 }
@@ -241,27 +311,24 @@ pub(super) fn propose_failure(
         // A stopping node also drops replies to writes that were already proposed.
         ProposeError::Stopped => ("STOPPING", true),
     };
-    let is_unknown = may_have_happened && effect == Effect::Write;
+    let outcome = if may_have_happened { effect.unanswered() } else { Outcome::None };
     let code = match error {
         ProposeError::Overloaded(_) | ProposeError::DiskFull(_) => ResourceExhausted,
         ProposeError::NeedsFormat { .. } => FailedPrecondition,
         // Not `UNAVAILABLE`: proxies retry that automatically.
-        _ if is_unknown => DeadlineExceeded,
+        _ if outcome == Outcome::Unknown => DeadlineExceeded,
         ProposeError::NotLeader { .. }
         | ProposeError::Unknown
         | ProposeError::Expired
         | ProposeError::Stopped => Unavailable,
     };
-    let outcome = if is_unknown { "UNKNOWN" } else { "NONE" };
     let message = match error {
         ProposeError::NeedsFormat { .. } => {
             format!("{error}: upgrade all nodes, then run `weir upgrade finish`")
         }
         _ => error.explained(error, || status.get().waits_for()),
     };
-    let failure = Failure::new(code, reason, message)
-        .with("outcome", outcome)
-        .with("shard", shard.to_string());
+    let failure = Failure::new(outcome, code, reason, message).with("shard", shard.to_string());
     match error {
         ProposeError::Overloaded(_) => failure.retry_after(RETRY_AFTER),
         ProposeError::NeedsFormat { .. } => failure,

@@ -22,6 +22,7 @@ use rpc::v1::groups_server::Groups;
 use rpc::v1::streams_server::Streams;
 use rpc::v1::trim::Keep;
 use tonic::{Request, Status};
+use tonic_types::StatusExt;
 
 use super::error::LazyStatus;
 use super::*;
@@ -47,12 +48,12 @@ impl Members for NoMembers {
         stream::once(async move { Err(ReplaceError::NotAMember(old)) }).boxed()
     }
 
-    fn change(&self, _: raft::MemberChange) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(std::future::ready(Err("the members are fixed".to_owned())))
+    fn change(&self, _: raft::MemberChange) -> BoxFuture<'_, Result<(), raft::AdminError>> {
+        Box::pin(std::future::ready(Err("the members are fixed".into())))
     }
 
-    fn finish_upgrade(&self) -> BoxFuture<'_, Result<base::Format, String>> {
-        Box::pin(std::future::ready(Err("no members".to_owned())))
+    fn finish_upgrade(&self) -> BoxFuture<'_, Result<base::Format, raft::AdminError>> {
+        Box::pin(std::future::ready(Err("no members".into())))
     }
 }
 
@@ -75,6 +76,8 @@ fn checked<T>(response: Result<T, Status>) -> Option<T> {
     if let Err(status) = &response {
         let bytes = status.message().len();
         assert!(bytes <= MESSAGE_BYTES_MAX, "the error text has {bytes} bytes");
+        let info = status.get_details_error_info();
+        assert!(info.is_some_and(|info| info.metadata.contains_key("outcome")), "{status:?}");
     }
     response.ok()
 }
@@ -218,7 +221,7 @@ fn corpus() -> Vec<Vec<u8>> {
         input(1, many.encode_to_vec()),
         input(2, range.encode_to_vec()),
         input(2, back.encode_to_vec()),
-        input(3, v1::DescribeRequest { stream }.encode_to_vec()),
+        input(3, v1::DescribeRequest { stream, ..Default::default() }.encode_to_vec()),
         input(4, shorten.encode_to_vec()),
         input(5, delete.encode_to_vec()),
         input(

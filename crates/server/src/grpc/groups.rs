@@ -21,6 +21,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::backend::Backend;
 use super::deadline::Deadline;
 use super::error::Failure;
+use super::limits::CLIENT_MESSAGE_BYTES;
 use super::streams::Responses;
 use super::tonic_errors;
 use call::GroupCall;
@@ -31,7 +32,7 @@ type Answer<T> = Result<Response<T>, Status>;
 /// four fields for the names, but no common type.
 macro_rules! open {
     ($service:expr, $request:expr) => {{
-        let backend = $service.0.of(&$request);
+        let backend = $service.backend.of(&$request);
         let (deadline, mut message) = (Deadline::of(&$request), $request.into_inner());
         let stream = (take(&mut message.stream), take(&mut message.stream_bytes));
         let group = (take(&mut message.group), take(&mut message.group_bytes));
@@ -41,12 +42,25 @@ macro_rules! open {
 
 /// The service. The gRPC server calls it, and the simulation does so directly.
 #[derive(Clone)]
-pub struct GroupsService(Backend);
+pub struct GroupsService {
+    backend: Backend,
+    /// The largest response for a client that states no limit.
+    message_bytes_default: usize,
+}
 
 impl GroupsService {
     /// Creates the service on `shards`. When `stopping` is cancelled, calls that wait for entries end.
     pub fn new(shards: Arc<dyn Shards>, stopping: CancellationToken) -> Self {
-        Self(Backend::new(shards, stopping))
+        Self {
+            backend: Backend::new(shards, stopping),
+            message_bytes_default: CLIENT_MESSAGE_BYTES,
+        }
+    }
+
+    /// Sets the largest message that the node accepts. Whoever raised it above gRPC's default has
+    /// raised the limit of the consumers, too.
+    pub(super) fn accepting(self, message_bytes_max: usize) -> Self {
+        Self { message_bytes_default: message_bytes_max.max(CLIENT_MESSAGE_BYTES), ..self }
     }
 
     /// `Consume`, for requests from any source.
@@ -58,12 +72,12 @@ impl GroupsService {
         &self,
         mut requests: BoxStream<'static, Result<v1::ConsumeRequest, Status>>,
     ) -> Result<Responses<v1::ConsumeResponse>, Status> {
-        let first = self.0.stopping.run_until_cancelled(requests.try_next()).await;
+        let first = self.backend.stopping.run_until_cancelled(requests.try_next()).await;
         // Without the deadline: only the client ends a streaming call.
         let mut first = Request::new(first.ok_or_else(Failure::stopping)??.unwrap_or_default());
-        first.extensions_mut().insert(self.0.permit.clone());
+        first.extensions_mut().insert(self.backend.permit.clone());
         let (group, first) = open!(self, first);
-        Ok(consume::start(group, first, requests).await?.boxed())
+        Ok(consume::start(group, first, requests, self.message_bytes_default).await?.boxed())
     }
 }
 
@@ -94,7 +108,7 @@ impl Groups for GroupsService {
         &self,
         request: Request<v1::ListGroupsRequest>,
     ) -> Answer<v1::ListGroupsResponse> {
-        Ok(Response::new(manage::list(&self.0.of(&request), request.into_inner()).await?))
+        Ok(Response::new(manage::list(&self.backend.of(&request), request.into_inner()).await?))
     }
 
     async fn delete_group(
@@ -115,7 +129,7 @@ impl Groups for GroupsService {
 
     async fn fetch(&self, request: Request<v1::FetchRequest>) -> Answer<v1::FetchResponse> {
         let (group, request) = open!(self, request);
-        Ok(Response::new(group.fetch(request).await?))
+        Ok(Response::new(group.fetch(request, self.message_bytes_default).await?))
     }
 
     async fn settle(&self, request: Request<v1::SettleRequest>) -> Answer<v1::SettleResponse> {
@@ -149,7 +163,7 @@ impl Groups for GroupsService {
         requests: Request<Streaming<v1::ConsumeRequest>>,
     ) -> Answer<Self::ConsumeStream> {
         let translate = |status| tonic_errors::translated(&status).map_or(status, Status::from);
-        Self(self.0.of(&requests))
+        Self { backend: self.backend.of(&requests), ..*self }
             .consume_from(requests.into_inner().map_err(translate).boxed())
             .await
             .map(Response::new)

@@ -7,11 +7,12 @@ use std::sync::Arc;
 use futures::Stream;
 use raft::Shards;
 use tokio_util::sync::CancellationToken;
-use tonic::{Request, Response, Status};
+use tonic::{Code, Request, Response, Status};
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_server::{Health, HealthServer};
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
+use super::error::Failure;
 use super::limits::HEALTH_INTERVAL;
 
 /// The services that a health check may name; the empty name is the whole node.
@@ -53,7 +54,8 @@ impl Health for Readiness {
         request: Request<HealthCheckRequest>,
     ) -> Result<Response<HealthCheckResponse>, Status> {
         if !SERVICES.contains(&request.get_ref().service.as_str()) {
-            return Err(Status::not_found("there is no service with this name"));
+            let message = "there is no service with this name";
+            return Err(Failure::refused(Code::NotFound, "NO_SUCH_SERVICE", message).into());
         }
         Ok(Response::new(HealthCheckResponse { status: self.now().into() }))
     }

@@ -8,8 +8,14 @@ use tonic::transport::Server;
 /// its fields. An entry with very many tiny fields can exceed it.
 pub const MESSAGE_ROOM_BYTES: usize = 1 << 20;
 
-/// The most concurrent calls on a connection. HTTP/2 recommends at least 100 (RFC 9113, 6.5.2).
-pub const CALLS_MAX: u32 = 128;
+/// The most calls of a connection that may wait without end, such as `Tail`. One more is refused.
+/// It is above the number of streams that one service follows.
+pub const WAITING_CALLS_MAX: u32 = 2000;
+
+/// The most concurrent calls on a connection. Clients queue further ones, so the waiting calls must
+/// leave room for others: HTTP/2 recommends at least 100 (RFC 9113, 6.5.2). Each call may be
+/// receiving a whole message.
+pub const CALLS_MAX: u32 = WAITING_CALLS_MAX + 128;
 
 /// The most bytes of a call's headers: a password and some metadata.
 pub const HEADER_BYTES_MAX: u32 = 16 << 10;
@@ -36,7 +42,7 @@ pub const APPEND_ROOM_BYTES: usize = 512;
 /// concurrent callers reach this limit in 0.8 s. h2's default of 20 would close their connection
 /// with every other call on it. With twice this limit, one of six floods of cancelled calls was not
 /// stopped within ten seconds.
-pub const CANCELLED_CALLS_MAX: usize = 8 * CALLS_MAX as usize;
+pub const CANCELLED_CALLS_MAX: usize = 1024;
 
 /// The most calls that this node resets because of protocol errors during a connection's life. One
 /// more closes the connection.
@@ -59,6 +65,9 @@ pub const WITHDRAW_TIME_MAX: Duration = Duration::from_millis(500);
 
 /// The largest message that gRPC clients accept by default.
 pub const CLIENT_MESSAGE_BYTES: usize = 4 << 20;
+
+/// The largest message that every release of `weir-client` accepts.
+pub const RUST_CLIENT_MESSAGE_BYTES: usize = 64 << 20;
 
 /// The most bytes of texts and metadata in the errors of an `AppendManyResponse`. Later errors have
 /// only code, reason and outcome: less than 48 bytes each, so that [`APPENDS_MAX`] of them stay
@@ -84,6 +93,10 @@ pub const ITEMS_MAX: u32 = 1000;
 /// [`CLIENT_MESSAGE_BYTES`].
 pub const DELIVERIES_BYTES_MAX: u64 = 1 << 20;
 
+/// A delivery in a response is at most this many times as large as the shard counts its entry. The
+/// smallest entry is the worst case, because of its token.
+pub const DELIVERY_GROWTH_MAX: u64 = 4;
+
 /// The most unanswered requests with settlements of a `Consume`. At the limit the node stops reading
 /// the call. The gateway limits their bytes.
 pub const SETTLING_MAX: usize = 64;
@@ -92,8 +105,12 @@ pub const SETTLING_MAX: usize = 64;
 /// in the queue.
 pub const REASON_BYTES_MAX: usize = 1024;
 
-/// How often a call that waits for entries reads again. The read fails on a node that has lost the
-/// majority, so the client continues at another one instead of waiting in vain.
+/// How often a node with waiting calls checks that it still reaches a majority of the nodes. Small
+/// beside the seconds after which a silent peer counts as gone.
+pub const MAJORITY_INTERVAL: Duration = Duration::from_millis(250);
+
+/// How often a call that waits for entries reads again. The read fails on a node that does not reach
+/// the shard's leader, so the client continues at another one instead of waiting in vain.
 pub const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How long a client may stay silent after connecting. Then its connection is closed, so that

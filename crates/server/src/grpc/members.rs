@@ -7,7 +7,7 @@ use std::time::Duration;
 use base::{Format, NodeId};
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, StreamExt};
-use raft::{Member, MemberChange, NodeStatus, Shards};
+use raft::{AdminError, Member, MemberChange, NodeStatus, Shards};
 
 use crate::config::names_nobody;
 
@@ -33,6 +33,9 @@ pub enum ReplaceError {
     /// The new id is not the next free one.
     #[error("the new node's id must be {next}, the next free one, not {given}")]
     WrongId { given: NodeId, next: NodeId },
+    /// The meta group recorded the replacement, but with another id than the request's.
+    #[error("the new node's id must be {next}, which the cluster has given it, not {given}")]
+    RecordedAs { given: NodeId, next: NodeId },
     /// The new id belongs to a member.
     #[error("node {0} is already a member; use the configuration file of the new node")]
     MemberAlready(NodeId),
@@ -42,9 +45,9 @@ pub enum ReplaceError {
          addresses to the cluster.toml that its file names"
     )]
     Unreachable(NodeId, String),
-    /// The cluster refused the change.
-    #[error("{0}")]
-    Refused(String),
+    /// The cluster refused the change, or did not confirm it.
+    #[error(transparent)]
+    Cluster(#[from] AdminError),
 }
 
 /// Changes the members of the cluster.
@@ -60,35 +63,35 @@ pub trait Members: Send + Sync + 'static {
     ) -> BoxStream<'static, Result<Progress, ReplaceError>>;
 
     /// Records a change of the nodes, or says in one line why not. The shards follow by themselves.
-    fn change(&self, change: MemberChange) -> BoxFuture<'_, Result<(), String>>;
+    fn change(&self, change: MemberChange) -> BoxFuture<'_, Result<(), AdminError>>;
 
     /// Enables the newest format that this node knows. Returns the format then in use, or the
     /// reason for a refusal in one line.
-    fn finish_upgrade(&self) -> BoxFuture<'_, Result<Format, String>>;
+    fn finish_upgrade(&self) -> BoxFuture<'_, Result<Format, AdminError>>;
 }
 
 /// The operations of a node that [`NodeMembers`] needs.
 pub trait Roster: Shards {
     /// Commits the replacement in the meta group. Returns the new node's id.
-    fn begin(&self, old: NodeId, member: Member) -> BoxFuture<'_, Result<NodeId, String>>;
+    fn begin(&self, old: NodeId, member: Member) -> BoxFuture<'_, Result<NodeId, AdminError>>;
 
     /// Implements [`Members::change`].
-    fn change(&self, change: MemberChange) -> BoxFuture<'_, Result<(), String>>;
+    fn change(&self, change: MemberChange) -> BoxFuture<'_, Result<(), AdminError>>;
 
     /// Implements [`Members::finish_upgrade`].
-    fn finish_upgrade(&self) -> BoxFuture<'_, Result<Format, String>>;
+    fn finish_upgrade(&self) -> BoxFuture<'_, Result<Format, AdminError>>;
 }
 
 impl Roster for raft::Node {
-    fn begin(&self, old: NodeId, member: Member) -> BoxFuture<'_, Result<NodeId, String>> {
+    fn begin(&self, old: NodeId, member: Member) -> BoxFuture<'_, Result<NodeId, AdminError>> {
         Box::pin(self.replace(old, member))
     }
 
-    fn finish_upgrade(&self) -> BoxFuture<'_, Result<Format, String>> {
+    fn finish_upgrade(&self) -> BoxFuture<'_, Result<Format, AdminError>> {
         Box::pin(self.finish_upgrade())
     }
 
-    fn change(&self, change: MemberChange) -> BoxFuture<'_, Result<(), String>> {
+    fn change(&self, change: MemberChange) -> BoxFuture<'_, Result<(), AdminError>> {
         Box::pin(self.change_members(change))
     }
 }
@@ -111,11 +114,11 @@ impl<R: Roster> Members for NodeMembers<R> {
         steps.boxed()
     }
 
-    fn finish_upgrade(&self) -> BoxFuture<'_, Result<Format, String>> {
+    fn finish_upgrade(&self) -> BoxFuture<'_, Result<Format, AdminError>> {
         self.0.finish_upgrade()
     }
 
-    fn change(&self, change: MemberChange) -> BoxFuture<'_, Result<(), String>> {
+    fn change(&self, change: MemberChange) -> BoxFuture<'_, Result<(), AdminError>> {
         self.0.change(change)
     }
 }
@@ -157,7 +160,7 @@ impl<R: Roster> Replacement<R> {
         if status.node_id_next == 0 {
             let reason = "this node does not know the cluster yet; name a running member with \
                           --node HOST:PORT";
-            return Err(ReplaceError::Refused(reason.to_owned()));
+            return Err(AdminError::from(reason).into());
         }
         let peer = |node| status.peers.iter().find(|peer| peer.node == node);
         let is_known = peer(self.id).is_some() && self.id != self.old;
@@ -170,14 +173,15 @@ impl<R: Roster> Replacement<R> {
             None => return Err(ReplaceError::NotAMember(self.old)),
         }
         check_reachable(self.id, &member)?;
-        let wrong_id = |next| ReplaceError::WrongId { given: self.id, next };
         if self.id.0 != status.node_id_next {
-            return Err(wrong_id(NodeId(status.node_id_next)));
+            return Err(ReplaceError::WrongId {
+                given: self.id,
+                next: NodeId(status.node_id_next),
+            });
         }
-        match self.roster.begin(self.old, member).await {
-            Ok(given) if given == self.id => Ok(()),
-            Ok(given) => Err(wrong_id(given)),
-            Err(reason) => Err(ReplaceError::Refused(reason)),
+        match self.roster.begin(self.old, member).await? {
+            given if given == self.id => Ok(()),
+            next => Err(ReplaceError::RecordedAs { given: self.id, next }),
         }
     }
 

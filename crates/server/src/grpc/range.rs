@@ -10,7 +10,7 @@ use rpc::{Message, v1};
 use streams::command::ReadLimits;
 use streams::query::{After, Query};
 use streams::reply::Reply;
-use tonic::{Code, Status};
+use tonic::Status;
 
 use super::convert;
 use super::error::Failure;
@@ -47,15 +47,15 @@ impl Cursor {
         };
         let end = request.end.map_or(EntryId::MAX, convert::entry_id);
         Ok(Self {
-            stream: convert::stream_key(request.stream)?,
+            stream: convert::bytes_or_text_key(request.stream, request.stream_text)?,
             left: start.filter(|start| *start <= end).map(|start| (start, end)),
             limit: if request.limit == 0 { u64::MAX } else { request.limit },
             reverse: request.reverse,
             follow: false,
-            message_bytes_max: match request.message_bytes_max {
-                0 => CLIENT_MESSAGE_BYTES,
-                bytes => usize::try_from(bytes).unwrap_or(usize::MAX),
-            },
+            message_bytes_max: convert::message_bytes_max(
+                request.message_bytes_max,
+                CLIENT_MESSAGE_BYTES,
+            ),
             query_count: PAGE_ENTRIES_FIRST,
             page: VecDeque::new(),
         })
@@ -90,13 +90,16 @@ impl Cursor {
     fn next_response(&mut self) -> Result<v1::RangeResponse, Failure> {
         let mut entries = Vec::new();
         let mut bytes = 0;
+        let bytes_max = self.message_bytes_max;
         while let Some(entry) = self.page.front() {
             bytes += entry_bytes(entry);
-            if bytes > PAGE_BYTES.min(self.message_bytes_max) && !entries.is_empty() {
+            let response_bytes = bytes + if self.follow { after_bytes(entry) } else { 0 };
+            if response_bytes > PAGE_BYTES.min(bytes_max) && !entries.is_empty() {
                 break;
             }
-            if bytes > self.message_bytes_max {
-                return Err(entry_too_large(entry, bytes, self.message_bytes_max));
+            if response_bytes > bytes_max {
+                let advice = "continue after this entry";
+                return Err(Failure::entry_too_large(entry, response_bytes, bytes_max, advice));
             }
             entries.extend(self.page.pop_front());
         }
@@ -152,18 +155,9 @@ fn entry_bytes(entry: &v1::Entry) -> usize {
     1 + rpc::length_delimiter_len(bytes) + bytes
 }
 
-fn entry_too_large(entry: &v1::Entry, bytes: usize, bytes_max: usize) -> Failure {
-    let id = entry.id.unwrap_or_default();
-    let message = format!(
-        "entry {}-{} needs a response of {bytes} bytes, but the client accepts {bytes_max}; raise \
-         `message_bytes_max` in the request and the limit of your gRPC library, or continue after \
-         this entry",
-        id.ms, id.seq
-    );
-    Failure::new(Code::ResourceExhausted, "ENTRY_ABOVE_MESSAGE_LIMIT", message)
-        .with("outcome", "NONE")
-        .with("entry_id", format!("{}-{}", id.ms, id.seq))
-        .with("entry_bytes", bytes.to_string())
+/// The encoded size of `after` in a response of `Tail` that ends with this entry.
+fn after_bytes(entry: &v1::Entry) -> usize {
+    v1::TailResponse { entries: Vec::new(), after: entry.id }.encoded_len()
 }
 
 /// How many entries to query next, so that the page has about the size of two responses.

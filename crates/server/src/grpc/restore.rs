@@ -41,8 +41,10 @@ pub(super) async fn run(
     if only_if_empty
         && backend.read_all(Query::KeysCount).await?.iter().any(|count| *count != Reply::Count(0))
     {
-        return Err(Failure::new(Code::AlreadyExists, "NOT_EMPTY", "the cluster has keys"));
+        return Err(Failure::refused(Code::AlreadyExists, "NOT_EMPTY", "the cluster has keys"));
     }
+    let cluster = cluster.map(|data| ClusterData::checked(backend, data)).transpose()?;
+    let has_pieces = !pieces.is_empty();
     let writes = pieces.into_iter().map(|v1::Piece { key, number, last, parts }| {
         let piece = Piece {
             key: key.clone(),
@@ -54,40 +56,54 @@ pub(super) async fn run(
         async { written.await.map(|reply| (reply == Reply::Count(0)).then_some(key)) }
     });
     // Other pieces may have been restored, so the client must not simply repeat the request.
-    let existing = try_join_all(writes).await.map_err(|failure| {
-        Failure::new(Code::DeadlineExceeded, "RESTORE_FAILED", Status::from(failure).message())
-            .with("outcome", "UNKNOWN")
-    })?;
+    let existing = try_join_all(writes)
+        .await
+        .map_err(|failure| Failure::unknown("RESTORE_FAILED", Status::from(failure).message()))?;
     if let Some(cluster) = cluster {
-        restore_cluster(backend, access, cluster).await?;
+        let restored = cluster.restore(backend, access).await;
+        restored.map_err(|failure| if has_pieces { failure.after_changes() } else { failure })?;
     }
     Ok(v1::RestoreResponse { existing: existing.into_iter().flatten().collect() })
 }
 
-async fn restore_cluster(
-    backend: &Backend,
-    access: &Access,
-    data: v1::ClusterData,
-) -> Result<(), Failure> {
-    ["config|set", "acl|setuser"]
-        .into_iter()
-        .try_for_each(|it| backend.permit.check(Some(it), []))?;
-    let failure = |error| users::failure(error, &*backend.shards);
-    let settings: BTreeMap<_, _> =
-        data.settings.into_iter().map(|it| (it.name, it.value)).collect();
-    if settings.keys().any(|name| !raft::settings::ALL.contains(&name.as_str())) {
-        return Err(Failure::invalid("NO_SETTING", "the backup has a setting of a newer version"));
+/// The settings and users of a request.
+struct ClusterData {
+    settings: BTreeMap<String, u64>,
+    users: Vec<v1::Part>,
+}
+
+impl ClusterData {
+    /// Refuses what the caller may not restore or this version does not know, before any change.
+    fn checked(backend: &Backend, data: v1::ClusterData) -> Result<Self, Failure> {
+        ["config|set", "acl|setuser"]
+            .into_iter()
+            .try_for_each(|it| backend.permit.check(Some(it), []))?;
+        let settings: BTreeMap<_, _> =
+            data.settings.into_iter().map(|it| (it.name, it.value)).collect();
+        if settings.keys().any(|name| !raft::settings::ALL.contains(&name.as_str())) {
+            return Err(Failure::invalid(
+                "NO_SETTING",
+                "the backup has a setting of a newer version",
+            ));
+        }
+        Ok(Self { settings, users: data.users })
     }
-    if !settings.is_empty() {
-        backend
-            .shards
-            .configure(settings)
-            .await
-            .map_err(|error| failure(ChangeError::Propose(error)))?;
+
+    async fn restore(self, backend: &Backend, access: &Access) -> Result<(), Failure> {
+        let failure = |error| users::failure(error, &*backend.shards);
+        let has_settings = !self.settings.is_empty();
+        if has_settings {
+            let configured = backend.shards.configure(self.settings).await;
+            configured.map_err(|error| failure(ChangeError::Propose(error)))?;
+        }
+        let user = |it: &v1::Part| {
+            acl::check_name(&it.name)?;
+            Ok((it.name.to_vec(), Some(acl::User::decode(&it.value)?.encode())))
+        };
+        match access.change(|_| self.users.iter().map(user).collect()).await.map_err(failure) {
+            Ok(_) => Ok(()),
+            Err(failure) if has_settings => Err(failure.after_changes()),
+            Err(failure) => Err(failure),
+        }
     }
-    let user = |it: &v1::Part| {
-        acl::check_name(&it.name)?;
-        Ok((it.name.to_vec(), Some(acl::User::decode(&it.value)?.encode())))
-    };
-    access.change(|_| data.users.iter().map(user).collect()).await.map(drop).map_err(failure)
 }

@@ -1,9 +1,8 @@
 //! The methods that split a shard, and the slots and the split in a status.
 
 use base::ShardId;
-use raft::{SplitStage, SplitStatus};
+use raft::{AdminError, SplitStage, SplitStatus};
 use rpc::v1;
-use tonic::Code;
 use topology::{SLOTS_COUNT, ShardMap, SlotId};
 
 use super::error::Failure;
@@ -22,21 +21,17 @@ pub(super) async fn split(
         let message = format!("there is no slot {slot}; the last one is {}", SLOTS_COUNT - 1);
         Failure::invalid("NO_SLOT", message)
     })?;
-    let new = required(node)?.split_shard(id, SlotId(cut)).await.map_err(refused)?;
+    let new = required(node)?.split_shard(id, SlotId(cut)).await?;
     Ok(v1::SplitShardResponse { new_shard: new.0.into() })
 }
 
 pub(super) async fn cancel(node: Option<&raft::Node>) -> Result<v1::CancelSplitResponse, Failure> {
-    required(node)?.cancel_split().await.map_err(refused)?;
+    required(node)?.cancel_split().await?;
     Ok(v1::CancelSplitResponse {})
 }
 
 fn required(node: Option<&raft::Node>) -> Result<&raft::Node, Failure> {
-    node.ok_or_else(|| refused("this node has no replicas".to_owned()))
-}
-
-fn refused(reason: String) -> Failure {
-    Failure::new(Code::FailedPrecondition, "REFUSED", reason)
+    node.ok_or_else(|| AdminError::from("this node has no replicas").into())
 }
 
 pub(super) fn slots_messages(map: &ShardMap) -> Vec<v1::ShardSlots> {

@@ -4,7 +4,6 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use base::ShardId;
-use bytes::Bytes;
 use futures::{Stream, StreamExt, TryStreamExt};
 use raft::{Outcome, Pending, Shards};
 use rpc::v1;
@@ -47,8 +46,8 @@ impl StreamsService {
         &self,
         request: v1::AppendRequest,
     ) -> Result<(ShardId, Pending), Failure> {
-        let shard = self.backend.shards.shard_of(&request.stream);
         let command = convert::append(request, self.entry_bytes_max)?;
+        let shard = self.backend.shard_of(command.keys().next());
         self.backend.permit.check_command(&command)?;
         Ok((shard, self.backend.shards.write(shard, command)))
     }
@@ -64,7 +63,7 @@ impl StreamsService {
             Ok(Reply::Added(id)) => Ok(v1::AppendResponse { id: Some(convert::id_message(id)) }),
             Ok(Reply::Nil) => {
                 let message = "the stream does not exist, and `must_exist` is set";
-                Err(Failure::new(Code::NotFound, "STREAM_NOT_FOUND", message))
+                Err(Failure::refused(Code::NotFound, "STREAM_NOT_FOUND", message))
             }
             Ok(Reply::Refused(refusal)) => Err(refusal_failure(&refusal)),
             Ok(_) => Err(Failure::unexpected_reply("an append")),
@@ -85,8 +84,11 @@ impl StreamsService {
         response.map_err(|failure| failure.at_deadline(deadline))
     }
 
-    async fn description(&self, key: Bytes) -> Result<v1::DescribeResponse, Failure> {
-        let key = convert::stream_key(key)?;
+    async fn description(
+        &self,
+        request: v1::DescribeRequest,
+    ) -> Result<v1::DescribeResponse, Failure> {
+        let key = convert::bytes_or_text_key(request.stream, request.stream_text)?;
         let shard = self.backend.shards.shard_of(&key);
         let info = self.backend.read(Query::Stream { key: key.clone() }).await?;
         let Reply::Stream(info) = info else {
@@ -180,7 +182,7 @@ impl Streams for StreamsService {
         &self,
         request: Request<v1::DescribeRequest>,
     ) -> Result<Response<v1::DescribeResponse>, Status> {
-        Ok(Response::new(self.of(&request).description(request.into_inner().stream).await?))
+        Ok(Response::new(self.of(&request).description(request.into_inner()).await?))
     }
 
     async fn list_streams(

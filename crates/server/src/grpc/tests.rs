@@ -90,6 +90,7 @@ fn info(status: &Status) -> ErrorInfo {
     let info =
         status.get_details_error_info().unwrap_or_else(|| panic!("no ErrorInfo: {status:?}"));
     assert_eq!(info.domain, "weir");
+    assert!(info.metadata.contains_key("outcome"), "{status:?}");
     info
 }
 

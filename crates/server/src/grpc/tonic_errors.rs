@@ -9,7 +9,7 @@ use tonic::{Code, Status};
 
 use super::auth::METHODS;
 use super::deadline::Deadline;
-use super::error::Failure;
+use super::error::{Effect, Failure};
 
 /// Methods that never change data.
 const READS: &[&str] = &[
@@ -25,6 +25,9 @@ const READS: &[&str] = &[
     "/weir.v1.Cluster/BackupCluster",
     "/weir.v1.Cluster/ListUsers",
 ];
+
+/// The header that tells a client whose compression was refused which ones it may use.
+const ACCEPT_ENCODING: &str = "grpc-accept-encoding";
 
 /// Middleware that ends a call at its deadline and translates tonic's errors.
 pub(super) async fn translate(request: Request, next: Next) -> Response {
@@ -43,7 +46,12 @@ pub(super) async fn translate(request: Request, next: Next) -> Response {
         let is_missing = status.code() == Code::Unimplemented && status.message().is_empty();
         if is_missing { Some(no_such_method(uri.path())) } else { translated(&status) }
     });
-    failure.map_or(response, |failure| Status::from(failure).into_http())
+    let Some(failure) = failure else { return response };
+    let mut translated: Response = Status::from(failure).into_http();
+    if let Some(encodings) = response.headers().get(ACCEPT_ENCODING) {
+        translated.headers_mut().insert(ACCEPT_ENCODING, encodings.clone());
+    }
+    translated
 }
 
 /// Weir's error for a status made by tonic; `None` if the status stays as it is.
@@ -51,18 +59,19 @@ pub(super) fn translated(status: &Status) -> Option<Failure> {
     if !status.details().is_empty() {
         return None;
     }
-    let reason = match status.code() {
-        Code::OutOfRange => "MESSAGE_TOO_BIG",
-        Code::Internal => "MALFORMED",
+    let (code, reason) = match status.code() {
+        Code::OutOfRange => (Code::InvalidArgument, "MESSAGE_TOO_BIG"),
+        Code::Internal => (Code::InvalidArgument, "MALFORMED"),
+        Code::Unimplemented => (Code::Unimplemented, "NO_COMPRESSION"),
         _ => return None,
     };
-    Some(Failure::new(Code::InvalidArgument, reason, status.message()))
+    Some(Failure::refused(code, reason, status.message()))
 }
 
 fn deadline_exceeded(path: &str) -> Failure {
-    let outcome = if READS.contains(&path) { "NONE" } else { "UNKNOWN" };
-    Failure::new(Code::DeadlineExceeded, "DEADLINE", "no reply before the call's deadline")
-        .with("outcome", outcome)
+    let effect = if READS.contains(&path) { Effect::Read } else { Effect::Write };
+    let message = "no reply before the call's deadline";
+    Failure::new(effect.unanswered(), Code::DeadlineExceeded, "DEADLINE", message)
 }
 
 /// The error for an unknown method. It names an alternative.
@@ -83,5 +92,5 @@ fn no_such_method(path: &str) -> Failure {
     // Unauthenticated clients choose the name, so its length is limited.
     let name: String = path.chars().take(100).collect();
     let message = format!("Weir {version} has no method {name}: {alternative}");
-    Failure::new(Code::Unimplemented, "NO_SUCH_METHOD", message).with("outcome", "NONE")
+    Failure::refused(Code::Unimplemented, "NO_SUCH_METHOD", message)
 }

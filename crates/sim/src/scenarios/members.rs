@@ -92,7 +92,7 @@ fn a_node_that_returns_before_it_is_replaced_stays_a_member() {
         let replaced = tokio::spawn(gate.run(request));
         sleep(Duration::from_secs(1)).await;
         cluster.start(returning).await.unwrap();
-        let refused = replaced.await.unwrap().unwrap_err();
+        let refused = replaced.await.unwrap().unwrap_err().to_string();
         assert!(refused.contains("node 3 answers"), "{refused}");
         cluster.load(&[alone], 1).end().await.without_errors(cluster);
         cluster.start(away).await.unwrap();

@@ -97,9 +97,13 @@ impl Task {
         let client = self.group.checked().await?;
         let attempt = |node: ChosenNode| async move {
             // 0 bytes would mean no limit.
-            let (consumer, credit_bytes) = (self.options.name.clone(), 1);
+            let credit_bytes = 1;
+            let consumer = self.options.name.clone();
+            let message_bytes_max = limits::MESSAGE_BYTES_MAX as u64;
             let (requests, receiver) = unbounded_channel();
-            drop(requests.send(about!(self.group, ConsumeRequest { consumer, credit_bytes })));
+            let first =
+                about!(self.group, ConsumeRequest { consumer, credit_bytes, message_bytes_max });
+            drop(requests.send(first));
             let request = client.request(UnboundedReceiverStream::new(receiver));
             let responses = node.groups().consume(request).await?.into_inner();
             let granted = Credit { entries: 0, bytes: 1 };

@@ -6,7 +6,6 @@
 
 use std::mem::take;
 
-use bytes::Bytes;
 use futures::future::OptionFuture;
 use futures::stream::{BoxStream, FuturesOrdered};
 use futures::{Stream, StreamExt};
@@ -14,16 +13,16 @@ use rpc::v1;
 use tonic::Status;
 
 use super::call::GroupCall;
-use super::deliver::{Fetching, Settling};
+use super::deliver::{Fetching, Recipient, Settling};
 use crate::grpc::convert::fields_bytes;
 use crate::grpc::error::Failure;
-use crate::grpc::limits::SETTLING_MAX;
+use crate::grpc::limits::{RUST_CLIENT_MESSAGE_BYTES, SETTLING_MAX};
 
 type Requests = BoxStream<'static, Result<v1::ConsumeRequest, Status>>;
 
 struct Consume {
     group: GroupCall,
-    consumer: Bytes,
+    recipient: Recipient,
     requests: Requests,
     credit_entries: u64,
     /// Negative after an entry has overdrawn it.
@@ -39,12 +38,16 @@ pub(super) async fn start(
     group: GroupCall,
     mut first: v1::ConsumeRequest,
     requests: Requests,
+    message_bytes_default: usize,
 ) -> Result<impl Stream<Item = Result<v1::ConsumeResponse, Status>>, Failure> {
     // Also shows that this node reaches a majority, before the call is accepted.
     let ack_wait_ms = group.status().await?.policy.and_then(|it| it.ack_wait_ms).unwrap_or(0);
+    // Only `weir-client` opens a call with this credit. Its first release states no limit.
+    let is_rust_client = first.credit_entries == 0 && first.credit_bytes == 1;
+    let default = if is_rust_client { RUST_CLIENT_MESSAGE_BYTES } else { message_bytes_default };
     let mut call = Consume {
         group,
-        consumer: take(&mut first.consumer).into(),
+        recipient: Recipient::new(take(&mut first.consumer), first.message_bytes_max, default),
         requests,
         credit_entries: 0,
         credit_bytes: if first.credit_bytes == 0 { i64::MAX } else { 0 },
@@ -68,7 +71,7 @@ impl Consume {
             tokio::select! {
                 biased;
                 () = self.group.backend.stopping.cancelled() => self.end = Some(Err(Failure::stopping().into())),
-                Some(results) = self.settling.next() => return Ok(Some(settled(results?))),
+                Some(results) = self.settling.next() => return self.settled(results),
                 Some(fetched) = OptionFuture::from(self.fetching.as_mut()) => match fetched {
                     Ok(fetched) => return Ok(Some(self.deliver(fetched))),
                     Err(failure) => self.end = Some(Err(failure.into())),
@@ -83,8 +86,21 @@ impl Consume {
         }
         self.fetching = None;
         match self.settling.next().await {
-            Some(results) => Ok(Some(settled(results?))),
+            Some(results) => self.settled(results),
             None => self.end.take().transpose().map(|_| None),
+        }
+    }
+
+    /// The response to the oldest proposed settlements.
+    fn settled(
+        &self,
+        results: Result<Vec<i32>, Failure>,
+    ) -> Result<Option<v1::ConsumeResponse>, Status> {
+        match results {
+            Ok(results) => Ok(Some(v1::ConsumeResponse { results, ..Default::default() })),
+            Err(failure) if self.settling.is_empty() => Err(failure.into()),
+            // Later settlements may still succeed.
+            Err(failure) => Err(failure.after_changes().into()),
         }
     }
 
@@ -100,7 +116,7 @@ impl Consume {
     fn fetch(&mut self) {
         let (entries, bytes) = (self.credit_entries, self.credit_bytes.unsigned_abs());
         self.fetching =
-            Some(self.group.clone().start_fetch(self.consumer.clone(), entries, bytes, None));
+            Some(self.group.clone().start_fetch(self.recipient.clone(), entries, bytes, None));
     }
 
     fn deliver(&mut self, fetched: v1::FetchResponse) -> v1::ConsumeResponse {
@@ -112,8 +128,4 @@ impl Consume {
         self.credit_bytes = self.credit_bytes.saturating_sub_unsigned(bytes as u64);
         v1::ConsumeResponse { deliveries, ack_wait_ms, results: Vec::new() }
     }
-}
-
-fn settled(results: Vec<i32>) -> v1::ConsumeResponse {
-    v1::ConsumeResponse { results, ..v1::ConsumeResponse::default() }
 }

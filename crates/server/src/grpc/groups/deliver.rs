@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use raft::Subscription;
-use rpc::v1;
+use rpc::{Message, v1};
 use streams::command::Command;
 use streams::delivery::{Action, Fetch, Fetched, Token};
 use streams::query::Query;
@@ -20,14 +20,23 @@ use tokio::time::{Instant, sleep_until};
 
 use super::call::GroupCall;
 use super::messages;
+use crate::grpc::convert;
 use crate::grpc::error::Failure;
-use crate::grpc::limits::{DELIVERIES_BYTES_MAX, ITEMS_MAX};
+use crate::grpc::limits::{DELIVERIES_BYTES_MAX, DELIVERY_GROWTH_MAX, ITEMS_MAX};
 
 /// A fetch that is under way. Dropping it ends the wait, and releases what was delivered.
 pub(super) type Fetching = BoxFuture<'static, Result<v1::FetchResponse, Failure>>;
 
 /// Settlements that were proposed. Their results are numbers of [`v1::SettleResult`].
 pub(super) type Settling = BoxFuture<'static, Result<Vec<i32>, Failure>>;
+
+/// The client that entries are fetched for.
+#[derive(Clone)]
+pub(super) struct Recipient {
+    consumer: Bytes,
+    /// The largest response that it accepts.
+    message_bytes_max: usize,
+}
 
 /// Deliveries that are in no response yet. Dropping them releases their entries.
 struct Unsent {
@@ -38,28 +47,44 @@ struct Unsent {
 
 type UnsentSender = oneshot::Sender<Result<Option<Unsent>, Failure>>;
 
+impl Recipient {
+    /// Takes the fields of a request, and the limit for a request without one.
+    pub(super) fn new(consumer: String, message_bytes_max: u64, default: usize) -> Self {
+        Self {
+            consumer: if consumer.is_empty() { "grpc".into() } else { consumer.into() },
+            message_bytes_max: convert::message_bytes_max(message_bytes_max, default),
+        }
+    }
+}
+
 impl GroupCall {
-    pub(super) fn fetch(self, request: v1::FetchRequest) -> Fetching {
+    pub(super) fn fetch(self, request: v1::FetchRequest, message_bytes_default: usize) -> Fetching {
         let until = Instant::now() + Duration::from_millis(request.wait_ms.into());
         let until = self.deadline.map_or(until, |deadline| until.min(deadline.stop_waiting_at()));
         let bytes = if request.bytes_max == 0 { u64::MAX } else { request.bytes_max };
-        self.start_fetch(request.consumer.into(), request.entries_max.into(), bytes, Some(until))
+        let recipient =
+            Recipient::new(request.consumer, request.message_bytes_max, message_bytes_default);
+        self.start_fetch(recipient, request.entries_max.into(), bytes, Some(until))
     }
 
     /// Fetches up to this many entries and bytes. `until` ends the wait for the first entry.
     pub(super) fn start_fetch(
         self,
-        consumer: Bytes,
+        recipient: Recipient,
         entries: u64,
         bytes: u64,
         until: Option<Instant>,
     ) -> Fetching {
+        let Recipient { consumer, message_bytes_max } = recipient;
         let fetch = Fetch {
             key: self.key.clone(),
             group: self.group.clone(),
-            consumer: if consumer.is_empty() { "grpc".into() } else { consumer },
+            consumer,
             entries_max: entries.clamp(1, ITEMS_MAX.into()),
-            bytes_max: bytes.min(DELIVERIES_BYTES_MAX),
+            bytes_max: bytes
+                .min(DELIVERIES_BYTES_MAX)
+                .min(message_bytes_max as u64 / DELIVERY_GROWTH_MAX)
+                .max(1),
         };
         let (mut sender, receiver) = oneshot::channel();
         raft::spawn(async move {
@@ -68,7 +93,7 @@ impl GroupCall {
         });
         Box::pin(async move {
             let unsent = receiver.await.map_err(|_| Failure::stopping())??;
-            Ok(unsent.map(Unsent::into_response).unwrap_or_default())
+            checked(unsent.map(Unsent::into_response).unwrap_or_default(), message_bytes_max)
         })
     }
 
@@ -129,6 +154,20 @@ impl GroupCall {
                 _ => Err(Failure::unexpected_reply("a settlement")),
             }
         })
+    }
+}
+
+/// Fails if the client would refuse a response. Only a first entry can make it so large, and that
+/// comes alone. It is not released: it would then be the first again, and stop its group for good.
+fn checked(response: v1::FetchResponse, bytes_max: usize) -> Result<v1::FetchResponse, Failure> {
+    let bytes = response.encoded_len();
+    match response.deliveries.first() {
+        Some(v1::Delivery { entry: Some(entry), token, .. }) if bytes > bytes_max => {
+            let advice = &format!("settle its delivery with the token {token}");
+            let failure = Failure::entry_too_large(entry, bytes, bytes_max, advice);
+            Err(failure.with("token", token).after_changes())
+        }
+        _ => Ok(response),
     }
 }
 

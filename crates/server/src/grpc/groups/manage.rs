@@ -4,8 +4,10 @@ use base::EntryId;
 use rpc::v1;
 use rpc::v1::update_group_request::Change;
 use streams::command::{Command, GroupStart};
+use streams::policy::Policy;
 use streams::query::Query;
 use streams::reply::Reply;
+use tonic::Code;
 
 use super::call::GroupCall;
 use super::messages;
@@ -18,12 +20,25 @@ impl GroupCall {
         self,
         request: v1::CreateGroupRequest,
     ) -> Result<v1::CreateGroupResponse, Failure> {
-        let Self { backend, key, group, deadline } = self;
         let policy = messages::policy(request.policy.unwrap_or_default())?;
         let start =
             request.position.map_or(Ok(GroupStart::After(EntryId::MIN)), messages::start)?;
+        // Workers state their policy at each start, also those whose user may only consume.
+        if !self.backend.permit.may_set_policy(&self.key, &policy) && self.has(&policy).await? {
+            return Ok(v1::CreateGroupResponse { created: false });
+        }
+        let Self { backend, key, group, deadline } = self;
         let created = backend.count(Command::GroupEnsure { key, group, start, policy }, deadline);
         Ok(v1::CreateGroupResponse { created: created.await? > 0 })
+    }
+
+    /// Whether the group exists with this policy.
+    async fn has(&self, policy: &Policy) -> Result<bool, Failure> {
+        match self.status().await {
+            Ok(status) => Ok(status.policy.as_ref() == Some(policy)),
+            Err(failure) if failure.code() == Code::NotFound => Ok(false),
+            Err(failure) => Err(failure),
+        }
     }
 
     pub(super) async fn update(

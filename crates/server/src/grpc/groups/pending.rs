@@ -12,8 +12,9 @@ use tonic::Code;
 
 use super::call::GroupCall;
 use super::messages::{at_most, page_range, page_token};
+use crate::grpc::backend::Answer;
 use crate::grpc::convert;
-use crate::grpc::error::Failure;
+use crate::grpc::error::{Failure, Outcome};
 use crate::grpc::limits::ITEMS_MAX;
 
 impl GroupCall {
@@ -74,7 +75,11 @@ impl GroupCall {
         };
         let Some(dead) = self.status().await?.policy.and_then(|policy| policy.dead_letter) else {
             let message = "the group has no dead-letter stream";
-            return Err(Failure::new(Code::FailedPrecondition, "NO_DEAD_LETTER_STREAM", message));
+            return Err(Failure::refused(
+                Code::FailedPrecondition,
+                "NO_DEAD_LETTER_STREAM",
+                message,
+            ));
         };
         let propose = |(start, end)| {
             let origin = Some((self.key.clone(), self.group.clone()));
@@ -88,14 +93,16 @@ impl GroupCall {
             self.backend.write(Command::RedriveRange(range), self.deadline)
         };
         let answers = join_all(ranges.into_iter().map(propose)).await;
-        let (is_single, mut response) = (answers.len() == 1, v1::RedriveResponse::default());
+        let is_refused = |it: &Answer| it.as_ref().is_err_and(|it| it.outcome() == Outcome::None);
+        let is_all_refused = answers.iter().all(is_refused);
+        let mut response = v1::RedriveResponse::default();
         for answer in answers {
             let step = match answer {
                 Ok(Reply::Redriven(step)) => step,
                 Ok(_) => return Err(Failure::unexpected_reply("a redrive")),
-                Err(failure) if is_single => return Err(failure),
+                Err(failure) if is_all_refused => return Err(failure),
                 // Other ids may have been redriven.
-                Err(failure) => return Err(failure.with("outcome", "UNKNOWN")),
+                Err(failure) => return Err(failure.after_changes()),
             };
             response.redriven += step.done;
             response.kept += step.kept;

@@ -22,57 +22,57 @@ fn group(of: fn(bytes::Bytes, bytes::Bytes) -> Refusal) -> Outcome {
 }
 
 /// A shard's reply with the expected code, reason and metadata `outcome`.
-fn table() -> Vec<(Outcome, Code, &'static str, Option<&'static str>)> {
+fn table() -> Vec<(Outcome, Code, &'static str, &'static str)> {
     use Code::{
         AlreadyExists, DeadlineExceeded, FailedPrecondition as Failed, Internal, InvalidArgument,
         NotFound, ResourceExhausted, Unavailable,
     };
     let not_leader = ProposeError::NotLeader { shard: ShardId(3), leader: Some(NodeId(3)) };
     vec![
-        (refused(Refusal::IdNotAbove), Failed, "ID_NOT_ABOVE", None),
-        (refused(Refusal::IdsExhausted), Failed, "IDS_EXHAUSTED", None),
-        (refused(Refusal::NoKey), NotFound, "STREAM_NOT_FOUND", None),
-        (refused(Refusal::GroupNeedsKey), NotFound, "STREAM_NOT_FOUND", None),
+        (refused(Refusal::IdNotAbove), Failed, "ID_NOT_ABOVE", "NONE"),
+        (refused(Refusal::IdsExhausted), Failed, "IDS_EXHAUSTED", "NONE"),
+        (refused(Refusal::NoKey), NotFound, "STREAM_NOT_FOUND", "NONE"),
+        (refused(Refusal::GroupNeedsKey), NotFound, "STREAM_NOT_FOUND", "NONE"),
         (
             group(|key, group| Refusal::NoGroupForRead { key, group }),
             NotFound,
             "GROUP_NOT_FOUND",
-            None,
+            "NONE",
         ),
-        (group(|key, group| Refusal::NoGroup { key, group }), NotFound, "GROUP_NOT_FOUND", None),
+        (group(|key, group| Refusal::NoGroup { key, group }), NotFound, "GROUP_NOT_FOUND", "NONE"),
         (
             group(|key, group| Refusal::NoGroupForKey { key, group }),
             NotFound,
             "GROUP_NOT_FOUND",
-            None,
+            "NONE",
         ),
-        (refused(Refusal::GroupExists), AlreadyExists, "GROUP_EXISTS", None),
-        (refused(Refusal::SetIdBelowLast), Failed, "ID_BELOW_LAST", None),
-        (refused(Refusal::SetIdBelowDeleted), Failed, "ID_BELOW_DELETED", None),
-        (refused(Refusal::SetIdBelowGivenDeleted), Failed, "ID_BELOW_DELETED", None),
-        (refused(Refusal::SetIdAddedBelowLength), Failed, "ADDED_BELOW_LENGTH", None),
-        (refused(Refusal::LastIdDiffers(base::EntryId::MIN)), Failed, "LAST_ID_DIFFERS", None),
-        (refused(Refusal::DeadLetterIsSource), InvalidArgument, "DEAD_LETTER_ELSEWHERE", None),
-        (refused(Refusal::DeadLetterElsewhere), InvalidArgument, "DEAD_LETTER_ELSEWHERE", None),
-        (refused(Refusal::NoPolicy), Failed, "NO_POLICY", None),
-        (refused(Refusal::IdsAreNoTimes), Failed, "IDS_ARE_NO_TIMES", None),
-        (refused(Refusal::Stale), DeadlineExceeded, "STALE", Some("UNKNOWN")),
-        (refused(Refusal::TooManyKept), ResourceExhausted, "OVERLOADED", Some("NONE")),
-        (refused(Refusal::Misplaced), Unavailable, "MISPLACED", Some("NONE")),
-        (Ok(Reply::Nil), NotFound, "STREAM_NOT_FOUND", None),
-        (Ok(Reply::Ok), Internal, "UNEXPECTED_REPLY", None),
-        (Err(not_leader), Unavailable, "NOT_LEADER", Some("NONE")),
-        (Err(ProposeError::Overloaded("memory")), ResourceExhausted, "OVERLOADED", Some("NONE")),
-        (Err(ProposeError::DiskFull(NodeId(3))), ResourceExhausted, "DISK_FULL", Some("NONE")),
+        (refused(Refusal::GroupExists), AlreadyExists, "GROUP_EXISTS", "NONE"),
+        (refused(Refusal::SetIdBelowLast), Failed, "ID_BELOW_LAST", "NONE"),
+        (refused(Refusal::SetIdBelowDeleted), Failed, "ID_BELOW_DELETED", "NONE"),
+        (refused(Refusal::SetIdBelowGivenDeleted), Failed, "ID_BELOW_DELETED", "NONE"),
+        (refused(Refusal::SetIdAddedBelowLength), Failed, "ADDED_BELOW_LENGTH", "NONE"),
+        (refused(Refusal::LastIdDiffers(base::EntryId::MIN)), Failed, "LAST_ID_DIFFERS", "NONE"),
+        (refused(Refusal::DeadLetterIsSource), InvalidArgument, "DEAD_LETTER_ELSEWHERE", "NONE"),
+        (refused(Refusal::DeadLetterElsewhere), InvalidArgument, "DEAD_LETTER_ELSEWHERE", "NONE"),
+        (refused(Refusal::NoPolicy), Failed, "NO_POLICY", "NONE"),
+        (refused(Refusal::IdsAreNoTimes), Failed, "IDS_ARE_NO_TIMES", "NONE"),
+        (refused(Refusal::Stale), DeadlineExceeded, "STALE", "UNKNOWN"),
+        (refused(Refusal::TooManyKept), ResourceExhausted, "OVERLOADED", "NONE"),
+        (refused(Refusal::Misplaced), Unavailable, "MISPLACED", "NONE"),
+        (Ok(Reply::Nil), NotFound, "STREAM_NOT_FOUND", "NONE"),
+        (Ok(Reply::Ok), Internal, "UNEXPECTED_REPLY", "UNKNOWN"),
+        (Err(not_leader), Unavailable, "NOT_LEADER", "NONE"),
+        (Err(ProposeError::Overloaded("memory")), ResourceExhausted, "OVERLOADED", "NONE"),
+        (Err(ProposeError::DiskFull(NodeId(3))), ResourceExhausted, "DISK_FULL", "NONE"),
         (
             Err(ProposeError::NeedsFormat { needed: Format::of(3u32), used: Format::FIRST }),
             Failed,
             "FORMAT_TOO_OLD",
-            Some("NONE"),
+            "NONE",
         ),
-        (Err(ProposeError::Unknown), DeadlineExceeded, "UNKNOWN", Some("UNKNOWN")),
-        (Err(ProposeError::Expired), Unavailable, "NO_LEADER", Some("NONE")),
-        (Err(ProposeError::Stopped), DeadlineExceeded, "STOPPING", Some("UNKNOWN")),
+        (Err(ProposeError::Unknown), DeadlineExceeded, "UNKNOWN", "UNKNOWN"),
+        (Err(ProposeError::Expired), Unavailable, "NO_LEADER", "NONE"),
+        (Err(ProposeError::Stopped), DeadlineExceeded, "STOPPING", "UNKNOWN"),
     ]
 }
 
@@ -86,7 +86,7 @@ async fn every_refusal_and_failure_has_its_code_and_reason() {
         let info = info(&status);
         assert_eq!((status.code(), info.reason.as_str()), (code, reason), "{outcome:?}");
         let outcome_sent = info.metadata.get("outcome").map(String::as_str);
-        assert_eq!(outcome_sent, happened, "{outcome:?}");
+        assert_eq!(outcome_sent, Some(happened), "{outcome:?}");
         assert!(!status.message().is_empty(), "{outcome:?}");
         assert_eq!(
             status.get_details_retry_info().is_some(),
@@ -110,7 +110,11 @@ async fn an_append_of_append_many_fails_like_a_single_append() {
             panic!("{outcome:?}: {result:?}")
         };
         assert_eq!((failure.code, failure.reason.as_str()), (code as i32, reason), "{outcome:?}");
-        assert_eq!(failure.metadata.get("outcome").map(String::as_str), happened, "{outcome:?}");
+        assert_eq!(
+            failure.metadata.get("outcome").map(String::as_str),
+            Some(happened),
+            "{outcome:?}"
+        );
     }
 }
 
@@ -120,7 +124,7 @@ async fn a_read_that_failed_never_has_an_unknown_outcome() {
     let mut streams = server.streams().await;
     for error in [ProposeError::Unknown, ProposeError::Stopped, ProposeError::Expired] {
         server.shards.script(Err(error.clone()));
-        let request = v1::DescribeRequest { stream: "s".into() };
+        let request = v1::DescribeRequest { stream: "s".into(), ..Default::default() };
         let status = in_time(streams.describe(request)).await.unwrap_err();
         assert_eq!(info(&status).metadata["outcome"], "NONE", "{error}");
     }
@@ -164,12 +168,40 @@ async fn an_invalid_request_reaches_no_shard_and_gets_its_own_reason() {
             },
             "PRODUCER_WITH_ID",
         ),
+        (v1::AppendRequest { stream_text: "s".into(), ..request.clone() }, "TWO_STREAMS"),
+        (
+            v1::AppendRequest { fields_text: vec![Default::default()], ..request.clone() },
+            "TWO_FIELDS",
+        ),
         (trim(v1::Trim::default()), "NO_KEEP"),
         (trim(v1::Trim { keep, limit: Some(5), ..v1::Trim::default() }), "LIMIT_EXACT"),
     ];
     for (request, reason) in table {
         let status = in_time(streams.append(request)).await.unwrap_err();
         assert_eq!((status.code(), info(&status).reason.as_str()), (Code::InvalidArgument, reason));
+        assert_eq!(info(&status).metadata["outcome"], "NONE", "{reason}");
     }
     assert_eq!(server.shards.writes_count(), 0);
+}
+
+#[tokio::test]
+async fn a_refused_compression_says_that_nothing_happened_and_what_is_accepted() {
+    let server = TestServer::start().await;
+    let mut request = tonic::Request::new(append("s", "v"));
+    request.metadata_mut().insert("grpc-encoding", "gzip".parse().unwrap());
+    let status = in_time(server.streams().await.append(request)).await.unwrap_err();
+    assert_eq!(status.code(), Code::Unimplemented);
+    assert_eq!(info(&status).metadata["outcome"], "NONE");
+    assert_eq!(status.metadata().get("grpc-accept-encoding").unwrap(), "identity");
+}
+
+#[tokio::test]
+async fn a_change_of_the_nodes_says_none_only_if_it_was_refused() {
+    let server = TestServer::start().await;
+    let mut cluster = server.cluster().await;
+    let refused = in_time(cluster.remove_node(v1::RemoveNodeRequest { node_id: 3 })).await;
+    assert_eq!(info(&refused.unwrap_err()).metadata["outcome"], "NONE");
+    let drain = v1::DrainNodeRequest { node_id: 3, undo: false };
+    let unanswered = in_time(cluster.drain_node(drain)).await;
+    assert_eq!(info(&unanswered.unwrap_err()).metadata["outcome"], "UNKNOWN");
 }

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use base::{EntryId, Format, NodeId, ShardId};
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use raft::{Member, NodeStatus, Outcome, PeerStatus, Pending, ShardStatus, Shards};
+use raft::{AdminError, Member, NodeStatus, Outcome, PeerStatus, Pending, ShardStatus, Shards};
 use raft::{Subscriber, Subscription, SubscriptionChange};
 use streams::command::{Add, Command};
 use streams::delivery::{Action, Settled, Token};
@@ -253,7 +253,7 @@ impl Shards for FakeShards {
 
 impl Roster for FakeShards {
     /// Replaces the node in the only shard at once.
-    fn begin(&self, old: NodeId, member: Member) -> BoxFuture<'_, Result<NodeId, String>> {
+    fn begin(&self, old: NodeId, member: Member) -> BoxFuture<'_, Result<NodeId, AdminError>> {
         self.with(|inner| {
             inner.replacements.push((old, member));
             let new = NodeId(inner.status.node_id_next);
@@ -267,11 +267,14 @@ impl Roster for FakeShards {
         })
     }
 
-    fn change(&self, _: raft::MemberChange) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(std::future::ready(Err("the members are fixed".to_owned())))
+    fn change(&self, change: raft::MemberChange) -> BoxFuture<'_, Result<(), AdminError>> {
+        Box::pin(std::future::ready(Err(match change {
+            raft::MemberChange::Drain(_) => AdminError::Unknown("no majority answers".to_owned()),
+            _ => AdminError::Refused("the members are fixed".to_owned()),
+        })))
     }
 
-    fn finish_upgrade(&self) -> BoxFuture<'_, Result<Format, String>> {
+    fn finish_upgrade(&self) -> BoxFuture<'_, Result<Format, AdminError>> {
         Box::pin(std::future::ready(Ok(Format::NEWEST)))
     }
 }

@@ -64,6 +64,33 @@ async fn a_wait_ends_when_the_node_stops() {
 }
 
 #[tokio::test]
+async fn waiting_calls_end_when_the_node_loses_the_majority() {
+    let server = TestServer::start().await;
+    let mut groups = GroupsClient::new(server.channel().await);
+    server.shards.script(Ok(Reply::Nil));
+    let fetching = tokio::spawn(async move { groups.fetch(fetch()).await });
+    let _fetch_subscription = in_time(server.shards.subscription()).await;
+    server.shards.script(Ok(Reply::Ids(Vec::new())));
+    let request = v1::TailRequest { stream: "s".into(), ..Default::default() };
+    let mut tail = in_time(server.streams().await.tail(request)).await.unwrap().into_inner();
+    in_time(tail.message()).await.unwrap();
+    // The node must first have seen the majority.
+    in_time(async {
+        while server.shards.status_reads() == 0 {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    })
+    .await;
+    server.shards.change_status(|status| {
+        status.peers[1..].iter_mut().for_each(|peer| peer.connected = false);
+    });
+    let ended = in_time(tail.message()).await.unwrap_err();
+    assert_eq!((ended.code(), info(&ended).reason.as_str()), (Code::Unavailable, "CUT_OFF"));
+    let ended = info(&in_time(fetching).await.unwrap().unwrap_err());
+    assert_eq!((ended.reason.as_str(), ended.metadata["outcome"].as_str()), ("CUT_OFF", "UNKNOWN"));
+}
+
+#[tokio::test]
 async fn one_invalid_settlement_refuses_its_whole_request() {
     let server = TestServer::start().await;
     let mut groups = GroupsClient::new(server.channel().await);
@@ -84,7 +111,8 @@ async fn one_invalid_settlement_refuses_its_whole_request() {
         let (stream, group) = ("s".into(), "g".into());
         let settlements = [vec![valid.clone()], others].concat();
         let request = v1::SettleRequest { stream, group, settlements, ..Default::default() };
-        assert_eq!(info(&in_time(groups.settle(request)).await.unwrap_err()).reason, reason);
+        let info = info(&in_time(groups.settle(request)).await.unwrap_err());
+        assert_eq!((info.reason.as_str(), info.metadata["outcome"].as_str()), (reason, "NONE"));
     }
     assert_eq!(server.shards.writes_count(), 0);
 }

@@ -154,7 +154,7 @@ async fn a_description_has_the_stream_and_its_groups() {
     };
     server.shards.script(Ok(Reply::Stream(Box::new(info))));
     server.shards.script(Ok(Reply::Groups(vec![group])));
-    let request = v1::DescribeRequest { stream: "s".into() };
+    let request = v1::DescribeRequest { stream: "s".into(), ..Default::default() };
     let found = in_time(streams.describe(request)).await.unwrap().into_inner();
     assert_eq!((found.length, found.entries_added, found.shard), (5, 7, 3));
     assert_eq!(found.first_id, Some(v1::EntryId { ms: 3, seq: 0 }));
@@ -167,7 +167,7 @@ async fn describing_a_missing_stream_is_not_found() {
     let server = TestServer::start().await;
     let mut streams = server.streams().await;
     server.shards.script(Ok(Reply::Refused(Refusal::NoKey)));
-    let request = v1::DescribeRequest { stream: "s".into() };
+    let request = v1::DescribeRequest { stream: "s".into(), ..Default::default() };
     let status = in_time(streams.describe(request)).await.unwrap_err();
     assert_eq!(
         (status.code(), info(&status).reason.as_str()),
@@ -214,4 +214,31 @@ async fn a_tail_reads_from_its_id_and_ends_when_the_node_stops() {
     server.stopping.cancel();
     let status = in_time(pages.message()).await.unwrap_err();
     assert_eq!((status.code(), info(&status).reason.as_str()), (Code::Unavailable, "STOPPING"));
+}
+
+#[tokio::test]
+async fn a_response_of_tail_is_never_larger_than_the_client_accepts() {
+    let server = TestServer::start().await;
+    server.shards.fill("s", entries(1, 1000));
+    let tail = async |message_bytes_max: usize| {
+        server.shards.script(Ok(Reply::Ids(Vec::new())));
+        let request = v1::TailRequest {
+            stream: "s".into(),
+            message_bytes_max: message_bytes_max as u64,
+            ..Default::default()
+        };
+        let mut streams = server.streams().await.max_decoding_message_size(message_bytes_max);
+        let mut responses = streams.tail(request).await.unwrap().into_inner();
+        responses.message().await.unwrap();
+        responses.message().await
+    };
+    let page =
+        in_time(server.streams().await.range(all())).await.unwrap().into_inner().message().await;
+    // The entry fits into a response of `Range`, but not together with `after`.
+    let status =
+        in_time(tail(rpc::Message::encoded_len(&page.unwrap().unwrap()))).await.unwrap_err();
+    let metadata = info(&status).metadata;
+    assert_eq!(metadata["entry_id"], "1-1");
+    let response = in_time(tail(metadata["entry_bytes"].parse().unwrap())).await;
+    assert_eq!(response.unwrap().unwrap().entries.len(), 1);
 }

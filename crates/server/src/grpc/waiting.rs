@@ -1,0 +1,56 @@
+//! Limits the calls of a connection that may wait without end.
+//!
+//! At HTTP/2's own limit a client queues new calls silently. Behind calls that never end, they would
+//! hang. So such calls are refused before they reach that limit.
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::Request;
+use axum::middleware::Next;
+use axum::response::Response;
+use http_body_util::BodyExt;
+use tonic::{Code, Status};
+
+use super::accept::ConnectionInfo;
+use super::error::Failure;
+use super::limits::WAITING_CALLS_MAX;
+
+/// The methods whose calls last as long as their client likes.
+const METHODS: [&str; 5] = [
+    "/weir.v1.Streams/AppendMany",
+    "/weir.v1.Streams/Tail",
+    "/weir.v1.Groups/Fetch",
+    "/weir.v1.Groups/Consume",
+    "/grpc.health.v1.Health/Watch",
+];
+
+/// Middleware that counts a waiting call until its response has ended or is dropped.
+pub(super) async fn admit(request: Request, next: Next) -> Response {
+    let connection = request.extensions().get::<ConnectionInfo>();
+    let Some(connection) = connection.filter(|_| METHODS.contains(&request.uri().path())) else {
+        return next.run(request).await;
+    };
+    let Ok(place) = Arc::clone(&connection.waiting_places).try_acquire_owned() else {
+        return Status::from(too_many()).into_http();
+    };
+    let response = next.run(request).await;
+    // A call that has failed has its status in the headers, which must stay its last frame.
+    if response.headers().contains_key(Status::GRPC_STATUS) {
+        return response;
+    }
+    response.map(|body| {
+        Body::new(body.map_frame(move |frame| {
+            let _held = &place;
+            frame
+        }))
+    })
+}
+
+fn too_many() -> Failure {
+    let message = format!(
+        "this connection has {WAITING_CALLS_MAX} open calls of Tail, Consume, Fetch and AppendMany; \
+         end some, or open another connection"
+    );
+    Failure::refused(Code::ResourceExhausted, "TOO_MANY_CALLS", message)
+}

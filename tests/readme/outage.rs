@@ -1,0 +1,89 @@
+//! The programs of docs/grpc.md as they are printed, while the node that they use is frozen or cut off from the others.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tests::cluster::{Cluster, Login, Node, Options, Site};
+use tests::grpc::block_on;
+use tests::machine::proxy::{Rule, Way};
+use tests::wait;
+use weir_client::Append;
+
+use crate::queue::{billed, has_libraries, start_grpc_workers};
+use crate::{PATIENCE, Printed, Program};
+
+/// Twice what the page promises, for a busy machine. A program that notices nothing waits for ever.
+const GOES_ON_WITHIN: Duration = Duration::from_secs(20);
+
+/// A program that spreads its calls has used every node when it has billed in so many rounds.
+const ROUNDS: usize = 3;
+
+/// Adds orders at the two healthy nodes.
+struct Shop {
+    login: Login,
+    nodes: Vec<String>,
+    /// The newest order's item.
+    item: u64,
+}
+
+impl Shop {
+    /// Adds orders until every worker has billed new ones in several rounds.
+    fn feed(&mut self, workers: &BTreeMap<&str, Program>, limit: Duration) {
+        let began = wait::now();
+        for _ in 0..ROUNDS {
+            let newest = Some(self.item);
+            let left = limit.saturating_sub(wait::now() - began);
+            let fed = wait::until("every worker to bill", left, || {
+                self.add();
+                let idle = workers.iter().find(|(_, it)| billed(it).last().copied() <= newest);
+                idle.map_or(Ok(()), |(name, worker)| Err(format!("{name}: {}", worker.said())))
+            });
+            fed.unwrap();
+        }
+    }
+
+    fn add(&mut self) {
+        self.item += 1;
+        let order = Append::to("orders").field("item", self.item.to_string());
+        // It may fail during an election. Only the workers are under test.
+        drop(block_on(async { self.login.grpc(&self.nodes).append(order).await }));
+    }
+}
+
+/// Starts the programs at the first node, under its host name, and brings `fault` upon it.
+fn survive(nodes: &[Node], login: Login, variables: &[(&str, String)], fault: impl FnOnce()) {
+    let addresses: Vec<_> = nodes.iter().map(Node::grpc).collect();
+    let by_name = ("WEIR_NODE", addresses.join(",").replace("127.0.0.1", "localhost"));
+    let printed = Printed::unchanged("docs/grpc.md");
+    let workers = start_grpc_workers(&printed, &[variables, &[by_name]].concat());
+    let mut shop = Shop { login, nodes: addresses[1..].to_vec(), item: 10 };
+    shop.feed(&workers, PATIENCE);
+    fault();
+    shop.feed(&workers, GOES_ON_WITHIN);
+}
+
+#[test]
+fn the_grpc_programs_go_on_with_tls_and_host_names_while_their_node_is_frozen() {
+    if !has_libraries() {
+        return;
+    }
+    let site = Site::start(3, "--shards 1 --tls --shared-name weir.internal").unwrap();
+    let variables = [
+        ("WEIR_PASSWORD", site.login().password.unwrap()),
+        ("WEIR_TLS_CA", site.path("ca.pem").display().to_string()),
+        ("WEIR_TLS_NAME", "weir.internal".to_owned()),
+    ];
+    survive(&site.nodes, site.login(), &variables, || site.nodes[0].freeze());
+}
+
+#[test]
+fn the_grpc_programs_go_on_while_their_node_is_cut_off_from_the_others() {
+    if !has_libraries() {
+        return;
+    }
+    let (mut cluster, proxies) = Cluster::prepare_proxied(&Options::one_shard()).unwrap();
+    cluster.start_all().unwrap();
+    // Both other nodes dial the first one, so its proxy carries all of its links.
+    let cut_off = || proxies[0].set(Rule { hold: Some(Way::Both), ..Rule::default() });
+    survive(&cluster.nodes, Login::default(), &[], cut_off);
+}
