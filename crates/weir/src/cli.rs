@@ -156,6 +156,8 @@ pub(crate) struct Status {
 ///
 /// {"item": 7, "photo": {"base64": "/9j/4A=="}}
 ///
+/// A field whose value is null is left out.
+///
 /// The output of `weir read --json` is valid input: {"id": "5-1", "fields": {"item": "7"}} or, if
 /// names repeat or are not text, {"fields": [["item", "7"], ["item", "8"]]}. With --keep-ids an
 /// entry keeps its "id". The input may be UTF-16 and may begin with a byte-order mark.

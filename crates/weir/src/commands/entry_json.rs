@@ -6,7 +6,8 @@
 //! {"name": "value"}
 //! ```
 //!
-//! A name or value that is not UTF-8 is `{"base64": "..."}`. The order of the fields is kept.
+//! A name or value that is not UTF-8 is `{"base64": "..."}`. The order of the fields is kept. A
+//! field whose value is `null` is left out.
 //!
 //! The second form is written only if names repeat or are not UTF-8, and is always accepted. The
 //! third form is accepted but never written: in an object without an object or list named `fields`,
@@ -145,23 +146,31 @@ impl<'de> Visitor<'de> for FieldsVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Fields, A::Error> {
-        let mut fields = Fields::new();
+        let mut fields = Vec::new();
         while let Some(name) = map.next_key::<String>()? {
-            let value = map.next_value::<Box<RawValue>>()?;
-            let value = blob(value.get())
-                .map_err(|error| A::Error::custom(format!("`{name}`: {error}")))?;
+            let value = map.next_value::<Option<Box<RawValue>>>()?;
+            let value = value.map(|value| blob(value.get())).transpose();
+            let value = value.map_err(|error| A::Error::custom(format!("`{name}`: {error}")))?;
             fields.push((name.into(), value));
         }
-        Ok(fields)
+        without_nulls(fields).map_err(A::Error::custom)
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Fields, A::Error> {
-        let mut fields = Fields::new();
-        while let Some((Blob(name), Blob(value))) = list.next_element::<(Blob, Blob)>()? {
-            fields.push((name, value));
+        let mut fields = Vec::new();
+        while let Some((Blob(name), value)) = list.next_element::<(Blob, Option<Blob>)>()? {
+            fields.push((name, value.map(|Blob(value)| value)));
         }
-        Ok(fields)
+        without_nulls(fields).map_err(A::Error::custom)
     }
+}
+
+/// Leaves out the fields whose value is `null`. Fails if that leaves none.
+fn without_nulls(fields: Vec<(Bytes, Option<Bytes>)>) -> Result<Fields, &'static str> {
+    if !fields.is_empty() && fields.iter().all(|(_, value)| value.is_none()) {
+        return Err("an entry needs at least one field that is not null");
+    }
+    Ok(fields.into_iter().filter_map(|(name, value)| Some((name, value?))).collect())
 }
 
 struct Blob(Bytes);
@@ -284,13 +293,26 @@ mod tests {
     }
 
     #[test]
+    fn a_field_whose_value_is_null_is_left_out() {
+        for line in [
+            r#"{"a": null, "b": "null", "c": null}"#,
+            r#"{"fields": null, "b": "null"}"#,
+            r#"{"id": null, "fields": {"a": null, "b": "null"}}"#,
+            r#"{"fields": [["b", null], ["b", "null"]]}"#,
+        ] {
+            assert_eq!(parse(line).unwrap().fields, [("b".into(), "null".into())], "{line}");
+        }
+    }
+
+    #[test]
     fn errors_name_the_problem() {
         for (line, word) in [
             ("", "EOF"),
             ("{", "EOF"),
             ("7", "invalid type"),
-            (r#"{"fields": {"a": null}}"#, "`a`: invalid type: null, expected a string, a number"),
-            (r#"{"a": null}"#, "`a`: invalid type: null, expected a string, a number"),
+            (r#"{"fields": {"a": null}}"#, "at least one field that is not null"),
+            (r#"{"a": null}"#, "at least one field that is not null"),
+            (r#"{"fields": [[null, 1]]}"#, "invalid type: null, expected a string, a number"),
             (r#"{"a": [1]}"#, "`a`: invalid type: sequence"),
             (r#"{"a": {"b": 1}}"#, "`a`: a value may only be an object as"),
             (r#"{"fields": {"a": {"base64": "!"}}}"#, "Invalid"),

@@ -251,7 +251,7 @@ mod tests {
             ("[{\"a\":1}\n{\"a\":2}]", "a=1", "line 2: expected `,` or `]`"),
             ("[{\"a\":1},\n", "a=1", "line 2: the list of entries has no end"),
             ("[{\"a\":1}]\n{\"a\":2}", "a=1", "line 2: text follows the list"),
-            ("{\"a\":1}\n{\"b\":null}", "a=1", "line 2: `b`: invalid type: null"),
+            ("{\"a\":1}\n{\"b\":null}", "a=1", "line 2: an entry needs at least one field"),
         ] {
             let (records, found) = json(text);
             assert_eq!(records, before, "{text}");
