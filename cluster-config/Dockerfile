@@ -14,7 +14,7 @@ COPY --from=program /image/weir /weir
 COPY cluster-config/*.toml /etc/weir/
 USER 65532:65532
 VOLUME /data
-EXPOSE 6379 6380 6381 6383 7380 7381
+EXPOSE 6379 6380 6381 6383 7379 7380 7381
 HEALTHCHECK --interval=2s --timeout=2s --start-period=60s --retries=15 CMD ["/weir", "health"]
 ENTRYPOINT ["/weir"]
 CMD ["server", "--config", "/etc/weir/node-1.toml"]

@@ -1,4 +1,6 @@
-//! Cluster-aware clients on their own port, also while the leader dies.
+//! Cluster-aware clients on their own port, also while the leader dies; and clients of Sentinel.
+
+mod sentinel;
 
 use std::path::Path;
 use std::process::Command;

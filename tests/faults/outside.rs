@@ -5,12 +5,26 @@ use tests::cluster::{Cluster, Options, READY_WAIT, edit, run};
 use tests::wait;
 
 /// Settings of the outside ports, with offsets among a node's ten ports that are otherwise unused.
-const OUTSIDE: [(&str, u16); 2] = [("outside_resp_cluster", 5), ("outside_grpc", 6)];
+const OUTSIDE: [(&str, u16); 3] =
+    [("outside_resp", 7), ("outside_resp_cluster", 5), ("outside_grpc", 6)];
 
 /// The address of a node's port with this offset, on `host`.
 fn port(cluster: &Cluster, node: usize, offset: u16, host: &str) -> String {
     let first: u16 = cluster.nodes[node].resp().rsplit_once(':').unwrap().1.parse().unwrap();
     format!("{host}:{}", first + offset)
+}
+
+fn sentinel_names_the_address_of_the_port_that_was_asked(cluster: &Cluster) {
+    for (offset, host) in [(0, "127.0.0.1"), (7, "localhost")] {
+        let mut client = Client::open(&port(cluster, 0, offset, "127.0.0.1")).unwrap();
+        let address = |node| port(cluster, node, offset, host).replace(':', "', '");
+        for name in ["mymaster", "test", "shop"] {
+            let master = client.text(&format!("SENTINEL GET-MASTER-ADDR-BY-NAME {name}"));
+            assert_eq!(master, format!("*2['{}']", address(0)));
+        }
+        let others = client.text("SENTINEL SENTINELS shop").replace("'port', ", "");
+        assert!(others.contains(&address(1)) && others.contains(&address(2)), "{others}");
+    }
 }
 
 #[test]
@@ -27,7 +41,10 @@ fn clients_from_outside_learn_outside_addresses() {
             edit(&cluster.dir().join("cluster.toml"), |text| text.replace(&own, &both)).unwrap();
         }
     }
+    let names = "[cluster]\nsentinel_names = [\"shop\"]";
+    edit(&cluster.dir().join("cluster.toml"), |text| text.replace("[cluster]", names)).unwrap();
     cluster.start_all().unwrap();
+    sentinel_names_the_address_of_the_port_that_was_asked(&cluster);
 
     let leader = cluster.leader_of_most().unwrap();
     let follower = (leader + 1) % 3;

@@ -3,7 +3,9 @@
 use std::path::Path;
 use std::process::Command;
 
+use tests::cluster::READY_WAIT;
 use tests::conformance::clients::cluster_port;
+use tests::wait;
 
 use crate::cluster;
 
@@ -41,5 +43,21 @@ fn redis_cli_follows_redirects_to_the_leader_from_every_node() {
     let mut client = cluster.client(0);
     for key in 0..8 {
         assert_eq!(client.text(&format!("XLEN redirected-{key}")), ":3");
+    }
+}
+
+#[test]
+fn settings_of_clients_that_cannot_work_are_named_in_the_log() {
+    let cluster = cluster();
+    let mut client = cluster.client(0);
+    let selected = client.text("SELECT 1");
+    assert!(selected.contains("goes on reading and writing there"), "{selected}");
+    client.ask("SENTINEL GET-MASTER-ADDR-BY-NAME misspelt");
+    client.ask("CLIENT SETINFO LIB-NAME GlidePy");
+    client.ask("INFO REPLICATION");
+    for words in ["reads and writes database 0", "name=misspelt", "Primary conflict"] {
+        let node = &cluster.nodes[0];
+        let is_logged = || node.log_text().contains(words).then_some(()).ok_or(node.log_end());
+        wait::until(words, READY_WAIT, is_logged).unwrap();
     }
 }

@@ -15,6 +15,7 @@ pub mod machine;
 pub mod mounted;
 pub mod overload;
 pub mod power_cut;
+pub mod program;
 pub mod shell;
 pub mod skips;
 pub mod soak;

@@ -66,7 +66,9 @@ const TABLE: &[(&str, Permission, &str)] = &[
         "client|caching client|getname client|getredir client|help client|id client|info \
          client|no-touch client|reply client|setinfo client|setname client|tracking \
          client|trackinginfo command command|count command|docs command|getkeys \
-         command|getkeysandflags command|help command|info command|list"),
+         command|getkeysandflags command|help command|info command|list \
+         sentinel|get-master-addr-by-name sentinel|help sentinel|master sentinel|masters \
+         sentinel|replicas sentinel|sentinels sentinel|slaves"),
     ("slow dangerous", Permission::ANY, "info"),
     ("slow scripting", Permission::ANY,
         "function|help function|list script|exists script|flush script|help script|load"),

@@ -42,6 +42,8 @@ pub struct Cluster {
     /// The path of the file.
     pub file: PathBuf,
     pub name: String,
+    /// More names by which Sentinel's clients find the cluster.
+    pub sentinel_names: Vec<String>,
     /// Fixed once the cluster has formed.
     pub shards: u16,
     pub replicas: u64,
@@ -67,6 +69,7 @@ pub struct Member {
 /// Never replicated: each node reads them from its own files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Outside<A> {
+    pub resp: Option<A>,
     pub resp_cluster: Option<A>,
     pub grpc: Option<A>,
 }
@@ -226,6 +229,10 @@ impl Cluster {
         Ok(Self {
             file: path.to_owned(),
             name: name.text()?,
+            sentinel_names: match cluster.given("sentinel_names") {
+                Some(found) => found.names()?,
+                None => Vec::new(),
+            },
             replicas: replicas.number()?,
             shards: u16::try_from(shards).expect("the table's maximum fits"),
             heartbeat: Duration::from_millis(heartbeat_ms),
@@ -295,6 +302,7 @@ fn members(document: &Document<'_>) -> Result<Vec<Member>, ConfigError> {
             resp_cluster: reachable(&section, "resp_cluster")?,
             grpc: reachable(&section, "grpc")?,
             outside: Outside {
+                resp: reachable_if_given(&section, "outside_resp")?,
                 resp_cluster: reachable_if_given(&section, "outside_resp_cluster")?,
                 grpc: reachable_if_given(&section, "outside_grpc")?,
             },
@@ -362,9 +370,10 @@ fn listen(section: &Section<'_>) -> Result<Listen, ConfigError> {
         grpc: address("grpc")?,
         peer: address("peer")?,
         http: address("http")?,
-        outside: Outside { resp_cluster: None, grpc: None },
+        outside: Outside { resp: None, resp_cluster: None, grpc: None },
     };
     let mut if_given = |key| section.given(key).map(|_| address(key)).transpose();
+    listen.outside.resp = if_given("outside_resp")?;
     listen.outside.resp_cluster = if_given("outside_resp_cluster")?;
     listen.outside.grpc = if_given("outside_grpc")?;
     Ok(listen)

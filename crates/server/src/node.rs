@@ -212,6 +212,7 @@ impl Listeners {
                 resp_cluster: ports::bind("resp_cluster", listen.resp_cluster)?,
                 grpc: ports::bind("grpc", listen.grpc)?,
                 outside: Outside {
+                    resp: bind_optional("outside_resp", listen.outside.resp)?,
                     resp_cluster: bind_optional(
                         "outside_resp_cluster",
                         listen.outside.resp_cluster,

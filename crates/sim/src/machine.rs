@@ -112,6 +112,7 @@ impl Machine {
             connections_max: 1_000,
             memory_bytes,
             output_bytes_max: 64 << 20,
+            sentinel_names: Vec::new(),
         };
         let resp = resp::Handle::open(options, address(), shards.clone(), self.clock.clone());
         let stop = CancellationToken::new();

@@ -286,6 +286,24 @@ impl Found {
         }
     }
 
+    /// A list of names. A single text may hold several, separated by commas.
+    pub(super) fn names(&self) -> Result<Vec<String>, ConfigError> {
+        let name = |text: &str| {
+            let is_word = !text.is_empty() && !text.contains(char::is_whitespace);
+            is_word.then(|| text.to_owned())
+        };
+        let listed = |item: &Scalar| if let Scalar::Text(text) = item { name(text) } else { None };
+        let names = match &self.scalar {
+            Scalar::List(list) => list.iter().map(listed).collect(),
+            Scalar::Text(text) => {
+                let parts = text.trim_matches(['[', ']', ' ']).split_terminator(',');
+                parts.map(|part| name(part.trim_matches(['"', '\'', ' ']))).collect()
+            }
+            Scalar::Number(_) | Scalar::Flag(_) | Scalar::Other => None,
+        };
+        names.ok_or_else(|| self.refuse(r#"must be names without spaces, such as ["a", "b"]"#))
+    }
+
     /// One of the words that its key allows.
     pub(super) fn choice(&self) -> Result<&'static str, ConfigError> {
         let words = if let Allowed::Choice(words) = self.allowed { words } else { &[] };

@@ -3,7 +3,7 @@
 //! without its line on that page.
 
 use Allowed::{
-    Choice, Flag, Id, ListenAddress, Number, NumberPair, Path, PublicAddress, Size, Text,
+    Choice, Flag, Id, ListenAddress, Names, Number, NumberPair, Path, PublicAddress, Size, Text,
 };
 use Fallback::{Computed, Default, DefaultNumber, Required};
 
@@ -48,6 +48,8 @@ pub(super) struct KeySpec {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Allowed {
     Text,
+    /// A list of texts without spaces. A variable separates them by commas.
+    Names,
     Path,
     Flag,
     Id,
@@ -99,6 +101,13 @@ pub(super) static CLUSTER: SectionSpec = SectionSpec {
           `shards` does.",
     keys: &[
         key("name", Text, Required, "Names the cluster. Not empty."),
+        key(
+            "sentinel_names",
+            Names,
+            Computed("none"),
+            "More names by which [Sentinel's clients](coming-from-redis.md#sentinel) find the \
+             cluster. `name` and `mymaster` always work. Each node reads them when it starts.",
+        ),
         key(
             "shards",
             Number(1, FORMING_SHARDS_MAX),
@@ -156,11 +165,17 @@ pub(super) static MEMBER: SectionSpec = SectionSpec {
         key("resp_cluster", PublicAddress, Required, "For cluster-aware Redis clients."),
         key("grpc", PublicAddress, Required, "For gRPC clients and `weir` commands."),
         key(
+            "outside_resp",
+            PublicAddress,
+            Computed("`resp`"),
+            "The address told to clients that connect through `listen.outside_resp`, such as a \
+             published port of a container. Each node reads it from its own file.",
+        ),
+        key(
             "outside_resp_cluster",
             PublicAddress,
             Computed("`resp_cluster`"),
-            "The address told to clients that connect through `listen.outside_resp_cluster`, such \
-             as a published port of a container. Each node reads it from its own file.",
+            "The same for clients that connect through `listen.outside_resp_cluster`.",
         ),
         key(
             "outside_grpc",
@@ -214,6 +229,13 @@ pub(super) static LISTEN: SectionSpec = SectionSpec {
             ListenAddress,
             Default("127.0.0.1:6383"),
             "`/metrics`, `/healthz` and `/readyz`.",
+        ),
+        key(
+            "outside_resp",
+            ListenAddress,
+            Computed("closed"),
+            "A second port for Redis clients. Those that ask Sentinel's questions are told the \
+             nodes' `outside_resp` addresses.",
         ),
         key(
             "outside_resp_cluster",

@@ -27,6 +27,7 @@ pub(crate) fn page() -> String {
 fn allowed(allowed: Allowed) -> String {
     match allowed {
         Allowed::Text => "text".to_owned(),
+        Allowed::Names => "`[\"NAME\", ...]`".to_owned(),
         Allowed::Path => "path".to_owned(),
         Allowed::Flag => "`true`, `false`".to_owned(),
         Allowed::Id => "1 or above".to_owned(),

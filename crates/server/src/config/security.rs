@@ -101,6 +101,7 @@ fn check_listeners(
         ("resp", Some(listen.resp)),
         ("resp_cluster", Some(listen.resp_cluster)),
         ("grpc", Some(listen.grpc)),
+        ("outside_resp", listen.outside.resp),
         ("outside_resp_cluster", listen.outside.resp_cluster),
         ("outside_grpc", listen.outside.grpc),
         ("peer", Some(listen.peer)),

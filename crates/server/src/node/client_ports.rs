@@ -59,13 +59,17 @@ impl ClientPorts {
             (resp_options(config, &pages.access, PortMode::Standalone), Arc::clone(&world.clock));
         let any = resp::Service::new(listeners.resp, options, shards, clock).map_err(cannot)?;
         let resp = any.handle();
-        let beside = |listener| {
-            let options = resp_options(config, &pages.access, PortMode::Cluster);
+        let beside = |listener, mode| {
+            let options = resp_options(config, &pages.access, mode);
             resp::Service::beside(&resp, listener, options).map_err(cannot)
         };
-        let mut services = vec![any, beside(listeners.resp_cluster)?];
-        if let Some(listener) = listeners.outside.resp_cluster {
-            services.push(beside(listener)?.with_shards(outside));
+        let mut services = vec![any, beside(listeners.resp_cluster, PortMode::Cluster)?];
+        for (listener, mode) in [
+            (listeners.outside.resp, PortMode::Standalone),
+            (listeners.outside.resp_cluster, PortMode::Cluster),
+        ] {
+            let Some(listener) = listener else { continue };
+            services.push(beside(listener, mode)?.with_shards(Arc::clone(&outside)));
         }
         for service in services {
             let running = service.on_threads(threads.clone()).run(stopping.clone());
@@ -122,6 +126,11 @@ fn resp_options(config: &Config, access: &Arc<Access>, mode: PortMode) -> resp::
         connections_max: limits.connections_max,
         memory_bytes: limits.memory,
         output_bytes_max: size(limits.output_bytes_max),
+        sentinel_names: [
+            &config.cluster.sentinel_names[..],
+            std::slice::from_ref(&config.cluster.name),
+        ]
+        .concat(),
     }
 }
 

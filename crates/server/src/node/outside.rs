@@ -28,6 +28,9 @@ impl OutsideAddresses {
     fn with_outside_addresses(&self, mut status: NodeStatus) -> NodeStatus {
         for peer in &mut status.peers {
             let Some(outside) = self.addresses.get(&peer.node) else { continue };
+            if let Some(address) = &outside.resp {
+                peer.resp.clone_from(address);
+            }
             if let Some(address) = &outside.resp_cluster {
                 peer.resp_cluster.clone_from(address);
             }

@@ -22,6 +22,7 @@ pub(crate) mod pubsub;
 pub(crate) mod rename;
 pub(crate) mod scan;
 pub(crate) mod script;
+pub(crate) mod sentinel;
 pub(crate) mod server;
 pub(crate) mod set;
 pub(crate) mod slowlog;

@@ -118,3 +118,10 @@ const _: () = assert!(READ_BYTES < READ_BYTES_MAX);
 /// The most loaded scripts: comments give one script any number of hashes. At the limit the node
 /// forgets them all, and clients load theirs again after NOSCRIPT.
 pub(crate) const SCRIPTS_MAX: usize = 1024;
+
+/// How long a node names itself to Sentinel's clients while a shard has no leader. An election takes
+/// about a second. After this time the node may be the only one that can't reach the leader.
+pub(crate) const SENTINEL_ELECTION_MAX: Duration = Duration::from_secs(5);
+/// How often a node looks for lost nodes, to announce them to Sentinel's clients. Several heartbeats,
+/// so that a node that is cut off misses all its peers by the next check.
+pub(crate) const SENTINEL_CHECK_EVERY: Duration = Duration::from_millis(500);

@@ -22,7 +22,7 @@ Each command names its cost beyond its own work:
 ";
 
 /// The groups in the order of the page, with their titles.
-const GROUPS: [(Group, &str); 9] = [
+const GROUPS: [(Group, &str); 10] = [
     (Group::Stream, "Streams"),
     (Group::String, "Strings"),
     (Group::Scripting, "Lock scripts"),
@@ -32,6 +32,7 @@ const GROUPS: [(Group, &str); 9] = [
     (Group::Connection, "Connections"),
     (Group::Server, "Server"),
     (Group::Cluster, "Cluster"),
+    (Group::Sentinel, "Sentinel"),
 ];
 
 /// The whole reference.

@@ -1,6 +1,7 @@
 //! What Redis prescribes for every command: how arguments are parsed, the words of errors, the
 //! shapes of replies.
 
+pub(crate) mod address;
 pub(crate) mod arguments;
 pub(crate) mod error;
 pub(crate) mod lock_script;

@@ -13,6 +13,7 @@ pub(crate) mod pause;
 pub(crate) mod port;
 pub(crate) mod redact;
 pub(crate) mod scripts;
+pub(crate) mod sentinel;
 pub(crate) mod settings;
 pub(crate) mod slow_log;
 pub(crate) mod statistics;

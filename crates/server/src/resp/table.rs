@@ -11,9 +11,9 @@ use crate::resp::commands::wait::WaitRequest;
 use crate::resp::commands::xread::MayBlock;
 use crate::resp::commands::{
     acl, client, cluster, config, connection, expire, info, keys, latency, multi, object, pubsub,
-    rename, scan, script, server, set, slowlog, string, wait, xack, xadd, xautoclaim, xcfgset,
-    xclaim, xdel, xdelex, xgroup, xgroup_policy, xinfo, xlen, xnack, xpending, xrange, xread,
-    xsetid, xtrim,
+    rename, scan, script, sentinel, server, set, slowlog, string, wait, xack, xadd, xautoclaim,
+    xcfgset, xclaim, xdel, xdelex, xgroup, xgroup_policy, xinfo, xlen, xnack, xpending, xrange,
+    xread, xsetid, xtrim,
 };
 use crate::resp::dispatch::slot_keys::SlotQuery;
 use crate::resp::protocol::arguments::Args;
@@ -194,6 +194,7 @@ static COMMANDS: &[Row] = &[
     row("SCAN",         -2, Keys::None, NONE,     Read(scan::scan),           &scan::SCAN),
     row("SCRIPT",       -2, Keys::None, NONE,     Container(SCRIPT),          &script::DOC),
     row("SELECT",        2, Keys::None, FAST,     Local(connection::select),  &connection::SELECT),
+    row("SENTINEL",     -2, Keys::None, NONE,     Container(SENTINEL),        &sentinel::DOC),
     row("SET",          -3, At(1),      OOM,      Write(set::set),            &set::SET),
     row("SETEX",         4, At(1),      OOM,      Write(set::for_seconds),    &set::SETEX),
     row("SETNX",         3, At(1),      FAST_OOM, Write(set::if_missing),     &set::SETNX),
@@ -369,6 +370,17 @@ static SCRIPT: &[Row] = &within("SCRIPT", [
     row("FLUSH",        -2, Keys::None, NONE,     Local(script::flush),       &script::FLUSH),
     row("HELP",          2, Keys::None, NONE,     Local(script::help),        &HELP_DOC),
     row("LOAD",          3, Keys::None, NONE,     Local(script::load),        &script::LOAD),
+]);
+
+#[rustfmt::skip]
+static SENTINEL: &[Row] = &within("SENTINEL", [
+    row("GET-MASTER-ADDR-BY-NAME", 3, Keys::None, NONE, Local(sentinel::address), &sentinel::ADDRESS),
+    row("HELP",          2, Keys::None, NONE,     Local(sentinel::help),      &HELP_DOC),
+    row("MASTER",        3, Keys::None, NONE,     Local(sentinel::master),    &sentinel::MASTER),
+    row("MASTERS",       2, Keys::None, NONE,     Local(sentinel::masters),   &sentinel::MASTERS),
+    row("REPLICAS",      3, Keys::None, NONE,     Local(sentinel::replicas),  &sentinel::REPLICAS),
+    row("SENTINELS",     3, Keys::None, NONE,     Local(sentinel::sentinels), &sentinel::SENTINELS),
+    row("SLAVES",        3, Keys::None, NONE,     Local(sentinel::replicas),  &sentinel::SLAVES),
 ]);
 
 #[rustfmt::skip]

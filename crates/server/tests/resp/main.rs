@@ -17,6 +17,7 @@ mod order;
 mod ports;
 mod pubsub;
 mod script;
+mod sentinel;
 mod statistics;
 mod test_server;
 mod tools;

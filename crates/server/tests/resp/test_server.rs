@@ -114,6 +114,7 @@ fn options(change: impl FnOnce(&mut Options)) -> Options {
         connections_max: 100,
         memory_bytes: 1 << 30,
         output_bytes_max: 64 << 20,
+        sentinel_names: Vec::new(),
     };
     change(&mut options);
     options

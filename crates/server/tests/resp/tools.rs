@@ -101,7 +101,7 @@ async fn unsupported_commands_get_an_error_with_the_reason() {
         assert_eq!(client.call(command).await, reply);
     }
     assert_eq!(client.call("XINFO FOO").await, "-ERR unknown subcommand 'FOO'. Try XINFO HELP.");
-    assert_eq!(client.call("SELECT 9").await, "-ERR DB index is out of range");
+    assert!(client.call("SELECT 9").await.starts_with("-ERR DB index is out of range"));
     assert_eq!(client.call("PING").await, "+PONG");
 }
 

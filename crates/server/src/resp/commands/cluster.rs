@@ -13,6 +13,7 @@ use topology::{SLOTS_COUNT, SlotId, slot_of};
 
 use crate::resp::commands::help::write_help;
 use crate::resp::dispatch::slot_keys::SlotQuery;
+use crate::resp::protocol::address::host_and_port;
 use crate::resp::protocol::arguments::{Args, integer};
 use crate::resp::protocol::error::SyntaxError;
 use crate::resp::session::HandlerContext;
@@ -116,13 +117,6 @@ fn ranges<'a>(context: &HandlerContext<'_>, status: &'a NodeStatus) -> Vec<Range
     let mut ranges: Vec<_> = map.shards().filter_map(range).collect();
     ranges.sort_by_key(|range| range.first);
     ranges
-}
-
-/// Splits `HOST:PORT`. IPv6 hosts lose their brackets, as in Redis: clients split at the last
-/// colon.
-pub(crate) fn host_and_port(address: &str) -> (&str, u16) {
-    let (host, port) = address.rsplit_once(':').unwrap_or_default();
-    (host.trim_matches(['[', ']']), port.parse().unwrap_or_default())
 }
 
 /// A node's address for cluster-aware clients.

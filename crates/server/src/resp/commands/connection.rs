@@ -76,8 +76,18 @@ pub(crate) fn echo(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(
 }
 
 pub(crate) fn select(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(), SyntaxError> {
-    if integer(&args[1])? != 0 {
-        return Err(SyntaxError::DbIndex);
+    let database = integer(&args[1])?;
+    if database != 0 {
+        // ioredis reports the error as an event, and then uses the connection all the same.
+        if context.port.counters.other_databases.add_and_should_log() {
+            tracing::warn!(
+                client = %context.session.client.address,
+                database,
+                "a client selects a database other than 0, the only one; if it ignores the error, \
+                 as ioredis does, it reads and writes database 0: use a prefix for its keys instead"
+            );
+        }
+        return Err(SyntaxError::SelectOther);
     }
     context.out.simple("OK");
     Ok(())

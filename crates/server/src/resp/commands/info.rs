@@ -7,7 +7,7 @@ use std::time::Duration;
 use raft::{PeerStatus, ShardStatus};
 
 use crate::resp::commands::cluster;
-use crate::resp::commands::cluster::host_and_port;
+use crate::resp::protocol::address::host_and_port;
 use crate::resp::protocol::arguments::{Args, is_word};
 use crate::resp::protocol::error::SyntaxError;
 use crate::resp::session::HandlerContext;
@@ -80,8 +80,28 @@ pub(crate) fn info(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(
         text.push_str(&format!("{separator}# {name}\r\n"));
         write(&mut text, context.port).expect("a string takes what is written to it");
     }
+    if matches!(wanted, [section] if is_word(section, "REPLICATION")) {
+        warn_of_glide(context);
+    }
     context.out.verbatim(&text);
     Ok(())
+}
+
+/// GLIDE's standalone client asks each of its addresses for its role, and fails if two are masters.
+/// A node can't see how many addresses the client has.
+fn warn_of_glide(context: &HandlerContext<'_>) {
+    let HandlerContext { port, session, .. } = context;
+    if port.options.mode == PortMode::Standalone
+        && session.client.info().library_name.starts_with("Glide")
+        && port.counters.glide_probes.add_and_should_log()
+    {
+        tracing::warn!(
+            client = %session.client.address,
+            "GLIDE's standalone client uses one node only, and with several addresses it fails \
+             with \"Primary conflict\", since every node is a primary: use GLIDE's cluster client \
+             with the ports `resp_cluster`"
+        );
+    }
 }
 
 fn server(text: &mut String, port: &PortState) -> std::fmt::Result {

@@ -6,9 +6,10 @@ use streams::glob::{self, Case};
 
 use crate::resp::commands::help::write_help;
 use crate::resp::protocol::arguments::Args;
-use crate::resp::protocol::error::SyntaxError;
+use crate::resp::protocol::error::{Echo, SyntaxError};
 use crate::resp::session::HandlerContext;
 use crate::resp::shared::channels::Channels;
+use crate::resp::shared::sentinel;
 use crate::resp::shared::subscriptions::ChannelKind;
 use crate::resp::spec::{Doc, Group};
 
@@ -252,6 +253,9 @@ fn send(
     let (channel, payload) = (&args[1], &args[2]);
     if channel.len() + payload.len() > context.port.options.entry_bytes_max {
         return Err(SyntaxError::MessageTooBig);
+    }
+    if sentinel::is_for_events(kind, channel) {
+        return Err(SyntaxError::SentinelChannel(Echo::new(channel)));
     }
     let bus = context.port.shards.bus().ok_or(SyntaxError::NoBus)?;
     let reached = context.port.channels.count_reached(kind, channel);

@@ -2,6 +2,7 @@
 
 use std::io::{self, ErrorKind, Write};
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 
 use base::Clock;
@@ -18,8 +19,9 @@ use crate::resp::limits;
 use crate::resp::session::Session;
 use crate::resp::shared::clients::Client;
 use crate::resp::shared::counters::Stats;
-use crate::resp::shared::options::Options;
+use crate::resp::shared::options::{Options, PortMode};
 use crate::resp::shared::port::PortState;
+use crate::resp::shared::sentinel::failover;
 use crate::resp::table::rows;
 use crate::threads::Threads;
 
@@ -78,6 +80,8 @@ impl Service {
         let connections = TaskTracker::new();
         let access = &self.port.options.access;
         let mut revision = access.revision();
+        let mut announcing = pin!(failover::announce(&self.port));
+        let is_sentinel = self.port.options.mode == PortMode::Standalone;
         loop {
             // Clients that connected before the stop are still served.
             tokio::select! {
@@ -87,6 +91,7 @@ impl Service {
                     self.port.clients.wake_all();
                 }
                 () = access.lapsed() => self.port.clients.wake_all(),
+                () = &mut announcing, if is_sentinel => {}
                 accepted = self.listener.accept() => match accepted {
                     Ok((stream, address)) => {
                         self.serve(stream, address, &connections, stop.clone());

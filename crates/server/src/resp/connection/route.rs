@@ -9,7 +9,7 @@ use bytes::Bytes;
 use streams::command::Command;
 use topology::slot_of;
 
-use crate::resp::commands::cluster::host_and_port;
+use crate::resp::protocol::address::host_and_port;
 use crate::resp::protocol::error::SyntaxError;
 use crate::resp::session::Session;
 use crate::resp::session::placement::{common_placement, placement_of};

@@ -1,7 +1,7 @@
 //! Applies the rules of a connection's user: to each request, and, when the rules change, to what
 //! the connection has begun before.
 
-use acl::{Denial, Object, User};
+use acl::{Denial, User};
 use bytes::Bytes;
 use tokio::time::Instant;
 
@@ -69,15 +69,13 @@ impl<S: Socket> Connection<S> {
     /// Whether a user may go on receiving the messages that this connection has asked for.
     fn may_listen(&self, user: &User) -> bool {
         let client = &self.session.client;
-        let names = |kind| client.subscriptions().names(kind);
+        let allows = |kind| {
+            let names = client.subscriptions().names(kind);
+            let names = names.iter().map(|name| &name[..]);
+            permissions::subscriptions(kind, names).all(|object| user.allows(object))
+        };
         let monitor = by_path(b"monitor").filter(|_| client.is_monitor());
-        [ChannelKind::Channel, ChannelKind::Sharded]
-            .into_iter()
-            .flat_map(names)
-            .all(|name| user.allows(Object::Channel(&name)))
-            && names(ChannelKind::Pattern)
-                .iter()
-                .all(|name| user.allows(Object::ChannelPattern(name)))
+        [ChannelKind::Channel, ChannelKind::Sharded, ChannelKind::Pattern].into_iter().all(allows)
             && monitor
                 .is_none_or(|row| permissions::check(user, &row.spec, &[Bytes::new()]).is_ok())
     }

@@ -236,6 +236,19 @@ pub(crate) enum SyntaxError {
     OutOfRange { max: u32 },
     #[error("ERR DB index is out of range")]
     DbIndex,
+    #[error(
+        "ERR DB index is out of range: Weir has only database 0, and this connection goes on \
+         reading and writing there"
+    )]
+    SelectOther,
+    #[error("ERR No such master with that name: use one of {known}, or set cluster.sentinel_names")]
+    UnknownMaster { known: String },
+    #[error("CLUSTERDOWN this node knows no node that can serve; ask another node")]
+    NoMaster,
+    #[error("ERR this port is for cluster-aware clients; give Sentinel's clients the port `resp`")]
+    SentinelOnClusterPort,
+    #[error("ERR the channel '{0}' is reserved for the events of Sentinel; use another name")]
+    SentinelChannel(Echo),
     #[error("ERR Invalid command specified")]
     KeysOfUnknown,
     #[error("ERR Invalid number of arguments specified for command")]

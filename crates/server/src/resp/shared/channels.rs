@@ -91,21 +91,35 @@ impl Channels {
 
     /// Delivers a message to the subscribers at this node.
     fn deliver(&self, sharded: bool, channel: &Bytes, payload: &Bytes) {
+        self.deliver_if(sharded, channel, payload, |_, _| true);
+    }
+
+    /// Delivers a message to the subscribers at this node that `accepts` chooses. It gets the client
+    /// and, unless the client has subscribed to the channel by name, its pattern.
+    pub(crate) fn deliver_if(
+        &self,
+        sharded: bool,
+        channel: &Bytes,
+        payload: &Bytes,
+        accepts: impl Fn(&Client, Option<&Bytes>) -> bool,
+    ) {
         let subscribers = self.subscribers.lock();
         let kind = if sharded { ChannelKind::Sharded } else { ChannelKind::Channel };
-        let message = |pattern| {
-            let (channel, payload) = (channel.clone(), payload.clone());
-            PushMessage::Published(Published { sharded, pattern, channel, payload })
+        let push = |client: &Client, pattern: Option<&Bytes>| {
+            if accepts(client, pattern) {
+                client.inbox.push(PushMessage::Published(Published {
+                    sharded,
+                    pattern: pattern.cloned(),
+                    channel: channel.clone(),
+                    payload: payload.clone(),
+                }));
+            }
         };
         let direct = subscribers.get(&(kind, channel.clone()));
-        for client in direct.into_iter().flat_map(BTreeMap::values) {
-            client.inbox.push(message(None));
-        }
+        direct.into_iter().flat_map(BTreeMap::values).for_each(|client| push(client, None));
         if !sharded {
             for (pattern, clients) in matching(&subscribers, channel) {
-                for client in clients.values() {
-                    client.inbox.push(message(Some(pattern.clone())));
-                }
+                clients.values().for_each(|client| push(client, Some(pattern)));
             }
         }
     }

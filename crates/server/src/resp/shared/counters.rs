@@ -17,6 +17,10 @@ pub(crate) struct Counters {
     pub(crate) accept_failed: Counter,
     pub(crate) logins_failed: Counter,
     pub(crate) http: Counter,
+    /// Requests that point to a wrong setting of a client. They are counted to limit the log.
+    pub(crate) unknown_masters: Counter,
+    pub(crate) other_databases: Counter,
+    pub(crate) glide_probes: Counter,
     /// Changes by requests since the last SAVE, which Redis calls `rdb_changes_since_last_save`.
     pub(crate) changes: Counter,
     /// Keys that reads found, and that they did not find.

@@ -39,4 +39,6 @@ pub struct Options {
     pub memory_bytes: u64,
     /// Unsent output of one connection; a connection with more is closed.
     pub output_bytes_max: usize,
+    /// The names by which Sentinel's clients find the cluster, beside `mymaster`.
+    pub sentinel_names: Vec<String>,
 }

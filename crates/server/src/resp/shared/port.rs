@@ -106,6 +106,13 @@ impl PortState {
         Self { options, address, ..self.clone() }
     }
 
+    /// Whether a client of this node has connected through this port.
+    pub(crate) fn has_accepted(&self, client: &Client) -> bool {
+        let ip = self.address.ip();
+        client.local_address.port() == self.address.port()
+            && (ip.is_unspecified() || ip == client.local_address.ip())
+    }
+
     /// Whether unread replies exceed their part of the node's memory. Stricter limits apply then.
     pub(crate) fn is_reply_memory_full(&self) -> bool {
         self.reply_memory.bytes() > self.options.memory_bytes / limits::OUTPUT_PART

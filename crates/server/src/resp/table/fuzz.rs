@@ -166,6 +166,7 @@ impl<'a> Checker<'a> {
             connections_max: 10,
             memory_bytes: 1 << 30,
             output_bytes_max: 1 << 20,
+            sentinel_names: Vec::new(),
         };
         let shards: Arc<dyn Shards> = SmallShard::new();
         let clock = Arc::new(ManualClock::at(NOW.now_ms));

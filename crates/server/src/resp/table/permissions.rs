@@ -12,6 +12,8 @@ use crate::resp::protocol::arguments::{Args, is_word};
 use crate::resp::protocol::error::{Echo, SyntaxError};
 use crate::resp::session::HandlerContext;
 use crate::resp::shared::port::PortState;
+use crate::resp::shared::sentinel;
+use crate::resp::shared::subscriptions::ChannelKind;
 use crate::resp::spec::{Keys, Spec};
 
 /// Checks whether a user may send a request.
@@ -30,8 +32,9 @@ pub(crate) fn check(user: &User, spec: &Spec, args: Args<'_>) -> Result<(), Deni
     let (arguments, dead) = (args[1..].iter().map(|arg| &arg[..]), dead_letter_key(spec, args));
     match command.name {
         "publish" | "spublish" => objects.push(Object::Channel(&args[1])),
-        "subscribe" | "ssubscribe" => objects.extend(arguments.map(Object::Channel)),
-        "psubscribe" => objects.extend(arguments.map(Object::ChannelPattern)),
+        "subscribe" => objects.extend(subscriptions(ChannelKind::Channel, arguments)),
+        "ssubscribe" => objects.extend(subscriptions(ChannelKind::Sharded, arguments)),
+        "psubscribe" => objects.extend(subscriptions(ChannelKind::Pattern, arguments)),
         // The dead letters name the streams that they return to, and a client can write any.
         "xgroup|redrive" => objects.push(Object::AllKeys(Permission::WRITE)),
         // Dead letters are copies of the stream's entries.
@@ -42,6 +45,17 @@ pub(crate) fn check(user: &User, spec: &Spec, args: Args<'_>) -> Result<(), Deni
         _ => {}
     }
     user.check(&Request { command, first_argument: args.get(1).map(|arg| &arg[..]), objects })
+}
+
+/// What a user must be allowed to use for these subscriptions.
+pub(crate) fn subscriptions<'a>(
+    kind: ChannelKind,
+    names: impl Iterator<Item = &'a [u8]>,
+) -> impl Iterator<Item = Object<'a>> {
+    names.filter(move |name| !sentinel::is_for_events(kind, name)).map(move |name| match kind {
+        ChannelKind::Channel | ChannelKind::Sharded => Object::Channel(name),
+        ChannelKind::Pattern => Object::ChannelPattern(name),
+    })
 }
 
 fn dead_letter_key(spec: &Spec, args: Args<'_>) -> Option<Bytes> {

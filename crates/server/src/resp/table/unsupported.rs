@@ -13,6 +13,7 @@ enum Reason {
     FixedSlots,
     /// Replicas belong to shards: a node can lead some shards and follow for others.
     ShardReplicas,
+    OnlyDiscovery,
     NoStatistics,
     Allocator,
     TestsOnly,
@@ -30,6 +31,7 @@ impl Reason {
             Self::NoAclFile => "Weir keeps its users in the cluster, not in a file",
             Self::FixedSlots => "the cluster forms itself, and slots never move",
             Self::ShardReplicas => "shards have replicas, nodes do not; see CLUSTER SHARDS",
+            Self::OnlyDiscovery => "nodes fail over by themselves, and only answer discovery",
             Self::NoStatistics => "Weir has no such statistics; see INFO and the metrics",
             Self::Allocator => "unused memory is freed automatically; see INFO memory",
             Self::TestsOnly => "Weir has no DEBUG command but SLEEP",
@@ -68,7 +70,7 @@ static COMMANDS: &[(Reason, &[&str])] = &[
     (Reason::NoStatistics, &["HOTKEYS"]),
     (Reason::RawBytes, &["DUMP", "MIGRATE", "RESTORE", "RESTORE-ASKING"]),
     (Reason::Replication, &[
-        "BGREWRITEAOF", "FAILOVER", "PSYNC", "REPLCONF", "REPLICAOF", "SENTINEL", "SLAVEOF", "SYNC",
+        "BGREWRITEAOF", "FAILOVER", "PSYNC", "REPLCONF", "REPLICAOF", "SLAVEOF", "SYNC",
     ]),
 ];
 
@@ -96,6 +98,11 @@ static SUBCOMMANDS: &[(&str, Reason, &[&str])] = &[
     ("MEMORY", Reason::Allocator, &["MALLOC-STATS", "PURGE", "STATS"]),
     ("MODULE", Reason::Modules, &["LOAD", "LOADEX", "UNLOAD"]),
     ("SCRIPT", Reason::Scripts, &["DEBUG", "KILL"]),
+    ("SENTINEL", Reason::OnlyDiscovery, &[
+        "CKQUORUM", "CONFIG", "DEBUG", "FAILOVER", "FLUSHCONFIG", "INFO-CACHE",
+        "IS-MASTER-DOWN-BY-ADDR", "MONITOR", "MYID", "PENDING-SCRIPTS", "REMOVE", "RESET", "SET",
+        "SIMULATE-FAILURE",
+    ]),
 ];
 
 /// How the commands of Redis's modules start.

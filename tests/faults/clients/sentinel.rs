@@ -1,0 +1,71 @@
+//! Real clients that are configured for Sentinel, with TLS and a user of their own, while their node dies.
+
+use std::path::Path;
+use std::process::Command;
+
+use tests::cluster::{Login, READY_WAIT, Site};
+use tests::program::Program;
+use tests::shell::installed;
+use tests::wait;
+
+/// Each is also the name of its program's stream.
+const LIBRARIES: [&str; 3] = ["redis-py", "ioredis", "node-redis"];
+
+fn start(site: &Site, library: &str, login: &Login) -> Program {
+    let clients = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients");
+    let mut command;
+    if library == "redis-py" {
+        command = Command::new(std::env::var_os("WEIR_TEST_PYTHON").unwrap_or("python3".into()));
+        command.arg(clients.join("python/sentinel.py"));
+    } else {
+        command = Command::new("node");
+        command.env("NODE_PATH", installed().join("node/node_modules"));
+        command.arg(clients.join("node/sentinel.cjs")).arg(library);
+    }
+    command.arg(library).args(&login.user).args(&login.password).arg(site.path("ca.pem"));
+    command.args(site.nodes.iter().map(|node| node.resp().rsplit(':').next().unwrap().to_owned()));
+    Program::start(command, site.path(library))
+}
+
+/// The ids that a program has printed, in whole lines.
+fn acknowledged(program: &Program) -> Vec<String> {
+    let said = program.said();
+    let lines = said.split_inclusive('\n').filter_map(|line| line.strip_suffix('\n'));
+    lines.filter(|line| line.parse::<weir_client::EntryId>().is_ok()).map(str::to_owned).collect()
+}
+
+/// Waits until each program has appended more entries than can have been under way.
+fn wait_for_appends(programs: &mut [Program]) {
+    for (library, program) in LIBRARIES.iter().zip(programs) {
+        let wanted = acknowledged(program).len() + 3;
+        wait::until(&format!("{library} to append"), READY_WAIT, || {
+            assert!(program.child.try_wait().unwrap().is_none(), "{library}: {}", program.said());
+            if acknowledged(program).len() >= wanted { Ok(()) } else { Err(program.said()) }
+        })
+        .unwrap();
+    }
+}
+
+#[test]
+fn sentinel_clients_go_on_by_themselves_when_their_node_dies() {
+    let mut site = Site::start(3, "--tls").unwrap();
+    let login = site.add_user("shop", "--write *").unwrap();
+    let mut programs = LIBRARIES.map(|library| start(&site, library, &login));
+    wait_for_appends(&mut programs);
+
+    // The clients begin with the first node of their list, and go on with the second.
+    site.nodes[0].kill();
+    wait_for_appends(&mut programs);
+    site.nodes[0].start().unwrap();
+    site.wait_ready().unwrap();
+    site.nodes[1].stop().unwrap();
+    wait_for_appends(&mut programs);
+
+    for (library, program) in LIBRARIES.iter().zip(programs) {
+        let ids = acknowledged(&program);
+        drop(program);
+        let stored = site.run(&format!("read --stream {library}")).unwrap();
+        let stored = stored.lines().filter_map(|line| line.split_whitespace().next());
+        assert_eq!(stored.take(ids.len()).collect::<Vec<_>>(), ids, "{library}");
+    }
+}

@@ -1,0 +1,37 @@
+//! A client program that runs beside a test, with its output in a file.
+
+use std::fs::File;
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+
+/// A running program. Dropping it ends the program.
+pub struct Program {
+    pub child: Child,
+    output: PathBuf,
+}
+
+impl Program {
+    /// Starts a program, which writes its output and its errors to the file `output`.
+    ///
+    /// # Panics
+    /// It cannot be started.
+    pub fn start(mut command: Command, output: PathBuf) -> Self {
+        let file = File::create(&output).expect("the test's directory is writable");
+        let errors = file.try_clone().expect("a descriptor is free");
+        command.stdin(Stdio::null()).stderr(errors).stdout(file);
+        let child = command.spawn().unwrap_or_else(|error| panic!("{command:?}: {error}"));
+        Self { child, output }
+    }
+
+    /// What it has written so far.
+    pub fn said(&self) -> String {
+        std::fs::read_to_string(&self.output).unwrap_or_else(|error| error.to_string())
+    }
+}
+
+impl Drop for Program {
+    fn drop(&mut self) {
+        drop(self.child.kill());
+        drop(self.child.wait());
+    }
+}
