@@ -34,6 +34,7 @@ mod replace;
 mod settings;
 mod splits;
 mod status;
+mod stopped_nodes;
 mod stopping;
 mod threads;
 mod transactions;

@@ -113,7 +113,7 @@ impl Stored {
 
     fn check(&self, cluster: &Cluster) {
         let mut checked = 0;
-        for index in 0..3 {
+        for index in 0..cluster.nodes.len() {
             let mut client = cluster.client(index);
             for (name, want) in self.want.iter().filter(|(name, _)| *name != "version") {
                 let got = reply_to(&mut client, name);
@@ -121,13 +121,27 @@ impl Stored {
                 checked += 1;
             }
         }
-        assert!(checked > 90, "{checked}");
+        assert!(checked > 30 * cluster.nodes.len(), "{checked}");
+    }
+
+    /// Restores a backup of two directories, which no newer program has opened yet.
+    fn check_backup_of_stopped_nodes(&self) {
+        let path = |name| self.dir.path().join(name).display().to_string();
+        let [backup, one, other] = ["rescued", "node-1", "node-3"].map(path);
+        let made = run(&["backup", &backup, "--data-dir", &one, "--data-dir", &other]).unwrap();
+        assert!(made.stdout.ends_with(b"no acknowledged write is missing\n"), "{made:?}");
+        let mut restored = Cluster::prepare(&Options::one_node()).unwrap();
+        set_clocks_back(&mut restored, &self.clocks);
+        restored.start_all().unwrap();
+        printed(&restored, &["restore", &backup], "");
+        self.check(&restored);
     }
 }
 
 #[test]
 fn data_of_a_released_version_is_read_completely() {
     let stored = Stored::unpack();
+    stored.check_backup_of_stopped_nodes();
     let mut cluster = stored.cluster();
     cluster.start_all().unwrap();
     stored.check(&cluster);

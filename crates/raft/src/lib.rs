@@ -13,6 +13,7 @@
 //! group      one shard's Raft group
 //! requests   routes a request to the shard's leader
 //! node       all shards of this node
+//! offline    reads the data of stopped nodes
 //! ```
 
 mod api;
@@ -20,6 +21,7 @@ mod api;
 mod fuzz;
 mod group;
 mod node;
+mod offline;
 mod replica;
 mod requests;
 #[cfg(test)]
@@ -42,6 +44,7 @@ pub use api::users::KnownUsers;
 pub use node::backup::ShardBackup;
 pub use node::world::{DiskTime, Driver, World};
 pub use node::{Node, SIMULATED_PANIC};
+pub use offline::{Finding, StoppedNodes};
 pub use replica::fork::is_unfinished_fork;
 pub use replica::repair::{is_placed_elsewhere, lost_checkpoint};
 pub use runtime::spawn;

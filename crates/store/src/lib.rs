@@ -24,4 +24,4 @@ pub use limits::{PART_KEY_BYTES_MAX, PARTS_PER_SWEEP, PUT_PARTS_MAX};
 pub use memory::{Memory, SwitchFault};
 pub use on_sled::{Options, Sled};
 pub use salvage::salvage;
-pub use verify::{Report, ShardReport, verify};
+pub use verify::{Report, ShardReport, open_copy, verify};

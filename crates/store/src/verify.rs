@@ -89,6 +89,17 @@ pub fn verify(dir: &Path, scratch: &Path) -> Result<Report, Error> {
     Ok(report)
 }
 
+/// Copies the store in `dir`, which no process may have open, to the missing directory `copy`, and
+/// opens it there.
+///
+/// # Errors
+/// As [`Sled::open`], or the copy fails.
+pub fn open_copy(dir: &Path, copy: &Path) -> Result<Sled, Error> {
+    check_format(dir)?;
+    copy_dir(dir, copy)?;
+    Sled::open(copy, Options::default())
+}
+
 fn verify_copy(dir: &Path) -> Report {
     let store = match Sled::open(dir, Options::default()) {
         Ok(store) => store,
@@ -138,7 +149,8 @@ pub(crate) fn copy_dir(from: &Path, to: &Path) -> std::io::Result<()> {
         if entry.file_type()?.is_dir() {
             copy_dir(&entry.path(), &target)?;
         } else {
-            fs::copy(entry.path(), target)?;
+            // Not `fs::copy`: the copy of a read-only file must be writable.
+            std::io::copy(&mut fs::File::open(entry.path())?, &mut fs::File::create(target)?)?;
         }
     }
     Ok(())

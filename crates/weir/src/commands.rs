@@ -2,7 +2,9 @@
 
 mod append;
 mod backup;
+mod backup_dir;
 mod backup_files;
+mod backup_stopped;
 mod bench;
 mod certs;
 mod cluster;

@@ -62,6 +62,12 @@ impl From<GuardError> for Failed {
     }
 }
 
+impl From<raft::Failure> for Failed {
+    fn from(failure: raft::Failure) -> Self {
+        Self::with_code(failure.exit_code(), failure.to_string())
+    }
+}
+
 impl From<Failure> for Failed {
     fn from(failure: Failure) -> Self {
         Self { code: failure.exit_code(), text: failure.to_string() }

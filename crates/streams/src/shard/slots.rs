@@ -68,6 +68,16 @@ impl State {
         self.slots.departing.is_some()
     }
 
+    /// The shard's slots; `None` if it has never taken part in a split.
+    pub fn owned_slots(&self) -> Option<RangeInclusive<SlotId>> {
+        self.slots.owned.clone()
+    }
+
+    /// The slots that depart in the split that is under way, and how far that is.
+    pub fn departing_slots(&self) -> Option<(RangeInclusive<SlotId>, SplitProgress)> {
+        Some((self.slots.departing.clone()?, self.slots.progress))
+    }
+
     /// Whether all these keys are in the shard's slots, as far as it knows them.
     pub fn owns<'a>(&self, mut keys: impl Iterator<Item = &'a Bytes>) -> bool {
         let owned = self.slots.owned.as_ref();

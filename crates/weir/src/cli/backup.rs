@@ -12,6 +12,9 @@ use super::connection::Cluster;
 /// began, and the users and settings. After an interruption, the same command continues with the
 /// shards that DIR lacks. A backup is refused while a shard is being split, and must begin anew
 /// after a split.
+///
+/// With --data-dir it needs no running cluster: it reads the directories of stopped nodes, and says
+/// what may be missing. Exit code 2: they lack data.
 #[derive(Debug, Args)]
 pub(crate) struct Backup {
     /// A directory for this backup alone, or - for standard output.
@@ -20,6 +23,16 @@ pub(crate) struct Backup {
     /// Only this key, without users and settings. May be repeated.
     #[arg(long, short, value_name = "KEY")]
     pub(crate) stream: Vec<String>,
+    /// Read this data directory of a stopped node, which stays unchanged. Repeat it for every node
+    /// that is left.
+    #[arg(long, value_name = "DIR")]
+    pub(crate) data_dir: Vec<PathBuf>,
+    /// Back up the rest if the directories lack a shard, or the end of its log.
+    #[arg(long, requires = "data_dir")]
+    pub(crate) partial: bool,
+    /// A directory with room for copies of the nodes' stores [default: the temporary directory].
+    #[arg(long, value_name = "DIR", requires = "data_dir")]
+    pub(crate) scratch: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) cluster: Cluster,
 }

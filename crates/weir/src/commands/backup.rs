@@ -1,18 +1,17 @@
 //! `weir backup`: copies one shard after another, each from a node that has a replica of it.
 
-use std::fs::File;
 use std::io::{self, BufWriter, IsTerminal, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::time::Duration;
 
 use backup::{Manifest, Piece, ShardWriter};
-use base::{Clock, Disk, Entropy, OsEntropy, RealDisk, SystemClock};
+use base::{Clock, Entropy, OsEntropy, SystemClock};
 use futures::TryStreamExt;
 use weir_client::{Client, Error, NodeStatus};
 
+use super::backup_dir::{BackupDir, check_room};
 use super::backup_files::{MANIFEST_FILE, Source, Tally, began, is_pipe, shard_file};
-use super::cluster;
+use super::{backup_stopped, cluster};
 use crate::cli::backup::Backup;
 use crate::failed::Failed;
 use crate::files::cannot_write;
@@ -24,13 +23,12 @@ use crate::runtime::block_on_with_io;
 const ROUNDS: u32 = 3;
 const ROUND_PAUSE: Duration = Duration::from_secs(2);
 
-/// The backup leaves an eighth of its volume free, or this much: more than a node on the same
-/// volume needs by default.
-const RESERVE_BYTES: u64 = 3 << 30;
-
 pub(super) fn run(args: &Backup) -> Result<(), Failed> {
     if is_pipe(&args.to) && io::stdout().is_terminal() {
         return Err(Failed::request("a backup is not text: redirect it, or name a directory"));
+    }
+    if !args.data_dir.is_empty() {
+        return backup_stopped::run(args);
     }
     block_on_with_io(async {
         let client = cluster::connect(&args.cluster).await?;
@@ -102,43 +100,21 @@ impl Copier<'_> {
     }
 
     async fn into_directory(mut self) -> Result<(), Failed> {
-        let (dir, partial) = (&self.args.to, self.args.to.join("partial"));
-        let cannot = |error| cannot_write(dir, &error);
-        // The files have the data of all users, and the hashes of their passwords.
-        let create =
-            || File::options().write(true).create(true).truncate(true).mode(0o600).open(&partial);
-        let keep = |name: &Path| {
-            File::open(&partial)?.sync_all()?;
-            std::fs::rename(&partial, name)?;
-            RealDisk.sync_dir(dir)
-        };
-        RealDisk.create_dir_all(dir).map_err(cannot)?;
-        let lock = File::open(dir).map_err(cannot)?;
-        if let Err(std::fs::TryLockError::WouldBlock) = lock.try_lock() {
-            return Err(Failed::machine(format!("another backup is writing to {}", dir.display())));
-        }
+        let dir = &self.args.to;
+        let output = BackupDir::lock(dir)?;
         if !self.resume()? {
-            let is_other = |name: &String| name != "partial" && name != "lost+found";
-            if RealDisk.list(dir).map_err(cannot)?.iter().any(is_other) {
-                out::note(format!(
-                    "{} has other files, which are no part of the backup",
-                    dir.display()
-                ));
-            }
-            create()
-                .and_then(|file| backup::write_manifest(file, &self.manifest))
-                .and_then(|()| keep(&dir.join(MANIFEST_FILE)))
-                .map_err(cannot)?;
+            output.note_other_files()?;
+            output.write_manifest(&self.manifest)?;
         }
         for shard in (0..self.manifest.shards).filter(|shard| !shard_file(dir, *shard).exists()) {
-            self.copy(shard, create).await.map_err(|failed| {
-                drop(std::fs::remove_file(&partial));
+            self.copy(shard, || output.create()).await.map_err(|failed| {
+                output.discard();
                 match self.is_outdated {
                     true => failed.with_hint(&format!("{} is incomplete", dir.display())),
                     false => failed.with_hint("the same command continues this backup"),
                 }
             })?;
-            keep(&shard_file(dir, shard)).map_err(cannot)?;
+            output.keep(&shard_file(dir, shard))?;
         }
         drop(self.tally);
         let totals = Source::open(dir)?.verify(&self.args.stream).map_err(|failed| {
@@ -271,11 +247,8 @@ impl Copier<'_> {
         writer: &mut ShardWriter<impl Write>,
         pieces: Vec<weir_client::backup::Piece>,
     ) -> io::Result<()> {
-        let dir = &self.args.to;
-        if !is_pipe(dir)
-            && RealDisk.free_bytes(dir)? < RESERVE_BYTES.min(RealDisk.total_bytes(dir)? / 8)
-        {
-            return Err(io::Error::other("disk space is running short"));
+        if !is_pipe(&self.args.to) {
+            check_room(&self.args.to)?;
         }
         for it in pieces {
             let piece = Piece {

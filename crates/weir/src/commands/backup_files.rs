@@ -28,7 +28,12 @@ pub(super) fn is_pipe(path: &Path) -> bool {
 
 /// When a backup began, for people.
 pub(super) fn began(manifest: &Manifest) -> impl fmt::Display {
-    humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(manifest.began_ms))
+    time(manifest.began_ms)
+}
+
+/// Milliseconds since 1970, for people.
+pub(super) fn time(ms: u64) -> impl fmt::Display {
+    humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(ms))
 }
 
 /// A backup that is being read.

@@ -1,0 +1,155 @@
+//! The data directory of one stopped node: locked, its journal open for reading, and its store
+//! copied. A damaged part is reported and left out, because the rest may be all that is left.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use base::{ClusterId, Disk, NodeId, ShardId};
+use journal::guard::{DataLock, Identity, JOURNAL_DIR, STORE_DIR, load_witness};
+use journal::{OpenError, ReadOnlyJournal, Witness};
+use store::{Sled, Store};
+
+use super::Finding;
+use crate::api::failure::Failure;
+use crate::api::format::InUse;
+use crate::replica::bundles::Bundled;
+use crate::replica::machine::Broken;
+
+pub(super) struct Directory {
+    pub(super) path: PathBuf,
+    pub(super) cluster: ClusterId,
+    pub(super) node: NodeId,
+    pub(super) witness: Witness,
+    /// Empty if it is damaged.
+    pub(super) journal: ReadOnlyJournal,
+    /// Whether the journal is known to have every log entry that the node has acknowledged.
+    pub(super) is_journal_whole: bool,
+    /// A copy; empty if the store is unreadable.
+    pub(super) store: Arc<dyn Store>,
+    _lock: Option<DataLock>,
+}
+
+/// Opens the directories of different nodes of one cluster. Checks and locks all of them before it
+/// copies any store.
+pub(super) fn open_all(
+    disk: &dyn Disk,
+    dirs: &[PathBuf],
+    scratch: &Path,
+    findings: &mut Vec<Finding>,
+) -> Result<Vec<Directory>, Failure> {
+    let mut locked: Vec<(&PathBuf, Identity, Option<DataLock>)> = Vec::new();
+    for dir in dirs {
+        let identity = identity_of(disk, dir)?;
+        for (other, theirs, _) in &locked {
+            let clash = match theirs.cluster == identity.cluster {
+                false => "belong to different clusters".to_owned(),
+                true if theirs.node == identity.node => format!("both are node {}", theirs.node),
+                true => continue,
+            };
+            return Err(Failure::Config(format!(
+                "{} and {} {clash}: leave one out",
+                other.display(),
+                dir.display()
+            )));
+        }
+        locked.push((dir, identity, DataLock::take_if_used(disk, dir)?));
+    }
+    let open = |(dir, identity, lock): (&PathBuf, Identity, _)| {
+        let mut report = |what| findings.push(Finding::Damage { dir: dir.clone(), what });
+        let witness = read_witness(disk, dir, &mut report);
+        let journal = open_journal(disk, dir, &witness.clone().unwrap_or_default(), &mut report)?;
+        let copy = scratch.join(identity.node.to_string());
+        Ok(Directory {
+            path: dir.clone(),
+            cluster: identity.cluster,
+            node: identity.node,
+            is_journal_whole: witness.is_some() && journal.is_some(),
+            witness: witness.unwrap_or_default(),
+            journal: journal.unwrap_or_default(),
+            store: copy_store(disk, dir, &copy, &mut report)?,
+            _lock: lock,
+        })
+    };
+    locked.into_iter().map(open).collect()
+}
+
+fn identity_of(disk: &dyn Disk, dir: &Path) -> Result<Identity, Failure> {
+    let refused = |why: String| Failure::Config(format!("{}: {why}", dir.display()));
+    let mut names = disk.list(dir).map_err(|error| refused(error.to_string()))?;
+    Identity::load(disk, dir)?.ok_or_else(|| {
+        names.sort();
+        let mut inner = names.iter().map(|name| dir.join(name));
+        let meant = inner.find(|it| matches!(Identity::load(disk, it), Ok(Some(_))));
+        let hint = meant.map(|it| format!("; {} is one", it.display())).unwrap_or_default();
+        refused(format!("not a node's data directory (no identity){hint}"))
+    })
+}
+
+fn read_witness(disk: &dyn Disk, dir: &Path, report: &mut impl FnMut(String)) -> Option<Witness> {
+    let why = match load_witness(disk, dir) {
+        Ok(Some(witness)) => return Some(witness),
+        Ok(None) => "is missing",
+        Err(_) => "cannot be read",
+    };
+    report(format!("the witness {why}, so a lost end of the journal would not be noticed"));
+    None
+}
+
+/// `None` if the journal is damaged.
+fn open_journal(
+    disk: &dyn Disk,
+    dir: &Path,
+    witness: &Witness,
+    report: &mut impl FnMut(String),
+) -> Result<Option<ReadOnlyJournal>, Failure> {
+    let why = match ReadOnlyJournal::open(disk, &dir.join(JOURNAL_DIR), witness) {
+        Ok(journal) => return Ok(Some(journal)),
+        Err(error @ OpenError::Newer { .. }) => return Err(Failure::Untrusted(error.to_string())),
+        Err(OpenError::Damaged(damage)) => damage.to_string(),
+        Err(OpenError::Disk(error)) => error.to_string(),
+    };
+    report(format!("the journal is not used: {why}"));
+    Ok(None)
+}
+
+fn copy_store(
+    disk: &dyn Disk,
+    dir: &Path,
+    copy: &Path,
+    report: &mut impl FnMut(String),
+) -> Result<Arc<dyn Store>, Failure> {
+    let original = dir.join(STORE_DIR);
+    let empty = || Sled::open(&copy.with_extension("empty"), store::Options::default());
+    let opened = match disk.exists(&original).then(|| store::open_copy(&original, copy)) {
+        None => empty(),
+        Some(Err(store::Error::Unreadable(why))) => {
+            report(format!("the store is not used: {why}"));
+            empty()
+        }
+        Some(opened) => opened,
+    };
+    match opened {
+        Ok(store) => Ok(Arc::new(Bundled::new(Arc::new(store), InUse::default()))),
+        Err(error @ store::Error::Newer { .. }) => Err(Failure::Untrusted(error.to_string())),
+        Err(error) => Err(Failure::Refused(format!(
+            "cannot copy {} to {}: {error}; {ROOM}",
+            original.display(),
+            copy.display()
+        ))),
+    }
+}
+
+const ROOM: &str = "if the disk is full, name another directory with --scratch DIR";
+
+impl Directory {
+    /// The failure with which reading ends after an error in one of this node's shards.
+    pub(super) fn failure(&self, shard: ShardId, broken: &Broken) -> Failure {
+        let text = format!("{}: shard {shard}: {broken}", self.path.display());
+        match broken {
+            Broken::Store(store::Error::Io(_)) => Failure::Refused(format!("{text}; {ROOM}")),
+            _ => Failure::Untrusted(format!(
+                "{text}; use the directory of another node instead, or name intact keys with --stream"
+            )),
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! What the directories of stopped nodes say about the completeness of their data.
+
+use std::ops::RangeInclusive;
+use std::path::PathBuf;
+
+use base::{NodeId, ShardId, SlotId};
+use bytes::Bytes;
+
+/// One fact for the operator.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Finding {
+    /// A part of a directory is not used. Other findings say whether data is missing because of it.
+    Damage { dir: PathBuf, what: String },
+    /// A shard is read from this node. Its newest log entry has this time, or 0 if none has one.
+    Source { shard: ShardId, node: NodeId, written_ms: u64 },
+    /// The directories are no majority of the shard's replicas. The `absent` ones may have
+    /// acknowledged later writes among themselves.
+    NoMajority { shard: ShardId, absent: Vec<NodeId> },
+    /// A directory had later log entries of the shard, or may have had some, and they cannot be read.
+    LogLost { shard: ShardId },
+    /// The shard's last commands are applied, but are not known to be committed: their clients may
+    /// never have had a reply. `keys` are the first few that they name.
+    Unconfirmed { shard: ShardId, commands: usize, keys: Vec<Bytes> },
+    /// A split gave these slots to a shard that no directory has. They are read from `shard`, which
+    /// had them before.
+    BeforeSplit { shard: ShardId, slots: RangeInclusive<SlotId> },
+    /// No directory has all keys of these slots. By the meta group, they belong to `shard`, on `nodes`.
+    Missing { shard: ShardId, slots: RangeInclusive<SlotId>, nodes: Vec<NodeId> },
+}
+
+impl Finding {
+    /// Whether data is known to be missing, beyond the last writes that a minority may always lack.
+    pub fn is_loss(&self) -> bool {
+        match self {
+            Self::LogLost { .. } | Self::Missing { .. } => true,
+            Self::Damage { .. }
+            | Self::Source { .. }
+            | Self::NoMajority { .. }
+            | Self::Unconfirmed { .. }
+            | Self::BeforeSplit { .. } => false,
+        }
+    }
+
+    /// The shard, and whether the finding is a remark on its source: the order of a report.
+    pub(super) fn shard(&self) -> Option<(ShardId, bool)> {
+        match self {
+            Self::Damage { .. } => None,
+            Self::Source { shard, .. } => Some((*shard, false)),
+            Self::NoMajority { shard, .. }
+            | Self::LogLost { shard }
+            | Self::Unconfirmed { shard, .. }
+            | Self::BeforeSplit { shard, .. }
+            | Self::Missing { shard, .. } => Some((*shard, true)),
+        }
+    }
+
+    /// Damage as the beginning of an error's text.
+    pub(super) fn damage(&self) -> Option<String> {
+        let Self::Damage { dir, what } = self else { return None };
+        Some(format!("{}: {what}; ", dir.display()))
+    }
+}

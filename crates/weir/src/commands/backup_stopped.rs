@@ -1,0 +1,220 @@
+//! `weir backup --data-dir`: an ordinary backup from the directories of stopped nodes, with a report
+//! on what may be missing. It never changes those directories.
+
+use std::fs::Permissions;
+use std::io::{self, BufWriter, Write};
+use std::ops::RangeInclusive;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+
+use backup::{Manifest, ShardWriter};
+use base::{Clock, Entropy, NodeId, OsEntropy, RealDisk, ShardId, SlotId, SystemClock};
+use bytes::Bytes;
+use raft::{Finding, StoppedNodes};
+
+use super::backup_dir::{BackupDir, check_room};
+use super::backup_files::{MANIFEST_FILE, Source, Tally, is_pipe, shard_file, time};
+use crate::cli::backup::Backup;
+use crate::failed::Failed;
+use crate::files::cannot_write;
+use crate::out;
+
+/// Free disk space is checked again after this many bytes.
+const CHECK_EVERY_BYTES: usize = 1 << 20;
+
+pub(super) fn run(args: &Backup) -> Result<(), Failed> {
+    refuse_used(&args.to)?;
+    let parent = args.scratch.clone().unwrap_or_else(std::env::temp_dir);
+    let scratch = tempfile::Builder::new()
+        .prefix("weir-backup-")
+        .permissions(Permissions::from_mode(0o700))
+        .tempdir_in(&parent)
+        .map_err(|error| cannot_write(&parent, &error).with_hint("name another --scratch DIR"))?;
+    out::note(format!(
+        "reading the logs, with copies of the stores in {}",
+        scratch.path().display()
+    ));
+    let nodes = StoppedNodes::read(&RealDisk, &args.data_dir, scratch.path())?;
+    nodes.findings().iter().map(describe).for_each(out::note);
+    let is_partial = nodes.findings().iter().any(Finding::is_loss);
+    if is_partial && !args.partial {
+        return Err(Failed::data(
+            "data is missing, as the lines above say: add the directories of other nodes with \
+             --data-dir, or back up the rest with --partial",
+        ));
+    }
+    let mut copier = Copier {
+        args,
+        nodes: &nodes,
+        manifest: manifest(args, &nodes),
+        tally: Tally::new("copied", &args.stream),
+    };
+    let verdict = verdict(nodes.findings());
+    if is_pipe(&args.to) {
+        copier.write_to_pipe()?;
+        out::note(format!("backed up {}; {verdict}", copier.tally.finish()?));
+    } else {
+        let totals = copier.write_to_directory()?;
+        out::print(format!("backed up {totals} to {}; {verdict}", args.to.display()));
+    }
+    Ok(())
+}
+
+/// Such a backup is never continued: other directories may be named the next time.
+fn refuse_used(to: &Path) -> Result<(), Failed> {
+    match !is_pipe(to) && (to.join(MANIFEST_FILE).exists() || shard_file(to, 0).exists()) {
+        true => Err(Failed::request(format!(
+            "{} has a backup, or the rest of one: name a new directory",
+            to.display()
+        ))),
+        false => Ok(()),
+    }
+}
+
+fn manifest(args: &Backup, nodes: &StoppedNodes) -> Manifest {
+    let is_whole = args.stream.is_empty();
+    Manifest {
+        id: OsEntropy.next_u64(),
+        // A restore prints this time as that of the data.
+        began_ms: match nodes.last_write_ms() {
+            0 => SystemClock.wall_ms(),
+            written_ms => written_ms,
+        },
+        cluster: nodes.cluster().to_string().into(),
+        format: nodes.format().number(),
+        shards: nodes.shards_count().into(),
+        streams: args.stream.iter().cloned().map(Bytes::from).collect(),
+        settings: if is_whole { nodes.settings() } else { Vec::new() },
+        users: if is_whole { nodes.users() } else { Vec::new() },
+    }
+}
+
+struct Copier<'a> {
+    args: &'a Backup,
+    nodes: &'a StoppedNodes,
+    manifest: Manifest,
+    tally: Tally,
+}
+
+impl Copier<'_> {
+    fn write_to_pipe(&mut self) -> Result<(), Failed> {
+        backup::write_manifest(io::stdout(), &self.manifest)
+            .map_err(|error| cannot_write(Path::new("the output"), &error))?;
+        (0..self.nodes.shards_count()).try_for_each(|shard| self.copy(shard, io::stdout()))
+    }
+
+    /// Returns the totals. After a failure nothing is kept.
+    fn write_to_directory(&mut self) -> Result<String, Failed> {
+        let to = &self.args.to;
+        let dir = BackupDir::lock(to)?;
+        refuse_used(to)?;
+        dir.note_other_files()?;
+        let shards = 0..self.nodes.shards_count();
+        let mut write = || {
+            for shard in shards.clone() {
+                self.copy(shard, dir.create().map_err(|error| cannot_write(to, &error))?)?;
+                dir.keep(&shard_file(to, shard.into()))?;
+            }
+            // Last, so that no backup of a running cluster continues this one.
+            dir.write_manifest(&self.manifest)?;
+            Source::open(to)?.verify(&self.args.stream)
+        };
+        write().map_err(|failed| {
+            dir.discard();
+            let files = shards.map(|shard| shard_file(to, shard.into()));
+            files.chain([to.join(MANIFEST_FILE)]).for_each(|it| drop(std::fs::remove_file(it)));
+            failed.with_hint("nothing was kept")
+        })
+    }
+
+    fn copy(&mut self, shard: u16, output: impl Write) -> Result<(), Failed> {
+        let to = &*self.args.to;
+        let cannot =
+            |error| cannot_write(if is_pipe(to) { Path::new("the output") } else { to }, &error);
+        let mut writer = ShardWriter::begin(BufWriter::new(output), &self.manifest, shard.into())
+            .map_err(cannot)?;
+        let only = self.manifest.streams.iter().cloned().collect();
+        let mut unchecked_bytes = 0;
+        self.nodes.export(ShardId(shard), only, |piece| {
+            unchecked_bytes += piece.bytes();
+            if unchecked_bytes >= CHECK_EVERY_BYTES && !is_pipe(to) {
+                unchecked_bytes = 0;
+                check_room(to).map_err(cannot)?;
+            }
+            self.tally.add(&piece);
+            writer.add(piece).map_err(cannot)
+        })?;
+        writer.finish().map_err(cannot)
+    }
+}
+
+/// The sum of the findings, for the last line.
+fn verdict(findings: &[Finding]) -> &'static str {
+    let is_doubt =
+        |it: &Finding| matches!(it, Finding::NoMajority { .. } | Finding::BeforeSplit { .. });
+    if findings.iter().any(Finding::is_loss) {
+        "data is missing"
+    } else if findings.iter().any(is_doubt) {
+        "the last acknowledged writes may be missing"
+    } else {
+        "no acknowledged write is missing"
+    }
+}
+
+fn describe(finding: &Finding) -> String {
+    let range =
+        |slots: &RangeInclusive<SlotId>| format!("{} to {}", slots.start().0, slots.end().0);
+    match finding {
+        Finding::Damage { dir, what } => format!("{}: {what}", dir.display()),
+        Finding::Source { shard, node, written_ms: 0 } => {
+            format!("{}: from node {node}", name(*shard))
+        }
+        Finding::Source { shard, node, written_ms } => {
+            format!("{}: from node {node}, last written at {}", name(*shard), time(*written_ms))
+        }
+        Finding::NoMajority { shard, absent } => format!(
+            "{}: later writes may be missing, if {} acknowledged any",
+            name(*shard),
+            nodes(absent)
+        ),
+        Finding::LogLost { shard } => {
+            format!("{}: the end of its log is missing, with any writes in it", name(*shard))
+        }
+        Finding::Unconfirmed { shard, commands, keys } => {
+            let keys: Vec<String> = keys.iter().map(|key| out::word(key)).collect();
+            let which = match commands {
+                1 => "its last write is".to_owned(),
+                _ => format!("its last {commands} writes are"),
+            };
+            let named = match keys.is_empty() {
+                true => String::new(),
+                false => format!("; among the keys: {}", keys.join(" ")),
+            };
+            format!(
+                "{}: {which} included, but may never have been acknowledged{named}",
+                name(*shard)
+            )
+        }
+        Finding::BeforeSplit { shard, slots } => format!(
+            "{}: the keys of slots {} are from before they were split off; later writes to them \
+             may be missing",
+            name(*shard),
+            range(slots)
+        ),
+        Finding::Missing { shard, slots, nodes: holders } => format!(
+            "{}: the keys of slots {} are missing; its replicas were on {}",
+            name(*shard),
+            range(slots),
+            nodes(holders)
+        ),
+    }
+}
+
+fn name(shard: ShardId) -> String {
+    if shard.is_meta() { "users and settings".to_owned() } else { format!("shard {shard}") }
+}
+
+fn nodes(ids: &[NodeId]) -> String {
+    let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
+    format!("{} {}", if ids.len() == 1 { "node" } else { "nodes" }, ids.join(", "))
+}

@@ -1,0 +1,163 @@
+//! `weir backup --data-dir`: backups from the directories of stopped nodes, and their restores.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use tests::client::Client;
+use tests::cluster::Site;
+use tests::wait;
+
+const KEYS: usize = 40;
+
+fn client(site: &Site, index: usize) -> Client {
+    site.client(&site.nodes[index].resp()).unwrap()
+}
+
+/// Appends an entry to each of some keys in all shards.
+fn append(site: &Site, id: u64) {
+    client(site, 0).ask_all((0..KEYS).map(|key| format!("XADD k{key} {id}-1 f v"))).unwrap();
+}
+
+fn answers(site: &Site) -> Vec<String> {
+    let ranges = (0..KEYS).map(|key| format!("XRANGE k{key} - +"));
+    let others = ["XPENDING k0 g", "ACL LIST", "CONFIG GET stream-node-max-entries"];
+    let mut client = client(site, 0);
+    ranges.chain(others.map(String::from)).map(|line| client.text(&line)).collect()
+}
+
+/// Runs a backup that succeeds, and returns its report and its last line.
+fn back_up(site: &Site, line: &str) -> String {
+    let output = site.command(&format!("backup {line}")).unwrap().output().unwrap();
+    let text = String::from_utf8([output.stderr, output.stdout].concat()).unwrap();
+    assert!(output.status.success(), "{text}");
+    text
+}
+
+fn restored(site: &Site, backup: &str) -> Site {
+    let other = Site::start(1, "").unwrap();
+    other.run(&format!("restore {}", site.path(backup).display())).unwrap();
+    other
+}
+
+/// The files of a directory with their checksums, except the large and constant ballast.
+fn contents(dir: &Path) -> BTreeMap<PathBuf, u32> {
+    let mut all = BTreeMap::new();
+    for path in dir.read_dir().unwrap().map(|it| it.unwrap().path()) {
+        if path.is_dir() {
+            all.extend(contents(&path));
+        } else if !path.ends_with("ballast") {
+            all.insert(path.clone(), base::sum::crc32c(&std::fs::read(path).unwrap()));
+        }
+    }
+    all
+}
+
+#[test]
+fn a_survivors_directory_gives_a_backup_with_its_log_and_says_what_it_may_lack() {
+    let mut site = Site::start(3, "--shards 2").unwrap();
+    let first = ["CONFIG SET stream-node-max-entries 2", "ACL SETUSER u on >secret ~k* +@read"];
+    client(&site, 0).ask_all(first.map(String::from)).unwrap();
+    (1..=3).for_each(|id| append(&site, id));
+    // A backup of the running cluster leaves checkpoints, so the rest is only in the logs.
+    site.run("backup running").unwrap();
+    site.assert_refused("backup early --data-dir node-1/data", "another process uses");
+    site.nodes[2].stop().unwrap();
+    append(&site, 4);
+    let last = ["XGROUP CREATE k0 g 0", "XREADGROUP GROUP g c STREAMS k0 >", "XDEL k1 1-1"];
+    client(&site, 0).ask_all(last.map(String::from)).unwrap();
+    let want = answers(&site);
+    site.nodes.iter_mut().for_each(|node| node.kill());
+
+    let before = contents(&site.path("node-1/data"));
+    let report = back_up(&site, "one --data-dir node-1/data");
+    assert!(report.contains("shard 1: later writes may be missing, if nodes 2, 3"), "{report}");
+    assert!(report.ends_with("the last acknowledged writes may be missing\n"), "{report}");
+    assert_eq!(contents(&site.path("node-1/data")), before);
+    assert_eq!(answers(&restored(&site, "one")), want);
+
+    // The outdated node comes first, and must not be chosen.
+    let report = back_up(&site, "two --data-dir node-3/data --data-dir node-2/data");
+    assert!(report.ends_with("no acknowledged write is missing\n"), "{report}");
+    assert_eq!(answers(&restored(&site, "two")), want);
+
+    site.assert_refused("backup one --data-dir node-1/data", "name a new directory");
+    site.assert_refused("backup new --data-dir node-1", "node-1/data is one");
+    site.assert_refused("backup new --data-dir node-1/data --data-dir node-1/data", "both are");
+    site.assert_refused("backup new --data-dir node-1/data -s nothing", "no key nothing");
+
+    // Without its journal a node has only its checkpoints; without its store, the whole log.
+    std::fs::remove_dir_all(site.path("node-1/data/journal")).unwrap();
+    site.assert_refused("backup new --data-dir node-1/data", "the end of its log is missing");
+    std::fs::write(site.path("node-2/data/store/db"), "damaged").unwrap();
+    let report = back_up(&site, "new --data-dir node-1/data --data-dir node-2/data");
+    assert!(report.contains("the store is not used"), "{report}");
+    assert_eq!(answers(&restored(&site, "new")), want);
+}
+
+#[test]
+fn a_write_that_only_the_leader_has_is_included_and_reported() {
+    let mut site = Site::start(3, "").unwrap();
+    append(&site, 1);
+    let status = site.wait_status("a leader", |it| it["shards"][0]["leader"].is_u64()).unwrap();
+    let leader = status["shards"][0]["leader"].as_u64().unwrap();
+    let index = usize::try_from(leader - 1).unwrap();
+    let mut writer = client(&site, index);
+    (0..3).filter(|it| *it != index).for_each(|it| site.nodes[it].freeze());
+    writer.send_line("XADD lonely 1-1 f never-acknowledged").unwrap();
+    let journal = site.path(&format!("node-{leader}/data/journal"));
+    wait::until("the write in the journal", std::time::Duration::from_secs(60), || {
+        let mut files = journal.read_dir().unwrap().map(|it| std::fs::read(it.unwrap().path()));
+        let has_it = |bytes: Vec<u8>| bytes.windows(18).any(|it| it == b"never-acknowledged");
+        files.any(|it| it.is_ok_and(has_it)).then_some(()).ok_or_else(String::new)
+    })
+    .unwrap();
+    site.nodes.iter_mut().for_each(|node| node.kill());
+    let report = back_up(&site, &format!("saved --data-dir node-{leader}/data"));
+    assert!(report.contains("may never have been acknowledged; among the keys:"), "{report}");
+    assert!(report.contains(" lonely"), "{report}");
+    assert_eq!(client(&restored(&site, "saved"), 0).text("XLEN lonely"), ":1");
+}
+
+#[test]
+fn shards_that_the_directories_lack_are_named_and_left_out_only_on_request() {
+    let mut site = Site::start(2, "--shards 2 --replicas 1").unwrap();
+    site.wait_status("one replica of each shard", |status| {
+        let shards = status["shards"].as_array().unwrap();
+        shards[1..].iter().all(|it| it["replicas"].as_array().unwrap().len() == 1)
+    })
+    .unwrap();
+    append(&site, 1);
+    let want = answers(&site);
+    site.nodes.iter_mut().for_each(|node| node.kill());
+    site.assert_refused(
+        "backup half --data-dir node-1/data",
+        "missing; its replicas were on node 2",
+    );
+    assert!(!site.path("half").exists());
+    assert!(back_up(&site, "half --data-dir node-1/data --partial").ends_with("data is missing\n"));
+    let half = client(&restored(&site, "half"), 0).ask("DBSIZE").as_integer().unwrap();
+    assert!((1..KEYS as i64).contains(&half), "{half}");
+    back_up(&site, "all --data-dir node-1/data --data-dir node-2/data");
+    assert_eq!(answers(&restored(&site, "all")), want);
+    let other = Site::start(1, "").unwrap();
+    let foreign = other.path("node-1/data");
+    let line = format!("backup mixed --data-dir node-1/data --data-dir {}", foreign.display());
+    site.assert_refused(&line, "different clusters");
+}
+
+#[test]
+fn replicas_from_before_and_after_a_split_give_each_key_once() {
+    let mut site = Site::start(3, "").unwrap();
+    append(&site, 1);
+    client(&site, 0).ask("WAIT 2 0");
+    let before = answers(&site);
+    site.nodes[2].stop().unwrap();
+    site.run("shards split 0").unwrap();
+    append(&site, 2);
+    let want = answers(&site);
+    site.nodes.iter_mut().for_each(|node| node.kill());
+    back_up(&site, "old --data-dir node-3/data");
+    assert_eq!(answers(&restored(&site, "old")), before);
+    back_up(&site, "new --data-dir node-3/data --data-dir node-1/data");
+    assert_eq!(answers(&restored(&site, "new")), want);
+}
