@@ -24,6 +24,7 @@ mod failover;
 mod grpc;
 mod keys;
 mod known_bugs;
+mod locked_out;
 mod members;
 mod outside;
 mod policies;

@@ -7,6 +7,7 @@ mod outside;
 mod rotation;
 mod signals;
 mod stop_deadline;
+mod user_requests;
 
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
@@ -115,6 +116,7 @@ async fn serve(
     node.end_on_panic();
     pages.access.attach(Arc::clone(&node));
     warn_without_password(config, &pages.access);
+    tokio::spawn(user_requests::serve(config.node.data_dir.clone(), Arc::clone(&pages.access)));
     pages.open(Arc::<raft::Node>::clone(&node));
     let _watchdog =
         Watchdog::start(threads.all()).map_err(|error| cannot("start a thread", &error))?;

@@ -27,6 +27,7 @@ mod status;
 mod stream;
 mod upgrade;
 mod user;
+mod user_by_file;
 mod verify;
 
 use crate::cli::{Command, UpgradeCommand};

@@ -46,6 +46,10 @@ pub(crate) struct Add {
     /// If the user exists, replace its rights and its password.
     #[arg(long)]
     pub(crate) replace: bool,
+    /// When nobody can log in: ask the node that runs in this data directory, without a password.
+    /// Needs write access to the directory.
+    #[arg(long, value_name = "DIR")]
+    pub(crate) data_dir: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) cluster: Cluster,
 }

@@ -139,7 +139,8 @@ pub(super) fn failed(args: &Cluster, error: &Error) -> Failed {
             ),
             Some(path) => format!(
                 "wrong password: {} does not have the password of the user default at {}; name \
-                 another user with --user",
+                 another user with --user. If that user is off or nobody can log in, see \
+                 --data-dir in `weir user add --help`",
                 path.display(),
                 args.nodes.join(", ")
             ),

@@ -1,10 +1,13 @@
 //! `weir user`: users in plain words, translated into rules of Redis's ACL.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
+use server::access::UserRequest;
 use weir_client::User;
 
-use super::cluster;
 use super::listing::{self, Row};
+use super::{cluster, user_by_file};
 use crate::cli::user::{Add, Command, Remove};
 use crate::failed::Failed;
 use crate::runtime::block_on;
@@ -26,7 +29,6 @@ pub(super) fn run(command: &Command) -> Result<(), Failed> {
 }
 
 async fn add(args: &Add) -> Result<(), Failed> {
-    let (name, failed) = (&args.name, |error| cluster::failed(&args.cluster, &error));
     let password = match &args.new_password_file {
         Some(path) => login::password(path)?,
         None => login::new_password(),
@@ -34,14 +36,16 @@ async fn add(args: &Add) -> Result<(), Failed> {
     if password.is_empty() {
         return Err(Failed::request("--new-password-file: the file is empty"));
     }
-    let client = cluster::connect(&args.cluster).await?;
-    let users = client.users().await.map_err(failed)?;
-    if !args.replace && users.iter().any(|user| user.name == *name) {
-        return Err(Failed::request(format!(
-            "the user {name} exists; --replace replaces its rights and its password"
-        )));
-    }
-    client.set_user(name, rules(args, &password)).await.map_err(failed)?;
+    let Some(dir) = &args.data_dir else { return add_with_login(args, &password).await };
+    let request = UserRequest::new(&args.name, &rules(args, &password), args.replace);
+    let timeout = Duration::from_secs(args.cluster.timeout);
+    user_by_file::add(dir, &request.map_err(Failed::request)?, timeout).await?;
+    print_added(args, &password);
+    Ok(())
+}
+
+fn print_added(args: &Add, password: &str) {
+    let name = &args.name;
     match args.new_password_file {
         Some(_) => out::note(format!("added the user {name}")),
         None => {
@@ -49,6 +53,20 @@ async fn add(args: &Add) -> Result<(), Failed> {
             out::print(password);
         }
     }
+}
+
+async fn add_with_login(args: &Add, password: &str) -> Result<(), Failed> {
+    let name = &args.name;
+    let failed = |error| cluster::failed(&args.cluster, &error);
+    let client = cluster::connect(&args.cluster).await?;
+    let users = client.users().await.map_err(failed)?;
+    if !args.replace && users.iter().any(|user| user.name == *name) {
+        return Err(Failed::request(format!(
+            "the user {name} exists; --replace replaces its rights and its password"
+        )));
+    }
+    client.set_user(name, rules(args, password)).await.map_err(failed)?;
+    print_added(args, password);
     let is_open =
         |user: &User| user.name == "default" && user.rules.iter().take(2).eq(["on", "nopass"]);
     if name != "default" && users.iter().any(is_open) {

@@ -1,0 +1,67 @@
+//! Carries out the requests of `weir user add --data-dir`. The change goes through the meta group's
+//! log like any other, and into the audit log.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::access::user_request::{Taken, UserRequest};
+use crate::access::{Access, CURRENT_WITHIN, ChangeError, audit};
+
+/// How often the data directory is searched for a request.
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The user in the audit log. No real user has spaces in its name.
+const OWNER: &[u8] = b"owner of the data directory";
+
+/// Runs until the node ends.
+pub(super) async fn serve(dir: PathBuf, access: Arc<Access>) {
+    let mut has_failed = false;
+    loop {
+        tokio::time::sleep(LOOK_INTERVAL).await;
+        let searched = dir.clone();
+        // Not on this thread: the disk may hang.
+        let Ok(found) = tokio::task::spawn_blocking(move || Taken::from_dir(&searched)).await
+        else {
+            return;
+        };
+        let had_failed = std::mem::replace(&mut has_failed, found.is_err());
+        match found {
+            Ok(Some(taken)) => {
+                let result = match &taken.request {
+                    Some(request) => audited(request, &dir, &access).await,
+                    None => "the node cannot read the request: use its own `weir` program".into(),
+                };
+                drop(tokio::task::spawn_blocking(move || taken.reply(&result)).await);
+            }
+            Err(error) if !had_failed => {
+                tracing::warn!(%error, "cannot take the request of `weir user add --data-dir`");
+            }
+            Ok(None) | Err(_) => {}
+        }
+    }
+}
+
+/// Returns the result as the audit log has it.
+async fn audited(request: &UserRequest, dir: &Path, access: &Access) -> String {
+    let rules = audit::words(&request.user.rules(), |_, rule| rule.starts_with(b"#"));
+    let action = format!("user add {} {rules}", String::from_utf8_lossy(&request.name));
+    audit::record(OWNER, dir.display(), &action, audit::STARTED);
+    let result = add(request, access).await.err().unwrap_or_else(|| audit::OK.to_owned());
+    audit::record(OWNER, dir.display(), &action, &result);
+    result
+}
+
+async fn add(request: &UserRequest, access: &Access) -> Result<(), String> {
+    let UserRequest { name, user, replaces } = request;
+    let no_majority = "the node does not reach a majority: start the other nodes";
+    tokio::time::timeout(CURRENT_WITHIN, access.current()).await.map_err(|_| no_majority)?;
+    if !replaces && access.find(name).is_some() {
+        return Err("the user exists; --replace replaces its rights and its password".to_owned());
+    }
+    match access.change(|_| Ok([(name.clone(), Some(user.encode()))].into())).await {
+        Ok(_) => Ok(()),
+        Err(ChangeError::Rule(error)) => Err(error.to_string()),
+        Err(ChangeError::Propose(error)) => Err(format!("{error}; repeat it with --replace")),
+    }
+}

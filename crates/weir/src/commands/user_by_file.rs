@@ -1,0 +1,60 @@
+//! `weir user add --data-dir`: asks a running node for a user through its data directory, without a
+//! login.
+
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::time::Duration;
+
+use base::{Clock, RealDisk, SystemClock};
+use journal::guard::{DataLock, GuardError, JOURNAL_DIR};
+use server::access::UserRequest;
+
+use crate::failed::Failed;
+
+const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Returns once the cluster has the user.
+pub(super) async fn add(
+    dir: &Path,
+    request: &UserRequest,
+    timeout: Duration,
+) -> Result<(), Failed> {
+    let name = dir.display();
+    let journal = dir.join(JOURNAL_DIR).metadata().map_err(|error| {
+        Failed::request(format!(
+            "cannot use {name} as a node's data directory: {error}; name its node.data_dir, as \
+             the node's user or as root"
+        ))
+    })?;
+    match DataLock::take_if_used(&RealDisk, dir) {
+        Err(GuardError::Locked { .. }) => {}
+        Err(error) => return Err(error.into()),
+        Ok(_) => {
+            return Err(Failed::request(format!(
+                "no node runs in {name}: start it, and a majority of its cluster"
+            )));
+        }
+    }
+    let submitted = request.submit(dir, journal.uid()).map_err(|error| {
+        Failed::request(format!(
+            "cannot write to {name}: {error}; run this command as the node's user or as root"
+        ))
+    })?;
+    let end = SystemClock.monotonic() + timeout;
+    while SystemClock.monotonic() < end {
+        match submitted.reply() {
+            Some(reply) => return reply.map_err(Failed::request),
+            None => tokio::time::sleep(LOOK_INTERVAL).await,
+        }
+    }
+    Err(Failed::machine(match submitted.is_taken() {
+        true => format!(
+            "the node in {name} has not answered, and may have added the user: repeat the command \
+             with --replace"
+        ),
+        false => format!(
+            "the node in {name} has not taken the request: it is still starting, or has an older \
+             version of Weir"
+        ),
+    }))
+}
