@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Stdio;
 
 use tests::client::Client;
-use tests::cluster::{Cluster, Ports, Site};
+use tests::cluster::{Cluster, Ports, Site, edit};
 use tests::extent;
 
 /// One of everything that a backup has. The ids and times are fixed, for the stored backup.
@@ -162,14 +162,17 @@ fn a_shard_is_saved_as_of_one_moment_however_slowly_it_is_read() {
 }
 
 #[test]
-fn a_backup_gives_up_while_appends_still_have_room() {
+fn a_cluster_that_refuses_appends_for_lack_of_space_is_backed_up() {
     let mut site = filled(1);
-    site.restart_with(0, "[journal]\nkept_bytes = \"1TiB\"").unwrap();
-    if base::Disk::free_bytes(&base::RealDisk, &site.path("")).unwrap() >= 1 << 40 {
-        return tests::skips::skip("a backup on a short disk: more than 1 TiB is free");
-    }
-    site.assert_refused("backup all", "disk space is running short on node 1");
-    assert_eq!(client(&site).text("XADD s 2-1 f v"), "'2-1'");
+    let before = site.run("backup before").unwrap();
+    let node = &mut site.nodes[0];
+    node.stop().unwrap();
+    edit(&node.file, |text| format!("{text}[limits]\ndisk_free_min = \"64TiB\"\n")).unwrap();
+    node.start().unwrap();
+    let is_full = |status: &serde_json::Value| status["problems"][1]["kind"] == "appends_refused";
+    site.wait_status("appends to be refused", is_full).unwrap();
+    assert_eq!(site.run("backup full").unwrap(), before.replace("before", "full"));
+    site.run("restore full --check").unwrap();
 }
 
 #[test]

@@ -6,8 +6,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
-use tests::client::Client;
-use tests::cluster::{Cluster, Options};
+use tests::client::{Client, http_get};
+use tests::cluster::{Cluster, Options, run};
 use tests::machine::syscalls;
 use tests::mounted::Mounted;
 use tests::skips;
@@ -94,6 +94,19 @@ fn until(what: &str, mut holds: impl FnMut() -> bool) {
     wait::until(what, NOTICED_WITHIN, look).unwrap();
 }
 
+/// The kind and the node of each problem that `weir status` lists.
+fn problems(cluster: &Cluster) -> Vec<String> {
+    let status = cluster.status().unwrap();
+    let brief = |it: &serde_json::Value| format!("{} {}", it["kind"].as_str().unwrap(), it["node"]);
+    status["problems"].as_array().unwrap().iter().map(brief).collect()
+}
+
+/// Runs `weir health` for a node.
+fn health(cluster: &Cluster, index: usize) -> Result<(), String> {
+    let ended = run(&["health", "--http", &cluster.nodes[index].http()]).unwrap();
+    ended.status.success().then_some(()).ok_or(String::from_utf8_lossy(&ended.stderr).into_owned())
+}
+
 #[test]
 fn with_full_disks_on_a_majority_appends_are_refused_and_space_can_still_be_freed() {
     let Some((cluster, mounts)) = cluster_on_small_disks(2) else {
@@ -119,6 +132,9 @@ fn with_full_disks_on_a_majority_appends_are_refused_and_space_can_still_be_free
             !accepted
         });
     }
+    let expected = ["disk_full 1", "disk_full 2", "appends_refused null"];
+    until("both disks to be listed", || problems(&cluster) == expected);
+    assert!(health(&cluster, 2).unwrap_err().contains("appends to shards 0, 1, 2 are refused"));
     let client = &mut clients[2];
     assert_eq!(client.text("XLEN s"), format!(":{added}"), "acknowledged entries are missing");
     assert!(client.text("XGROUP CREATE s other 0").starts_with("-DISKFULL"));
@@ -136,7 +152,7 @@ fn with_full_disks_on_a_majority_appends_are_refused_and_space_can_still_be_free
 }
 
 #[test]
-fn a_node_with_a_full_disk_refuses_appends_only_for_the_shards_that_it_leads() {
+fn a_leader_with_a_full_disk_hands_over_without_refusing_an_append_and_is_named() {
     let Some((cluster, mounts)) = cluster_on_small_disks(1) else {
         skips::skip(SKIPPED);
         return;
@@ -145,18 +161,23 @@ fn a_node_with_a_full_disk_refuses_appends_only_for_the_shards_that_it_leads() {
     until("the first node to lead a shard", || cluster.leaders().contains(&1));
     mounts[0].fill();
     let mut clients = clients(&cluster);
-    for client in &mut clients {
-        until("some appends to be refused, and not those of other leaders", || {
-            let accepted = (0..20).filter(|key| append(client, &format!("key-{key}"))).count();
-            0 < accepted && accepted < 20
-        });
-    }
+    let mut append_everywhere = || {
+        for (key, client) in (0..6).zip([0, 1, 2].into_iter().cycle()) {
+            assert!(append(&mut clients[client], &format!("key-{key}")));
+        }
+    };
+    until("the first node to lead nothing", || {
+        append_everywhere();
+        !cluster.leaders().contains(&1)
+    });
+    append_everywhere();
+    until("the full disk to be the only problem", || problems(&cluster) == ["disk_full 1"]);
+    assert_eq!(cluster.status().unwrap()["ready"], false);
+    assert!(health(&cluster, 0).unwrap_err().contains("its disk is full"));
+    until("a node with space to be healthy", || health(&cluster, 1).is_ok());
+    assert_eq!(http_get(&cluster.nodes[0].http(), "/readyz").unwrap().0, 200, "it still serves");
     mounts[0].empty();
-    for client in &mut clients {
-        until("appends to be accepted again", || {
-            (0..20).all(|key| append(client, &format!("key-{key}")))
-        });
-    }
+    until("the problem to end", || problems(&cluster).is_empty());
 }
 
 /// With default settings, on volumes as small containers have them.

@@ -1,5 +1,7 @@
 //! `weir node` on real nodes, and what clients get from a node without a replica.
 
+mod newcomers;
+
 use tests::cluster::{READY_WAIT, Site};
 use tests::traffic::Traffic;
 use tests::wait;

@@ -1,5 +1,7 @@
 //! What clients learn about replicas and nodes: `WAIT`, the lag of groups, memory; and `SHUTDOWN`.
 
+mod problems;
+
 use std::time::Duration;
 
 use tests::client::http_get;

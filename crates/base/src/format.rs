@@ -37,6 +37,10 @@ pub enum Feature {
     Splits,
     /// Shards switch to strict rules for policies, dead letters and retention.
     StrictRules,
+    /// Nodes try addresses for each other before a new node joins.
+    Probes,
+    /// A node whose disk is full is given no leadership.
+    FullDiskYields,
 }
 
 impl Feature {
@@ -50,7 +54,7 @@ impl Feature {
             Self::Users | Self::Restore | Self::Members => 5,
             Self::ReadsByTerm | Self::Bundles => 6,
             Self::Splits => 7,
-            Self::StrictRules => 8,
+            Self::Probes | Self::FullDiskYields | Self::StrictRules => 8,
         })
     }
 }

@@ -8,6 +8,8 @@ pub(crate) mod format;
 pub(crate) mod limits;
 pub(crate) mod notice;
 pub(crate) mod options;
+pub mod problem;
+pub(crate) mod reach;
 pub(crate) mod send_state;
 pub mod settings;
 pub(crate) mod shards;

@@ -34,13 +34,14 @@ pub use api::bus::{Bus, BusListener};
 pub use api::failure::Failure;
 pub use api::notice::Notice;
 pub use api::options::{Member, Options, Reads, Unset};
-pub use api::settings;
+pub use api::reach::Unreached;
 pub use api::shards::{ReplicaCount, Shards};
 pub use api::status::{
     NodeStatus, PeerStatus, ShardPlacement, ShardStatus, SplitStatus, reaches_majority,
 };
 pub use api::subscription::{Subscriber, Subscription, SubscriptionChange};
 pub use api::users::KnownUsers;
+pub use api::{problem, settings};
 pub use node::backup::ShardBackup;
 pub use node::world::{DiskTime, Driver, World};
 pub use node::{Node, SIMULATED_PANIC};

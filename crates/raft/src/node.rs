@@ -19,6 +19,8 @@ use crate::api::bus::Bus;
 use crate::api::failure::Failure;
 use crate::api::format;
 use crate::api::options::{Member, Options};
+use crate::api::problem::Diagnosis;
+use crate::api::reach::Unreached;
 use crate::api::send_state::SendState;
 use crate::api::settings::Settings;
 use crate::api::shards::{ReplicaCount, Shards};
@@ -30,11 +32,15 @@ use crate::node::world::World;
 use crate::requests::gateway::handle::Request;
 use crate::requests::replica_acks;
 
+mod admission;
 pub(crate) mod backup;
 mod context;
+mod delays;
+mod diagnosis;
 mod early_requests;
 mod fork;
 pub(crate) mod forming;
+mod full_disk;
 mod host;
 pub(crate) mod inner;
 mod leases;
@@ -162,6 +168,14 @@ impl Node {
     /// One line that says why not.
     pub async fn finish_upgrade(&self) -> Result<Format, AdminError> {
         upgrade::finish(&self.0, self.0.context.options.request_timeout).await
+    }
+
+    /// Checks that a new node and the members reach each other at these addresses.
+    ///
+    /// # Errors
+    /// The address that fails, and whether the node runs.
+    pub async fn check_newcomer(&self, id: NodeId, member: Member) -> Result<(), Unreached> {
+        admission::check(&self.0, id, &member.into()).boxed().await
     }
 
     /// Records a change of the nodes in the meta group. The shards follow in the background: see
@@ -425,6 +439,10 @@ impl Shards for Node {
 
     fn outline(&self) -> NodeStatus {
         self.0.status(false)
+    }
+
+    fn diagnosis(&self) -> Diagnosis {
+        diagnosis::of(&self.0)
     }
 
     fn missing(&self) -> Option<String> {

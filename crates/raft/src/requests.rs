@@ -5,6 +5,7 @@ pub(crate) mod barrier;
 pub(crate) mod empty_reads;
 pub(crate) mod gateway;
 pub(crate) mod meta;
+pub(crate) mod newcomer;
 pub(crate) mod pace;
 pub(crate) mod propose;
 pub(crate) mod queued;

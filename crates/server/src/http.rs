@@ -16,6 +16,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::serve::IncomingStream;
 use base::Clock;
+use raft::problem::{Diagnosis, Problem, ProblemKind};
 use raft::{NodeStatus, Shards};
 use tls::{Policy, Protocol};
 use tokio::net::TcpListener;
@@ -77,6 +78,12 @@ impl Pages {
     async fn status(&self) -> Option<NodeStatus> {
         let shards = self.shards()?;
         tokio::task::spawn_blocking(move || shards.outline()).await.ok()
+    }
+
+    /// The node's problems, read as [`Pages::status`] is.
+    async fn diagnosis(&self) -> Option<Diagnosis> {
+        let shards = self.shards()?;
+        tokio::task::spawn_blocking(move || shards.diagnosis()).await.ok()
     }
 }
 
@@ -187,11 +194,28 @@ fn router(pages: Pages) -> Router {
 async fn ready(State(pages): State<Pages>) -> Response {
     match pages.status().await {
         None => OPENING.into_response(),
-        Some(status) if status.ready => "ready\n".into_response(),
+        Some(status) if status.ready => {
+            serving_text(&pages.diagnosis().await.unwrap_or_default()).into_response()
+        }
         Some(status) => {
             (StatusCode::SERVICE_UNAVAILABLE, format!("{}\n", not_ready_reason(&status)))
                 .into_response()
         }
+    }
+}
+
+/// What a ready node says. A full disk leaves the status code at 200: clients must still reach the
+/// node to read, acknowledge and trim, and no other node would accept more than this one.
+fn serving_text(diagnosis: &Diagnosis) -> String {
+    let concerns_it = |it: &&Problem| {
+        it.kind == ProblemKind::AppendsRefused
+            || (it.kind == ProblemKind::DiskFull && it.node == Some(diagnosis.node))
+    };
+    let causes: Vec<_> =
+        diagnosis.problems.iter().filter(concerns_it).map(|it| &*it.cause).collect();
+    match causes.is_empty() {
+        true => "ready\n".to_owned(),
+        false => format!("serving, but {}\n", causes.join("; ")),
     }
 }
 

@@ -16,6 +16,7 @@ use std::time::Duration;
 use base::{Clock, Disk, Entropy, threads_of};
 use raft::GrpcLink;
 use raft::Shards;
+use raft::problem::ProblemBoard;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::access::Access;
@@ -99,6 +100,7 @@ async fn serve(
     let mut signals = Signals::listen().map_err(cannot_listen)?;
     let security = config.node.security.clone();
     let hangup = signals::hangup(security.has_files()).map_err(cannot_listen)?;
+    let problems = ProblemBoard::default();
     tokio::spawn(rotation::follow(security, Arc::clone(&world.clock), hangup));
     let link =
         GrpcLink::bind(config.node.listen.peer, config.node.security.peers.policy.clone()).await;
@@ -107,7 +109,7 @@ async fn serve(
     let (threads, _workers) = threads.map_err(|error| cannot("start a thread", &error))?;
     let world_of_raft = options::world(world, Arc::new(link), config.node.limits.memory, &threads);
     let node = tokio::select! {
-        opened = open(config, world_of_raft) => opened?,
+        opened = open(config, world_of_raft, problems) => opened?,
         name = signals.next() => {
             tracing::info!(signal = name, "stopping before the data is open");
             return Ok(());
@@ -156,8 +158,12 @@ async fn serve(
 }
 
 /// Opens the node's data. A node that `cluster.toml` does not list may only join a formed cluster.
-async fn open(config: &Config, world: raft::World) -> Result<Arc<raft::Node>, Failure> {
-    let node = raft::Node::start(options::for_shards(config), world).await?;
+async fn open(
+    config: &Config,
+    world: raft::World,
+    problems: ProblemBoard,
+) -> Result<Arc<raft::Node>, Failure> {
+    let node = raft::Node::start(options::for_shards(config, problems), world).await?;
     match config.unlisted() {
         Some(unlisted) if !node.may_join().await => Err(unlisted.into()),
         _ => Ok(node),

@@ -2,13 +2,25 @@
 //! move in the background, as [`Client::status`] shows.
 
 use rpc::v1;
-pub use rpc::v1::{NodeState, Placement};
+pub use rpc::v1::{CheckNodeResponse as NodeCheck, NodeState, Placement};
 
 use crate::call::method;
 use crate::cluster::FORMAT_OPERATIONS;
+use crate::error::Effect;
 use crate::{Client, Error, Node};
 
 impl Client {
+    /// Checks that a new node and the members reach each other, and changes nothing.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] if the node runs and an address does not work, [`Error::Unexpected`] from
+    /// a node of a version without this method; or the call fails.
+    pub async fn check_node(&self, node: Node) -> Result<NodeCheck, Error> {
+        let request = v1::CheckNodeRequest { node: Some(node) };
+        // As a read it would get only a node's share of the timeout, and a probe may take longer.
+        self.unary(Effect::Write, request, method!(cluster, check_node)).await
+    }
+
     /// Admits a new node, which may take the place of a living one.
     ///
     /// # Errors

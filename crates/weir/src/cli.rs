@@ -69,7 +69,7 @@ pub(crate) enum Command {
     /// Check every checksum and reference in the data of a stopped node, without changing it.
     Verify(Verify),
     Repair(Repair),
-    /// Exit with 0 if a node is ready, for health checks of containers.
+    /// Exit with 0 if a node is ready and has disk space, for health checks of containers.
     Health(Health),
     /// Print a completion script for a shell, for example `weir completions bash`.
     Completions(Completions),

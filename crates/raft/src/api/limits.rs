@@ -16,6 +16,10 @@ pub(crate) fn time_on_slowest_line(bytes: usize) -> Duration {
     Duration::from_millis(1000 * bytes as u64 / SLOWEST_BYTES_PER_SECOND)
 }
 
+/// Largest difference between a node's clock and the median with which it may lead. NTP keeps clocks
+/// far closer.
+pub(crate) const CLOCK_OFFSET_MAX_MS: u64 = 1000;
+
 /// Dirty bytes at which a shard is checkpointed. They occupy memory that can't be released, and
 /// must be applied again after a crash.
 pub(crate) const CHECKPOINT_DIRTY_BYTES: usize = 8 * 1024 * 1024;

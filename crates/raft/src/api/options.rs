@@ -7,6 +7,8 @@ use std::time::Duration;
 use base::NodeId;
 use topology::Addresses;
 
+use crate::api::problem::ProblemBoard;
+
 /// A node in the `[[node]]` list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Member {
@@ -58,6 +60,8 @@ pub struct Options {
     /// Dirty bytes at which a shard is checkpointed.
     pub checkpoint_dirty_bytes: u64,
     pub reads: Reads,
+    /// Problems that the rest of the program finds. The node lists them with its own.
+    pub problems: ProblemBoard,
 }
 
 /// Sizes that the configuration doesn't set. They are upper limits: on a small volume the node uses
@@ -104,6 +108,7 @@ impl Default for Options {
             kept_bytes: 256 << 20,
             checkpoint_dirty_bytes: 8 << 20,
             reads: Reads::Quorum,
+            problems: ProblemBoard::default(),
         }
     }
 }

@@ -12,6 +12,7 @@ use topology::ShardMap;
 
 use crate::api::answer::Pending;
 use crate::api::bus::Bus;
+use crate::api::problem::Diagnosis;
 use crate::api::settings::Settings;
 use crate::api::status::NodeStatus;
 use crate::api::subscription::Subscription;
@@ -108,6 +109,11 @@ pub trait Shards: Send + Sync + 'static {
     /// The status with hashes of 0: cheap enough to call for each request.
     fn outline(&self) -> NodeStatus {
         self.inner().map_or_else(|| self.status(), Shards::outline)
+    }
+
+    /// The problems that this node sees, and the copies that it is receiving.
+    fn diagnosis(&self) -> Diagnosis {
+        self.inner().map(Shards::diagnosis).unwrap_or_default()
     }
 
     /// The nodes that this one waits for, as in [`NodeStatus::waits_for`]. Cheap enough to call for

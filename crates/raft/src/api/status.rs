@@ -167,7 +167,7 @@ pub struct ShardStatus {
     pub expiring_keys: u64,
     /// Keys that have expired since this node's start.
     pub expired_keys: u64,
-    /// Number of log entries that each follower is behind; only the leader knows it.
+    /// Number of log entries that each follower is behind; only the working leader knows it.
     pub lag: Vec<(NodeId, u64)>,
     /// Hash of the state at `applied_index`: equal on every replica that has applied the same log
     /// entries.

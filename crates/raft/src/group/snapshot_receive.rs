@@ -12,6 +12,7 @@ use base::{NodeId, ShardId};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
+use crate::group::copies::{Copies, Meter};
 use crate::group::shard::Group;
 use crate::replica::snapshot::{Snapshot, SnapshotData, SnapshotError, SnapshotWriter};
 use crate::replica::state::Replica;
@@ -28,13 +29,18 @@ const ABANDONED_AFTER: Duration = Duration::from_secs(2 * 60);
 
 /// Incoming snapshots, at most one for each shard and sender.
 #[derive(Default)]
-pub(crate) struct Transfers(Mutex<BTreeMap<(ShardId, NodeId), Arc<SharedTransfer>>>);
+pub(crate) struct Transfers {
+    open: Mutex<BTreeMap<(ShardId, NodeId), Arc<SharedTransfer>>>,
+    /// Counts these transfers, and the checkpoints that this node fetches itself.
+    pub(crate) copies: Copies,
+}
 
 /// An incoming snapshot, locked while a chunk of it is written.
 type SharedTransfer = tokio::sync::Mutex<Transfer>;
 
 struct Transfer {
     writer: SnapshotWriter,
+    meter: Meter,
     next: u64,
     /// When the last chunk arrived, or when the transfer began.
     last_chunk_at: Instant,
@@ -43,8 +49,8 @@ struct Transfer {
 const NOT_BEGUN: &str = "no snapshot transfer has begun";
 
 impl Transfer {
-    fn new(replica: &Arc<Replica>) -> Self {
-        Self { writer: SnapshotWriter::new(replica), next: 0, last_chunk_at: Instant::now() }
+    fn new(replica: &Arc<Replica>, meter: Meter) -> Self {
+        Self { writer: SnapshotWriter::new(replica), meter, next: 0, last_chunk_at: Instant::now() }
     }
 
     async fn accept(&mut self, content: &Content) -> Result<(), String> {
@@ -55,6 +61,7 @@ impl Transfer {
         self.last_chunk_at = Instant::now();
         for chunk in &content.body {
             self.writer.accept(chunk).map_err(|error| error.to_string())?;
+            self.meter.add(chunk.len());
             // Lets other shards run between writes to the store.
             tokio::task::yield_now().await;
         }
@@ -66,7 +73,7 @@ impl Transfers {
     /// Drops the transfers of a peer whose connection is gone, including a chunk that is being
     /// written.
     pub(crate) fn forget(&self, peer: NodeId) {
-        self.0.lock().retain(|(_, from), _| *from != peer);
+        self.open.lock().retain(|(_, from), _| *from != peer);
     }
 
     /// Drops transfers that receive no more chunks. A sender stops if another node leads now whose
@@ -76,7 +83,7 @@ impl Transfers {
             Ok(transfer) => transfer.last_chunk_at.elapsed() < ABANDONED_AFTER,
             Err(_) => true,
         };
-        self.0.lock().retain(|_, transfer| is_alive(transfer));
+        self.open.lock().retain(|_, transfer| is_alive(transfer));
     }
 
     pub(crate) fn begin(
@@ -88,9 +95,10 @@ impl Transfers {
         let (vote, meta) = wire::decode_snapshot(head).map_err(|error| error.to_string())?;
         tracing::info!(shard = %group.shard, %from, %vote, ?meta.last_log_id, "a snapshot begins");
         // Drops an earlier transfer first, which deletes its staged parts.
-        self.0.lock().remove(&(group.shard, from));
-        let transfer = Arc::new(SharedTransfer::new(Transfer::new(&group.replica)));
-        self.0.lock().insert((group.shard, from), transfer);
+        self.open.lock().remove(&(group.shard, from));
+        let meter = self.copies.begin(group.shard, from);
+        let transfer = Arc::new(SharedTransfer::new(Transfer::new(&group.replica, meter)));
+        self.open.lock().insert((group.shard, from), transfer);
         Ok(Content::default())
     }
 
@@ -100,10 +108,10 @@ impl Transfers {
         from: NodeId,
         content: &Content,
     ) -> Result<Content, String> {
-        let transfer = self.0.lock().get(&(shard, from)).cloned().ok_or(NOT_BEGUN)?;
+        let transfer = self.open.lock().get(&(shard, from)).cloned().ok_or(NOT_BEGUN)?;
         let accepted = transfer.lock().await.accept(content).await;
         if accepted.is_err() {
-            self.0.lock().remove(&(shard, from));
+            self.open.lock().remove(&(shard, from));
         }
         accepted.map(|()| Content::default())
     }
@@ -115,7 +123,7 @@ impl Transfers {
         head: &[u8],
     ) -> Result<Content, String> {
         let (vote, meta) = wire::decode_snapshot(head).map_err(|error| error.to_string())?;
-        let Some(transfer) = self.0.lock().remove(&(group.shard, from)) else {
+        let Some(transfer) = self.open.lock().remove(&(group.shard, from)) else {
             // The reply to an earlier request may have been lost.
             let has_it = group.replica.applied() >= meta.last_log_id;
             return if has_it {
@@ -224,12 +232,13 @@ mod tests {
     async fn a_snapshot_that_receives_no_more_chunks_is_dropped() {
         let life = Machinery::new(1).start();
         let (transfers, at) = (Transfers::default(), (life.replica.shard(), NodeId(2)));
-        transfers.0.lock().insert(at, Arc::new(SharedTransfer::new(Transfer::new(&life.replica))));
+        let transfer = Transfer::new(&life.replica, transfers.copies.begin(at.0, at.1));
+        transfers.open.lock().insert(at, Arc::new(SharedTransfer::new(transfer)));
         tokio::time::advance(ABANDONED_AFTER / 2).await;
         transfers.drop_abandoned();
-        assert!(transfers.0.lock().contains_key(&at), "more may come");
+        assert!(transfers.open.lock().contains_key(&at), "more may come");
         tokio::time::advance(ABANDONED_AFTER).await;
         transfers.drop_abandoned();
-        assert!(transfers.0.lock().is_empty());
+        assert!(transfers.open.lock().is_empty());
     }
 }

@@ -28,6 +28,8 @@ pub struct ShardBackup {
     replica: Arc<Replica>,
     pin: Box<dyn store::Pin>,
     exporter: Exporter,
+    /// Free bytes on the volume below which the backup ends if space is short.
+    free_bytes_min: u64,
     /// The keys of parts that are listed and not yet read, and the last listed one.
     listed: std::vec::IntoIter<Bytes>,
     after: Option<Bytes>,
@@ -64,6 +66,7 @@ pub(super) async fn begin(
         return Err(format!("shard {shard} was split meanwhile"));
     }
     Ok(ShardBackup {
+        free_bytes_min: free_bytes_min(&context),
         context,
         replica,
         pin,
@@ -73,17 +76,34 @@ pub(super) async fn begin(
     })
 }
 
+fn free_bytes(context: &Context) -> u64 {
+    context.world.disk.free_bytes(&context.options.data_dir).unwrap_or(u64::MAX)
+}
+
+/// A backup takes no space itself; it only keeps what is deleted meanwhile. One that begins on a
+/// short or full disk may therefore go on while little is written: a new journal segment or two, but
+/// at most half of what is left for appends, or else of the volume.
+fn free_bytes_min(context: &Context) -> u64 {
+    let options = &context.options;
+    let free = free_bytes(context);
+    let for_appends = context.router.disk_free().checked_sub(options.disk_free_min);
+    let left = for_appends.map_or(free, |bytes| bytes.min(free));
+    free - options.segment_bytes.saturating_mul(2).min(left / 2)
+}
+
 impl ShardBackup {
-    /// Whether the backup may go on. It ends while the node still has room for appends.
+    /// Whether the backup may go on. It ends if the disk is short and fills further, while the node
+    /// still has room for appends.
     ///
     /// # Errors
     /// One line that says why not.
     pub fn check(&self) -> Result<(), String> {
-        let (options, me) = (&self.context.options, self.context.options.node);
-        match self.context.router.disk_free()
-            < options.disk_free_min.saturating_add(options.kept_bytes.max(options.segment_bytes))
-        {
-            true => Err(format!("disk space is running short on node {me}")),
+        let options = &self.context.options;
+        let margin = options.kept_bytes.max(options.segment_bytes);
+        let is_short =
+            self.context.router.disk_free() < options.disk_free_min.saturating_add(margin);
+        match is_short && free_bytes(&self.context) < self.free_bytes_min {
+            true => Err(format!("disk space is running short on node {}", options.node)),
             false => Ok(()),
         }
     }

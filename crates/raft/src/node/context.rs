@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use base::planted::{Bug, is_planted};
-use base::{ClusterId, ShardId};
+use base::{ClusterId, NodeId, ShardId};
 use journal::Witness;
 use journal::guard::{Ballast, DataLock, Forming, Found, Identity, inspect};
 use parking_lot::Mutex;
@@ -127,8 +127,33 @@ impl Context {
             Err(error) => tracing::warn!(%error, "cannot delete the ballast file"),
         }
         let room = volume::room(&self.options, &*self.world.disk, &ballast, corrections)?;
-        self.router.set_disk_free(room.for_appends);
+        self.router.set_disk_free(room.for_appends, room.for_appends < self.options.disk_free_min);
         Some(room.space)
+    }
+
+    /// A node's bytes for appends, by its last report. Without one they are unlimited.
+    fn disk_free(&self, node: NodeId) -> u64 {
+        match node == self.options.node {
+            true => self.router.disk_free(),
+            false => self.router.peer(node).disk_free.unwrap_or(u64::MAX),
+        }
+    }
+
+    /// Whether a node has too little disk space for appends.
+    pub(crate) fn is_disk_full(&self, node: NodeId) -> bool {
+        self.disk_free(node) < self.options.disk_free_min
+    }
+
+    /// Whether a node's disk stays above the minimum even if its journal grows by all that it may.
+    pub(crate) fn has_spare_disk(&self, node: NodeId) -> bool {
+        self.disk_free(node) >= self.options.disk_free_min.saturating_add(self.options.kept_bytes)
+    }
+
+    /// Whether a majority of the voters is connected and has space for appends.
+    pub(crate) fn majority_has_disk(&self, voters: &[NodeId]) -> bool {
+        let connected = self.router.connected();
+        let able = voters.iter().filter(|it| connected.contains(it) && !self.is_disk_full(**it));
+        able.count() * 2 > voters.len()
     }
 
     /// Ends the node. Only the first failure is reported.

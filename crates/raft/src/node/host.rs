@@ -22,7 +22,7 @@ use crate::requests::shard::Shard;
 use crate::requests::size::command_bytes;
 use crate::requests::waits::message::decode_message;
 use crate::requests::waits::serve::{ReplyTo, WaitRequest};
-use crate::requests::{barrier, replica_acks};
+use crate::requests::{barrier, newcomer, replica_acks};
 use crate::transport::router::call::{IncomingCall, Method, Responder};
 use crate::transport::router::host::{AppendSession, Host, IncomingAppend};
 
@@ -38,6 +38,12 @@ impl Host for Inner {
             Method::Members => {
                 let meta = self.running().and_then(Running::meta).unwrap_or_default();
                 call.responder.send(Bytes::from(meta.encode()));
+            }
+            Method::Probe => {
+                crate::runtime::spawn(async move {
+                    let found = newcomer::serve(&self.context.router, &call.content.head).await;
+                    call.responder.send_result(found);
+                });
             }
             Method::Refill => self.refill(call),
             Method::Meta | Method::UsersLease => self.call_meta(call),

@@ -21,6 +21,7 @@ use crate::group::sessions::Sessions;
 use crate::group::shard::Group;
 use crate::group::snapshot_receive::Transfers;
 use crate::node::context::{Context, pending_bytes_max};
+use crate::node::delays::Delays;
 use crate::node::early_requests::EarlyRequests;
 use crate::node::leases::Leases;
 use crate::node::running::Running;
@@ -40,6 +41,7 @@ pub(crate) struct Inner {
     pub(crate) formed_elsewhere: AtomicBool,
     pub(super) users: KnownUsers,
     pub(super) leases: Mutex<Leases>,
+    pub(super) delays: Mutex<Delays>,
     /// The meta group's state as a peer has sent it, until this node's own replica knows this node.
     pub(super) introduction: Mutex<Option<Arc<Meta>>>,
     /// The node was removed, and has handed everything over.
@@ -61,6 +63,7 @@ impl Inner {
             formed_elsewhere: AtomicBool::new(false),
             users: KnownUsers::default(),
             leases: Mutex::default(),
+            delays: Mutex::default(),
             introduction: Mutex::default(),
             is_removed: watch::Sender::new(false),
             running: OnceLock::new(),
@@ -169,13 +172,13 @@ impl Inner {
         answered
     }
 
-    /// If a command needs disk space, returns a node with too little of it: the shard's leader, or
-    /// any such voter if no majority of the voters has enough.
+    /// If a command needs disk space, returns a voter with too little of it, unless a majority of
+    /// the voters has enough.
     pub(crate) fn low_disk(&self, shard: ShardId, command: &Command) -> Option<NodeId> {
         if !command.needs_disk_space() {
             return None;
         }
-        self.running()?.low_disk(shard, self.context.options.disk_free_min)
+        self.running()?.low_disk(shard)
     }
 
     /// Gives the link the peers' addresses, from the meta group or else from the configured list,

@@ -10,8 +10,8 @@ use futures::future::join_all;
 use topology::{MemberChange, Meta, MetaCommand, NodeState};
 
 use super::inner::Inner;
-use super::moves;
 use super::running::Running;
+use super::{admission, moves};
 use crate::group::shard::Group;
 use crate::requests::meta;
 use crate::transport::router::call::Method;
@@ -35,7 +35,7 @@ pub(super) async fn run(node: Arc<Inner>) {
         match meta.state_of(me) {
             None => ask_for_members(&node).await,
             Some(state) if state.is_new() && !meta.placements().is_empty() => {
-                record(&node, MemberChange::Joined(me)).await
+                admission::join(&node, &meta).await
             }
             Some(NodeState::Removing { .. }) if meta.has_left(me) => {
                 node.is_removed.send_modify(|is| *is = true)

@@ -9,6 +9,7 @@ use base::planted::{Bug, is_planted};
 use openraft::ChangeMembers;
 use topology::{MemberChange, Meta, NodeState, Nodes};
 
+use super::full_disk::is_too_full;
 use super::inner::Inner;
 use super::supervisor::{caught_up, should_lead};
 use crate::group::shard::Group;
@@ -88,8 +89,9 @@ pub(super) async fn step(node: &Inner, group: &Group, meta: &Meta) {
 /// The voter that should lead in this node's place.
 fn successor(node: &Inner, group: &Group, meta: &Meta) -> Option<NodeId> {
     let (wanted, voters) = (&meta.placements().get(&group.shard)?.wanted, caught_up(node, group));
-    let good: Vec<_> = voters.iter().filter(|it| should_lead(meta, **it, group.shard)).collect();
-    // A leader that has to leave its group also hands over to a drained node.
+    let is_good = |it: NodeId| should_lead(meta, it, group.shard) && !is_too_full(node, group, it);
+    let good: Vec<_> = voters.iter().filter(|it| is_good(**it)).collect();
+    // A leader that has to leave its group also hands over to a drained or full node.
     let any = || {
         voters.iter().find(|it| wanted.contains(it) && !wanted.contains(&node.context.options.node))
     };

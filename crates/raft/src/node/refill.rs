@@ -22,17 +22,33 @@ pub(super) async fn from_any_peer(
     shard: ShardId,
     bytes_per_second: u64,
 ) -> Result<(), RepairError> {
-    let mut last = RepairError::Peer("no peer is connected".to_owned());
+    // The first error is that of the leader. Other peers may not even have the shard.
+    let mut first = None;
     let mut peers = Vec::from_iter(node.context.router.connected_peers());
     peers.sort_by_key(|peer| Some(*peer) != running.leader(shard));
     for peer in peers {
+        check_wanted(node, running, shard)?;
         match from_peer(node, running, shard, peer, bytes_per_second).await {
             Ok(()) => return Ok(()),
             Err(error @ RepairError::Broken(_)) => return Err(error),
-            Err(error) => last = error,
+            Err(error) => first = first.or(Some(error)),
         }
     }
-    Err(last)
+    Err(first.unwrap_or_else(|| RepairError::Peer("no peer is connected".to_owned())))
+}
+
+/// Ends a copy that is no longer needed. A move also waits for disk space, whereas the repair of a
+/// voter goes on.
+fn check_wanted(node: &Inner, running: &Running, shard: ShardId) -> Result<(), RepairError> {
+    let me = node.context.options.node;
+    let meta = running.meta().unwrap_or_default();
+    let why = match meta.holds(me, shard) {
+        false => "the shard moves elsewhere",
+        true if shard.is_meta() || meta.keeps_vote(me, shard) => return Ok(()),
+        true if node.context.is_disk_full(me) => "this node's disk is full",
+        true => return Ok(()),
+    };
+    Err(RepairError::Peer(why.to_owned()))
 }
 
 async fn from_peer(
@@ -47,21 +63,21 @@ async fn from_peer(
     let request = async |number| {
         let content = encode_request(number, purged);
         let answer = node.context.router.call(peer, shard, Method::Refill, content, TIMEOUT).await;
-        let answer = answer.map_err(|error| RepairError::Peer(error.to_string()))?;
+        let answer = answer.map_err(|error| RepairError::Peer(format!("node {peer}: {error}")))?;
         Ok::<_, RepairError>(answer.body.into_iter().next())
     };
     // The old data is deleted only once a peer has sent the first chunk of its replacement.
     let mut chunk = request(0).await?;
     let mut writer = repair::begin(store.clone(), shard)?;
     running.free_forgotten(shard);
+    let meter = node.transfers.copies.begin(shard, peer);
     let mut number = 0;
     while let Some(next) = chunk {
         let due = Instant::now()
             + Duration::from_micros(1_000_000 * next.len() as u64 / bytes_per_second);
         writer.accept(&next)?;
-        if running.meta().is_some_and(|meta| !meta.holds(node.context.options.node, shard)) {
-            return Err(RepairError::Peer("the shard moves elsewhere".to_owned()));
-        }
+        meter.add(next.len());
+        check_wanted(node, running, shard)?;
         number += 1;
         chunk = request(number).await?;
         if due > Instant::now() {

@@ -89,7 +89,9 @@ impl Keeper<'_> {
 
     async fn copy(&self, bytes_per_second: u64, done: &str) -> Result<(), Failure> {
         let Self { node, running, shard } = *self;
-        if self.is_done(refill::from_any_peer(node, running, shard, bytes_per_second).await)? {
+        let copied = refill::from_any_peer(node, running, shard, bytes_per_second).await;
+        node.delays.lock().copy_error = copied.as_ref().err().map(ToString::to_string);
+        if self.is_done(copied)? {
             running.restart_shard(shard).await?;
             tracing::info!(%shard, "{done}");
         }

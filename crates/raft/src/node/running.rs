@@ -367,28 +367,18 @@ impl Running {
         self.cache.is_pressed()
     }
 
-    /// Returns a node with too little disk space for appends: the shard's leader, or any such voter
-    /// if no majority of the voters has enough.
-    pub(crate) fn low_disk(&self, shard: ShardId, free_min: u64) -> Option<NodeId> {
-        let router = &self.context.router;
+    /// Returns a voter with a full disk, if the shard cannot commit without such voters. Otherwise a
+    /// full leader refuses nothing: it is about to hand over.
+    pub(crate) fn low_disk(&self, shard: ShardId) -> Option<NodeId> {
+        let context = &self.context;
         // The usual case, kept fast: this runs for each write.
-        if router.disk_free_lowest() >= free_min {
+        if context.router.disk_free_lowest() >= context.options.disk_free_min {
             return None;
         }
-        let (me, peers) = (self.identity.node, router.peers());
-        let free = |voter: NodeId| {
-            if voter == me {
-                return router.disk_free();
-            }
-            peers.get(&voter).and_then(|peer| peer.disk_free).unwrap_or(u64::MAX)
-        };
-        let voters: Vec<NodeId> = self.voters(shard);
-        let low: Vec<NodeId> = voters.iter().copied().filter(|one| free(*one) < free_min).collect();
-        let room = voters.len() - low.len();
-        if room * 2 > voters.len() {
-            return low.into_iter().find(|voter| Some(*voter) == self.leader(shard));
-        }
-        low.into_iter().next()
+        let voters = self.voters(shard);
+        let connected = context.router.connected();
+        let full = voters.iter().find(|it| connected.contains(it) && context.is_disk_full(**it));
+        full.copied().filter(|_| !context.majority_has_disk(&voters))
     }
 
     /// Deletes what the store has of a shard whose group does not run.

@@ -28,6 +28,8 @@ impl Inner {
         let Some(running) = self.running() else { return status };
         let (me, meta) = (status.node, running.meta().unwrap_or_default());
         status.shards = running.status(is_full);
+        // A leader without a majority keeps its last figures, while another node may lead.
+        status.shards.iter_mut().filter(|it| it.leader != Some(me)).for_each(|it| it.lag.clear());
         status.split = meta.split().map(|Split { number, shard, new, cut, stage }| {
             let fork = running.group(shard).and_then(|group| group.replica.fork_status());
             let copied_bytes =

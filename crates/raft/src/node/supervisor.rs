@@ -1,7 +1,8 @@
 //! Supervises the groups of a node, in rounds. It rebuilds groups whose core panicked, moves
 //! leaderships that commit nothing, balances leaders between nodes, and gives up leaderships if
-//! this node's clock is off. It also follows changes of the peers' addresses, and sends new
-//! settings to the shards. It never decides who leads: it only requests leadership transfers.
+//! this node's clock is off or its disk is full. It also follows changes of the peers' addresses,
+//! and sends new settings to the shards. It never decides who leads: it only requests leadership
+//! transfers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,6 +18,8 @@ use crate::api::limits::time_on_slowest_line;
 use crate::api::status::ShardStatus;
 use crate::group::leadership::LeaseWarnings;
 use crate::group::shard::Group;
+use crate::node::delays;
+use crate::node::full_disk::{self, is_too_full};
 use crate::node::inner::Inner;
 use crate::node::running::Running;
 
@@ -76,6 +79,8 @@ pub(crate) async fn run(node: Arc<Inner>) {
         if let Err(failure) = rebuild(running).await {
             return node.context.fail(failure);
         }
+        delays::observe(&node, running);
+        full_disk::give_up_leaderships(&node, running).await;
         stalls.transfer_stalled(&node, running).await;
         let groups = running.groups();
         lease_warnings
@@ -222,7 +227,10 @@ fn most_advanced(node: &Inner, group: &Group) -> Option<NodeId> {
     let metrics = group.metrics();
     let replication = metrics.replication.as_ref()?;
     let others = group.voters().into_iter().filter(|voter| accepts_entries(node, *voter));
-    others.max_by_key(|voter| replication.get(&voter.0).copied().flatten().map(|id| id.index))
+    others.max_by_key(|voter| {
+        let matched = replication.get(&voter.0).copied().flatten().map(|id| id.index);
+        (matched, !is_too_full(node, group, *voter))
+    })
 }
 
 fn accepts_entries(node: &Inner, peer: NodeId) -> bool {
@@ -251,6 +259,9 @@ async fn balance(
         let followers = followers.filter(|it| {
             accepts_entries(node, *it) && may_lead(it) && should_lead(&meta, *it, group.shard)
         });
+        // A node whose free space hovers around the minimum would get and give up leaderships in
+        // turn.
+        let followers = followers.filter(|it| node.context.has_spare_disk(*it));
         let least = followers.min_by_key(|follower| (led(*follower), *follower));
         // The next leader would have to resend a large log entry that is still in flight.
         if let Some(to) = least.filter(|to| led(*to) + 2 <= mine)
@@ -276,7 +287,7 @@ pub(super) fn should_lead(meta: &Meta, node: NodeId, shard: ShardId) -> bool {
 async fn transfer_one(node: &Arc<Inner>, running: &Running) {
     for group in running.groups().iter().filter(|group| group.leads()) {
         let (mut others, meta) = (caught_up(node, group), running.meta().unwrap_or_default());
-        others.retain(|it| should_lead(&meta, *it, group.shard));
+        others.retain(|it| should_lead(&meta, *it, group.shard) && !is_too_full(node, group, *it));
         if let Some(to) = node.context.clock.nearest(&others) {
             tracing::warn!(
                 shard = %group.shard,
@@ -333,7 +344,10 @@ pub(crate) async fn hand_over(node: &Arc<Inner>) {
             let offers = usize::try_from(began.elapsed().as_secs()).unwrap_or(0);
             for group in &led {
                 group.raft.runtime_config().elect(false);
-                let to = caught_up(node, group);
+                let mut to = caught_up(node, group);
+                if !to.iter().all(|it| node.context.is_disk_full(*it)) {
+                    to.retain(|it| !node.context.is_disk_full(*it));
+                }
                 let turn = usize::from(group.shard.0) + offers;
                 if let Some(to) = to.get(turn % to.len().max(1)) {
                     drop(group.raft.trigger().transfer_leader(to.0).await);

@@ -47,7 +47,6 @@ pub(crate) struct Fork {
     /// Whether the copy has reached the last key, and how many checkpoints it has followed since.
     has_copied_all: bool,
     followed: u32,
-    waits_for_space: bool,
     /// The old shard's checkpoints that the copy has yet to follow, oldest first.
     changes: VecDeque<Changes>,
     done: Option<oneshot::Sender<Forked>>,
@@ -63,6 +62,7 @@ pub(crate) struct ForkStatus {
     pub(crate) is_ready: bool,
     /// The shard is cut, so clients wait for the copy.
     pub(crate) is_awaited: bool,
+    pub(crate) waits_for_space: bool,
 }
 
 /// A complete copy. It becomes a replica's checkpoint with a switch to `checkpoint`.
@@ -89,7 +89,13 @@ pub fn is_unfinished_fork(root: &Root) -> bool {
 /// the split ends first, or if the replica is replaced or closed.
 pub(crate) fn begin(replica: &Replica, number: u64, new: ShardId) -> oneshot::Receiver<Forked> {
     let (done, forked) = oneshot::channel();
-    let status = ForkStatus { number, copied_bytes: 0, is_ready: false, is_awaited: false };
+    let status = ForkStatus {
+        number,
+        copied_bytes: 0,
+        is_ready: false,
+        is_awaited: false,
+        waits_for_space: false,
+    };
     let fork = Fork {
         status,
         new,
@@ -98,7 +104,6 @@ pub(crate) fn begin(replica: &Replica, number: u64, new: ShardId) -> oneshot::Re
         copied_upto: None,
         has_copied_all: false,
         followed: 0,
-        waits_for_space: false,
         changes: VecDeque::new(),
         done: Some(done),
     };
@@ -162,10 +167,10 @@ impl Fork {
             DiskSpace::Short => self.status.is_awaited,
             DiskSpace::Exhausted => false,
         };
-        if !may_grow && !self.waits_for_space {
+        if !may_grow && !self.status.waits_for_space {
             tracing::warn!(shard = %replica.shard, "a split waits for free disk space");
         }
-        self.waits_for_space = !may_grow;
+        self.status.waits_for_space = !may_grow;
         may_grow
     }
 

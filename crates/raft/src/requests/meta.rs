@@ -13,6 +13,7 @@ use crate::api::format;
 use crate::group::shard::Group;
 use crate::replica::meta::view;
 use crate::requests::barrier::confirm_by_heartbeat;
+use crate::requests::newcomer;
 use crate::runtime::types::Proposal;
 use crate::transport::router::Router;
 use crate::transport::router::call::Method;
@@ -124,6 +125,22 @@ fn check_majority(router: &Router, group: &Group, command: &MetaCommand) -> Resu
     }
 }
 
+/// Refuses to let a node join, and so to give it votes, unless it and the members reach each other.
+async fn check_joining(
+    router: &Router,
+    group: &Group,
+    command: &MetaCommand,
+) -> Result<(), String> {
+    let MetaCommand::Members(MemberChange::Joined(id)) = command else { return Ok(()) };
+    let meta = view(&group.replica);
+    let Some(node) = meta.nodes().get(id).filter(|it| it.state.is_new()) else { return Ok(()) };
+    let checked = async {
+        newcomer::check_peers(router, &meta, *id, &node.addresses.peer).await?;
+        newcomer::check_ports(router, &meta, *id, &node.addresses).await
+    };
+    checked.await.map_err(|unreached| unreached.to_string())
+}
+
 /// Proposes a command to the group, if this node leads it.
 pub(crate) async fn propose_here(
     router: &Router,
@@ -141,6 +158,9 @@ pub(crate) async fn propose_here(
         {
             return Ok(MetaReply::Refused(why).encode().into());
         }
+    }
+    if let Err(why) = check_joining(router, group, &change).await {
+        return Ok(MetaReply::Refused(why).encode().into());
     }
     if let Err(why) = check_majority(router, group, &change) {
         return Ok(MetaReply::Refused(why).encode().into());

@@ -9,6 +9,7 @@ use base::{Clock, NodeId};
 use parking_lot::Mutex;
 use streams::command::Stamp;
 
+use crate::api::limits::CLOCK_OFFSET_MAX_MS;
 use crate::transport::router::Router;
 use crate::transport::router::peer::Peer;
 
@@ -40,9 +41,6 @@ impl Adjustment {
 /// that has just connected with a wrong clock.
 const SLOW_CHECKS: u32 = 10;
 
-/// Largest difference between a node's clock and the median with which it may lead.
-pub(crate) const OFFSET_MAX_MS: u64 = 1000;
-
 impl LeaderClock {
     pub(crate) fn new(clock: Arc<dyn Clock>, router: Arc<Router>) -> Arc<Self> {
         Arc::new(Self { clock, router, adjustment: Mutex::new(None) })
@@ -65,7 +63,7 @@ impl LeaderClock {
         let mut adjustment = self.adjustment.lock();
         let Some(last) = adjustment.as_mut() else { return };
         let behind_ms = median_ms.saturating_sub(last.now_ms(now));
-        last.slow = if is_majority && behind_ms > OFFSET_MAX_MS { last.slow + 1 } else { 0 };
+        last.slow = if is_majority && behind_ms > CLOCK_OFFSET_MAX_MS { last.slow + 1 } else { 0 };
         if last.slow >= SLOW_CHECKS {
             tracing::warn!(
                 behind_ms,
@@ -108,7 +106,7 @@ impl LeaderClock {
 
     /// Whether this node's clock is close enough to the median for it to lead.
     pub(crate) fn may_lead(&self) -> bool {
-        self.median_offset_ms().unsigned_abs() <= OFFSET_MAX_MS
+        self.median_offset_ms().unsigned_abs() <= CLOCK_OFFSET_MAX_MS
     }
 
     /// The node of `among` whose clock is nearest to the median, if its clock allows it to lead.
@@ -127,7 +125,7 @@ fn ahead_ms(one: u64, other: u64) -> i64 {
 /// The node nearest to the median. `median_ms` and the offsets are relative to the same clock.
 fn nearest(median_ms: i64, offsets: impl Iterator<Item = (NodeId, i64)>) -> Option<NodeId> {
     let distances = offsets.map(|(node, offset)| (offset.abs_diff(median_ms), node));
-    distances.filter(|(distance, _)| *distance <= OFFSET_MAX_MS).min().map(|(_, node)| node)
+    distances.filter(|(distance, _)| *distance <= CLOCK_OFFSET_MAX_MS).min().map(|(_, node)| node)
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use base::NodeId;
+use futures::future::BoxFuture;
 use futures::{Stream, StreamExt, TryFutureExt};
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
@@ -24,11 +25,12 @@ use tokio::task::JoinHandle;
 use tonic::transport::{Endpoint, Server, Uri};
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::transport::link::{Greeting, Lane, Link, LinkHandler, Message, SendError};
+use crate::transport::link::{Greeting, Lane, Link, LinkHandler, Message, ProbeError, SendError};
 
 mod connection;
 pub(super) mod frames;
 mod names;
+mod probe;
 mod sockets;
 
 use connection::{Connection, Outgoing};
@@ -86,6 +88,16 @@ struct Shared {
 struct Dialling {
     address: String,
     task: Option<JoinHandle<()>>,
+    /// Why the last attempt failed.
+    failure: Option<String>,
+}
+
+/// What a connection is dialled for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Messages,
+    /// It ends after the first greeting.
+    Probe,
 }
 
 impl GrpcLink {
@@ -178,10 +190,22 @@ impl Link for GrpcLink {
                 stays
             });
             for (peer, address) in peers {
-                dialling.entry(peer).or_insert(Dialling { address, task: None });
+                dialling.entry(peer).or_insert(Dialling { address, task: None, failure: None });
             }
         }
         self.shared.dial_all();
+    }
+
+    fn failure(&self, peer: NodeId) -> Option<String> {
+        self.shared.dialling.lock().get(&peer)?.failure.clone()
+    }
+
+    fn probe<'a>(
+        &'a self,
+        address: &'a str,
+        peer: Option<NodeId>,
+    ) -> BoxFuture<'a, Result<(), ProbeError>> {
+        Box::pin(probe::run(&self.shared, address, peer))
     }
 
     fn stop(&self) {
@@ -367,16 +391,15 @@ async fn next_before_silence(
 
 /// Connects to a peer, and again whenever the connection closes. Logs each error once.
 async fn keep_connected(shared: Arc<Shared>, peer: NodeId, address: String) {
-    let mut last_error = String::new();
     loop {
-        match reach(&shared, peer, &address).await {
-            Ok(connection) => {
-                last_error.clear();
-                connection.closed().await;
-            }
-            Err(why) if why != last_error => {
+        let reached = reach(&shared, peer, &address).await;
+        let failure = reached.as_ref().err().cloned();
+        let note = |dial: &mut Dialling| std::mem::replace(&mut dial.failure, failure);
+        let before = shared.dialling.lock().get_mut(&peer).and_then(note);
+        match reached {
+            Ok(connection) => connection.closed().await,
+            Err(why) if Some(&why) != before.as_ref() => {
                 tracing::info!(%peer, address, why, "cannot reach a peer");
-                last_error = why;
             }
             Err(_) => {}
         }
@@ -392,7 +415,7 @@ async fn reach(
 ) -> Result<Arc<Connection>, String> {
     let mut refused = String::new();
     for at in shared.names.find(address).await? {
-        match connect(shared, peer, address, at).await {
+        match connect(shared, peer, address, at, Purpose::Messages).await {
             Ok(connection) => {
                 shared.names.note_working(address, at);
                 return Ok(connection);
@@ -409,13 +432,14 @@ async fn connect(
     peer: NodeId,
     address: &str,
     at: SocketAddr,
+    purpose: Purpose,
 ) -> Result<Arc<Connection>, String> {
     let attempt = |tls: Option<Connector>| async move {
         let id = shared.next.fetch_add(1, Ordering::Relaxed);
         let connection = Arc::new(Connection::new(peer, id));
-        let dialled =
-            tokio::time::timeout(DIAL_TIMEOUT, dial(shared, &connection, address, at, tls)).await;
-        dialled
+        let dialled = dial(shared, &connection, address, at, tls, purpose);
+        tokio::time::timeout(DIAL_TIMEOUT, dialled)
+            .await
             .unwrap_or_else(|_| Err("no answer".into()))
             .inspect_err(|_| shared.close(&connection))?;
         Ok(connection)
@@ -426,7 +450,7 @@ async fn connect(
         return first;
     }
     // The peer may have started just now. It must be there before a failure counts against TLS.
-    sockets::dial(peer, at, None).await.map_err(|error| error.to_string())?;
+    sockets::open(at).await.map_err(|error| error.to_string())?;
     let why = match encrypted().await {
         Ok(connection) => return Ok(connection),
         Err(why) => why,
@@ -442,6 +466,7 @@ async fn dial(
     address: &str,
     at: SocketAddr,
     tls: Option<Connector>,
+    purpose: Purpose,
 ) -> Result<(), String> {
     let peer = connection.peer;
     let connector =
@@ -467,11 +492,14 @@ async fn dial(
     for lane in Lane::ALL {
         let outgoing = shared.outgoing(connection, lane).ok_or("stopping")?;
         let client = if lane == Lane::Urgent { &mut urgent } else { &mut busy };
-        let talk = client.talk(outgoing).await.map_err(|status| status.message().to_owned())?;
+        let talk = client.talk(outgoing).await.map_err(|status| text_of(&status))?;
         let mut frames = talk.into_inner();
         let first = frames.message().await.map_err(|status| status.message().to_owned())?;
         let hello = first.and_then(frames::hello).ok_or("the peer sent no greeting")?;
         check_peer(shared, connection.peer, &hello.greeting)?;
+        if purpose == Purpose::Probe {
+            return Ok(());
+        }
         shared.receive(connection.clone(), frames, &hello);
     }
     shared.open(connection);
@@ -494,6 +522,11 @@ fn with_causes(error: &dyn std::error::Error) -> String {
         source = cause.source();
     }
     text
+}
+
+/// The peer's reason for a refusal, or the error of the connection.
+fn text_of(status: &Status) -> String {
+    std::error::Error::source(status).map_or_else(|| status.message().to_owned(), with_causes)
 }
 
 /// The gRPC service that peers call.

@@ -16,6 +16,7 @@ use std::sync::Arc;
 
 use base::{ClusterId, Incarnation, NodeId, ShardId};
 use bytes::Bytes;
+use futures::future::BoxFuture;
 
 pub(crate) mod queue;
 pub(crate) mod sim;
@@ -120,6 +121,17 @@ pub enum SendError {
     Full,
 }
 
+/// Why an address does not lead to what is expected there.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ProbeError {
+    /// Nothing accepts a connection there.
+    #[error("{0}")]
+    Silent(String),
+    /// The name has no address, or what answers is not the node or refuses this one.
+    #[error("{0}")]
+    Wrong(String),
+}
+
 /// The transport of one node.
 pub trait Link: Send + Sync + 'static {
     /// Starts dialling and accepting connections. Called once, inside a tokio runtime.
@@ -133,6 +145,22 @@ pub trait Link: Send + Sync + 'static {
 
     /// Sets the peers to connect to, and their addresses.
     fn set_peers(&self, peers: BTreeMap<NodeId, String>);
+
+    /// Why the last attempt to dial a peer failed. `None` after a success, and for a peer that dials
+    /// this node.
+    fn failure(&self, _peer: NodeId) -> Option<String> {
+        None
+    }
+
+    /// Tries an address once, for a few seconds at most. With `peer`, that node must answer there
+    /// and accept this one. A link without addresses always succeeds.
+    fn probe<'a>(
+        &'a self,
+        _address: &'a str,
+        _peer: Option<NodeId>,
+    ) -> BoxFuture<'a, Result<(), ProbeError>> {
+        Box::pin(std::future::ready(Ok(())))
+    }
 
     /// Closes all connections for good.
     fn stop(&self);

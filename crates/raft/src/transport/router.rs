@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use base::{Clock, ClusterId, Format, Incarnation, NodeId, ShardId};
+use base::{Clock, ClusterId, Feature, Format, Incarnation, NodeId, ShardId};
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -63,6 +63,7 @@ pub(crate) struct Router {
     clock: Arc<dyn Clock>,
     me: RwLock<Me>,
     disk_free: AtomicU64,
+    is_disk_full: AtomicBool,
     pressed: AtomicBool,
     leaving: AtomicBool,
     /// The cluster's format version.
@@ -98,6 +99,7 @@ impl Router {
             clock,
             me: RwLock::new(me),
             disk_free: AtomicU64::new(u64::MAX),
+            is_disk_full: AtomicBool::new(false),
             pressed: AtomicBool::new(false),
             leaving: AtomicBool::new(false),
             format: InUse::default(),
@@ -143,8 +145,9 @@ impl Router {
         self.disk_free.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn set_disk_free(&self, bytes: u64) {
+    pub(crate) fn set_disk_free(&self, bytes: u64, is_full: bool) {
         self.disk_free.store(bytes, Ordering::Relaxed);
+        self.is_disk_full.store(is_full, Ordering::Relaxed);
     }
 
     /// The lowest free disk space of all known nodes, this one included.
@@ -389,7 +392,9 @@ impl Router {
     fn deliver_call(&self, envelope: &Envelope, message: Message) -> Result<(), String> {
         let method = Method::of(message.session).ok_or("unknown method")?;
         let cluster = self.me().cluster;
-        let is_ours = envelope.cluster == cluster || method == Method::Form;
+        // The members check a new node before it belongs to their cluster.
+        let is_check = method == Method::Probe && cluster == ClusterId(0);
+        let is_ours = envelope.cluster == cluster || method == Method::Form || is_check;
         if !is_ours && cluster != ClusterId(0) {
             return Err("a call from another cluster".into());
         }
@@ -512,6 +517,9 @@ impl LinkHandler for Router {
 
     fn envelope(&self, peer: NodeId) -> Envelope {
         let me = self.me();
+        // Earlier programs would hand leaderships back to a full node, but not to one that leaves.
+        let declines = self.is_disk_full.load(Ordering::Relaxed)
+            && !self.peer(peer).format.has(Feature::FullDiskYields);
         Envelope {
             cluster: me.cluster,
             from: me.node,
@@ -519,7 +527,7 @@ impl LinkHandler for Router {
             clock_ms: self.clock.wall_ms(),
             disk_free: self.disk_free.load(Ordering::Relaxed),
             pressed: self.pressed.load(Ordering::Relaxed),
-            leaving: self.leaving.load(Ordering::Relaxed),
+            leaving: self.leaving.load(Ordering::Relaxed) || declines,
         }
     }
 

@@ -51,6 +51,50 @@ pub struct StatusResponse {
     #[prost(message, optional, tag = "15")]
     pub split: ::core::option::Option<Split>,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DiagnoseRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Diagnosis {
+    /// The answering node.
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    /// Empty if all is well. Causes come before their effects.
+    #[prost(message, repeated, tag = "2")]
+    pub problems: ::prost::alloc::vec::Vec<Problem>,
+    #[prost(message, repeated, tag = "3")]
+    pub copies: ::prost::alloc::vec::Vec<ShardCopy>,
+}
+/// Something that an operator should act on.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Problem {
+    /// A name such as `disk_full`, `clock` or `unreachable`. Later versions may add names.
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    /// The node at which to act. Unset if no single node is at fault.
+    #[prost(uint64, optional, tag = "2")]
+    pub node_id: ::core::option::Option<u64>,
+    /// Texts for people.
+    #[prost(string, tag = "3")]
+    pub cause: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub next_step: ::prost::alloc::string::String,
+}
+/// A shard that the answering node is receiving, for a move or a repair.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ShardCopy {
+    #[prost(uint32, tag = "1")]
+    pub shard: u32,
+    #[prost(bool, tag = "2")]
+    pub meta: bool,
+    #[prost(uint64, tag = "3")]
+    pub from_node_id: u64,
+    /// Received so far.
+    #[prost(uint64, tag = "4")]
+    pub bytes: u64,
+    /// Over the last 5 to 10 seconds.
+    #[prost(uint64, tag = "5")]
+    pub bytes_per_second: u64,
+}
 /// The slots that a shard owns, both ends included.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ShardSlots {
@@ -181,6 +225,21 @@ pub struct ReplaceNodeRequest {
     /// are ignored.
     #[prost(message, optional, tag = "2")]
     pub new_node: ::core::option::Option<Node>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckNodeRequest {
+    /// As for AddNode. Under another id than the `node_id_next` of Status, nothing is checked.
+    #[prost(message, optional, tag = "1")]
+    pub node: ::core::option::Option<Node>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckNodeResponse {
+    /// Why the node is not reached yet, with the address. Unset if it is reached.
+    #[prost(string, optional, tag = "1")]
+    pub obstacle: ::core::option::Option<::prost::alloc::string::String>,
+    /// Nothing listens at its address, and it has not connected: it is probably not started.
+    #[prost(bool, tag = "2")]
+    pub is_silent: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AddNodeRequest {
@@ -481,6 +540,53 @@ pub mod cluster_client {
             let path = http::uri::PathAndQuery::from_static("/weir.v1.Cluster/Status");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "Status"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the problems that one node sees, each with its node, cause and next step, and the
+        /// copies that it is receiving. A node that is cut off takes the others for unreachable: `weir  status` calls every node, and compares their answers.
+        pub async fn diagnose(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DiagnoseRequest>,
+        ) -> std::result::Result<tonic::Response<super::Diagnosis>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/weir.v1.Cluster/Diagnose");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "Diagnose"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Checks that a new node and the members reach each other, and changes nothing. Fails with
+        /// `UNREACHABLE_ADDRESS` if the node runs and an address does not work. AddNode and ReplaceNode
+        /// fail in the same way. They admit a node that does not run yet, but it joins only once the
+        /// check passes.
+        pub async fn check_node(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CheckNodeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CheckNodeResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/CheckNode",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "CheckNode"));
             self.inner.unary(req, path, codec).await
         }
         /// Replaces a lost node by a new one in every shard. The new node must be running with an empty
@@ -840,6 +946,23 @@ pub mod cluster_server {
             &self,
             request: tonic::Request<super::StatusRequest>,
         ) -> std::result::Result<tonic::Response<super::StatusResponse>, tonic::Status>;
+        /// Returns the problems that one node sees, each with its node, cause and next step, and the
+        /// copies that it is receiving. A node that is cut off takes the others for unreachable: `weir  status` calls every node, and compares their answers.
+        async fn diagnose(
+            &self,
+            request: tonic::Request<super::DiagnoseRequest>,
+        ) -> std::result::Result<tonic::Response<super::Diagnosis>, tonic::Status>;
+        /// Checks that a new node and the members reach each other, and changes nothing. Fails with
+        /// `UNREACHABLE_ADDRESS` if the node runs and an address does not work. AddNode and ReplaceNode
+        /// fail in the same way. They admit a node that does not run yet, but it joins only once the
+        /// check passes.
+        async fn check_node(
+            &self,
+            request: tonic::Request<super::CheckNodeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CheckNodeResponse>,
+            tonic::Status,
+        >;
         /// Server streaming response type for the ReplaceNode method.
         type ReplaceNodeStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::ReplaceNodeProgress, tonic::Status>,
@@ -1059,6 +1182,92 @@ pub mod cluster_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = StatusSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/Diagnose" => {
+                    #[allow(non_camel_case_types)]
+                    struct DiagnoseSvc<T: Cluster>(pub Arc<T>);
+                    impl<T: Cluster> tonic::server::UnaryService<super::DiagnoseRequest>
+                    for DiagnoseSvc<T> {
+                        type Response = super::Diagnosis;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DiagnoseRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::diagnose(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DiagnoseSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/CheckNode" => {
+                    #[allow(non_camel_case_types)]
+                    struct CheckNodeSvc<T: Cluster>(pub Arc<T>);
+                    impl<T: Cluster> tonic::server::UnaryService<super::CheckNodeRequest>
+                    for CheckNodeSvc<T> {
+                        type Response = super::CheckNodeResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CheckNodeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::check_node(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CheckNodeSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -17,7 +17,8 @@ use super::error::Failure;
 use crate::access::caller::{Caller, Rejection};
 use crate::access::{Access, CURRENT_WITHIN, audit};
 
-/// The command whose permission each method of `weir.v1` needs. Status is open to every user.
+/// The command whose permission each method of `weir.v1` needs. Status and Diagnose are open to
+/// every user.
 pub(super) const METHODS: &[(&str, &str)] = &[
     ("Streams/Append", "xadd"),
     ("Streams/AppendMany", "xadd"),
@@ -42,6 +43,7 @@ pub(super) const METHODS: &[(&str, &str)] = &[
     ("Groups/SeekGroup", "xgroup|setid"),
     ("Groups/DeleteGroup", "xgroup|destroy"),
     ("Cluster/ReplaceNode", "weir|node"),
+    ("Cluster/CheckNode", "weir|node"),
     ("Cluster/AddNode", "weir|node"),
     ("Cluster/RemoveNode", "weir|node"),
     ("Cluster/DrainNode", "weir|node"),
@@ -259,7 +261,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_method_but_status_needs_the_permission_for_a_command() {
+    fn every_method_but_status_and_diagnose_needs_the_permission_for_a_command() {
         let protos =
             std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../proto/weir/v1")).unwrap();
         let text: String =
@@ -275,6 +277,6 @@ mod tests {
         open.retain(|method| {
             !METHODS.iter().any(|(name, it)| name == method && command(it).name == *it)
         });
-        assert_eq!(open, ["Cluster/Status"]);
+        assert_eq!(open, ["Cluster/Status", "Cluster/Diagnose"]);
     }
 }

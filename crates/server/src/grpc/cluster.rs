@@ -18,7 +18,7 @@ use super::error::Failure;
 use super::members::{Members, Progress, ReplaceError, check_reachable};
 use super::options::Options;
 use super::streams::Responses;
-use super::{restore, splits, users};
+use super::{diagnosis, newcomers, restore, splits, users};
 use crate::access::{Access, audit};
 
 pub(super) struct ClusterService {
@@ -88,6 +88,18 @@ impl Cluster for ClusterService {
         }))
     }
 
+    async fn diagnose(&self, _: Request<v1::DiagnoseRequest>) -> Answer<v1::Diagnosis> {
+        Ok(Response::new(diagnosis::message(self.backend.shards.diagnosis())))
+    }
+
+    async fn check_node(
+        &self,
+        request: Request<v1::CheckNodeRequest>,
+    ) -> Answer<v1::CheckNodeResponse> {
+        let (id, new) = newcomer(request.into_inner().node)?;
+        Ok(Response::new(newcomers::check(self.node.as_deref(), id, &new).await?))
+    }
+
     async fn finish_upgrade(
         &self,
         request: Request<v1::FinishUpgradeRequest>,
@@ -131,21 +143,20 @@ impl Cluster for ClusterService {
 
     async fn add_node(&self, request: Request<v1::AddNodeRequest>) -> Answer<v1::NodeChange> {
         let v1::AddNodeRequest { node, replaces_node_id } = request.get_ref().clone();
-        let new = node.filter(|it| it.id != 0 && !it.peer.is_empty()).ok_or_else(|| {
-            Failure::invalid("INCOMPLETE", "the request needs `id` and `peer` of `node`")
-        })?;
         if replaces_node_id == Some(0) {
             return Err(replace_failure(&ReplaceError::NotAMember(NodeId(0))).into());
         }
-        let (node, new, replaces) = (NodeId(new.id), member(new), replaces_node_id.map(NodeId));
-        check_reachable(node, &new).map_err(|error| replace_failure(&error))?;
+        let (node, new) = newcomer(node)?;
+        let replaces = replaces_node_id.map(NodeId);
         let verb = replaces.map_or("add".to_owned(), |old| format!("replace living {old} by"));
-        self.change(
-            Permit::of(&request),
-            format!("node {verb} {node} at {}", new.peer),
-            MemberChange::Add { node, addresses: new.into(), replaces },
-        )
-        .await
+        let action = format!("node {verb} {node} at {}", new.peer);
+        let work = async {
+            newcomers::check(self.node.as_deref(), node, &new).await?;
+            let change = MemberChange::Add { node, addresses: new.clone().into(), replaces };
+            self.members.change(change).await.map_err(Failure::from)
+        };
+        Permit::of(&request).audited(&action, work).await?;
+        Ok(Response::new(v1::NodeChange {}))
     }
 
     async fn remove_node(&self, request: Request<v1::RemoveNodeRequest>) -> Answer<v1::NodeChange> {
@@ -244,8 +255,13 @@ impl Cluster for ClusterService {
         }
         let id = NodeId(new.id);
         let action = format!("node replace {} by {id} at {}", request.old_node_id, new.peer);
-        permit.audit(&action, audit::STARTED);
         let new = member(new);
+        if let Err(failure) = newcomers::check(self.node.as_deref(), id, &new).await {
+            let status = Status::from(failure);
+            permit.audit(&action, status.message());
+            return Err(status);
+        }
+        permit.audit(&action, audit::STARTED);
         let stopping = self.backend.stopping.clone();
         let steps = self.members.replace(NodeId(request.old_node_id), id, new);
         let steps = steps.inspect(move |step| match step {
@@ -337,6 +353,17 @@ fn progress_message(step: Progress) -> v1::ReplaceNodeProgress {
         shards_total: count(step.shards_count),
         message: step.message,
     }
+}
+
+/// The id and the addresses of a new node.
+fn newcomer(node: Option<v1::Node>) -> Result<(NodeId, raft::Member), Failure> {
+    let new = node.filter(|it| it.id != 0 && !it.peer.is_empty()).ok_or_else(|| {
+        Failure::invalid("INCOMPLETE", "the request needs `id` and `peer` of `node`")
+    })?;
+    let id = NodeId(new.id);
+    let new = member(new);
+    check_reachable(id, &new).map_err(|error| replace_failure(&error))?;
+    Ok((id, new))
 }
 
 fn member(node: v1::Node) -> raft::Member {

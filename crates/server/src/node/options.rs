@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use raft::Link;
+use raft::problem::ProblemBoard;
 use raft::{Driver, Member, Options, Reads, Unset};
 
 use super::World;
@@ -22,7 +23,7 @@ const EVICTABLE_SHARE: u64 = 16;
 
 /// The options for the node's shards. `raft` chooses the sizes that are not configured, because it
 /// knows the size of the volume.
-pub(super) fn for_shards(config: &Config) -> Options {
+pub(super) fn for_shards(config: &Config, problems: ProblemBoard) -> Options {
     let node = &config.node;
     let mut members: BTreeMap<_, _> =
         config.cluster.members.iter().map(|member| (member.id, member_of(member))).collect();
@@ -64,6 +65,7 @@ pub(super) fn for_shards(config: &Config) -> Options {
             config::Reads::Quorum => Reads::Quorum,
             config::Reads::Lease => Reads::Lease,
         },
+        problems,
     }
 }
 

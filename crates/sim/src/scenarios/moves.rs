@@ -11,7 +11,7 @@ use super::{append, scenario, scenario_with};
 use crate::cluster::{Cluster, MOVE_BYTES_PER_SECOND, member};
 
 impl Cluster {
-    async fn change(&self, change: MemberChange) {
+    pub(super) async fn change(&self, change: MemberChange) {
         self.call(self.up()[0], async |node| node.change_members(change).await).await.unwrap();
     }
 

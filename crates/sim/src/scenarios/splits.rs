@@ -30,7 +30,7 @@ fn one_shard(options: &mut Options) {
 }
 
 impl Cluster {
-    async fn begin_split(&self, shard: ShardId, cut: SlotId) {
+    pub(super) async fn begin_split(&self, shard: ShardId, cut: SlotId) {
         self.call(self.up()[0], async |node| node.split_shard(shard, cut).await).await.unwrap();
     }
 
@@ -41,7 +41,7 @@ impl Cluster {
         self.split_ends(count).await;
     }
 
-    async fn split_ends(&self, count: u16) {
+    pub(super) async fn split_ends(&self, count: u16) {
         let is_done = |it: &Self| {
             let mut nodes = it.processes().map(|process| &process.node);
             nodes.all(|node| node.outline().split.is_none() && node.map().len() == count)

@@ -11,8 +11,8 @@ pub(crate) enum Command {
     /// Add nodes, and wait until they have their share of the shards.
     ///
     /// `weir config add` writes a new node's files. Start it with an empty data directory, before
-    /// or after this command. After an interruption the cluster goes on; run the command again to
-    /// watch.
+    /// or after this command. It is admitted once it and the members reach each other. After that,
+    /// the cluster goes on if the command is interrupted; run it again to watch.
     Add(Add),
     /// Move a node's leaderships away, then the replicas that other nodes can take.
     ///

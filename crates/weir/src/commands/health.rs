@@ -1,4 +1,4 @@
-//! `weir health`: exits with 0 if a node is ready.
+//! `weir health`: exits with 0 if a node is ready, has disk space, and accepts appends.
 
 use std::time::Duration;
 
@@ -22,7 +22,10 @@ pub(crate) fn run(args: &Health) -> Result<(), Failed> {
             return Err(Failed::request(text));
         }
         match response {
-            Ok(Ok(response)) if response.status == 200 => Ok(()),
+            Ok(Ok(response)) if response.status == 200 => match response.body.trim() {
+                "ready" => Ok(()),
+                text => Err(Failed::request(format!("{}: {text}", args.http))),
+            },
             Ok(Ok(response)) => {
                 Err(Failed::request(format!("{}: not ready: {}", args.http, response.body.trim())))
             }

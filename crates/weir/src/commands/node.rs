@@ -1,12 +1,18 @@
 //! `weir node`: records a change of the nodes, and shows how the shards follow.
 
+mod arrivals;
+mod newcomer;
+
 use std::path::Path;
 use std::time::Duration;
 
 use futures::TryStreamExt;
 use indicatif::{ProgressBar, ProgressStyle};
+use tokio::time::Instant;
 use weir_client::{Client, Error, Node, NodeStatus, Progress, Replacement};
 
+use self::newcomer::wait_until_reached;
+use super::status::survey::state_of;
 use super::{cluster, server};
 use crate::cli::Cluster;
 use crate::cli::node::{Add, Command, Drain, Replace};
@@ -16,6 +22,9 @@ use crate::runtime::block_on;
 
 /// How often the status is read while shards move.
 pub(super) const WATCH_EVERY: Duration = Duration::from_millis(500);
+
+/// How often the progress of copies is printed if there is no terminal.
+const PRINT_EVERY: Duration = Duration::from_secs(10);
 
 pub(super) fn run(command: &Command) -> Result<(), Failed> {
     match command {
@@ -95,6 +104,7 @@ fn add(args: &Add) -> Result<(), Failed> {
     nodes.sort_by_key(|node| node.id);
     change(&args.cluster, async |client| {
         for node in &nodes {
+            wait_until_reached(client, &args.cluster, node).await?;
             client.add_node(node.clone(), None).await?;
         }
         let status = watch(client, |status| {
@@ -133,6 +143,11 @@ fn replace(args: &Replace) -> Result<(), Failed> {
     let new = new_node(&args.config)?;
     let (old, id) = (args.old, new.id);
     change(&args.cluster, async |client| {
+        // Any other request is refused, or repeats one that was recorded.
+        let nodes = client.status().await?.nodes;
+        if nodes.iter().any(|node| node.id == old && (args.living || !node.connected)) {
+            wait_until_reached(client, &args.cluster, &new).await?;
+        }
         if args.living {
             client.add_node(new, Some(old)).await?;
             watch(client, |status| joining(status, id).or_else(|| leaving(status, old))).await?;
@@ -152,7 +167,9 @@ async fn watch(
     client: &Client,
     waits_for: impl Fn(&NodeStatus) -> Option<String>,
 ) -> Result<NodeStatus, Error> {
-    let (bar, mut shown) = (bar(), None);
+    let bar = bar();
+    let mut shown = None;
+    let mut shown_at = Instant::now();
     loop {
         let status = client.status().await?;
         let moving = status.placements.iter().filter(|it| !it.moving_to.is_empty()).count();
@@ -173,17 +190,16 @@ async fn watch(
             shards_total: count(total),
             message,
         };
-        if shown.as_ref() != Some(&step) {
+        if (!bar.is_hidden() || shown_at.elapsed() >= PRINT_EVERY)
+            && let Some(message) = arrivals::describe(client, &status).await
+        {
+            show(&bar, &Progress { message, ..step });
+            shown_at = Instant::now();
+        } else if !bar.is_hidden() || shown.as_ref() != Some(&step) {
             show(&bar, shown.insert(step));
         }
         tokio::time::sleep(WATCH_EVERY).await;
     }
-}
-
-/// A node's place in the cluster; `None` if it is no member, or if the answering version doesn't
-/// say.
-pub(super) fn state_of(status: &NodeStatus, id: u64) -> Option<&str> {
-    status.node_states.iter().find(|it| it.node_id == id).map(|it| it.state.as_str())
 }
 
 fn joining(status: &NodeStatus, id: u64) -> Option<String> {

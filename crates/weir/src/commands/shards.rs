@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use weir_client::{NodeStatus, ShardSlots};
 
 use super::listing::{Row, or_dash, print_rows};
+use super::status::survey::Survey;
 use super::{cluster, status};
 use crate::cli::shards::Command;
 use crate::failed::Failed;
@@ -14,8 +15,7 @@ pub(super) fn run(command: &Command) -> Result<(), Failed> {
     match command {
         Command::Split(args) => split::run(args),
         Command::List(args) => cluster::with_client(&args.cluster, async |client| {
-            let first = client.status().await?;
-            let (others, _) = status::others(client, &first).await;
+            let Survey { first, others, .. } = Survey::of(client).await?;
             print_rows(&rows(&first, &others), args.json);
             first.split.iter().map(status::split_note).for_each(crate::out::note);
             Ok(())

@@ -1,11 +1,18 @@
-//! `weir status`: shows the nodes and the shards. Each node reports its own replicas.
+//! `weir status`: shows the nodes, the shards and the problems. Each node reports its own replicas.
+
+mod problems;
+pub(super) mod survey;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use base::{NodeId, ShardId};
+use raft::problem::{ProblemKind, agreed_clock_ms};
 use serde::{Serialize, Serializer};
-use weir_client::{Client, Error, NodeStatus, Shard, Split};
+use weir_client::{Node, Shard, ShardCopy, Split};
 
+use self::problems::ProblemView;
+use self::survey::{Silence, Survey, copy_note, shard_id, state_of};
 use super::cluster;
 use crate::cli;
 use crate::failed::Failed;
@@ -15,18 +22,13 @@ use crate::runtime::block_on;
 /// The format of a node that does not report one.
 const FORMAT_FIRST: u32 = 1;
 
-/// A node that does not answer within this time is shown as `no answer`.
-const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
-
 pub(crate) fn run(args: &cli::Status) -> Result<(), Failed> {
     let view = block_on(async {
         let client = cluster::connect(&args.cluster).await?;
-        let first =
-            client.status().await.map_err(|error| cluster::failed(&args.cluster, &error))?;
-        let (others, refused) = others(&client, &first).await;
-        let mut view = View::new(&first, &others);
-        view.nodes.iter_mut().for_each(|node| node.refuses_password = refused.contains(&node.id));
-        Ok(view)
+        let survey = Survey::of(&client).await;
+        let mut survey = survey.map_err(|error| cluster::failed(&args.cluster, &error))?;
+        survey.deepen(&client, args.cluster.login.tls.connector()?.as_ref()).await;
+        Ok(View::new(&survey))
     })?;
     if args.json {
         let line = serde_json::to_string(&view).expect("strings and numbers are valid JSON");
@@ -35,26 +37,6 @@ pub(crate) fn run(args: &cli::Status) -> Result<(), Failed> {
         view.print();
     }
     Ok(())
-}
-
-/// Gets the status of every other node, and the ids of nodes that refuse the password.
-pub(super) async fn others(client: &Client, first: &NodeStatus) -> (Vec<NodeStatus>, Vec<u64>) {
-    let asked = first.nodes.iter().filter(|node| node.id != first.node_id).map(async |node| {
-        let client = client.only(node.grpc.clone()).ok()?;
-        match tokio::time::timeout(REPLY_TIMEOUT, client.status()).await.ok()? {
-            Ok(status) => Some(Ok(status)),
-            Err(Error::Unauthenticated(_)) => Some(Err(node.id)),
-            Err(_) => None,
-        }
-    });
-    let (mut answers, mut refused) = (Vec::new(), Vec::new());
-    for answer in futures::future::join_all(asked).await.into_iter().flatten() {
-        match answer {
-            Ok(status) => answers.push(status),
-            Err(node) => refused.push(node),
-        }
-    }
-    (answers, refused)
 }
 
 /// Describes a split that is under way.
@@ -76,11 +58,27 @@ fn split_json<S: Serializer>(split: &Option<Split>, to: S) -> Result<S::Ok, S::E
     split.as_ref().map(object).serialize(to)
 }
 
+fn copies_json<S: Serializer>(copies: &[(u64, ShardCopy)], to: S) -> Result<S::Ok, S::Error> {
+    to.collect_seq(copies.iter().map(|(node, it)| {
+        serde_json::json!({
+            "node": node,
+            "from": it.from_node_id,
+            "bytes": it.bytes,
+            "bytes_per_second": it.bytes_per_second,
+        })
+    }))
+}
+
+fn problems_text(count: usize) -> String {
+    format!("{count} problem{}", if count == 1 { "" } else { "s" })
+}
+
 /// The command's output. Its JSON keys are part of the interface.
 #[derive(Debug, Serialize)]
 struct View {
     cluster: String,
     ready: bool,
+    problems: Vec<ProblemView>,
     nodes: Vec<NodeView>,
     shards: Vec<ShardView>,
     /// The id of the next node to join.
@@ -103,19 +101,29 @@ struct NodeView {
     peer: String,
     answered: bool,
     refuses_password: bool,
+    /// The node says that it is ready, and its disk is not full.
     ready: bool,
+    #[serde(skip)]
+    is_disk_full: bool,
+    /// How many of the problems name this node.
+    #[serde(skip)]
+    problems: usize,
     leads: usize,
     /// `joining`, `active`, `drained`, `leaving` or `lost`.
     membership: String,
     version: Option<String>,
     /// The difference to the clock of the node that the command connected to.
     clock_offset_ms: Option<i64>,
+    /// The difference to the time on which a majority of the clocks agrees.
+    clock_error_ms: Option<i64>,
     /// The nodes that it must reach before shards can have leaders, as text.
     waits_for: Option<String>,
 }
 
 #[derive(Debug, Serialize)]
 struct ShardView {
+    #[serde(skip)]
+    id: ShardId,
     shard: String,
     leader: Option<u64>,
     /// For how long no leader has been known; `None` if there is one.
@@ -124,6 +132,9 @@ struct ShardView {
     voters: Vec<u64>,
     /// The voters after a move; empty if the shard stays where it is.
     moving_to: Vec<u64>,
+    /// The nodes that are receiving the shard, for a move or a repair.
+    #[serde(serialize_with = "copies_json")]
+    copies: Vec<(u64, ShardCopy)>,
     replicas: Vec<ReplicaView>,
     /// Replicas with the same applied index have different states, which is a bug.
     differ: bool,
@@ -144,78 +155,96 @@ struct ReplicaView {
     state_hash: String,
 }
 
+/// Combines the answers about each shard.
+fn shard_views(survey: &Survey) -> Vec<ShardView> {
+    let mut replicas: BTreeMap<(bool, u32), Vec<(u64, &Shard)>> = BTreeMap::new();
+    for (node, status) in survey.answers() {
+        for shard in &status.shards {
+            replicas.entry((!shard.meta, shard.id)).or_default().push((node, shard));
+        }
+    }
+    let mut shards: BTreeMap<_, _> =
+        replicas.iter().map(|(key, of)| (*key, ShardView::new(of))).collect();
+    for placed in &survey.first.placements {
+        let id = shard_id(placed.shard, placed.meta);
+        let unanswered = || ShardView {
+            id,
+            shard: id.to_string(),
+            leader: placed.leader,
+            voters: placed.voters.clone(),
+            ..ShardView::new(&[])
+        };
+        shards
+            .entry((!placed.meta, placed.shard))
+            .or_insert_with(unanswered)
+            .moving_to
+            .clone_from(&placed.moving_to);
+    }
+    for (node, diagnosis) in &survey.diagnoses {
+        for copy in &diagnosis.copies {
+            let shard = shards.get_mut(&(!copy.meta, copy.shard));
+            shard.into_iter().for_each(|shard| shard.copies.push((*node, *copy)));
+        }
+    }
+    shards.into_values().collect()
+}
+
 impl View {
-    fn new(first: &NodeStatus, others: &[NodeStatus]) -> Self {
-        let answers: BTreeMap<u64, &NodeStatus> =
-            others.iter().chain([first]).map(|status| (status.node_id, status)).collect();
-        let mut replicas: BTreeMap<(bool, u32), Vec<(u64, &Shard)>> = BTreeMap::new();
-        for (node, status) in &answers {
-            for shard in &status.shards {
-                replicas.entry((!shard.meta, shard.id)).or_default().push((*node, shard));
+    fn new(survey: &Survey) -> Self {
+        let first = &survey.first;
+        let answers = survey.answers();
+        let shards = shard_views(survey);
+        let problems = problems::of(survey, &shards);
+        let clocks = problems::clocks(survey);
+        let agreed_ms = agreed_clock_ms(&clocks);
+        let view = |node: &Node| {
+            let answer = answers.get(&node.id);
+            let own = || problems.iter().filter(|it| it.node == Some(node.id));
+            let is_disk_full = own().any(|it| it.is(ProblemKind::DiskFull));
+            let clock = clocks.iter().find(|(id, _)| *id == NodeId(node.id));
+            NodeView {
+                id: node.id,
+                resp: node.resp.clone(),
+                resp_cluster: node.resp_cluster.clone(),
+                grpc: node.grpc.clone(),
+                peer: node.peer.clone(),
+                answered: answer.is_some(),
+                refuses_password: survey.silent.get(&node.id) == Some(&Silence::Password),
+                membership: state_of(first, node.id).unwrap_or("active").to_owned(),
+                ready: answer.is_some_and(|answer| answer.ready) && !is_disk_full,
+                is_disk_full,
+                problems: own().count(),
+                leads: shards.iter().filter(|shard| shard.leader == Some(node.id)).count(),
+                version: answer.map(|answer| answer.version.clone()),
+                clock_offset_ms: node.clock_offset_ms,
+                clock_error_ms: clock.zip(agreed_ms).map(|((_, ms), agreed)| ms - agreed),
+                waits_for: answer.and_then(|answer| answer.waits_for.clone()),
             }
-        }
-        let mut shards: BTreeMap<_, _> =
-            replicas.iter().map(|(key, of)| (*key, ShardView::new(of))).collect();
-        for placed in &first.placements {
-            let unanswered = || ShardView {
-                shard: placed.shard.to_string(),
-                leader: placed.leader,
-                voters: placed.voters.clone(),
-                ..ShardView::new(&[])
-            };
-            shards
-                .entry((!placed.meta, placed.shard))
-                .or_insert_with(unanswered)
-                .moving_to
-                .clone_from(&placed.moving_to);
-        }
-        let shards: Vec<ShardView> = shards.into_values().collect();
-        let nodes: Vec<NodeView> = first
-            .nodes
-            .iter()
-            .map(|node| {
-                let answer = answers.get(&node.id);
-                NodeView {
-                    id: node.id,
-                    resp: node.resp.clone(),
-                    resp_cluster: node.resp_cluster.clone(),
-                    grpc: node.grpc.clone(),
-                    peer: node.peer.clone(),
-                    answered: answer.is_some(),
-                    refuses_password: false,
-                    membership: super::node::state_of(first, node.id)
-                        .unwrap_or("active")
-                        .to_owned(),
-                    ready: answer.is_some_and(|answer| answer.ready),
-                    leads: shards.iter().filter(|shard| shard.leader == Some(node.id)).count(),
-                    version: answer.map(|answer| answer.version.clone()),
-                    clock_offset_ms: node.clock_offset_ms,
-                    waits_for: answer.and_then(|answer| answer.waits_for.clone()),
-                }
-            })
-            .collect();
+        };
+        let nodes: Vec<NodeView> = first.nodes.iter().map(view).collect();
+        let format_known = answers.values().map(|answer| answer.format_known).min();
         Self {
             cluster: first.cluster_id.clone(),
             ready: !nodes.is_empty() && nodes.iter().all(|node| node.ready),
+            problems,
             nodes,
             shards,
             node_id_next: first.node_id_next,
             format: first.format.max(FORMAT_FIRST),
-            format_known: answers
-                .values()
-                .map(|answer| answer.format_known)
-                .min()
-                .unwrap_or(0)
-                .max(FORMAT_FIRST),
+            format_known: format_known.unwrap_or(0).max(FORMAT_FIRST),
             split: first.split.clone(),
         }
     }
 
     fn print(&self) {
         let not_ready = self.nodes.iter().filter(|node| !node.ready).count();
-        let state = match not_ready {
-            0 if self.ready => "ready".to_owned(),
-            _ => format!("{not_ready} of {} nodes not ready", self.nodes.len()),
+        let problems = problems_text(self.problems.len());
+        let state = match (self.ready, self.problems.is_empty()) {
+            (true, true) => "ready".to_owned(),
+            (true, false) => problems,
+            (false, _) => {
+                format!("{not_ready} of {} nodes not ready, {problems}", self.nodes.len())
+            }
         };
         out::print(format!(
             "cluster {}: {state}; the next node id is {}\n",
@@ -228,6 +257,11 @@ impl View {
         let head = ["shard", "leader", "term", "node", "applied", "synced", "behind", "state hash"];
         out::print(out::table(&head, &rows));
         self.notes().iter().for_each(|line| out::print(format!("\n{line}")));
+        // Last, so that the table of many shards does not push them out of sight.
+        if !self.problems.is_empty() {
+            out::print("\nproblems:");
+            self.problems.iter().for_each(|problem| out::print(problem.lines()));
+        }
         for shard in self.shards.iter().filter(|shard| shard.differ) {
             out::error(&format!(
                 "the replicas of shard {} have different states: please report this bug",
@@ -265,19 +299,23 @@ impl View {
                 .then(|| format!("shard {} is moving to nodes {}", it.shard, ids(&it.moving_to))),
         });
         let split = self.split.iter().map(split_note);
-        leaderless.chain(placed).chain(split).chain(waiting).chain(upgrade).collect()
+        let copies = self.shards.iter().flat_map(|shard| &shard.copies);
+        let copies = copies.map(|(node, copy)| copy_note(*node, copy));
+        leaderless.chain(placed).chain(copies).chain(split).chain(waiting).chain(upgrade).collect()
     }
 }
 
 impl NodeView {
     fn row(&self) -> Vec<String> {
         let state = match (self.answered, self.ready) {
-            (false, _) if self.refuses_password => "wrong password",
-            (false, _) => "no answer",
-            (true, false) => "not ready",
-            (true, true) => "ready",
+            (false, _) if self.refuses_password => "wrong password".to_owned(),
+            (false, _) => "no answer".to_owned(),
+            (true, false) if self.is_disk_full => "disk full".to_owned(),
+            (true, false) => "not ready".to_owned(),
+            (true, true) if self.problems > 0 => problems_text(self.problems),
+            (true, true) => "ready".to_owned(),
         };
-        let clock = self.clock_offset_ms.map_or("-".to_owned(), |ms| format!("{ms:+} ms"));
+        let clock = self.clock_error_ms.map_or("-".to_owned(), |ms| format!("{ms:+} ms"));
         let version = self.version.clone().unwrap_or_else(|| "-".to_owned());
         vec![
             self.id.to_string(),
@@ -285,7 +323,7 @@ impl NodeView {
             self.grpc.clone(),
             self.peer.clone(),
             if self.membership == "active" {
-                state.to_owned()
+                state
             } else {
                 format!("{state}, {}", self.membership)
             },
@@ -309,8 +347,10 @@ impl ShardView {
             let lag = lags.iter().find(|lag| lag.node_id == node).map(|lag| lag.entries);
             lag.unwrap_or_else(|| last.unwrap_or_default().saturating_sub(of.last_index))
         };
+        let id = shard_id(shard.id, shard.meta);
         Self {
-            shard: if shard.meta { "meta".to_owned() } else { shard.id.to_string() },
+            id,
+            shard: id.to_string(),
             leader: shard.leader,
             leaderless_ms: match shard.leader {
                 Some(_) => None,
@@ -320,6 +360,7 @@ impl ShardView {
             term: shard.term,
             voters: shard.voters,
             moving_to: Vec::new(),
+            copies: Vec::new(),
             differ: differ(replicas),
             replicas: replicas
                 .iter()
@@ -361,6 +402,8 @@ fn differ(replicas: &[(u64, &Shard)]) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use weir_client::NodeStatus;
+
     use super::*;
 
     fn replica(term: u64, leader: Option<u64>, last: u64, hash: u64) -> Shard {
@@ -380,7 +423,7 @@ mod tests {
     #[test]
     fn the_notes_name_shards_without_a_leader_and_the_nodes_that_are_waited_for() {
         let shard = Shard { leaderless_ms: Some(12_345), ..replica(5, None, 90, 7) };
-        let node = |id| weir_client::Node { id, ..weir_client::Node::default() };
+        let node = |id| Node { id, ..Node::default() };
         let alone = NodeStatus {
             node_id: 1,
             nodes: vec![node(1), node(2), node(3)],
@@ -388,7 +431,7 @@ mod tests {
             waits_for: Some("1 of the nodes 2, 3".to_owned()),
             ..NodeStatus::default()
         };
-        let view = View::new(&alone, &[]);
+        let view = View::new(&Survey { first: alone, ..Survey::default() });
         let notes =
             ["shard 3 has had no leader for 12s", "node 1 is waiting for 1 of the nodes 2, 3"];
         assert_eq!(view.notes(), notes);

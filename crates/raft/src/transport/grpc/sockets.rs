@@ -33,14 +33,19 @@ const ACCEPT_AGAIN: Duration = Duration::from_millis(100);
 const HANDSHAKES_MAX: usize = 256;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(4);
 
+/// Opens a TCP connection.
+pub(super) async fn open(at: SocketAddr) -> io::Result<TcpStream> {
+    let socket = timeout(CONNECT_TIMEOUT, TcpStream::connect(at)).await??;
+    prepare(&socket).map(|()| socket)
+}
+
 /// Connects to a peer, with TLS if there is a connector.
 pub(super) async fn dial(
     peer: NodeId,
     at: SocketAddr,
     tls: Option<Connector>,
 ) -> io::Result<tls::Stream> {
-    let socket = timeout(CONNECT_TIMEOUT, TcpStream::connect(at)).await??;
-    prepare(&socket)?;
+    let socket = open(at).await?;
     match tls {
         Some(tls) => tls.connect(&tls::peer_name(peer), socket).await,
         None => Ok(tls::Stream::plain(socket)),

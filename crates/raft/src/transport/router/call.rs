@@ -53,9 +53,11 @@ pub(crate) enum Method {
     FollowerRead,
     /// Asks a voter how far it is with the new shard of a split.
     Fork,
+    /// Asks a node to try the addresses of others, before a new node joins.
+    Probe,
 }
 
-const METHODS: [Method; 19] = [
+const METHODS: [Method; 20] = [
     Method::Vote,
     Method::PreVote,
     Method::Transfer,
@@ -75,6 +77,7 @@ const METHODS: [Method; 19] = [
     Method::Term,
     Method::FollowerRead,
     Method::Fork,
+    Method::Probe,
 ];
 
 impl Method {

@@ -1,0 +1,313 @@
+//! Problems that an operator should act on, each with its node, cause and next step. The functions
+//! here judge facts and gather none, so `weir status` can apply them to nodes of any version.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::{NodeId, ShardId};
+use parking_lot::Mutex;
+
+use crate::api::limits::CLOCK_OFFSET_MAX_MS;
+
+/// A text names this many shards or nodes, and counts the rest.
+const NAMED_MAX: usize = 8;
+
+/// With fewer replicas, a shard stops when one of its nodes fails.
+const TOLERANT_REPLICAS: usize = 3;
+
+/// What a node knows to be wrong, and the copies that it is receiving.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Diagnosis {
+    pub node: NodeId,
+    /// Ordered by kind and node.
+    pub problems: Vec<Problem>,
+    pub copies: Vec<CopyStatus>,
+}
+
+/// A shard's checkpoint that this node is receiving.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CopyStatus {
+    pub shard: ShardId,
+    pub from: NodeId,
+    /// Received so far.
+    pub bytes: u64,
+    /// Over the last seconds.
+    pub bytes_per_second: u64,
+}
+
+/// Something that an operator should act on.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Problem {
+    pub kind: ProblemKind,
+    /// The node at which to act; `None` if no single node is at fault.
+    pub node: Option<NodeId>,
+    pub cause: String,
+    pub next_step: String,
+}
+
+/// The kinds of problems. Causes come before their effects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ProblemKind {
+    /// A node is down, or other nodes cannot connect to it.
+    Unreachable,
+    /// Two nodes cannot connect because one refuses the other's certificate.
+    PeerCertificate,
+    /// An address of a node does not lead to it.
+    Address,
+    /// A certificate file was refused, or a certificate expires.
+    Certificate,
+    /// A password file was refused.
+    PasswordFile,
+    DiskFull,
+    DiskShort,
+    Clock,
+    /// A replica is damaged, and is restored from another node.
+    Damage,
+    /// Replicas have different states at the same log entry.
+    StatesDiffer,
+    NoLeader,
+    AppendsRefused,
+    NotReady,
+    JoinStuck,
+    MoveStuck,
+    SplitStuck,
+    FewReplicas,
+}
+
+impl ProblemKind {
+    /// The name in the gRPC API and in JSON.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Unreachable => "unreachable",
+            Self::PeerCertificate => "peer_certificate",
+            Self::Address => "address",
+            Self::Certificate => "certificate",
+            Self::PasswordFile => "password_file",
+            Self::DiskFull => "disk_full",
+            Self::DiskShort => "disk_short",
+            Self::Clock => "clock",
+            Self::Damage => "damage",
+            Self::StatesDiffer => "states_differ",
+            Self::NoLeader => "no_leader",
+            Self::AppendsRefused => "appends_refused",
+            Self::NotReady => "not_ready",
+            Self::JoinStuck => "join_stuck",
+            Self::MoveStuck => "move_stuck",
+            Self::SplitStuck => "split_stuck",
+            Self::FewReplicas => "few_replicas",
+        }
+    }
+
+    /// A problem of this kind.
+    pub fn at(
+        self,
+        node: impl Into<Option<NodeId>>,
+        cause: impl Into<String>,
+        next_step: impl Into<String>,
+    ) -> Problem {
+        Problem { kind: self, node: node.into(), cause: cause.into(), next_step: next_step.into() }
+    }
+}
+
+/// Problems of this node that are found outside its shards, such as a refused file. Clones share
+/// them.
+#[derive(Clone, Debug, Default)]
+pub struct ProblemBoard(Arc<Mutex<BTreeMap<String, Problem>>>);
+
+impl ProblemBoard {
+    /// Lists a problem until [`ProblemBoard::clear`]. It replaces the one with the same key.
+    pub fn set(&self, key: &str, kind: ProblemKind, cause: String, next_step: String) {
+        self.0.lock().insert(key.to_owned(), kind.at(None, cause, next_step));
+    }
+
+    /// Removes the problem with this key, if there is one.
+    pub fn clear(&self, key: &str) {
+        self.0.lock().remove(key);
+    }
+
+    /// The listed problems, as those of `node`.
+    pub fn of(&self, node: NodeId) -> Vec<Problem> {
+        self.0.lock().values().map(|it| Problem { node: Some(node), ..it.clone() }).collect()
+    }
+}
+
+/// `shard 1` or `shards 1, 2`. A long list ends with the number of those that are left out.
+pub fn named<T: Display>(noun: &str, all: impl IntoIterator<Item = T>) -> String {
+    let all: Vec<String> = all.into_iter().map(|it| it.to_string()).collect();
+    match all.len() {
+        1 => format!("{noun} {}", all[0]),
+        ..=NAMED_MAX => format!("{noun}s {}", all.join(", ")),
+        count => format!("{noun}s {} and {} more", all[..NAMED_MAX].join(", "), count - NAMED_MAX),
+    }
+}
+
+/// Whether `host:port` leads every machine to itself.
+pub fn is_loopback(address: &str) -> bool {
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+    let ip = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    ip.is_ok_and(|ip| ip.is_loopback()) || host.eq_ignore_ascii_case("localhost")
+}
+
+/// The time on which a majority of the clocks agrees, if there is one. `offsets_ms` and the result
+/// are relative to any one clock.
+pub fn agreed_clock_ms(offsets_ms: &[(NodeId, i64)]) -> Option<i64> {
+    let mut sorted: Vec<i64> = offsets_ms.iter().map(|(_, offset)| *offset).collect();
+    sorted.sort_unstable();
+    let median = *sorted.get(sorted.len().saturating_sub(1) / 2)?;
+    let near = sorted.iter().filter(|offset| offset.abs_diff(median) <= CLOCK_OFFSET_MAX_MS);
+    (near.count() * 2 > sorted.len()).then_some(median)
+}
+
+/// Blames the nodes whose clocks differ from those of a majority. Without a majority it blames
+/// none.
+pub fn of_clocks(offsets_ms: &[(NodeId, i64)]) -> Vec<Problem> {
+    let Some(agreed) = agreed_clock_ms(offsets_ms) else {
+        let by_offset = || offsets_ms.iter().map(|(node, offset)| (*offset, *node));
+        let problem = |((least, slowest), (most, fastest)): ((i64, NodeId), (i64, NodeId))| {
+            let span = seconds(most.abs_diff(least));
+            let cause = format!(
+                "the clock of node {fastest} is {span} ahead of that of node {slowest}, and no \
+                 majority of the clocks agrees"
+            );
+            ProblemKind::Clock.at(None, cause, "synchronise the clocks of all nodes with NTP")
+        };
+        return by_offset().min().zip(by_offset().max()).map(problem).into_iter().collect();
+    };
+    let wrong = offsets_ms.iter().filter(|(_, it)| it.abs_diff(agreed) > CLOCK_OFFSET_MAX_MS);
+    let problem = |(node, offset): &(NodeId, i64)| {
+        let span = seconds(offset.abs_diff(agreed));
+        let side = if *offset > agreed { "ahead of" } else { "behind" };
+        let cause =
+            format!("its clock is {span} {side} the others, so it gives up its leaderships");
+        ProblemKind::Clock.at(*node, cause, "synchronise its clock with NTP")
+    };
+    wrong.map(problem).collect()
+}
+
+fn seconds(ms: u64) -> String {
+    format!("{:.1} s", Duration::from_millis(ms).as_secs_f64())
+}
+
+/// Names the data shards that have fewer replicas than their cluster could give them, or than it
+/// wants. `nodes` counts those that stay, and `shards` has the voters of each shard that is not
+/// moving. A single node has no such problem.
+pub fn of_replicas(wanted: usize, nodes: usize, shards: &[(ShardId, Vec<NodeId>)]) -> Vec<Problem> {
+    let kind = ProblemKind::FewReplicas;
+    if wanted < TOLERANT_REPLICAS && nodes >= TOLERANT_REPLICAS {
+        let mut alone: BTreeMap<NodeId, Vec<ShardId>> = BTreeMap::new();
+        for (shard, voters) in shards {
+            if let [node] = voters[..] {
+                alone.entry(node).or_default().push(*shard);
+            }
+        }
+        let problem = |(node, shards)| {
+            let cause = format!(
+                "it has the only replica of {}, although there are {nodes} nodes: that data is \
+                 lost with its disk",
+                named::<ShardId>("shard", shards)
+            );
+            kind.at(node, cause, "run `weir node replicas 3`")
+        };
+        return alone.into_iter().map(problem).collect();
+    }
+    if nodes == 1 || nodes >= wanted || shards.is_empty() {
+        return Vec::new();
+    }
+    let cause = format!(
+        "{nodes} nodes are too few for {wanted} replicas: a shard survives the loss of {} of them",
+        nodes.saturating_sub(1) / 2
+    );
+    vec![kind.at(None, cause, "add a node with `weir node add`")]
+}
+
+/// Blames a node for a missing connection between nodes. `cause` ends with the error of the
+/// connection, if that is known.
+pub fn of_link(node: NodeId, cause: String) -> Problem {
+    // The texts of TLS errors are all that crosses the layers of a gRPC connection.
+    if ["certificate", "fatal alert"].iter().any(|word| cause.contains(word)) {
+        let next_step = "give it a valid security.peer_cert, and all nodes a security.peer_ca \
+                         with the authority of each";
+        return ProblemKind::PeerCertificate.at(node, cause, next_step);
+    }
+    let next_step = format!(
+        "start it, or check the network and its log; if it is lost for good, run `weir node \
+         replace {node}`"
+    );
+    ProblemKind::Unreachable.at(node, cause, next_step)
+}
+
+/// The next step for a node that is registered with a wrong address.
+pub fn new_address_step(node: NodeId) -> String {
+    format!(
+        "an address cannot change: start a new node with the right one, on the same machine if \
+         need be, and run `weir node replace {node} --living`"
+    )
+}
+
+/// Names the shards without a leader.
+pub fn of_leaderless(shards: &[ShardId]) -> Option<Problem> {
+    (!shards.is_empty()).then(|| {
+        let cause = format!("no leader is known for {}", named("shard", shards));
+        let next_step = "bring back a majority of the replicas; an election then takes seconds";
+        ProblemKind::NoLeader.at(None, cause, next_step)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HOUR_MS: i64 = 3_600_000;
+
+    fn blamed(offsets_ms: &[i64]) -> Vec<Option<u64>> {
+        let offsets: Vec<_> = (1..).map(NodeId).zip(offsets_ms.iter().copied()).collect();
+        of_clocks(&offsets).iter().map(|it| it.node.map(|node| node.0)).collect()
+    }
+
+    #[test]
+    fn the_clock_that_differs_from_a_majority_is_blamed_from_every_point_of_view() {
+        assert_eq!(blamed(&[0, -HOUR_MS, -HOUR_MS + 5]), [Some(1)]);
+        assert_eq!(blamed(&[HOUR_MS, 0, 5]), [Some(1)]);
+        assert_eq!(blamed(&[0, 3, -HOUR_MS, 900, HOUR_MS]), [Some(3), Some(5)]);
+        assert_eq!(blamed(&[0, 900, -900]), []);
+        assert_eq!(blamed(&[0]), []);
+        assert_eq!(blamed(&[]), []);
+    }
+
+    #[test]
+    fn without_a_majority_of_clocks_no_node_is_blamed() {
+        assert_eq!(blamed(&[0, HOUR_MS]), [None]);
+        assert_eq!(blamed(&[0, 0, HOUR_MS, HOUR_MS]), [None]);
+        assert_eq!(blamed(&[0, HOUR_MS, -HOUR_MS]), [None]);
+    }
+
+    #[test]
+    fn too_few_replicas_are_a_problem_unless_there_is_only_one_node() {
+        let on = |nodes: &[u64]| [(ShardId(0), nodes.iter().copied().map(NodeId).collect())];
+        let blamed = |wanted, nodes, voters: &[u64]| -> Vec<_> {
+            of_replicas(wanted, nodes, &on(voters)).iter().map(|it| it.node).collect()
+        };
+        assert_eq!(blamed(1, 3, &[2]), [Some(NodeId(2))]);
+        assert_eq!(blamed(3, 2, &[1, 2]), [None]);
+        assert_eq!(blamed(3, 1, &[1]), []);
+        assert_eq!(blamed(3, 5, &[1, 2, 3]), []);
+    }
+
+    #[test]
+    fn a_text_stays_short_with_many_shards() {
+        assert_eq!(named("shard", [4]), "shard 4");
+        assert_eq!(named("node", [1, 2]), "nodes 1, 2");
+        assert_eq!(named("shard", 0..1024), "shards 0, 1, 2, 3, 4, 5, 6, 7 and 1016 more");
+    }
+
+    #[test]
+    fn loopback_addresses_are_known_in_every_spelling() {
+        assert!(
+            ["127.0.0.1:1", "127.8.0.1:1", "[::1]:1", "LocalHost:1"].into_iter().all(is_loopback)
+        );
+        assert!(!is_loopback("10.0.0.1:1") && !is_loopback("localhost.example:1"));
+    }
+}

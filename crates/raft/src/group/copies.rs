@@ -1,0 +1,95 @@
+//! Counts the bytes of the checkpoints that this node receives, for its status.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use base::{NodeId, ShardId};
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use crate::api::problem::CopyStatus;
+
+/// A rate covers between one and two of these spans.
+const RATE_SPAN: Duration = Duration::from_secs(5);
+
+/// The newest copy of each shard.
+#[derive(Default)]
+pub(crate) struct Copies(Mutex<BTreeMap<ShardId, Weak<Mutex<Count>>>>);
+
+/// Counts one copy, which is listed until this is dropped.
+pub(crate) struct Meter(Arc<Mutex<Count>>);
+
+struct Count {
+    from: NodeId,
+    bytes: u64,
+    /// Two earlier values of `bytes` with their times, the older one first.
+    marks: [(Instant, u64); 2],
+}
+
+impl Copies {
+    pub(crate) fn begin(&self, shard: ShardId, from: NodeId) -> Meter {
+        let count = Count { from, bytes: 0, marks: [(Instant::now(), 0); 2] };
+        let count = Arc::new(Mutex::new(count));
+        self.0.lock().insert(shard, Arc::downgrade(&count));
+        Meter(count)
+    }
+
+    /// The copies that are under way, ordered by shard.
+    pub(crate) fn status(&self) -> Vec<CopyStatus> {
+        let of = |(shard, count): (&ShardId, &Weak<Mutex<Count>>)| {
+            Some(count.upgrade()?.lock().status(*shard))
+        };
+        self.0.lock().iter().filter_map(of).collect()
+    }
+}
+
+impl Meter {
+    pub(crate) fn add(&self, bytes: usize) {
+        let mut count = self.0.lock();
+        count.advance();
+        count.bytes += bytes as u64;
+    }
+}
+
+impl Count {
+    fn advance(&mut self) {
+        if self.marks[1].0.elapsed() >= RATE_SPAN {
+            self.marks = [self.marks[1], (Instant::now(), self.bytes)];
+        }
+    }
+
+    fn status(&mut self, shard: ShardId) -> CopyStatus {
+        self.advance();
+        let (since, before) = self.marks[0];
+        // The first chunk arrives at once, and says nothing about the rate.
+        let ms = since.elapsed().as_millis().max(1000);
+        let rate = u128::from(self.bytes - before) * 1000 / ms;
+        let bytes_per_second = u64::try_from(rate).unwrap_or(u64::MAX);
+        CopyStatus { shard, from: self.from, bytes: self.bytes, bytes_per_second }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_rate_is_that_of_the_last_seconds_and_an_ended_copy_is_not_listed() {
+        let copies = Copies::default();
+        let meter = copies.begin(ShardId(3), NodeId(2));
+        let after_twenty_seconds_at = async |bytes_per_second| {
+            for _ in 0..20 {
+                meter.add(bytes_per_second);
+                tokio::time::advance(Duration::from_secs(1)).await;
+            }
+            let status = copies.status()[0];
+            (status.bytes, status.bytes_per_second)
+        };
+        assert_eq!(after_twenty_seconds_at(1000).await, (20_000, 1000));
+        assert_eq!(after_twenty_seconds_at(50).await, (21_000, 50));
+        assert_eq!(after_twenty_seconds_at(0).await, (21_000, 0));
+        drop(meter);
+        assert_eq!(copies.status(), []);
+    }
+}

@@ -1,0 +1,19 @@
+//! The problems that a node sees, and the copies of shards that it is receiving.
+
+use rpc::v1;
+pub use rpc::v1::{Diagnosis, Problem, ShardCopy};
+
+use crate::call::method;
+use crate::error::Effect;
+use crate::{Client, Error};
+
+impl Client {
+    /// Returns one node's problems and copies. For the whole cluster, ask each node through
+    /// [`Client::only`].
+    ///
+    /// # Errors
+    /// [`Error::Unexpected`] from a node of a version without this method; or the call fails.
+    pub async fn diagnose(&self) -> Result<Diagnosis, Error> {
+        self.unary(Effect::Read, v1::DiagnoseRequest {}, method!(cluster, diagnose)).await
+    }
+}

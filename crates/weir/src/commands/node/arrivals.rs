@@ -1,0 +1,29 @@
+//! What the nodes that join or get replicas say about their progress.
+
+use futures::future::join_all;
+use raft::problem::ProblemKind;
+use weir_client::{Client, Diagnosis, Node, NodeStatus};
+
+use crate::commands::status::survey::{copy_note, diagnosis_of, state_of};
+
+/// A line about their copies and about what is stuck; `None` if there is nothing to say.
+pub(super) async fn describe(client: &Client, status: &NodeStatus) -> Option<String> {
+    let arrives = |node: &&Node| {
+        let mut placements = status.placements.iter();
+        state_of(status, node.id) == Some("joining")
+            || placements.any(|it| it.moving_to.contains(&node.id) && !it.voters.contains(&node.id))
+    };
+    let asked = status.nodes.iter().filter(|node| node.connected).filter(arrives);
+    let diagnoses = join_all(asked.map(|node| diagnosis_of(client, node))).await;
+    let notes: Vec<String> = diagnoses.iter().flatten().flat_map(notes).collect();
+    (!notes.is_empty()).then(|| notes.join("; "))
+}
+
+fn notes(diagnosis: &Diagnosis) -> Vec<String> {
+    let id = diagnosis.node_id;
+    let kinds = [ProblemKind::JoinStuck, ProblemKind::MoveStuck].map(ProblemKind::name);
+    let own = diagnosis.problems.iter().filter(|it| it.node_id == Some(id));
+    let stuck = own.filter(|it| kinds.contains(&it.kind.as_str()));
+    let stuck = stuck.map(|it| format!("node {id}: {}; {}", it.cause, it.next_step));
+    diagnosis.copies.iter().map(|copy| copy_note(id, copy)).chain(stuck).collect()
+}

@@ -1,0 +1,217 @@
+//! Makes one list of problems from the answers of all nodes. What a status shows by itself is judged
+//! here, so it works for nodes of every version, and a node that is cut off blames no healthy one.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use base::{NodeId, ShardId};
+use raft::problem::{self, Problem, ProblemKind, named};
+use serde::Serialize;
+use weir_client::{Node, NodeStatus};
+
+use super::ShardView;
+use super::survey::{Silence, Survey, state_of};
+
+/// The kinds that are judged here. The nodes' own verdicts on them are left out.
+const JUDGED: [ProblemKind; 5] = [
+    ProblemKind::Unreachable,
+    ProblemKind::PeerCertificate,
+    ProblemKind::Clock,
+    ProblemKind::NoLeader,
+    ProblemKind::FewReplicas,
+];
+
+/// A problem in the command's output. A newer node may report a kind that this program lacks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(super) struct ProblemView {
+    pub(super) kind: String,
+    pub(super) node: Option<u64>,
+    pub(super) cause: String,
+    pub(super) next_step: String,
+}
+
+impl From<Problem> for ProblemView {
+    fn from(Problem { kind, node, cause, next_step }: Problem) -> Self {
+        Self { kind: kind.name().to_owned(), node: node.map(|it| it.0), cause, next_step }
+    }
+}
+
+impl ProblemView {
+    pub(super) fn is(&self, kind: ProblemKind) -> bool {
+        self.kind == kind.name()
+    }
+
+    pub(super) fn lines(&self) -> String {
+        let subject = self.node.map_or("cluster".to_owned(), |node| format!("node {node}"));
+        format!("  {subject}: {}\n    next: {}", self.cause, self.next_step)
+    }
+}
+
+/// Causes come before their effects.
+pub(super) fn of(survey: &Survey, shards: &[ShardView]) -> Vec<ProblemView> {
+    let silent = survey.first.nodes.iter().filter_map(|node| silent(survey, node));
+    let causes = silent.chain(links(survey)).chain(problem::of_clocks(&clocks(survey)));
+    let mut all: Vec<ProblemView> = causes.map(Into::into).chain(reported(survey)).collect();
+    all.extend(of_shards(&survey.first, shards).into_iter().map(Into::into));
+    let is_explained =
+        |node: u64| all.iter().any(|it| it.node == Some(node) || it.is(ProblemKind::NoLeader));
+    let answers = survey.answers().into_values();
+    let not_ready: Vec<_> = answers.filter(|it| !it.ready && !is_explained(it.node_id)).collect();
+    all.extend(not_ready.into_iter().map(|it| not_ready_problem(it).into()));
+    all
+}
+
+/// The clocks of the nodes, from the node that is connected to the most.
+pub(super) fn clocks(survey: &Survey) -> Vec<(NodeId, i64)> {
+    let seen_by = |status: &NodeStatus| -> Vec<_> {
+        let connected = status.nodes.iter().filter(|node| node.connected);
+        connected.filter_map(|it| Some((NodeId(it.id), it.clock_offset_ms?))).collect()
+    };
+    survey
+        .others
+        .iter()
+        .chain([&survey.first])
+        .map(seen_by)
+        .max_by_key(Vec::len)
+        .unwrap_or_default()
+}
+
+fn is_connected(status: &NodeStatus, to: u64) -> bool {
+    status.nodes.iter().any(|node| node.id == to && node.connected)
+}
+
+/// Why `from` cannot dial `to`, if it has said so.
+fn dial_error(survey: &Survey, from: u64, to: u64) -> Option<&str> {
+    let kinds = [ProblemKind::Unreachable, ProblemKind::PeerCertificate].map(ProblemKind::name);
+    // The node with the higher id dials.
+    let problems = &survey.diagnoses.get(&from).filter(|_| from > to)?.problems;
+    let found = problems.iter().find(|it| it.node_id == Some(to) && kinds.contains(&&*it.kind));
+    found.map(|it| it.cause.as_str())
+}
+
+/// A node whose gRPC address gives no status.
+fn silent(survey: &Survey, node: &Node) -> Option<Problem> {
+    let Node { id, grpc, .. } = node;
+    let answers = survey.answers();
+    let runs = answers.values().any(|status| is_connected(status, *id));
+    let at = NodeId(*id);
+    Some(match survey.silent.get(id)? {
+        Silence::Password => ProblemKind::PasswordFile.at(
+            at,
+            "it refuses the password that other nodes accept",
+            "compare its security.password_file with theirs",
+        ),
+        Silence::Handshake(why) => ProblemKind::Certificate.at(
+            at,
+            format!("clients cannot connect: {why}"),
+            "compare [security] and [listen] in its configuration with those of the other nodes",
+        ),
+        Silence::OtherNode(other) if runs => ProblemKind::Address.at(
+            at,
+            format!("clients are sent to {grpc}, where node {other} answers"),
+            problem::new_address_step(at),
+        ),
+        Silence::Other(why) if runs => ProblemKind::Address.at(
+            at,
+            format!(
+                "other nodes are connected to it, but {grpc}, where clients are sent, fails: {why}"
+            ),
+            format!(
+                "check the network and the name. If it is wrong, {}",
+                problem::new_address_step(at)
+            ),
+        ),
+        _ if state_of(&survey.first, *id) == Some("lost") => return None,
+        // The members say more about a node that has not joined.
+        _ if state_of(&survey.first, *id) == Some("joining") && !survey.diagnoses.is_empty() => {
+            return None;
+        }
+        Silence::OtherNode(_) | Silence::Other(_) => {
+            let why = answers.keys().find_map(|from| dial_error(survey, *from, *id));
+            let why = why.map(|why| format!("; {why}")).unwrap_or_default();
+            problem::of_link(
+                at,
+                format!("it does not answer at {grpc}, and no node is connected to it{why}"),
+            )
+        }
+    })
+}
+
+/// Missing connections between nodes that answer. The node that lacks the most is blamed, and so on
+/// until all are accounted for.
+fn links(survey: &Survey) -> Vec<Problem> {
+    let mut answers = survey.answers();
+    answers.retain(|id, _| !matches!(state_of(&survey.first, *id), Some("joining" | "lost")));
+    let mut missing: BTreeMap<u64, BTreeSet<u64>> = BTreeMap::new();
+    for (one, status) in &answers {
+        for other in answers.keys().filter(|other| !is_connected(status, **other) && *other != one)
+        {
+            missing.entry(*one).or_default().insert(*other);
+            missing.entry(*other).or_default().insert(*one);
+        }
+    }
+    let mut problems = Vec::new();
+    // Of two that lack only each other, the one with the lower id is blamed: it is dialled.
+    while let Some((node, others)) = missing.iter().rev().max_by_key(|(_, others)| others.len())
+        && !others.is_empty()
+    {
+        let node = *node;
+        let why = others.iter().find_map(|it| dial_error(survey, node.max(*it), node.min(*it)));
+        let why = why.map(|why| format!("; {why}")).unwrap_or_default();
+        let cause = format!("it runs, but has no connection to {}{why}", named("node", others));
+        problems.push(problem::of_link(NodeId(node), cause));
+        missing.remove(&node);
+        missing.values_mut().for_each(|others| _ = others.remove(&node));
+    }
+    problems
+}
+
+/// The problems that only nodes can see. Of each kind and node, one node's word counts: that of the
+/// node itself, or else of one that reaches a majority.
+fn reported(survey: &Survey) -> Vec<ProblemView> {
+    let answers = survey.answers();
+    let has_majority = |id: &u64| answers.get(id).is_some_and(|it| it.waits_for.is_none());
+    let all =
+        survey.diagnoses.iter().flat_map(|(by, it)| it.problems.iter().map(move |it| (by, it)));
+    let mut all: Vec<_> =
+        all.filter(|(by, it)| it.node_id == Some(**by) || has_majority(by)).collect();
+    all.retain(|(_, it)| !JUDGED.iter().any(|kind| kind.name() == it.kind));
+    all.sort_by_key(|(by, it)| (it.node_id.is_none(), it.node_id, it.node_id != Some(**by)));
+    let mut reporters = BTreeMap::new();
+    all.retain(|(by, it)| reporters.entry((it.kind.clone(), it.node_id)).or_insert(*by) == by);
+    let view = |(_, it): (_, &weir_client::Problem)| {
+        let weir_client::Problem { kind, node_id, cause, next_step } = it.clone();
+        ProblemView { kind, node: node_id, cause, next_step }
+    };
+    all.into_iter().map(view).collect()
+}
+
+fn of_shards(first: &NodeStatus, shards: &[ShardView]) -> Vec<Problem> {
+    let those = |is: fn(&ShardView) -> bool| -> Vec<ShardId> {
+        shards.iter().filter(|it| is(it)).map(|it| it.id).collect()
+    };
+    let mut problems = Vec::from_iter(problem::of_leaderless(&those(|it| it.leader.is_none())));
+    let differing = those(|it| it.differ);
+    problems.extend((!differing.is_empty()).then(|| {
+        let cause = format!("the replicas of {} have different states", named("shard", differing));
+        ProblemKind::StatesDiffer.at(None, cause, "make a backup, and please report this bug")
+    }));
+    let settled = shards.iter().filter(|it| !it.id.is_meta() && it.moving_to.is_empty());
+    let settled: Vec<_> =
+        settled.map(|it| (it.id, it.voters.iter().copied().map(NodeId).collect())).collect();
+    let stays = |node: &&Node| !matches!(state_of(first, node.id), Some("leaving" | "lost"));
+    let nodes = first.nodes.iter().filter(stays).count();
+    problems.extend(problem::of_replicas(first.replicas as usize, nodes, &settled));
+    problems
+}
+
+fn not_ready_problem(status: &NodeStatus) -> Problem {
+    let cause = match &status.waits_for {
+        Some(nodes) => format!("it is waiting for {nodes}"),
+        None => "it is starting, catching up or stopping".to_owned(),
+    };
+    let next_step = "wait; if this lasts, `weir health` and its log say what is missing";
+    ProblemKind::NotReady.at(NodeId(status.node_id), cause, next_step)
+}
+
+#[cfg(test)]
+mod tests;
