@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use resp::Value;
 use tests::cluster::{Cluster, Options, READY_WAIT};
-use tests::{client::Client, wait};
+use tests::grpc::{self, block_on};
+use tests::shell::printed;
+use tests::{client::Client, extent, wait};
 
 const ENTRIES: usize = 300;
 /// Each of these entries makes its worker fail.
@@ -137,4 +139,50 @@ fn old_entries_are_removed_without_a_command() {
         }
     })
     .unwrap();
+}
+
+/// The log entries that the shards have applied on the first node.
+fn applied(cluster: &Cluster) -> u64 {
+    let status = block_on(async { grpc::client(cluster, 0).status().await }).unwrap();
+    status.shards.iter().map(|shard| shard.applied_index).sum()
+}
+
+#[test]
+fn one_log_entry_serves_many_streams() {
+    let count = extent::of(1_000, 20_000);
+    let cluster = Cluster::start(&Options::default()).unwrap();
+    let mut client = cluster.client(0);
+    let prepare = |number| {
+        [
+            format!("XGROUP CREATE due:{number} g 0 MKSTREAM"),
+            format!("XADD due:{number} * f v"),
+            format!("XREADGROUP GROUP g ann STREAMS due:{number} >"),
+            format!("XADD old:{number} * f v"),
+        ]
+    };
+    client.ask_all((0..count).flat_map(prepare)).unwrap();
+    let limit = |number| {
+        let dead_letter = format!("MAXDELIVER 1 DEADLETTER {{due:{number}}}:dead");
+        [
+            format!("XGROUP SETPOLICY due:{number} g ACKWAIT 1 {dead_letter}"),
+            format!("XCFGSET old:{number} KEEP-MS 1"),
+        ]
+    };
+    let before = applied(&cluster);
+    client.ask_all((0..count).flat_map(limit)).unwrap();
+    wait::until("every stream to be served", HANDLED_WITHIN, || {
+        let streams = printed(&cluster, &["stream", "ls", "--json"], "");
+        let has_entry = |stream: &&str| stream.contains(r#""length":1,"#);
+        // The old streams are empty, the others and their dead-letter streams have an entry.
+        let dead = streams.lines().filter(has_entry).filter(|it| it.contains(":dead")).count();
+        match streams.lines().filter(has_entry).count() {
+            all if all == 2 * count && dead == count => Ok(()),
+            all => Err(format!("{all} streams with an entry, {dead} of them with a dead letter")),
+        }
+    })
+    .unwrap();
+    let entries = applied(&cluster) - before;
+    assert!(entries < count as u64 / 2, "{entries} log entries for {count} streams of each kind");
+    let groups = printed(&cluster, &["group", "ls", "--json"], "");
+    assert_eq!(groups.matches(r#""dead_letters_count":1,"#).count(), count);
 }

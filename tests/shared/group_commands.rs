@@ -86,7 +86,36 @@ fn a_dead_letter_key_of_another_type_shows_in_the_list_and_in_a_metric() {
         .ask_all(["SET {stuck}:dead 1", "XADD stuck * f v"].map(String::from))
         .unwrap();
     assert!(printed(&cluster, &words("group ls"), "").contains("{stuck}:dead is a string"));
-    let line = r#"weir_group_dead_letter_blocked{stream="stuck",group="g"} 1"#;
+    wait_for_metric(&cluster, r#"weir_group_dead_letter_blocked{stream="stuck",group="g"} 1"#);
+}
+
+#[test]
+fn entries_that_a_trim_takes_from_a_group_show_in_the_list_and_in_a_metric() {
+    let cluster = cluster();
+    json_of(&cluster, "group policy -s trimmed -g g --create");
+    let mut client = cluster.client(0);
+    client.ask_all((1..=3).map(|id| format!("XADD trimmed {id} f v"))).unwrap();
+    client.ask("XREADGROUP GROUP g ann STREAMS trimmed >");
+    client.ask("XADD trimmed MAXLEN 1 * f v");
+    assert_eq!(json_of(&cluster, "group ls -s trimmed")["lost_count"], 3);
+    wait_for_metric(&cluster, r#"weir_group_lost_entries{stream="trimmed",group="g"} 3"#);
+}
+
+#[test]
+fn a_redrive_for_a_group_without_a_policy_is_refused_with_the_way_out() {
+    let cluster = cluster();
+    json_of(&cluster, "group policy -s lapsed -g g --create --max-deliver 1");
+    let mut client = cluster.client(0);
+    client.ask("XADD lapsed 1 f v");
+    client.ask("XREADGROUP GROUP g ann STREAMS lapsed >");
+    client.ask("XNACK lapsed g FAIL IDS 1 1");
+    client.ask("XGROUP SETPOLICY lapsed g");
+    let refusal = client.text("XGROUP REDRIVE {lapsed}:dead RANGE - +");
+    assert!(refusal.contains("'g' of 'lapsed' has no policy"), "{refusal}");
+    assert_eq!(client.text("XLEN {lapsed}:dead"), ":1");
+}
+
+fn wait_for_metric(cluster: &Cluster, line: &str) {
     wait::until("the metric", READY_WAIT, || {
         let mut pages =
             cluster.nodes.iter().map(|node| http_get(&node.http(), "/metrics").unwrap().1);

@@ -127,6 +127,26 @@ fn a_former_owner_can_not_settle() {
 }
 
 #[test]
+fn a_call_has_one_last_delivery_at_a_time() {
+    with_group("last", 3, patient().dead_letter(2, "{last}:dead"), async |client, group| {
+        let mut consumer = group.consume(credit(10));
+        let all: Vec<Delivery> = consumer.by_ref().take(3).try_collect().await.unwrap();
+        for delivery in all {
+            delivery.settle(Verdict::Retry).await.unwrap();
+        }
+        let first = next(&mut consumer, 1, 2).await;
+        // New entries pass those that wait for their last delivery.
+        let added = client.append(numbered("last", 4)).await.unwrap();
+        next(&mut consumer, added.ms, 1).await.ack().await.unwrap();
+        first.ack().await.unwrap();
+        let _second = next(&mut consumer, 2, 2).await;
+        // The call also notices a settlement that went past it.
+        cluster().client(0).ask("XACK last g 2-0");
+        next(&mut consumer, 3, 2).await;
+    });
+}
+
+#[test]
 fn a_worker_extends_running_handlers_and_waits_for_them_at_shutdown() {
     let ack_wait = Duration::from_secs(3);
     with_group("slow", 2, patient().ack_wait(ack_wait), async |_, group| {
@@ -187,8 +207,12 @@ fn lists_are_complete_and_ordered_across_pages_and_shards() {
     let name =
         |number| format!("listed:{number:04}{}", "x".repeat(if number < 100 { 40_000 } else { 0 }));
     let names: Vec<String> = (0..1200).map(name).collect();
-    let create =
-        |name| [format!("XADD {name} * f v"), format!("XGROUP CREATE listing {name} 0 MKSTREAM")];
+    let create = |name| {
+        [
+            format!("XGROUP CREATE {name} g 0 MKSTREAM"),
+            format!("XGROUP CREATE listing {name} 0 MKSTREAM"),
+        ]
+    };
     cluster.client(0).ask_all(names.iter().flat_map(create)).unwrap();
     cluster.client(0).ask("SET listed:string 1");
     block_on(async {
@@ -197,6 +221,12 @@ fn lists_are_complete_and_ordered_across_pages_and_shards() {
             client.streams("listed:").map(|it| it.unwrap().stream).collect().await;
         let groups: Vec<_> = client.groups("listing").map(|it| it.unwrap().name).collect().await;
         assert!(streams == names && groups == names, "{} and {}", streams.len(), groups.len());
+        let all: Vec<_> = client.all_groups().try_collect().await.unwrap();
+        let all = all.into_iter().filter(|(stream, _)| stream.starts_with(b"list"));
+        let all: Vec<_> = all.map(|(stream, group)| (stream, group.name)).collect();
+        let of_listed = streams.into_iter().map(|stream| (stream, "g".into()));
+        let of_listing = groups.into_iter().map(|group| ("listing".into(), group));
+        assert!(all.iter().cloned().eq(of_listed.chain(of_listing)), "{} groups", all.len());
         assert_eq!(client.delete_stream("listing").await, Ok(true));
     });
 }

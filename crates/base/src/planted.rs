@@ -50,6 +50,8 @@ bugs! {
     GivenUpLost "given-up-lost" "an entry that a group gives up is not in the dead-letter stream"
     FormerOwnerSettles "former-owner-settles" "the token of an earlier delivery settles an entry"
     DueEarly "due-early" "a group delivers an entry again before its time"
+    ClaimIgnoresPolicy "claim-ignores-policy" "claims and reads of the history deliver whatever the policy says"
+    LastNotAlone "last-not-alone" "the last delivery of an entry shares its reply with other entries"
     ProtectIgnored "protect-ignored" "retention removes entries that a group protects"
     StringNotSaved "string-not-saved" "a checkpoint lacks the new value of a string"
     SplitForgetsPending "split-forgets-pending" "the new shard of a split lacks the pending entries"

@@ -46,7 +46,7 @@ pub fn first_of(value: &Value, read: impl Fn(&[Value]) -> Option<u64>) -> Option
 /// and are skipped.
 pub fn history_of(value: &Value, read: impl Fn(&[Value]) -> Option<u64>) -> Option<Vec<Seen>> {
     let is_there =
-        |entry: &&Value| !matches!(entry.as_items(), Some([_, fields]) if fields.is_null());
+        |entry: &&Value| !matches!(entry.as_items(), Some([_, fields, ..]) if fields.is_null());
     items_of_first(value)?.iter().filter(is_there).map(|entry| entry_of(entry, &read)).collect()
 }
 
@@ -58,7 +58,8 @@ fn items_of_first(value: &Value) -> Option<&[Value]> {
 }
 
 fn entry_of(entry: &Value, read: impl Fn(&[Value]) -> Option<u64>) -> Option<Seen> {
-    let [id, fields] = entry.as_items()? else { return None };
+    // With CLAIM, the idle time and the delivery count follow.
+    let [id, fields, ..] = entry.as_items()? else { return None };
     Some((id_of(id)?, read(fields.as_items()?)?))
 }
 

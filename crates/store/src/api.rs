@@ -10,7 +10,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use base::ShardId;
+use base::{Format, ShardId};
 use bytes::Bytes;
 
 use crate::limits::{PAGE_BYTES_MAX, PAGE_PARTS_MAX};
@@ -172,9 +172,9 @@ pub trait Store: Send + Sync + 'static {
     /// records that a pin needs don't count.
     fn sweep(&self, shard: ShardId) -> Result<bool, Error>;
 
-    /// Records durably that the store may hold parts in the newest format. Programs that don't know
-    /// that format then refuse the store, instead of taking those parts for damage.
-    fn raise_format(&self) -> Result<(), Error> {
+    /// Records durably that the store may hold what this format of the cluster allows. Programs that
+    /// can't read that then refuse the store, instead of taking it for damaged.
+    fn raise_format(&self, _: Format) -> Result<(), Error> {
         Ok(())
     }
 

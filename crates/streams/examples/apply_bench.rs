@@ -96,7 +96,7 @@ fn whole_path() {
             splits: 0,
             commands,
         };
-        let batch = Batch { stamp: Stamp { now_ms: number }, runs: vec![run] };
+        let batch = Batch { stamp: Stamp { now_ms: number }, runs: vec![run], ..Batch::default() };
         let mut bytes = Bytes::new();
         encoding += timed(|| bytes = batch.encode());
         applying += timed(|| {

@@ -19,6 +19,7 @@ pub(crate) mod number;
 pub(crate) mod read;
 mod reply_size;
 pub mod restore;
+pub(crate) mod rules;
 pub(crate) mod session;
 pub(crate) mod settings;
 pub(crate) mod texts;

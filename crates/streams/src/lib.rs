@@ -36,6 +36,7 @@ mod queries;
 mod shard;
 
 pub use api::key::KeyType;
+pub use api::rules::Rules;
 pub use api::session::{Admit, NotAdmitted, Origin, SEQUENCE_FIRST};
 pub use api::settings::ShardSettings;
 pub use api::texts::Texts;

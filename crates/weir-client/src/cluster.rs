@@ -21,6 +21,8 @@ pub(crate) const FORMAT_CONDITIONS: u32 = 3;
 pub(crate) const FORMAT_GROUPS: u32 = 4;
 /// The format that users, changes of members and restores need.
 pub(crate) const FORMAT_OPERATIONS: u32 = 5;
+/// From this format on, every node lists the groups of all streams.
+pub(crate) const FORMAT_ALL_GROUPS: u32 = 8;
 
 /// A request to replace a lost node by a new one.
 #[derive(Clone, Debug, Default, PartialEq)]

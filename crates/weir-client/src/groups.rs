@@ -1,14 +1,16 @@
 //! `ConsumerGroup`: creating, inspecting and repairing one group.
 
+use std::future::ready;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::stream::BoxStream;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryStreamExt};
 use rpc::v1;
 use rpc::v1::update_group_request::Change;
 
 use crate::call::method;
-use crate::cluster::FORMAT_GROUPS;
+use crate::cluster::{FORMAT_ALL_GROUPS, FORMAT_GROUPS};
 use crate::error::Effect;
 use crate::policy::ms;
 use crate::{Client, EntryId, Error, Policy, Position, limits, pages};
@@ -50,6 +52,9 @@ pub struct GroupStatus {
     pub dead_letters_count: u64,
     /// The dead-letter key is a string or is being restored. Entries to give up stay pending.
     pub dead_letter_blocked: bool,
+    /// The number of entries that were trimmed or deleted before the group acknowledged them. Only a
+    /// group with a policy counts them.
+    pub lost_count: u64,
 }
 
 /// An entry that was delivered and not acknowledged.
@@ -68,7 +73,7 @@ pub struct PendingEntry {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Redriven {
     pub redriven: u64,
-    /// Dead letters that stay, because their entries were trimmed.
+    /// Dead letters that stay, because their entries no longer exist.
     pub kept: u64,
 }
 
@@ -94,6 +99,51 @@ impl Client {
                 Ok((page.groups, page.next_page_token))
             }
         })
+    }
+
+    /// Lists the groups of all streams, each with its stream, ordered by stream and name.
+    pub fn all_groups(&self) -> BoxStream<'static, Result<(Bytes, GroupStatus), Error>> {
+        let client = self.clone();
+        let list = async move {
+            match client.require_format(FORMAT_ALL_GROUPS).await {
+                Ok(()) => Ok(client.all_groups_by_page()),
+                Err(Error::Refused(_)) => Ok(client.all_groups_by_stream()),
+                Err(error) => Err(error),
+            }
+        };
+        stream::once(list).try_flatten().boxed()
+    }
+
+    fn all_groups_by_page(self) -> BoxStream<'static, Result<(Bytes, GroupStatus), Error>> {
+        let with_stream = |group: v1::Group| {
+            (
+                pages::name(group.stream.clone(), group.stream_bytes.clone()),
+                GroupStatus::from(group),
+            )
+        };
+        pages::items(move |page_token| {
+            let client = self.clone();
+            let message =
+                v1::ListGroupsRequest { all_streams: true, page_token, ..Default::default() };
+            async move {
+                let page =
+                    client.unary(Effect::Read, message, method!(groups, list_groups)).await?;
+                let groups: Vec<_> = page.groups.into_iter().map(with_stream).collect();
+                Ok((groups, page.next_page_token))
+            }
+        })
+    }
+
+    /// For a cluster whose older nodes list the groups of one stream only.
+    fn all_groups_by_stream(self) -> BoxStream<'static, Result<(Bytes, GroupStatus), Error>> {
+        // A request can't name the stream with the empty key, which Redis clients can create.
+        let streams =
+            self.streams("").try_filter(|it| ready(it.groups_count > 0 && !it.stream.is_empty()));
+        let groups_of =
+            move |stream: Bytes| self.groups(stream.clone()).map_ok(move |it| (stream.clone(), it));
+        let groups = streams.map_ok(move |it| groups_of(it.stream)).try_flatten();
+        // A stream may be deleted after it was listed.
+        groups.filter(|group| ready(!matches!(group, Err(Error::NotFound(_))))).boxed()
     }
 }
 
@@ -190,7 +240,7 @@ impl ConsumerGroup {
     }
 
     /// Makes dead letters pending again, by their ids in the dead-letter stream. `add_missing` appends
-    /// entries anew that were trimmed since; all groups of the stream then get them.
+    /// entries anew that no longer exist; all groups of the stream then get them.
     ///
     /// # Errors
     ///
@@ -246,6 +296,7 @@ impl From<v1::Group> for GroupStatus {
             last_delivered_id: group.last_delivered_id.unwrap_or_default().into(),
             dead_letters_count: group.dead_letters_count,
             dead_letter_blocked: group.dead_letter_blocked,
+            lost_count: group.lost_count,
         }
     }
 }

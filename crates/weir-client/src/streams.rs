@@ -12,7 +12,7 @@ use crate::error::Effect;
 use crate::policy::ms;
 use crate::{Client, EntryId, Error, Trim, pages};
 
-/// The cluster removes the oldest entries of a stream, in whole blocks, once any limit allows it.
+/// The cluster removes the oldest entries of a stream once any limit allows it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Retention {
     /// The age of an entry by its id.

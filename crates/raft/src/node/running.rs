@@ -206,8 +206,12 @@ impl Running {
         let clock = context.clock.clone();
         let format = context.router.format.clone();
         let barrier = Arc::new(Barrier::new(group.clone(), context.router.clone(), options.reads));
-        let empty_reads = EmptyReads::new(group.clone(), clock.clone(), barrier.clone(), format);
-        self.spawn(Proposer::new(group.clone(), clock.clone(), arriving, empty_reads).run());
+        let empty_reads =
+            EmptyReads::new(group.clone(), clock.clone(), barrier.clone(), format.clone());
+        self.spawn(
+            Proposer::new(group.clone(), clock.clone(), arriving, empty_reads, format.clone())
+                .run(),
+        );
         self.spawn(read::serve(barrier, clock.clone(), reads));
         if !shard.is_meta() {
             let events = group.replica.with::<Data, _>(Data::events);
@@ -229,6 +233,7 @@ impl Running {
                 clock,
                 gateway.clone(),
                 context.routing.clone(),
+                format,
             ));
         }
         local.running.send_replace(Some(started));

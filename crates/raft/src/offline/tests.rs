@@ -68,7 +68,10 @@ fn directory(node: u64, commands: Vec<(u64, Command)>, committed: u64) -> TempDi
         };
         let is_cut = matches!(run.commands[0], Command::Split { step: SplitStep::End, .. });
         let run = CommandRun { splits: is_cut.into(), ..run };
-        (term, Batch { stamp: Stamp { now_ms: first }, runs: vec![run] }.encode())
+        (
+            term,
+            Batch { stamp: Stamp { now_ms: first }, runs: vec![run], ..Batch::default() }.encode(),
+        )
     };
     let proposals: Vec<_> = (1..).zip(commands).map(proposal).collect();
     for (shard, proposals, index) in [(ShardId::META, vec![form], 1), (SHARD, proposals, committed)]

@@ -9,7 +9,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use base::{Feature, ShardId};
+use base::{Feature, Format, ShardId};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use store::{
@@ -298,12 +298,12 @@ impl Store for Bundled {
         if !self.format.has(Feature::Bundles) || parts.len() > PUT_PARTS_MAX {
             return self.store.put(shard, number, parts);
         }
-        self.store.raise_format()?;
+        self.raise_format(self.format.get())?;
         self.store.put(shard, number, &bundle(parts))
     }
 
-    fn raise_format(&self) -> Result<(), Error> {
-        self.store.raise_format()
+    fn raise_format(&self, format: Format) -> Result<(), Error> {
+        self.store.raise_format(format)
     }
 
     fn abandon(&self, shard: ShardId, number: CheckpointNumber) -> Result<(), Error> {
@@ -311,6 +311,7 @@ impl Store for Bundled {
     }
 
     fn switch(&self, shard: ShardId, mut switch: Switch) -> Result<(), Error> {
+        self.raise_format(self.format.get())?;
         let records = self.remove_blocks(shard, &mut switch)?;
         for records in records.chunks(PUT_PARTS_MAX) {
             self.store.put(shard, switch.number, records)?;
@@ -319,6 +320,7 @@ impl Store for Bundled {
     }
 
     fn replace(&self, shard: ShardId, number: CheckpointNumber, meta: Bytes) -> Result<(), Error> {
+        self.raise_format(self.format.get())?;
         self.store.replace(shard, number, meta)
     }
 

@@ -14,10 +14,11 @@ use futures::stream::FuturesOrdered;
 use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader};
 use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
-use streams::Batch;
 use streams::reply::{Entry, Reply};
+use streams::{Batch, Rules};
 use tokio::sync::{mpsc, oneshot};
 
+use crate::api::format::InUse;
 use crate::group::shard::Group;
 use crate::replica::machine::data::Data;
 use crate::requests::empty_reads::EmptyReads;
@@ -51,6 +52,9 @@ pub(crate) struct Proposer {
     /// How many runs of each gateway are queued or in flight.
     unapplied: BTreeMap<NodeId, usize>,
     empty_reads: EmptyReads,
+    format: InUse,
+    /// The rules that the shard is known to have applied.
+    rules: Rules,
     refusals: u32,
 }
 
@@ -62,6 +66,7 @@ impl Proposer {
         clock: Arc<LeaderClock>,
         arriving: mpsc::UnboundedReceiver<QueuedRun>,
         empty_reads: EmptyReads,
+        format: InUse,
     ) -> Self {
         let (waiting, unapplied) = (VecDeque::new(), BTreeMap::new());
         Self {
@@ -72,6 +77,8 @@ impl Proposer {
             pace: Pace::default(),
             unapplied,
             empty_reads,
+            format,
+            rules: Rules::default(),
             refusals: 0,
         }
     }
@@ -160,6 +167,15 @@ impl Proposer {
         !self.waiting.is_empty() && self.group.replica.is_pressed()
     }
 
+    /// The rules for the next log entry: those of the cluster's format, until the shard has them.
+    fn new_rules(&mut self) -> Rules {
+        let allowed = Rules::of(self.format.get());
+        if self.rules < allowed {
+            self.rules = self.group.replica.with(|data: &mut Data| data.state().rules());
+        }
+        if self.rules < allowed { allowed } else { Rules::default() }
+    }
+
     /// Builds a log entry from queued runs and passes it to openraft.
     async fn propose(&mut self) -> impl Future<Output = (Vec<QueuedRun>, Written)> + Send + use<> {
         let mut runs = Vec::new();
@@ -172,7 +188,7 @@ impl Proposer {
         self.pace.sent(runs.iter().map(|one| one.run.commands.len()).sum());
         // The batch borrows the runs: they are needed again if the log entry is refused.
         let lent = runs.iter_mut().map(|one| std::mem::take(&mut one.run)).collect();
-        let mut batch = Batch { stamp: self.clock.stamp(), runs: lent };
+        let mut batch = Batch { stamp: self.clock.stamp(), rules: self.new_rules(), runs: lent };
         batch.runs.iter_mut().for_each(|run| self.group.slots.check(&mut run.commands));
         if is_planted(Bug::TrimBeforeCommit) {
             self.group.replica.with(|data: &mut Data| data.trim_early(&batch));

@@ -153,7 +153,7 @@ fn answer_hint(group: &Group, clock: &LeaderClock, one: ReadRequest) -> Option<R
         return Some(one);
     }
     match answer_all(group, clock.stamp(), &one.queries) {
-        Ok(replies) if replies.iter().all(|reply| *reply == Reply::Count(1)) => {
+        Ok(replies) if replies.iter().all(|reply| matches!(reply, Reply::Count(1..))) => {
             drop(one.answer.send(Ok(ReadReply::Replies(replies))));
             None
         }

@@ -5,18 +5,31 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use streams::UpkeepPosition;
+use futures::future::join_all;
 use streams::command::Command;
 use streams::reply::Reply;
+use streams::{Rules, UpkeepPosition};
 
+use crate::api::format::InUse;
 use crate::replica::machine::data::Data;
 use crate::requests::gateway::handle::{Handle, Request};
 use crate::requests::routing::Routing;
 use crate::requests::shard::Shard;
 use crate::transport::clock::LeaderClock;
 
-/// Interval between searches; the same as in Redis.
+/// The longest pause between searches; the same as in Redis.
 const TICK: Duration = Duration::from_millis(100);
+
+/// The pauses between the searches that visit every stream once take at most this long together.
+/// It bounds how long an entry outlives KEEP-MS.
+const ROUND: Duration = Duration::from_secs(1);
+
+/// The result of one search.
+struct Due {
+    commands: Vec<Command>,
+    /// The time until the next search, if these commands change nothing.
+    pause: Duration,
+}
 
 /// Runs until the shard ends.
 pub(crate) async fn run(
@@ -24,35 +37,43 @@ pub(crate) async fn run(
     clock: Arc<LeaderClock>,
     gateway: Handle,
     routing: Arc<Routing>,
+    format: InUse,
 ) {
     // A gateway must send nothing before the node knows how often its shard has been split.
     drop(routing.count().wait_for(|count| *count > 0).await);
     let mut position = UpkeepPosition::default();
-    while let Some(due) = search(&shard, &clock, &mut position) {
-        let mut has_progress = false;
-        for command in due {
+    while let Some(due) = search(&shard, &clock, Rules::of(format.get()), &mut position) {
+        // All are sent before any is awaited, so that they share a log entry.
+        let send = |command| {
             let (request, answered) = Request::own(command);
             gateway.send(request);
-            has_progress |=
-                !matches!(answered.await, Ok(Ok(Reply::Count(0))) | Ok(Err(_)) | Err(_));
-        }
-        // More may be due than one command does, so search again at once. After a failure, or if
+            answered
+        };
+        let outcomes = join_all(due.commands.into_iter().map(send)).await;
+        let has_progress =
+            outcomes.iter().any(|outcome| matches!(outcome, Ok(Ok(Reply::Count(1..)))));
+        // More may be due than one search finds, so search again at once. After a failure, or if
         // nothing was done, wait first.
         if !has_progress {
-            tokio::time::sleep(TICK).await;
+            tokio::time::sleep(due.pause).await;
         }
     }
 }
 
-/// Commands for what is due, if this node leads the shard; `None` once the shard has ended.
+/// What is due, if this node leads the shard; `None` once the shard has ended.
 fn search(
     shard: &Weak<Shard>,
     clock: &LeaderClock,
+    rules: Rules,
     position: &mut UpkeepPosition,
-) -> Option<Vec<Command>> {
+) -> Option<Due> {
     let group = &shard.upgrade()?.group;
     if !group.leads() {
-        return Some(Vec::new());
+        return Some(Due { commands: Vec::new(), pause: TICK });
     }
-    Some(group.replica.with::<Data, _>(|data| data.upkeep(|| clock.stamp(), position)))
+    Some(group.replica.with::<Data, _>(|data| {
+        let searches = u32::try_from(data.state().upkeep_searches()).unwrap_or(u32::MAX);
+        let commands = data.upkeep(|| clock.stamp(), rules, position);
+        Due { commands, pause: TICK.min(ROUND / searches.max(1)) }
+    }))
 }

@@ -2043,6 +2043,15 @@ pub struct Group {
     /// The dead-letter key is a string or is being restored. Entries to give up stay pending.
     #[prost(bool, tag = "9")]
     pub dead_letter_blocked: bool,
+    /// The number of entries that were trimmed or deleted before the group acknowledged them. Only a
+    /// group with a policy counts them.
+    #[prost(uint64, tag = "10")]
+    pub lost_count: u64,
+    /// Only in the list of all streams' groups.
+    #[prost(string, tag = "11")]
+    pub stream: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "12")]
+    pub stream_bytes: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateGroupRequest {
@@ -2118,6 +2127,9 @@ pub struct ListGroupsRequest {
     /// The `next_page_token` of the previous response. Empty for the first page.
     #[prost(bytes = "bytes", tag = "4")]
     pub page_token: ::prost::bytes::Bytes,
+    /// Lists the groups of all streams, ordered by stream. A page may be empty before the last one.
+    #[prost(bool, tag = "5")]
+    pub all_streams: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListGroupsResponse {
@@ -2367,7 +2379,7 @@ pub struct RedriveRequest {
     /// All dead letters that the group has at the first call.
     #[prost(bool, tag = "6")]
     pub all: bool,
-    /// Append entries anew that were trimmed since. All groups of the stream then get them.
+    /// Append entries anew that no longer exist. All groups of the stream then get them.
     #[prost(bool, tag = "7")]
     pub add_missing: bool,
     /// With `all`: the `next_page_token` of the previous response.
@@ -2634,7 +2646,7 @@ pub mod groups_client {
             req.extensions_mut().insert(GrpcMethod::new("weir.v1.Groups", "GetGroup"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns the groups of a stream, ordered by name.
+        /// Returns the groups of a stream or of all streams, ordered by name.
         pub async fn list_groups(
             &mut self,
             request: impl tonic::IntoRequest<super::ListGroupsRequest>,
@@ -2729,7 +2741,8 @@ pub mod groups_client {
         /// Delivers entries while the client has credit, and takes settlements on the same call. The first
         /// response comes at once. When the client ends its requests, the server answers the remaining
         /// settlements and ends the call. If the node stops or loses the majority, the call fails: continue
-        /// at another node, where all tokens stay valid.
+        /// at another node, where all tokens stay valid. A call has at most one unsettled redelivery that
+        /// is an entry's last.
         pub async fn consume(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::ConsumeRequest>,
@@ -2878,7 +2891,7 @@ pub mod groups_server {
             &self,
             request: tonic::Request<super::GetGroupRequest>,
         ) -> std::result::Result<tonic::Response<super::Group>, tonic::Status>;
-        /// Returns the groups of a stream, ordered by name.
+        /// Returns the groups of a stream or of all streams, ordered by name.
         async fn list_groups(
             &self,
             request: tonic::Request<super::ListGroupsRequest>,
@@ -2918,7 +2931,8 @@ pub mod groups_server {
         /// Delivers entries while the client has credit, and takes settlements on the same call. The first
         /// response comes at once. When the client ends its requests, the server answers the remaining
         /// settlements and ends the call. If the node stops or loses the majority, the call fails: continue
-        /// at another node, where all tokens stay valid.
+        /// at another node, where all tokens stay valid. A call has at most one unsettled redelivery that
+        /// is an entry's last.
         async fn consume(
             &self,
             request: tonic::Request<tonic::Streaming<super::ConsumeRequest>>,
@@ -3836,7 +3850,7 @@ pub struct DescribeResponse {
     #[prost(uint64, tag = "8")]
     pub producer_ids_dropped: u64,
 }
-/// The oldest entries are removed, in whole blocks, once any limit allows it.
+/// The oldest entries are removed once any limit allows it: singly for their age, else in whole blocks.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Retention {
     /// The age of an entry by its id. Refused if the stream's ids are not times.

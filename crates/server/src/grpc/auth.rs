@@ -201,6 +201,11 @@ impl Permit {
         caller.may(command(SET_POLICY), policy_objects(key, policy))
     }
 
+    /// Whether the caller may use a key as the method does. It logs no denial.
+    pub(super) fn may_use(&self, key: &Bytes) -> bool {
+        self.0.as_ref().is_none_or(|(caller, own)| caller.may(own, [Object::Key(key, own.keys)]))
+    }
+
     /// Whether a list may show this key.
     pub(super) fn sees(&self, key: &[u8]) -> bool {
         self.0.as_ref().is_none_or(|(caller, _)| caller.sees(Object::Key(key, Permission::ANY)))

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures::future::try_join_all;
 use raft::{Outcome, Shards, Subscription};
 use streams::command::Command;
+use streams::error::Refusal;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
 use tokio_util::sync::CancellationToken;
@@ -42,6 +43,19 @@ impl Backend {
     pub(super) async fn read(&self, query: Query) -> Answer {
         let shard = self.shard_of(query.keys().next());
         self.read_at(shard, query).await
+    }
+
+    /// As [`Backend::read`]; `None` if the key is no stream.
+    pub(super) async fn read_if_stream(
+        &self,
+        query: Query,
+    ) -> Result<Option<Reply<Entry>>, Failure> {
+        let shard = self.shard_of(query.keys().next());
+        self.permit.check_keys(query.keys())?;
+        match self.shards.read(shard, query).await {
+            Ok(Reply::Refused(Refusal::NoKey | Refusal::WrongType)) => Ok(None),
+            outcome => self.answer(shard, Effect::Read, outcome).map(Some),
+        }
     }
 
     /// Runs a query on every shard, and again if a split has added one meanwhile.

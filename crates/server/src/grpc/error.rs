@@ -259,6 +259,9 @@ pub(super) fn refusal_failure(refusal: &Refusal) -> Failure {
             "the dead-letter stream must be another one in the same slot, like {orders}:dead for orders",
         ),
         Refusal::NoPolicy => failed("NO_POLICY", "the group has no policy"),
+        Refusal::RedriveNeedsPolicy { .. } => {
+            failed("NO_POLICY", "the group has no policy, so it would not deliver its dead letters")
+        }
         Refusal::IdsAreNoTimes => {
             failed("IDS_ARE_NO_TIMES", "an age needs ids that are times in milliseconds")
         }

@@ -3,6 +3,8 @@
 mod call;
 mod consume;
 mod deliver;
+mod last_delivery;
+mod list;
 mod manage;
 mod messages;
 mod pending;
@@ -108,7 +110,7 @@ impl Groups for GroupsService {
         &self,
         request: Request<v1::ListGroupsRequest>,
     ) -> Answer<v1::ListGroupsResponse> {
-        Ok(Response::new(manage::list(&self.backend.of(&request), request.into_inner()).await?))
+        Ok(Response::new(list::groups(&self.backend.of(&request), request.into_inner()).await?))
     }
 
     async fn delete_group(

@@ -1,5 +1,6 @@
 //! `ListStreams`. A page token is the key at which the page begins.
 
+use bytes::Bytes;
 use rpc::v1;
 use streams::policy::Retention;
 use streams::query::Query;
@@ -15,14 +16,7 @@ pub(super) async fn streams(
 ) -> Result<v1::ListStreamsResponse, Failure> {
     let prefix = convert::either("prefix", "TWO_PREFIXES", request.prefix, request.prefix_bytes)?;
     let count = convert::page_size(request.page_size);
-    let query = Query::StreamPage { prefix, from: request.page_token, count };
-    let page_of = |reply| match reply {
-        Reply::StreamPage(page) => Ok(page),
-        _ => Err(Failure::unexpected_reply("a list of streams")),
-    };
-    let pages = backend.read_all(query).await?.into_iter().map(page_of);
-    let pages = pages.collect::<Result<Vec<_>, _>>()?;
-    let page = Page::merge(pages, count);
+    let page = stream_page(backend, prefix, request.page_token, count).await?;
     Ok(v1::ListStreamsResponse {
         streams: page
             .items
@@ -32,6 +26,23 @@ pub(super) async fn streams(
             .collect(),
         next_page_token: page.next.unwrap_or_default(),
     })
+}
+
+/// The first streams of all shards that have a prefix, from the key `from` on.
+pub(super) async fn stream_page(
+    backend: &Backend,
+    prefix: Bytes,
+    from: Bytes,
+    count: u64,
+) -> Result<Page<StreamStatus>, Failure> {
+    let query = Query::StreamPage { prefix, from, count };
+    let page_of = |reply| match reply {
+        Reply::StreamPage(page) => Ok(page),
+        _ => Err(Failure::unexpected_reply("a list of streams")),
+    };
+    let pages = backend.read_all(query).await?.into_iter().map(page_of);
+    let pages = pages.collect::<Result<Vec<_>, _>>()?;
+    Ok(Page::merge(pages, count))
 }
 
 fn message(status: StreamStatus) -> v1::StreamStatus {

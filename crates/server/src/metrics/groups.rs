@@ -3,7 +3,7 @@
 //! no question crosses the network.
 //!
 //! Labels must be bounded, so at most [`GROUPS_MAX`] groups are shown: those with most unacknowledged
-//! entries. A refresh looks at the streams of the groups shown, at streams whose groups were read through this
+//! or lost entries. A refresh looks at the streams of the groups shown, at streams whose groups were read through this
 //! node, and at the next [`STREAMS_PER_REFRESH`] streams of each shard. Where a shard has more, a group that
 //! nobody reads is found some refreshes later.
 
@@ -18,7 +18,7 @@ use streams::KeyType;
 use streams::query::Query;
 use streams::reply::{GroupStatus, Reply};
 
-use super::text::label;
+use super::text::name_label;
 
 /// More would make scrapes slow and dashboards useless.
 const GROUPS_MAX: usize = 1_000;
@@ -53,6 +53,8 @@ pub(super) struct Backlog {
     pub(super) dead_letters: u64,
     /// Whether the dead-letter key has another type.
     pub(super) is_blocked: bool,
+    /// Entries that were removed before the group had handled them.
+    pub(super) lost: u64,
 }
 
 /// A candidate for being shown.
@@ -126,13 +128,8 @@ impl Groups {
 
     /// The groups shown, each with its labels.
     pub(super) fn labelled(&self) -> Vec<(String, Backlog)> {
-        // Escaped, so that two names of any bytes remain two.
-        let text = |bytes: &Bytes| match std::str::from_utf8(bytes) {
-            Ok(text) => text.to_owned(),
-            Err(_) => bytes.escape_ascii().to_string(),
-        };
         let labels = |(key, group): &Name| {
-            format!("{},{}", label("stream", &text(key)), label("group", &text(group)))
+            format!("{},{}", name_label("stream", key), name_label("group", group))
         };
         let inner = self.0.lock();
         inner.shown.iter().map(|(name, backlog)| (labels(name), *backlog)).collect()
@@ -142,7 +139,10 @@ impl Groups {
 /// Keeps the [`GROUPS_MAX`] groups that are farthest behind. Ties go by name, so that the choice is
 /// stable.
 fn keep_farthest(found: &mut Vec<Found>) {
-    let behind = |group: &Found| Reverse(group.backlog.lag.saturating_add(group.pending));
+    let behind = |group: &Found| {
+        let unhandled = [group.backlog.lag, group.pending, group.backlog.lost];
+        Reverse(unhandled.into_iter().fold(0, u64::saturating_add))
+    };
     found.sort_unstable_by(|a, b| (behind(a), &a.name).cmp(&(behind(b), &b.name)));
     found.truncate(GROUPS_MAX);
 }
@@ -155,6 +155,7 @@ async fn groups_of(shards: &dyn Shards, key: &Bytes) -> Vec<Found> {
             oldest_ms: 0,
             dead_letters: group.dead_letters_count,
             is_blocked: group.is_dead_letter_blocked,
+            lost: group.lost_count,
         },
         pending: group.info.pending_count,
         last_delivered: group.info.last_delivered_id,

@@ -83,6 +83,11 @@ pub(super) static METRICS: &[Metric] = &[
         source: Source::Group(|group| group.is_blocked.into()),
     },
     Metric {
+        name: "weir_group_lost_entries",
+        help: "Entries trimmed or deleted before the group, which has a policy, acknowledged them.",
+        source: Source::Group(|group| group.lost),
+    },
+    Metric {
         name: "weir_writes_refused_total",
         help: "Writes that certainly did not happen: no leader, overload, disk full, shutdown.",
         source: Source::Counter(&WRITES_REFUSED),

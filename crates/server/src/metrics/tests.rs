@@ -36,6 +36,19 @@ fn a_label_cannot_break_out_of_its_line() {
 }
 
 #[test]
+fn labels_of_different_names_differ_and_are_short() {
+    let long = vec![b'k'; 1 << 20];
+    let longer = [&long[..], b"k"].concat();
+    let of_binary = text::name_label("stream", b"\xff");
+    let imitation = of_binary["stream=\"".len()..of_binary.len() - 1].replace("\\\\", "\\");
+    let names = [&b"\xff"[..], br"\xff", imitation.as_bytes(), &long, &longer, &[0xff; 1 << 20]];
+    let labels = names.map(|name| text::name_label("stream", name));
+    assert!(labels.iter().all(|label| label.len() < 250), "{labels:?}");
+    assert_eq!(std::collections::BTreeSet::from(labels.clone()).len(), names.len(), "{labels:?}");
+    assert_eq!(text::name_label("stream", "größe".as_bytes()), "stream=\"größe\"");
+}
+
+#[test]
 fn counters_and_histograms_are_there_from_the_start() {
     let text = render(None, &Groups::default());
     for name in [

@@ -62,3 +62,26 @@ pub(super) fn label(name: &str, value: &str) -> String {
     let value = value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
     format!("{name}=\"{value}\"")
 }
+
+/// The longest name of a stream or a group that is its own label.
+const NAME_BYTES_MAX: usize = 200;
+
+/// The characters of a name that stand before its digest.
+const HEAD_CHARS: usize = 80;
+
+/// Stands between the head of a name and its digest. A name that contains it gets a digest, too, so
+/// that no name can have the label of another one.
+const DIGEST_MARK: char = '…';
+
+/// A label for the name of a stream or a group: of bounded size, and different for any two names.
+pub(super) fn name_label(name: &str, value: &[u8]) -> String {
+    let head: String = match std::str::from_utf8(value) {
+        Ok(text) if text.len() <= NAME_BYTES_MAX && !text.contains(DIGEST_MARK) => {
+            return label(name, text);
+        }
+        Ok(text) => text.chars().take(HEAD_CHARS).collect(),
+        Err(_) => value.escape_ascii().take(HEAD_CHARS).map(char::from).collect(),
+    };
+    let digest = sha1_smol::Sha1::from(value).digest();
+    label(name, &format!("{head}{DIGEST_MARK}{digest}"))
+}

@@ -159,7 +159,7 @@ impl PendingAnswer {
             let shard = shard_of(&**shards, keys());
             return Self::One(shards.write(shard, Command::ReadGroup(read)));
         }
-        Self::Probe(GroupReadProbe::start(shards, read))
+        Self::Probe(GroupReadProbe::start(shards, read, |_| true))
     }
 
     /// Reads, and blocks until an entry arrives or `deadline` passes. Without one it blocks for
@@ -276,7 +276,7 @@ fn add_watched(reply: Reply<Entry>, keys: &mut Vec<Bytes>, watched: &WatchedKeys
 }
 
 /// Whether a group read of these streams is proposed without a probe: all are in one shard, whose
-/// leader answers an empty read without a log entry. Before format [`SKIPS_NUMBERS`] each such read
+/// leader answers an empty read without a log entry. Without [`Feature::SkippedNumbers`] each such read
 /// wrote an entry.
 pub(crate) fn proposes_at_once<'a>(
     shards: &dyn Shards,

@@ -1,11 +1,11 @@
 //! A queue: a group with a policy on a stream with a retention. Its workers use RESP and gRPC. They
-//! acknowledge jobs, give them back, settle them late, redrive them, or forget them as if they had died.
+//! read jobs, claim them or read their own again. They acknowledge jobs, give them back, settle them late, redrive them, or forget them as if they had died.
 
 use std::time::Duration;
 
 use base::Entropy;
 use checker::history::{Outcome, Seen};
-use checker::queue::{self, Action, Op, Policy, What};
+use checker::queue::{self, Action, DeadLetter, Op, Path, Policy, What};
 use checker::replies::{count_of, id_of, judge, text_of};
 use resp::Value;
 use rpc::v1;
@@ -16,7 +16,10 @@ use crate::connection::{self, entries_of};
 
 const JOBS: &str = "jobs";
 const DEAD_LETTERS: &str = "{jobs}:dead";
-const POLICY: Policy = Policy { ack_wait_ms: 1000, deliveries_max: 4 };
+const POLICY: Policy = Policy { ack_wait_ms: 800, backoff_ms: 200, deliveries_max: 4 };
+const BACKOFF: &str = "200,300";
+/// The minimum idle time of claims: below ACKWAIT, as frameworks have it.
+const CLAIM_IDLE_MS: u64 = 400;
 const RETRY_DELAY_MS: u64 = 600;
 /// How long a worker waits for jobs.
 const WAIT_MS: u64 = 100;
@@ -30,7 +33,7 @@ impl Client {
     pub(super) async fn make_jobs(&mut self) {
         let create = request!["XGROUP", "CREATE", JOBS, GROUP, "0", "MKSTREAM"];
         let mut policy = request!["XGROUP", "SETPOLICY", JOBS, GROUP, "PROTECT"];
-        policy.extend(request!["ACKWAIT", POLICY.ack_wait_ms.to_string(), "BACKOFF", "0,300"]);
+        policy.extend(request!["ACKWAIT", POLICY.ack_wait_ms.to_string(), "BACKOFF", BACKOFF]);
         policy.extend(request![
             "MAXDELIVER",
             POLICY.deliveries_max.to_string(),
@@ -76,13 +79,20 @@ impl Client {
     }
 
     async fn work_over_resp(&mut self) {
-        for (id, job) in self.receive_jobs("3").await {
+        let jobs = match self.entropy.below(8) {
+            0 => self.auto_claim_jobs().await,
+            1 => self.claim_jobs().await,
+            2 => self.receive_own_jobs().await,
+            _ => self.receive_jobs("3").await,
+        };
+        for (id, job) in jobs {
             let give_back =
                 |mode: &str| request!["XNACK", JOBS, GROUP, mode, "IDS", "1", text_of(id)];
             match self.entropy.below(20) {
                 0..10 => self.acknowledge_job((id, job)).await,
                 10..13 => {
-                    self.settle_job(job, Action::Retry { delay_ms: 0 }, give_back("FAIL")).await
+                    let retry = Action::Retry { delay_ms: POLICY.backoff_ms };
+                    self.settle_job(job, retry, give_back("FAIL")).await
                 }
                 13 => self.settle_job(job, Action::DeadLetter, give_back("FATAL")).await,
                 _ => {}
@@ -91,15 +101,49 @@ impl Client {
     }
 
     async fn receive_jobs(&mut self, count: &str) -> Vec<Seen> {
-        let (consumer, call) = (self.index.to_string(), self.now());
-        let mut request = request!["XREADGROUP", "GROUP", GROUP, consumer, "COUNT", count];
-        request.extend(request!["BLOCK", WAIT_MS.to_string(), "STREAMS", JOBS, ">"]);
+        let options = request!["COUNT", count, "BLOCK", WAIT_MS.to_string()];
+        self.read_jobs(options, ">", Path::Due).await
+    }
+
+    async fn claim_jobs(&mut self) -> Vec<Seen> {
+        let mut options = request!["COUNT", "3", "BLOCK", WAIT_MS.to_string()];
+        options.extend(request!["CLAIM", CLAIM_IDLE_MS.to_string()]);
+        self.read_jobs(options, ">", Path::Claim { idle_ms: CLAIM_IDLE_MS }).await
+    }
+
+    async fn receive_own_jobs(&mut self) -> Vec<Seen> {
+        self.read_jobs(request!["COUNT", "3"], "0", Path::Claim { idle_ms: 0 }).await
+    }
+
+    async fn read_jobs(&mut self, options: Vec<String>, from: &str, path: Path) -> Vec<Seen> {
+        let call = self.now();
+        let mut request = request!["XREADGROUP", "GROUP", GROUP, self.index.to_string()];
+        request.extend(options);
+        request.extend(request!["STREAMS", JOBS, from]);
         let reply = self.send(request).await;
         let reply = reply.as_ref().filter(|it| it.as_error().is_none());
         // A reply that is sent again lacks the fields of entries that retention has removed since.
         let jobs = reply.and_then(connection::history_of).unwrap_or_default();
-        jobs.iter().for_each(|(_, job)| self.note_job(*job, call, What::Delivered { token: None }));
+        self.note_received(&jobs, call, path);
         jobs
+    }
+
+    async fn auto_claim_jobs(&mut self) -> Vec<Seen> {
+        let call = self.now();
+        let mut request = request!["XAUTOCLAIM", JOBS, GROUP, self.index.to_string()];
+        request.extend(request![CLAIM_IDLE_MS.to_string(), "0", "COUNT", "3"]);
+        let reply = self.send(request).await;
+        let claimed = reply.as_ref().and_then(|reply| reply.as_items()?.get(1));
+        let jobs = claimed.and_then(entries_of).unwrap_or_default();
+        self.note_received(&jobs, call, Path::Claim { idle_ms: CLAIM_IDLE_MS });
+        jobs
+    }
+
+    fn note_received(&self, jobs: &[Seen], call: Duration, path: Path) {
+        let reply: Vec<u64> = jobs.iter().map(|(_, job)| *job).collect();
+        for job in &reply {
+            self.note_job(*job, call, What::Delivered { token: None, path, reply: reply.clone() });
+        }
     }
 
     async fn acknowledge_job(&mut self, (id, job): Seen) {
@@ -155,11 +199,20 @@ impl Client {
             }
             self.note_job(job, call, What::Settled { token: Some(message.token), action, outcome });
         }
-        for delivery in responses.iter().flat_map(|response| &response.deliveries) {
-            let (_, job) =
-                delivery.entry.as_ref().and_then(connection::seen).expect("it has an entry");
-            self.note_job(job, call, What::Delivered { token: Some(delivery.token.clone()) });
-            unsettled.push((job, delivery.token.clone()));
+        for response in &responses {
+            let job_of = |delivery: &v1::Delivery| {
+                delivery.entry.as_ref().and_then(connection::seen).expect("it has an entry").1
+            };
+            let reply: Vec<u64> = response.deliveries.iter().map(job_of).collect();
+            for (job, delivery) in reply.iter().zip(&response.deliveries) {
+                let token = Some(delivery.token.clone());
+                self.note_job(
+                    *job,
+                    call,
+                    What::Delivered { token, path: Path::Due, reply: reply.clone() },
+                );
+                unsettled.push((*job, delivery.token.clone()));
+            }
         }
         if responses.is_empty() {
             self.at = None;
@@ -196,7 +249,8 @@ impl Client {
         }
         let reply = self.send(request!["XRANGE", DEAD_LETTERS, "-", "+"]).await;
         let dead = reply.as_ref().and_then(entries_of).expect("XRANGE succeeds without faults");
-        let dead: Vec<u64> = dead.into_iter().map(|(_, job)| job).collect();
+        let dead_letter = |((clock_ms, _), job)| DeadLetter { job, clock_ms };
+        let dead: Vec<DeadLetter> = dead.into_iter().map(dead_letter).collect();
         let violations = queue::check(POLICY, &self.shared.jobs.lock(), &dead);
         assert!(violations.is_empty(), "{}", violations.join("\n"));
     }

@@ -95,12 +95,14 @@ pub(crate) fn check_format(dir: &Path) -> Result<(), Error> {
     }
 }
 
-/// Makes the store's format the newest, atomically and durably.
-pub(super) fn raise_format(dir: &Path) -> io::Result<()> {
-    let (file, newest) = (dir.join(format::FILE), format::encode(format::NEWEST));
-    if !fs::read(&file).is_ok_and(|bytes| bytes == newest) {
+/// Raises the store's format to a version, atomically and durably, unless it has a later one.
+pub(super) fn raise_format(dir: &Path, version: u8) -> io::Result<()> {
+    let file = dir.join(format::FILE);
+    let suffices =
+        |bytes: Vec<u8>| (version..=format::NEWEST).any(|it| bytes == format::encode(it));
+    if !fs::read(&file).is_ok_and(suffices) {
         let making = beside(&file, "making");
-        fs::write(&making, newest)?;
+        fs::write(&making, format::encode(version))?;
         fs::File::open(&making)?.sync_all()?;
         fs::rename(&making, &file)?;
     }

@@ -26,14 +26,14 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
-use base::ShardId;
+use base::{Format, ShardId};
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 
 use crate::api::{CheckpointNumber, Error, Part, PartsPage, Pin, Root, Store, Switch, Unwanted};
 use crate::durable::Synced;
 use crate::layout::catalogue::{self, ShardRecord};
-use crate::layout::frame;
+use crate::layout::{format, frame};
 use crate::limits::{FILE_BYTES_PER_STORED_MAX, RECORD_BYTES};
 use batch::Throttle;
 pub(crate) use check::deep as check_deep;
@@ -70,8 +70,9 @@ struct Writer {
     throttle: Arc<Throttle>,
     /// The error after which every write is refused.
     broken: Option<String>,
-    /// The store's directory, until its format is known to be the newest.
-    unraised: Option<PathBuf>,
+    dir: PathBuf,
+    /// The version to which this process has raised the store's format.
+    raised: u8,
 }
 
 impl Sled {
@@ -100,8 +101,16 @@ impl Sled {
                     }
                 }
             }
-            let (retired, broken, unraised) = (BTreeMap::new(), None, Some(dir.to_owned()));
-            let writer = Writer { catalogue, records, shards, retired, throttle, broken, unraised };
+            let writer = Writer {
+                catalogue,
+                records,
+                shards,
+                retired: BTreeMap::new(),
+                throttle,
+                broken: None,
+                dir: dir.to_owned(),
+                raised: format::FIRST,
+            };
             Ok(Self { db, synced, shards: RwLock::new(states), writer: Mutex::new(writer) })
         })
     }
@@ -325,10 +334,15 @@ impl Store for Sled {
         self.write(shard, |_, shard_writer| shard_writer.sweep())
     }
 
-    fn raise_format(&self) -> Result<(), Error> {
+    fn raise_format(&self, cluster: Format) -> Result<(), Error> {
+        let version = format::version_for(cluster);
         let mut writer = self.writer.lock();
         writer.check()?;
-        let raised = writer.unraised.take().map_or(Ok(()), |dir| make::raise_format(&dir));
+        if writer.raised >= version {
+            return Ok(());
+        }
+        writer.raised = version;
+        let raised = make::raise_format(&writer.dir, version);
         writer.latch(raised.map_err(Error::from))
     }
 

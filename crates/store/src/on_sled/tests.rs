@@ -63,8 +63,10 @@ fn the_format_stays_the_first_until_it_is_raised() {
     let version = || std::fs::read(place.path().join("format")).unwrap()[0];
     switch_to(&place.open(), 1);
     assert_eq!(version(), 1);
-    place.open().raise_format().unwrap();
-    assert_eq!(version(), 2);
+    for (cluster, expected) in [(5u32, 1), (7, 2), (8, 3), (7, 3)] {
+        place.open().raise_format(Format::of(cluster)).unwrap();
+        assert_eq!(version(), expected);
+    }
     assert_eq!(place.open().root(SHARD).unwrap().unwrap().number, CheckpointNumber(1));
 }
 

@@ -15,7 +15,7 @@ use super::texts::Texts;
 mod properties;
 
 pub use super::key::{ExpireCondition, ExpireTime};
-pub use super::read::{ReadFrom, ReadGroup, ReadLimits};
+pub use super::read::{Prospect, ReadFrom, ReadGroup, ReadLimits};
 
 /// A change, ordered by the log. Whoever builds a command checks the rules that need no state:
 /// arity, `LIMIT` without `~`, a malformed id.
@@ -112,7 +112,7 @@ pub enum Command {
     ExpireDue,
     /// The leader's tick for a group with a policy. `ids` are entries that may be due.
     GroupDue { key: Bytes, group: Bytes, ids: Vec<EntryId> },
-    /// The leader's tick for a stream with this retention: removes whole blocks below an id.
+    /// The leader's tick for a stream with this retention: removes what it allows below an id.
     Retain { key: Bytes, retention: Retention, from: EntryId },
     /// WATCH: returns a number for each key, which the key keeps until it changes.
     Watch { keys: Vec<Bytes> },

@@ -2,7 +2,7 @@
 //! token. A token is valid until its entry is settled or delivered again, so a former owner of an
 //! entry can't settle it.
 
-use base::EntryId;
+use base::{EntryId, Feature};
 use bytes::Bytes;
 
 use super::read::{ReadFrom, ReadGroup, ReadLimits};
@@ -17,9 +17,15 @@ pub struct Fetch {
     pub entries_max: u64,
     /// As [`ReadLimits::bytes`].
     pub bytes_max: u64,
+    /// As [`ReadGroup::defers_last`].
+    pub defers_last: bool,
 }
 
 impl Fetch {
+    pub(crate) fn feature(&self) -> Feature {
+        if self.defers_last { Feature::StrictRules } else { Feature::Tokens }
+    }
+
     /// The group read that delivers the same entries.
     pub fn as_read(&self) -> ReadGroup {
         ReadGroup {
@@ -27,6 +33,7 @@ impl Fetch {
             consumer: self.consumer.clone(),
             count: self.entries_max,
             limits: ReadLimits { entries: None, bytes: Some(self.bytes_max) },
+            defers_last: self.defers_last,
             streams: vec![(self.key.clone(), ReadFrom::New)],
             ..ReadGroup::default()
         }

@@ -59,6 +59,8 @@ pub enum Refusal {
     DeadLetterElsewhere,
     /// XNACK with DELAY in a group without a policy.
     NoPolicy,
+    /// XGROUP REDRIVE of a dead letter whose group has no policy, and so would never deliver it.
+    RedriveNeedsPolicy { key: Bytes, group: Bytes },
     /// XCFGSET KEEP-MS: the stream's last id is no time near the clock.
     IdsAreNoTimes,
     /// A request for streams names a string, or one for strings names a stream.

@@ -39,7 +39,7 @@ impl Policy {
 /// XCFGSET: what the leader trims from a stream as time passes. `None` keeps everything.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Retention {
-    /// KEEP-MS: the age, by its id, from which an entry may be removed.
+    /// KEEP-MS: the age, by its id, at which an entry is removed.
     pub age_ms: Option<u64>,
     /// KEEP-BYTES: the size of the newest blocks that stay.
     pub bytes: Option<u64>,
@@ -80,7 +80,8 @@ pub struct RedriveRange {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Redriven {
     pub done: u64,
-    /// Dead letters that stay, because their entry or their group no longer exists.
+    /// Dead letters that stay, because their entry or their group no longer exists, or because
+    /// another entry has the id now.
     pub kept: u64,
     /// The range of the next step, if one is needed. It leaves out later dead letters, so a redrive
     /// ends even if its entries fail again at once.

@@ -69,8 +69,8 @@ pub enum Query {
     /// OBJECT and MEMORY USAGE.
     Object { key: Bytes, attribute: KeyAttribute },
     /// Whether a group read would deliver an entry or create its consumer. If it would do neither,
-    /// the leader answers it without a log entry. The reply is
-    /// [`Reply::Count`](super::reply::Reply::Count) 1 or 0, or a refusal.
+    /// the leader answers it without a log entry. The reply is a
+    /// [`Prospect`](super::read::Prospect) as a count, or a refusal.
     WouldDeliver(ReadGroup),
 }
 
@@ -116,6 +116,7 @@ impl Query {
     /// What the cluster's format must have before the query may go to a peer or into a transaction.
     pub fn feature(&self) -> Feature {
         match self {
+            Self::WouldDeliver(read) => read.feature(),
             Self::Length { .. }
             | Self::Range { .. }
             | Self::Read { .. }
@@ -133,7 +134,6 @@ impl Query {
             | Self::KeyAt { .. }
             | Self::Lifetime { .. }
             | Self::Object { .. }
-            | Self::WouldDeliver(_)
             | Self::Scan { only: None, .. } => Feature::Streams,
             Self::Policy { .. } => Feature::Policies,
             Self::String { .. } | Self::Strings { .. } | Self::Scan { only: Some(_), .. } => {

@@ -1,6 +1,6 @@
 //! The arguments of XREADGROUP, which commands and queries share.
 
-use base::EntryId;
+use base::{EntryId, Feature};
 use bytes::Bytes;
 
 /// XREADGROUP over streams of one shard, in the caller's order.
@@ -15,7 +15,39 @@ pub struct ReadGroup {
     /// CLAIM: entries that have been pending for at least this long, for any consumer, are claimed
     /// first. Each entry of a stream read from `>` then reports its previous delivery.
     pub claim_idle_ms: Option<u64>,
+    /// Leaves out redeliveries that are an entry's last, because the caller can't hand one over
+    /// alone.
+    pub defers_last: bool,
     pub streams: Vec<(Bytes, ReadFrom)>,
+}
+
+impl ReadGroup {
+    pub(crate) fn feature(&self) -> Feature {
+        if self.defers_last { Feature::StrictRules } else { Feature::Streams }
+    }
+}
+
+/// What a group read would do: the answer to
+/// [`Query::WouldDeliver`](super::query::Query::WouldDeliver), as a count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Prospect {
+    /// It would change nothing.
+    Nothing = 0,
+    /// It would deliver entries, give some up, or create its consumer.
+    Change = 1,
+    /// It would deliver an entry for the last time, and nothing else.
+    LastDelivery = 2,
+}
+
+impl Prospect {
+    /// The prospect that a reply's count stands for.
+    pub fn of(count: u64) -> Self {
+        match count {
+            0 => Self::Nothing,
+            2 => Self::LastDelivery,
+            _ => Self::Change,
+        }
+    }
 }
 
 /// What a group reader requests from one stream.

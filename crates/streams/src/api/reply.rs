@@ -68,8 +68,9 @@ pub enum Reply<E> {
     Consumers(Vec<ConsumerInfo>),
     /// XGROUP GETPOLICY.
     Policy(Option<Box<Policy>>),
-    /// Deliveries with tokens, and the group's ACKWAIT.
-    Fetched { entries: Vec<Fetched<E>>, ack_wait_ms: Option<u64> },
+    /// Deliveries with tokens, and the group's ACKWAIT. With `is_last`, the one entry is a
+    /// redelivery after which no other follows.
+    Fetched { entries: Vec<Fetched<E>>, ack_wait_ms: Option<u64>, is_last: bool },
     /// The result of each settlement.
     Settled(Vec<Settled>),
     /// The redrive of a range.
@@ -312,4 +313,6 @@ pub struct GroupStatus {
     /// Whether the dead-letter key is a string or is being restored, so that the group can't give
     /// entries up.
     pub is_dead_letter_blocked: bool,
+    /// Entries that were trimmed or deleted before the group had handled them, while it had a policy.
+    pub lost_count: u64,
 }

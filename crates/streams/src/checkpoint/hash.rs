@@ -31,6 +31,9 @@ impl State {
             hasher.buffer.put_raw(b"settings");
             self.settings.numbers().into_iter().for_each(|it| hasher.buffer.put_number(it));
         }
+        if self.rules.are_strict() {
+            hasher.buffer.put_raw(b"strict");
+        }
         hasher.buffer.put_number(self.keys_count());
         for listed in self.listed_by_number() {
             hasher.buffer.put_number(listed.number().0);
@@ -212,6 +215,10 @@ impl Hasher {
         if let Some(policy) = &group.policy {
             to.put_raw(b"policy");
             put_policy(to, policy);
+        }
+        if group.lost_count > 0 {
+            to.put_raw(b"lost");
+            to.put_number(group.lost_count);
         }
         for number in &group.leaving {
             to.put_raw(b"leaving");

@@ -40,8 +40,8 @@ impl State {
     }
 
     fn with_counters(self, counters: Counters) -> Self {
-        let Counters { clock_ms, stream_next, settings } = counters;
-        Self { clock: Stamp { now_ms: clock_ms }, stream_next, settings, ..self }
+        let Counters { clock_ms, stream_next, settings, rules } = counters;
+        Self { clock: Stamp { now_ms: clock_ms }, stream_next, settings, rules, ..self }
     }
 }
 

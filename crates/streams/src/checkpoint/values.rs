@@ -2,10 +2,11 @@
 //! noted otherwise; names and texts are a length and bytes.
 //!
 //! ```text
-//! header          1 to 3 | clock ms | next stream number | from 2 on: settings | in 3: slots
+//! header          1 to 4 | clock ms | next stream number | from 2 on: settings
+//!                 | in 4: are the rules strict | from 3 on: slots
 //!   slots         owned? | splits | number of the last split | its progress u8 | departing?
 //!                 | at the cut? Slots are the first and the last one
-//!   at the cut    clock ms | next stream number | settings
+//!   at the cut    clock ms | next stream number | settings | in 4: are the rules strict
 //!   settings      revision | entries, bytes of a block | idempotence: ms, ids
 //! stream          1 to 3 | key | length | last id | greatest deleted id | entries added | rewound
 //!                 | next block, group number | from 2 on: idempotence
@@ -19,8 +20,8 @@
 //!   deletions     bits u128 LE | first, last live id
 //! open block      1 | number | listpack bytes | deletions? | the block as if sealed
 //!   retention     age ms? | bytes? | entries?
-//! group           1 to 3 | name | last id | entries read? | next consumer number | in 1: its consumers
-//!                 | in 3: policy? | count | number of a deleted consumer ...
+//! group           1 to 4 | name | last id | entries read? | next consumer number | in 1: its consumers
+//!                 | from 3 on: policy? | count | number of a deleted consumer ... | in 4: lost entries
 //!   policy        ack wait ms? | count | step ms ... | dead letter? | protect
 //!   dead letter   greatest number of deliveries | key
 //! consumer chunk  1 | count | consumer ...
@@ -46,6 +47,7 @@ use crate::api::error::Fault;
 use crate::api::id::{BlockNumber, StreamNumber};
 use crate::api::limits::BLOCK_ENTRIES_MAX;
 use crate::api::restore::Piece;
+use crate::api::rules::Rules;
 use crate::api::settings::ShardSettings;
 use crate::api::split::SplitProgress;
 use crate::data::block::{Block, OpenBlock};
@@ -68,6 +70,8 @@ const VERSION: u8 = 1;
 const VERSION_SETTINGS: u8 = 2;
 /// The version of a header with slots. It has settings, too.
 const VERSION_SLOTS: u8 = 3;
+/// The version of a header with the strict rules. It has slots, too.
+const VERSION_RULES: u8 = 4;
 /// The version of a stream with producers.
 const VERSION_PRODUCERS: u8 = 2;
 /// The version of a stream with a retention. It describes producers, too.
@@ -79,6 +83,8 @@ const VERSION_STRING: u8 = 4;
 const VERSION_CHUNKED: u8 = 2;
 /// The version of a group with a policy, or with deleted consumers that have entries to give back.
 const VERSION_POLICY: u8 = 3;
+/// The version of a group that has lost entries. It has the fields for a policy, too.
+const VERSION_LOSSES: u8 = 4;
 /// The version of a pending chunk in which an entry has a flag.
 const VERSION_FLAGS: u8 = 2;
 
@@ -99,6 +105,7 @@ pub(crate) struct Counters {
     pub(crate) clock_ms: u64,
     pub(crate) stream_next: u64,
     pub(crate) settings: ShardSettings,
+    pub(crate) rules: Rules,
 }
 
 impl Header {
@@ -107,6 +114,7 @@ impl Header {
             clock_ms: it.clock.now_ms,
             stream_next: it.stream_next,
             settings: it.settings,
+            rules: it.rules,
         };
         let at_cut = state.departed.as_ref().map(|departed| counters(&departed.state));
         Self { counters: counters(state), slots: state.slots.clone(), at_cut }
@@ -126,6 +134,7 @@ fn version_of(value: &Bytes, newest: u8) -> u8 {
 pub(crate) fn put_header(header: &Header) -> Bytes {
     let Header { counters, slots, at_cut } = header;
     let version = match counters.settings == ShardSettings::default() {
+        _ if counters.rules.are_strict() => VERSION_RULES,
         _ if *slots != Ownership::default() => VERSION_SLOTS,
         false => VERSION_SETTINGS,
         true => VERSION,
@@ -136,13 +145,16 @@ pub(crate) fn put_header(header: &Header) -> Bytes {
         if version >= VERSION_SETTINGS {
             it.settings.numbers().into_iter().for_each(|number| to.put_number(number));
         }
+        if version >= VERSION_RULES {
+            to.put_bool(it.rules.are_strict());
+        }
     };
     let put_range = |to: &mut Vec<u8>, range: &RangeInclusive<SlotId>| {
         [range.start(), range.end()].into_iter().for_each(|slot| to.put_number(slot.0.into()));
     };
     let mut to = vec![version];
     put_counters(&mut to, *counters);
-    if version == VERSION_SLOTS {
+    if version >= VERSION_SLOTS {
         to.put_option(slots.owned.as_ref(), put_range);
         to.put_number(slots.splits.into());
         to.put_number(slots.split_number);
@@ -154,14 +166,16 @@ pub(crate) fn put_header(header: &Header) -> Bytes {
 }
 
 pub(crate) fn read_header(value: &Bytes) -> Result<Header, Fault> {
-    let version = version_of(value, VERSION_SLOTS);
+    let version = version_of(value, VERSION_RULES);
     let read_counters = |from: &mut Reader| {
         let (clock_ms, stream_next) = (from.number()?, from.number()?);
         let settings = match version {
             VERSION => ShardSettings::default(),
             _ => read_settings(from)?,
         };
-        Ok(Counters { clock_ms, stream_next, settings })
+        let is_strict = version >= VERSION_RULES && from.bool()?;
+        let rules = if is_strict { Rules::Strict } else { Rules::Lenient };
+        Ok(Counters { clock_ms, stream_next, settings, rules })
     };
     let read_range = |from: &mut Reader| Ok(read_slot(from)?..=read_slot(from)?);
     Reader::decode(value, "header", version, |from| {
@@ -365,22 +379,31 @@ pub(crate) fn read_tail(value: &Bytes) -> Result<Tail, Fault> {
 }
 
 pub(crate) fn put_group(name: &Bytes, group: &Group) -> Bytes {
-    let has_policy = group.policy.is_some() || !group.leaving.is_empty();
-    let mut to = vec![if has_policy { VERSION_POLICY } else { VERSION_CHUNKED }];
+    let version = if group.lost_count > 0 {
+        VERSION_LOSSES
+    } else if group.policy.is_some() || !group.leaving.is_empty() {
+        VERSION_POLICY
+    } else {
+        VERSION_CHUNKED
+    };
+    let mut to = vec![version];
     to.put_bytes(name);
     to.put_id(group.last_id);
     to.put_option(group.entries_read, Put::put_number);
     to.put_number(group.consumer_next);
-    if has_policy {
+    if version >= VERSION_POLICY {
         to.put_option(group.policy.as_deref(), put_policy);
         let leaving: Vec<ConsumerNumber> = group.leaving.iter().copied().collect();
         to.put_list(&leaving, |to, number| to.put_number(number.0));
+    }
+    if version >= VERSION_LOSSES {
+        to.put_number(group.lost_count);
     }
     Bytes::from(to)
 }
 
 pub(crate) fn read_group(number: GroupNumber, value: &Bytes) -> Result<(Bytes, Group), Fault> {
-    let version = version_of(value, VERSION_POLICY);
+    let version = version_of(value, VERSION_LOSSES);
     Reader::decode(value, "group", version, |from| {
         let name = Bytes::copy_from_slice(&from.bytes()?);
         let mut group = Group {
@@ -395,6 +418,12 @@ pub(crate) fn read_group(number: GroupNumber, value: &Bytes) -> Result<(Bytes, G
             group.policy = from.option(read_policy)?.map(Arc::new);
             let leaving = from.list(|from| from.number().map(ConsumerNumber))?;
             group.leaving = leaving.into_iter().collect();
+        }
+        if version >= VERSION_LOSSES {
+            group.lost_count = from.number()?;
+            if group.lost_count == 0 {
+                return Err(from.damaged("a group with losses has none"));
+            }
         }
         if version < VERSION_CHUNKED {
             // Group and consumers count as changed, so the next checkpoint writes both in the new

@@ -30,6 +30,7 @@ impl ApplyContext<'_> {
 
     pub(super) fn add(&mut self, add: &Add) -> Outcome {
         let settings = self.state.settings;
+        let trim = add.trim.map(|trim| (trim.with_limit(&settings), self.losses(&add.key)));
         // Looks for a stub only after a miss, so that a stream in memory costs one lookup.
         let mut number = self.state.names.get(&add.key).copied();
         if number.is_none() {
@@ -54,8 +55,8 @@ impl ApplyContext<'_> {
             stream.idempotence.remember(&producer.name, &producer.id, id, self.now_ms, window);
         }
         let sealed = stream.append(id, &add.fields, &settings);
-        let trimmed = match &add.trim {
-            Some(trim) => stream.trim(self.blocks, &trim.with_limit(&settings))?,
+        let trimmed = match trim {
+            Some((trim, losses)) => stream.trim(self.blocks, &trim, losses)?,
             None => 0,
         };
         self.events.push(Event::Added { key: add.key.clone(), id });

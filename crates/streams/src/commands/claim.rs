@@ -1,4 +1,5 @@
-//! XCLAIM and XAUTOCLAIM: pending entries change their owner.
+//! XCLAIM and XAUTOCLAIM: pending entries change their owner. XCLAIM names its entries, and
+//! overrides the group's policy; XAUTOCLAIM follows it.
 
 use std::collections::BTreeSet;
 
@@ -11,12 +12,16 @@ use crate::api::error::{Fault, Refusal, Stop};
 use crate::api::event::Event;
 use crate::api::limits::{AUTO_CLAIM_SCAN_FACTOR, READ_ENTRIES_MAX};
 use crate::api::reply::{Claimed, Reply};
+use crate::api::rules::Rules;
 use crate::data::block::Blocks;
 use crate::data::budget::BlockBudget;
+use crate::data::deadlines::Fate;
 use crate::data::group::{ConsumerNumber, Group, Pending};
+use crate::data::losses::Losses;
 use crate::data::stream::Stream;
 
 use super::context::{ApplyContext, Outcome};
+use super::dead_letter::GivenUp;
 
 impl ApplyContext<'_> {
     pub(super) fn claim(&mut self, claim: &Claim) -> Outcome {
@@ -34,6 +39,7 @@ impl ApplyContext<'_> {
         let found = self.with_group(&claim.key, &claim.group, &claim.consumer, |claimer| {
             claimer.auto_claim(claim)
         })?;
+        self.give_up(&claim.key, &claim.group, &found.exhausted)?;
         let Some(stream) = self.state.stream(&claim.key) else { return Ok(Reply::Nil) };
         let claimed = if claim.just_id {
             Claimed::Ids(found.claimed)
@@ -53,6 +59,7 @@ impl ApplyContext<'_> {
         run: impl FnOnce(&mut Claimer<'_>) -> Result<T, Fault>,
     ) -> Result<T, Stop> {
         let now_ms = self.now_ms;
+        let rules = self.state.rules;
         let stream = self.state.stream_mut(key).ok_or_else(|| Refusal::no_group(key, name))?;
         let mut group = stream.take_group(name).ok_or_else(|| Refusal::no_group(key, name))?;
         let (consumer, created) = group.consumer_or_new(who, now_ms);
@@ -62,6 +69,7 @@ impl ApplyContext<'_> {
             group: &mut group,
             blocks: self.blocks,
             consumer,
+            rules,
             now_ms,
             touched: 0,
         };
@@ -85,16 +93,20 @@ struct Claimer<'a> {
     group: &'a mut Group,
     blocks: &'a dyn Blocks,
     consumer: ConsumerNumber,
+    rules: Rules,
     now_ms: u64,
     /// The number of pending entries changed.
     touched: usize,
 }
 
 /// The result of XAUTOCLAIM.
+#[derive(Default)]
 struct Found {
     next: EntryId,
     claimed: Vec<EntryId>,
     deleted: Vec<EntryId>,
+    /// The idle entries that have had their last delivery. The caller gives them up.
+    exhausted: Vec<GivenUp>,
 }
 
 impl Claimer<'_> {
@@ -133,7 +145,7 @@ impl Claimer<'_> {
                 continue;
             }
             if !self.exists(*id, before.is_some())? {
-                self.touched += usize::from(self.group.drop_pending(*id));
+                self.lose(*id);
                 continue;
             }
             if before.is_some_and(|before| !before.is_idle_for(claim.min_idle_ms, self.now_ms)) {
@@ -151,7 +163,7 @@ impl Claimer<'_> {
     }
 
     fn auto_claim(&mut self, claim: &AutoClaim) -> Result<Found, Fault> {
-        let mut found = Found { next: EntryId::MIN, claimed: Vec::new(), deleted: Vec::new() };
+        let mut found = Found::default();
         let mut count = claim.count.clamp(1, READ_ENTRIES_MAX);
         let mut scans = scans_max(claim);
         let mut budget = BlockBudget::default();
@@ -164,15 +176,30 @@ impl Claimer<'_> {
             scans -= 1;
             from = id.next();
             if !self.exists(id, true)? {
-                self.touched += usize::from(self.group.drop_pending(id));
+                self.lose(id);
                 found.deleted.push(id);
                 count -= 1;
-            } else if pending.is_idle_for(claim.min_idle_ms, self.now_ms) {
-                let more = u64::from(!claim.just_id);
-                self.take(id, self.now_ms, pending.deliveries.saturating_add(more));
-                found.claimed.push(id);
-                count -= 1;
+                continue;
             }
+            let Some(fate) =
+                self.group.fate_on_claim(self.rules, id, claim.min_idle_ms, self.now_ms)
+            else {
+                continue;
+            };
+            if fate == Fate::GiveUp {
+                found.exhausted.push(self.group.exhaust(id, self.now_ms));
+                continue;
+            }
+            // JUSTID delivers nothing, and doesn't count.
+            let is_last = fate == Fate::DeliverLast && !claim.just_id;
+            if is_last && !found.claimed.is_empty() {
+                found.next = id;
+                return Ok(found);
+            }
+            let more = u64::from(!claim.just_id);
+            self.take(id, self.now_ms, pending.deliveries.saturating_add(more));
+            found.claimed.push(id);
+            count = if is_last { 0 } else { count - 1 };
         }
         Ok(found)
     }
@@ -183,6 +210,10 @@ impl Claimer<'_> {
             return self.stream.still_contains(self.blocks, id);
         }
         self.stream.contains(self.blocks, id)
+    }
+
+    fn lose(&mut self, id: EntryId) {
+        self.touched += usize::from(self.group.lose_pending(id, Losses::under(self.rules)));
     }
 
     fn take(&mut self, id: EntryId, delivered_ms: u64, deliveries: u64) {

@@ -5,6 +5,7 @@ use crate::api::error::Stop;
 use crate::api::event::Event;
 use crate::api::reply::{EntryRef, Reply};
 use crate::data::block::Blocks;
+use crate::data::losses::Losses;
 use crate::shard::state::State;
 
 /// The result of a command or query.
@@ -18,4 +19,13 @@ pub(crate) struct ApplyContext<'a> {
     pub(crate) now_ms: u64,
     /// The changes so far, in order.
     pub(crate) events: Vec<Event>,
+}
+
+impl ApplyContext<'_> {
+    /// Whether removals from a stream are counted. A stream without upkeep has no group with a
+    /// policy, so its trims need not look at its groups.
+    pub(super) fn losses(&self, key: &[u8]) -> Losses {
+        let has_upkeep = self.state.names.get(key).is_some_and(|it| self.state.upkeep.contains(it));
+        if has_upkeep { Losses::under(self.state.rules) } else { Losses::Ignored }
+    }
 }

@@ -7,16 +7,18 @@ use crate::api::error::Fault;
 use crate::api::event::Event;
 use crate::api::reply::Reply;
 use crate::data::block::Blocks;
+use crate::data::losses::Losses;
 use crate::data::stream::Stream;
 
 use super::context::{ApplyContext, Outcome};
 
 impl ApplyContext<'_> {
     pub(super) fn delete(&mut self, key: &Bytes, ids: &[EntryId]) -> Outcome {
+        let losses = self.losses(key);
         let Some(stream) = self.state.stream_mut(key) else { return Ok(Reply::Count(0)) };
         let mut deleted = 0;
         for id in ids {
-            deleted += u64::from(stream.delete_id(self.blocks, *id)?);
+            deleted += u64::from(stream.delete_id(self.blocks, *id, losses)?);
         }
         if deleted > 0 {
             self.events.push(Event::Deleted { key: key.clone() });
@@ -37,7 +39,15 @@ impl Stream {
     }
 
     /// Deletes an entry. Returns whether it existed.
-    pub(super) fn delete_id(&mut self, blocks: &dyn Blocks, id: EntryId) -> Result<bool, Fault> {
+    pub(super) fn delete_id(
+        &mut self,
+        blocks: &dyn Blocks,
+        id: EntryId,
+        losses: Losses,
+    ) -> Result<bool, Fault> {
+        if losses == Losses::Counted && self.contains(blocks, id)? {
+            self.lose_unread(blocks, id..=id, losses)?;
+        }
         let Some(span) = self.locate(id) else { return Ok(false) };
         if span.live == 1 {
             // The id is the only live one, so the block is removed with it.

@@ -17,13 +17,14 @@ use crate::data::group::{Group, Pending};
 
 use super::context::{ApplyContext, Outcome};
 use super::dead_letter::{GivenUp, Reason};
+use super::read_group::Portion;
 
 impl ApplyContext<'_> {
     pub(super) fn fetch(&mut self, fetch: &Fetch) -> Outcome {
         let Fetch { key, group: name, .. } = fetch;
         let stream = self.state.stream(key).ok_or(Refusal::GroupNeedsKey)?.number;
         let read = fetch.as_read();
-        let delivered =
+        let Portion { entries: delivered, is_last } =
             self.read_one(&read, key, ReadFrom::New, &mut ReadBudget::new(read.limits))?;
         let first_number = self.state.stream_next;
         self.state.stream_next += delivered.len() as u64;
@@ -38,7 +39,11 @@ impl ApplyContext<'_> {
         let entries: Vec<_> =
             delivered.into_iter().zip(first_number..).filter_map(with_token).collect();
         let ack_wait_ms = group.policy.as_ref().and_then(|policy| policy.ack_wait_ms);
-        Ok(if entries.is_empty() { Reply::Nil } else { Reply::Fetched { entries, ack_wait_ms } })
+        Ok(if entries.is_empty() {
+            Reply::Nil
+        } else {
+            Reply::Fetched { entries, ack_wait_ms, is_last }
+        })
     }
 
     pub(super) fn settle(
@@ -48,6 +53,7 @@ impl ApplyContext<'_> {
         settlements: &[(Token, Action)],
     ) -> Outcome {
         let now_ms = self.now_ms;
+        let rules = self.state.rules;
         let mut group = self.group_of_key(key, name)?;
         let (mut results, mut has_released) = (Vec::with_capacity(settlements.len()), false);
         for (token, action) in settlements {
@@ -56,8 +62,15 @@ impl ApplyContext<'_> {
                 continue;
             };
             let mut result = group.settle(token.id, pending, action, now_ms);
-            if let Action::DeadLetter { reason } = action {
-                let (deliveries, reason) = (pending.deliveries, Reason::Rejected(reason.clone()));
+            let deliveries = pending.deliveries;
+            let reason = match action {
+                Action::DeadLetter { reason } => Some(Reason::Rejected(reason.clone())),
+                Action::Retry { .. } => {
+                    group.is_exhausted(rules, deliveries).then_some(Reason::Deliveries)
+                }
+                Action::Ack | Action::Release | Action::Extend => None,
+            };
+            if let Some(reason) = reason {
                 result = self.reject(key, name, GivenUp { id: token.id, deliveries, reason })?;
                 group = self.group_of_key(key, name)?;
             }

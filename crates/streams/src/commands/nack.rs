@@ -1,5 +1,5 @@
 //! XNACK: pending entries are released, so that any consumer can claim them. A group with a policy
-//! delivers them again by itself, or gives them up after FATAL.
+//! delivers them again by itself, or gives them up after FATAL and after their last delivery.
 
 use bytes::Bytes;
 
@@ -17,6 +17,7 @@ impl ApplyContext<'_> {
     /// instead of the delay that the policy names.
     pub(super) fn nack(&mut self, nack: &Nack, delay_ms: Option<u64>) -> Outcome {
         let (blocks, now_ms) = (self.blocks, self.now_ms);
+        let rules = self.state.rules;
         let refusal = || Refusal::no_group(&nack.key, &nack.group);
         let stream = self.state.stream_mut(&nack.key).ok_or_else(refusal)?;
         let group = stream.groups.get(&nack.group).ok_or_else(refusal)?;
@@ -59,6 +60,8 @@ impl ApplyContext<'_> {
                     deliveries,
                     reason: Reason::Rejected(Bytes::new()),
                 });
+            } else if group.is_exhausted(rules, deliveries) {
+                given_up.push(GivenUp { id: *id, deliveries, reason: Reason::of(deliveries) });
             }
             released += 1;
         }

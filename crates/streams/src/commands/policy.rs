@@ -11,6 +11,7 @@ use crate::api::policy::{DeadLetter, Policy};
 use crate::api::reply::Reply;
 use crate::data::budget::BlockBudget;
 use crate::data::deadlines::Fate;
+use crate::data::losses::Losses;
 
 use super::claim::admits_entry;
 use super::context::{ApplyContext, Outcome};
@@ -57,7 +58,8 @@ impl ApplyContext<'_> {
     /// deleted consumers and, among `ids`, gives up those that were delivered too often and forgets
     /// those that the stream no longer has. Returns the number of entries changed.
     pub(super) fn group_due(&mut self, key: &Bytes, name: &Bytes, ids: &[EntryId]) -> Outcome {
-        let (now_ms, blocks) = (self.now_ms, self.blocks);
+        let Self { now_ms, blocks, .. } = *self;
+        let rules = self.state.rules;
         let Some(stream) = self.state.stream_mut(key) else { return Ok(Reply::Count(0)) };
         let Some(mut group) = stream.take_group(name) else { return Ok(Reply::Count(0)) };
         let mut done = group.give_back(now_ms, UPKEEP_ENTRIES_MAX);
@@ -65,13 +67,13 @@ impl ApplyContext<'_> {
         let (mut given_up, mut budget) = (Vec::new(), BlockBudget::default());
         for id in ids {
             let Some(pending) = group.pending.get(id).copied() else { continue };
-            let position = pending.claim_position(*id).zip(group.deadlines());
+            let position = pending.claim_position(*id).zip(group.deadlines(rules));
             let fate = position.and_then(|(at, deadlines)| deadlines.fate_at(at, now_ms));
             if fate.is_none() || !admits_entry(stream, *id, &mut budget) {
                 continue;
             }
             if !stream.still_contains(blocks, *id)? {
-                done += usize::from(group.drop_pending(*id));
+                done += usize::from(group.lose_pending(*id, Losses::under(rules)));
             } else if fate == Some(Fate::GiveUp) {
                 let reason = Reason::of(pending.deliveries);
                 given_up.push(GivenUp { id: *id, deliveries: pending.deliveries, reason });

@@ -2,58 +2,76 @@
 //! pending ones that another consumer let lie: with CLAIM those that have been pending for long, in
 //! a group with a policy those that are due.
 
-use std::ops::Bound;
-
 use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::command::{ReadFrom, ReadGroup};
-use crate::api::error::{Fault, Refusal, Stop};
+use crate::api::error::{Fault, Stop};
 use crate::api::event::Event;
-use crate::api::limits::{CLAIM_DELETED_MAX, READ_ENTRIES_MAX};
 use crate::api::reply::{Delivery, EntryRef, PreviousDelivery, Reply};
+use crate::api::rules::Rules;
 use crate::data::block::Blocks;
 use crate::data::budget::{BlockBudget, ReadBudget};
-use crate::data::claim_order::ClaimPosition;
 use crate::data::deadlines::Fate;
 use crate::data::group::{ConsumerNumber, Group, Pending};
+use crate::data::losses::Losses;
 use crate::data::range::{RangeRead, entries_max};
 use crate::data::resp_size;
 use crate::data::stream::Stream;
-use crate::shard::view::View;
 
 use super::claim::admits_entry;
 use super::context::{ApplyContext, Outcome};
+use super::dead_letter::GivenUp;
+use super::prospect::{check_groups, history, is_ahead, redeliveries, scans_max, stream_with_last};
 
 /// An entry to deliver, and with CLAIM its previous delivery.
 type Delivered = (EntryId, Option<PreviousDelivery>);
 
+/// What a read delivers from one stream.
+#[derive(Default)]
+pub(super) struct Portion {
+    pub(super) entries: Vec<Delivered>,
+    /// Whether the one entry is delivered for the last time.
+    pub(super) is_last: bool,
+}
+
 impl ApplyContext<'_> {
     pub(super) fn read_group(&mut self, read: &ReadGroup) -> Outcome {
-        check_groups(self.state.at(self.now_ms), read)?;
-        let mut streams = Vec::new();
+        let view = self.state.at(self.now_ms);
+        check_groups(view, read)?;
+        // A last delivery needs an empty reply. Behind a busy stream it would never get one.
+        let first = if read.streams.len() > 1 { stream_with_last(view, read) } else { None };
+        let others = (0..read.streams.len()).filter(|at| Some(*at) != first);
         let mut budget = ReadBudget::new(read.limits);
-        for (key, from) in &read.streams {
-            if budget.is_spent() {
+        let mut has_last = false;
+        let mut found = Vec::new();
+        for at in first.into_iter().chain(others) {
+            if budget.is_spent() && !has_last {
                 break;
             }
-            budget.start_stream(key);
-            let delivered = self.read_one(read, key, *from, &mut budget)?;
-            let history = matches!(from, ReadFrom::History(_));
-            self.state.dirty.bytes += 48 * delivered.len();
+            let (key, from) = &read.streams[at];
+            let mut portion = Portion::default();
+            if !has_last {
+                budget.start_stream(key);
+                portion = self.read_one(read, key, *from, &mut budget)?;
+                has_last = portion.is_last;
+            }
+            self.state.dirty.bytes += 48 * portion.entries.len();
             if let Some(stream) = self.state.stream(key)
-                && (history || !delivered.is_empty())
+                && (*from != ReadFrom::New || !portion.entries.is_empty())
             {
-                streams.push((stream.key.clone(), deliveries(stream, delivered)));
+                found.push((at, stream.key.clone(), deliveries(stream, portion.entries)));
             }
         }
+        found.sort_by_key(|(at, ..)| *at);
+        let streams = found.into_iter().map(|(_, key, list)| (key, list));
         Ok(match read.claim_idle_ms {
-            _ if streams.is_empty() => Reply::Nil,
-            Some(_) => Reply::Deliveries(streams),
+            _ if streams.len() == 0 => Reply::Nil,
+            Some(_) => Reply::Deliveries(streams.collect()),
             None => {
                 let entry = |delivery: Delivery<EntryRef>| delivery.entry;
                 let all = |list: Vec<_>| list.into_iter().map(entry).collect();
-                Reply::Streams(streams.into_iter().map(|(key, list)| (key, all(list))).collect())
+                Reply::Streams(streams.map(|(key, list)| (key, all(list))).collect())
             }
         })
     }
@@ -64,26 +82,38 @@ impl ApplyContext<'_> {
         key: &Bytes,
         from: ReadFrom,
         budget: &mut ReadBudget,
-    ) -> Result<Vec<Delivered>, Stop> {
-        let now_ms = self.now_ms;
-        let Some(stream) = self.state.stream_mut(key) else { return Ok(Vec::new()) };
-        let Some(mut group) = stream.take_group(&read.group) else { return Ok(Vec::new()) };
+    ) -> Result<Portion, Stop> {
+        let Self { blocks, now_ms, .. } = *self;
+        let rules = self.state.rules;
+        let Some(stream) = self.state.stream_mut(key) else { return Ok(Portion::default()) };
+        let Some(mut group) = stream.take_group(&read.group) else { return Ok(Portion::default()) };
         let (consumer, created) = group.consumer_or_new(&read.consumer, now_ms);
         group.see(consumer, now_ms);
-        let (blocks, streams) = (self.blocks, read.streams.len());
-        let mut reader =
-            Reader { stream, group: &mut group, blocks, budget, streams, consumer, now_ms };
-        let delivered = match from {
+        let mut reader = Reader {
+            stream,
+            group: &mut group,
+            blocks,
+            budget,
+            streams: read.streams.len(),
+            consumer,
+            rules,
+            now_ms,
+            exhausted: Vec::new(),
+            has_last: false,
+        };
+        let entries = match from {
             ReadFrom::New => reader.deliver_new(read)?,
             ReadFrom::History(after) => reader.deliver_history(read, after)?,
         };
+        let Reader { exhausted, has_last, .. } = reader;
         stream.put_group(&read.group, group);
         if created {
             self.state.dirty.bytes += 64 + read.consumer.len();
             let (key, group) = (key.clone(), read.group.clone());
             self.events.push(Event::ConsumerCreated { key, group });
         }
-        Ok(delivered)
+        self.give_up(key, &read.group, &exhausted)?;
+        Ok(Portion { entries, is_last: has_last })
     }
 }
 
@@ -103,7 +133,12 @@ struct Reader<'a> {
     /// The number of streams in the read, which share its limits.
     streams: usize,
     consumer: ConsumerNumber,
+    rules: Rules,
     now_ms: u64,
+    /// The entries that the read came to after their last delivery. The caller gives them up.
+    exhausted: Vec<GivenUp>,
+    /// Whether the read has delivered an entry for the last time.
+    has_last: bool,
 }
 
 impl Reader<'_> {
@@ -138,41 +173,35 @@ impl Reader<'_> {
         read: &ReadGroup,
         entries_max: u64,
     ) -> Result<Vec<Delivered>, Fault> {
-        let scans_max = scans_max(entries_max);
-        let candidates: Vec<EntryId> = match read.claim_idle_ms {
-            Some(idle_ms) => {
-                let claimable = claimable(self.group, idle_ms, self.now_ms);
-                claimable.map(|position| position.id).take(scans_max).collect()
-            }
-            None if read.no_ack => return Ok(Vec::new()),
-            None => {
-                let Some(deadlines) = self.group.deadlines() else { return Ok(Vec::new()) };
-                deadlines.due(Fate::DeliverAgain, self.now_ms).take(scans_max).collect()
-            }
-        };
+        let candidates =
+            redeliveries(self.group, self.rules, read, self.now_ms, scans_max(entries_max));
         let mut blocks = BlockBudget::of_streams(self.streams);
         let mut delivered = Vec::new();
-        for id in candidates {
+        for (id, fate) in candidates {
             let enough = delivered.len() as u64 >= entries_max || self.budget.is_spent();
             if enough || !admits_entry(self.stream, id, &mut blocks) {
                 break;
             }
             let Some(before) = self.group.pending.get(&id).copied() else { continue };
             if !self.stream.still_contains(self.blocks, id)? {
-                match read.claim_idle_ms {
-                    None => drop(self.group.drop_pending(id)),
-                    // As in Redis it stays pending. An id above the last one may still be added.
-                    Some(_) if id <= self.stream.last_id => self.group.mark_deleted(id),
-                    Some(_) => {}
-                }
+                self.forget(read, id);
                 continue;
             }
-            let (idle_ms, deliveries) = (before.idle_ms(self.now_ms), before.deliveries);
-            if !self.admit(id, resp_size::previous(idle_ms, deliveries))? {
+            if fate == Fate::GiveUp {
+                self.exhausted.push(self.group.exhaust(id, self.now_ms));
+                continue;
+            }
+            if is_ahead(self.group, self.rules, id) {
+                continue;
+            }
+            let idle_ms = before.idle_ms(self.now_ms);
+            let deliveries = before.deliveries;
+            if !self.has_room_for(read, fate)
+                || !self.admit(id, resp_size::previous(idle_ms, deliveries))?
+            {
                 break;
             }
-            let after = Pending::of(self.consumer, self.now_ms, deliveries.saturating_add(1));
-            self.group.set_pending(id, after);
+            self.redeliver(id, deliveries, fate);
             self.group.set_active(self.consumer, self.now_ms);
             delivered.push((id, Some(PreviousDelivery { idle_ms, deliveries })));
         }
@@ -180,28 +209,75 @@ impl Reader<'_> {
         Ok(delivered)
     }
 
+    /// Deals with a pending entry that would be delivered again, but that the stream no longer has.
+    fn forget(&mut self, read: &ReadGroup, id: EntryId) {
+        if read.claim_idle_ms.is_none() || self.group.strict_deadlines(self.rules).is_some() {
+            self.group.lose_pending(id, Losses::under(self.rules));
+        } else if id <= self.stream.last_id {
+            // As in Redis it stays pending. An id above the last one may still be added.
+            self.group.mark_deleted(id);
+        }
+    }
+
     fn deliver_history(
         &mut self,
         read: &ReadGroup,
         after: EntryId,
     ) -> Result<Vec<Delivered>, Fault> {
+        let entries_max = entries_max(read.count, 1);
         let mut blocks = BlockBudget::of_streams(self.streams);
-        let ids = history(self.stream, self.group, self.consumer, after, read.count, &mut blocks);
-        let mut delivered = Vec::with_capacity(ids.len());
+        let mut delivered = Vec::new();
+        let has_policy = self.group.strict_deadlines(self.rules).is_some();
+        let scans_max = if has_policy { scans_max(entries_max) } else { entries_max as usize };
+        let own = history(self.group, self.consumer, after).take(scans_max);
+        let ids: Vec<_> =
+            own.take_while(|id| admits_entry(self.stream, *id, &mut blocks)).collect();
         for id in ids {
-            if !self.admit(id, 0)? {
+            if delivered.len() as u64 >= entries_max {
                 break;
             }
-            delivered.push((id, None));
-            if self.stream.still_contains(self.blocks, id)?
-                && let Some(before) = self.group.pending.get(&id).copied()
-            {
-                let deliveries = before.deliveries.saturating_add(1);
-                self.group.set_pending(id, Pending::of(self.consumer, self.now_ms, deliveries));
+            if !self.stream.still_contains(self.blocks, id)? {
+                // As in Redis, the reply has the id without fields.
+                if !self.admit(id, 0)? {
+                    break;
+                }
+                delivered.push((id, None));
+                if has_policy {
+                    self.group.lose_pending(id, Losses::Counted);
+                }
+                continue;
+            }
+            match self.group.fate_on_claim(self.rules, id, 0, self.now_ms) {
+                None => {}
+                Some(Fate::GiveUp) => self.exhausted.push(self.group.exhaust(id, self.now_ms)),
+                Some(fate @ (Fate::DeliverAgain | Fate::DeliverLast)) => {
+                    // The caller continues behind the last id that it got, so nothing is passed over.
+                    if !self.has_room_for(read, fate) || !self.admit(id, 0)? {
+                        break;
+                    }
+                    let deliveries = self.group.pending.get(&id).map_or(0, |it| it.deliveries);
+                    self.redeliver(id, deliveries, fate);
+                    delivered.push((id, None));
+                }
             }
         }
         self.budget.charge_blocks(blocks.bytes);
         Ok(delivered)
+    }
+
+    /// Whether the reply can take an entry with this fate.
+    fn has_room_for(&self, read: &ReadGroup, fate: Fate) -> bool {
+        fate != Fate::DeliverLast || !(read.defers_last || self.budget.has_delivered())
+    }
+
+    /// Records one more delivery of a pending entry. A last one ends the read.
+    fn redeliver(&mut self, id: EntryId, deliveries: u64, fate: Fate) {
+        let pending = Pending::of(self.consumer, self.now_ms, deliveries.saturating_add(1));
+        self.group.set_pending(id, pending);
+        if fate == Fate::DeliverLast {
+            self.has_last = true;
+            self.budget.end();
+        }
     }
 
     /// Whether the read may deliver this entry and `more_bytes` with it.
@@ -212,18 +288,6 @@ impl Reader<'_> {
         };
         Ok(self.budget.admit(|| bytes + more_bytes))
     }
-}
-
-/// The pending entries that a claim with this minimum idle time takes, in claim order.
-fn claimable(group: &Group, idle_ms: u64, now_ms: u64) -> impl Iterator<Item = ClaimPosition> {
-    let order = group.claim_order.iter();
-    order.take_while(move |position| position.claimable_ms(idle_ms) <= now_ms)
-}
-
-/// The most pending entries that a claim of `entries_max` entries examines.
-fn scans_max(entries_max: u64) -> usize {
-    let scans_max = entries_max.saturating_add(CLAIM_DELETED_MAX);
-    usize::try_from(scans_max).unwrap_or(usize::MAX)
 }
 
 /// How many entries the group has read after these are delivered, if that is known.
@@ -240,77 +304,4 @@ fn entries_read_after(stream: &Stream, group: &Group, ids: &[EntryId]) -> Option
         last = *id;
     }
     read
-}
-
-/// A consumer's pending entries after an id, within the limits of a read.
-fn history(
-    stream: &Stream,
-    group: &Group,
-    consumer: ConsumerNumber,
-    after: EntryId,
-    count: u64,
-    blocks: &mut BlockBudget,
-) -> Vec<EntryId> {
-    let entries_max = if count == 0 { READ_ENTRIES_MAX } else { count.min(READ_ENTRIES_MAX) };
-    let Some(consumer) = group.consumers.get(&consumer) else { return Vec::new() };
-    consumer
-        .pending
-        .range((Bound::Excluded(after), Bound::Unbounded))
-        .copied()
-        .take_while(|id| stream.locate(*id).is_none_or(|span| blocks.admit(&span)))
-        .take(usize::try_from(entries_max).unwrap_or(usize::MAX))
-        .collect()
-}
-
-/// Fails unless every stream and group of the read exists. A read must not deliver from one stream
-/// and then be refused for another.
-fn check_groups(view: View<'_>, read: &ReadGroup) -> Result<(), Refusal> {
-    for (key, _) in &read.streams {
-        let stream = view.stream(key);
-        if stream.is_none_or(|stream| !stream.groups.contains_key(&read.group)) {
-            return Err(Refusal::NoGroupForRead {
-                key: Bytes::copy_from_slice(key),
-                group: Bytes::copy_from_slice(&read.group),
-            });
-        }
-    }
-    Ok(())
-}
-
-/// Whether the read would deliver an entry or create its consumer.
-pub(crate) fn would_deliver(view: View<'_>, read: &ReadGroup) -> Result<bool, Refusal> {
-    check_groups(view, read)?;
-    let claimable = claimable_ms(view, read).is_some_and(|at_ms| at_ms <= view.now_ms());
-    Ok(claimable
-        || read.streams.iter().any(|(key, from)| {
-            let Some(stream) = view.stream(key) else { return false };
-            let Some(group) = stream.groups.get(&read.group) else { return false };
-            let Some(consumer) = group.consumer(&read.consumer) else { return true };
-            match from {
-                ReadFrom::New => stream.length > 0 && stream.last_live_id() > group.last_id,
-                ReadFrom::History(after) => {
-                    let later = (Bound::Excluded(*after), Bound::Unbounded);
-                    consumer.pending.range(later).next().is_some()
-                }
-            }
-        }))
-}
-
-/// The time from which the read has a pending entry to deliver, because of its CLAIM or because of
-/// a policy; `None` if there is none. CLAIM ignores pending ids above the stream's last one: they
-/// don't exist, and would wake a blocked reader again and again.
-pub(crate) fn claimable_ms(view: View<'_>, read: &ReadGroup) -> Option<u64> {
-    let new = read.streams.iter().filter(|(_, from)| *from == ReadFrom::New);
-    let first = |(key, _): &(Bytes, ReadFrom)| {
-        let stream = view.stream(key)?;
-        let group = stream.groups.get(&read.group)?;
-        let Some(idle_ms) = read.claim_idle_ms else {
-            let deadlines = group.deadlines().filter(|_| !read.no_ack)?;
-            return deadlines.next_ms(Fate::DeliverAgain);
-        };
-        let mut order = group.claim_order.iter().take(scans_max(0));
-        let first = order.find(|position| position.id <= stream.last_id)?;
-        Some(first.claimable_ms(idle_ms))
-    };
-    new.filter_map(first).min()
 }

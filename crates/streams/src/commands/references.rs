@@ -10,6 +10,7 @@ use crate::api::event::Event;
 use crate::api::reply::{Deleted, Reply};
 use crate::data::block::Blocks;
 use crate::data::group::Group;
+use crate::data::losses::Losses;
 use crate::data::stream::Stream;
 
 use super::context::{ApplyContext, Outcome};
@@ -22,12 +23,13 @@ impl ApplyContext<'_> {
         references: References,
     ) -> Outcome {
         let blocks = self.blocks;
+        let losses = self.losses(key);
         let Some(stream) = self.state.stream_mut(key) else {
             return Ok(Reply::Deleted(vec![Deleted::Missing; ids.len()]));
         };
         let mut done = Vec::with_capacity(ids.len());
         for id in ids {
-            done.push(stream.delete_with(blocks, *id, references)?);
+            done.push(stream.delete_with(blocks, *id, references, losses)?);
         }
         self.note_deleted(key, ids.len(), done.contains(&Deleted::Done));
         Ok(Reply::Deleted(done))
@@ -41,6 +43,7 @@ impl ApplyContext<'_> {
         references: References,
     ) -> Outcome {
         let blocks = self.blocks;
+        let losses = self.losses(key);
         let missing = || Ok(Reply::Deleted(vec![Deleted::Missing; ids.len()]));
         let Some(stream) = self.state.stream_mut(key) else { return missing() };
         if !stream.groups.contains_key(group) {
@@ -55,9 +58,9 @@ impl ApplyContext<'_> {
                     Deleted::Kept
                 }
                 true => {
-                    any |= stream.delete_id(blocks, *id)?;
+                    any |= stream.delete_id(blocks, *id, losses)?;
                     if references == References::Delete {
-                        stream.drop_references(&[*id]);
+                        stream.drop_references(&[*id], losses);
                     }
                     Deleted::Done
                 }
@@ -83,6 +86,7 @@ impl Stream {
         blocks: &dyn Blocks,
         id: EntryId,
         references: References,
+        losses: Losses,
     ) -> Result<Deleted, Fault> {
         if references == References::Acked
             && self.is_referenced(id)
@@ -90,10 +94,11 @@ impl Stream {
         {
             return Ok(Deleted::Kept);
         }
+        let existed = self.delete_id(blocks, id, losses)?;
         if references == References::Delete {
-            self.drop_references(&[id]);
+            self.drop_references(&[id], losses);
         }
-        Ok(if self.delete_id(blocks, id)? { Deleted::Done } else { Deleted::Missing })
+        Ok(if existed { Deleted::Done } else { Deleted::Missing })
     }
 
     fn is_pending(&self, id: EntryId) -> bool {
@@ -127,14 +132,14 @@ impl Stream {
     }
 
     /// Removes entries from the pending entries of all groups.
-    pub(super) fn drop_references(&mut self, ids: &[EntryId]) {
+    pub(super) fn drop_references(&mut self, ids: &[EntryId], losses: Losses) {
         let refers = |group: &Group| ids.iter().any(|id| group.pending.get(id).is_some());
         let referring = self.groups.iter().filter(|(_, group)| refers(group));
         let names: Vec<Bytes> = referring.map(|(name, _)| name.clone()).collect();
         for name in names {
             let Some(group) = self.group_mut(&name) else { continue };
             for id in ids {
-                group.drop_pending(*id);
+                group.lose_pending(*id, losses);
             }
         }
     }

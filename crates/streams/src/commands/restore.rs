@@ -53,6 +53,10 @@ impl ApplyContext<'_> {
             return Ok(None);
         }
         let mut stream = restoring.assemble().ok_or(Refusal::NotRestorable)?;
+        // Replicas with an older program can't read such a group, and all must agree.
+        if !self.state.rules.are_strict() && stream.groups.values().any(|it| it.lost_count > 0) {
+            return Err(Refusal::NotRestorable.into());
+        }
         if stream.key != piece.key {
             stream.archive();
             stream.expires_ms = None;

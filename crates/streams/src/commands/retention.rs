@@ -1,18 +1,20 @@
 //! XCFGSET with KEEP-MS, KEEP-BYTES or KEEP-LEN, and the trimming that the leader then proposes.
 
+use std::ops::RangeInclusive;
+
 use base::EntryId;
 use bytes::Bytes;
 
-use crate::api::error::Refusal;
+use crate::api::error::{Fault, Refusal};
 use crate::api::event::Event;
 use crate::api::policy::Retention;
 use crate::api::reply::Reply;
+use crate::data::block::Blocks;
+use crate::data::losses::Losses;
+use crate::data::retention::{BLOCKS_MAX, times_around};
+use crate::data::stream::{Span, Stream};
 
 use super::context::{ApplyContext, Outcome};
-
-/// How far the last id of a stream may be from the clock if it is a time.
-const AGE_MS_MAX: u64 = 20 * 365 * 86_400_000;
-const AHEAD_MS_MAX: u64 = 86_400_000;
 
 impl ApplyContext<'_> {
     pub(super) fn set_retention(
@@ -24,7 +26,7 @@ impl ApplyContext<'_> {
     ) -> Outcome {
         let now_ms = self.now_ms;
         let stream = self.state.stream_mut(key).ok_or(Refusal::NoKey)?;
-        let times = now_ms.saturating_sub(AGE_MS_MAX)..=now_ms.saturating_add(AHEAD_MS_MAX);
+        let times = times_around(now_ms);
         let has_times = stream.last_id == EntryId::MIN || times.contains(&stream.last_id.ms);
         if changes.age_ms.is_some_and(|age_ms| age_ms > 0) && !has_times {
             return Err(Refusal::IdsAreNoTimes.into());
@@ -39,21 +41,26 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Removes the blocks below `from`, except what a group with PROTECT still needs. Does nothing
-    /// if the stream's retention has changed since the leader chose `from`.
+    /// Removes what the retention allows below `from`, except what a group with PROTECT still
+    /// needs. Does nothing if the stream's retention has changed since the leader chose `from`.
     pub(super) fn retain(&mut self, key: &Bytes, retention: Retention, from: EntryId) -> Outcome {
+        let Self { blocks, now_ms, .. } = *self;
+        let rules = self.state.rules;
+        let losses = self.losses(key);
         let Some(stream) = self.state.stream_mut(key) else { return Ok(Reply::Count(0)) };
         if stream.retention != retention {
             return Ok(Reply::Count(0));
         }
-        let (from, before) = (from.min(stream.protected_from()), stream.length);
-        loop {
-            let Some(head) = stream.spans_from(EntryId::MIN).next() else { break };
-            if head.last_ever >= from {
-                break;
+        let before = stream.length;
+        if rules.are_strict() {
+            // The key may have another stream by now, so the leader's choice is only a bound.
+            let cut = stream.retention_cut(rules, now_ms).unwrap_or(EntryId::MIN);
+            stream.remove_blocks_below(blocks, from.min(cut), losses)?;
+            if let Some((aged, last)) = stream.aged_out(now_ms).zip(from.previous()) {
+                stream.remove_range(blocks, *aged.start()..=last.min(*aged.end()), losses)?;
             }
-            let (sealed, base) = (head.sealed, head.base);
-            stream.drop_span(sealed, base);
+        } else {
+            stream.remove_blocks_below(blocks, from.min(stream.protected_from()), losses)?;
         }
         let removed = before - stream.length;
         if removed > 0 {
@@ -61,5 +68,77 @@ impl ApplyContext<'_> {
             self.events.push(Event::Trimmed { key: key.clone() });
         }
         Ok(Reply::Count(removed))
+    }
+}
+
+impl Stream {
+    fn remove_blocks_below(
+        &mut self,
+        blocks: &dyn Blocks,
+        cut: EntryId,
+        losses: Losses,
+    ) -> Result<(), Fault> {
+        loop {
+            let head = self.spans_from(EntryId::MIN).next().filter(|head| head.last_ever < cut);
+            let Some(Span { base, .. }) = head else { return Ok(()) };
+            self.remove_block(blocks, base, losses)?;
+        }
+    }
+
+    /// Removes the entries in a range of ids, from at most [`BLOCKS_MAX`] blocks.
+    fn remove_range(
+        &mut self,
+        blocks: &dyn Blocks,
+        ids: RangeInclusive<EntryId>,
+        losses: Losses,
+    ) -> Result<(), Fault> {
+        let leaves_gap = self.first_id() < *ids.start();
+        let spans = self.spans_from(*ids.start()).skip_while(|span| span.last() < *ids.start());
+        let spans = spans.take_while(|span| span.first() <= *ids.end()).take(BLOCKS_MAX);
+        let edges: Vec<_> = spans.map(|span| (span.base, span.first(), span.last())).collect();
+        for (base, first, last) in edges {
+            let last_removed = if ids.contains(&first) && ids.contains(&last) {
+                self.remove_block(blocks, base, losses)?;
+                Some(last)
+            } else {
+                self.remove_part(blocks, first, &ids, losses)?
+            };
+            // As after XDEL: the lag of groups can no longer be told from the counters.
+            if let Some(last_removed) = last_removed.filter(|_| leaves_gap) {
+                self.max_deleted_id = self.max_deleted_id.max(last_removed);
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the entries in a range of ids from the block with the entry `first`. Returns the
+    /// last one removed.
+    fn remove_part(
+        &mut self,
+        blocks: &dyn Blocks,
+        first: EntryId,
+        ids: &RangeInclusive<EntryId>,
+        losses: Losses,
+    ) -> Result<Option<EntryId>, Fault> {
+        let Some(span) = self.locate(first) else { return Ok(None) };
+        let mut positions = 0u128;
+        let mut removed: Option<(EntryId, EntryId)> = None;
+        let mut left = None;
+        self.visit(blocks, &span, false, |entry| {
+            let is_removed = ids.contains(&entry.id);
+            positions |= u128::from(is_removed) << entry.position;
+            let edges = if is_removed { &mut removed } else { &mut left };
+            *edges = Some((edges.map_or(entry.id, |(first, _)| first), entry.id));
+            true
+        })?;
+        let Span { sealed, base, .. } = span;
+        let Some((first_removed, last_removed)) = removed else { return Ok(None) };
+        self.lose_unread(blocks, first_removed..=last_removed, losses)?;
+        self.delete_positions(sealed, base, positions, left);
+        if sealed.is_none() {
+            // The bytes of removed entries leave the disk with their block, so it gets no newer ones.
+            self.seal();
+        }
+        Ok(Some(last_removed))
     }
 }

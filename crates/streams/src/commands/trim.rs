@@ -12,6 +12,7 @@ use crate::api::reply::Reply;
 use crate::api::settings::ShardSettings;
 use crate::data::block::Blocks;
 use crate::data::budget::BlockBudget;
+use crate::data::losses::Losses;
 use crate::data::stream::{Span, Stream};
 
 use super::context::{ApplyContext, Outcome};
@@ -19,8 +20,9 @@ use super::context::{ApplyContext, Outcome};
 impl ApplyContext<'_> {
     pub(super) fn trim(&mut self, key: &Bytes, trim: &Trim) -> Outcome {
         let trim = trim.with_limit(&self.state.settings);
+        let losses = self.losses(key);
         let Some(stream) = self.state.stream_mut(key) else { return Ok(Reply::Count(0)) };
-        let trimmed = stream.trim(self.blocks, &trim)?;
+        let trimmed = stream.trim(self.blocks, &trim, losses)?;
         if trimmed > 0 {
             self.events.push(Event::Trimmed { key: key.clone() });
             self.state.dirty.bytes += 64;
@@ -124,7 +126,12 @@ impl<'a> ReferenceRule<'a> {
 impl Stream {
     /// A trim with DELREF or ACKED: block by block, past those of which something stays. Returns
     /// the number of entries removed.
-    fn trim_by_entry(&mut self, blocks: &dyn Blocks, trim: &Trim) -> Result<u64, Fault> {
+    fn trim_by_entry(
+        &mut self,
+        blocks: &dyn Blocks,
+        trim: &Trim,
+        losses: Losses,
+    ) -> Result<u64, Fault> {
         let rule = ReferenceRule::new(self, trim);
         let before = self.length;
         let mut budget = BlockBudget::default();
@@ -138,11 +145,11 @@ impl Stream {
             match rule.plan(self, &span, self.length, before - self.length) {
                 Plan::Stop => break,
                 Plan::Remove(pending) => {
-                    self.drop_span(sealed, base);
-                    self.drop_references(&pending);
+                    self.remove_block(blocks, base, losses)?;
+                    self.drop_references(&pending, losses);
                 }
                 Plan::ByEntry if budget.admit(&span) => {
-                    self.trim_block(blocks, trim, sealed, base)?;
+                    self.trim_block(blocks, trim, sealed, base, losses)?;
                 }
                 Plan::ByEntry => break,
             }
@@ -157,6 +164,7 @@ impl Stream {
         trim: &Trim,
         sealed: Option<BlockNumber>,
         base: EntryId,
+        losses: Losses,
     ) -> Result<(), Fault> {
         let span = self.spans_from(base).find(|span| span.sealed == sealed);
         let Some(span) = span else { return Ok(()) };
@@ -173,31 +181,34 @@ impl Stream {
             }
             true
         })?;
-        if cut != 0 {
+        if let (Some(first), Some(last)) = (removed.first(), removed.last()) {
+            self.lose_unread(blocks, *first..=*last, losses)?;
             self.delete_positions(sealed, base, cut, left);
         }
         if trim.references == References::Delete {
-            self.drop_references(&removed);
+            self.drop_references(&removed, losses);
         }
         Ok(())
     }
 
     /// Trims the stream. Returns the number of entries removed.
-    pub(super) fn trim(&mut self, blocks: &dyn Blocks, trim: &Trim) -> Result<u64, Fault> {
+    pub(super) fn trim(
+        &mut self,
+        blocks: &dyn Blocks,
+        trim: &Trim,
+        losses: Losses,
+    ) -> Result<u64, Fault> {
         if trim.references != References::Keep {
-            return self.trim_by_entry(blocks, trim);
+            return self.trim_by_entry(blocks, trim, losses);
         }
         let before = self.length;
         loop {
             let Some(head) = self.spans_from(EntryId::MIN).next() else { break };
             match trim.decide(&head, self.length, before - self.length) {
                 Head::Keep => break,
-                Head::Remove => {
-                    let (sealed, base) = (head.sealed, head.base);
-                    self.drop_span(sealed, base);
-                }
+                Head::Remove => self.remove_block(blocks, head.base, losses)?,
                 Head::RemovePart => {
-                    self.trim_first_block(blocks, trim)?;
+                    self.trim_first_block(blocks, trim, losses)?;
                     break;
                 }
             }
@@ -205,9 +216,32 @@ impl Stream {
         Ok(before - self.length)
     }
 
-    fn trim_first_block(&mut self, blocks: &dyn Blocks, trim: &Trim) -> Result<(), Fault> {
+    /// Removes the block with this base id.
+    pub(super) fn remove_block(
+        &mut self,
+        blocks: &dyn Blocks,
+        base: EntryId,
+        losses: Losses,
+    ) -> Result<(), Fault> {
+        let Some(span) = self.spans_from(base).find(|span| span.base == base) else {
+            return Ok(());
+        };
+        let sealed = span.sealed;
+        self.lose_unread(blocks, span.first()..=span.last(), losses)?;
+        self.drop_span(sealed, base);
+        Ok(())
+    }
+
+    fn trim_first_block(
+        &mut self,
+        blocks: &dyn Blocks,
+        trim: &Trim,
+        losses: Losses,
+    ) -> Result<(), Fault> {
         let Some(head) = self.spans_from(EntryId::MIN).next() else { return Ok(()) };
-        let (sealed, base, last) = (head.sealed, head.base, head.last());
+        let Span { sealed, base, .. } = head;
+        let first = head.first();
+        let last = head.last();
         let (mut length, mut cut, mut first_left) = (self.length, 0u128, None);
         self.visit(blocks, &head, false, |entry| {
             if trim.keeps(entry.id, length) {
@@ -219,6 +253,8 @@ impl Stream {
             true
         })?;
         if cut != 0 {
+            let last_cut = first_left.and_then(EntryId::previous).unwrap_or(last);
+            self.lose_unread(blocks, first..=last_cut, losses)?;
             self.delete_positions(sealed, base, cut, first_left.map(|first| (first, last)));
         }
         Ok(())

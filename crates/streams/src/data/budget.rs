@@ -69,6 +69,16 @@ impl ReadBudget {
         self.texts = self.texts.saturating_sub(texts);
     }
 
+    /// Whether the reply has an entry.
+    pub(crate) fn has_delivered(&self) -> bool {
+        self.has_delivered
+    }
+
+    /// Admits no further entry.
+    pub(crate) fn end(&mut self) {
+        self.entries = 0;
+    }
+
     /// Whether the read must end here.
     pub(crate) fn is_spent(&self) -> bool {
         let is_used_up = self.bytes == Some(0) || self.texts == 0 || self.blocks_bytes == 0;
@@ -131,6 +141,11 @@ impl BlockBudget {
         Self { bytes: 0, bytes_max: blocks_bytes_max(streams), last: None }
     }
 
+    /// Whether no further block is admitted.
+    pub(crate) fn is_spent(&self) -> bool {
+        self.bytes >= self.bytes_max
+    }
+
     /// Whether the block may be read: it is the last one again, or the limit is not reached.
     pub(crate) fn admit(&mut self, span: &Span<'_>) -> bool {
         self.last == Some(span.base) || self.admit_again(span)
@@ -139,7 +154,7 @@ impl BlockBudget {
     /// [`BlockBudget::admit`] for an id that was handled before. It counts even if its block is the
     /// last one read, because the reply contains the entry twice.
     pub(crate) fn admit_again(&mut self, span: &Span<'_>) -> bool {
-        if self.bytes >= self.bytes_max {
+        if self.is_spent() {
             return false;
         }
         self.bytes += span.bytes;

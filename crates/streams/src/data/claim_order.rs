@@ -72,7 +72,7 @@ impl ClaimPosition {
     }
 
     /// Redis's order: released entries first, by turn, then delivered ones, by delivery time.
-    fn rank(self) -> (Kind, u64, EntryId) {
+    pub(super) fn rank(self) -> (Kind, u64, EntryId) {
         (self.kind, self.at, self.id)
     }
 }
@@ -140,11 +140,11 @@ impl<'a> Iterator for Run<'a> {
 }
 
 /// Merges runs by a key that ascends in each of them.
-pub(crate) fn merge<'a, K: Ord>(
-    runs: impl Iterator<Item = Run<'a>>,
+pub(crate) fn merge<'a, R: Iterator<Item = &'a ClaimPosition>, K: Ord>(
+    runs: impl Iterator<Item = R>,
     key: impl Fn(ClaimPosition) -> K,
 ) -> impl Iterator<Item = ClaimPosition> {
-    let mut runs: Vec<Peekable<Run<'a>>> = runs.map(Iterator::peekable).collect();
+    let mut runs: Vec<Peekable<R>> = runs.map(Iterator::peekable).collect();
     std::iter::from_fn(move || {
         let heads = runs.iter_mut().enumerate();
         let heads = heads.filter_map(|(at, run)| Some((key(**run.peek()?), at)));

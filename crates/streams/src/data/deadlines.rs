@@ -1,10 +1,11 @@
-//! When the pending entries of a group with a policy fall due, and whether the group then delivers
-//! them again or gives them up.
+//! When the pending entries of a group with a policy fall due or can be claimed, and whether the
+//! group then delivers them again or gives them up.
 
 use base::EntryId;
 use base::planted::{Bug, is_planted};
 
 use crate::api::policy::Policy;
+use crate::api::rules::Rules;
 
 use super::claim_order::{ClaimOrder, ClaimPosition, DeliveryCount, Kind, Run, merge};
 
@@ -12,8 +13,18 @@ use super::claim_order::{ClaimOrder, ClaimPosition, DeliveryCount, Kind, Run, me
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fate {
     DeliverAgain,
+    /// It is delivered for the last time, alone in its reply. If its worker dies, the entry is then
+    /// the cause, and not merely behind the one that is.
+    DeliverLast,
     /// It moves to the dead-letter stream.
     GiveUp,
+}
+
+impl Fate {
+    /// The fates of the entries that a read delivers again.
+    pub(crate) fn delivered(defers_last: bool) -> &'static [Self] {
+        if defers_last { &[Self::DeliverAgain] } else { &[Self::DeliverAgain, Self::DeliverLast] }
+    }
 }
 
 /// The deadlines of a group's pending entries.
@@ -21,18 +32,24 @@ pub(crate) enum Fate {
 pub(crate) struct Deadlines<'a> {
     pub(super) policy: &'a Policy,
     pub(super) order: &'a ClaimOrder,
+    pub(super) rules: Rules,
 }
 
 impl<'a> Deadlines<'a> {
-    /// The entries with this fate that are due at `now_ms`, the longest overdue first.
-    pub(crate) fn due(self, fate: Fate, now_ms: u64) -> impl Iterator<Item = EntryId> + use<'a> {
-        let due = merge(self.runs(fate), move |position| self.due_ms(position));
-        due.take_while(move |position| self.due_ms(*position) <= now_ms).map(|position| position.id)
+    /// The entries with one of these fates that are due at `now_ms`, the longest overdue first.
+    pub(crate) fn due(
+        self,
+        fates: &'static [Fate],
+        now_ms: u64,
+    ) -> impl Iterator<Item = (EntryId, Fate)> + use<'a> {
+        let all = merge(self.runs(fates), move |position| self.due_ms(position));
+        let due = all.take_while(move |position| self.due_ms(*position) <= now_ms);
+        due.filter_map(move |position| Some((position.id, self.fate(position.count)?)))
     }
 
-    /// The time at which the first entry with this fate falls due.
-    pub(crate) fn next_ms(self, fate: Fate) -> Option<u64> {
-        let firsts = self.runs(fate).filter_map(|mut run| run.next().copied());
+    /// The time at which the first entry with one of these fates falls due.
+    pub(crate) fn next_ms(self, fates: &'static [Fate]) -> Option<u64> {
+        let firsts = self.runs(fates).filter_map(|mut run| run.next().copied());
         firsts.map(|position| self.due_ms(position)).min()
     }
 
@@ -43,21 +60,82 @@ impl<'a> Deadlines<'a> {
         self.fate(count).filter(|_| is_due)
     }
 
-    fn runs(self, fate: Fate) -> impl Iterator<Item = Run<'a>> + use<'a> {
+    /// The entries that a read with CLAIM takes or gives up at `now_ms`, in Redis's order.
+    pub(crate) fn claimable(
+        self,
+        min_idle_ms: u64,
+        defers_last: bool,
+        now_ms: u64,
+    ) -> impl Iterator<Item = (EntryId, Fate)> + use<'a> {
+        let fate = move |position: ClaimPosition| self.fate_on_claim(position, min_idle_ms, now_ms);
+        let runs = self.claimed_runs(defers_last);
+        let runs = runs.map(move |run| run.take_while(move |position| fate(**position).is_some()));
+        merge(runs, ClaimPosition::rank)
+            .filter_map(move |position| Some((position.id, fate(position)?)))
+    }
+
+    /// The time from which [`Deadlines::claimable`] has an entry.
+    pub(crate) fn next_claim_ms(self, min_idle_ms: u64, defers_last: bool) -> Option<u64> {
+        let firsts = self.claimed_runs(defers_last).filter_map(|mut run| run.next().copied());
+        firsts.filter_map(|position| self.claim_ms(position, min_idle_ms)).min()
+    }
+
+    /// What a claim with this minimum idle time does with an entry at `now_ms`; `None` is nothing.
+    pub(super) fn fate_on_claim(
+        self,
+        position: ClaimPosition,
+        min_idle_ms: u64,
+        now_ms: u64,
+    ) -> Option<Fate> {
+        let is_reached = self.claim_ms(position, min_idle_ms)? <= now_ms;
+        // An entry that was rejected, and that no dead-letter stream takes, waits for a claim.
+        is_reached.then(|| self.fate(position.count).unwrap_or(Fate::DeliverAgain))
+    }
+
+    /// The time from which a claim reaches an entry. Its minimum idle time takes the place of
+    /// ACKWAIT. `None` for an entry that only waits for the leader to give it up.
+    fn claim_ms(self, position: ClaimPosition, min_idle_ms: u64) -> Option<u64> {
+        match position.kind {
+            Kind::Released if self.fate(position.count) == Some(Fate::GiveUp) => None,
+            Kind::Released => Some(position.at),
+            Kind::Delivered => {
+                Some(position.at.saturating_add(min_idle_ms.max(self.backoff_ms(position.count))))
+            }
+        }
+    }
+
+    fn claimed_runs(self, defers_last: bool) -> impl Iterator<Item = Run<'a>> + use<'a> {
+        let is_deferred =
+            move |run: &Run<'a>| defers_last && self.fate(run.count) == Some(Fate::DeliverLast);
+        self.order.runs().filter(move |run| !is_deferred(run))
+    }
+
+    fn runs(self, fates: &'static [Fate]) -> impl Iterator<Item = Run<'a>> + use<'a> {
         self.order.runs().filter(move |run| {
-            self.fate(run.count) == Some(fate) && self.wait_ms(run.kind, run.count).is_some()
+            self.fate(run.count).is_some_and(|fate| fates.contains(&fate))
+                && self.wait_ms(run.kind, run.count).is_some()
         })
     }
 
     /// `None` if nothing happens by itself: XNACK FATAL in a group without a dead-letter stream.
-    fn fate(self, count: DeliveryCount) -> Option<Fate> {
-        let is_given_up =
-            |deliveries_max| count.deliveries() >= deliveries_max && !is_planted(Bug::NeverGivenUp);
-        match &self.policy.dead_letter {
-            Some(dead_letter) if is_given_up(dead_letter.deliveries_max) => Some(Fate::GiveUp),
-            None if count.is_fatal() => None,
-            _ => Some(Fate::DeliverAgain),
-        }
+    pub(super) fn fate(self, count: DeliveryCount) -> Option<Fate> {
+        let Some(dead_letter) = &self.policy.dead_letter else {
+            return (!count.is_fatal()).then_some(Fate::DeliverAgain);
+        };
+        Some(match dead_letter.deliveries_max.saturating_sub(count.deliveries()) {
+            0 if !is_planted(Bug::NeverGivenUp) => Fate::GiveUp,
+            1 if self.rules.are_strict() && !is_planted(Bug::LastNotAlone) => Fate::DeliverLast,
+            _ => Fate::DeliverAgain,
+        })
+    }
+
+    /// Whether no delay applies to entries with this count, because no retry follows.
+    fn skips_delay(self, count: DeliveryCount) -> bool {
+        self.rules.are_strict() && self.fate(count) == Some(Fate::GiveUp)
+    }
+
+    fn backoff_ms(self, count: DeliveryCount) -> u64 {
+        if self.skips_delay(count) { 0 } else { self.policy.backoff_ms(count.deliveries()) }
     }
 
     /// How long after the time in its position an entry falls due; `None` is never.
@@ -68,14 +146,17 @@ impl<'a> Deadlines<'a> {
             Kind::Delivered if is_planted(Bug::DueEarly) => {
                 self.policy.ack_wait_ms.map(|ms| ms / 2)
             }
-            Kind::Delivered => {
-                let backoff_ms = self.policy.backoff_ms(count.deliveries());
-                self.policy.ack_wait_ms.map(|wait_ms| wait_ms.saturating_add(backoff_ms))
-            }
+            Kind::Delivered => self
+                .policy
+                .ack_wait_ms
+                .map(|wait_ms| wait_ms.saturating_add(self.backoff_ms(count))),
         }
     }
 
     fn due_ms(self, position: ClaimPosition) -> u64 {
+        if position.kind == Kind::Released && self.skips_delay(position.count) {
+            return 0;
+        }
         let wait_ms = self.wait_ms(position.kind, position.count);
         position.at.saturating_add(wait_ms.unwrap_or(u64::MAX))
     }

@@ -6,14 +6,16 @@ use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use base::EntryId;
+use base::planted::{Bug, is_planted};
 use bytes::Bytes;
 
 use crate::api::limits::DELIVERIES_MAX;
 use crate::api::policy::Policy;
+use crate::api::rules::Rules;
 
 use super::chunks::ChunkMap;
 use super::claim_order::{ClaimOrder, ClaimPosition, DeliveryCount, Kind};
-use super::deadlines::Deadlines;
+use super::deadlines::{Deadlines, Fate};
 
 /// Pending entries in a chunk, which a checkpoint writes as a whole.
 pub(crate) const PENDING_CHUNK_ITEMS: usize = 128;
@@ -82,13 +84,18 @@ impl Pending {
         }
     }
 
+    /// The position in the claim order, unless the entry has left that.
     pub(crate) fn claim_position(&self, id: EntryId) -> Option<ClaimPosition> {
+        (!self.entry_deleted).then(|| self.position(id))
+    }
+
+    fn position(&self, id: EntryId) -> ClaimPosition {
         let (kind, at) = match self.owner {
             Owner::Released { turn } => (Kind::Released, turn),
             Owner::Consumer(_) => (Kind::Delivered, self.delivered_ms),
         };
         let count = DeliveryCount::of(self.deliveries);
-        (!self.entry_deleted).then_some(ClaimPosition { kind, count, at, id })
+        ClaimPosition { kind, count, at, id }
     }
 }
 
@@ -129,6 +136,8 @@ pub(crate) struct Group {
     pub(crate) names: BTreeMap<Bytes, ConsumerNumber>,
     pub(crate) consumer_next: u64,
     pub(crate) policy: Option<Arc<Policy>>,
+    /// Entries that were removed before the group had handled them: see [`super::losses`].
+    pub(crate) lost_count: u64,
     /// Deleted consumers that still have entries to give back. They have no name any more.
     pub(crate) leaving: BTreeSet<ConsumerNumber>,
     /// Whether anything but pending entries and consumers changed since the last checkpoint.
@@ -243,9 +252,40 @@ impl Group {
     }
 
     /// The deadlines of the pending entries, if the group has a policy.
-    pub(crate) fn deadlines(&self) -> Option<Deadlines<'_>> {
+    pub(crate) fn deadlines(&self, rules: Rules) -> Option<Deadlines<'_>> {
         let policy = self.policy.as_deref()?;
-        Some(Deadlines { policy, order: &self.claim_order })
+        Some(Deadlines { policy, order: &self.claim_order, rules })
+    }
+
+    /// The deadlines, if they govern claims and reads of the history, too.
+    pub(crate) fn strict_deadlines(&self, rules: Rules) -> Option<Deadlines<'_>> {
+        self.deadlines(rules).filter(|_| rules.are_strict())
+    }
+
+    /// The deadlines that claims and reads of the history follow; `None` if they do as in Redis.
+    pub(crate) fn claim_deadlines(&self, rules: Rules) -> Option<Deadlines<'_>> {
+        self.strict_deadlines(rules).filter(|_| !is_planted(Bug::ClaimIgnoresPolicy))
+    }
+
+    /// What XAUTOCLAIM or a read of the history does with a pending entry; `None` is nothing.
+    pub(crate) fn fate_on_claim(
+        &self,
+        rules: Rules,
+        id: EntryId,
+        min_idle_ms: u64,
+        now_ms: u64,
+    ) -> Option<Fate> {
+        let pending = self.pending.get(&id)?;
+        match self.claim_deadlines(rules) {
+            Some(deadlines) => deadlines.fate_on_claim(pending.position(id), min_idle_ms, now_ms),
+            None => pending.is_idle_for(min_idle_ms, now_ms).then_some(Fate::DeliverAgain),
+        }
+    }
+
+    /// Whether an entry that is given back with this delivery count is given up at once.
+    pub(crate) fn is_exhausted(&self, rules: Rules, deliveries: u64) -> bool {
+        let deadlines = self.strict_deadlines(rules);
+        deadlines.and_then(|it| it.fate(DeliveryCount::of(deliveries))) == Some(Fate::GiveUp)
     }
 
     /// The name of the consumer that owns a pending entry; empty if the entry was released.

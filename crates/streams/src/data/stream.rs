@@ -351,7 +351,8 @@ impl Stream {
         sealed
     }
 
-    fn seal(&mut self) -> bool {
+    /// Seals the open block. Returns whether there was one.
+    pub(crate) fn seal(&mut self) -> bool {
         let Some(tail) = self.tail.take() else { return false };
         let (base, last, entries) = (tail.open.base(), tail.open.last(), tail.open.entries_count());
         let block = Arc::new(tail.open.seal());

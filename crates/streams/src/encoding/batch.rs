@@ -3,16 +3,18 @@
 //! ```text
 //! version u8 | stamp | runs count | run ...
 //! run: node | incarnation count, random | first sequence | lowest unanswered | from 2 on: skips u8
-//!      | in 3: splits | commands count | command ...
+//!      | from 3 on: splits | commands count | command ...
 //! ```
 //! Version 2 is written only if a run skips sequence numbers, which needs format 2 of the cluster.
 //! Version 3 is written only for a shard that has been split, which needs format 7.
+//! Version 4 switches the shard to the strict rules, which needs format 8.
 
 use base::{Incarnation, NodeId};
 use bytes::Bytes;
 
 use crate::api::command::{Command, Stamp};
 use crate::api::error::Fault;
+use crate::api::rules::Rules;
 use crate::api::session::Origin;
 
 use super::command::{put_command, read_command};
@@ -23,11 +25,16 @@ const VERSION: u8 = 1;
 const VERSION_SKIPS: u8 = 2;
 /// The version of a batch in which a run knows of splits.
 const VERSION_SPLITS: u8 = 3;
+/// The version of a batch that begins the strict rules.
+const VERSION_STRICT: u8 = 4;
 
 /// The commands of one Raft entry. After decoding, their byte strings are slices of the entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Batch {
     pub stamp: Stamp,
+    /// The shard takes over these rules before the first command, unless it has newer ones. A leader
+    /// leaves the default here once its shard has the newest.
+    pub rules: Rules,
     pub runs: Vec<CommandRun>,
 }
 
@@ -62,6 +69,9 @@ impl Batch {
     }
 
     fn version(&self) -> u8 {
+        if self.rules.are_strict() {
+            return VERSION_STRICT;
+        }
         let of_run = |run: &CommandRun| match run {
             CommandRun { splits: 1.., .. } => VERSION_SPLITS,
             CommandRun { skips: true, .. } => VERSION_SKIPS,
@@ -72,11 +82,12 @@ impl Batch {
 
     /// Decodes the result of [`Batch::encode`]; any other bytes are a [`Fault`].
     pub fn decode(bytes: &Bytes) -> Result<Self, Fault> {
-        let version = bytes.first().copied().filter(|it| (VERSION..=VERSION_SPLITS).contains(it));
+        let version = bytes.first().copied().filter(|it| (VERSION..=VERSION_STRICT).contains(it));
         let version = version.unwrap_or(VERSION);
         Reader::decode(bytes, "batch", version, |from| {
             let stamp = Stamp { now_ms: from.number()? };
-            let batch = Self { stamp, runs: from.list(|from| read_run(from, version))? };
+            let rules = if version == VERSION_STRICT { Rules::Strict } else { Rules::Lenient };
+            let batch = Self { stamp, rules, runs: from.list(|from| read_run(from, version))? };
             // Each batch has one valid encoding.
             if batch.version() == version { Ok(batch) } else { Err(from.damaged("version")) }
         })

@@ -17,7 +17,8 @@ use super::policy_values::{put_policy, put_retention, read_policy, read_retentio
 use super::primitives::{Put, Reader};
 use super::query::{put_query, read_query};
 use super::reads::{
-    put_start, put_tagged_read, read_group_read, read_limited_group_read, read_start,
+    ReadTags, put_start, put_tagged_read, read_deferring_group_read, read_group_read,
+    read_limited_group_read, read_start,
 };
 use super::restore::{put_piece, read_restore};
 use super::split::{put_split, read_split};
@@ -25,6 +26,12 @@ use super::strings;
 use super::tags::CommandTag as Tag;
 
 const VERSION: u8 = 1;
+
+const READ_TAGS: ReadTags<Tag> = ReadTags {
+    plain: Tag::ReadGroup,
+    limited: Tag::ReadGroupLimited,
+    deferring: Tag::ReadGroupDeferring,
+};
 
 impl Command {
     /// Encodes the command.
@@ -75,7 +82,7 @@ pub(super) fn put_command(to: &mut Vec<u8>, command: &Command) {
             to.put_tagged(Tag::ConsumerDelete, &[key, group, consumer]);
         }
         Command::ReadGroup(read) => {
-            put_tagged_read(to, read, Tag::ReadGroup, Tag::ReadGroupLimited);
+            put_tagged_read(to, read, READ_TAGS);
         }
         Command::Ack { key, group, ids } => {
             to.put_tagged(Tag::Ack, &[key, group]);
@@ -195,7 +202,8 @@ pub(super) fn put_command(to: &mut Vec<u8>, command: &Command) {
             to.put_id(*from);
         }
         Command::Fetch(fetch) => {
-            to.put_tagged(Tag::Fetch, &[&fetch.key, &fetch.group, &fetch.consumer]);
+            let tag = if fetch.defers_last { Tag::FetchDeferring } else { Tag::Fetch };
+            to.put_tagged(tag, &[&fetch.key, &fetch.group, &fetch.consumer]);
             to.put_number(fetch.entries_max);
             to.put_number(fetch.bytes_max);
         }
@@ -300,6 +308,7 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
         },
         Tag::Nack => Command::Nack(read_nack(from)?),
         Tag::ReadGroupLimited => Command::ReadGroup(read_limited_group_read(from)?),
+        Tag::ReadGroupDeferring => Command::ReadGroup(read_deferring_group_read(from)?),
         Tag::Transaction => Command::Transaction(read_transaction(from)?),
         Tag::String => Command::String(strings::read_command(from)?),
         Tag::Split => read_split(from)?,
@@ -354,12 +363,13 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
             retention: read_retention(from)?,
             from: from.id()?,
         },
-        Tag::Fetch => Command::Fetch(Fetch {
+        tag @ (Tag::Fetch | Tag::FetchDeferring) => Command::Fetch(Fetch {
             key: from.bytes()?,
             group: from.bytes()?,
             consumer: from.bytes()?,
             entries_max: from.number()?,
             bytes_max: from.number()?,
+            defers_last: tag == Tag::FetchDeferring,
         }),
         Tag::Settle => Command::Settle {
             key: from.bytes()?,

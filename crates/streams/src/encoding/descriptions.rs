@@ -163,7 +163,34 @@ pub(super) fn read_stream_status(from: &mut Reader) -> Result<StreamStatus, Faul
     })
 }
 
-pub(super) fn put_group_status(to: &mut Vec<u8>, group: &GroupStatus) {
+/// Writes the counts of lost entries only if there are any, which needs the strict rules.
+pub(super) fn put_group_page(to: &mut Vec<u8>, page: &Page<GroupStatus>) {
+    if !has_losses(page) {
+        return put_page(to, Tag::GroupPage, page, put_group_status);
+    }
+    put_page(to, Tag::GroupPageWithLosses, page, |to, group| {
+        put_group_status(to, group);
+        to.put_number(group.lost_count);
+    });
+}
+
+pub(super) fn read_group_page_with_losses(from: &mut Reader) -> Result<Page<GroupStatus>, Fault> {
+    let page = read_page(from, |from| {
+        let status = read_group_status(from)?;
+        Ok(GroupStatus { lost_count: from.number()?, ..status })
+    })?;
+    if has_losses(&page) {
+        Ok(page)
+    } else {
+        Err(from.damaged("groups tagged for losses have none"))
+    }
+}
+
+fn has_losses(page: &Page<GroupStatus>) -> bool {
+    page.items.iter().any(|group| group.lost_count > 0)
+}
+
+fn put_group_status(to: &mut Vec<u8>, group: &GroupStatus) {
     put_group(to, &group.info, true);
     to.put_option(group.policy.as_ref(), put_policy);
     to.put_number(group.dead_letters_count);
@@ -176,6 +203,7 @@ pub(super) fn read_group_status(from: &mut Reader) -> Result<GroupStatus, Fault>
         policy: from.option(read_policy)?,
         dead_letters_count: from.number()?,
         is_dead_letter_blocked: from.bool()?,
+        lost_count: 0,
     })
 }
 

@@ -11,11 +11,18 @@ use crate::api::string::StringAttribute;
 
 use super::primitives::{Put, Reader};
 use super::reads::{
-    put_read_limits, put_tagged_read, read_group_read, read_limited_group_read, read_read_limits,
+    ReadTags, put_read_limits, put_tagged_read, read_deferring_group_read, read_group_read,
+    read_limited_group_read, read_read_limits,
 };
 use super::tags::QueryTag as Tag;
 
 const VERSION: u8 = 1;
+
+const READ_TAGS: ReadTags<Tag> = ReadTags {
+    plain: Tag::WouldDeliver,
+    limited: Tag::WouldDeliverLimited,
+    deferring: Tag::WouldDeliverDeferring,
+};
 
 const STRING_ATTRIBUTES: [StringAttribute; 3] =
     [StringAttribute::Value, StringAttribute::Length, StringAttribute::Digest];
@@ -83,7 +90,7 @@ pub(super) fn put_query(to: &mut Vec<u8>, query: &Query) {
             to.put_choice(&STRING_ATTRIBUTES, attribute);
         }
         Query::WouldDeliver(read) => {
-            put_tagged_read(to, read, Tag::WouldDeliver, Tag::WouldDeliverLimited);
+            put_tagged_read(to, read, READ_TAGS);
         }
         Query::StreamPage { prefix, from, count } => {
             to.put_tagged(Tag::StreamPage, &[prefix, from]);
@@ -170,6 +177,7 @@ pub(super) fn read_query(from: &mut Reader) -> Result<Query, Fault> {
         Tag::LastIds => Query::LastIds { keys: from.list(Reader::bytes)? },
         Tag::WouldDeliver => Query::WouldDeliver(read_group_read(from)?),
         Tag::WouldDeliverLimited => Query::WouldDeliver(read_limited_group_read(from)?),
+        Tag::WouldDeliverDeferring => Query::WouldDeliver(read_deferring_group_read(from)?),
         Tag::String => {
             Query::String { key: from.bytes()?, attribute: from.choice(&STRING_ATTRIBUTES)? }
         }

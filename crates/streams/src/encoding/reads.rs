@@ -6,30 +6,44 @@ use crate::api::read::{ReadFrom, ReadGroup, ReadLimits};
 
 use super::primitives::{Put, Reader};
 
-/// Writes a group read behind the tag `plain`, or behind `limited` if it has MAXCOUNT, MAXSIZE or
-/// CLAIM.
-pub(super) fn put_tagged_read<T: Into<u8>>(
-    to: &mut Vec<u8>,
-    read: &ReadGroup,
-    plain: T,
-    limited: T,
-) {
-    let is_plain = read.limits == ReadLimits::default() && read.claim_idle_ms.is_none();
-    to.put_tag(if is_plain { plain } else { limited });
-    put_group_read(to, read);
-    if !is_plain {
-        put_read_limits(to, read.limits);
-        to.put_option(read.claim_idle_ms, Put::put_number);
-    }
+/// The tags of a group read's three forms.
+pub(super) struct ReadTags<T> {
+    pub(super) plain: T,
+    /// With MAXCOUNT, MAXSIZE or CLAIM.
+    pub(super) limited: T,
+    /// With [`ReadGroup::defers_last`], and the fields of the limited form.
+    pub(super) deferring: T,
 }
 
-/// Reads what [`put_tagged_read`] wrote behind the tag `limited`.
-pub(super) fn read_limited_group_read(from: &mut Reader) -> Result<ReadGroup, Fault> {
-    let read = read_group_read(from)?;
-    let (limits, claim_idle_ms) = (read_read_limits(from)?, from.option(Reader::number)?);
-    if limits == ReadLimits::default() && claim_idle_ms.is_none() {
-        return Err(from.damaged("a limited read without limits"));
+/// Writes a group read in the oldest form that can express it.
+pub(super) fn put_tagged_read<T: Into<u8>>(to: &mut Vec<u8>, read: &ReadGroup, tags: ReadTags<T>) {
+    if !read.defers_last && !has_limits(read) {
+        to.put_tag(tags.plain);
+        return put_group_read(to, read);
     }
+    to.put_tag(if read.defers_last { tags.deferring } else { tags.limited });
+    put_group_read(to, read);
+    put_read_limits(to, read.limits);
+    to.put_option(read.claim_idle_ms, Put::put_number);
+}
+
+fn has_limits(read: &ReadGroup) -> bool {
+    read.limits != ReadLimits::default() || read.claim_idle_ms.is_some()
+}
+
+pub(super) fn read_limited_group_read(from: &mut Reader) -> Result<ReadGroup, Fault> {
+    let read = read_with_limits(from)?;
+    if has_limits(&read) { Ok(read) } else { Err(from.damaged("a limited read without limits")) }
+}
+
+pub(super) fn read_deferring_group_read(from: &mut Reader) -> Result<ReadGroup, Fault> {
+    Ok(ReadGroup { defers_last: true, ..read_with_limits(from)? })
+}
+
+fn read_with_limits(from: &mut Reader) -> Result<ReadGroup, Fault> {
+    let read = read_group_read(from)?;
+    let limits = read_read_limits(from)?;
+    let claim_idle_ms = from.option(Reader::number)?;
     Ok(ReadGroup { limits, claim_idle_ms, ..read })
 }
 
@@ -67,6 +81,7 @@ pub(super) fn read_group_read(from: &mut Reader) -> Result<ReadGroup, Fault> {
         limits: ReadLimits::default(),
         no_ack: from.bool()?,
         claim_idle_ms: None,
+        defers_last: false,
         streams: from.list(|from| {
             let key = from.bytes()?;
             let wanted = match from.u8()? {

@@ -43,6 +43,7 @@ pub(super) fn put_refusal(to: &mut Vec<u8>, refusal: &Refusal) {
         Refusal::DeadLetterElsewhere => (102, None),
         Refusal::NoPolicy => (103, None),
         Refusal::IdsAreNoTimes => (104, None),
+        Refusal::RedriveNeedsPolicy { key, group } => (105, Some((key, group))),
         Refusal::NotRestorable => (126, None),
         Refusal::WrongType => (80, None),
         Refusal::String(refusal) => {
@@ -88,6 +89,7 @@ pub(super) fn read_refusal(from: &mut Reader) -> Result<Refusal, Fault> {
         102 => Refusal::DeadLetterElsewhere,
         103 => Refusal::NoPolicy,
         104 => Refusal::IdsAreNoTimes,
+        105 => Refusal::RedriveNeedsPolicy { key: from.bytes()?, group: from.bytes()? },
         _ => return Err(from.damaged("unknown refusal")),
     })
 }

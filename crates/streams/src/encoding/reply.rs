@@ -15,9 +15,9 @@ use crate::api::reply::{
 };
 
 use super::descriptions::{
-    put_group, put_group_full, put_group_status, put_page, put_stream_status, put_summary,
-    read_consumer, read_group, read_group_full, read_group_status, read_page, read_pending,
-    read_stream_status, read_summary,
+    put_group, put_group_full, put_group_page, put_page, put_stream_status, put_summary,
+    read_consumer, read_group, read_group_full, read_group_page_with_losses, read_group_status,
+    read_page, read_pending, read_stream_status, read_summary,
 };
 use super::policy_values::{put_policy, read_policy};
 use super::primitives::{Put, Reader};
@@ -227,8 +227,8 @@ pub(crate) fn put_reply<E: EncodedEntry>(to: &mut Vec<u8>, reply: &Reply<E>) {
             to.put_tag(Tag::Policy);
             to.put_option(policy.as_deref(), put_policy);
         }
-        Reply::Fetched { entries, ack_wait_ms } => {
-            to.put_tag(Tag::Fetched);
+        Reply::Fetched { entries, ack_wait_ms, is_last } => {
+            to.put_tag(if *is_last { Tag::FetchedLast } else { Tag::Fetched });
             to.put_list(entries, |to, fetched| {
                 fetched.entry.put(to);
                 to.put_number(fetched.number);
@@ -250,7 +250,7 @@ pub(crate) fn put_reply<E: EncodedEntry>(to: &mut Vec<u8>, reply: &Reply<E>) {
             });
         }
         Reply::StreamPage(page) => put_page(to, Tag::StreamPage, page, put_stream_status),
-        Reply::GroupPage(page) => put_page(to, Tag::GroupPage, page, put_group_status),
+        Reply::GroupPage(page) => put_group_page(to, page),
         Reply::NoKey => to.put_tag(Tag::NoKey),
         Reply::Watched(numbers) => {
             to.put_tag(Tag::Watched);
@@ -355,7 +355,7 @@ pub(crate) fn read_reply<E: EncodedEntry>(from: &mut Reader) -> Result<Reply<E>,
             Reply::Resolved(Box::new(read_inner(from, &[Tag::Transaction, Tag::Resolved])?))
         }
         Tag::Policy => Reply::Policy(from.option(read_policy)?.map(Box::new)),
-        Tag::Fetched => Reply::Fetched {
+        tag @ (Tag::Fetched | Tag::FetchedLast) => Reply::Fetched {
             entries: from.list(|from| {
                 Ok(Fetched {
                     entry: E::read(from)?,
@@ -364,6 +364,7 @@ pub(crate) fn read_reply<E: EncodedEntry>(from: &mut Reader) -> Result<Reply<E>,
                 })
             })?,
             ack_wait_ms: from.option(Reader::number)?,
+            is_last: tag == Tag::FetchedLast,
         },
         Tag::Settled => Reply::Settled(from.list(|from| from.choice(&SETTLED))?),
         Tag::Redriven => Reply::Redriven(Redriven {
@@ -373,6 +374,7 @@ pub(crate) fn read_reply<E: EncodedEntry>(from: &mut Reader) -> Result<Reply<E>,
         }),
         Tag::StreamPage => Reply::StreamPage(read_page(from, read_stream_status)?),
         Tag::GroupPage => Reply::GroupPage(read_page(from, read_group_status)?),
+        Tag::GroupPageWithLosses => Reply::GroupPage(read_group_page_with_losses(from)?),
         Tag::NoKey => Reply::NoKey,
         Tag::Watched => Reply::Watched(from.list(|from| from.option(Reader::number))?),
         Tag::Signed => Reply::Signed(from.signed()?),

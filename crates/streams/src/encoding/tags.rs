@@ -78,6 +78,8 @@ tags! {
         RedriveRange = 122,
         GroupEnsure = 123,
         Restore = 126,
+        ReadGroupDeferring = 127,
+        FetchDeferring = 128,
     }
 }
 
@@ -98,6 +100,7 @@ tags! {
         WouldDeliver = 13,
         ReadLimited = 40,
         WouldDeliverLimited = 41,
+        WouldDeliverDeferring = 42,
         Scan = 60,
         Keys = 61,
         KeyAt = 62,
@@ -155,5 +158,7 @@ tags! {
         Redriven = 122,
         StreamPage = 124,
         GroupPage = 125,
+        FetchedLast = 126,
+        GroupPageWithLosses = 127,
     }
 }

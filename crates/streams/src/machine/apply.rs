@@ -4,7 +4,7 @@ use crate::api::command::{Command, ReadGroup, Stamp};
 use crate::api::error::{Fault, Refusal};
 use crate::api::query::Query;
 use crate::api::reply::{Entry, EntryRef, Reply};
-use crate::commands::read_group;
+use crate::commands::prospect;
 use crate::data::block::Blocks;
 use crate::shard::state::State;
 
@@ -97,6 +97,6 @@ impl State {
         if self.names_evicted(read) {
             return Some(0);
         }
-        read_group::claimable_ms(self.at(self.clock.now_ms), read)
+        prospect::claimable_ms(self.at(self.clock.now_ms), read)
     }
 }

@@ -5,7 +5,7 @@ use base::EntryId;
 
 use crate::api::command::ReadGroup;
 use crate::api::query::{After, Query};
-use crate::commands::read_group::would_deliver;
+use crate::commands::prospect::would_deliver;
 use crate::data::deadlines::Fate;
 use crate::shard::listed::Listed;
 use crate::shard::state::State;
@@ -18,8 +18,9 @@ pub enum Undelivered {
     /// The stream is evicted, so only a read can tell.
     Unknown,
     /// The number of entries never delivered to the group, which may be slightly too high, and of
-    /// pending ones that its policy delivers again.
-    Entries { new: u64, due: u64 },
+    /// pending ones that its policy delivers again. Those that are due for their last delivery count
+    /// as `last` only.
+    Entries { new: u64, due: u64, last: u64 },
 }
 
 impl State {
@@ -55,11 +56,12 @@ impl State {
     /// The time at which the policy of a group delivers the next pending entry again.
     pub fn next_due_ms(&self, key: &[u8], group: &[u8]) -> Option<u64> {
         // A stream with a policy is never evicted.
-        self.loaded(key)?.groups.get(group)?.deadlines()?.next_ms(Fate::DeliverAgain)
+        let deadlines = self.loaded(key)?.groups.get(group)?.deadlines(self.rules)?;
+        deadlines.next_ms(&[Fate::DeliverAgain, Fate::DeliverLast])
     }
 
     /// The entries of a stream that the readers of a group would get at `now_ms`, up to `max` of
-    /// either kind. Of a sealed block that was delivered in part all entries count as new, so that
+    /// each kind. Of a sealed block that was delivered in part all entries count as new, so that
     /// no block has to be fetched.
     pub fn undelivered(&self, key: &[u8], group: &[u8], now_ms: u64, max: u64) -> Undelivered {
         let stream = match self.at(self.clock.now_ms).listed(key) {
@@ -68,10 +70,14 @@ impl State {
             None => return Undelivered::Gone,
         };
         let Some(group) = stream.groups.get(group) else { return Undelivered::Gone };
-        let due = group.deadlines().map_or(0, |deadlines| {
-            let due = deadlines.due(Fate::DeliverAgain, now_ms);
-            due.take(usize::try_from(max).unwrap_or(usize::MAX)).count() as u64
-        });
+        let count_due = |fates| {
+            group.deadlines(self.rules).map_or(0, |deadlines| {
+                let due = deadlines.due(fates, now_ms);
+                due.take(usize::try_from(max).unwrap_or(usize::MAX)).count() as u64
+            })
+        };
+        let due = count_due(&[Fate::DeliverAgain]);
+        let last = count_due(&[Fate::DeliverLast]);
         let mut entries = 0;
         for span in stream.spans_from(group.last_id) {
             if entries >= max {
@@ -87,6 +93,6 @@ impl State {
                 _ => u64::from(span.live),
             };
         }
-        Undelivered::Entries { new: entries.min(max), due }
+        Undelivered::Entries { new: entries.min(max), due, last }
     }
 }

@@ -44,8 +44,8 @@ pub(crate) fn resolve(
             let entries = existing(entries)?;
             Reply::StreamFull(Box::new(StreamFullInfo { summary, entries, groups }))
         }
-        Reply::Fetched { entries, ack_wait_ms } => {
-            Reply::Fetched { entries: fetched(&mut finder, entries)?, ack_wait_ms }
+        Reply::Fetched { entries, ack_wait_ms, is_last } => {
+            Reply::Fetched { entries: fetched(&mut finder, entries)?, ack_wait_ms, is_last }
         }
         Reply::Settled(results) => Reply::Settled(results),
         Reply::Redriven(redriven) => Reply::Redriven(redriven),

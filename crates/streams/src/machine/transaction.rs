@@ -83,10 +83,7 @@ fn names_entries(reply: &Reply<EntryRef>) -> bool {
 /// Whether the reply to a step may be long.
 fn reads(step: &Step) -> bool {
     match step {
-        Step::Command(Command::String(command)) => command.returns_value(),
-        Step::Command(command) => {
-            matches!(command, Command::ReadGroup(_) | Command::Claim(_) | Command::AutoClaim(_))
-        }
+        Step::Command(command) => command.returns_data(),
         Step::Query(query) => !matches!(
             query,
             Query::Length { .. }

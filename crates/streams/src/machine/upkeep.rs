@@ -1,31 +1,52 @@
-//! What falls due without a command of a client: entries that groups with a policy give up, and what
-//! retention removes. The shard's leader searches for it and proposes it, so that every replica
-//! does it at the same place in the log.
+//! What falls due without a command of a client: entries that groups with a policy give up or have
+//! lost, and what retention removes. The shard's leader searches for it and proposes it, so that
+//! every replica does it at the same place in the log.
 
 use std::ops::Bound;
 
 use base::EntryId;
+use bytes::Bytes;
 
 use crate::api::command::{Command, Stamp};
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
 use crate::api::limits::UPKEEP_ENTRIES_MAX;
 use crate::data::block::Blocks;
+use crate::data::budget::{BlockBudget, ReadBudget};
 use crate::data::deadlines::Fate;
 use crate::data::group::Group;
+use crate::data::range::RangeRead;
+use crate::data::retention::BLOCKS_MAX;
 use crate::data::stream::Stream;
 use crate::shard::state::State;
 use crate::shard::view::View;
 
 /// The most streams that one search examines.
 const STREAMS_MAX: usize = 1000;
+
 /// The most entries that one command gives up: their blocks are read and their fields copied.
 const GIVEN_UP_MAX: usize = 100;
 
-/// The stream at which the last search ended. The next one continues behind it and goes round, so
-/// that every stream has its turn.
+/// A search ends once its commands, their entries and their blocks are this many together. They
+/// share a log entry, which then takes a few milliseconds to apply.
+const WORK_MAX: usize = 2000;
+
+/// The entries that one search gives up take this share of the blocks that a command may read.
+const BLOCKS_SHARE: usize = 8;
+
+/// How long the oldest entry outlives KEEP-MS before it goes with all others whose age is up. A busy
+/// stream would otherwise cost a log entry for each of its entries.
+const AGE_SLACK_MS: u64 = 500;
+
+/// The streams at which the last search ended. The next one continues behind them and goes round,
+/// so that every stream has its turn.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct UpkeepPosition(Option<StreamNumber>);
+pub struct UpkeepPosition {
+    due: Option<StreamNumber>,
+    /// The search for lost entries goes at its own pace, because entries that wait for a reader
+    /// slow it down.
+    lost: Option<StreamNumber>,
+}
 
 impl State {
     /// Whether any stream has a retention or a group with a policy.
@@ -33,71 +54,150 @@ impl State {
         !self.upkeep.is_empty()
     }
 
+    /// The number of searches that visit every such stream once, if they find nothing.
+    pub fn upkeep_searches(&self) -> usize {
+        self.upkeep.len().div_ceil(STREAMS_MAX)
+    }
+
     /// Searches for what is due at the greater of the shard clock and `stamp`. Returns commands for
-    /// the first stream that has any.
+    /// as many streams as one log entry should serve.
     pub fn search_upkeep(
         &self,
         blocks: &dyn Blocks,
         stamp: Stamp,
         position: &mut UpkeepPosition,
     ) -> Result<Vec<Command>, Fault> {
-        let now_ms = self.clock.max(stamp).now_ms;
-        let (mut entries_left, last) = (UPKEEP_ENTRIES_MAX, position.0);
+        let mut search = Search {
+            view: self.at(self.clock.max(stamp).now_ms),
+            blocks,
+            commands: Vec::new(),
+            work: 0,
+            copied: BlockBudget::of_streams(BLOCKS_SHARE),
+            examined: 0,
+        };
+        for stream in self.upkeep_behind(position.due) {
+            if search.is_full() {
+                break;
+            }
+            position.due = Some(stream.number);
+            search.find_retained(stream)?;
+            search.find_given_up(stream);
+        }
+        for stream in self.upkeep_behind(position.lost) {
+            if search.examined >= UPKEEP_ENTRIES_MAX {
+                break;
+            }
+            position.lost = Some(stream.number);
+            search.find_lost(stream)?;
+        }
+        Ok(search.commands)
+    }
+
+    fn upkeep_behind(&self, last: Option<StreamNumber>) -> impl Iterator<Item = &Stream> {
         let behind = (last.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
         let before = last.into_iter().flat_map(|last| self.upkeep.range(..=last));
-        for number in self.upkeep.range(behind).chain(before).take(STREAMS_MAX) {
-            position.0 = Some(*number);
-            let Some(stream) = self.streams.get(number) else { continue };
-            let commands = stream.upkeep(blocks, self.at(now_ms), &mut entries_left)?;
-            if !commands.is_empty() || entries_left == 0 {
-                return Ok(commands);
-            }
-        }
-        Ok(Vec::new())
+        let numbers = self.upkeep.range(behind).chain(before).take(STREAMS_MAX);
+        numbers.filter_map(|number| self.streams.get(number).map(Box::as_ref))
     }
 }
 
-impl Stream {
-    fn upkeep(
-        &self,
-        blocks: &dyn Blocks,
-        view: View<'_>,
-        entries_left: &mut usize,
-    ) -> Result<Vec<Command>, Fault> {
-        let (key, retention) = (self.key.clone(), self.retention);
-        let cut = self.retention_cut(view.now_ms());
-        let mut commands: Vec<Command> =
-            cut.map(|from| Command::Retain { key, retention, from }).into_iter().collect();
-        for (name, group) in &self.groups {
-            let ids = self.due_in(blocks, group, view, entries_left)?;
-            if !ids.is_empty() || !group.leaving.is_empty() {
-                let (key, group) = (self.key.clone(), name.clone());
-                commands.push(Command::GroupDue { key, group, ids });
-            }
-        }
-        Ok(commands)
+/// One search, and what it has found.
+struct Search<'a> {
+    view: View<'a>,
+    blocks: &'a dyn Blocks,
+    commands: Vec<Command>,
+    /// See [`WORK_MAX`].
+    work: usize,
+    /// The blocks of the entries to give up.
+    copied: BlockBudget,
+    /// The pending entries that were looked up in their streams.
+    examined: usize,
+}
+
+impl Search<'_> {
+    fn is_full(&self) -> bool {
+        self.work >= WORK_MAX || self.copied.is_spent()
     }
 
-    /// The entries that a group is to give up, and those that are due and no longer exist. Of the
-    /// entries that wait for a reader it examines the longest overdue.
-    fn due_in(
-        &self,
-        blocks: &dyn Blocks,
-        group: &Group,
-        view: View<'_>,
-        entries_left: &mut usize,
-    ) -> Result<Vec<EntryId>, Fault> {
-        let Some(deadlines) = group.deadlines() else { return Ok(Vec::new()) };
-        let now_ms = view.now_ms();
-        let given_up_max = if view.is_dead_letter_blocked(group) { 0 } else { GIVEN_UP_MAX };
-        let mut ids: Vec<EntryId> =
-            deadlines.due(Fate::GiveUp, now_ms).take(given_up_max).collect();
-        for id in deadlines.due(Fate::DeliverAgain, now_ms).take(*entries_left) {
-            *entries_left -= 1;
-            if ids.len() < GIVEN_UP_MAX && !self.still_contains(blocks, id)? {
-                ids.push(id);
+    fn find_retained(&mut self, stream: &Stream) -> Result<(), Fault> {
+        if !stream.retention.is_set() {
+            return Ok(());
+        }
+        let cut = stream.retention_cut(self.view.rules(), self.view.now_ms());
+        let Some(from) = cut.max(self.age_cut(stream)?) else { return Ok(()) };
+        let spans = stream.spans_from(EntryId::MIN).take_while(|span| span.first() < from);
+        self.work += 1 + spans.take(BLOCKS_MAX).count();
+        let key = stream.key.clone();
+        self.commands.push(Command::Retain { key, retention: stream.retention, from });
+        Ok(())
+    }
+
+    /// The id below which the strict rules remove entries for their age, if one is overdue.
+    fn age_cut(&self, stream: &Stream) -> Result<Option<EntryId>, Fault> {
+        let now_ms = self.view.now_ms();
+        let overdue = stream.aged_out(now_ms.saturating_sub(AGE_SLACK_MS));
+        let aged = stream.aged_out(now_ms).filter(|_| self.view.rules().are_strict());
+        let Some((aged, overdue)) = aged.zip(overdue) else { return Ok(None) };
+        let read = RangeRead::range(*aged.start(), *overdue.end(), false, 1);
+        let oldest = read.ids(stream, self.blocks, &mut ReadBudget::unbounded())?;
+        Ok(aged.end().next().filter(|_| !oldest.is_empty()))
+    }
+
+    /// Finds the entries that groups give up, and groups with entries of deleted consumers.
+    fn find_given_up(&mut self, stream: &Stream) {
+        for (name, group) in &stream.groups {
+            if self.is_full() {
+                return;
+            }
+            let ids = self.given_up_in(stream, group);
+            if !group.leaving.is_empty() {
+                self.work += GIVEN_UP_MAX;
+            } else if ids.is_empty() {
+                continue;
+            }
+            self.propose(stream, name, ids);
+        }
+    }
+
+    fn given_up_in(&mut self, stream: &Stream, group: &Group) -> Vec<EntryId> {
+        let mut ids = Vec::new();
+        let Some(deadlines) = group.deadlines(self.view.rules()) else { return ids };
+        if group.pending.len() == 0 || self.view.is_dead_letter_blocked(group) {
+            return ids;
+        }
+        for (id, _) in deadlines.due(&[Fate::GiveUp], self.view.now_ms()).take(GIVEN_UP_MAX) {
+            if stream.locate(id).is_some_and(|span| !self.copied.admit(&span)) {
+                break;
+            }
+            ids.push(id);
+        }
+        ids
+    }
+
+    /// Finds entries that are due and no longer exist. Of the entries that wait for a reader it
+    /// examines the longest overdue.
+    fn find_lost(&mut self, stream: &Stream) -> Result<(), Fault> {
+        for (name, group) in &stream.groups {
+            let Some(deadlines) = group.deadlines(self.view.rules()) else { continue };
+            let due = deadlines.due(&[Fate::DeliverAgain, Fate::DeliverLast], self.view.now_ms());
+            let mut ids = Vec::new();
+            for (id, _) in due.take(UPKEEP_ENTRIES_MAX - self.examined) {
+                self.examined += 1;
+                if !stream.still_contains(self.blocks, id)? {
+                    ids.push(id);
+                }
+            }
+            if !ids.is_empty() {
+                self.propose(stream, name, ids);
             }
         }
-        Ok(ids)
+        Ok(())
+    }
+
+    fn propose(&mut self, stream: &Stream, group: &Bytes, ids: Vec<EntryId>) {
+        self.work += 1 + ids.len();
+        let key = stream.key.clone();
+        let group = group.clone();
+        self.commands.push(Command::GroupDue { key, group, ids });
     }
 }

@@ -8,7 +8,7 @@ use crate::api::query::{After, Query};
 use crate::api::read::ReadLimits;
 use crate::api::reply::Reply;
 use crate::commands::context::Outcome;
-use crate::commands::read_group::would_deliver;
+use crate::commands::prospect::prospect;
 use crate::data::block::Blocks;
 use crate::data::budget::ReadBudget;
 use crate::data::range::RangeRead;
@@ -72,7 +72,7 @@ pub(crate) fn answer<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Quer
                 |key: &Bytes| view.listed(key).map_or(EntryId::MIN, |it| it.outline().last_id);
             Reply::Ids(keys.iter().map(last).collect())
         }
-        Query::WouldDeliver(read) => Reply::Count(u64::from(would_deliver(view, read)?)),
+        Query::WouldDeliver(read) => Reply::Count(prospect(view, read)? as u64),
         Query::Scan { position, count, pattern, only } => {
             keys::scan(view, *position, *count, pattern.as_deref(), *only)
         }

@@ -44,6 +44,7 @@ pub(super) fn groups(
             policy: group.policy.as_deref().cloned(),
             dead_letters_count: dead_letters.map_or(0, |listed| listed.outline().length),
             is_dead_letter_blocked: view.is_dead_letter_blocked(group),
+            lost_count: stream.lost_count(group, view.rules()),
         };
         (name.clone(), group.dead_letter_key().map_or(0, Bytes::len), status)
     });

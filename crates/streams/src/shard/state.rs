@@ -13,6 +13,7 @@ use super::restoring::Restoring;
 use crate::api::command::Stamp;
 use crate::api::error::Fault;
 use crate::api::id::{BlockKey, StreamNumber};
+use crate::api::rules::Rules;
 use crate::api::settings::ShardSettings;
 use crate::data::part_key;
 use crate::data::stream::Stream;
@@ -54,6 +55,7 @@ pub struct State {
     /// The charges of all strings, derived from `streams`.
     pub(crate) strings_bytes: usize,
     pub(crate) settings: ShardSettings,
+    pub(crate) rules: Rules,
     pub(crate) sessions: Sessions,
     pub(crate) slots: Ownership,
     /// From the cut of a split to its end.
@@ -97,6 +99,19 @@ impl State {
     /// The settings in effect.
     pub fn settings(&self) -> ShardSettings {
         self.settings
+    }
+
+    /// The rules in effect.
+    pub fn rules(&self) -> Rules {
+        self.rules
+    }
+
+    /// Takes over the rules of a [`Batch`](crate::Batch), unless the shard has newer ones.
+    pub fn adopt_rules(&mut self, rules: Rules) {
+        if rules > self.rules {
+            self.rules = rules;
+            self.dirty.parts += 1;
+        }
     }
 
     /// Whether any key has an expiry, or is being restored and may be abandoned.

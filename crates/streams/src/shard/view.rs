@@ -4,6 +4,7 @@
 use bytes::Bytes;
 
 use crate::api::error::Refusal;
+use crate::api::rules::Rules;
 use crate::api::settings::ShardSettings;
 use crate::data::group::{Consumer, Group};
 use crate::data::stream::Stream;
@@ -43,6 +44,10 @@ impl<'a> View<'a> {
 
     pub(crate) fn now_ms(&self) -> u64 {
         self.now_ms
+    }
+
+    pub(crate) fn rules(&self) -> Rules {
+        self.state.rules
     }
 
     pub(crate) fn settings(&self) -> &'a ShardSettings {

@@ -19,5 +19,6 @@ mod sequences;
 mod sessions;
 mod split;
 mod stored;
+mod strict;
 mod strings;
 mod watch;

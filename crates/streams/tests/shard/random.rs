@@ -179,6 +179,7 @@ impl Script {
             (self.key(), from)
         };
         ReadGroup {
+            defers_last: false,
             group: self.group(),
             consumer: self.consumer(),
             count: self.count(),

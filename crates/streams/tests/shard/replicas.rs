@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use streams::command::{Command, Stamp};
 use streams::query::Query;
-use streams::{CheckpointParts, NoBlocks, State};
+use streams::{CheckpointParts, NoBlocks, Rules, State};
 
 use super::plain::Model;
 use super::stored::Stored;
@@ -24,6 +24,11 @@ pub(crate) struct Replicas {
 }
 
 impl Replicas {
+    pub(crate) fn adopt_rules(&mut self, rules: Rules) {
+        self.alone.adopt_rules(rules);
+        self.stored().into_iter().for_each(|(_, replica)| replica.state.adopt_rules(rules));
+    }
+
     pub(crate) fn apply(&mut self, stamp: Stamp, command: &Command) -> Result<(), String> {
         self.save();
         let reply = self.model.apply(stamp.now_ms, command);

@@ -3,6 +3,7 @@
 pub(crate) mod deliveries;
 pub(crate) mod keys;
 pub(crate) mod policies;
+pub(crate) mod strict;
 pub(crate) mod strings;
 
 use base::{EntryId, Incarnation, NodeId};
@@ -19,7 +20,7 @@ use streams::reply::{
     GroupInfo, IdempotenceInfo, PendingDetail, PendingEntry, PendingSummary, PreviousDelivery,
     Reply, StreamFullInfo, StreamInfo, StreamSummary,
 };
-use streams::{Admit, Batch, CommandRun, NoBlocks, Origin, State, Texts};
+use streams::{Admit, Batch, CommandRun, NoBlocks, Origin, Rules, State, Texts};
 
 fn b(text: &'static str) -> Bytes {
     Bytes::from_static(text.as_bytes())
@@ -47,8 +48,14 @@ fn add_once(name: Bytes, id: Bytes) -> Command {
 }
 
 pub(crate) fn commands() -> Vec<Command> {
-    [commands_of_batches(), policies::commands(), strings::commands(), deliveries::commands()]
-        .concat()
+    [
+        commands_of_batches(),
+        policies::commands(),
+        strings::commands(),
+        deliveries::commands(),
+        strict::commands(),
+    ]
+    .concat()
 }
 
 /// The commands in the golden batches, which must not change.
@@ -154,6 +161,7 @@ fn newer_commands() -> Vec<Command> {
 
 fn read_group() -> ReadGroup {
     ReadGroup {
+        defers_last: false,
         group: b("workers"),
         consumer: b("alice"),
         count: 10,
@@ -226,8 +234,15 @@ pub(crate) fn queries() -> Vec<Query> {
         },
         Query::WouldDeliver(claiming),
     ];
-    [first, keys::queries(), policies::queries(), strings::queries(), deliveries::queries()]
-        .concat()
+    [
+        first,
+        keys::queries(),
+        policies::queries(),
+        strings::queries(),
+        deliveries::queries(),
+        strict::queries(),
+    ]
+    .concat()
 }
 
 pub(crate) fn entry_refs() -> Vec<EntryRef> {
@@ -394,6 +409,7 @@ pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
     replies.extend(policies::replies());
     replies.extend(strings::replies());
     replies.extend(deliveries::replies(entries));
+    replies.extend(strict::replies(entries));
     replies
 }
 
@@ -422,9 +438,10 @@ pub(crate) fn batches() -> Vec<Batch> {
     };
     let skipping = CommandRun { skips: true, ..run.clone() };
     vec![
-        Batch { stamp, runs: vec![run, empty.clone()] },
+        Batch { stamp, rules: Rules::Lenient, runs: vec![run, empty.clone()] },
         Batch::default(),
-        Batch { stamp, runs: vec![skipping, empty] },
+        Batch { stamp, rules: Rules::Lenient, runs: vec![skipping, empty.clone()] },
+        Batch { stamp, rules: Rules::Strict, runs: vec![empty] },
     ]
 }
 

@@ -303,6 +303,7 @@ impl Words {
             limits: self.limits(),
             no_ack: self.take("noack"),
             claim_idle_ms: self.after("claim", Self::number),
+            defers_last: self.take("deferslast"),
             streams: self.streams(|position| match position {
                 ">" => ReadFrom::New,
                 id => ReadFrom::History(id_of(id, 0)),
@@ -598,6 +599,9 @@ fn refused(refusal: &Refusal) -> String {
         Refusal::NoGroup { key, group } => format!("NoGroup {} {}", text(key), text(group)),
         Refusal::NoGroupForKey { key, group } => {
             format!("NoGroupForKey {} {}", text(key), text(group))
+        }
+        Refusal::RedriveNeedsPolicy { key, group } => {
+            format!("RedriveNeedsPolicy {} {}", text(key), text(group))
         }
         other => format!("{other:?}"),
     }

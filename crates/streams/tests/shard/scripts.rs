@@ -8,6 +8,8 @@
 //! fill s 250                adds 250 small entries
 //! evict                     makes a checkpoint, after which no sealed block is in memory
 //! reload                    saves and loads the state
+//! strict                    switches to the strict rules; a script begins with the lenient ones
+//! lost s                    shows how many entries each group has lost
 //! upkeep                    applies what the leader proposes as time passes, until nothing is due
 //! ```
 
@@ -17,7 +19,9 @@ use super::script::{self, Request, Words};
 use super::stored::Stored;
 use bytes::Bytes;
 use streams::command::{Add, AddId, Command, Stamp};
-use streams::{Texts, UpkeepPosition};
+use streams::query::Query;
+use streams::reply::Reply;
+use streams::{Rules, Texts, UpkeepPosition};
 
 #[derive(Default)]
 struct Runner {
@@ -49,6 +53,13 @@ impl Runner {
             assert_eq!(before, self.shard.state.hash(), "{line}");
             return "reloaded".to_owned();
         }
+        if words.take("strict") {
+            self.shard.state.adopt_rules(Rules::Strict);
+            return "strict".to_owned();
+        }
+        if words.take("lost") {
+            return self.lost(words.bytes());
+        }
         if words.take("upkeep") {
             return self.upkeep();
         }
@@ -76,6 +87,17 @@ impl Runner {
                 replies.push(script::shown(&self.shard.apply(stamp, &command)));
             }
         }
+    }
+
+    fn lost(&mut self, key: Bytes) -> String {
+        let query = Query::GroupPage { key, from: Bytes::new(), count: u64::MAX };
+        let reply = self.shard.load_and_answer(Stamp { now_ms: self.now_ms }, &query);
+        let Reply::GroupPage(page) = reply else { return script::shown(&reply) };
+        let lost = page
+            .items
+            .iter()
+            .map(|it| format!("{} lost {}", it.info.name.escape_ascii(), it.lost_count));
+        lost.collect::<Vec<_>>().join(", ")
     }
 
     fn fill(&mut self, key: &Bytes, count: u64) -> String {

@@ -22,6 +22,10 @@ pub(crate) enum Step {
 fn run(steps: &[Step]) -> Result<(), String> {
     let mut replicas = Replicas::default();
     for (at, step) in steps.iter().enumerate() {
+        // The model has no policies, and groups without one are the same under all rules.
+        if at == steps.len() / 2 {
+            replicas.adopt_rules(streams::Rules::Strict);
+        }
         let done = match step {
             Step::Command(now_ms, command) => replicas.apply(Stamp { now_ms: *now_ms }, command),
             Step::Query(now_ms, query) => replicas.answer(Stamp { now_ms: *now_ms }, query),

@@ -135,7 +135,7 @@ fn a_split_has_these_bytes_in_the_log_and_in_a_checkpoint() {
     let steps = [BEGIN, SplitStep::Cut, SplitStep::Cancel, SplitStep::End];
     let commands = steps.map(|step| Command::Split { number: 7, step }).into();
     let run = CommandRun { first: 1, splits: 2, commands, ..CommandRun::default() };
-    let batch = Batch { stamp: Stamp { now_ms: 5 }, runs: vec![run] };
+    let batch = Batch { stamp: Stamp { now_ms: 5 }, runs: vec![run], ..Batch::default() };
     let head = [3, 5, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 2, 4];
     let steps = [17, 7, 1, 0, 128, 64, 255, 127, 17, 7, 2, 17, 7, 3, 17, 7, 4];
     assert_eq!(batch.encode(), [&head[..], &steps].concat());

@@ -132,7 +132,7 @@ pub(crate) struct Redrive {
     /// All dead letters that the group has now.
     #[arg(long, group = "which")]
     pub(crate) all: bool,
-    /// Append entries anew that were trimmed since. All groups of the stream then get them.
+    /// Append entries anew that no longer exist. All groups of the stream then get them.
     #[arg(long)]
     pub(crate) add_missing: bool,
     #[command(flatten)]

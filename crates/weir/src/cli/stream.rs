@@ -26,7 +26,7 @@ pub(crate) struct List {
 
 /// Set the retention of a stream.
 ///
-/// The cluster removes the oldest entries, in whole blocks, once any limit allows it. Limits that are
+/// The cluster removes the oldest entries once any limit allows it. Limits that are
 /// not named stay as they are, and 0 removes one.
 #[derive(Args, Debug)]
 #[command(group = ArgGroup::new("limit").required(true).multiple(true))]

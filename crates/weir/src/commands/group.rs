@@ -2,8 +2,6 @@
 
 mod rows;
 
-use std::future::ready;
-
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use weir_client::{Client, ConsumerGroup, Detail, Error, Policy, Position, Redriven, limits};
@@ -50,17 +48,10 @@ fn with_group(
 }
 
 async fn list(client: &Client, args: &cli::List) -> Result<(), Error> {
-    let groups_of =
-        |stream: Bytes| client.groups(stream.clone()).map_ok(move |it| (stream.clone(), it));
-    if let Some(stream) = &args.stream {
-        return listing::print(groups_of(stream.clone().into()), args.common.json).await;
-    }
-    // The API can't name the stream with the empty key, which Redis clients can create.
-    let streams =
-        client.streams("").try_filter(|it| ready(it.groups_count > 0 && !it.stream.is_empty()));
-    let groups = streams.map_ok(|it| groups_of(it.stream)).try_flatten();
-    // A stream may be deleted after it was listed.
-    let groups = groups.filter(|group| ready(!matches!(group, Err(Error::NotFound(_)))));
+    let Some(stream) = args.stream.clone().map(Bytes::from) else {
+        return listing::print(client.all_groups(), args.common.json).await;
+    };
+    let groups = client.groups(stream.clone()).map_ok(|group| (stream.clone(), group));
     listing::print(groups, args.common.json).await
 }
 
@@ -138,7 +129,9 @@ async fn redrive(group: ConsumerGroup, args: &cli::Redrive) -> Result<(), Error>
     let Redriven { redriven, kept } = sum;
     listing::print_counts(&[("redriven", redriven), ("kept", kept)], args.common.json);
     if kept > 0 && !args.add_missing {
-        out::note("dead letters of trimmed entries are kept; --add-missing appends them anew");
+        out::note(
+            "dead letters whose entries no longer exist are kept; --add-missing appends them anew",
+        );
     }
     Ok(())
 }

@@ -104,7 +104,7 @@ impl Shards {
             let commands = vec![command];
             let run =
                 CommandRun { origin, first, lowest_unanswered, skips: false, splits, commands };
-            Batch { stamp: Stamp { now_ms: first }, runs: vec![run] }.encode()
+            Batch { stamp: Stamp { now_ms: first }, runs: vec![run], ..Batch::default() }.encode()
         };
         self.log.push(batch(command.clone(), self.splits));
         let is_misplaced =

@@ -18,7 +18,7 @@ use streams::limits::RUN_REPLY_BYTES_MAX;
 use streams::query::Query;
 use streams::reply::{Entry, EntryRef, Reply};
 use streams::{
-    Admit, Applied, Batch, Block, Blocks, CommandRun, Loader, NotAdmitted, Origin, State,
+    Admit, Applied, Batch, Block, Blocks, CommandRun, Loader, NotAdmitted, Origin, Rules, State,
     UpkeepPosition, last_block_key,
 };
 use tokio::sync::mpsc;
@@ -172,20 +172,24 @@ impl Data {
         self.state.note_seen(read, stamp);
     }
 
-    /// Commands for what is due without a client. Reads the clock only if anything may be.
+    /// Commands for what is due without a client. Reads the clock only if anything may be. `rules`
+    /// are the newest that the cluster's format allows.
     pub(crate) fn upkeep(
         &self,
         stamp: impl FnOnce() -> Stamp,
+        rules: Rules,
         position: &mut UpkeepPosition,
     ) -> Vec<Command> {
         if !self.state.has_expiring() && !self.state.has_upkeep() {
             return Vec::new();
         }
         let stamp = stamp();
-        let expired = self.state.is_due(stamp).then_some(Command::ExpireDue);
+        // Any log entry switches the rules. Without one, an idle shard would keep the old ones.
+        let needs_tick = self.state.is_due(stamp) || self.state.rules() < rules;
+        let tick = needs_tick.then_some(Command::ExpireDue);
         let found = self.blocks.open(|blocks| self.state.search_upkeep(blocks, stamp, position));
         // A block that can't be read here is reported when a command or a query needs it.
-        expired.into_iter().chain(found.unwrap_or_default()).collect()
+        tick.into_iter().chain(found.unwrap_or_default()).collect()
     }
 
     /// Number of keys.
@@ -366,6 +370,7 @@ impl Machine for Data {
         if let Some(clock) = &self.own_clock {
             batch.stamp.now_ms = clock.wall_ms();
         }
+        self.state.adopt_rules(batch.rules);
         let mut outcomes = Outcomes::default();
         let mut events = self.wanting_events().next().map(|_| Vec::new());
         for run in &batch.runs {

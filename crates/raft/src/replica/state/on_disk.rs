@@ -85,7 +85,8 @@ impl Life {
             self.replica.with(|data: &mut Data| data.last_applied(&origin()).unwrap_or(0)) + 1;
         let run = run(first, commands);
         let index = self.last() + 1;
-        let batch = Batch { stamp: Stamp { now_ms: 1000 + index }, runs: vec![run] };
+        let batch =
+            Batch { stamp: Stamp { now_ms: 1000 + index }, runs: vec![run], ..Batch::default() };
         let payload = EntryPayload::Normal(Proposal(batch.encode()));
         let entry = Entry { log_id: log_id(1, index), payload };
         self.journal.append(SHARD, vec![to_record(&entry)], Box::new(|done| done.unwrap()));
@@ -227,7 +228,8 @@ fn apply_costs() {
                 let commands: Vec<_> = (0..per_entry).map(|_| add("k", 100)).collect();
                 let run = run(first, commands);
                 first += per_entry;
-                Batch { stamp: Stamp { now_ms: 1000 + index }, runs: vec![run] }.encode()
+                Batch { stamp: Stamp { now_ms: 1000 + index }, runs: vec![run], ..Batch::default() }
+                    .encode()
             })
             .collect();
         let clock = SystemClock;

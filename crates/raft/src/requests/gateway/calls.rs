@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base::{NodeId, ShardId};
 use bytes::Bytes;
-use streams::command::{Command, Stamp};
+use streams::command::Command;
 use streams::{Batch, CommandRun};
 
 use super::codec::{self, Malformed};
@@ -40,7 +40,7 @@ pub(super) async fn call_run(
     if run.commands.iter().any(Command::returns_data) {
         timeout += ENTRIES_TIMEOUT;
     }
-    let content = Batch { stamp: Stamp::default(), runs: vec![run] }.encode();
+    let content = Batch { runs: vec![run], ..Batch::default() }.encode();
     let called = router.call(leader, shard, Method::Run, content, timeout).await;
     outcome_of(called, codec::decode_outcome)
 }

@@ -255,6 +255,7 @@ fn the_size_of_a_query_includes_every_name_in_it() {
         limits: streams::command::ReadLimits::default(),
         no_ack: false,
         claim_idle_ms: None,
+        defers_last: false,
         streams: Vec::new(),
     };
     let (start, end) = (base::EntryId::MIN, base::EntryId::MAX);

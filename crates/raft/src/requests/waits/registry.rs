@@ -194,7 +194,7 @@ impl Registry {
             }
             Some(group) => match state.undelivered(key, group, now_ms, UNDELIVERED_MAX) {
                 Undelivered::Gone | Undelivered::Unknown => queue.waiting.iter().copied().collect(),
-                Undelivered::Entries { new, due } => self.first_served(queue, new, due),
+                Undelivered::Entries { new, due, last } => self.first_served(queue, new, due, last),
             },
         };
         woken.into_iter().for_each(|place| self.wake(place));
@@ -222,26 +222,33 @@ impl Registry {
     }
 
     /// The first readers in line, as many as the entries suffice for after those already promised:
-    /// `new` ones, and `due` ones that the group's policy delivers again. Readers with NOACK or
-    /// CLAIM get new ones only.
-    fn first_served(&self, queue: &Queue, new: u64, due: u64) -> Vec<Place> {
+    /// `new` ones, `due` ones that the group's policy delivers again, and `last` ones, each of which
+    /// takes a reader of its own. Readers with NOACK or CLAIM get new ones only.
+    fn first_served(&self, queue: &Queue, new: u64, due: u64, last: u64) -> Vec<Place> {
         let promised =
             queue.promised.values().fold(0, |sum: u64, count| sum.saturating_add(*count));
         let mut new = new.saturating_sub(promised.saturating_sub(due));
         let mut due = due.saturating_sub(promised);
+        let mut last = last.saturating_sub(queue.promised.len() as u64);
         let mut served = Vec::new();
         for place in &queue.waiting {
-            if new == 0 && due == 0 {
+            if new == 0 && due == 0 && last == 0 {
                 break;
             }
             let query = &self.waits[place].query;
+            if last > 0 && takes_last(query) {
+                last -= 1;
+                served.push(*place);
+                continue;
+            }
             let wanted = entries_wanted(query);
             let due_taken = if takes_due(query) { due.min(wanted) } else { 0 };
             let new_taken = new.min(wanted - due_taken);
             if due_taken + new_taken > 0 {
                 served.push(*place);
             }
-            (new, due) = (new - new_taken, due - due_taken);
+            new -= new_taken;
+            due -= due_taken;
         }
         served
     }
@@ -289,6 +296,11 @@ fn takes_due(query: &Query) -> bool {
     }
 }
 
+/// Whether the reader also gets an entry's last delivery.
+fn takes_last(query: &Query) -> bool {
+    takes_due(query) && matches!(query, Query::WouldDeliver(read) if !read.defers_last)
+}
+
 /// How many entries of a stream the reader may take.
 fn entries_wanted(query: &Query) -> u64 {
     match query {
@@ -303,9 +315,9 @@ mod tests {
     use streams::command::{
         Add, AddId, Command, GroupStart, ReadFrom, ReadGroup, ReadLimits, Stamp,
     };
-    use streams::policy::Policy;
+    use streams::policy::{DeadLetter, Policy};
     use streams::query::After;
-    use streams::{NoBlocks, Texts};
+    use streams::{NoBlocks, Rules, Texts};
 
     use super::*;
 
@@ -558,10 +570,28 @@ mod tests {
     }
 
     #[test]
+    fn each_last_delivery_wakes_one_reader_that_does_not_defer_it() {
+        let mut shard = Shard::with_group();
+        shard.state.adopt_rules(Rules::Strict);
+        let dead_letter = Some(DeadLetter { deliveries_max: 2, key: key("{s}:dead") });
+        let policy = Policy { ack_wait_ms: Some(100), dead_letter, ..Policy::default() };
+        let policy = Some(Box::new(policy));
+        shard.apply(&Command::SetPolicy { key: key("s"), group: key("g"), policy });
+        (1..=2).for_each(|ms| shard.add_entry("s", ms));
+        shard.apply(&Command::ReadGroup(read("c", 10)));
+        shard.wait(1, Query::WouldDeliver(ReadGroup { defers_last: true, ..read("c", 10) }));
+        (2..=4).for_each(|id| shard.wait(id, in_group(10)));
+        shard.waits.time_passed(&shard.state, 101);
+        assert_eq!(shard.woken(), [2, 3]);
+        shard.waits.time_passed(&shard.state, 101);
+        assert_eq!(shard.woken(), [], "both are promised");
+    }
+
+    #[test]
     fn undelivered_entries_are_counted_across_blocks_and_deletions() {
         let mut shard = Shard::with_group();
         (1..=250).for_each(|ms| shard.add_entry("s", ms));
-        let new = |new| Undelivered::Entries { new, due: 0 };
+        let new = |new| Undelivered::Entries { new, due: 0, last: 0 };
         let left = |shard: &Shard| shard.state.undelivered(b"s", b"g", 1, 1000);
         assert_eq!(left(&shard), new(250));
         assert_eq!(shard.state.undelivered(b"s", b"g", 1, 7), new(7));

@@ -1,6 +1,6 @@
 //! `Consume`: one fetch after the other while the client has credit, and its settlements beside them.
 //!
-//! The call keeps nothing but the credit. Who owns an entry is in the shard's state, so a client can
+//! The call keeps nothing but the credit and its one unsettled last delivery. Who owns an entry is in the shard's state, so a client can
 //! continue at any node. The call advances only while tonic asks for responses: a client that reads
 //! none gets at most one more fetch.
 
@@ -14,6 +14,7 @@ use tonic::Status;
 
 use super::call::GroupCall;
 use super::deliver::{Fetching, Recipient, Settling};
+use super::messages;
 use crate::grpc::convert::fields_bytes;
 use crate::grpc::error::Failure;
 use crate::grpc::limits::{RUST_CLIENT_MESSAGE_BYTES, SETTLING_MAX};
@@ -108,7 +109,9 @@ impl Consume {
         self.credit_entries = self.credit_entries.saturating_add(request.credit_entries.into());
         self.credit_bytes = self.credit_bytes.saturating_add_unsigned(request.credit_bytes);
         if !request.settlements.is_empty() {
-            self.settling.push_back(self.group.settle(request.settlements)?);
+            let settlements = messages::settlements(request.settlements)?;
+            self.recipient.last_delivery.note_settlements(&settlements);
+            self.settling.push_back(self.group.propose(settlements));
         }
         Ok(())
     }

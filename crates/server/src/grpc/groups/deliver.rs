@@ -19,6 +19,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
 
 use super::call::GroupCall;
+use super::last_delivery::LastDelivery;
 use super::messages;
 use crate::grpc::convert;
 use crate::grpc::error::Failure;
@@ -36,6 +37,7 @@ pub(super) struct Recipient {
     consumer: Bytes,
     /// The largest response that it accepts.
     message_bytes_max: usize,
+    pub(super) last_delivery: LastDelivery,
 }
 
 /// Deliveries that are in no response yet. Dropping them releases their entries.
@@ -53,6 +55,7 @@ impl Recipient {
         Self {
             consumer: if consumer.is_empty() { "grpc".into() } else { consumer.into() },
             message_bytes_max: convert::message_bytes_max(message_bytes_max, default),
+            last_delivery: LastDelivery::default(),
         }
     }
 }
@@ -75,7 +78,7 @@ impl GroupCall {
         bytes: u64,
         until: Option<Instant>,
     ) -> Fetching {
-        let Recipient { consumer, message_bytes_max } = recipient;
+        let Recipient { consumer, message_bytes_max, last_delivery } = recipient;
         let fetch = Fetch {
             key: self.key.clone(),
             group: self.group.clone(),
@@ -85,10 +88,11 @@ impl GroupCall {
                 .min(DELIVERIES_BYTES_MAX)
                 .min(message_bytes_max as u64 / DELIVERY_GROWTH_MAX)
                 .max(1),
+            defers_last: false,
         };
         let (mut sender, receiver) = oneshot::channel();
         raft::spawn(async move {
-            let fetched = self.wait_for_entries(&fetch, until, &mut sender).await;
+            let fetched = self.wait_for_entries(fetch, &last_delivery, until, &mut sender).await;
             drop(sender.send(fetched));
         });
         Box::pin(async move {
@@ -100,16 +104,25 @@ impl GroupCall {
     /// Repeats a fetch after each wake-up, until it delivers entries or the wait ends.
     async fn wait_for_entries(
         self,
-        fetch: &Fetch,
+        mut fetch: Fetch,
+        last_delivery: &LastDelivery,
         until: Option<Instant>,
         sender: &mut UnsentSender,
     ) -> Result<Option<Unsent>, Failure> {
         let mut subscription: Option<Subscription> = None;
         let mut shard = None;
         loop {
+            let defers_last = last_delivery.is_unsettled(&self).await;
+            if fetch.defers_last != defers_last {
+                fetch.defers_last = defers_last;
+                subscription = None;
+            }
             // Without the deadline: a late reply is needed to release its entries.
             match self.backend.write(Command::Fetch(fetch.clone()), None).await? {
-                Reply::Fetched { entries, ack_wait_ms } => {
+                Reply::Fetched { entries, ack_wait_ms, is_last } => {
+                    if let Some(fetched) = entries.first().filter(|_| is_last) {
+                        last_delivery.receive(fetched);
+                    }
                     return Ok(Some(Unsent { call: self, entries, ack_wait_ms }));
                 }
                 Reply::Nil if until.is_some_and(|until| until <= Instant::now()) => {
@@ -129,6 +142,7 @@ impl GroupCall {
                 biased;
                 () = sender.closed() => return Ok(None),
                 () = sleep_until(until.unwrap_or_else(Instant::now)), if until.is_some() => return Ok(None),
+                () = last_delivery.maybe_settled(), if defers_last => {}
                 woken = self.backend.wait(subscription.get_or_insert_with(subscribe)) => woken?,
             }
         }
@@ -136,12 +150,10 @@ impl GroupCall {
 
     /// Proposes settlements at once. Fails, and proposes nothing, if one is invalid.
     pub(super) fn settle(&self, settlements: Vec<v1::Settlement>) -> Result<Settling, Failure> {
-        messages::at_most("the number of settlements", settlements.len() as u64, ITEMS_MAX.into())?;
-        let settlements = settlements.into_iter().map(messages::settlement);
-        Ok(self.propose(settlements.collect::<Result<_, _>>()?))
+        Ok(self.propose(messages::settlements(settlements)?))
     }
 
-    fn propose(&self, settlements: Vec<(Token, Action)>) -> Settling {
+    pub(super) fn propose(&self, settlements: Vec<(Token, Action)>) -> Settling {
         if settlements.is_empty() {
             // Polling workers settle after every fetch. That must not cost a log entry.
             return std::future::ready(Ok(Vec::new())).boxed();

@@ -1,18 +1,14 @@
-//! Creating, changing, listing and deleting groups.
+//! Creating, changing and deleting groups.
 
 use base::EntryId;
 use rpc::v1;
 use rpc::v1::update_group_request::Change;
 use streams::command::{Command, GroupStart};
 use streams::policy::Policy;
-use streams::query::Query;
-use streams::reply::Reply;
 use tonic::Code;
 
 use super::call::GroupCall;
 use super::messages;
-use crate::grpc::backend::Backend;
-use crate::grpc::convert;
 use crate::grpc::error::Failure;
 
 impl GroupCall {
@@ -72,20 +68,4 @@ impl GroupCall {
         let removed = backend.count(Command::GroupDestroy { key, group }, deadline).await?;
         Ok(v1::DeleteGroupResponse { existed: removed > 0 })
     }
-}
-
-/// A page token is the name at which the page begins.
-pub(super) async fn list(
-    backend: &Backend,
-    request: v1::ListGroupsRequest,
-) -> Result<v1::ListGroupsResponse, Failure> {
-    let key = convert::either_key(request.stream, request.stream_bytes)?;
-    let (from, count) = (request.page_token, convert::page_size(request.page_size));
-    let Reply::GroupPage(page) = backend.read(Query::GroupPage { key, from, count }).await? else {
-        return Err(Failure::unexpected_reply("a list of groups"));
-    };
-    Ok(v1::ListGroupsResponse {
-        groups: page.items.into_iter().map(messages::group).collect(),
-        next_page_token: page.next.unwrap_or_default(),
-    })
 }

@@ -12,7 +12,7 @@ use streams::reply::{Entry, GroupStatus};
 
 use crate::grpc::convert;
 use crate::grpc::error::Failure;
-use crate::grpc::limits::REASON_BYTES_MAX;
+use crate::grpc::limits::{ITEMS_MAX, REASON_BYTES_MAX};
 
 /// Without a limit, the entries of a lost response would stay pending for ever.
 const ACK_WAIT_MS_DEFAULT: u64 = 30_000;
@@ -79,6 +79,8 @@ pub(super) fn group(status: GroupStatus) -> v1::Group {
         last_delivered_id: Some(convert::id_message(info.last_delivered_id)),
         dead_letters_count: status.dead_letters_count,
         dead_letter_blocked: status.is_dead_letter_blocked,
+        lost_count: status.lost_count,
+        ..v1::Group::default()
     }
 }
 
@@ -102,7 +104,13 @@ pub(super) fn delivery(fetched: Fetched<Entry>) -> Option<v1::Delivery> {
     Some(v1::Delivery { entry, token, deliveries: fetched.deliveries })
 }
 
-pub(super) fn settlement(settlement: v1::Settlement) -> Result<(Token, Action), Failure> {
+/// Fails if there are too many, or if one is invalid.
+pub(super) fn settlements(all: Vec<v1::Settlement>) -> Result<Vec<(Token, Action)>, Failure> {
+    at_most("the number of settlements", all.len() as u64, ITEMS_MAX.into())?;
+    all.into_iter().map(settlement).collect()
+}
+
+fn settlement(settlement: v1::Settlement) -> Result<(Token, Action), Failure> {
     let [ms, seq, number] = split(&settlement.token)
         .ok_or_else(|| Failure::invalid("BAD_TOKEN", "`token` is not the token of a delivery"))?;
     let action = match (settlement.action(), settlement.delay_ms) {

@@ -13,7 +13,7 @@ pub(crate) static DOC: Doc = Doc {
     summary: "Sets for how long a stream remembers the ids of idempotent producers, and how many \
               of each. Ids that it already remembers are kept, unlike in Redis. KEEP-MS, KEEP-BYTES \
               and KEEP-LEN set the retention: the age, size and length beyond which the cluster \
-              removes the oldest entries by itself, in whole blocks. 0 removes a limit.",
+              removes the oldest entries by itself. 0 removes a limit.",
     group: Group::Stream,
     since: "8.6.0",
     complexity: "O(N) in the number of ids that no longer fit",

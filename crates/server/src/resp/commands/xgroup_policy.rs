@@ -29,7 +29,7 @@ pub(crate) static GETPOLICY: Doc = Doc {
 
 pub(crate) static REDRIVE: Doc = Doc {
     summary: "Makes entries of a dead-letter stream pending again, for the groups that gave them \
-              up. ADDMISSING adds those anew that were trimmed since; then all groups get them.",
+              up. ADDMISSING adds those anew that no longer exist; then all groups get them.",
     group: Group::Stream,
     since: ONLY_WEIR,
     complexity: "O(1) for each id",

@@ -67,7 +67,17 @@ pub(crate) fn read_group(args: Args<'_>) -> MayBlock<ReadGroup> {
         exact => id(exact).map(ReadFrom::History),
     })?;
     let Options { count, limits, no_ack, claim_idle_ms, block, .. } = options;
-    Ok((ReadGroup { group, consumer, count, limits, no_ack, claim_idle_ms, streams }, block))
+    let read = ReadGroup {
+        group,
+        consumer,
+        count,
+        limits,
+        no_ack,
+        claim_idle_ms,
+        defers_last: false,
+        streams,
+    };
+    Ok((read, block))
 }
 
 /// The options of a read; ids are parsed later, since they depend on the command.
@@ -214,6 +224,7 @@ mod tests {
             limits: ReadLimits { entries: Some(3), bytes: Some(1024) },
             no_ack: true,
             claim_idle_ms: Some(0),
+            defers_last: false,
             streams: vec![
                 ("a".into(), ReadFrom::New),
                 ("b".into(), ReadFrom::History(EntryId::new(7, 1))),

@@ -24,6 +24,7 @@ use tokio::time::{Instant, Sleep};
 
 use super::PendingAnswer;
 use super::fan_out::{FanOut, ShardAnswer, StreamParts, propose_read, split, split_streams};
+use super::group_read_probe::GroupReadProbe;
 
 /// A read that may block.
 pub(crate) enum StreamRead {
@@ -246,19 +247,20 @@ fn poll_last_ids(
     Poll::Ready(Ok(all))
 }
 
-/// Proposes a group read to the shards that woke it. Only they share MAXCOUNT and MAXSIZE.
+/// Repeats a group read at the shards that woke it. Several are asked first what they have, because
+/// they share MAXCOUNT and MAXSIZE, and because a last delivery comes alone.
 fn read_woken(shards: &Arc<dyn Shards>, read: ReadGroup, woken: &[ShardId]) -> PendingAnswer {
+    if woken.len() > 1 {
+        let probe = GroupReadProbe::start(shards, read, |shard| woken.contains(&shard));
+        return PendingAnswer::Probe(probe);
+    }
     let (parts, merge) = split_streams(&**shards, read.streams.clone(), ReadLimits::default());
-    let shares_count = woken.len() as u64;
-    let mut share = 0;
     let answer = |(shard, streams): (ShardId, Vec<_>)| {
         let read = ReadGroup { streams, ..read.clone() };
         if !woken.contains(&shard) {
             return ShardAnswer::Done(Ok(Reply::empty_group_read(&read)));
         }
-        let limits = read.limits.share(share, shares_count);
-        share += 1;
-        propose_read(&**shards, shard, ReadGroup { limits, ..read })
+        propose_read(&**shards, shard, read)
     };
     let mut answers: Vec<ShardAnswer> = parts.into_iter().map(answer).collect();
     if answers.len() == 1

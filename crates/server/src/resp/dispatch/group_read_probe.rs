@@ -1,12 +1,15 @@
 //! A group read of several shards, first stage: each shard is asked whether it has anything to
 //! deliver. The second stage, a [`FanOut`], proposes the read to those that have.
+//!
+//! An entry's last delivery comes alone in its reply. If a shard has one, only that shard is read.
+//! If several shards are read, they keep back any that has fallen due since.
 
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use base::ShardId;
+use base::{Feature, ShardId};
 use raft::{Outcome, ProposeError, Shards};
-use streams::command::{ReadGroup, ReadLimits};
+use streams::command::{Prospect, ReadGroup, ReadLimits};
 use streams::query::Query;
 use streams::reply::Reply;
 
@@ -23,13 +26,19 @@ pub(crate) struct GroupReadProbe {
 }
 
 impl GroupReadProbe {
-    pub(super) fn start(shards: &Arc<dyn Shards>, read: ReadGroup) -> Self {
+    /// Asks the shards that `may_have_entries` accepts. The others are not read.
+    pub(super) fn start(
+        shards: &Arc<dyn Shards>,
+        read: ReadGroup,
+        may_have_entries: impl Fn(ShardId) -> bool,
+    ) -> Self {
         let (parts, merge) = split_streams(&**shards, read.streams, ReadLimits::default());
         let read = ReadGroup { streams: Vec::new(), ..read };
         let part = |(shard, streams)| (shard, ReadGroup { streams, ..read.clone() });
         let reads: Vec<(ShardId, ReadGroup)> = parts.into_iter().map(part).collect();
-        let ask = |(shard, read): &(ShardId, ReadGroup)| {
-            ShardAnswer::Pending(shards.read(*shard, Query::WouldDeliver(read.clone())))
+        let ask = |(shard, read): &(ShardId, ReadGroup)| match may_have_entries(*shard) {
+            true => ShardAnswer::Pending(shards.read(*shard, Query::WouldDeliver(read.clone()))),
+            false => ShardAnswer::Done(Ok(Reply::Count(Prospect::Nothing as u64))),
         };
         let answers = reads.iter().map(ask).collect();
         Self { shards: Arc::clone(shards), reads, answers, merge }
@@ -38,10 +47,10 @@ impl GroupReadProbe {
     /// The second stage, or the final outcome if nothing may be proposed.
     pub(super) fn poll(&mut self, context: &mut Context<'_>) -> Poll<Result<FanOut, Outcome>> {
         let outcomes = ready!(poll_all(&mut self.answers, context));
-        let mut has_entries = Vec::with_capacity(outcomes.len());
+        let mut prospects = Vec::with_capacity(outcomes.len());
         for outcome in outcomes {
             match outcome {
-                Ok(Reply::Count(count)) => has_entries.push(count > 0),
+                Ok(Reply::Count(count)) => prospects.push(Prospect::of(count)),
                 Ok(refused) => return Poll::Ready(Err(Ok(refused))),
                 // The probe changes nothing, so the read certainly didn't happen.
                 Err(error) if may_have_happened(&error) => {
@@ -50,7 +59,9 @@ impl GroupReadProbe {
                 Err(error) => return Poll::Ready(Err(Err(error))),
             }
         }
+        let has_entries = shards_to_read(&prospects);
         let shares_count = has_entries.iter().filter(|has| **has).count() as u64;
+        let defers_last = shares_count > 1 && self.shards.format().has(Feature::StrictRules);
         let reads = std::mem::take(&mut self.reads).into_iter().zip(has_entries);
         let mut share = 0;
         let answer = |((shard, read), has_entries): ((ShardId, ReadGroup), bool)| {
@@ -59,10 +70,20 @@ impl GroupReadProbe {
             }
             let limits = read.limits.share(share, shares_count);
             share += 1;
-            propose_read(&*self.shards, shard, ReadGroup { limits, ..read })
+            propose_read(&*self.shards, shard, ReadGroup { limits, defers_last, ..read })
         };
         let answers = reads.map(answer).collect();
         let merge = std::mem::replace(&mut self.merge, Merge::Sum);
         Poll::Ready(Ok(FanOut::new(answers, merge, true)))
     }
+}
+
+/// Whether to read each shard.
+fn shards_to_read(prospects: &[Prospect]) -> Vec<bool> {
+    let last = prospects.iter().position(|prospect| *prospect == Prospect::LastDelivery);
+    let is_read = |(at, prospect): (usize, &Prospect)| match last {
+        Some(last) => at == last,
+        None => *prospect != Prospect::Nothing,
+    };
+    prospects.iter().enumerate().map(is_read).collect()
 }

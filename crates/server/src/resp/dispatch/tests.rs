@@ -6,7 +6,7 @@ use base::NodeId;
 use base::{EntryId, Format};
 use raft::{NodeStatus, ProposeError, Subscription};
 use streams::SCAN_POSITION_BITS;
-use streams::command::{ReadFrom, ReadLimits};
+use streams::command::{Prospect, ReadFrom, ReadLimits};
 use streams::error::Refusal;
 use streams::query::After;
 use streams::reply::{Delivery, PreviousDelivery};
@@ -215,6 +215,28 @@ fn a_group_read_is_proposed_only_to_shards_with_something_to_deliver() {
     let mut answer = PendingAnswer::read_group(&shards, group_read(&[("a1", ReadFrom::New)]));
     script.answer("a", Ok(Reply::Count(0)));
     assert_eq!(poll(&mut answer), Poll::Ready(Ok(Reply::Nil)));
+}
+
+#[test]
+fn a_last_delivery_shares_its_reply_with_no_other_shard() {
+    let script = Arc::new(ScriptedShards { format: Format::NEWEST, ..ScriptedShards::default() });
+    let shards: Arc<dyn Shards> = script.clone();
+    let probe = |first: Prospect, second: Prospect| {
+        let read = group_read(&[("a1", ReadFrom::New), ("b1", ReadFrom::New)]);
+        let mut answer = PendingAnswer::read_group(&shards, read);
+        script.answer("a", Ok(Reply::Count(first as u64)));
+        script.answer("b", Ok(Reply::Count(second as u64)));
+        assert!(poll(&mut answer).is_pending());
+        answer
+    };
+    let _answer = probe(Prospect::Change, Prospect::LastDelivery);
+    assert!(script.answer("b", Ok(Reply::Nil)).contains("defers_last: false"));
+    assert!(script.is_idle());
+    // One may fall due between the probe and the read.
+    let _answer = probe(Prospect::Change, Prospect::Change);
+    for key in ["a", "b"] {
+        assert!(script.answer(key, Ok(Reply::Nil)).contains("defers_last: true"));
+    }
 }
 
 #[test]

@@ -437,6 +437,9 @@ pub(crate) fn refusal_text(refusal: &Refusal) -> Cow<'static, str> {
              same {tag}, such as orders and {orders}:dead"
         }
         Refusal::NoPolicy => "ERR DELAY needs a group with a policy: see XGROUP SETPOLICY",
+        Refusal::RedriveNeedsPolicy { key, group } => {
+            return Cow::Owned(redrive_text(key, group));
+        }
         Refusal::IdsAreNoTimes => {
             "ERR KEEP-MS needs ids that are times in milliseconds, such as those of XADD with *"
         }
@@ -467,6 +470,15 @@ fn string_refusal_text(refusal: StringRefusal) -> &'static str {
             "ERR Key should be of string type if conditions are specified"
         }
     }
+}
+
+fn redrive_text(key: &[u8], group: &[u8]) -> String {
+    format!(
+        "ERR the group '{}' of '{}' has no policy, so it would not deliver its dead letters: set \
+         one with XGROUP SETPOLICY, then redrive again",
+        Echo::new(group),
+        Echo::new(key)
+    )
 }
 
 fn no_group_text(refusal: &Refusal) -> String {

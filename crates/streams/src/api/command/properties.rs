@@ -70,6 +70,8 @@ impl Command {
     /// What the cluster's format must have before the command may enter a log.
     pub fn feature(&self) -> Feature {
         match self {
+            Self::Fetch(fetch) => fetch.feature(),
+            Self::ReadGroup(read) => read.feature(),
             Self::Add(_)
             | Self::Configure { .. }
             | Self::Trim { .. }
@@ -82,7 +84,6 @@ impl Command {
             | Self::GroupDestroy { .. }
             | Self::ConsumerCreate { .. }
             | Self::ConsumerDelete { .. }
-            | Self::ReadGroup(_)
             | Self::Ack { .. }
             | Self::Nack(_)
             | Self::Claim(_)
@@ -106,10 +107,9 @@ impl Command {
             | Self::GroupDue { .. }
             | Self::Retain { .. } => Feature::Policies,
             Self::String(command) => command.feature(),
-            Self::RedriveRange(_)
-            | Self::GroupEnsure { .. }
-            | Self::Fetch(_)
-            | Self::Settle { .. } => Feature::Tokens,
+            Self::RedriveRange(_) | Self::GroupEnsure { .. } | Self::Settle { .. } => {
+                Feature::Tokens
+            }
             Self::Restore { .. } => Feature::Restore,
             Self::Split { .. } => Feature::Splits,
             Self::Transaction(transaction) => {

@@ -36,7 +36,11 @@ pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
         other => panic!("{other:?}"),
     };
     let others = [
-        Reply::Fetched { entries: entries.iter().map(fetched).collect(), ack_wait_ms: Some(100) },
+        Reply::Fetched {
+            entries: entries.iter().map(fetched).collect(),
+            ack_wait_ms: Some(100),
+            is_last: false,
+        },
         Reply::Settled(vec![Settled::Done, Settled::NotYours, Settled::Parked]),
         Reply::Redriven(Redriven { done: 1, kept: 2, rest: Some((id(3, 4), id(5, 6))) }),
     ];

@@ -17,6 +17,7 @@ impl Words {
                 consumer: self.bytes(),
                 entries_max: self.number(),
                 bytes_max: self.after("bytes", Self::number).unwrap_or(u64::MAX),
+                defers_last: self.take("deferslast"),
             }),
             "settle" => Command::Settle {
                 key,
@@ -56,8 +57,9 @@ impl Words {
 
 pub(super) fn shown(reply: &Reply<Entry>) -> String {
     match reply {
-        Reply::Fetched { entries, .. } => list(entries, |it| {
-            format!("{} token {} delivery {}", entry(&it.entry), it.number, it.deliveries)
+        Reply::Fetched { entries, is_last, .. } => list(entries, |it| {
+            let last = if *is_last { " last" } else { "" };
+            format!("{} token {} delivery {}{last}", entry(&it.entry), it.number, it.deliveries)
         }),
         Reply::Settled(results) => format!("{results:?}"),
         Reply::Redriven(it) => {

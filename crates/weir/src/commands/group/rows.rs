@@ -23,6 +23,7 @@ impl Row for (Bytes, GroupStatus) {
         "dead letters",
         "ack wait",
         "last delivered",
+        "lost",
     ];
     const EMPTY: &str = "no groups";
 
@@ -44,6 +45,7 @@ impl Row for (Bytes, GroupStatus) {
             dead_letters,
             or_dash(policy.and_then(|policy| policy.ack_wait).map(duration)),
             group.last_delivered_id.to_string(),
+            or_dash((policy.is_some() || group.lost_count > 0).then_some(group.lost_count)),
         ]
     }
 
@@ -57,6 +59,7 @@ impl Row for (Bytes, GroupStatus) {
             "pending_count": group.pending_count,
             "dead_letters_count": group.dead_letters_count,
             "dead_letter_blocked": group.dead_letter_blocked,
+            "lost_count": group.lost_count,
             "last_delivered_id": group.last_delivered_id.to_string(),
             "policy": group.policy.as_ref().map(Row::json),
         })

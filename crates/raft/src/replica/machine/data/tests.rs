@@ -173,7 +173,7 @@ fn evictions_checkpoints_and_reloads_change_neither_replies_nor_hash() {
             let lowest_unanswered = first.saturating_sub(by.below(5)).max(1);
             let run = run_of(first, lowest_unanswered, commands);
             first += count;
-            let batch = Batch { stamp: Stamp { now_ms }, runs: vec![run] };
+            let batch = Batch { stamp: Stamp { now_ms }, runs: vec![run], ..Batch::default() };
             let proposal = batch.encode();
             let (mut of_plain, mut of_kept) = (listen(&mut plain), listen(&mut kept.data));
             let expected = plain.apply(&proposal, true).unwrap();
@@ -219,7 +219,7 @@ fn run_of(first: u64, lowest_unanswered: u64, commands: Vec<Command>) -> Command
 
 fn propose(first: u64, lowest_unanswered: u64, commands: Vec<Command>) -> Bytes {
     let run = run_of(first, lowest_unanswered, commands);
-    Batch { stamp: Stamp { now_ms: 5 }, runs: vec![run] }.encode()
+    Batch { stamp: Stamp { now_ms: 5 }, runs: vec![run], ..Batch::default() }.encode()
 }
 
 #[test]

@@ -1,0 +1,132 @@
+//! `ListGroups`. For one stream, a page token is the name at which the page begins. For all streams
+//! it is:
+//!
+//! ```text
+//! length of the key u32 BE | key | name of the group
+//! ```
+
+use bytes::{Buf, Bytes};
+use futures::{StreamExt, TryStreamExt, stream};
+use rpc::v1;
+use streams::limits::PAGE_NAMES_BYTES;
+use streams::query::Query;
+use streams::reply::{GroupStatus, Page, Reply};
+
+use super::messages;
+use crate::grpc::backend::Backend;
+use crate::grpc::convert;
+use crate::grpc::error::Failure;
+use crate::grpc::list::stream_page;
+
+/// The streams whose groups are read at a time. Reads that wait together share one round trip.
+const STREAMS_AT_ONCE: usize = 128;
+
+pub(super) async fn groups(
+    backend: &Backend,
+    request: v1::ListGroupsRequest,
+) -> Result<v1::ListGroupsResponse, Failure> {
+    let count = convert::page_size(request.page_size);
+    if request.all_streams {
+        if !request.stream.is_empty() || !request.stream_bytes.is_empty() {
+            return Err(Failure::invalid("STREAM_OR_ALL", "set either `stream` or `all_streams`"));
+        }
+        return of_all_streams(backend, Position::of_token(request.page_token)?, count).await;
+    }
+    let key = convert::either_key(request.stream, request.stream_bytes)?;
+    let query = Query::GroupPage { key, from: request.page_token, count };
+    let page = page_of(backend.read(query).await?)?;
+    Ok(v1::ListGroupsResponse {
+        groups: page.items.into_iter().map(messages::group).collect(),
+        next_page_token: page.next.unwrap_or_default(),
+    })
+}
+
+async fn of_all_streams(
+    backend: &Backend,
+    start: Position,
+    count: u64,
+) -> Result<v1::ListGroupsResponse, Failure> {
+    backend.permit.check(Some("scan"), [])?;
+    let streams = stream_page(backend, Bytes::new(), start.key.clone(), count).await?;
+    let with_groups = streams.items.into_iter().filter(|it| it.groups_count > 0);
+    let keys = with_groups.map(|it| it.key).filter(|key| backend.permit.may_use(key));
+    let mut pages = stream::iter(keys)
+        .map(|key| {
+            let from = if key == start.key { start.group.clone() } else { Bytes::new() };
+            groups_of(backend, key, from, count)
+        })
+        .buffered(STREAMS_AT_ONCE);
+    let mut groups = Vec::new();
+    let mut names_bytes = 0;
+    while let Some((key, page)) = pages.try_next().await? {
+        for status in page.items {
+            if groups.len() as u64 >= count || names_bytes >= PAGE_NAMES_BYTES {
+                return Ok(response(groups, Some(Position { key, group: status.info.name })));
+            }
+            let dead_letter = status.policy.as_ref().and_then(|it| it.dead_letter.as_ref());
+            names_bytes +=
+                key.len() + status.info.name.len() + dead_letter.map_or(0, |it| it.key.len());
+            let (stream, stream_bytes) = convert::text_or_bytes(key.clone());
+            groups.push(v1::Group { stream, stream_bytes, ..messages::group(status) });
+        }
+        if let Some(group) = page.next {
+            return Ok(response(groups, Some(Position { key, group })));
+        }
+    }
+    Ok(response(groups, streams.next.map(|key| Position { key, group: Bytes::new() })))
+}
+
+/// A page of a stream's groups. It is empty if the stream was deleted after it was listed.
+async fn groups_of(
+    backend: &Backend,
+    key: Bytes,
+    from: Bytes,
+    count: u64,
+) -> Result<(Bytes, Page<GroupStatus>), Failure> {
+    let query = Query::GroupPage { key: key.clone(), from, count };
+    let page = match backend.read_if_stream(query).await? {
+        Some(reply) => page_of(reply)?,
+        None => Page { items: Vec::new(), next: None },
+    };
+    Ok((key, page))
+}
+
+fn page_of<E>(reply: Reply<E>) -> Result<Page<GroupStatus>, Failure> {
+    match reply {
+        Reply::GroupPage(page) => Ok(page),
+        _ => Err(Failure::unexpected_reply("a list of groups")),
+    }
+}
+
+fn response(groups: Vec<v1::Group>, next: Option<Position>) -> v1::ListGroupsResponse {
+    v1::ListGroupsResponse {
+        groups,
+        next_page_token: next.map(Position::token).unwrap_or_default(),
+    }
+}
+
+/// Where a page of the groups of all streams begins.
+#[derive(Default)]
+struct Position {
+    key: Bytes,
+    group: Bytes,
+}
+
+impl Position {
+    fn of_token(mut token: Bytes) -> Result<Self, Failure> {
+        if token.is_empty() {
+            return Ok(Self::default());
+        }
+        match token.try_get_u32().map(|length| length as usize) {
+            Ok(length) if length <= token.len() => {
+                Ok(Self { key: token.split_to(length), group: token })
+            }
+            _ => Err(Failure::invalid("BAD_PAGE_TOKEN", "`page_token` is not from this method")),
+        }
+    }
+
+    fn token(self) -> Bytes {
+        let length = u32::try_from(self.key.len()).expect("a key has at most 1 MiB");
+        [&length.to_be_bytes()[..], &self.key, &self.group].concat().into()
+    }
+}

@@ -1,0 +1,30 @@
+//! The rules by which a shard applies commands on groups with a policy and on streams with a
+//! retention. A log entry switches them, so every replica replays each command by the same ones.
+
+use base::{Feature, Format};
+
+/// A shard goes from one set of rules to the next, and never back.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Rules {
+    /// Up to format 7: a policy governs only reads with `>`, and retention removes whole blocks.
+    #[default]
+    Lenient,
+    /// * A policy's limit and delays hold on every path that delivers, except XCLAIM.
+    /// * A redelivery that is an entry's last comes alone in its reply.
+    /// * An entry for which no retry follows is given up without a delay.
+    /// * A dead letter has one story, and a redrive deletes it only if it will be delivered.
+    /// * Groups count the entries that were removed before they handled them.
+    /// * KEEP-MS removes single entries, and only those whose ids are times.
+    Strict,
+}
+
+impl Rules {
+    /// The newest rules that a cluster with this format allows.
+    pub fn of(format: Format) -> Self {
+        if format.has(Feature::StrictRules) { Self::Strict } else { Self::Lenient }
+    }
+
+    pub(crate) fn are_strict(self) -> bool {
+        self == Self::Strict
+    }
+}

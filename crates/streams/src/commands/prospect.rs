@@ -1,0 +1,162 @@
+//! What a group read would deliver, without changing anything: for the read itself, for the leader,
+//! which spares empty reads a log entry, and for waking blocked readers.
+
+use std::ops::Bound;
+
+use base::EntryId;
+use bytes::Bytes;
+
+use crate::api::command::{Prospect, ReadFrom, ReadGroup};
+use crate::api::error::Refusal;
+use crate::api::limits::CLAIM_DELETED_MAX;
+use crate::api::rules::Rules;
+use crate::data::deadlines::Fate;
+use crate::data::group::{ConsumerNumber, Group};
+use crate::shard::view::View;
+
+/// The most pending entries that a claim of `entries_max` entries examines.
+pub(super) fn scans_max(entries_max: u64) -> usize {
+    let scans_max = entries_max.saturating_add(CLAIM_DELETED_MAX);
+    usize::try_from(scans_max).unwrap_or(usize::MAX)
+}
+
+/// The first `count` pending entries that a read with `>` comes to, in its order.
+pub(super) fn redeliveries(
+    group: &Group,
+    rules: Rules,
+    read: &ReadGroup,
+    now_ms: u64,
+    count: usize,
+) -> Vec<(EntryId, Fate)> {
+    match (read.claim_idle_ms, group.claim_deadlines(rules)) {
+        (Some(idle_ms), Some(deadlines)) => {
+            deadlines.claimable(idle_ms, read.defers_last, now_ms).take(count).collect()
+        }
+        (Some(idle_ms), None) => {
+            let order = group.claim_order.iter();
+            let idle = order.take_while(|position| position.claimable_ms(idle_ms) <= now_ms);
+            idle.map(|position| (position.id, Fate::DeliverAgain)).take(count).collect()
+        }
+        (None, _) => {
+            let Some(deadlines) = group.deadlines(rules).filter(|_| !read.no_ack) else {
+                return Vec::new();
+            };
+            deadlines.due(Fate::delivered(read.defers_last), now_ms).take(count).collect()
+        }
+    }
+}
+
+/// Whether a pending entry is ahead of its group, which was moved back. The group comes to it as a
+/// new entry, so it isn't delivered again before that.
+pub(super) fn is_ahead(group: &Group, rules: Rules, id: EntryId) -> bool {
+    id > group.last_id && group.strict_deadlines(rules).is_some()
+}
+
+/// A consumer's pending entries after an id.
+pub(super) fn history(
+    group: &Group,
+    consumer: ConsumerNumber,
+    after: EntryId,
+) -> impl Iterator<Item = EntryId> {
+    let consumer = group.consumers.get(&consumer).into_iter();
+    consumer
+        .flat_map(move |it| it.pending.range((Bound::Excluded(after), Bound::Unbounded)))
+        .copied()
+}
+
+/// The index of the first stream from which the read would begin with an entry's last delivery.
+pub(super) fn stream_with_last(view: View<'_>, read: &ReadGroup) -> Option<usize> {
+    let begins_with_last = |(key, from): &(Bytes, ReadFrom)| {
+        let group = view.stream(key).and_then(|stream| stream.groups.get(&read.group));
+        group.is_some_and(|group| first_fate(view, group, read, *from) == Some(Fate::DeliverLast))
+    };
+    if read.defers_last || !view.rules().are_strict() {
+        return None;
+    }
+    read.streams.iter().position(begins_with_last)
+}
+
+/// The fate of the first pending entry that a read delivers, in a group that gives entries up.
+fn first_fate(view: View<'_>, group: &Group, read: &ReadGroup, from: ReadFrom) -> Option<Fate> {
+    group.dead_letter_key()?;
+    let rules = view.rules();
+    match from {
+        ReadFrom::New => {
+            let all = redeliveries(group, rules, read, view.now_ms(), scans_max(0)).into_iter();
+            let mut fates =
+                all.filter(|(id, _)| !is_ahead(group, rules, *id)).map(|(_, fate)| fate);
+            fates.find(|fate| *fate != Fate::GiveUp)
+        }
+        ReadFrom::History(after) => {
+            let own =
+                history(group, group.consumer_number(&read.consumer)?, after).take(scans_max(0));
+            let mut fates = own.filter_map(|id| group.fate_on_claim(rules, id, 0, view.now_ms()));
+            fates.find(|fate| *fate != Fate::GiveUp)
+        }
+    }
+}
+
+/// Fails unless every stream and group of the read exists. A read must not deliver from one stream
+/// and then be refused for another.
+pub(super) fn check_groups(view: View<'_>, read: &ReadGroup) -> Result<(), Refusal> {
+    for (key, _) in &read.streams {
+        let stream = view.stream(key);
+        if stream.is_none_or(|stream| !stream.groups.contains_key(&read.group)) {
+            return Err(Refusal::NoGroupForRead {
+                key: Bytes::copy_from_slice(key),
+                group: Bytes::copy_from_slice(&read.group),
+            });
+        }
+    }
+    Ok(())
+}
+
+/// What the read would do.
+pub(crate) fn prospect(view: View<'_>, read: &ReadGroup) -> Result<Prospect, Refusal> {
+    Ok(match would_deliver(view, read)? {
+        false => Prospect::Nothing,
+        true if stream_with_last(view, read).is_some() => Prospect::LastDelivery,
+        true => Prospect::Change,
+    })
+}
+
+/// Whether the read would deliver an entry or create its consumer.
+pub(crate) fn would_deliver(view: View<'_>, read: &ReadGroup) -> Result<bool, Refusal> {
+    check_groups(view, read)?;
+    let claimable = claimable_ms(view, read).is_some_and(|at_ms| at_ms <= view.now_ms());
+    Ok(claimable
+        || read.streams.iter().any(|(key, from)| {
+            let Some(stream) = view.stream(key) else { return false };
+            let Some(group) = stream.groups.get(&read.group) else { return false };
+            let Some(consumer) = group.consumer(&read.consumer) else { return true };
+            match from {
+                ReadFrom::New => stream.length > 0 && stream.last_live_id() > group.last_id,
+                ReadFrom::History(after) => {
+                    let later = (Bound::Excluded(*after), Bound::Unbounded);
+                    consumer.pending.range(later).next().is_some()
+                }
+            }
+        }))
+}
+
+/// The time from which the read has a pending entry to deliver, because of its CLAIM or because of
+/// a policy; `None` if there is none. CLAIM ignores pending ids above the stream's last one: they
+/// don't exist, and would wake a blocked reader again and again.
+pub(crate) fn claimable_ms(view: View<'_>, read: &ReadGroup) -> Option<u64> {
+    let new = read.streams.iter().filter(|(_, from)| *from == ReadFrom::New);
+    let first = |(key, _): &(Bytes, ReadFrom)| {
+        let stream = view.stream(key)?;
+        let group = stream.groups.get(&read.group)?;
+        let Some(idle_ms) = read.claim_idle_ms else {
+            let deadlines = group.deadlines(view.rules()).filter(|_| !read.no_ack)?;
+            return deadlines.next_ms(Fate::delivered(read.defers_last));
+        };
+        if let Some(deadlines) = group.claim_deadlines(view.rules()) {
+            return deadlines.next_claim_ms(idle_ms, read.defers_last);
+        }
+        let mut order = group.claim_order.iter().take(scans_max(0));
+        let first = order.find(|position| position.id <= stream.last_id)?;
+        Some(first.claimable_ms(idle_ms))
+    };
+    new.filter_map(first).min()
+}

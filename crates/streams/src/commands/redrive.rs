@@ -1,0 +1,167 @@
+//! XGROUP REDRIVE: dead letters become pending again, with delivery count 0, for the groups that
+//! gave them up, and leave the dead-letter stream.
+
+use base::EntryId;
+use bytes::Bytes;
+
+use crate::api::command::Add;
+use crate::api::error::{Fault, Refusal, Stop};
+use crate::api::event::Event;
+use crate::api::limits::REDRIVE_ENTRIES_MAX;
+use crate::api::policy::{RedriveRange, Redriven};
+use crate::api::reply::{Deleted, Reply};
+use crate::data::budget::ReadBudget;
+use crate::data::group::Group;
+use crate::data::range::RangeRead;
+
+use super::context::{ApplyContext, Outcome};
+use super::story::Origin;
+
+/// The stream and the group whose dead letters to redrive; `None` is all.
+type Only<'a> = Option<&'a (Bytes, Bytes)>;
+
+/// What a dead-letter stream has under an id.
+enum Found {
+    /// No entry, or the dead letter of a group that isn't to be redriven.
+    Nothing,
+    /// An entry without a story.
+    Other,
+    DeadLetter(Origin),
+}
+
+impl ApplyContext<'_> {
+    /// Redrives dead letters of the stream `key`. An entry that its stream no longer has is added
+    /// anew if `add_missing` says so; it stays a dead letter otherwise.
+    pub(super) fn redrive(&mut self, key: &Bytes, ids: &[EntryId], add_missing: bool) -> Outcome {
+        self.check_policies(key, ids, None)?;
+        let mut done = Vec::with_capacity(ids.len());
+        for id in ids {
+            done.push(match self.redrive_one(key, *id, None, add_missing) {
+                // A refusal of the whole command would hide that earlier ids were redriven.
+                Err(Stop::Refused(_)) if self.state.rules.are_strict() => Deleted::Kept,
+                outcome => outcome?,
+            });
+        }
+        Ok(Reply::Deleted(done))
+    }
+
+    pub(super) fn redrive_range(&mut self, range: &RedriveRange) -> Outcome {
+        let mut redriven = Redriven::default();
+        let Some(dead) = self.state.stream(&range.key) else {
+            return Ok(Reply::Redriven(redriven));
+        };
+        let end = range.end.min(dead.last_live_id());
+        let read = RangeRead::range(range.start, end, false, REDRIVE_ENTRIES_MAX);
+        let ids = read.ids(dead, self.blocks, &mut ReadBudget::unbounded())?;
+        self.check_policies(&range.key, &ids, range.origin.as_ref())?;
+        for id in ids {
+            match self.redrive_one(&range.key, id, range.origin.as_ref(), range.add_missing) {
+                Ok(Deleted::Done) => redriven.done += 1,
+                Ok(Deleted::Missing) => {}
+                Ok(Deleted::Kept) | Err(Stop::Refused(_)) => redriven.kept += 1,
+                Err(fault) => return Err(fault),
+            }
+            redriven.rest = id.next().filter(|next| *next <= end).map(|next| (next, end));
+        }
+        Ok(Reply::Redriven(redriven))
+    }
+
+    /// Refuses the redrive if the group of a dead letter has no policy: only a policy delivers an
+    /// entry that is pending for nobody.
+    fn check_policies(&mut self, key: &Bytes, ids: &[EntryId], only: Only<'_>) -> Result<(), Stop> {
+        if !self.state.rules.are_strict() {
+            return Ok(());
+        }
+        for id in ids {
+            let Found::DeadLetter(origin) = self.find_dead_letter(key, *id, only)? else {
+                continue;
+            };
+            if self.group_of(&origin).is_some_and(|group| group.policy.is_none()) {
+                let Origin { stream: key, group, .. } = origin;
+                return Err(Refusal::RedriveNeedsPolicy { key, group }.into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads a dead letter, and loads the stream that it came from.
+    fn find_dead_letter(
+        &mut self,
+        key: &Bytes,
+        id: EntryId,
+        only: Only<'_>,
+    ) -> Result<Found, Fault> {
+        let Some(dead) = self.state.stream(key) else { return Ok(Found::Nothing) };
+        let Some(fields) = dead.fields(self.blocks, id)? else { return Ok(Found::Nothing) };
+        let Some(origin) = Origin::read(&fields, self.state.rules) else { return Ok(Found::Other) };
+        if only.is_some_and(|(stream, group)| *stream != origin.stream || *group != origin.group) {
+            return Ok(Found::Nothing);
+        }
+        self.expire_key(&origin.stream);
+        self.state.load_key(self.blocks, &origin.stream)?;
+        Ok(Found::DeadLetter(origin))
+    }
+
+    fn group_of(&self, origin: &Origin) -> Option<&Group> {
+        self.state.stream(&origin.stream)?.groups.get(&origin.group)
+    }
+
+    fn redrive_one(
+        &mut self,
+        key: &Bytes,
+        id: EntryId,
+        only: Only<'_>,
+        add_missing: bool,
+    ) -> Result<Deleted, Stop> {
+        let origin = match self.find_dead_letter(key, id, only)? {
+            Found::Nothing => return Ok(Deleted::Missing),
+            Found::Other => return Ok(Deleted::Kept),
+            Found::DeadLetter(origin) => origin,
+        };
+        let Some(group) = self.group_of(&origin) else { return Ok(Deleted::Kept) };
+        let last_delivered = group.last_id;
+        if self.has_entry(&origin, key, id)? {
+            self.make_due(&origin, origin.id);
+        } else if add_missing && origin.fields.count() > 0 {
+            let key = origin.stream.clone();
+            let fields = origin.fields.clone();
+            let added = self.add(&Add { key, fields, must_exist: true, ..Add::default() })?;
+            // A group that was moved beyond the end of its stream would pass over the new entry.
+            if let Reply::Added(new) = added
+                && new <= last_delivered
+                && self.state.rules.are_strict()
+            {
+                self.make_due(&origin, new);
+            }
+        } else {
+            return Ok(Deleted::Kept);
+        }
+        self.delete(key, &[id])?;
+        Ok(Deleted::Done)
+    }
+
+    /// Whether the entry that became the dead letter `id` of `key` is still in its stream.
+    fn has_entry(&self, origin: &Origin, key: &Bytes, id: EntryId) -> Result<bool, Fault> {
+        let Some(stream) = self.state.stream(&origin.stream) else { return Ok(false) };
+        if !self.state.rules.are_strict() {
+            return stream.contains(self.blocks, origin.id);
+        }
+        // After a RENAME, a dead letter can name itself.
+        if origin.stream == *key && origin.id == id {
+            return Ok(false);
+        }
+        let fields = stream.fields(self.blocks, origin.id)?;
+        Ok(fields.is_some_and(|fields| origin.has_content_of(&fields)))
+    }
+
+    fn make_due(&mut self, origin: &Origin, id: EntryId) {
+        let stream = self.state.stream_mut(&origin.stream);
+        if let Some(group) = stream.and_then(|stream| stream.group_mut(&origin.group)) {
+            group.release_until(self.now_ms, id, 0);
+        }
+        self.state.dirty.bytes += 48;
+        let key = origin.stream.clone();
+        let group = origin.group.clone();
+        self.events.push(Event::Released { key, group });
+    }
+}

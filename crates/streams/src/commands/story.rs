@@ -1,0 +1,92 @@
+//! The story of a dead letter: six fields behind the entry's own, which say where it came from and
+//! why its group gave it up.
+
+use base::EntryId;
+use bytes::Bytes;
+
+use crate::api::limits::DELIVERIES_MAX;
+use crate::api::rules::Rules;
+use crate::api::texts::Texts;
+
+/// The names of the fields, in this order.
+const NAMES: [&str; 6] =
+    ["weir-stream", "weir-id", "weir-group", "weir-consumer", "weir-deliveries", "weir-reason"];
+
+/// What a dead letter says about itself.
+pub(super) struct Story<'a> {
+    pub(super) stream: &'a [u8],
+    pub(super) id: EntryId,
+    pub(super) group: &'a [u8],
+    /// Empty if it isn't known.
+    pub(super) consumer: &'a [u8],
+    pub(super) deliveries: u64,
+    pub(super) reason: &'a [u8],
+}
+
+impl Story<'_> {
+    /// The fields of the dead letter for an entry with these fields. Under the strict rules this
+    /// story replaces any that the entry has: it may be a dead letter itself, or a copy of one.
+    pub(super) fn behind(&self, fields: &Texts, rules: Rules) -> Texts {
+        let id = self.id.to_string();
+        // A rejection that had to wait for the dead-letter stream has overwritten the count.
+        let is_unknown = rules.are_strict() && self.deliveries == DELIVERIES_MAX;
+        let deliveries = if is_unknown { String::new() } else { self.deliveries.to_string() };
+        let values = [
+            self.stream,
+            id.as_bytes(),
+            self.group,
+            self.consumer,
+            deliveries.as_bytes(),
+            self.reason,
+        ];
+        let story = NAMES.iter().zip(values).flat_map(|(name, value)| [name.as_bytes(), value]);
+        match rules {
+            Rules::Lenient => Texts::of(fields.iter().chain(story)),
+            Rules::Strict => Texts::of(content(fields).chain(story)),
+        }
+    }
+}
+
+/// The names and values of an entry, without those of any story.
+fn content(fields: &Texts) -> impl Iterator<Item = &[u8]> + Clone {
+    let pairs = fields.iter().step_by(2).zip(fields.iter().skip(1).step_by(2));
+    let own = pairs.filter(|(name, _)| !NAMES.iter().any(|story| story.as_bytes() == *name));
+    own.flat_map(|(name, value)| [name, value])
+}
+
+/// Where a dead letter came from.
+pub(super) struct Origin {
+    pub(super) stream: Bytes,
+    pub(super) id: EntryId,
+    pub(super) group: Bytes,
+    /// The fields before the story. There are none if the entry consisted of another story.
+    pub(super) fields: Texts,
+}
+
+impl Origin {
+    /// Reads the fields of a dead letter; `None` if it is none.
+    pub(super) fn read(all: &Texts, rules: Rules) -> Option<Self> {
+        let own = all.count().checked_sub(2 * NAMES.len())?;
+        let story = all.iter().skip(own);
+        let has_story = story.clone().step_by(2).eq(NAMES.map(str::as_bytes));
+        if !has_story || (own == 0 && !rules.are_strict()) {
+            return None;
+        }
+        // Copies: an event keeps them, and a slice would keep the whole block.
+        let mut values = story.skip(1).step_by(2).map(Bytes::copy_from_slice);
+        let stream = values.next()?;
+        let id = id_of(&values.next()?)?;
+        let group = values.next()?;
+        Some(Self { stream, id, group, fields: Texts::of(all.iter().take(own)) })
+    }
+
+    /// Whether an entry with these fields is the one that became this dead letter.
+    pub(super) fn has_content_of(&self, fields: &Texts) -> bool {
+        content(&self.fields).eq(content(fields))
+    }
+}
+
+fn id_of(text: &[u8]) -> Option<EntryId> {
+    let (ms, seq) = std::str::from_utf8(text).ok()?.split_once('-')?;
+    Some(EntryId::new(ms.parse().ok()?, seq.parse().ok()?))
+}

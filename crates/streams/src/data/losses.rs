@@ -1,0 +1,105 @@
+//! Counts the entries that were trimmed or deleted before a group with a policy had handled them.
+//!
+//! An entry that the group has yet to read is counted when it is removed. A pending one is counted
+//! when it leaves the pending list, because until then its worker may still acknowledge it.
+
+use std::ops::RangeInclusive;
+
+use base::EntryId;
+
+use crate::api::error::Fault;
+use crate::api::rules::Rules;
+
+use super::block::Blocks;
+use super::group::Group;
+use super::stream::{Span, Stream};
+
+/// Whether the groups with a policy count what a command removes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Losses {
+    Counted,
+    Ignored,
+}
+
+impl Losses {
+    pub(crate) fn under(rules: Rules) -> Self {
+        if rules.are_strict() { Self::Counted } else { Self::Ignored }
+    }
+}
+
+impl Group {
+    /// Removes a pending entry that the stream no longer has. Returns whether it was pending.
+    pub(crate) fn lose_pending(&mut self, id: EntryId, losses: Losses) -> bool {
+        let was_pending = self.drop_pending(id);
+        if was_pending && losses == Losses::Counted && self.policy.is_some() {
+            self.add_lost(1);
+        }
+        was_pending
+    }
+
+    fn add_lost(&mut self, count: u64) {
+        self.lost_count = self.lost_count.saturating_add(count);
+        self.changed = true;
+    }
+}
+
+impl Stream {
+    /// Counts the entries in `ids` as lost for the groups that have yet to read them. The caller
+    /// then removes them all. The range begins with a live entry, and lies within its block.
+    pub(crate) fn lose_unread(
+        &mut self,
+        blocks: &dyn Blocks,
+        ids: RangeInclusive<EntryId>,
+        losses: Losses,
+    ) -> Result<(), Fault> {
+        if losses == Losses::Ignored {
+            return Ok(());
+        }
+        let Some(span) = self.locate(*ids.start()) else { return Ok(()) };
+        let mut counts = Vec::new();
+        for (name, group) in &self.groups {
+            if group.policy.is_some() && group.last_id < *ids.end() {
+                counts.push((name.clone(), self.unread_in(blocks, &span, &ids, group)?));
+            }
+        }
+        for (name, count) in counts {
+            if let Some(group) = self.group_mut(&name) {
+                group.add_lost(count);
+            }
+        }
+        Ok(())
+    }
+
+    /// The entries in `ids` that a group has neither read nor pending. Reads the block only if the
+    /// index can't tell.
+    fn unread_in(
+        &self,
+        blocks: &dyn Blocks,
+        span: &Span<'_>,
+        ids: &RangeInclusive<EntryId>,
+        group: &Group,
+    ) -> Result<u64, Fault> {
+        let is_whole = ids.contains(&span.first()) && ids.contains(&span.last());
+        let has_pending = group.pending.from(span.first()).next().is_some();
+        if is_whole && group.last_id < span.first() && !has_pending {
+            return Ok(span.live.into());
+        }
+        let mut count = 0;
+        self.visit(blocks, span, false, |entry| {
+            let is_unread = entry.id > group.last_id && group.pending.get(&entry.id).is_none();
+            count += u64::from(is_unread && ids.contains(&entry.id));
+            entry.id < *ids.end()
+        })?;
+        Ok(count)
+    }
+
+    /// The entries that a group has lost, with the trimmed ones that are still pending.
+    pub(crate) fn lost_count(&self, group: &Group, rules: Rules) -> u64 {
+        if group.strict_deadlines(rules).is_none() {
+            return group.lost_count;
+        }
+        let first = self.first_id();
+        let trimmed = group.pending.iter().take_while(|(id, _)| self.length == 0 || **id < first);
+        group.lost_count.saturating_add(trimmed.count() as u64)
+    }
+}
