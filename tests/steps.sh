@@ -35,7 +35,8 @@ linting() { scripts/lint; }
 build() { "${lint[@]}" cargo "${cargo_test[@]}" --all-targets --no-run; }
 tests() {
     if [ -n "${WEIR_TEST_FULL:-}" ]; then
-        WEIR_TEST_RELEASED=$(tests/released/build "$cache/released") && export WEIR_TEST_RELEASED
+        export WEIR_TEST_RELEASED=$cache/released
+        for commit in 0deac5c f68b2b6; do tests/released/build "$WEIR_TEST_RELEASED" $commit; done
     fi
     # Everything is built by now: this only lists the programs.
     "${lint[@]}" cargo "${cargo_test[@]}" --all-targets --no-run --message-format json-render-diagnostics >"$built/programs.json"

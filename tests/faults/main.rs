@@ -30,6 +30,7 @@ mod outside;
 mod policies;
 mod power_cut;
 mod production;
+mod released;
 mod repair;
 mod replace;
 mod settings;

@@ -1,159 +1,29 @@
-//! Upgrades from a released version: its data can be opened, and both versions run in one cluster until the upgrade is
-//! finished. `scripts/test --all` builds the released version and names it in `WEIR_TEST_RELEASED`.
+//! Upgrades from the released versions: their data can be opened, and each runs in one cluster with this one until the
+//! upgrade is finished.
 
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::Path;
 
-use base::Clock;
-use resp::Value;
+use base::{Entropy, SeededEntropy};
 use rpc::v1::FetchRequest;
 use rpc::v1::groups_client::GroupsClient;
-use serde_json::Value as Json;
-use tests::client::Client;
-use tests::cluster::{Cluster, Login, Options, Ports, READY_WAIT, run, weir};
+use tests::cluster::{Cluster, Login, Options, READY_WAIT, run, weir};
 use tests::grpc::{self, block_on};
-use tests::machine::clock::Clocks;
 use tests::shell::printed;
-use tests::skips::skip;
 use tests::traffic::Traffic;
 use tests::writers::{Plan, Writers};
 
-/// The first port of the stored cluster, whose addresses are part of its data.
-const STORED_PORT: u16 = 26_000;
-
-/// The Unix time an hour after the stored cluster was written.
-const STORED_AT_SECONDS: i64 = 1_797_899_400;
-
-/// The commit of the released version.
-const RELEASED: &str = "0deac5c";
-
-/// A reply as the recording has it: each byte of a string is a character.
-fn json(value: &Value) -> Json {
-    if let Some(items) = value.as_items() {
-        return items.iter().map(json).collect();
-    }
-    match (value.as_integer(), value.as_bytes()) {
-        (Some(number), _) => number.into(),
-        (_, Some(bytes)) => bytes.iter().map(|byte| char::from(*byte)).collect::<String>().into(),
-        _ => Json::Null,
-    }
-}
-
-/// Sends the request that a recorded reply's name stands for, such as `range KEY`.
-fn reply_to(client: &mut Client, name: &str) -> Json {
-    let bytes = |text: &str| text.chars().map(|one| one as u8).collect::<Vec<u8>>();
-    let words: Vec<Vec<u8>> = name.split(' ').map(bytes).collect();
-    let key = words.get(1).cloned().unwrap_or_default();
-    let call = |client: &mut Client, words: &[&[u8]]| json(&client.call(words).unwrap());
-    match words[0].as_slice() {
-        b"keys" => {
-            let mut keys = call(client, &[b"KEYS", b"*"]);
-            keys.as_array_mut().unwrap().sort_by_key(ToString::to_string);
-            keys
-        }
-        b"range" => call(client, &[b"XRANGE", &key, b"-", b"+"]),
-        b"ttl" => call(client, &[b"PEXPIRETIME", &key]),
-        b"config" => call(client, &[b"CONFIG", b"GET", &key]),
-        b"full" => {
-            let all = call(client, &[b"XINFO", b"STREAM", &key, b"FULL", b"COUNT", b"0"]);
-            let lasts = |pair: &&[Json]| !pair[0].as_str().unwrap().starts_with("radix-tree");
-            all.as_array().unwrap().chunks(2).filter(lasts).flatten().cloned().collect()
-        }
-        b"pending" => {
-            let all = call(client, &[b"XPENDING", &key, &words[2], b"-", b"+", b"1000000"]);
-            // All but the idle time.
-            let lasting = |one: &Json| Json::from([0, 1, 3].map(|at| one[at].clone()).to_vec());
-            all.as_array().unwrap().iter().map(lasting).collect()
-        }
-        other => panic!("a recorded reply of unknown kind: {other:?}"),
-    }
-}
-
-/// Sets the nodes' clocks to the time of the stored cluster, whose request ids expire after a day.
-fn set_clocks_back(cluster: &mut Cluster, clocks: &Clocks) {
-    let variables = clocks.variables(0).unwrap().into_iter();
-    let variables: Vec<_> = variables.map(|(name, value)| format!("{name}={value}")).collect();
-    let program: Vec<_> = ["env"].into_iter().chain(variables.iter().map(String::as_str)).collect();
-    cluster.nodes.iter_mut().for_each(|node| node.run_under(&program));
-    clocks.set(0, STORED_AT_SECONDS - base::SystemClock.wall_ms().cast_signed() / 1000).unwrap();
-}
-
-/// The data directories that the released version has stored, and what it answered.
-struct Stored {
-    dir: tempfile::TempDir,
-    want: serde_json::Map<String, Json>,
-    clocks: Clocks,
-    _ports: Ports,
-}
-
-impl Stored {
-    fn unpack() -> Self {
-        let ports = Ports::take_at(STORED_PORT).unwrap();
-        let dir = tempfile::tempdir().unwrap();
-        let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("released").join(RELEASED);
-        let python = std::env::var("WEIR_TEST_PYTHON").unwrap_or_else(|_| "python3".into());
-        let unpack = ["-m", "tarfile", "-e"].map(str::to_owned);
-        let unpacked = Command::new(python)
-            .args(unpack)
-            .args([&archive.join("data.tar.xz"), dir.path()])
-            .output()
-            .unwrap();
-        assert!(unpacked.status.success(), "{unpacked:?}");
-        let want = std::fs::read_to_string(dir.path().join("want.json")).unwrap();
-        let want: serde_json::Map<String, Json> = serde_json::from_str(&want).unwrap();
-        let clocks = Clocks::find().expect("scripts/fault-tools installs it");
-        Self { dir, want, clocks, _ports: ports }
-    }
-
-    fn cluster(&self) -> Cluster {
-        let mut cluster = Cluster::of_files(self.dir.path(), STORED_PORT, 3);
-        set_clocks_back(&mut cluster, &self.clocks);
-        cluster
-    }
-
-    fn check(&self, cluster: &Cluster) {
-        let mut checked = 0;
-        for index in 0..cluster.nodes.len() {
-            let mut client = cluster.client(index);
-            for (name, want) in self.want.iter().filter(|(name, _)| *name != "version") {
-                let got = reply_to(&mut client, name);
-                assert!(got == *want, "node {}: {name}: {got}\nis not\n{want}", index + 1);
-                checked += 1;
-            }
-        }
-        assert!(checked > 30 * cluster.nodes.len(), "{checked}");
-    }
-
-    /// Restores a backup of two directories, which no newer program has opened yet.
-    fn check_backup_of_stopped_nodes(&self) {
-        let path = |name| self.dir.path().join(name).display().to_string();
-        let [backup, one, other] = ["rescued", "node-1", "node-3"].map(path);
-        let made = run(&["backup", &backup, "--data-dir", &one, "--data-dir", &other]).unwrap();
-        assert!(made.stdout.ends_with(b"no acknowledged write is missing\n"), "{made:?}");
-        let mut restored = Cluster::prepare(&Options::one_node()).unwrap();
-        set_clocks_back(&mut restored, &self.clocks);
-        restored.start_all().unwrap();
-        printed(&restored, &["restore", &backup], "");
-        self.check(&restored);
-    }
-}
+use crate::released::{FIRST, Release, SECOND, Stored};
 
 #[test]
-fn data_of_a_released_version_is_read_completely() {
-    let stored = Stored::unpack();
+fn data_of_the_first_release_is_read_completely() {
+    let stored = Stored::unpack(FIRST);
     stored.check_backup_of_stopped_nodes();
     let mut cluster = stored.cluster();
     cluster.start_all().unwrap();
     stored.check(&cluster);
-    let (backup, mut restored) = (
-        cluster.dir().join("backup").display().to_string(),
-        Cluster::prepare(&Options::default()).unwrap(),
-    );
-    printed(&cluster, &["backup", &backup], "");
-    set_clocks_back(&mut restored, &stored.clocks);
-    restored.start_all().unwrap();
-    printed(&restored, &["restore", &backup], "");
-    stored.check(&restored);
+    let backup = cluster.dir().join("backup");
+    printed(&cluster, &["backup", backup.to_str().unwrap()], "");
+    stored.check(&stored.restore(&backup, &Options::default()));
     cluster.client(1).ask("XADD orders * f v");
     assert_newer_requests_are_refused(&cluster, 0);
     let (done, said) = finish(&cluster);
@@ -162,7 +32,112 @@ fn data_of_a_released_version_is_read_completely() {
     cluster.stop().unwrap();
 }
 
-/// Requests that nodes of the released version couldn't apply, in an order in which they succeed.
+#[test]
+fn data_and_backup_of_the_second_release_are_read_completely() {
+    let stored = Stored::unpack(SECOND);
+    stored.check(&stored.restore(&stored.backup(), &Options::one_node()));
+    stored.check_backup_of_stopped_nodes();
+    let mut cluster = stored.cluster();
+    cluster.start_all().unwrap();
+    stored.check(&cluster);
+    assert!(!has_strict_rules(&cluster));
+    assert!(printed(&cluster, &["group", "ls"], "").contains("workers"));
+    // The lenient rules keep this entry, because its block has a young one.
+    let mut client = cluster.client(0);
+    client.ask("XADD idle 1700000000000-0 f old");
+    client.ask("XADD idle * f young");
+    client.ask("XCFGSET idle KEEP-MS 3600000");
+    let (done, said) = finish(&cluster);
+    assert!(done, "{said}");
+    tests::wait::until("an idle shard to switch its rules", READY_WAIT, || {
+        Some(client.text("XLEN idle")).filter(|length| length != ":1").map_or(Ok(()), Err)
+    })
+    .unwrap();
+    client.ask("DEL idle");
+    wait_for_strict_rules(&cluster);
+    cluster.restart(0).unwrap();
+    stored.check(&cluster);
+    cluster.wait_equal(READY_WAIT).unwrap();
+}
+
+/// Whether an entry that fails at its last delivery becomes a dead letter at once.
+fn has_strict_rules(cluster: &Cluster) -> bool {
+    let mut client = cluster.client(1);
+    client.ask("XGROUP CREATE rules g 0 MKSTREAM");
+    client.ask("XGROUP SETPOLICY rules g BACKOFF 60000 MAXDELIVER 1 DEADLETTER {rules}:dead");
+    client.ask("XADD rules 1 f v");
+    client.ask("XREADGROUP GROUP g ann STREAMS rules >");
+    client.ask("XNACK rules g FAIL IDS 1 1");
+    client.text("DEL rules {rules}:dead") == ":2"
+}
+
+fn wait_for_strict_rules(cluster: &Cluster) {
+    let are_strict = || has_strict_rules(cluster).then_some(()).ok_or(String::new());
+    tests::wait::until("the strict rules", READY_WAIT, are_strict).unwrap();
+}
+
+/// Sends random requests whose effect differs between the rules, and waits until all replicas agree.
+fn use_policies(cluster: &Cluster, seed: u64) {
+    let random = SeededEntropy::new(seed);
+    let mut client = cluster.client(seed as usize % 3);
+    let key = format!("q{seed}");
+    let dead = format!("{{{key}}}:dead");
+    for (from, to) in [(&key, &dead), (&dead, &key)] {
+        client.ask(&format!("XGROUP CREATE {from} g 0 MKSTREAM"));
+        let limit = format!("MAXDELIVER 2 DEADLETTER {to}");
+        client.ask(&format!("XGROUP SETPOLICY {from} g ACKWAIT 20 BACKOFF 10 {limit}"));
+    }
+    client.ask(&format!("XCFGSET {key} KEEP-MS 300"));
+    for _ in 0..400 {
+        let key = if random.below(4) == 0 { &dead } else { &key };
+        let pending = client.ask(&format!("XPENDING {key} g"));
+        let id = pending.as_items().unwrap()[1].as_text().unwrap_or("1-1");
+        let read = format!("XREADGROUP GROUP g c{} COUNT 3", random.below(2));
+        client.ask(&match random.below(16) {
+            0..4 => format!("XADD {key} * f v"),
+            4 | 5 => format!("{read} STREAMS {key} >"),
+            6 => format!("{read} STREAMS {key} 0"),
+            7 => format!("{read} CLAIM 2 STREAMS {key} >"),
+            8 => format!("XAUTOCLAIM {key} g c0 2 0 COUNT 3"),
+            9 => format!("XNACK {key} g FAIL IDS 1 {id}"),
+            10 => format!("XNACK {key} g FATAL IDS 1 {id}"),
+            11 => format!("XDEL {key} {id}"),
+            12 => format!("XADD {key} MAXLEN 8 * f v"),
+            13 => format!("XGROUP SETID {key} g 0"),
+            14 => format!("XGROUP REDRIVE {key} ADDMISSING RANGE - +"),
+            _ => format!("XACK {key} g {id}"),
+        });
+    }
+    // Without policies and retention the streams come to rest, with all that they have.
+    client.ask(&format!("XCFGSET {key} KEEP-MS 0"));
+    client.ask_all([key, dead].map(|key| format!("XGROUP SETPOLICY {key} g"))).unwrap();
+    cluster.wait_equal(READY_WAIT).unwrap();
+}
+
+#[test]
+fn the_rules_of_policies_change_only_once_the_upgrade_is_finished() {
+    let Some(old) = SECOND.program() else { return };
+    let new = weir().unwrap();
+    let mut cluster = Cluster::prepare(&Options { shards: 2, ..Options::default() }).unwrap();
+    cluster.nodes.iter_mut().for_each(|node| node.set_program(old.clone()));
+    cluster.start_all().unwrap();
+    let steps = [(0, &new), (1, &new), (2, &new), (1, &old), (1, &new)];
+    for (seed, (index, program)) in (0..).zip(steps) {
+        restart_as(&mut cluster, index, program);
+        use_policies(&cluster, seed);
+        assert!(!has_strict_rules(&cluster));
+    }
+    let (done, said) = finish(&cluster);
+    assert!(done, "{said}");
+    wait_for_strict_rules(&cluster);
+    use_policies(&cluster, 5);
+    // A restart replays the log entries of both kinds, each by its own rules.
+    cluster.nodes[0].kill();
+    cluster.start_all().unwrap();
+    cluster.wait_equal(READY_WAIT).unwrap();
+}
+
+/// Requests that nodes of the first release couldn't apply, in an order in which they succeed.
 const NEWER: [&str; 5] = [
     "ACL SETUSER someone",
     "XGROUP SETPOLICY jobs g ACKWAIT 1000",
@@ -206,17 +181,6 @@ fn use_newer_requests(cluster: &Cluster) {
     client.ask_all(NEWER.map(String::from)).unwrap();
 }
 
-/// The released program, if it was built.
-fn released() -> Option<PathBuf> {
-    let named = std::env::var_os("WEIR_TEST_RELEASED").map(PathBuf::from);
-    if named.is_none() {
-        skip(
-            "released and new nodes in one cluster: `scripts/test --all` builds the released version",
-        );
-    }
-    named
-}
-
 /// Restarts a node with another program while the writers go on.
 fn switch(cluster: &mut Cluster, index: usize, program: &Path, writers: &Writers) {
     restart_as(cluster, index, program);
@@ -243,7 +207,11 @@ fn finish(cluster: &Cluster) -> (bool, String) {
 
 #[test]
 fn nodes_are_upgraded_and_downgraded_one_by_one_under_load() {
-    let Some(old) = released() else { return };
+    [FIRST, SECOND].into_iter().for_each(upgrade_and_downgrade);
+}
+
+fn upgrade_and_downgrade(release: Release) {
+    let Some(old) = release.program() else { return };
     let new = weir().unwrap();
     let mut cluster = Cluster::prepare(&Options { shards: 2, ..Options::default() }).unwrap();
     cluster.nodes.iter_mut().for_each(|node| node.set_program(old.clone()));
@@ -256,7 +224,9 @@ fn nodes_are_upgraded_and_downgraded_one_by_one_under_load() {
         let (done, said) = if index > 0 { finish(&cluster) } else { (false, "upgrade it".into()) };
         assert!(!done && said.contains("upgrade it"), "{said}");
         switch(&mut cluster, index, &new, &writers);
-        assert_newer_requests_are_refused(&cluster, index);
+        if release == FIRST {
+            assert_newer_requests_are_refused(&cluster, index);
+        }
     }
     for index in [2, 0, 1] {
         switch(&mut cluster, index, &old, &writers);
@@ -293,13 +263,17 @@ fn nodes_are_upgraded_and_downgraded_one_by_one_under_load() {
 /// waits for a checkpoint of another node.
 #[test]
 fn a_released_version_started_by_mistake_on_all_nodes_does_no_harm() {
-    let Some(old) = released() else { return };
+    [FIRST, SECOND].into_iter().for_each(start_by_mistake_on_all_nodes);
+}
+
+fn start_by_mistake_on_all_nodes(release: Release) {
+    let Some(old) = release.program() else { return };
     let new = weir().unwrap();
     let mut cluster = Cluster::start(&Options::one_shard()).unwrap();
     let mut client = cluster.client(0);
     client.ask("XGROUP CREATE s g $ MKSTREAM");
     client.ask("XGROUP CREATECONSUMER s g c");
-    // The first command after a group read that found nothing is logged in a form that the old program doesn't know.
+    // The switch of the rules, and the first command after an empty group read, are logged in forms that are newer.
     for _ in 0..20 {
         client.ask("XREADGROUP GROUP g c COUNT 1 STREAMS s >");
         client.ask("XADD s * f v");
@@ -319,14 +293,13 @@ fn a_released_version_started_by_mistake_on_all_nodes_does_no_harm() {
     };
     start_by_mistake(&mut cluster);
     assert_eq!(cluster.client(1).text("XLEN s"), ":20");
-    // Nor does it know the bundles of blocks that checkpoints write.
+    // Nor does the old program know all that checkpoints write.
     let (value, mut client) = ("x".repeat(1000), cluster.client(0));
     client.ask_all((0..20_000).map(|_| format!("XADD long * f {value}"))).unwrap();
     let first = client.text("XRANGE long - + COUNT 100");
     let version = |index| std::fs::read(cluster.data_dir(index).join("store/format")).unwrap()[0];
-    let have_bundles =
-        || (0..3).all(|index| version(index) == 2).then_some(()).ok_or(String::new());
-    tests::wait::until("bundles in every store", READY_WAIT, have_bundles).unwrap();
+    let are_raised = || (0..3).all(|index| version(index) == 3).then_some(()).ok_or(String::new());
+    tests::wait::until("a checkpoint in every store", READY_WAIT, are_raised).unwrap();
     start_by_mistake(&mut cluster);
     assert_eq!(cluster.client(1).text("XRANGE long - + COUNT 100"), first);
 }
@@ -343,8 +316,13 @@ fn a_ready_node_of_a_new_cluster_reports_the_format_that_it_accepts() {
 
 #[test]
 fn released_data_is_upgraded_and_downgraded_under_clients_of_every_port() {
-    let Some(old) = released() else { return };
-    let (stored, login) = (Stored::unpack(), Login::default());
+    [FIRST, SECOND].into_iter().for_each(upgrade_and_downgrade_stored);
+}
+
+fn upgrade_and_downgrade_stored(release: Release) {
+    let Some(old) = release.program() else { return };
+    let stored = Stored::unpack(release);
+    let login = Login::default();
     let mut cluster = stored.cluster();
     cluster.nodes.iter_mut().for_each(|node| node.set_program(old.clone()));
     cluster.start_all().unwrap();
@@ -365,7 +343,7 @@ fn released_data_is_upgraded_and_downgraded_under_clients_of_every_port() {
 
 #[test]
 fn a_lost_node_is_replaced_before_the_upgrade_is_finished() {
-    let stored = Stored::unpack();
+    let stored = Stored::unpack(FIRST);
     let mut cluster = stored.cluster();
     cluster.start_all().unwrap();
     cluster.nodes[2].stop().unwrap();
