@@ -160,8 +160,10 @@ fn calls_above_the_limit_of_a_connection_are_refused_and_keep_no_other_waiting()
 #[test]
 fn an_entry_that_is_too_large_for_a_worker_is_named_and_does_not_stop_its_group() {
     let cluster = cluster();
-    // 1.6 MB of names and values, and 4.6 MB in a message.
-    let fields = (0..500_000).flat_map(|at| [if at % 5 == 0 { "nnn" } else { "nn" }, "v"]);
+    // 3 MB of names and values. In a message each field takes 6 bytes more.
+    let count = tests::extent::of(200_000, 500_000);
+    let value = "v".repeat(3_000_000 / count - 1);
+    let fields = (0..count).flat_map(|_| ["n", &value]);
     let add: Vec<_> = ["XADD", "wide", "1-1"].into_iter().chain(fields).collect();
     let mut redis = cluster.client(0);
     assert_eq!(redis.call(&add).unwrap().as_text(), Some("1-1"));

@@ -23,6 +23,7 @@ mod members;
 mod newcomers;
 mod options;
 mod range;
+mod receiving;
 mod remove;
 mod restore;
 mod splits;
@@ -134,6 +135,7 @@ fn routes(
         .into_axum_router()
         .layer(from_fn_with_state(cut_off, cut_off::end_calls))
         .layer(from_fn(waiting::admit))
+        .layer(from_fn(receiving::charge))
         .layer(from_fn_with_state(Arc::clone(&options.access), auth::admit))
         .layer(from_fn(tonic_errors::translate));
     Ok(Routes::from(router))

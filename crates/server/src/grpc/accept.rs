@@ -17,7 +17,7 @@ use tokio::time::Sleep;
 use tonic::transport::server::Connected;
 use tracing::warn;
 
-use super::limits::{FIRST_BYTE_TIMEOUT, WAITING_CALLS_MAX};
+use super::limits::{FIRST_BYTE_TIMEOUT, RECEIVING_BYTES_MAX, WAITING_CALLS_MAX};
 use crate::descriptors::{ConnectionKind, leaves_reserve};
 use crate::linger::Linger;
 
@@ -95,6 +95,8 @@ pub(super) struct ConnectionInfo {
     pub(super) from: Option<SocketAddr>,
     /// One permit for each call that may wait without end.
     pub(super) waiting_places: Arc<Semaphore>,
+    /// One permit for each byte of appends that may be incomplete.
+    pub(super) receiving_bytes: Arc<Semaphore>,
 }
 
 impl Connected for Connection {
@@ -105,6 +107,7 @@ impl Connected for Connection {
         ConnectionInfo {
             from: self.stream.socket().peer_addr().ok(),
             waiting_places: Arc::new(Semaphore::new(WAITING_CALLS_MAX as usize)),
+            receiving_bytes: Arc::new(Semaphore::new(RECEIVING_BYTES_MAX)),
         }
     }
 }
