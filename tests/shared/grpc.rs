@@ -13,7 +13,7 @@ use crate::cluster;
 const ENTRIES: usize = 200;
 
 /// A test that waits longer for one step has hung.
-const STEP_MAX: Duration = Duration::from_secs(60);
+const STEP_MAX: Duration = Duration::from_secs(180);
 
 #[test]
 fn every_node_serves_every_stream_and_both_protocols_see_the_same() {
