@@ -97,6 +97,16 @@ def trim_and_delete(clients, protocol):
     assert clients[0].delete(name, "nothing") == 1 and clients[1].exists(name) == 0
 
 
+def locks(clients, protocol):
+    name = f"lock-{protocol}"
+    with clients[0].lock(name, timeout=100) as lock:
+        assert not clients[1].lock(name).acquire(blocking=False)
+        assert lock.extend(100) and clients[1].ttl(name) > 100
+        assert lock.reacquire() and clients[1].ttl(name) <= 100
+        assert lock.extend(300, replace_ttl=True) and clients[1].ttl(name) > 200
+    assert clients[2].exists(name) == 0
+
+
 def main():
     ports = [int(port) for port in sys.argv[1:]]
     assert len(ports) == 3, __doc__
@@ -106,7 +116,7 @@ def main():
         ]
         for client in clients:
             assert client.ping()
-        for scenario in (produce_and_read, group_work, retry_by_claim, trim_and_delete):
+        for scenario in (produce_and_read, group_work, retry_by_claim, trim_and_delete, locks):
             scenario(clients, protocol)
     print(f"redis-py {redis.__version__}: RESP2 and RESP3 through {len(ports)} nodes: as expected")
 

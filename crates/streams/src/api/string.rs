@@ -64,6 +64,10 @@ impl StringCommand {
     /// What the cluster's format must have before the command may enter a log.
     pub(crate) fn feature(&self) -> Feature {
         match self {
+            Self::ExtendLock { extension, .. } => match extension {
+                Extension::Set | Extension::Replace | Extension::Add => Feature::Strings,
+                Extension::Shorten => Feature::StrictRules,
+            },
             Self::Set { .. }
             | Self::GetExpire { .. }
             | Self::GetDelete { .. }
@@ -71,7 +75,6 @@ impl StringCommand {
             | Self::Increment { .. }
             | Self::DeleteIf { .. }
             | Self::Unlock { .. }
-            | Self::ExtendLock { .. }
             | Self::LockLifetime { .. } => Feature::Strings,
         }
     }
@@ -166,6 +169,8 @@ pub enum Extension {
     Replace,
     /// It grows by the given time, unless the lock never expires.
     Add,
+    /// As `Add`, for a negative time. It stays as it is if nothing would be left of it.
+    Shorten,
 }
 
 /// What to read of a string.

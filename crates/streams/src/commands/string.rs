@@ -148,8 +148,13 @@ impl ApplyContext<'_> {
         }
         let ms = match (extension, self.lifetime_ms(key)) {
             (Extension::Set, _) | (Extension::Replace, Some(_)) => ms,
-            (Extension::Add, Some(left_ms)) => ms.saturating_add(left_ms),
-            (Extension::Replace | Extension::Add, None) => return Ok(Reply::Count(0)),
+            (Extension::Shorten, Some(left_ms)) if ms.saturating_add(left_ms) <= 0 => {
+                return Ok(Reply::Count(1));
+            }
+            (Extension::Add | Extension::Shorten, Some(left_ms)) => ms.saturating_add(left_ms),
+            (Extension::Replace | Extension::Add | Extension::Shorten, None) => {
+                return Ok(Reply::Count(0));
+            }
         };
         self.expire(key, ExpireTime::InMs(ms), ExpireCondition::Always)
     }

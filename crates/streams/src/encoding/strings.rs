@@ -22,7 +22,8 @@ mod tag {
 
 const SET_REPLIES: [SetReply; 4] =
     [SetReply::Ok, SetReply::Previous, SetReply::Flag, SetReply::Count];
-const EXTENSIONS: [Extension; 3] = [Extension::Set, Extension::Replace, Extension::Add];
+const EXTENSIONS: [Extension; 4] =
+    [Extension::Set, Extension::Replace, Extension::Add, Extension::Shorten];
 
 pub(super) fn put_command(to: &mut Vec<u8>, command: &StringCommand) {
     match command {
@@ -141,5 +142,26 @@ fn read_expiry(from: &mut Reader) -> Result<Expiry, Fault> {
         1 => Ok(Expiry::Remove),
         2 => read_time(from).map(Expiry::Set),
         _ => Err(from.damaged("unknown expiry")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use base::Format;
+
+    use super::*;
+    use crate::api::command::Command;
+
+    #[test]
+    fn shortening_a_lock_has_these_bytes_and_waits_for_format_8() {
+        let command = Command::String(StringCommand::ExtendLock {
+            key: "a".into(),
+            owner: "1".into(),
+            ms: -3,
+            extension: Extension::Shorten,
+        });
+        assert_eq!(command.encode(), b"\x01\x50\x08\x01a\x011\x05\x03"[..]);
+        assert_eq!(command.feature().since(), Format::of(8u32));
+        assert_eq!(Command::decode(&command.encode()), Ok(command));
     }
 }

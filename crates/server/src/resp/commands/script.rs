@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use streams::command::Command;
-use streams::string::{Condition, Extension, SetReply, StringCommand};
+use streams::string::{Condition, Expiry, Extension, SetReply, StringCommand};
 
 use super::help::write_help;
 use super::string_options::expiry_of;
@@ -90,8 +90,9 @@ fn command(
             reply,
         })
     };
-    let extend = |extension| {
-        let ms = integer(value(1)?)?;
+    let ms = || integer(value(1)?);
+    let adds = value(2).is_ok_and(|it| it == "0");
+    let extend = |extension, ms| {
         Ok(StringCommand::ExtendLock { key: key.clone(), owner: owner.clone(), ms, extension })
     };
     let unlock =
@@ -101,11 +102,27 @@ fn command(
         LockAction::AcquireAll => set(keys, Condition::Missing, SetReply::Count),
         LockAction::Release => unlock(&keys[..1]),
         LockAction::ReleaseAll => unlock(keys),
-        LockAction::Renew => extend(Extension::Set),
+        LockAction::Renew => extend(Extension::Set, ms()?),
+        LockAction::RenewOrKeep => match ms()? {
+            ms @ 1.. => extend(Extension::Set, ms),
+            // Changes nothing, and tells whether the client owns the lock.
+            _ => Ok(StringCommand::Set {
+                pairs: vec![(key.clone(), owner.clone())],
+                condition: Condition::Equal(owner.clone()),
+                expiry: Expiry::Keep,
+                reply: SetReply::Flag,
+            }),
+        },
         LockAction::RenewAll => set(keys, Condition::Equal(owner.clone()), SetReply::Count),
-        LockAction::Extend => extend(Extension::Add),
-        LockAction::ExtendOrReplace if value(2).is_ok_and(|it| it == "0") => extend(Extension::Add),
-        LockAction::ExtendOrReplace => extend(Extension::Replace),
+        LockAction::Extend => extend(Extension::Add, ms()?),
+        LockAction::ExtendOrReplace if adds => extend(Extension::Add, ms()?),
+        LockAction::ExtendOrReplace => extend(Extension::Replace, ms()?),
+        LockAction::ExtendOrKeep => match ms()? {
+            ms @ 0.. if adds => extend(Extension::Add, ms),
+            ms if adds => extend(Extension::Shorten, ms),
+            ms @ 1.. => extend(Extension::Replace, ms),
+            _ => extend(Extension::Add, 0),
+        },
         LockAction::Lifetime => {
             Ok(StringCommand::LockLifetime { key: key.clone(), owner: owner.clone() })
         }

@@ -7,7 +7,8 @@
 use sha1_smol::Sha1;
 
 use LockAction::{
-    Acquire, AcquireAll, Extend, ExtendOrReplace, Lifetime, Release, ReleaseAll, Renew, RenewAll,
+    Acquire, AcquireAll, Extend, ExtendOrKeep, ExtendOrReplace, Lifetime, Release, ReleaseAll,
+    Renew, RenewAll, RenewOrKeep,
 };
 
 /// A script that Weir can run.
@@ -29,10 +30,14 @@ pub(crate) enum LockAction {
     /// Sets the time to live.
     Renew,
     RenewAll,
+    /// Sets the time to live, unless the new one is not positive.
+    RenewOrKeep,
     /// Adds to the time to live.
     Extend,
     /// Adds to the time to live if the last argument is 0, otherwise replaces it.
     ExtendOrReplace,
+    /// As [`ExtendOrReplace`], unless the new time to live is not positive.
+    ExtendOrKeep,
     /// Returns the time to live.
     Lifetime,
 }
@@ -56,7 +61,7 @@ const fn known(
 
 #[rustfmt::skip]
 static KNOWN: &[Known] = &[
-    // redis-py 3.3 to 8.1, valkey-py, aioredis, coredis
+    // redis-py 3.3 to 8.2, valkey-py, aioredis, coredis
     known(Release, 0, "d214d855453090fb73077dd608bef0fdf06d89f0", &[
         "c3f8721cbb97f72bc19e972846bd7aaf91901658",
         "ea535b5ce831428455ea063dc10eadacff025884",
@@ -68,6 +73,13 @@ static KNOWN: &[Known] = &[
     // redis-py 3.5 to 8.1, valkey-py, aioredis
     known(ExtendOrReplace, 0, "e2fec663793074635604e47026e7592ce9835275", &[
         "a4e8783852e6b949f9ef3a97212805108459a890",
+    ]),
+    // redis-py 8.2
+    known(RenewOrKeep, 0, "b3031b1d508ffce78f2774627fbb73da9bab4070", &[
+        "86adac77e1e4eac7090cbbe12386ad98a2b4124c",
+    ]),
+    known(ExtendOrKeep, 0, "bfa99aa09f06aa82462ba50f3cbb3e387249a945", &[
+        "f335028e570b0f7f958d558097d9857b8dd9b09b",
     ]),
     // redis-py 3.3, coredis
     known(Extend, 0, "6a0befef95abadcfea583ec472aeb3b99f8a0241", &[
