@@ -7,15 +7,15 @@ mod dependents;
 mod outage;
 mod queue;
 
-use std::collections::BTreeSet;
-use std::fs::File;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 use resp::Value;
 use tests::client::Client;
 use tests::cluster::{Cluster, Options, run};
+use tests::program::Program;
 use tests::shell::installed;
 use tests::{skips, wait};
 
@@ -28,31 +28,6 @@ const BEFORE_KILL: i64 = 20;
 /// A bound for steps that take seconds on an idle machine.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// A program that ends with the test.
-struct Program {
-    child: Child,
-    output: PathBuf,
-}
-
-impl Program {
-    fn start(mut command: Command, output: PathBuf) -> Self {
-        let file = File::create(&output).unwrap();
-        command.stdin(Stdio::null()).stderr(file.try_clone().unwrap()).stdout(file);
-        Self { child: command.spawn().unwrap(), output }
-    }
-
-    fn said(&self) -> String {
-        std::fs::read_to_string(&self.output).unwrap()
-    }
-}
-
-impl Drop for Program {
-    fn drop(&mut self) {
-        drop(self.child.kill());
-        drop(self.child.wait());
-    }
-}
-
 /// The documents' text, with the ports of this cluster.
 struct Printed {
     text: String,
@@ -63,11 +38,19 @@ impl Printed {
     /// The programs connect to node `first` before the others.
     fn new(cluster: &Cluster, first: usize, pages: [&str; 2]) -> Self {
         let read = |name| std::fs::read_to_string(top().join(name)).unwrap();
-        let mut text = pages.map(read).concat();
-        for (at, printed) in ["6379", "6389", "6399"].into_iter().enumerate() {
-            let address = cluster.nodes[(first + at) % 3].resp();
-            text = text.replace(printed, address.rsplit_once(':').unwrap().1);
+        let mut ports = BTreeMap::new();
+        for at in 0..3 {
+            let node = &cluster.nodes[(first + at) % 3];
+            for (printed, address) in [(6379, node.resp()), (6380, node.resp_cluster())] {
+                let port = address.rsplit_once(':').unwrap().1.to_owned();
+                ports.insert((printed + 10 * at).to_string(), port);
+            }
         }
+        // Whole numbers and in one pass, since a port of this cluster may contain a printed one.
+        let text = pages.map(read).concat();
+        let pieces = text.as_bytes().chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit());
+        let pieces = pieces.map(|piece| str::from_utf8(piece).unwrap());
+        let text = pieces.map(|piece| ports.get(piece).map_or(piece, String::as_str)).collect();
         Self { text, dir: tempfile::tempdir().unwrap() }
     }
 
