@@ -9,10 +9,17 @@ use tests::cluster::{self, Cluster, Options};
 use tests::compared::etcd::Etcd;
 use tests::compared::nats::Nats;
 use tests::compared::redis::Redis;
+use tests::machine::busy;
 use tests::speed::{self, Plan, Requests, Side, Table, prepare};
 use tests::speed::{
     commands, comparison, conditions, cycle, groups, long_stream, production, range, wake,
 };
+
+/// The length of a measurement, in which some replies must arrive. A second is enough beside the other tests, and on a
+/// machine that is three times as slow.
+fn limit() -> Duration {
+    Duration::from_secs_f64((busy::slowdown() / 3.0).max(1.0))
+}
 
 /// The values of a table's column.
 fn measured(table: &Table, column: &str) -> Vec<String> {
@@ -39,8 +46,7 @@ fn every_load_runs_on_both_servers_and_every_stream_command_is_measured() {
     let cluster = Cluster::start(&Options::one_shard()).unwrap();
     let redis = Redis::start().unwrap();
     let sides = [Side::redis(&redis), Side::weir(&cluster)];
-    // Long enough that some replies arrive even beside the other tests.
-    let limit = Duration::from_secs(1);
+    let limit = limit();
     let plan =
         Plan { sides: &sides, rounds: 1, turns: 10, limit, connections: 2, groups: 12, streams: 2 };
 
@@ -64,7 +70,7 @@ fn every_system_takes_part_in_the_comparison() {
     let (redis, nats, etcd) =
         (Redis::start().unwrap(), Nats::start().unwrap(), Etcd::start().unwrap());
     let sides = [Side::redis(&redis), Side::nats(&nats), Side::etcd(&etcd), Side::weir(&cluster)];
-    let limit = Duration::from_secs(1);
+    let limit = limit();
     let plan =
         Plan { sides: &sides, rounds: 1, turns: 10, limit, connections: 2, groups: 0, streams: 2 };
     let table = comparison::run(&plan, &["1024 B".to_owned(), "range".to_owned()]).unwrap().0;
@@ -111,7 +117,7 @@ fn weir_bench_keeps_a_fixed_rate_over_both_protocols() {
 
 #[test]
 fn the_backup_that_is_measured_holds_entries() {
-    let limit = Duration::from_secs(1);
+    let limit = limit();
     let plan =
         Plan { sides: &[], rounds: 1, turns: 10, limit, connections: 8, groups: 0, streams: 2 };
     let table = production::backup(&plan).unwrap();
@@ -121,7 +127,7 @@ fn the_backup_that_is_measured_holds_entries() {
 
 #[test]
 fn a_long_stream_is_measured_beside_a_short_one() {
-    let limit = Duration::from_secs(1);
+    let limit = limit();
     let plan =
         Plan { sides: &[], rounds: 1, turns: 10, limit, connections: 2, groups: 0, streams: 1 };
     let table = long_stream::run(&plan, 100_000).unwrap();

@@ -125,8 +125,8 @@ fn a_blocked_reader_claims_the_entries_of_a_dead_consumer_once_they_are_idle() {
     let mut writer = cluster.client(0);
     writer.ask("XGROUP CREATE jobs g $ MKSTREAM");
     writer.ask("XADD jobs 1-1 v lost");
-    writer.ask("XREADGROUP GROUP g dead STREAMS jobs >");
     let began = wait::now();
+    writer.ask("XREADGROUP GROUP g dead STREAMS jobs >");
     let read = "XREADGROUP GROUP g alive BLOCK 20000 CLAIM 700 STREAMS jobs >";
     let reply = cluster.client(1).ask(read).to_string();
     let took = wait::now() - began;

@@ -71,7 +71,11 @@ fn a_node_that_is_alone_names_no_leader_and_says_which_nodes_it_waits_for() {
 
     cluster.start_all().unwrap();
     append(&mut client, 0);
-    assert!(cluster.leaders().iter().all(|leader| *leader > 0));
+    wait::until("every leader to be known", NOTICED_WITHIN, || match cluster.leaders() {
+        leaders if leaders.len() == 9 && !leaders.contains(&0) => Ok(()),
+        leaders => Err(format!("{leaders:?}")),
+    })
+    .unwrap();
 
     cluster.nodes[1].kill();
     cluster.nodes[2].kill();
@@ -103,7 +107,7 @@ fn both_peers_notice_a_node_that_hangs() {
         let found = [reached(0)?, reached(2)?];
         if found == [count, count] { Ok(()) } else { Err(format!("{found:?}")) }
     };
-    others_reach(3).unwrap();
+    wait::until("all to be connected", NOTICED_WITHIN, || others_reach(3)).unwrap();
     cluster.nodes[1].freeze();
     wait::until("the others to notice", NOTICED_WITHIN, || others_reach(2)).unwrap();
     cluster.nodes[1].thaw();
@@ -140,7 +144,7 @@ fn large_entries_are_replicated_and_read_over_narrow_links() {
         Err(why) => return skip(&format!("narrow links: {why}")),
     };
     let (cluster, _proxies) = separated(&namespaces);
-    let index = usize::try_from(cluster.leaders()[0]).unwrap() - 1;
+    let index = cluster.leader_of_most().unwrap();
     let [mut client, mut other] = [index, (index + 1) % 3].map(|node| cluster.client(node));
     append(&mut client, 0);
     if let Err(why) = (0..3).try_for_each(|node| namespaces.narrow(node, NARROW)) {
@@ -170,7 +174,7 @@ fn a_single_dead_connection_between_two_nodes_is_replaced_within_seconds() {
         Err(why) => return skip(&format!("dead connections: {why}")),
     };
     let (cluster, _proxies) = separated(&namespaces);
-    let leader = usize::try_from(cluster.leaders()[0]).unwrap() - 1;
+    let leader = cluster.leader_of_most().unwrap();
     let follower = (leader + 1) % 3;
     let (low, high) = (leader.min(follower), leader.max(follower));
     let mut client = cluster.client(follower);

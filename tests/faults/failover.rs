@@ -19,11 +19,11 @@ fn write(cluster: &Cluster, nodes: &[usize]) -> Writers {
 
 /// Every append must have succeeded in less than `slowest`, and be stored once on every node.
 fn check(cluster: &mut Cluster, writers: Writers, slowest: Duration) {
+    writers.wait_more(101, READY_WAIT).unwrap();
     let ops = writers.finish_and_check(cluster, READY_WAIT).unwrap();
     let failed = |op: &&Op| matches!(&op.what, What::Add { outcome, .. } if !outcome.is_done());
     let failed: Vec<&Op> = ops.iter().filter(failed).collect();
     assert!(failed.is_empty(), "{} of {} appends failed: {:?}", failed.len(), ops.len(), failed[0]);
-    assert!(ops.len() > 100, "only {} appends", ops.len());
     let took = ops.iter().map(|op| op.ret - op.call).max().unwrap();
     assert!(took < slowest, "the slowest append took {took:?}");
 }

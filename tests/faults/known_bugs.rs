@@ -1,13 +1,8 @@
 //! Bugs of consumer groups that other servers had after a failover or a restart. Those that show on one node are in
 //! `crates/server/tests/resp/known_bugs.rs`, with a list of all.
 
-use std::time::Duration;
-
 use tests::client::Client;
 use tests::cluster::{Cluster, Options};
-use tests::wait;
-
-const FAILOVER_WAIT: Duration = Duration::from_secs(20);
 
 /// Appends entries with the ids `first-1` to `last-1`.
 fn add(client: &mut Client, numbers: std::ops::RangeInclusive<u32>) {
@@ -18,9 +13,7 @@ fn add(client: &mut Client, numbers: std::ops::RangeInclusive<u32>) {
 
 /// Kills the leader. Returns its index and a client of another node.
 fn fail_over(cluster: &mut Cluster) -> (usize, Client) {
-    let leader =
-        wait::until("a leader", FAILOVER_WAIT, || cluster.leader_of_most().ok_or_else(String::new));
-    let victim = leader.unwrap();
+    let victim = cluster.leader_of_most().unwrap();
     cluster.nodes[victim].kill();
     (victim, cluster.client((victim + 1) % 3))
 }

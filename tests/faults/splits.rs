@@ -214,7 +214,7 @@ fn a_node_that_was_down_during_a_split_gets_the_new_shard() {
     cluster.client(0).ask("XADD {a}later 1-1 f v");
     cluster.start_all().unwrap();
     cluster.wait_equal(READY_WAIT).unwrap();
-    assert_eq!(cluster.state_hashes().unwrap().len(), 3, "two shards and the meta group");
+    assert_eq!(cluster.wait_level(READY_WAIT).unwrap().len(), 3, "two shards and the meta group");
     // From here on, no majority is without the node that was down.
     cluster.nodes[0].stop().unwrap();
     let mut client = cluster.client(2);

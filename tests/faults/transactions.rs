@@ -201,7 +201,9 @@ fn a_transaction_with_a_large_reply_does_not_end_any_node() {
     let executed = client.ask("EXEC");
     let replies = executed.as_items().unwrap_or_else(|| panic!("{executed}"));
     assert!(ids(&replies[0]).len() > 60, "{} entries", ids(&replies[0]).len());
-    let applied = least(&cluster, "applied").unwrap();
+    // The reply came from one node: the others may still be applying the transaction.
+    cluster.wait_level(READY_WAIT).unwrap();
+    let applied = wait::until("all nodes", READY_WAIT, || least(&cluster, "applied")).unwrap();
     // Through another node, since the next request of the same client would release its kept reply.
     for _ in 0..4 {
         other.ask(&format!("XADD after * f {value}"));

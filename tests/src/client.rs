@@ -177,8 +177,21 @@ pub fn texts(reply: &Value) -> Vec<String> {
 /// # Errors
 /// Nothing answers there, or the answer is not HTTP.
 pub fn http_get(address: &str, path: &str) -> io::Result<(u16, String)> {
+    http_get_within(REPLY_TIMEOUT, address, path)
+}
+
+/// As [`http_get`], for a node that may hang. It gives up so soon that a busy machine can make it fail, so the caller must
+/// try again.
+///
+/// # Errors
+/// As [`http_get`].
+pub(crate) fn http_probe(address: &str, path: &str) -> io::Result<(u16, String)> {
+    http_get_within(Duration::from_secs(2), address, path)
+}
+
+fn http_get_within(limit: Duration, address: &str, path: &str) -> io::Result<(u16, String)> {
     let mut stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(Duration::from_secs(2)))?;
+    stream.set_read_timeout(Some(limit))?;
     write!(stream, "GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n")?;
     let mut text = String::new();
     stream.read_to_string(&mut text)?;

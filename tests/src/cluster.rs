@@ -21,12 +21,15 @@ pub use ports::Ports;
 pub use seat::Seat;
 pub use site::{Login, Site};
 
-use crate::client::{Client, http_get};
+use crate::client::{Client, http_probe};
 use crate::machine::proxy::Proxy;
 use crate::wait;
 
 /// A whole cluster is ready within this time, even on a busy machine.
 pub const READY_WAIT: Duration = Duration::from_secs(60);
+
+/// A majority has a leader within this time, even on a busy machine.
+const ELECTION_WAIT: Duration = Duration::from_secs(20);
 
 /// Offset of the peer port among a node's ports.
 const PEER: u16 = 3;
@@ -222,8 +225,13 @@ impl Cluster {
         })
     }
 
-    /// The index of the node that leads most shards, according to the first node that answers.
+    /// The index of the node that leads most shards, according to the first node that answers. It waits for a leader,
+    /// since a busy machine can cause an election at any time.
     pub fn leader_of_most(&self) -> Option<usize> {
+        wait::until("a leader", ELECTION_WAIT, || self.leader_now().ok_or_else(String::new)).ok()
+    }
+
+    fn leader_now(&self) -> Option<usize> {
         let mut counts = vec![0usize; self.nodes.len()];
         for leader in self.leaders() {
             if let Some(index) = self.nodes.iter().position(|node| node.id == leader) {
@@ -237,14 +245,15 @@ impl Cluster {
     /// The id of each shard's leader, according to the first node that answers; 0 if it knows none.
     pub fn leaders(&self) -> Vec<u64> {
         let page = self.nodes.iter().find_map(|node| {
-            http_get(&node.http(), "/metrics").ok().filter(|(status, _)| *status == 200)
+            http_probe(&node.http(), "/metrics").ok().filter(|(status, _)| *status == 200)
         });
         let Some((_, page)) = page else { return Vec::new() };
         let lines = page.lines().filter_map(|line| line.strip_prefix("weir_shard_leader{"));
         lines.filter_map(|line| line.rsplit_once(' ')?.1.parse().ok()).collect()
     }
 
-    /// The output of `weir status --json`.
+    /// The output of `weir status --json`. It lacks the replicas of a node that took 2 s to answer, as a healthy one can on
+    /// a busy machine: wait for what you expect of them.
     ///
     /// # Errors
     /// The command failed, or printed no JSON.
@@ -264,7 +273,7 @@ impl Cluster {
     ///
     /// # Errors
     /// A node doesn't answer, or a replica is behind.
-    pub fn state_hashes(&self) -> Result<Vec<(String, Vec<String>)>, String> {
+    fn state_hashes(&self) -> Result<Vec<(String, Vec<String>)>, String> {
         let status = self.status().map_err(|error| error.to_string())?;
         let shards = status["shards"].as_array().ok_or("no shards in the status")?;
         let mut all = Vec::new();
@@ -282,6 +291,14 @@ impl Cluster {
             all.push((name, replicas.iter().map(|it| it["state_hash"].to_string()).collect()));
         }
         Ok(all)
+    }
+
+    /// Waits for [`Cluster::state_hashes`].
+    ///
+    /// # Errors
+    /// A node doesn't answer, or a replica is still behind after `limit`.
+    pub fn wait_level(&self, limit: Duration) -> anyhow::Result<Vec<(String, Vec<String>)>> {
+        wait::until("the replicas to be level", limit, || self.state_hashes())
     }
 
     /// Waits until every shard has the same state on all nodes.
@@ -302,7 +319,7 @@ impl Cluster {
         let mut text = String::new();
         for node in &self.nodes {
             text += &format!("{}\nthreads: {}", node.log_end(), node.threads());
-            let page = http_get(&node.http(), "/metrics").map(|(_, page)| page);
+            let page = http_probe(&node.http(), "/metrics").map(|(_, page)| page);
             let page = page.unwrap_or_else(|error| error.to_string());
             let of_shard = |line: &&str| !line.starts_with('#') && line.contains("shard=");
             page.lines().filter(of_shard).for_each(|line| text += &format!("\n{line}"));

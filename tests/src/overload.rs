@@ -24,8 +24,9 @@ use flood::{busy, flood, median, samples, slowest_texts};
 /// Memory that a node may use beside its `memory` setting, as documented: threads, buffers of sockets, HTTP/2, sled, and the
 /// allocator.
 const FIXED_BYTES: u64 = 384 << 20;
-/// The nodes' request timeout, and a second for bytes that wait in sockets.
-const DEADLINE: Duration = Duration::from_secs(10);
+/// The nodes' default request timeout.
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time beyond the request timeout, for bytes that wait in sockets.
 const DEADLINE_ROOM: Duration = Duration::from_secs(1);
 /// Time after the overload until the p99 must be back.
 const RECOVERED_AFTER: Duration = Duration::from_secs(10);
@@ -58,6 +59,7 @@ pub struct Plan {
     pub readers: usize,
     /// The nodes' `memory` setting.
     pub memory_bytes: u64,
+    pub request_timeout: Duration,
     /// Rounds with and without a slow follower.
     pub rounds: usize,
 }
@@ -68,9 +70,10 @@ pub struct Plan {
 /// The cluster did not start, or a node ended.
 pub fn run(plan: &Plan, tell: &dyn Fn(&str)) -> anyhow::Result<Table> {
     let extra = format!(
-        "[limits]\nmemory = {}\nconnections_max = {}\n",
+        "[limits]\nmemory = {}\nconnections_max = {}\nrequest_timeout_ms = {}\n",
         plan.memory_bytes,
-        plan.readers + 1_000
+        plan.readers + 1_000,
+        plan.request_timeout.as_millis()
     );
     let mut cluster = Cluster::start(&Options { shards: 1, extra, ..Options::default() })?;
     let mut table = Table::default();
@@ -180,7 +183,7 @@ fn fill(table: &mut Table, plan: &Plan, told: &[&Report; 4], peaks: &[u64], clos
             table.note(&format!("  {of}, {how}"), text);
         }
     }
-    let allowed = DEADLINE + DEADLINE_ROOM;
+    let allowed = plan.request_timeout + DEADLINE_ROOM;
     table.add(
         "longest answer, -BUSY included",
         &format!("at most {:.0} s", allowed.as_secs_f64()),

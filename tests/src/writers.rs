@@ -135,7 +135,7 @@ impl Writers {
         cluster.wait_equal(limit)?;
         let read = |node: &Node| read_all(&node.resp(), round, sizes, READ_WAIT);
         let entries = cluster.nodes.iter().map(read).collect::<Result<_>>()?;
-        check(&ops, entries, cluster.state_hashes().map_err(anyhow::Error::msg)?)?;
+        check(&ops, entries, cluster.wait_level(limit)?)?;
         Ok(ops)
     }
 }

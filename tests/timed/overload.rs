@@ -2,12 +2,19 @@
 
 use std::time::Duration;
 
-use tests::overload::{Plan, run};
+use tests::machine::busy;
+use tests::overload::{Plan, REQUEST_TIMEOUT, run};
+
+/// Below the 30 s after which the load gives up a connection.
+const REQUEST_TIMEOUT_MAX: Duration = Duration::from_secs(28);
 
 #[test]
 fn an_overloaded_cluster_keeps_its_memory_limit_and_refuses_only_with_busy() {
+    // A node accepts as much as its memory holds. Where other programs take the cores, that lasts it longer.
+    let slowdown = busy::slowdown();
     let plan = Plan {
-        length: Duration::from_secs(5),
+        length: Duration::from_secs(5).div_f64(slowdown).max(Duration::from_secs(1)),
+        request_timeout: REQUEST_TIMEOUT.mul_f64(slowdown).min(REQUEST_TIMEOUT_MAX),
         // `scripts/overload` offers four times what the cluster can serve. With nodes that are not fully optimised a reply
         // then takes up to 9.4 s, too close to the limit for a busy machine.
         times: 2.0,

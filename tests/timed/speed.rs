@@ -6,7 +6,7 @@ use bytes::BytesMut;
 use resp::write_request;
 use tests::client::Client;
 use tests::cluster::{Cluster, Options};
-use tests::machine::syscalls;
+use tests::machine::{busy, syscalls};
 use tests::{skips, wait};
 
 const REQUESTS: usize = 300;
@@ -46,8 +46,8 @@ fn group_reads_of_one_connection_are_batched_as_appends_are() {
     assert!(ratios.iter().any(|ratio| *ratio < RATIO_MAX), "{ratios:.1?}");
 }
 
-/// The simulation counts syncs, frames and allocations. The limits here leave room for timers, whose calls depend on the
-/// speed of the machine.
+/// The simulation counts syncs, frames and allocations. The limits here leave room for timers, which make more calls for each
+/// append the slower the machine is.
 #[test]
 fn appends_take_no_more_system_calls_than_they_did() {
     if let Err(why) = syscalls::check() {
@@ -56,6 +56,7 @@ fn appends_take_no_more_system_calls_than_they_did() {
     let cluster = Cluster::start(&Options::one_shard()).unwrap();
     let pids: Vec<u32> = cluster.nodes.iter().filter_map(|node| node.pid()).collect();
     let mut client = cluster.client(cluster.leader_of_most().unwrap());
+    let slowdown = busy::slowdown();
     let per_append = |calls: u64, appends: usize| calls as f64 / appends as f64;
     let one_by_one = || (0..REQUESTS).for_each(|_| drop(client.ask("XADD s * f v")));
     let alone = per_append(syscalls::count(&pids, one_by_one).unwrap(), REQUESTS);
@@ -64,5 +65,9 @@ fn appends_take_no_more_system_calls_than_they_did() {
     println!(
         "system calls of all nodes for an append: {alone:.1} alone, {together:.2} in pipelines"
     );
-    assert!(alone < 60.0 && together < 0.5, "{alone:.1} alone, {together:.2} in pipelines");
+    let slowdown = slowdown.max(busy::slowdown());
+    assert!(
+        alone < 60.0 * slowdown && together < 0.5 * slowdown,
+        "slowed down {slowdown:.1} times"
+    );
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use tests::cluster::{Cluster, Node, Options, READY_WAIT};
+use tests::machine::busy;
 use tests::shell::printed;
 use tests::writers::{self, Plan, Writers};
 use tests::{extent, wait};
@@ -22,6 +23,7 @@ fn a_split_pauses_no_client_for_a_second() {
         format!("XADD stream-{number} * f {value}")
     };
     cluster.client(0).ask_all((0..streams).map(append)).unwrap();
+    let slowdown = busy::slowdown();
     let addresses = cluster.nodes.iter().map(Node::resp).collect();
     let writers = Writers::start(&Plan { addresses, ..Plan::default() });
     writers.wait_more(1_000, READY_WAIT).unwrap();
@@ -32,6 +34,7 @@ fn a_split_pauses_no_client_for_a_second() {
     writers.wait_more(1_000, READY_WAIT).unwrap();
 
     let ops = writers.finish_and_check(&mut cluster, READY_WAIT).unwrap();
+    let slowdown = slowdown.max(busy::slowdown());
     let longest = |is_after: bool| {
         let ops = ops.iter().filter(|op| (op.ret >= began) == is_after);
         ops.map(|op| op.ret - op.call).max().unwrap()
@@ -44,5 +47,5 @@ fn a_split_pauses_no_client_for_a_second() {
     );
     assert_eq!(writers::acknowledged(&ops), ops.len() as u64, "a client got an error");
     assert_eq!(cluster.client(1).text("DBSIZE"), format!(":{}", streams + writers::STREAMS));
-    assert!(pause < PAUSE_MAX, "{pause:?}");
+    assert!(pause < PAUSE_MAX.mul_f64(slowdown), "{pause:?}, slowed down {slowdown:.1} times");
 }

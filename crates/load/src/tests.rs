@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep_until};
 use crate::{Load, Report, Step, Turn};
 
 /// How long after its start the server answers LATE.
-const LATE: Duration = Duration::from_millis(500);
+const LATE: Duration = Duration::from_secs(2);
 
 async fn serve(mut stream: TcpStream, late: Instant) {
     let mut request = *b"*1\r\n$4\r\nWORD\r\n";
@@ -62,7 +62,7 @@ async fn the_steps_of_a_turn_are_measured_together() {
 #[tokio::test]
 async fn after_an_error_reply_or_a_closed_connection_the_load_goes_on() {
     let words = RefCell::new(["FAIL", "STOP"].into_iter());
-    let duration = Duration::from_millis(500);
+    let duration = Duration::from_secs(2);
     let load = Load { connections: 1, pipeline: 1, duration, ..Load::default() };
     let word = || words.borrow_mut().next().unwrap_or("GOOD");
     let report = run(load, |_| Some(vec![vec![word()]])).await;
@@ -73,9 +73,9 @@ async fn after_an_error_reply_or_a_closed_connection_the_load_goes_on() {
 
 #[tokio::test]
 async fn turns_at_a_fixed_rate_do_not_wait_for_replies_but_for_room() {
-    let duration = Duration::from_millis(300);
+    let duration = Duration::from_millis(1_200);
     let load =
-        Load { connections: 1, pipeline: 1_000, rate: Some(200.0), duration, ..Load::default() };
+        Load { connections: 1, pipeline: 1_000, rate: Some(50.0), duration, ..Load::default() };
     let report = run(load.clone(), |_| Some(vec![vec!["LATE"]])).await;
     assert!((20..=60).contains(&report.begun) && report.held_back == 0, "{report:?}");
     let report = run(Load { pipeline: 5, ..load }, |_| Some(vec![vec!["LATE"]])).await;

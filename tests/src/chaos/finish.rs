@@ -8,7 +8,6 @@ use super::load::{GROUP, GROUPED, Load, THINNED, entries_of, ids_of, key};
 use super::{CLIENTS, STREAMS};
 use crate::client::Client;
 use crate::cluster::Cluster;
-use crate::wait;
 use checker::history::{Final, Group, Op, Pending, Seen, Stream};
 use checker::replies::{group_of, pending_of};
 
@@ -41,7 +40,7 @@ pub(super) fn read_all(
             _ => Some(pending(&mut client, stream)?),
         });
     }
-    end.hashes = wait::until("the replicas to be level", EQUAL_WAIT, || cluster.state_hashes())?;
+    end.hashes = cluster.wait_level(EQUAL_WAIT)?;
     Ok(end)
 }
 

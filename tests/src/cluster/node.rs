@@ -11,7 +11,7 @@ use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
 use super::binary::weir;
 use super::{PEER, READY_WAIT, Seat, kept};
-use crate::client::{Client, http_get};
+use crate::client::{Client, http_probe};
 use crate::wait;
 
 /// A node, running or not.
@@ -137,7 +137,7 @@ impl Node {
         if !self.is_running() {
             return Err("it has ended".to_owned());
         }
-        match http_get(&self.http(), "/readyz") {
+        match http_probe(&self.http(), "/readyz") {
             Ok((200, _)) => Ok(()),
             Ok((_, body)) => Err(body.trim().to_owned()),
             Err(error) => Err(error.to_string()),

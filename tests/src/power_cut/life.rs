@@ -239,8 +239,7 @@ impl Life {
     fn judge(&mut self, ops: &[Op], round: u64) -> Result<u64> {
         self.cluster.wait_equal(HEAL_WAIT).with_context(|| self.cluster.describe())?;
         let entries = (0..NODES).map(|node| self.read(node, round)).collect::<Result<Vec<_>>>()?;
-        let hashes =
-            wait::until("the replicas to be level", HEAL_WAIT, || self.cluster.state_hashes())?;
+        let hashes = self.cluster.wait_level(HEAL_WAIT)?;
         writers::check(ops, entries.clone(), hashes)?;
         if let Some(removed) = self.removed {
             let back: usize = self.read(0, removed)?.iter().map(Vec::len).sum();

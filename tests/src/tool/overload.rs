@@ -50,6 +50,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
         measure: Duration::from_secs(arguments.measure),
         readers: arguments.readers,
         memory_bytes: arguments.memory << 20,
+        request_timeout: overload::REQUEST_TIMEOUT,
         rounds: arguments.rounds,
     };
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
