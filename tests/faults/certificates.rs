@@ -1,6 +1,7 @@
 //! Certificates and password files with the usual mistakes, on a running node.
 
 use base::{Clock, NodeId, SystemClock};
+use serde_json::{Value, json};
 use tests::client::Client;
 use tests::cluster::Site;
 use tls::{Authority, KeyedCertificate, Subject, Validity};
@@ -20,11 +21,17 @@ fn install(site: &Site, dir: &str, name: &str, subject: Subject<'_>, age_ms: u64
     std::fs::write(site.path(&format!("node-1/{name}.pem")), issued.certificate).unwrap();
 }
 
-/// Has node 1 read its files, and waits until it reports a cause. Returns the line of its log.
+/// Has node 1 read its files, and waits until its log and `weir status` name a cause. Returns the
+/// cause and the next step.
 fn wait_reported(site: &Site, cause: &str) -> String {
     site.nodes[0].hang_up();
     site.wait_logged(0, cause).unwrap();
-    site.nodes[0].log_text().lines().rfind(|line| line.contains(cause)).unwrap().to_owned()
+    let find = |status: &Value| {
+        let mut all = status["problems"].as_array()?.iter().filter(|it| it["node"] == 1);
+        let found = all.find(|it| it["cause"].as_str().is_some_and(|it| it.contains(cause)))?;
+        Some(format!("{}; {}", found["cause"], found["next_step"]))
+    };
+    find(&site.wait_status(cause, |status| find(status).is_some()).unwrap()).unwrap()
 }
 
 /// Runs the `openssl` command in a text, for node 1's certificate `NAME.pem`.
@@ -70,7 +77,9 @@ fn a_certificate_that_would_be_refused_never_replaces_a_good_one() {
     site.wait_logged(0, "(CA:TRUE), which peers and the `weir` command refuse; sign").unwrap();
     site.assert_refused("status", "the node's certificate is that of an authority");
     mend(&site, &authority, "server");
-    site.wait_ready().unwrap();
+    site.wait_status("no problem", |status| status["problems"] == json!([])).unwrap();
+    install(&site, ".", "server", server, 0);
+    wait_reported(&site, "security.client_cert or its authority expires within 1 days");
 }
 
 #[test]

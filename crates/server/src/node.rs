@@ -101,7 +101,7 @@ async fn serve(
     let security = config.node.security.clone();
     let hangup = signals::hangup(security.has_files()).map_err(cannot_listen)?;
     let problems = ProblemBoard::default();
-    tokio::spawn(rotation::follow(security, Arc::clone(&world.clock), hangup));
+    tokio::spawn(rotation::follow(security, Arc::clone(&world.clock), hangup, problems.clone()));
     let link =
         GrpcLink::bind(config.node.listen.peer, config.node.security.peers.policy.clone()).await;
     let link = link.map_err(|error| ports::refused("peer", config.node.listen.peer, &error))?;

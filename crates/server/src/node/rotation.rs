@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use base::Clock;
+use raft::problem::{ProblemBoard, ProblemKind};
 use tls::{Credentials, Flaw};
 use tokio::signal::unix::Signal;
 
@@ -22,7 +23,12 @@ const READ_INTERVAL: Duration = Duration::from_secs(1);
 const WARNING_DAYS: u64 = 30;
 
 /// Applies changes of the files until the node ends.
-pub(super) async fn follow(security: Security, clock: Arc<dyn Clock>, mut hangup: Option<Signal>) {
+pub(super) async fn follow(
+    security: Security,
+    clock: Arc<dyn Clock>,
+    mut hangup: Option<Signal>,
+    problems: ProblemBoard,
+) {
     if !security.has_files() {
         loop {
             hung_up(&mut hangup).await;
@@ -45,7 +51,11 @@ pub(super) async fn follow(security: Security, clock: Arc<dyn Clock>, mut hangup
         if let Some(first) = certificates.iter().map(|it| it.used.expiry_s()).min() {
             CERTIFICATE_EXPIRY.store(first, Ordering::Relaxed);
         }
-        certificates.iter_mut().for_each(|it| it.check_used(clock.wall_ms()));
+        for certificate in &mut certificates {
+            certificate.check_used(clock.wall_ms());
+            certificate.list(&problems);
+        }
+        passwords.iter().for_each(|it| it.list(&problems));
         let is_requested = tokio::time::timeout(READ_INTERVAL, hung_up(&mut hangup)).await.is_ok();
         if let Some(passwords) = &mut passwords {
             passwords.read(is_requested, clock.wall_ms()).await;
@@ -81,6 +91,7 @@ trait Source: Clone + Send + 'static {
     type Content: PartialEq + Send;
     /// The content's name in the log.
     const NAME: &str;
+    const PROBLEM: ProblemKind;
 
     fn load(&self) -> Result<Self::Content, String>;
     /// Why a content that has loaded must not take the place of the one in use.
@@ -91,6 +102,7 @@ trait Source: Clone + Send + 'static {
 impl Source for PasswordFile {
     type Content = Password;
     const NAME: &str = "passwords";
+    const PROBLEM: ProblemKind = ProblemKind::PasswordFile;
 
     fn load(&self) -> Result<Password, String> {
         self.read()
@@ -112,6 +124,7 @@ impl Source for PasswordFile {
 impl Source for TlsFiles {
     type Content = Credentials;
     const NAME: &str = "certificates";
+    const PROBLEM: ProblemKind = ProblemKind::Certificate;
 
     fn load(&self) -> Result<Credentials, String> {
         self.read()
@@ -147,6 +160,19 @@ struct Rotation<S: Source> {
 impl<S: Source> Rotation<S> {
     fn new(key: &'static str, used: S::Content, source: S) -> Self {
         Self { key, used, source, last: None, refused: None, warned: None }
+    }
+
+    /// Brings the problems in `weir status` up to date.
+    fn list(&self, problems: &ProblemBoard) {
+        for (about, fault) in [("file", &self.refused), ("in use", &self.warned)] {
+            let key = format!("{} {about}", self.key);
+            match fault.clone() {
+                Some(Fault { cause, next_step }) => {
+                    problems.set(&key, S::PROBLEM, cause, next_step)
+                }
+                None => problems.clear(&key),
+            }
+        }
     }
 
     /// Reads the files. A requested read applies the content at once. Otherwise two reads in a row

@@ -8,8 +8,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use backup::{Manifest, ShardWriter};
-use base::{Clock, Entropy, NodeId, OsEntropy, RealDisk, ShardId, SlotId, SystemClock};
+use base::{Clock, Entropy, OsEntropy, RealDisk, ShardId, SlotId, SystemClock};
 use bytes::Bytes;
+use raft::problem::named;
 use raft::{Finding, StoppedNodes};
 
 use super::backup_dir::{BackupDir, check_room};
@@ -175,7 +176,7 @@ fn describe(finding: &Finding) -> String {
         Finding::NoMajority { shard, absent } => format!(
             "{}: later writes may be missing, if {} acknowledged any",
             name(*shard),
-            nodes(absent)
+            named("node", absent)
         ),
         Finding::LogLost { shard } => {
             format!("{}: the end of its log is missing, with any writes in it", name(*shard))
@@ -205,16 +206,11 @@ fn describe(finding: &Finding) -> String {
             "{}: the keys of slots {} are missing; its replicas were on {}",
             name(*shard),
             range(slots),
-            nodes(holders)
+            named("node", holders)
         ),
     }
 }
 
 fn name(shard: ShardId) -> String {
     if shard.is_meta() { "users and settings".to_owned() } else { format!("shard {shard}") }
-}
-
-fn nodes(ids: &[NodeId]) -> String {
-    let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
-    format!("{} {}", if ids.len() == 1 { "node" } else { "nodes" }, ids.join(", "))
 }
