@@ -1,5 +1,6 @@
 //! `weir node` on real nodes, and what clients get from a node without a replica.
 
+mod corrections;
 mod newcomers;
 
 use tests::cluster::{READY_WAIT, Site};

@@ -41,6 +41,8 @@ pub enum Feature {
     Probes,
     /// A node whose disk is full is given no leadership.
     FullDiskYields,
+    /// A new node may leave ids before its own unused.
+    SkippedIds,
 }
 
 impl Feature {
@@ -54,7 +56,7 @@ impl Feature {
             Self::Users | Self::Restore | Self::Members => 5,
             Self::ReadsByTerm | Self::Bundles => 6,
             Self::Splits => 7,
-            Self::Probes | Self::FullDiskYields | Self::StrictRules => 8,
+            Self::SkippedIds | Self::Probes | Self::FullDiskYields | Self::StrictRules => 8,
         })
     }
 }

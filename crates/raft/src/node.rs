@@ -184,7 +184,7 @@ impl Node {
     /// # Errors
     /// One line that says why not.
     pub async fn change_members(&self, change: MemberChange) -> Result<(), AdminError> {
-        self.require_format(Feature::Members)?;
+        self.require_format(change.feature())?;
         self.0.change_members(change).boxed().await?;
         // The change is committed in any case. This only makes the next status show it.
         drop(self.current_meta().await);

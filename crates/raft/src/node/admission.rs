@@ -20,7 +20,7 @@ const CHECK_EVERY: Duration = Duration::from_millis(250);
 /// recorded already, needs no check.
 pub(super) async fn check(node: &Inner, new: NodeId, at: &Addresses) -> Result<(), Unreached> {
     let meta = node.current_meta().await.ok().or_else(|| node.running().and_then(Running::meta));
-    let Some(meta) = meta.filter(|meta| meta.node_next() == new) else { return Ok(()) };
+    let Some(meta) = meta.filter(|meta| meta.node_next() <= new) else { return Ok(()) };
     let router = &node.context.router;
     let deadline = Instant::now() + CONNECT_TIMEOUT;
     loop {

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::{Format, NodeId};
+use base::{Feature, Format, NodeId};
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, StreamExt};
 use raft::{AdminError, Member, MemberChange, NodeStatus, Shards};
@@ -119,8 +119,25 @@ impl<R: Roster> Members for NodeMembers<R> {
     }
 
     fn change(&self, change: MemberChange) -> BoxFuture<'_, Result<(), AdminError>> {
-        self.0.change(change)
+        Box::pin(async move {
+            if let MemberChange::Add { node, .. } = change {
+                skip_to(&*self.0, node).await?;
+            }
+            self.0.change(change).await
+        })
     }
+}
+
+/// Makes a new node's id the next free one, if it is higher and the format allows that. Files that
+/// `weir config add` wrote with a wrong host have taken ids that no node will use. Returns the next
+/// free id.
+async fn skip_to(roster: &impl Roster, id: NodeId) -> Result<NodeId, AdminError> {
+    let status = roster.outline();
+    let next = NodeId(status.node_id_next);
+    if id <= next || !status.format.has(Feature::SkippedIds) {
+        return Ok(next);
+    }
+    roster.change(MemberChange::SkipTo(id)).await.map(|()| id)
 }
 
 /// A running replacement.
@@ -173,11 +190,9 @@ impl<R: Roster> Replacement<R> {
             None => return Err(ReplaceError::NotAMember(self.old)),
         }
         check_reachable(self.id, &member)?;
-        if self.id.0 != status.node_id_next {
-            return Err(ReplaceError::WrongId {
-                given: self.id,
-                next: NodeId(status.node_id_next),
-            });
+        let next = skip_to(&*self.roster, self.id).await?;
+        if self.id != next {
+            return Err(ReplaceError::WrongId { given: self.id, next });
         }
         match self.roster.begin(self.old, member).await? {
             given if given == self.id => Ok(()),

@@ -21,6 +21,7 @@
 //!                  12 replicas, u64 · 13 move, shard u16, revision u64, ids
 //!                  14 moved, shard u16, revision u64, term u64, index u64
 //!                  15 split, number u64: 1 begin, shard u16, cut u16 | 2 cancel | 3 cut | 4 ended
+//!                  16 skip to, id u64
 //! reply    1, tag: 1 done · 2 node, id u64 · 3 refused, text · 4 configured, revision u64
 //!                  5 outdated
 //! ```
@@ -170,6 +171,7 @@ impl Writer {
             MemberChange::Undrain(node) => self.tagged(9, node.0),
             MemberChange::Remove(node) => self.tagged(10, node.0),
             MemberChange::Gone(node) => self.tagged(11, node.0),
+            MemberChange::SkipTo(node) => self.tagged(16, node.0),
             MemberChange::Replicas(count) => self.tagged(12, *count),
             MemberChange::Move { shard, revision, wanted } => {
                 self.u8(13);
@@ -292,6 +294,7 @@ fn read_member_change(tag: u8, from: &mut Reader<'_>) -> Result<MemberChange, Ma
             revision: from.u64()?,
             since: (from.u64()?, from.u64()?),
         },
+        16 => MemberChange::SkipTo(read_node(from)?),
         _ => return Err(from.end_error()),
     })
 }

@@ -10,6 +10,9 @@ use super::{Addresses, FORMAT_SETTING, Meta, Node, NodeState, REPLICAS_MAX, REPL
 /// Every node has a connection to every other one.
 const NODES_MAX: usize = 100;
 
+/// More unused ids in a row than a cluster has nodes are a typing error.
+const SKIPPED_MAX: u64 = NODES_MAX as u64;
+
 /// Some nodes.
 pub type Nodes = BTreeSet<NodeId>;
 
@@ -43,6 +46,9 @@ pub enum MemberChange {
         addresses: Addresses,
         replaces: Option<NodeId>,
     },
+    /// Makes this id the next free one. Those before it stay unused, for example because their
+    /// nodes were set up with a wrong address.
+    SkipTo(NodeId),
     /// A new node has stored its identity. From now on it may vote, and must not lose its data.
     Joined(NodeId),
     Drain(NodeId),
@@ -64,6 +70,24 @@ pub enum MemberChange {
         revision: u64,
         since: (u64, u64),
     },
+}
+
+impl MemberChange {
+    /// What the cluster's format must have before the change may enter the log.
+    pub fn feature(&self) -> Feature {
+        match self {
+            Self::SkipTo(_) => Feature::SkippedIds,
+            Self::Add { .. }
+            | Self::Joined(_)
+            | Self::Drain(_)
+            | Self::Undrain(_)
+            | Self::Remove(_)
+            | Self::Gone(_)
+            | Self::Replicas(_)
+            | Self::Move { .. }
+            | Self::Moved { .. } => Feature::Members,
+        }
+    }
 }
 
 impl Meta {
@@ -149,6 +173,11 @@ impl Meta {
             MemberChange::Add { node, addresses, replaces } => {
                 self.admit(node, addresses, replaces)?
             }
+            MemberChange::SkipTo(node) if node.0.saturating_sub(self.node_next) > SKIPPED_MAX => {
+                let next = self.node_next;
+                return Err(format!("the id {node} is far beyond {next}, the next free one"));
+            }
+            MemberChange::SkipTo(node) => self.node_next = self.node_next.max(node.0),
             MemberChange::Joined(node) if self.known(node)?.is_new() => {
                 self.set_state(node, NodeState::Active)
             }

@@ -45,6 +45,18 @@ fn a_lost_node_is_replaced_under_a_new_id_and_its_own_is_never_used_again() {
 }
 
 #[test]
+fn skipping_ids_never_frees_one_and_is_bounded() {
+    let mut meta = formed();
+    let values = [(FORMAT_SETTING.to_owned(), base::Format::NEWEST.number().into())].into();
+    meta.apply(MetaCommand::Configure { values });
+    for id in [6, 6, 2, u64::MAX] {
+        let reply = meta.apply(MetaCommand::Members(MemberChange::SkipTo(NodeId(id))));
+        assert_eq!(reply == MetaReply::Done, id != u64::MAX);
+        assert_eq!(meta.node_next(), NodeId(6));
+    }
+}
+
+#[test]
 fn a_node_that_is_lost_while_it_joins_can_be_replaced() {
     let mut meta = formed();
     let replace =
@@ -104,6 +116,7 @@ fn encodings_decode_to_the_same_value_and_truncated_ones_are_refused() {
         MetaCommand::Form { shards: 4, nodes },
         MetaCommand::Replace { lost: NodeId(1), addresses: addresses("x") },
         MetaCommand::Replaced { lost: NodeId(7) },
+        MetaCommand::Members(MemberChange::SkipTo(NodeId(7))),
     ] {
         let bytes = command.encode();
         assert_eq!(MetaCommand::decode(&bytes), Ok(command));
@@ -119,6 +132,8 @@ fn encodings_decode_to_the_same_value_and_truncated_ones_are_refused() {
 fn the_bytes_on_disk_do_not_change() {
     let command = MetaCommand::Replaced { lost: NodeId(0x0102) };
     assert_eq!(command.encode(), [1, 3, 2, 1, 0, 0, 0, 0, 0, 0]);
+    let command = MetaCommand::Members(MemberChange::SkipTo(NodeId(0x0102)));
+    assert_eq!(command.encode(), [1, 16, 2, 1, 0, 0, 0, 0, 0, 0]);
     let mut meta = Meta::default();
     let nodes =
         BTreeMap::from([(NodeId(1), Addresses { peer: "p".into(), ..Addresses::default() })]);

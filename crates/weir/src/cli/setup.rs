@@ -22,6 +22,10 @@ pub(crate) enum ConfigCommand {
         /// The id of a lost node whose ports and data directory the new one may have.
         #[arg(long, value_name = "ID")]
         lost: Option<u64>,
+        /// Write the files of this node anew, to correct its host before it has joined [default:
+        /// the id after the last in DIR/cluster.toml].
+        #[arg(long, value_name = "ID", value_parser = value_parser!(u64).range(1..1 << 32))]
+        id: Option<u64>,
     },
 }
 

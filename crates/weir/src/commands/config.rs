@@ -3,7 +3,8 @@
 use std::net::IpAddr;
 use std::path::Path;
 
-use base::NodeId;
+use base::{NodeId, RealDisk};
+use journal::guard::Identity;
 use server::config::Cluster;
 use server::threads;
 
@@ -28,7 +29,7 @@ struct NewNode {
 pub(super) fn run(command: &ConfigCommand) -> Result<(), Failed> {
     match command {
         ConfigCommand::Init(args) => init(args),
-        ConfigCommand::Add { machines, lost } => add(machines, *lost),
+        ConfigCommand::Add { machines, lost, id } => add(machines, *lost, *id),
     }
 }
 
@@ -90,25 +91,31 @@ fn shards_advice(chosen: u16, nodes: usize, replicas: usize, cores: usize) -> St
     )
 }
 
-fn add(args: &Machines, lost: Option<u64>) -> Result<(), Failed> {
+fn add(args: &Machines, lost: Option<u64>, id: Option<u64>) -> Result<(), Failed> {
     let path = args.dir.join("cluster.toml");
     let cluster = Cluster::load(&path, &[]).map_err(|error| {
         Failed::request(format!("{error}; --dir must be the directory of `weir config init`"))
     })?;
+    if let Some(id) = id {
+        check_rewritten(args, id, lost)?;
+    }
+    let dropped = [lost, id];
     let taken = cluster
         .members
         .iter()
-        .filter(|member| Some(member.id.0) != lost)
+        .filter(|member| !dropped.contains(&Some(member.id.0)))
         .filter_map(|member| setup::host(&member.resp).ok())
         .collect();
-    let nodes = place(&args.hosts, taken, cluster.members.last().map_or(1, |last| last.id.0 + 1))?;
+    let next_id = cluster.members.last().map_or(1, |last| last.id.0 + 1);
+    let nodes = place(&args.hosts, taken, id.unwrap_or(next_id))?;
     let text = String::from_utf8_lossy(&files::read(&path)?).into_owned();
-    let is_lost = |section: &str| {
-        lost.is_some_and(|id| section.lines().any(|line| line.trim() == format!("id = {id}")))
+    let is_dropped = |section: &str| {
+        let has = |id| section.lines().any(|line| line.trim() == format!("id = {id}"));
+        dropped.into_iter().flatten().any(has)
     };
     let text = text
         .split("[[node]]")
-        .filter(|section| !is_lost(section))
+        .filter(|section| !is_dropped(section))
         .collect::<Vec<_>>()
         .join("[[node]]");
     let has_tls = ["ca.pem", "ca.key"].iter().any(|name| args.dir.join(name).exists());
@@ -123,6 +130,21 @@ fn add(args: &Machines, lost: Option<u64>) -> Result<(), Failed> {
         });
     out::print(format!("\nThen{next}{}", nodes.iter().map(option).collect::<String>()));
     Ok(())
+}
+
+/// Checks `--id`.
+fn check_rewritten(args: &Machines, id: u64, lost: Option<u64>) -> Result<(), Failed> {
+    let data_dir = args.dir.join(format!("node-{id}/data"));
+    let why = if args.hosts.len() > 1 {
+        "it takes one host".to_owned()
+    } else if lost == Some(id) {
+        "the id of a lost node is never used again".to_owned()
+    } else if matches!(Identity::load(&RealDisk, &data_dir), Ok(Some(_))) {
+        format!("node {id} has joined, and its address cannot change: move it to a new node")
+    } else {
+        return Ok(());
+    };
+    Err(Failed::request(format!("--id {id}: {why}")))
 }
 
 /// Gives each node an id, and ports that no other node of its machine has.

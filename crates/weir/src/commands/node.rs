@@ -3,7 +3,6 @@
 mod arrivals;
 mod newcomer;
 
-use std::path::Path;
 use std::time::Duration;
 
 use futures::TryStreamExt;
@@ -11,9 +10,9 @@ use indicatif::{ProgressBar, ProgressStyle};
 use tokio::time::Instant;
 use weir_client::{Client, Error, Node, NodeStatus, Progress, Replacement};
 
-use self::newcomer::wait_until_reached;
+use self::newcomer::{Newcomer, wait_until_reached};
+use super::cluster;
 use super::status::survey::state_of;
-use super::{cluster, server};
 use crate::cli::Cluster;
 use crate::cli::node::{Add, Command, Drain, Replace};
 use crate::failed::Failed;
@@ -87,25 +86,16 @@ pub(super) async fn connect_to_all(args: &Cluster) -> Result<Client, Failed> {
     cluster::client(args, args.nodes.iter().cloned().chain(others))
 }
 
-fn new_node(config: &Path) -> Result<Node, Failed> {
-    let new = server::load(config)?.advertised();
-    Ok(Node {
-        id: new.id.0,
-        resp: new.resp,
-        resp_cluster: new.resp_cluster,
-        grpc: new.grpc,
-        peer: new.peer,
-        ..Node::default()
-    })
-}
-
 fn add(args: &Add) -> Result<(), Failed> {
-    let mut nodes = args.config.iter().map(|path| new_node(path)).collect::<Result<Vec<_>, _>>()?;
-    nodes.sort_by_key(|node| node.id);
+    let mut newcomers =
+        args.config.iter().map(|path| Newcomer::load(path)).collect::<Result<Vec<_>, _>>()?;
+    newcomers.sort_by_key(|it| it.node.id);
+    let nodes: Vec<&Node> = newcomers.iter().map(|it| &it.node).collect();
     change(&args.cluster, async |client| {
-        for node in &nodes {
-            wait_until_reached(client, &args.cluster, node).await?;
-            client.add_node(node.clone(), None).await?;
+        for newcomer in &newcomers {
+            newcomer.check_skipped_ids(client).await?;
+            wait_until_reached(client, &args.cluster, &newcomer.node).await?;
+            client.add_node(newcomer.node.clone(), None).await?;
         }
         let status = watch(client, |status| {
             nodes.iter().find_map(|node| joining(status, node.id)).or_else(|| absent(status))
@@ -140,12 +130,14 @@ fn drain(args: &Drain) -> Result<(), Failed> {
 }
 
 fn replace(args: &Replace) -> Result<(), Failed> {
-    let new = new_node(&args.config)?;
+    let newcomer = Newcomer::load(&args.config)?;
+    let new = newcomer.node.clone();
     let (old, id) = (args.old, new.id);
     change(&args.cluster, async |client| {
         // Any other request is refused, or repeats one that was recorded.
         let nodes = client.status().await?.nodes;
         if nodes.iter().any(|node| node.id == old && (args.living || !node.connected)) {
+            newcomer.check_skipped_ids(client).await?;
             wait_until_reached(client, &args.cluster, &new).await?;
         }
         if args.living {

@@ -1,14 +1,71 @@
-//! Waits until a new node and the members reach each other. Nothing is recorded meanwhile, so a wrong
+//! Checks a new node's id, and waits until it and the members reach each other. Nothing is recorded meanwhile, so a wrong
 //! address costs no node id.
 
+use std::path::Path;
 use std::time::Duration;
 
+use base::{Feature, Format};
+use server::config::Member;
 use tokio::time::{Instant, sleep};
 use weir_client::{Client, Detail, Error, Node, NodeCheck};
 
 use super::WATCH_EVERY;
 use crate::cli::Cluster;
+use crate::failed::Failed;
 use crate::out;
+
+/// A new node, as its files describe it.
+pub(super) struct Newcomer {
+    pub(super) node: Node,
+    /// The nodes with lower ids in its `cluster.toml`.
+    earlier: Vec<Node>,
+}
+
+impl Newcomer {
+    pub(super) fn load(config: &Path) -> Result<Self, Failed> {
+        let node = |member: Member| Node {
+            id: member.id.0,
+            resp: member.resp,
+            resp_cluster: member.resp_cluster,
+            grpc: member.grpc,
+            peer: member.peer,
+            ..Node::default()
+        };
+        let config = crate::commands::server::load(config)?;
+        let own = config.advertised();
+        let earlier = config.cluster.members.into_iter().filter(|it| it.id < own.id);
+        Ok(Self { earlier: earlier.map(node).collect(), node: node(own) })
+    }
+
+    /// Checks the ids between the next free one and this node's, which can never be used once it is
+    /// admitted. That is right for a node with a wrong address, and wrong for one that waits to join.
+    pub(super) async fn check_skipped_ids(&self, client: &Client) -> Result<(), Error> {
+        let status = client.status().await?;
+        let next = status.node_id_next;
+        let id = self.node.id;
+        let refused = |why: String| {
+            let message = format!("the new node's id must be {next}, not {id}: {why}");
+            Err(Error::Refused(Detail { message, ..Detail::default() }))
+        };
+        if next == 0 || id <= next {
+            return Ok(());
+        }
+        if !Format::of(status.format).has(Feature::SkippedIds) {
+            return refused(format!(
+                "write its files with `weir config add --id {next}`, or first run `weir upgrade \
+                 finish`"
+            ));
+        }
+        for skipped in self.earlier.iter().filter(|it| it.id >= next) {
+            let Node { id, peer, .. } = skipped;
+            if client.check_node(skipped.clone()).await?.obstacle.is_none() {
+                return refused(format!("node {id} runs at {peer}; add it first, or stop it"));
+            }
+            out::note(format!("node {id} is not reached at {peer}, so its id will stay unused"));
+        }
+        Ok(())
+    }
+}
 
 /// Waits without a limit for a node that is not started. Any other obstacle is an error once it has
 /// lasted for the command's timeout.
