@@ -37,6 +37,8 @@ pub enum Feature {
     Splits,
     /// Shards switch to strict rules for policies, dead letters and retention.
     StrictRules,
+    /// A negative time is added to a lock only if some of its time to live is left.
+    ShortenedLocks,
     /// Nodes try addresses for each other before a new node joins.
     Probes,
     /// A node whose disk is full is given no leadership.
@@ -56,7 +58,11 @@ impl Feature {
             Self::Users | Self::Restore | Self::Members => 5,
             Self::ReadsByTerm | Self::Bundles => 6,
             Self::Splits => 7,
-            Self::SkippedIds | Self::Probes | Self::FullDiskYields | Self::StrictRules => 8,
+            Self::SkippedIds
+            | Self::Probes
+            | Self::FullDiskYields
+            | Self::StrictRules
+            | Self::ShortenedLocks => 8,
         })
     }
 }

@@ -66,7 +66,7 @@ impl StringCommand {
         match self {
             Self::ExtendLock { extension, .. } => match extension {
                 Extension::Set | Extension::Replace | Extension::Add => Feature::Strings,
-                Extension::Shorten => Feature::StrictRules,
+                Extension::Shorten => Feature::ShortenedLocks,
             },
             Self::Set { .. }
             | Self::GetExpire { .. }
