@@ -52,7 +52,7 @@ impl State {
             hasher.buffer.put_number(session.last_applied);
             hasher.buffer.put_size(session.kept.len());
             for reply in &session.kept {
-                put_reply(&mut hasher.buffer, reply);
+                put_reply(&mut hasher, reply);
                 hasher.drain();
             }
         }
@@ -82,6 +82,8 @@ pub(super) fn hash_input(stream: &Stream) -> Vec<u8> {
 /// Takes the place of a consumer's number, which is never as great.
 const NO_CONSUMER: u64 = u64::MAX;
 
+const DRAIN_BYTES: usize = 16 << 10;
+
 /// Collects a few kilobytes before it hashes them: hashing number by number is slow.
 struct Hasher {
     /// `None` leaves all bytes in the buffer.
@@ -89,9 +91,27 @@ struct Hasher {
     buffer: Vec<u8>,
 }
 
+/// Hashes long texts where they are. A kept reply can contain many megabytes of entries, and the
+/// shard waits while it is hashed.
+impl Put for Hasher {
+    fn put_u8(&mut self, value: u8) {
+        self.buffer.push(value);
+    }
+
+    fn put_raw(&mut self, bytes: &[u8]) {
+        match &mut self.hash {
+            Some(hash) if self.buffer.len() + bytes.len() >= DRAIN_BYTES => {
+                hash.update(&self.buffer);
+                hash.update(bytes);
+                self.buffer.clear();
+            }
+            _ => self.buffer.extend_from_slice(bytes),
+        }
+    }
+}
+
 impl Hasher {
     fn drain(&mut self) {
-        const DRAIN_BYTES: usize = 16 << 10;
         if self.buffer.len() >= DRAIN_BYTES
             && let Some(hash) = &mut self.hash
         {
@@ -255,5 +275,23 @@ impl Hasher {
             to.put_number(pending.deliveries);
             self.drain();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::api::reply::{Entry, Reply};
+
+    #[test]
+    fn a_large_reply_is_hashed_as_its_encoding_without_a_copy() {
+        let texts = [7, 1 << 20, 0, 1 << 20, 9].map(|bytes| Reply::Text(vec![1; bytes].into()));
+        let reply = Reply::<Entry>::Transaction(texts.into());
+        let mut encoded = Vec::new();
+        put_reply(&mut encoded, &reply);
+        let mut hasher = Hasher { hash: Some(Box::default()), buffer: Vec::new() };
+        put_reply(&mut hasher, &reply);
+        assert!(hasher.buffer.capacity() <= DRAIN_BYTES, "{}", hasher.buffer.capacity());
+        assert_eq!(hasher.finish(), xxh3_64(&encoded));
     }
 }

@@ -32,7 +32,7 @@ pub(super) fn read_consumer(from: &mut Reader) -> Result<ConsumerInfo, Fault> {
 }
 
 /// A summary behind one of two tags, which says whether it describes producers.
-pub(super) fn put_summary(to: &mut Vec<u8>, [plain, extended]: [Tag; 2], summary: &StreamSummary) {
+pub(super) fn put_summary(to: &mut impl Put, [plain, extended]: [Tag; 2], summary: &StreamSummary) {
     to.put_tag(if summary.idempotence.is_some() { extended } else { plain });
     to.put_number(summary.length);
     to.put_number(summary.blocks_count);
@@ -73,7 +73,7 @@ fn read_idempotence(from: &mut Reader) -> Result<IdempotenceInfo, Fault> {
     })
 }
 
-pub(super) fn put_group(to: &mut Vec<u8>, group: &GroupInfo, extended: bool) {
+pub(super) fn put_group(to: &mut impl Put, group: &GroupInfo, extended: bool) {
     to.put_bytes(&group.name);
     to.put_number(group.consumers_count);
     to.put_number(group.pending_count);
@@ -99,7 +99,7 @@ pub(super) fn read_group(from: &mut Reader, extended: bool) -> Result<GroupInfo,
     })
 }
 
-pub(super) fn put_group_full(to: &mut Vec<u8>, group: &GroupFullInfo, extended: bool) {
+pub(super) fn put_group_full(to: &mut impl Put, group: &GroupFullInfo, extended: bool) {
     put_group(to, &group.info, extended);
     to.put_list(&group.pending, put_detail);
     to.put_list(&group.consumers, |to, consumer| {
@@ -127,7 +127,7 @@ pub(super) fn read_group_full(from: &mut Reader, extended: bool) -> Result<Group
     })
 }
 
-fn put_detail(to: &mut Vec<u8>, detail: &PendingDetail) {
+fn put_detail(to: &mut impl Put, detail: &PendingDetail) {
     to.put_id(detail.id);
     to.put_bytes(&detail.consumer);
     to.put_number(detail.delivered_ms);
@@ -143,7 +143,7 @@ fn read_detail(from: &mut Reader) -> Result<PendingDetail, Fault> {
     })
 }
 
-pub(super) fn put_stream_status(to: &mut Vec<u8>, stream: &StreamStatus) {
+pub(super) fn put_stream_status(to: &mut impl Put, stream: &StreamStatus) {
     to.put_bytes(&stream.key);
     to.put_number(stream.length);
     to.put_number(stream.bytes);
@@ -164,7 +164,7 @@ pub(super) fn read_stream_status(from: &mut Reader) -> Result<StreamStatus, Faul
 }
 
 /// Writes the counts of lost entries only if there are any, which needs the strict rules.
-pub(super) fn put_group_page(to: &mut Vec<u8>, page: &Page<GroupStatus>) {
+pub(super) fn put_group_page(to: &mut impl Put, page: &Page<GroupStatus>) {
     if !has_losses(page) {
         return put_page(to, Tag::GroupPage, page, put_group_status);
     }
@@ -190,7 +190,7 @@ fn has_losses(page: &Page<GroupStatus>) -> bool {
     page.items.iter().any(|group| group.lost_count > 0)
 }
 
-fn put_group_status(to: &mut Vec<u8>, group: &GroupStatus) {
+fn put_group_status(to: &mut impl Put, group: &GroupStatus) {
     put_group(to, &group.info, true);
     to.put_option(group.policy.as_ref(), put_policy);
     to.put_number(group.dead_letters_count);
@@ -207,11 +207,11 @@ pub(super) fn read_group_status(from: &mut Reader) -> Result<GroupStatus, Fault>
     })
 }
 
-pub(super) fn put_page<T>(
-    to: &mut Vec<u8>,
+pub(super) fn put_page<T, P: Put>(
+    to: &mut P,
     tag: Tag,
     page: &Page<T>,
-    put: impl FnMut(&mut Vec<u8>, &T),
+    put: impl FnMut(&mut P, &T),
 ) {
     to.put_tag(tag);
     to.put_list(&page.items, put);

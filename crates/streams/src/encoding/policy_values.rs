@@ -6,7 +6,7 @@ use crate::api::policy::{DeadLetter, Policy, Retention};
 
 use super::primitives::{Put, Reader};
 
-pub(crate) fn put_policy(to: &mut Vec<u8>, policy: &Policy) {
+pub(crate) fn put_policy(to: &mut impl Put, policy: &Policy) {
     to.put_option(policy.ack_wait_ms, Put::put_number);
     to.put_list(&policy.backoff_ms, |to, step_ms| to.put_number(*step_ms));
     to.put_option(policy.dead_letter.as_ref(), |to, dead_letter| {
@@ -30,7 +30,7 @@ pub(crate) fn read_policy(from: &mut Reader) -> Result<Policy, Fault> {
     }
 }
 
-pub(crate) fn put_retention(to: &mut Vec<u8>, retention: Retention) {
+pub(crate) fn put_retention(to: &mut impl Put, retention: Retention) {
     for limit in [retention.age_ms, retention.bytes, retention.entries] {
         to.put_option(limit, Put::put_number);
     }

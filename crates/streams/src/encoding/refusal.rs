@@ -12,7 +12,7 @@ const OF_STRINGS: [StringRefusal; 5] = [
     StringRefusal::ConditionOnStream,
 ];
 
-pub(super) fn put_refusal(to: &mut Vec<u8>, refusal: &Refusal) {
+pub(super) fn put_refusal(to: &mut impl Put, refusal: &Refusal) {
     let (tag, names) = match refusal {
         Refusal::IdNotAbove => (1, None),
         Refusal::IdsExhausted => (2, None),

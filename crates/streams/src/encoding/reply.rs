@@ -31,12 +31,12 @@ const KEY_TYPES: [Option<KeyType>; 3] = [None, Some(KeyType::Stream), Some(KeyTy
 
 /// An entry inside a reply: its name, or the entry with its fields.
 pub(crate) trait EncodedEntry: Sized {
-    fn put(&self, to: &mut Vec<u8>);
+    fn put(&self, to: &mut impl Put);
     fn read(from: &mut Reader) -> Result<Self, Fault>;
 }
 
 impl EncodedEntry for EntryRef {
-    fn put(&self, to: &mut Vec<u8>) {
+    fn put(&self, to: &mut impl Put) {
         to.put_number(self.stream.0);
         to.put_id(self.id);
     }
@@ -47,7 +47,7 @@ impl EncodedEntry for EntryRef {
 }
 
 impl EncodedEntry for Entry {
-    fn put(&self, to: &mut Vec<u8>) {
+    fn put(&self, to: &mut impl Put) {
         to.put_id(self.id);
         to.put_option(self.fields.as_ref(), Put::put_texts);
     }
@@ -93,12 +93,12 @@ fn decode<E: EncodedEntry>(bytes: &Bytes) -> Result<Reply<E>, Fault> {
     Reader::decode(bytes, "reply", VERSION, read_reply)
 }
 
-fn put_entries<E: EncodedEntry>(to: &mut Vec<u8>, entries: &[E]) {
+fn put_entries<E: EncodedEntry>(to: &mut impl Put, entries: &[E]) {
     to.put_list(entries, |to, entry| entry.put(to));
 }
 
 #[expect(clippy::too_many_lines, reason = "a table with one arm for each reply")]
-pub(crate) fn put_reply<E: EncodedEntry>(to: &mut Vec<u8>, reply: &Reply<E>) {
+pub(crate) fn put_reply<E: EncodedEntry>(to: &mut impl Put, reply: &Reply<E>) {
     match reply {
         Reply::Ok => to.put_tag(Tag::Ok),
         Reply::Nil => to.put_tag(Tag::Nil),
@@ -394,7 +394,7 @@ fn read_inner<E: EncodedEntry>(from: &mut Reader, nested: &[Tag]) -> Result<Repl
     read_reply(from)
 }
 
-fn put_delivery<E: EncodedEntry>(to: &mut Vec<u8>, delivery: &Delivery<E>) {
+fn put_delivery<E: EncodedEntry>(to: &mut impl Put, delivery: &Delivery<E>) {
     delivery.entry.put(to);
     to.put_option(delivery.previous, |to, previous| {
         to.put_number(previous.idle_ms);
