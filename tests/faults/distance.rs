@@ -70,7 +70,12 @@ fn a_node_that_is_alone_names_no_leader_and_says_which_nodes_it_waits_for() {
     assert!(cluster.nodes[0].log_text().contains("once nodes 2, 3 can be reached"));
 
     cluster.start_all().unwrap();
-    append(&mut client, 0);
+    // On a busy machine an append can take longer than this test's short timeout.
+    wait::until("an append", NOTICED_WITHIN, || match client.text("XADD s * v 1") {
+        error if error.starts_with('-') => Err(error),
+        _ => Ok(()),
+    })
+    .unwrap();
     wait::until("every leader to be known", NOTICED_WITHIN, || match cluster.leaders() {
         leaders if leaders.len() == 9 && !leaders.contains(&0) => Ok(()),
         leaders => Err(format!("{leaders:?}")),

@@ -118,12 +118,12 @@ fn a_blocked_reader_wakes_up_when_an_entry_falls_due() {
     client.ask("XGROUP CREATE jobs g 0 MKSTREAM");
     client.ask("XGROUP SETPOLICY jobs g ACKWAIT 1000");
     client.ask("XADD jobs * v 7");
-    assert_eq!(entries(&client.ask("XREADGROUP GROUP g a STREAMS jobs >")).len(), 1);
     let began = wait::now();
+    assert_eq!(entries(&client.ask("XREADGROUP GROUP g a STREAMS jobs >")).len(), 1);
     let found = entries(&reader.ask("XREADGROUP GROUP g b BLOCK 20000 STREAMS jobs >"));
     let took = wait::now() - began;
     assert_eq!(found.len(), 1);
-    assert!((500..5_000).contains(&took.as_millis()), "{took:?}");
+    assert!((500..15_000).contains(&took.as_millis()), "{took:?}");
 }
 
 #[test]

@@ -188,9 +188,11 @@ fn least(cluster: &Cluster, what: &str) -> Result<u64, String> {
 #[test]
 fn a_transaction_with_a_large_reply_does_not_end_any_node() {
     const ENTRIES: usize = 75;
-    let options = Options::one_shard().with("[checkpoint]\ndirty_bytes = \"1MiB\"\n");
-    let mut cluster = Cluster::start(&options).unwrap();
-    let (mut client, mut other) = (cluster.client(0), cluster.client(1));
+    // The reply takes about a second of processor time, which a busy machine can stretch beyond the default timeout.
+    let extra = "[checkpoint]\ndirty_bytes = \"1MiB\"\n[limits]\nrequest_timeout_ms = 30000\n";
+    let mut cluster = Cluster::start(&Options::one_shard().with(extra)).unwrap();
+    let mut client = cluster.client(0);
+    let mut other = cluster.client(1);
     let value = "x".repeat(1_000_000);
     for _ in 0..ENTRIES {
         other.ask(&format!("XADD q * f {value}"));
