@@ -70,6 +70,7 @@ impl Context {
         };
         let router = Router::new(world.link.clone(), world.clock.clone(), me);
         router.related_checksums.get_or_init(|| options.related_checksums.clone());
+        router.disk_free_min.get_or_init(|| options.disk_free_min);
         let context = Self {
             clock: LeaderClock::new(world.clock.clone(), router.clone()),
             budget: Budget::new(pending_bytes_max(&options)),
@@ -127,7 +128,7 @@ impl Context {
             Err(error) => tracing::warn!(%error, "cannot delete the ballast file"),
         }
         let room = volume::room(&self.options, &*self.world.disk, &ballast, corrections)?;
-        self.router.set_disk_free(room.for_appends, room.for_appends < self.options.disk_free_min);
+        self.router.set_disk_free(room.for_appends);
         Some(room.space)
     }
 

@@ -1,7 +1,7 @@
 //! Disk space: fits the node's limits to the volume of its data directory, and computes the space
 //! left for appends. Only options that nobody has set follow the volume's size.
 //!
-//! A node reports its free space to its peers as one number, which each compares with its own
+//! A node reports its free space to its peers as one number, which is compared with the configured
 //! `disk_free_min`. A node on a small volume has a lower limit and reports that much more. The
 //! comparison is then right on every node, even in versions that ignore the volume's size.
 

@@ -81,6 +81,8 @@ pub struct Envelope {
     pub clock_ms: u64,
     /// Bytes free on the sender's disk.
     pub disk_free: u64,
+    /// The sender's limit for `disk_free`; `None` from earlier versions.
+    pub disk_free_min: Option<u64>,
     /// The sender accepts no log entries until its checkpoints have caught up.
     pub pressed: bool,
     /// The sender is shutting down and accepts no leadership.

@@ -63,7 +63,8 @@ pub(crate) struct Router {
     clock: Arc<dyn Clock>,
     me: RwLock<Me>,
     disk_free: AtomicU64,
-    is_disk_full: AtomicBool,
+    /// See [`Options::disk_free_min`](crate::Options::disk_free_min).
+    pub(crate) disk_free_min: OnceLock<u64>,
     pressed: AtomicBool,
     leaving: AtomicBool,
     /// The cluster's format version.
@@ -99,7 +100,7 @@ impl Router {
             clock,
             me: RwLock::new(me),
             disk_free: AtomicU64::new(u64::MAX),
-            is_disk_full: AtomicBool::new(false),
+            disk_free_min: OnceLock::new(),
             pressed: AtomicBool::new(false),
             leaving: AtomicBool::new(false),
             format: InUse::default(),
@@ -145,9 +146,8 @@ impl Router {
         self.disk_free.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn set_disk_free(&self, bytes: u64, is_full: bool) {
+    pub(crate) fn set_disk_free(&self, bytes: u64) {
         self.disk_free.store(bytes, Ordering::Relaxed);
-        self.is_disk_full.store(is_full, Ordering::Relaxed);
     }
 
     /// The lowest free disk space of all known nodes, this one included.
@@ -347,7 +347,7 @@ impl Router {
     fn note(&self, envelope: &Envelope) {
         let mut peers = self.peers.lock();
         let peer = peers.entry(envelope.from).or_default();
-        peer.record(envelope, self.clock.monotonic());
+        peer.record(envelope, self.clock.monotonic(), self.disk_free_min.get().copied());
     }
 
     fn deliver(&self, envelope: &Envelope, message: Message) -> Result<(), String> {
@@ -517,15 +517,17 @@ impl LinkHandler for Router {
 
     fn envelope(&self, peer: NodeId) -> Envelope {
         let me = self.me();
+        let disk_free_min = self.disk_free_min.get().copied();
         // Earlier programs would hand leaderships back to a full node, but not to one that leaves.
-        let declines = self.is_disk_full.load(Ordering::Relaxed)
+        let declines = disk_free_min.is_some_and(|min| self.disk_free() < min)
             && !self.peer(peer).format.has(Feature::FullDiskYields);
         Envelope {
             cluster: me.cluster,
             from: me.node,
             to: peer,
             clock_ms: self.clock.wall_ms(),
-            disk_free: self.disk_free.load(Ordering::Relaxed),
+            disk_free: self.disk_free(),
+            disk_free_min,
             pressed: self.pressed.load(Ordering::Relaxed),
             leaving: self.leaving.load(Ordering::Relaxed) || declines,
         }

@@ -74,6 +74,23 @@ fn a_full_node_gives_up_its_leaderships_at_once_and_gets_none_back_until_it_has_
     });
 }
 
+#[test]
+fn each_disk_is_judged_by_the_limit_of_its_own_node() {
+    scenario_with(with_minimum, async |cluster| {
+        let strict = NodeId(3);
+        cluster.all().into_iter().for_each(|node| cluster.leave_free(node, 2 * FREE_MIN));
+        cluster.crash(strict);
+        cluster.options.disk_free_min = 3 * FREE_MIN;
+        cluster.start(strict).await.unwrap();
+        cluster.ready().await;
+        sleep(Duration::from_secs(3)).await;
+        for node in cluster.all() {
+            assert_eq!(cluster.problems(node), ["disk_full 3"], "says node {node}");
+            append(&cluster.node(node), "s".into(), "v").await;
+        }
+    });
+}
+
 /// Each of the two reasons alone would hand the leadership to the other node.
 #[test]
 fn leadership_does_not_go_back_and_forth_between_a_full_disk_and_a_wrong_clock() {

@@ -64,6 +64,7 @@ pub(in crate::transport) fn write(envelope: &Envelope, messages: Vec<Message>) -
         to: envelope.to.0,
         clock_ms: envelope.clock_ms,
         disk_free: envelope.disk_free,
+        disk_free_min: envelope.disk_free_min,
         pressed: envelope.pressed,
         leaving: envelope.leaving,
         greeting: None,
@@ -88,6 +89,7 @@ pub(in crate::transport) fn read(frame: WireFrame) -> Option<Frame> {
         to: NodeId(frame.to),
         clock_ms: frame.clock_ms,
         disk_free: frame.disk_free,
+        disk_free_min: frame.disk_free_min,
         pressed: frame.pressed,
         leaving: frame.leaving,
     };
@@ -124,6 +126,7 @@ mod tests {
             to: NodeId(2),
             clock_ms: 9,
             disk_free: 10,
+            disk_free_min: Some(11),
             pressed: true,
             leaving: true,
         };

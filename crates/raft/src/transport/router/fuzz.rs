@@ -48,6 +48,7 @@ fn corpus() -> Vec<Vec<u8>> {
         to,
         clock_ms: 1250,
         disk_free: 9,
+        disk_free_min: None,
         ..Envelope::default()
     };
     let vote = Vote { leader_id: LeaderId { term: 3, voted_for: 2 }, committed: true };

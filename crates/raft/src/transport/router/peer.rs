@@ -22,6 +22,7 @@ pub(crate) struct Peer {
     clock_read: Duration,
     /// When the last frame arrived.
     last_frame: Duration,
+    /// Converted so that this node's own `disk_free_min` tells whether the peer's disk is full.
     pub(crate) disk_free: Option<u64>,
     /// The peer accepts no log entries until its checkpoints have caught up.
     pub(crate) pressed: bool,
@@ -33,7 +34,7 @@ pub(crate) struct Peer {
 
 impl Peer {
     /// Records the header of a frame that arrived at `at` on this node's monotonic clock.
-    pub(super) fn record(&mut self, envelope: &Envelope, at: Duration) {
+    pub(super) fn record(&mut self, envelope: &Envelope, at: Duration, disk_free_min: Option<u64>) {
         let clock_ms = i64::try_from(envelope.clock_ms).ok();
         let ahead = clock_ms.and_then(|clock_ms| clock_ms.checked_sub(millis(at)?));
         // A delayed frame makes its sender's clock look slow, never fast.
@@ -41,7 +42,10 @@ impl Peer {
             (self.clock_ahead_ms, self.clock_read) = (ahead, at);
         }
         self.last_frame = at;
-        self.disk_free = Some(envelope.disk_free);
+        self.disk_free = Some(match envelope.disk_free_min.zip(disk_free_min) {
+            Some((theirs, own)) => envelope.disk_free.saturating_add(own).saturating_sub(theirs),
+            None => envelope.disk_free,
+        });
         self.pressed = envelope.pressed;
         self.leaving = envelope.leaving;
     }

@@ -32,6 +32,7 @@ fn frame(messages: Vec<Message>) -> Frame {
         to,
         clock_ms: 1250,
         disk_free: 9,
+        disk_free_min: None,
         pressed: true,
         leaving: true,
     };

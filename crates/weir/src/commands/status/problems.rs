@@ -94,6 +94,7 @@ fn silent(survey: &Survey, node: &Node) -> Option<Problem> {
     let answers = survey.answers();
     let runs = answers.values().any(|status| is_connected(status, *id));
     let at = NodeId(*id);
+    let is_joining = state_of(&survey.first, *id) == Some("joining");
     Some(match survey.silent.get(id)? {
         Silence::Password => ProblemKind::PasswordFile.at(
             at,
@@ -104,6 +105,11 @@ fn silent(survey: &Survey, node: &Node) -> Option<Problem> {
             at,
             format!("clients cannot connect: {why}"),
             "compare [security] and [listen] in its configuration with those of the other nodes",
+        ),
+        Silence::OtherNode(_) | Silence::Other(_) if runs && is_joining => ProblemKind::JoinStuck.at(
+            at,
+            format!("it has connected to the members, but does not answer at {grpc}"),
+            format!("its log says why it cannot join; if its addresses are wrong, run `weir node remove {id}`"),
         ),
         Silence::OtherNode(other) if runs => ProblemKind::Address.at(
             at,
@@ -122,9 +128,7 @@ fn silent(survey: &Survey, node: &Node) -> Option<Problem> {
         ),
         _ if state_of(&survey.first, *id) == Some("lost") => return None,
         // The members say more about a node that has not joined.
-        _ if state_of(&survey.first, *id) == Some("joining") && !survey.diagnoses.is_empty() => {
-            return None;
-        }
+        _ if is_joining && !survey.diagnoses.is_empty() => return None,
         Silence::OtherNode(_) | Silence::Other(_) => {
             let why = answers.keys().find_map(|from| dial_error(survey, *from, *id));
             let why = why.map(|why| format!("; {why}")).unwrap_or_default();
