@@ -35,9 +35,8 @@ pub(super) async fn check(node: &Inner, new: NodeId, at: &Addresses) -> Result<(
 /// Runs on a new node: has the meta group record that it has joined, after which it may get votes.
 pub(super) async fn join(node: &Inner, meta: &Meta) {
     let router = &node.context.router;
-    let leader = node.meta_group().ok().and_then(|group| group.leader());
     let joined = async {
-        if leader.is_none_or(|leader| !router.peer(leader).format.has(Feature::Probes)) {
+        if !meta.format().has(Feature::Probes) {
             newcomer::check_self(router, meta).await?;
         }
         let joined = MemberChange::Joined(node.context.options.node);

@@ -79,6 +79,10 @@ pub(crate) async fn check_peers(
              --living`"
         )
     });
+    if !router.format.has(Feature::Probes) {
+        // No other node can be asked. The new node probes the members before it joins.
+        return local.map_or(Ok(()), |local| Err(Unreached::Refused(local)));
+    }
     let Some(relay) = relay else {
         let all: Vec<&str> = targets.iter().map(|(_, address)| address.as_str()).collect();
         let why = local.unwrap_or_else(|| format!("it must reach them at {}", all.join(", ")));
@@ -124,7 +128,7 @@ pub(crate) async fn check_ports(
     })
 }
 
-/// Runs on a new node whose leader checks nothing: probes the members, and its own address.
+/// Runs on a new node, before the format has probes: tries the members, and its own address.
 pub(crate) async fn check_self(router: &Router, meta: &Meta) -> Result<(), String> {
     let me = router.me().node;
     if let Some(address) = meta.nodes().get(&me).map(|it| &it.addresses.peer) {
@@ -136,16 +140,16 @@ pub(crate) async fn check_self(router: &Router, meta: &Meta) -> Result<(), Strin
 }
 
 /// Has `prober` probe the targets. The request goes to `via`, which is `prober` or is connected to
-/// it. `None` if one of the two does not answer, or runs a version without probes.
+/// it. `None` if one of the two does not answer, or the cluster's format has no probes.
 async fn find(router: &Router, via: NodeId, prober: NodeId, targets: &[Target]) -> Option<Finding> {
     let me = router.me().node;
     if prober == me {
         return Some(probe(router, targets).await);
     }
-    let to = if via == me { prober } else { via };
-    if !router.peer(to).format.has(Feature::Probes) {
+    if !router.format.has(Feature::Probes) {
         return None;
     }
+    let to = if via == me { prober } else { via };
     let request = encode_request(prober, targets);
     let reply = router.call(to, ShardId::META, Method::Probe, request, TIMEOUT).await;
     decode_finding(&reply.ok()?.head)

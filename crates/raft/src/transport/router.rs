@@ -518,16 +518,16 @@ impl LinkHandler for Router {
     fn envelope(&self, peer: NodeId) -> Envelope {
         let me = self.me();
         let disk_free_min = self.disk_free_min.get().copied();
+        let tells_limit = self.format.has(Feature::FullDiskYields);
         // Earlier programs would hand leaderships back to a full node, but not to one that leaves.
-        let declines = disk_free_min.is_some_and(|min| self.disk_free() < min)
-            && !self.peer(peer).format.has(Feature::FullDiskYields);
+        let declines = !tells_limit && disk_free_min.is_some_and(|min| self.disk_free() < min);
         Envelope {
             cluster: me.cluster,
             from: me.node,
             to: peer,
             clock_ms: self.clock.wall_ms(),
             disk_free: self.disk_free(),
-            disk_free_min,
+            disk_free_min: disk_free_min.filter(|_| tells_limit),
             pressed: self.pressed.load(Ordering::Relaxed),
             leaving: self.leaving.load(Ordering::Relaxed) || declines,
         }

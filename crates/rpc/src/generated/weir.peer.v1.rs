@@ -27,7 +27,7 @@ pub struct Frame {
     /// The sender is stopping and accepts no leadership.
     #[prost(bool, tag = "9")]
     pub leaving: bool,
-    /// The sender's disk is full if `disk_free` is less than this. Unset by earlier versions, for which
+    /// The sender's disk is full if `disk_free` is less than this. Unset before format 8: then
     /// the receiver's own limit counts.
     #[prost(fixed64, optional, tag = "10")]
     pub disk_free_min: ::core::option::Option<u64>,
