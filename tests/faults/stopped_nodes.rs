@@ -60,6 +60,7 @@ fn a_survivors_directory_gives_a_backup_with_its_log_and_says_what_it_may_lack()
     (1..=3).for_each(|id| append(&site, id));
     // A backup of the running cluster leaves checkpoints, so the rest is only in the logs.
     site.run("backup running").unwrap();
+    let lagging_witness = std::fs::read(site.path("node-1/data/witness")).unwrap();
     site.assert_refused("backup early --data-dir node-1/data", "another process uses");
     site.nodes[2].stop().unwrap();
     append(&site, 4);
@@ -87,6 +88,7 @@ fn a_survivors_directory_gives_a_backup_with_its_log_and_says_what_it_may_lack()
 
     // Without its journal a node has only its checkpoints; without its store, the whole log.
     std::fs::remove_dir_all(site.path("node-1/data/journal")).unwrap();
+    std::fs::write(site.path("node-1/data/witness"), lagging_witness).unwrap();
     site.assert_refused("backup new --data-dir node-1/data", "the end of its log is missing");
     std::fs::write(site.path("node-2/data/store/db"), "damaged").unwrap();
     let report = back_up(&site, "new --data-dir node-1/data --data-dir node-2/data");
@@ -126,6 +128,8 @@ fn shards_that_the_directories_lack_are_named_and_left_out_only_on_request() {
         shards[1..].iter().all(|it| it["replicas"].as_array().unwrap().len() == 1)
     })
     .unwrap();
+    // Until then, node 1 still has an outdated replica of that shard.
+    site.wait_logged(0, "deleted a shard that has moved to other nodes").unwrap();
     append(&site, 1);
     let want = answers(&site);
     site.nodes.iter_mut().for_each(|node| node.kill());

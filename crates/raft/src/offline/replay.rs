@@ -101,7 +101,10 @@ fn gap(
     membership: &StoredMembership,
     committed: Option<u64>,
 ) -> Option<Finding> {
-    let Candidate { shard, end, .. } = usable[0];
+    let Candidate { directory, shard, end, .. } = usable[0];
+    // The witness may lag, so it cannot prove that a lost journal ended at the checkpoint.
+    let is_log_lost =
+        !directory.is_journal_whole && directory.journal.log_state(shard).last.is_none();
     let is_whole = |node| usable.iter().any(|it| it.is_whole && it.directory.node == node);
     let absent: Vec<NodeId> =
         membership.voter_ids().map(NodeId).filter(|it| !is_whole(*it)).collect();
@@ -113,7 +116,7 @@ fn gap(
         Some(Finding::LogLost { shard })
     } else if is_quorum(membership, is_whole) && membership.voter_ids().next().is_some() {
         None
-    } else if directories.iter().any(had_more) {
+    } else if is_log_lost || directories.iter().any(had_more) {
         Some(Finding::LogLost { shard })
     } else {
         Some(Finding::NoMajority { shard, absent })
