@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
+use base::RealDisk;
+use journal::guard::load_witness;
 use tests::client::Client;
 use tests::cluster::Site;
 use tests::wait;
@@ -39,6 +42,16 @@ fn restored(site: &Site, backup: &str) -> Site {
     other
 }
 
+/// Waits until node 1 has a checkpoint of this many shards, the meta group included.
+fn wait_for_checkpoints(site: &Site, count: usize) {
+    wait::until("checkpoints in the witness", Duration::from_secs(60), || {
+        let witness = load_witness(&RealDisk, &site.path("node-1/data")).unwrap();
+        let checkpoints = witness.unwrap_or_default().checkpoints;
+        (checkpoints.len() == count).then_some(()).ok_or_else(|| format!("{checkpoints:?}"))
+    })
+    .unwrap();
+}
+
 /// The files of a directory with their checksums, except the large and constant ballast.
 fn contents(dir: &Path) -> BTreeMap<PathBuf, u32> {
     let mut all = BTreeMap::new();
@@ -60,7 +73,7 @@ fn a_survivors_directory_gives_a_backup_with_its_log_and_says_what_it_may_lack()
     (1..=3).for_each(|id| append(&site, id));
     // A backup of the running cluster leaves checkpoints, so the rest is only in the logs.
     site.run("backup running").unwrap();
-    let lagging_witness = std::fs::read(site.path("node-1/data/witness")).unwrap();
+    wait_for_checkpoints(&site, 3);
     site.assert_refused("backup early --data-dir node-1/data", "another process uses");
     site.nodes[2].stop().unwrap();
     append(&site, 4);
@@ -86,28 +99,45 @@ fn a_survivors_directory_gives_a_backup_with_its_log_and_says_what_it_may_lack()
     site.assert_refused("backup new --data-dir node-1/data --data-dir node-1/data", "both are");
     site.assert_refused("backup new --data-dir node-1/data -s nothing", "no key nothing");
 
-    // Without its journal a node has only its checkpoints; without its store, the whole log.
+    // Without its journal a node has only its checkpoints; without its store, only its log. The
+    // meta group's log may be purged by now, which is reported as a loss.
     std::fs::remove_dir_all(site.path("node-1/data/journal")).unwrap();
-    std::fs::write(site.path("node-1/data/witness"), lagging_witness).unwrap();
-    site.assert_refused("backup new --data-dir node-1/data", "the end of its log is missing");
     std::fs::write(site.path("node-2/data/store/db"), "damaged").unwrap();
-    let report = back_up(&site, "new --data-dir node-1/data --data-dir node-2/data");
+    let report = back_up(&site, "new --data-dir node-1/data --data-dir node-2/data --partial");
     assert!(report.contains("the store is not used"), "{report}");
     assert_eq!(answers(&restored(&site, "new")), want);
+}
+
+#[test]
+fn a_lost_journal_counts_as_lost_writes_though_the_witness_knows_of_none() {
+    let mut site = Site::start(1, "").unwrap();
+    let data = site.path("node-1/data");
+    // The change of users gives the meta group a checkpoint, and the backup gives the shard one.
+    client(&site, 0).ask_all(["ACL SETUSER u on >secret".to_owned()]).unwrap();
+    append(&site, 1);
+    site.run("backup running").unwrap();
+    wait_for_checkpoints(&site, 2);
+    let lagging_witness = std::fs::read(data.join("witness")).unwrap();
+    append(&site, 2);
+    site.nodes[0].kill();
+    std::fs::remove_dir_all(data.join("journal")).unwrap();
+    std::fs::write(data.join("witness"), lagging_witness).unwrap();
+    site.assert_refused("backup new --data-dir node-1/data", "shard 0: the end of its log is");
 }
 
 #[test]
 fn a_write_that_only_the_leader_has_is_included_and_reported() {
     let mut site = Site::start(3, "").unwrap();
     append(&site, 1);
-    let status = site.wait_status("a leader", |it| it["shards"][0]["leader"].is_u64()).unwrap();
-    let leader = status["shards"][0]["leader"].as_u64().unwrap();
+    // The meta group comes first in the list.
+    let status = site.wait_status("a leader", |it| it["shards"][1]["leader"].is_u64()).unwrap();
+    let leader = status["shards"][1]["leader"].as_u64().unwrap();
     let index = usize::try_from(leader - 1).unwrap();
     let mut writer = client(&site, index);
     (0..3).filter(|it| *it != index).for_each(|it| site.nodes[it].freeze());
     writer.send_line("XADD lonely 1-1 f never-acknowledged").unwrap();
     let journal = site.path(&format!("node-{leader}/data/journal"));
-    wait::until("the write in the journal", std::time::Duration::from_secs(60), || {
+    wait::until("the write in the journal", Duration::from_secs(60), || {
         let mut files = journal.read_dir().unwrap().map(|it| std::fs::read(it.unwrap().path()));
         let has_it = |bytes: Vec<u8>| bytes.windows(18).any(|it| it == b"never-acknowledged");
         files.any(|it| it.is_ok_and(has_it)).then_some(()).ok_or_else(String::new)

@@ -110,7 +110,7 @@ fn gap(
         membership.voter_ids().map(NodeId).filter(|it| !is_whole(*it)).collect();
     let had_more = |it: &Directory| {
         let last = it.journal.log_state(shard).last.max(it.witness.ends.get(&shard).copied());
-        absent.contains(&it.node) && last.map_or(!it.is_journal_whole, |last| last > end)
+        absent.contains(&it.node) && last > Some(end)
     };
     if committed > Some(end.index) {
         Some(Finding::LogLost { shard })
