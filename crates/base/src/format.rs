@@ -45,6 +45,8 @@ pub enum Feature {
     FullDiskYields,
     /// A new node may leave ids before its own unused.
     SkippedIds,
+    /// History leaves sled for the archive, and shards switch to the rules with a paged index.
+    Archive,
 }
 
 impl Feature {
@@ -64,6 +66,7 @@ impl Feature {
             | Self::FullDiskYields
             | Self::StrictRules
             | Self::ShortenedLocks => const { Format::supported(8) },
+            Self::Archive => const { Format::supported(9) },
         }
     }
 }
@@ -73,7 +76,7 @@ impl Format {
     pub const FIRST: Self = Self(1);
 
     /// The newest format that this program supports.
-    pub const NEWEST: Self = Self(8);
+    pub const NEWEST: Self = Self(9);
 
     /// A format up to [`Format::NEWEST`]. In a `const` block, a higher number fails the build: no
     /// cluster would ever reach its features.

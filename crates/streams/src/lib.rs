@@ -49,7 +49,8 @@ pub use checkpoint::write::CheckpointParts;
 pub use data::block::{Block, Blocks, NoBlocks};
 pub use data::idempotence::id_of_fields;
 pub use data::part_key::{
-    block_of_part, block_part_key, is_block_part, last_block_key, stream_prefix,
+    block_of_part, block_part_key, is_block_part, last_block_key, last_fetched_key, page_of_part,
+    page_part_key, stream_prefix,
 };
 pub use encoding::batch::{Batch, CommandRun};
 pub use machine::readiness::Undelivered;

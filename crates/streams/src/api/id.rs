@@ -1,4 +1,6 @@
-//! The numbers of streams and blocks inside a shard.
+//! The numbers of streams, blocks and pages of the index inside a shard.
+
+use super::limits::PAGE_BLOCKS;
 
 /// The number of a stream in its shard. It comes from a counter and is never reused, so the blocks
 /// of a deleted stream can't be mistaken for those of a later stream with the same key.
@@ -8,6 +10,17 @@ pub struct StreamNumber(pub u64);
 /// The number of a block in its stream. Never reused.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BlockNumber(pub u64);
+
+impl BlockNumber {
+    /// The page of the index that covers the block.
+    pub fn page(self) -> PageNumber {
+        PageNumber(self.0 / PAGE_BLOCKS)
+    }
+}
+
+/// The number of a page in its stream's index. It covers [`PAGE_BLOCKS`] consecutive block numbers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct PageNumber(pub u64);
 
 /// The name under which the state fetches a sealed block.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -15,6 +15,10 @@ pub const BLOCK_BYTES_DEFAULT: u64 = 4096;
 /// each checkpoint writes the open block of a stream whole.
 pub const BLOCK_BYTES_MAX: u64 = 1 << 20;
 
+/// The block numbers that a page of the index covers. The keys of their blocks differ only in the
+/// last byte, so one prefix removes them all.
+pub const PAGE_BLOCKS: u64 = 256;
+
 /// The most that one `~` trim without LIMIT removes, in blocks' worth of entries; Redis's number.
 pub const TRIM_BLOCKS_MAX_DEFAULT: u64 = 100;
 

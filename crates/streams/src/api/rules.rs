@@ -1,5 +1,5 @@
-//! The rules by which a shard applies commands on groups with a policy and on streams with a
-//! retention. A log entry switches them, so every replica replays each command by the same ones.
+//! The rules by which a shard applies commands and hashes its state. A log entry switches them, so
+//! every replica replays each command by the same ones.
 
 use base::{Feature, Format};
 
@@ -16,15 +16,28 @@ pub enum Rules {
     /// * Groups count the entries that were removed before they handled them.
     /// * KEEP-MS removes single entries, and only those whose ids are times.
     Strict,
+    /// From format 9 on. The strict rules hold, and nothing needs the whole index of a stream, so
+    /// checkpoints may fold it into pages.
+    Paged,
 }
 
 impl Rules {
     /// The newest rules that a cluster with this format allows.
     pub fn of(format: Format) -> Self {
-        if format.has(Feature::StrictRules) { Self::Strict } else { Self::Lenient }
+        if format.has(Feature::Archive) {
+            Self::Paged
+        } else if format.has(Feature::StrictRules) {
+            Self::Strict
+        } else {
+            Self::Lenient
+        }
     }
 
     pub(crate) fn are_strict(self) -> bool {
-        self == Self::Strict
+        self >= Self::Strict
+    }
+
+    pub(crate) fn are_paged(self) -> bool {
+        self >= Self::Paged
     }
 }

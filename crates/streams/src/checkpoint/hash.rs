@@ -34,6 +34,9 @@ impl State {
         if self.rules.are_strict() {
             hasher.buffer.put_raw(b"strict");
         }
+        if self.rules.are_paged() {
+            hasher.buffer.put_raw(b"paged");
+        }
         hasher.buffer.put_number(self.keys_count());
         for listed in self.listed_by_number() {
             hasher.buffer.put_number(listed.number().0);

@@ -83,7 +83,7 @@ impl Loader {
     pub fn part(&mut self, key: &Bytes, value: &Bytes) -> Result<(), Fault> {
         let part = PartKey::decode(key).ok_or_else(|| damaged("unknown key"))?;
         match part {
-            PartKey::Block(_) => {}
+            PartKey::Block(_) | PartKey::IndexPage(..) => {}
             PartKey::Piece(number, _) => {
                 let (touched_ms, attempt, piece) = values::read_restored(value)?;
                 let restoring =

@@ -2,11 +2,11 @@
 //! noted otherwise; names and texts are a length and bytes.
 //!
 //! ```text
-//! header          1 to 4 | clock ms | next stream number | from 2 on: settings
-//!                 | in 4: are the rules strict | from 3 on: slots
+//! header          1 to 5 | clock ms | next stream number | from 2 on: settings
+//!                 | from 4 on: rules u8 | from 3 on: slots
 //!   slots         owned? | splits | number of the last split | its progress u8 | departing?
 //!                 | at the cut? Slots are the first and the last one
-//!   at the cut    clock ms | next stream number | settings | in 4: are the rules strict
+//!   at the cut    clock ms | next stream number | settings | from 4 on: rules u8
 //!   settings      revision | entries, bytes of a block | idempotence: ms, ids
 //! stream          1 to 3 | key | length | last id | greatest deleted id | entries added | rewound
 //!                 | next block, group number | from 2 on: idempotence
@@ -72,6 +72,8 @@ const VERSION_SETTINGS: u8 = 2;
 const VERSION_SLOTS: u8 = 3;
 /// The version of a header with the strict rules. It has slots, too.
 const VERSION_RULES: u8 = 4;
+/// The version of a header with the paged rules. It has the fields of version 4.
+const VERSION_PAGED: u8 = 5;
 /// The version of a stream with producers.
 const VERSION_PRODUCERS: u8 = 2;
 /// The version of a stream with a retention. It describes producers, too.
@@ -121,6 +123,8 @@ impl Header {
     }
 }
 
+const RULES: [Rules; 3] = [Rules::Lenient, Rules::Strict, Rules::Paged];
+
 const PROGRESS: [SplitProgress; 4] =
     [SplitProgress::Over, SplitProgress::Begun, SplitProgress::Cut, SplitProgress::Ending];
 
@@ -134,6 +138,7 @@ fn version_of(value: &Bytes, newest: u8) -> u8 {
 pub(crate) fn put_header(header: &Header) -> Bytes {
     let Header { counters, slots, at_cut } = header;
     let version = match counters.settings == ShardSettings::default() {
+        _ if counters.rules.are_paged() => VERSION_PAGED,
         _ if counters.rules.are_strict() => VERSION_RULES,
         _ if *slots != Ownership::default() => VERSION_SLOTS,
         false => VERSION_SETTINGS,
@@ -146,7 +151,7 @@ pub(crate) fn put_header(header: &Header) -> Bytes {
             it.settings.numbers().into_iter().for_each(|number| to.put_number(number));
         }
         if version >= VERSION_RULES {
-            to.put_bool(it.rules.are_strict());
+            to.put_choice(&RULES, &it.rules);
         }
     };
     let put_range = |to: &mut Vec<u8>, range: &RangeInclusive<SlotId>| {
@@ -166,7 +171,7 @@ pub(crate) fn put_header(header: &Header) -> Bytes {
 }
 
 pub(crate) fn read_header(value: &Bytes) -> Result<Header, Fault> {
-    let version = version_of(value, VERSION_RULES);
+    let version = version_of(value, VERSION_PAGED);
     let read_counters = |from: &mut Reader| {
         let clock_ms = from.number()?;
         let stream_next = from.number()?;
@@ -174,8 +179,7 @@ pub(crate) fn read_header(value: &Bytes) -> Result<Header, Fault> {
             VERSION => ShardSettings::default(),
             _ => read_settings(from)?,
         };
-        let is_strict = version >= VERSION_RULES && from.bool()?;
-        let rules = if is_strict { Rules::Strict } else { Rules::Lenient };
+        let rules = if version >= VERSION_RULES { from.choice(&RULES)? } else { Rules::Lenient };
         Ok(Counters { clock_ms, stream_next, settings, rules })
     };
     let read_range = |from: &mut Reader| Ok(read_slot(from)?..=read_slot(from)?);

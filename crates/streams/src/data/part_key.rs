@@ -11,6 +11,7 @@
 //! "s" stream 4 group 3 chunk u64          a chunk of its consumers
 //! "s" stream 5 block u64                  a sealed block
 //! "s" stream 6 chunk u64                  a chunk of its producers' ids
+//! "s" stream 7 page u64                   a page of its block index
 //! "s" stream 60                           its expiry
 //! "s" stream 61                           its number for WATCH
 //! "r" stream u64 piece u64                a piece of a stream that is being restored
@@ -21,7 +22,7 @@
 use base::{Fields, NodeId};
 use bytes::Bytes;
 
-use crate::api::id::{BlockKey, BlockNumber, StreamNumber};
+use crate::api::id::{BlockKey, BlockNumber, PageNumber, StreamNumber};
 
 use super::group::GroupNumber;
 
@@ -35,6 +36,7 @@ const TAIL: u8 = 3;
 const GROUP: u8 = 4;
 const BLOCK: u8 = 5;
 const PRODUCERS: u8 = 6;
+const INDEX_PAGE: u8 = 7;
 const EXPIRY: u8 = 60;
 const WATCH: u8 = 61;
 
@@ -47,6 +49,7 @@ const GROUP_CONSUMERS: u8 = 3;
 pub(crate) enum PartKey {
     Stream(StreamNumber),
     IndexChunk(StreamNumber, u64),
+    IndexPage(StreamNumber, PageNumber),
     Tail(StreamNumber),
     Group(StreamNumber, GroupNumber),
     PendingChunk(StreamNumber, GroupNumber, u64),
@@ -73,6 +76,7 @@ impl PartKey {
             }
             Self::Stream(stream) => put(&mut key, stream, META, &[]),
             Self::IndexChunk(stream, chunk) => put(&mut key, stream, INDEX, &[chunk]),
+            Self::IndexPage(stream, page) => put(&mut key, stream, INDEX_PAGE, &[page.0]),
             Self::Tail(stream) => put(&mut key, stream, TAIL, &[]),
             Self::Group(stream, group) => {
                 put(&mut key, stream, GROUP, &[group.0]);
@@ -99,6 +103,7 @@ impl PartKey {
             Self::Block(BlockKey { stream, .. })
             | Self::Stream(stream)
             | Self::IndexChunk(stream, _)
+            | Self::IndexPage(stream, _)
             | Self::Tail(stream)
             | Self::Group(stream, _)
             | Self::PendingChunk(stream, ..)
@@ -130,6 +135,7 @@ impl PartKey {
         Ok(match kind {
             META => Self::Stream(stream),
             INDEX => Self::IndexChunk(stream, number(from)?),
+            INDEX_PAGE => Self::IndexPage(stream, PageNumber(number(from)?)),
             TAIL => Self::Tail(stream),
             GROUP => {
                 let group = GroupNumber(number(from)?);
@@ -192,6 +198,28 @@ pub fn block_of_part(key: &[u8]) -> Option<BlockKey> {
     }
 }
 
+/// The key under which a page of a stream's index is stored.
+pub fn page_part_key(stream: StreamNumber, page: PageNumber) -> Bytes {
+    PartKey::IndexPage(stream, page).encode()
+}
+
+/// The page of an index that a part contains, if it is one.
+pub fn page_of_part(key: &[u8]) -> Option<(StreamNumber, PageNumber)> {
+    match PartKey::decode(key) {
+        Some(PartKey::IndexPage(stream, page)) => Some((stream, page)),
+        _ => None,
+    }
+}
+
+/// If a part is a sealed block or a page of an index: the last key that a part of its kind and
+/// stream can have. The state fetches such parts one by one, and loads without them.
+pub fn last_fetched_key(key: &[u8]) -> Option<Bytes> {
+    match page_of_part(key) {
+        Some((stream, _)) => Some(page_part_key(stream, PageNumber(u64::MAX))),
+        None => last_block_key(key),
+    }
+}
+
 /// The prefix of all parts of a stream.
 pub fn stream_prefix(stream: StreamNumber) -> Bytes {
     let mut prefix = vec![STREAM];
@@ -226,7 +254,7 @@ mod tests {
         let stream = StreamNumber(0x0102);
         let group = GroupNumber(3);
         let block = BlockKey { stream, block: BlockNumber(9) };
-        let keys: [(PartKey, &[u8]); 9] = [
+        let keys: [(PartKey, &[u8]); 10] = [
             (PartKey::Stream(stream), b"s\0\0\0\0\0\0\x01\x02\x01"),
             (PartKey::IndexChunk(stream, 7), b"s\0\0\0\0\0\0\x01\x02\x02\0\0\0\0\0\0\0\x07"),
             (PartKey::Tail(stream), b"s\0\0\0\0\0\0\x01\x02\x03"),
@@ -241,6 +269,10 @@ mod tests {
             ),
             (PartKey::Block(block), b"s\0\0\0\0\0\0\x01\x02\x05\0\0\0\0\0\0\0\x09"),
             (PartKey::ProducerChunk(stream, 8), b"s\0\0\0\0\0\0\x01\x02\x06\0\0\0\0\0\0\0\x08"),
+            (
+                PartKey::IndexPage(stream, PageNumber(4)),
+                b"s\0\0\0\0\0\0\x01\x02\x07\0\0\0\0\0\0\0\x04",
+            ),
             (PartKey::Session(NodeId(1)), b"x\0\0\0\0\0\0\0\x01"),
         ];
         for (key, bytes) in keys {

@@ -8,6 +8,7 @@
 //! Version 2 is written only if a run skips sequence numbers, which needs format 2 of the cluster.
 //! Version 3 is written only for a shard that has been split, which needs format 7.
 //! Version 4 switches the shard to the strict rules, which needs format 8.
+//! Version 5 switches it to the paged rules, which needs format 9.
 
 use base::{Incarnation, NodeId};
 use bytes::Bytes;
@@ -27,6 +28,8 @@ const VERSION_SKIPS: u8 = 2;
 const VERSION_SPLITS: u8 = 3;
 /// The version of a batch that begins the strict rules.
 const VERSION_STRICT: u8 = 4;
+/// The version of a batch that begins the paged rules.
+const VERSION_PAGED: u8 = 5;
 
 /// The commands of one Raft entry. After decoding, their byte strings are slices of the entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -69,24 +72,29 @@ impl Batch {
     }
 
     fn version(&self) -> u8 {
-        if self.rules.are_strict() {
-            return VERSION_STRICT;
-        }
         let of_run = |run: &CommandRun| match run {
             CommandRun { splits: 1.., .. } => VERSION_SPLITS,
             CommandRun { skips: true, .. } => VERSION_SKIPS,
             _ => VERSION,
         };
-        self.runs.iter().map(of_run).max().unwrap_or(VERSION)
+        match self.rules {
+            Rules::Lenient => self.runs.iter().map(of_run).max().unwrap_or(VERSION),
+            Rules::Strict => VERSION_STRICT,
+            Rules::Paged => VERSION_PAGED,
+        }
     }
 
     /// Decodes the result of [`Batch::encode`]; any other bytes are a [`Fault`].
     pub fn decode(bytes: &Bytes) -> Result<Self, Fault> {
-        let version = bytes.first().copied().filter(|it| (VERSION..=VERSION_STRICT).contains(it));
+        let version = bytes.first().copied().filter(|it| (VERSION..=VERSION_PAGED).contains(it));
         let version = version.unwrap_or(VERSION);
         Reader::decode(bytes, "batch", version, |from| {
             let stamp = Stamp { now_ms: from.number()? };
-            let rules = if version == VERSION_STRICT { Rules::Strict } else { Rules::Lenient };
+            let rules = match version {
+                VERSION_PAGED => Rules::Paged,
+                VERSION_STRICT => Rules::Strict,
+                _ => Rules::Lenient,
+            };
             let batch = Self { stamp, rules, runs: from.list(|from| read_run(from, version))? };
             // Each batch has one valid encoding.
             if batch.version() == version { Ok(batch) } else { Err(from.damaged("version")) }

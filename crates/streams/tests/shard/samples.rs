@@ -455,7 +455,8 @@ pub(crate) fn batches() -> Vec<Batch> {
         Batch { stamp, rules: Rules::Lenient, runs: vec![run, empty.clone()] },
         Batch::default(),
         Batch { stamp, rules: Rules::Lenient, runs: vec![skipping, empty.clone()] },
-        Batch { stamp, rules: Rules::Strict, runs: vec![empty] },
+        Batch { stamp, rules: Rules::Strict, runs: vec![empty.clone()] },
+        Batch { stamp, rules: Rules::Paged, runs: vec![empty] },
     ]
 }
 

@@ -180,12 +180,13 @@ impl Data {
         rules: Rules,
         position: &mut UpkeepPosition,
     ) -> Vec<Command> {
-        if !self.state.has_expiring() && !self.state.has_upkeep() {
+        // Any log entry switches the rules. Without one, an idle shard would keep the old ones.
+        let has_old_rules = self.state.rules() < rules && self.state.keys_count() > 0;
+        if !has_old_rules && !self.state.has_expiring() && !self.state.has_upkeep() {
             return Vec::new();
         }
         let stamp = stamp();
-        // Any log entry switches the rules. Without one, an idle shard would keep the old ones.
-        let needs_tick = self.state.is_due(stamp) || self.state.rules() < rules;
+        let needs_tick = has_old_rules || self.state.is_due(stamp);
         let tick = needs_tick.then_some(Command::ExpireDue);
         let found = self.blocks.open(|blocks| self.state.search_upkeep(blocks, stamp, position));
         // A block that can't be read here is reported when a command or a query needs it.

@@ -307,3 +307,17 @@ fn a_damaged_or_missing_block_is_an_error() {
         assert_eq!(kept.data.answer(&length, Stamp::default()).unwrap(), Reply::Count(200));
     }
 }
+
+#[test]
+fn an_idle_shard_with_keys_gets_a_log_entry_that_switches_its_rules() {
+    let upkeep =
+        |data: &Data| data.upkeep(Stamp::default, Rules::Paged, &mut UpkeepPosition::default());
+    let mut kept = StoredData::new();
+    assert_eq!(upkeep(&kept.data), []);
+    kept.apply(&propose(1, 1, vec![add("a")]));
+    assert_eq!(upkeep(&kept.data), [Command::ExpireDue]);
+    kept.apply(&Batch { rules: Rules::Paged, ..Batch::default() }.encode());
+    kept.checkpoint();
+    kept.reload();
+    assert_eq!(upkeep(&kept.data), []);
+}
