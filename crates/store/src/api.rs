@@ -89,6 +89,9 @@ pub trait Pin: Send + Sync + 'static {
 
 /// A node's store. Any thread may call it; changes to one shard must not overlap.
 pub trait Store: Send + Sync + 'static {
+    /// The shards of which the store has anything, damaged ones included.
+    fn shards(&self) -> Vec<ShardId>;
+
     /// The shard's current checkpoint; `None` before its first. A shard whose state is incomplete
     /// answers [`Error::Damaged`], while other shards of the same store keep working.
     fn root(&self, shard: ShardId) -> Result<Option<Root>, Error>;
@@ -150,6 +153,19 @@ pub trait Store: Send + Sync + 'static {
     /// under lower numbers.
     fn put(&self, shard: ShardId, number: CheckpointNumber, parts: &[Part]) -> Result<(), Error>;
 
+    /// Stages a part of the current checkpoint of `from` for the shard `to`, as [`Store::put`] would,
+    /// but without copying it. Does the same for parts that follow it directly, and returns the key
+    /// of the last one. `None` if nothing was staged: only archived parts can be shared.
+    fn share(
+        &self,
+        _from: ShardId,
+        _to: ShardId,
+        _number: CheckpointNumber,
+        _key: &[u8],
+    ) -> Result<Option<Bytes>, Error> {
+        Ok(None)
+    }
+
     /// Discards the parts staged under a number, for example after a failed snapshot transfer. The
     /// number may be reused.
     fn abandon(&self, shard: ShardId, number: CheckpointNumber) -> Result<(), Error>;
@@ -178,6 +194,9 @@ pub trait Store: Send + Sync + 'static {
     fn raise_format(&self, _: Format) -> Result<(), Error> {
         Ok(())
     }
+
+    /// The approximate size of all parts, without archived ones. Staged and unswept parts may count.
+    fn stored_bytes(&self) -> u64;
 
     /// Bytes on disk.
     fn bytes_on_disk(&self) -> Result<u64, Error>;

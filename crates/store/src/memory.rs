@@ -282,6 +282,10 @@ impl Shard {
 }
 
 impl Store for Memory {
+    fn shards(&self) -> Vec<ShardId> {
+        self.lock().shards.keys().copied().collect()
+    }
+
     fn root(&self, shard: ShardId) -> Result<Option<Root>, Error> {
         self.with(shard, |state| Ok(state.root.clone()))
     }
@@ -349,6 +353,13 @@ impl Store for Memory {
 
     fn sweep(&self, shard: ShardId) -> Result<bool, Error> {
         self.with(shard, |_| Ok(false))
+    }
+
+    fn stored_bytes(&self) -> u64 {
+        let contents = self.lock();
+        let shards = contents.shards.values();
+        let parts = shards.flat_map(|shard| shard.staged.values().chain([&*shard.parts])).flatten();
+        parts.map(|(key, value)| (key.len() + value.len()) as u64).sum()
     }
 
     fn bytes_on_disk(&self) -> Result<u64, Error> {

@@ -279,6 +279,10 @@ fn leading_bundle(parts: &[Part]) -> Option<Bundle> {
 }
 
 impl Store for Bundled {
+    fn shards(&self) -> Vec<ShardId> {
+        self.store.shards()
+    }
+
     fn root(&self, shard: ShardId) -> Result<Option<Root>, Error> {
         self.store.root(shard)
     }
@@ -358,6 +362,10 @@ impl Store for Bundled {
 
     fn sweep(&self, shard: ShardId) -> Result<bool, Error> {
         self.store.sweep(shard)
+    }
+
+    fn stored_bytes(&self) -> u64 {
+        self.store.stored_bytes()
     }
 
     fn bytes_on_disk(&self) -> Result<u64, Error> {

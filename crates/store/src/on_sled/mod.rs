@@ -249,6 +249,10 @@ impl Writer {
 }
 
 impl Store for Sled {
+    fn shards(&self) -> Vec<ShardId> {
+        self.shards.read().keys().copied().collect()
+    }
+
     fn root(&self, shard: ShardId) -> Result<Option<Root>, Error> {
         Ok(self.observe(shard)?.map(|observer| observer.root()))
     }
@@ -345,15 +349,18 @@ impl Store for Sled {
         writer.latch(raised.map_err(Error::from))
     }
 
+    fn stored_bytes(&self) -> u64 {
+        let writer = self.writer.lock();
+        let records: u64 = writer.shards.values().map(|shard_writer| shard_writer.sum.count).sum();
+        writer.throttle.stored_bytes() + records * RECORD_BYTES
+    }
+
     fn bytes_on_disk(&self) -> Result<u64, Error> {
         self.db.size_on_disk().map_err(write_error)
     }
 
     fn reusable_bytes(&self) -> Result<u64, Error> {
-        let writer = self.writer.lock();
-        let records: u64 = writer.shards.values().map(|shard_writer| shard_writer.sum.count).sum();
-        let stored = writer.throttle.stored_bytes() + records * RECORD_BYTES;
-        drop(writer);
+        let stored = self.stored_bytes();
         Ok(self.synced.bytes()?.saturating_sub(stored.saturating_mul(FILE_BYTES_PER_STORED_MAX)))
     }
 }
