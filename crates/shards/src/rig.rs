@@ -26,6 +26,7 @@ use crate::replica::machine::cells::Cells;
 use crate::replica::machine::{Broken, Machine};
 use crate::replica::state::{Replica, Setup};
 use crate::replica::state_machine::StateMachine;
+use crate::runtime::offload::Offload;
 use crate::runtime::types::{Entry, LogId, Proposal, decode_entry, log_id};
 
 pub(crate) const SHARD: ShardId = ShardId(3);
@@ -119,6 +120,7 @@ impl NodeStorage {
             shard: SHARD,
             journal,
             store: Arc::new(self.store.clone()),
+            offload: Offload::inline(),
             machine: Box::new(Cells::default()),
             fatal: Arc::new(fatal),
             dirty: Box::new(|_| {}),

@@ -7,6 +7,7 @@
 
 pub(crate) mod gate;
 mod instant;
+pub(crate) mod offload;
 pub(crate) mod types;
 
 use std::any::Any;

@@ -8,6 +8,7 @@ use store::Stores;
 use transport::Link;
 
 use crate::runtime::Thread;
+use crate::runtime::offload::Offload;
 
 /// The environment of a node. Simulations replace it.
 #[derive(Clone)]
@@ -30,6 +31,16 @@ pub enum Driver {
     Thread,
     /// A task of the runtime for each, with the duration of one write and sync: simulation.
     Task(DiskTime),
+}
+
+impl Driver {
+    /// Where other work that blocks on the disk runs.
+    pub(crate) fn offload(&self) -> Offload {
+        match self {
+            Self::Thread => Offload::threads(),
+            Self::Task(_) => Offload::inline(),
+        }
+    }
 }
 
 /// Returns how long the disk takes for the next write and sync.

@@ -26,6 +26,7 @@ use crate::replica::holds::Holds;
 use crate::replica::log::to_journal;
 use crate::replica::machine::{Broken, Contents, Dirty, Machine, OnBroken};
 use crate::replica::parts::with_all_parts;
+use crate::runtime::offload::Offload;
 use crate::runtime::types::{
     Applied, Entry, LogId, Reader, SnapshotMeta, StoredMembership, encode_log_id,
     encode_stored_membership, is_quorum,
@@ -40,6 +41,7 @@ pub(crate) struct Setup {
     pub(crate) shard: ShardId,
     pub(crate) journal: Journal,
     pub(crate) store: Arc<dyn Store>,
+    pub(crate) offload: Offload,
     pub(crate) machine: Box<dyn Machine>,
     /// Ends the process.
     pub(crate) fatal: OnBroken,
@@ -52,6 +54,9 @@ pub(crate) struct Replica {
     pub(crate) shard: ShardId,
     pub(crate) journal: Journal,
     pub(crate) store: Arc<dyn Store>,
+    /// Runs calls of the store, so that they don't block the shard's thread.
+    #[expect(dead_code, reason = "its first user follows")]
+    pub(crate) offload: Offload,
     pub(crate) holds: Holds,
     /// Held during every change to the shard's state in the store.
     pub(crate) writing: Mutex<Writing>,
@@ -161,6 +166,7 @@ impl Replica {
             shard: setup.shard,
             journal: setup.journal,
             store: setup.store,
+            offload: setup.offload,
             holds: Holds::default(),
             writing: Mutex::default(),
             fork_status: Mutex::default(),
@@ -255,6 +261,11 @@ impl Replica {
         Ok(())
     }
 
+    /// Whether [`Replica::close`] was called. The store may have moved on without the replica then.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.state.lock().closed
+    }
+
     /// Gives access to the machine, which is of type `M`, between two log entries.
     ///
     /// # Panics
@@ -280,7 +291,7 @@ impl Replica {
             broken,
             Broken::Fault(Fault::StreamMissing(_)) | Broken::Store(store::Error::Damaged { .. })
         );
-        let is_late_read = is_missing && self.state.lock().closed;
+        let is_late_read = is_missing && self.is_closed();
         if !is_late_read {
             let was_broken = self.broken.swap(true, Ordering::SeqCst);
             if !was_broken {

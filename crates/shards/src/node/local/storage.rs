@@ -22,6 +22,7 @@ use crate::replica::machine::{Broken, Machine, OnBroken};
 use crate::replica::meta::MetaMachine;
 use crate::replica::state::{Replica, Setup};
 use crate::replica::{checkpoint, log};
+use crate::runtime::offload::Offload;
 
 /// The divisor of the memory limit for the block cache with its dirty blocks.
 const BLOCKS_PART: u64 = 2;
@@ -33,6 +34,7 @@ const SYNCS_WITHIN: Duration = Duration::from_secs(3);
 pub(crate) struct Storage {
     journal: Journal,
     store: Arc<dyn Store>,
+    offload: Offload,
     cache: Arc<BlockCache>,
     streams_memory: StreamsMemory,
     checkpointer: CheckpointerHandle,
@@ -69,6 +71,7 @@ impl Storage {
         let storage = Self {
             journal,
             store,
+            offload: environment.driver.offload(),
             cache: Arc::new(BlockCache::new(saturating_usize(options.memory_bytes / BLOCKS_PART))),
             streams_memory: StreamsMemory::new(saturating_usize(options.evictable_bytes)),
             checkpointer: handle,
@@ -91,6 +94,11 @@ impl Storage {
         &self.store
     }
 
+    /// Runs calls of the store, so that they block no thread of shards or connections.
+    pub(crate) fn offload(&self) -> &Offload {
+        &self.offload
+    }
+
     /// Opens a shard's replica. `forked` is the state of its first checkpoint, if a split has just
     /// made it.
     pub(super) fn open_replica(
@@ -110,6 +118,7 @@ impl Storage {
             shard,
             journal: self.journal.clone(),
             store: self.store.clone(),
+            offload: self.offload().clone(),
             machine,
             fatal: self.on_broken.clone(),
             dirty: Box::new(move |bytes| cache.set_dirty(shard, bytes)),

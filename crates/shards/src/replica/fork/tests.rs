@@ -25,6 +25,7 @@ use crate::replica::machine::Machine;
 use crate::replica::machine::data::{BlockCache, StreamsMemory};
 use crate::replica::parts::stored_parts;
 use crate::replica::state::Setup;
+use crate::runtime::offload::Offload;
 use crate::runtime::types::{Entry, Proposal, log_id};
 
 const OLD: ShardId = ShardId(0);
@@ -54,6 +55,7 @@ fn open(store: &Arc<dyn Store>, journal: &Journal, memory: usize) -> (Arc<Replic
         shard: OLD,
         journal: journal.clone(),
         store: store.clone(),
+        offload: Offload::inline(),
         machine: Box::new(data(store, OLD, memory)),
         fatal: Arc::new(|_, broken| panic!("{broken}")),
         dirty: Box::new(|_| {}),

@@ -20,6 +20,7 @@ use super::*;
 use crate::replica::machine::cells::Cells;
 use crate::replica::state::{Replica, Setup};
 use crate::replica::state_machine::StateMachine;
+use crate::runtime::offload::Offload;
 use crate::runtime::types::{LeaderId, Proposal};
 
 const SHARD: ShardId = ShardId(3);
@@ -53,6 +54,7 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, CommitterGuard> for Builde
             shard: SHARD,
             journal: journal.clone(),
             store: Arc::new(Memory::new()),
+            offload: Offload::inline(),
             machine: Box::new(Cells::default()),
             fatal: fatal(),
             dirty: Box::new(|_| {}),

@@ -20,6 +20,7 @@ use crate::replica::log::to_record;
 use crate::replica::machine::data::{BlockCache, Data, StreamsMemory};
 use crate::replica::snapshot::{SnapshotWriter, pin_checkpoint};
 use crate::replica::state::{Replica, Setup};
+use crate::runtime::offload::Offload;
 use crate::runtime::types::{Entry, Proposal, log_id};
 
 const SHARD: ShardId = ShardId(2);
@@ -49,6 +50,7 @@ fn open(dir: &Path, cache_bytes: usize) -> Process {
         shard: SHARD,
         journal: journal.clone(),
         store: store.clone(),
+        offload: Offload::inline(),
         machine: Box::new(Data::new(SHARD, store, cache.clone(), StreamsMemory::new(0))),
         fatal: Arc::new(|shard, broken| panic!("shard {shard}: {broken}")),
         dirty: Box::new(move |bytes| dirty.set_dirty(SHARD, bytes)),

@@ -26,6 +26,7 @@ use crate::replica::log::LogStore;
 use crate::replica::machine::cells::Cells;
 use crate::replica::snapshot::{Snapshot, SnapshotData};
 use crate::replica::state_machine::{StateMachine, follow};
+use crate::runtime::offload::Offload;
 use crate::runtime::types::{Proposal, TypeConfig, Vote};
 
 const SHARD: ShardId = ShardId(0);
@@ -155,6 +156,7 @@ impl Node {
             shard: SHARD,
             journal: journal.clone(),
             store: Arc::new(self.store.clone()),
+            offload: Offload::inline(),
             machine: Box::new(Cells::default()),
             fatal: fatal.clone(),
             dirty: Box::new(|_| {}),
