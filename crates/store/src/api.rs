@@ -4,6 +4,7 @@
 //! put, put, ...   stages parts of checkpoint n: invisible, and lost in a crash
 //! switch          makes checkpoint n the shard's current one, atomically and durably
 //! sweep           deletes, a little at a time, records that no checkpoint and no pin refers to
+//! shrink          moves, a little at a time, what lives into a smaller file
 //! ```
 
 use std::io;
@@ -14,6 +15,7 @@ use base::{Format, ShardId};
 use bytes::Bytes;
 
 use crate::limits::{PAGE_BYTES_MAX, PAGE_PARTS_MAX};
+use crate::shrinking::{ShrinkStep, ShrinkTerms};
 
 /// Numbers a shard's checkpoints. Every part is stored under the number that wrote it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -188,6 +190,13 @@ pub trait Store: Send + Sync + 'static {
     /// Deletes some of the records that nothing refers to. True while more can be deleted at once;
     /// records that a pin needs don't count.
     fn sweep(&self, shard: ShardId) -> Result<bool, Error>;
+
+    /// Does one bounded piece of making the store's file small again, if it is mostly waste. Changes
+    /// nothing that readers and pins see. Programs before [`base::Feature::Archive`] don't know the
+    /// directories that a crash may leave.
+    fn shrink(&self, _: ShrinkTerms) -> Result<ShrinkStep, Error> {
+        Ok(ShrinkStep::default())
+    }
 
     /// Records durably that the store may hold what this format of the cluster allows. Programs that
     /// can't read that then refuse the store, instead of taking it for damaged.

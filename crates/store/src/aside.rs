@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crate::api::{Error, Store, Stores};
 use crate::durable::sync_dir;
-use crate::on_sled::{Options, Sled, beside, parent};
+use crate::on_sled::{Options, Sled, beside, finish_swap, parent};
 
 /// Opens every store in sled with these options.
 #[derive(Clone, Copy, Debug, Default)]
@@ -28,6 +28,7 @@ impl Stores for OnDisk {
 }
 
 fn set_aside(dir: &Path) -> io::Result<Option<PathBuf>> {
+    finish_swap(dir)?;
     let names = (1..u32::MAX).map(|number| beside(dir, &format!("damaged-{number}")));
     let aside = names.into_iter().find(|name| !name.exists()).expect("a number is free");
     let renamed = match fs::rename(dir, &aside) {

@@ -90,6 +90,33 @@ const _: () = assert!(SWEEP_KEYS_MAX >= 4 * PARTS_PER_SWEEP);
 pub(crate) const ABANDONED_MAX: usize = 64;
 const _: () = assert!(ABANDONED_MAX * 12 + INLINE_BYTES_MAX + 64 < CHUNK_BYTES);
 
+/// Records that one step of a survey or a copy inspects: some milliseconds.
+pub(crate) const WALK_RECORDS_MAX: usize = if cfg!(test) { 20 } else { 4_096 };
+
+/// One step of a copy ends after this many bytes, like a put of a checkpoint.
+pub(crate) const COPY_STEP_BYTES: u64 = 1 << 20;
+
+/// Parts that one step removes from a copy. With their chunks they take about as long as a sweep.
+pub(crate) const ERASE_STEP_PARTS: usize = if cfg!(test) { 4 } else { 64 };
+
+/// A copy that is this many keys behind the checkpoints is given up: they take some 25 MB.
+pub(crate) const COPY_CHANGES_MAX: usize = 250_000;
+
+/// A complete copy is given up after this many steps with staged parts, a minute or more. A snapshot
+/// may take hours, and the copy doubles sled's cache and writes.
+pub(crate) const COPY_WAITS_MAX: u32 = 600;
+
+/// Disk space that a copy needs for each live byte: 1.3 for long values, and a margin for the
+/// checkpoints that it follows.
+pub(crate) const ROOM_PER_LIVE: u64 = 2;
+
+/// With this much disk space for each stored byte, the parts can be moved to other files, and the
+/// rest still be copied.
+pub(crate) const AMPLE_ROOM_PER_STORED: u64 = 3;
+
+/// Bytes of an old store that one step frees. A file system may take seconds for many gigabytes.
+pub(crate) const DELETE_STEP_BYTES: u64 = if cfg!(test) { 4 << 20 } else { 256 << 20 };
+
 pub(crate) fn check_switch(switch: &Switch) -> Result<(), Error> {
     let keys = switch.removed.iter().chain(&switch.dropped_prefixes);
     if keys.into_iter().any(|key| key.len() > PART_KEY_BYTES_MAX) {

@@ -8,7 +8,7 @@ use std::path::Path;
 use base::ShardId;
 
 use crate::api::{Error, Root, Store};
-use crate::on_sled::{Options, Sled, check_deep, check_format};
+use crate::on_sled::{Options, Sled, check_deep, check_format, locate};
 
 /// Damaged values that a report lists for each shard. The rest is only counted.
 const DAMAGE_NAMED_MAX: usize = 20;
@@ -74,19 +74,19 @@ impl fmt::Display for Report {
 }
 
 /// Reads everything in the store in `dir`, which no process may have open. `scratch` is an empty or
-/// missing directory on a disk with room for a copy; it is removed at the end.
+/// missing directory on a disk with room for a copy, which the caller removes. Returns that copy, too,
+/// unless it is unreadable.
 ///
 /// # Errors
 /// A store that a newer program wrote, or an error of the operating system. Damage is part of the
 /// report.
-pub fn verify(dir: &Path, scratch: &Path) -> Result<Report, Error> {
+pub fn verify(dir: &Path, scratch: &Path) -> Result<(Report, Option<Sled>), Error> {
+    let dir = &locate(dir);
     if let Err(error @ Error::Newer { .. }) = check_format(dir) {
         return Err(error);
     }
     copy_dir(dir, scratch)?;
-    let report = verify_copy(scratch);
-    fs::remove_dir_all(scratch)?;
-    Ok(report)
+    Ok(verify_copy(scratch))
 }
 
 /// Copies the store in `dir`, which no process may have open, to the missing directory `copy`, and
@@ -95,20 +95,21 @@ pub fn verify(dir: &Path, scratch: &Path) -> Result<Report, Error> {
 /// # Errors
 /// As [`Sled::open`], or the copy fails.
 pub fn open_copy(dir: &Path, copy: &Path) -> Result<Sled, Error> {
+    let dir = &locate(dir);
     check_format(dir)?;
     copy_dir(dir, copy)?;
     Sled::open(copy, Options::default())
 }
 
-fn verify_copy(dir: &Path) -> Report {
+fn verify_copy(dir: &Path) -> (Report, Option<Sled>) {
     let store = match Sled::open(dir, Options::default()) {
         Ok(store) => store,
         Err(error) => {
-            return Report { shards: Vec::new(), unreadable: Some(error) };
+            return (Report { shards: Vec::new(), unreadable: Some(error) }, None);
         }
     };
     let shards = store.shards().into_iter().map(|(shard, _)| verify_shard(&store, shard)).collect();
-    Report { shards, unreadable: None }
+    (Report { shards, unreadable: None }, Some(store))
 }
 
 fn verify_shard(store: &Sled, shard: ShardId) -> ShardReport {

@@ -7,6 +7,9 @@
 //!
 //! key:   1 | shard (2 bytes, big endian)
 //! value: generation of its tree (4, little endian) | 1 once it has had a checkpoint, else 0
+//!
+//! key:   2                               only once the sweep has left orphans
+//! value: their bytes (8, little endian)
 //! ```
 
 use base::ShardId;
@@ -17,6 +20,7 @@ use super::fields::Fields;
 pub(crate) const TREE: &str = "catalogue";
 pub(crate) const MADE_KEY: &[u8] = &[0];
 pub(crate) const MADE: &[u8] = b"weir store";
+pub(crate) const ORPHANS_KEY: &[u8] = &[2];
 
 /// The first byte of every shard's key.
 pub(crate) const SHARD: u8 = 1;
@@ -52,6 +56,17 @@ pub(crate) fn decode_tree_name(name: &[u8]) -> Option<(ShardId, u32)> {
     Some((ShardId(shard.parse().ok()?), generation.parse().ok()?))
 }
 
+pub(crate) fn encode_orphans(bytes: u64) -> [u8; 8] {
+    bytes.to_le_bytes()
+}
+
+pub(crate) fn decode_orphans(payload: &[u8]) -> Result<u64, FormatError> {
+    let mut fields = Fields::new(payload);
+    let bytes = fields.u64()?;
+    fields.end()?;
+    Ok(bytes)
+}
+
 impl ShardRecord {
     pub(crate) fn encode(self) -> Vec<u8> {
         let mut payload = self.generation.to_le_bytes().to_vec();
@@ -70,6 +85,13 @@ impl ShardRecord {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn golden_bytes_of_orphans() {
+        let golden = [3, 2, 1, 0, 0, 0, 0, 0];
+        assert_eq!(encode_orphans(0x01_0203), golden);
+        assert_eq!(decode_orphans(&golden).unwrap(), 0x01_0203);
+    }
 
     #[test]
     fn golden() {

@@ -7,7 +7,7 @@
 //! holds that lock until another of the same seven threads has truncated the file. With seven
 //! writes in progress nothing proceeds (spacejam/sled#1269, fixed after 0.34.7).
 
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use base::SystemClock;
 use parking_lot::Mutex;
@@ -27,8 +27,6 @@ use crate::limits::{
 pub(super) struct Throttle {
     /// Bytes that sled may write for the changes since the last flush.
     unflushed_bytes: AtomicUsize,
-    /// Bytes of all stored chunks.
-    stored_bytes: AtomicU64,
     yielder: Mutex<Yielder>,
 }
 
@@ -44,26 +42,28 @@ impl Throttle {
         self.unflushed_bytes.store(bytes, Ordering::Relaxed);
         Ok(())
     }
+}
 
-    pub(super) fn stored_bytes(&self) -> u64 {
-        self.stored_bytes.load(Ordering::Relaxed)
-    }
+/// What a shard's tree holds.
+#[derive(Debug, Default)]
+pub(super) struct Tally {
+    pub(super) sum: Sum,
+    /// Bytes of the chunks, without orphans.
+    pub(super) chunks_bytes: u64,
+    /// Bytes of the chunks that have become orphans since the catalogue last counted them.
+    pub(super) new_orphans_bytes: u64,
+}
 
-    pub(super) fn add_stored(&self, bytes: u64) {
-        self.stored_bytes.fetch_add(bytes, Ordering::Relaxed);
-    }
-
+impl Tally {
     /// Chunks that a crash left without an entry were never counted, yet their removal is.
-    fn subtract_stored(&self, bytes: u64) {
-        let less = |stored_bytes: u64| Some(stored_bytes.saturating_sub(bytes));
-        let changed = self.stored_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less);
-        changed.expect("there is always a new value");
+    fn subtract_chunks(&mut self, bytes: u64) {
+        self.chunks_bytes = self.chunks_bytes.saturating_sub(bytes);
     }
 }
 
 pub(super) struct Batch<'a> {
     tree: &'a sled::Tree,
-    sum: &'a mut Sum,
+    tally: &'a mut Tally,
     throttle: &'a Throttle,
     batch: sled::Batch,
     operations: usize,
@@ -72,10 +72,10 @@ pub(super) struct Batch<'a> {
 }
 
 impl<'a> Batch<'a> {
-    pub(super) fn new(tree: &'a sled::Tree, sum: &'a mut Sum, throttle: &'a Throttle) -> Self {
+    pub(super) fn new(tree: &'a sled::Tree, tally: &'a mut Tally, throttle: &'a Throttle) -> Self {
         Self {
             tree,
-            sum,
+            tally,
             throttle,
             batch: sled::Batch::default(),
             operations: 0,
@@ -87,7 +87,7 @@ impl<'a> Batch<'a> {
     pub(super) fn insert(&mut self, key: Vec<u8>, payload: &[u8]) -> Result<(), Error> {
         assert!(Sum::counts(&key), "chunks are written one by one");
         self.make_room()?;
-        self.sum.add(&key);
+        self.tally.sum.add(&key);
         self.sum_changed = true;
         self.overwrite(key, payload);
         Ok(())
@@ -104,7 +104,7 @@ impl<'a> Batch<'a> {
     pub(super) fn remove(&mut self, key: &[u8]) -> Result<(), Error> {
         assert!(Sum::counts(key), "chunks are written one by one");
         self.make_room()?;
-        self.sum.subtract(key);
+        self.tally.sum.subtract(key);
         self.sum_changed = true;
         self.batch.remove(key);
         self.operations += 1;
@@ -127,7 +127,7 @@ impl<'a> Batch<'a> {
         assert_eq!(key.first(), Some(&chunk::KIND));
         self.throttle.wait_for_room(self.tree, CHUNK_WRITES)?;
         self.tree.insert(key, framed(key, payload)).map_err(write_error)?;
-        self.throttle.add_stored(payload.len() as u64);
+        self.tally.chunks_bytes += payload.len() as u64;
         Ok(())
     }
 
@@ -136,9 +136,15 @@ impl<'a> Batch<'a> {
         assert_eq!(key.first(), Some(&chunk::KIND));
         self.throttle.wait_for_room(self.tree, REMOVAL_WRITES)?;
         if let Some(value) = self.tree.remove(key).map_err(write_error)? {
-            self.throttle.subtract_stored(value.len().saturating_sub(FRAME_BYTES) as u64);
+            self.tally.subtract_chunks(value.len().saturating_sub(FRAME_BYTES) as u64);
         }
         Ok(())
+    }
+
+    /// Counts chunks as orphans: they stay in the file, although their entry is removed.
+    pub(super) fn leave_chunks(&mut self, bytes: u64) {
+        self.tally.subtract_chunks(bytes);
+        self.tally.new_orphans_bytes += bytes;
     }
 
     fn make_room(&mut self) -> Result<(), Error> {
@@ -152,7 +158,7 @@ impl<'a> Batch<'a> {
             return Ok(());
         }
         if self.sum_changed {
-            self.overwrite(sum::KEY.to_vec(), &self.sum.encode());
+            self.overwrite(sum::KEY.to_vec(), &self.tally.sum.encode());
             self.sum_changed = false;
         }
         self.operations = 0;

@@ -10,6 +10,8 @@ use std::path::{Path, PathBuf};
 use base::ShardId;
 
 use super::error::{catching_panic, read_error, write_error};
+use super::file::SledFile;
+use super::swap;
 use crate::api::Error;
 use crate::durable::{self, Synced};
 use crate::layout::catalogue::{self, ShardRecord};
@@ -33,12 +35,13 @@ impl Default for Options {
 }
 
 /// Opens the store in `dir`, after creating it if need be.
-pub(super) fn open(dir: &Path, options: Options) -> Result<(sled::Db, Synced), Error> {
+pub(super) fn open(dir: &Path, options: Options) -> Result<SledFile, Error> {
     if !durable::is_in_effect() {
         return Err(Error::Misuse(
             "this binary lacks the store's own sync_file_range, which sled needs to sync",
         ));
     }
+    swap::finish(dir)?;
     if is_missing(dir)? {
         make(dir, options).map_err(|error| creation_error(dir, error))?;
     }
@@ -46,6 +49,16 @@ pub(super) fn open(dir: &Path, options: Options) -> Result<(sled::Db, Synced), E
     remove_half_snapshots(dir)?;
     let bytes = fs::metadata(dir.join("db")).map_or(0, |file| file.len());
     tracing::info!(dir = %dir.display(), bytes, "opening the store, which may take a while");
+    open_made(dir, options)
+}
+
+/// Creates a store in the missing directory `dir`, and opens it.
+pub(super) fn create(dir: &Path, options: Options) -> Result<SledFile, Error> {
+    let created = make(dir, options).and_then(|()| open_made(dir, options));
+    created.map_err(|error| creation_error(dir, error))
+}
+
+fn open_made(dir: &Path, options: Options) -> Result<SledFile, Error> {
     let db = catching_panic(|| open_db(dir, options))?;
     if !db.was_recovered() {
         return Err(Error::Unreadable(
@@ -56,7 +69,7 @@ pub(super) fn open(dir: &Path, options: Options) -> Result<(sled::Db, Synced), E
     // Sled may have read data that is only in the page cache.
     synced.sync()?;
     match synced.blobs_count()? {
-        0 => Ok((db, synced)),
+        0 => Ok(SledFile { db, synced }),
         _ => Err(Error::Unreadable("there are blob files, which sled never syncs".to_owned())),
     }
 }
@@ -146,7 +159,7 @@ fn is_locked(error: &sled::Error) -> bool {
 
 /// Creates a store under a temporary name, syncs it and renames it.
 fn make(dir: &Path, options: Options) -> Result<(), Error> {
-    let making = beside(dir, "making");
+    let making = making(dir);
     if making.exists() {
         fs::remove_dir_all(&making)?;
     }
@@ -165,6 +178,11 @@ fn make(dir: &Path, options: Options) -> Result<(), Error> {
     fs::rename(&making, dir)?;
     durable::sync_dir(parent)?;
     Ok(())
+}
+
+/// The name of the store in `dir` until it is complete.
+pub(super) fn making(dir: &Path) -> PathBuf {
+    beside(dir, "making")
 }
 
 /// `dir` with a suffix to its name.
@@ -190,6 +208,15 @@ fn remove_half_snapshots(dir: &Path) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+/// Reads how many bytes of orphans the sweep has left.
+pub(super) fn read_orphans_bytes(catalogue: &sled::Tree) -> Result<u64, Error> {
+    let Some(value) = catalogue.get(catalogue::ORPHANS_KEY).map_err(read_error)? else {
+        return Ok(0);
+    };
+    let bytes = unframe(catalogue::ORPHANS_KEY, &value).and_then(catalogue::decode_orphans);
+    bytes.map_err(|error| Error::Unreadable(format!("the catalogue {error}")))
 }
 
 /// Reads which shards the store holds.

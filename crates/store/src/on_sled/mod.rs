@@ -8,15 +8,20 @@
 //!    file.
 //! 4. `snap.*.generating` is removed before opening. An error or a panic of sled at open is damage.
 //! 5. Obsolete records are removed in small batches in the background ([`sweep`]).
+//! 6. A file that is mostly waste is replaced by a copy of what lives ([`shrink`]).
 //!
 //! Damage is reported, never repaired here.
 
 mod batch;
 mod check;
+mod contents;
 mod error;
+mod file;
 mod make;
 mod scan;
 mod shard;
+mod shrink;
+mod swap;
 mod sweep;
 mod view;
 mod write;
@@ -24,30 +29,34 @@ mod yielder;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
 use base::{Format, ShardId};
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 
 use crate::api::{CheckpointNumber, Error, Part, PartsPage, Pin, Root, Store, Switch, Unwanted};
-use crate::durable::Synced;
 use crate::layout::catalogue::{self, ShardRecord};
-use crate::layout::{format, frame};
-use crate::limits::{FILE_BYTES_PER_STORED_MAX, RECORD_BYTES};
-use batch::Throttle;
+use crate::layout::format;
+use crate::limits::FILE_BYTES_PER_STORED_MAX;
+use crate::shrinking::{ShrinkStep, ShrinkTerms};
 pub(crate) use check::deep as check_deep;
-use error::{catching_panic, read_error, write_error};
+use contents::{Contents, load};
+use error::{catching_panic, read_error};
+use file::SledFile;
 pub use make::Options;
 pub(crate) use make::{beside, check_format, parent};
 use shard::{Observer, ShardReader};
+use shrink::Shrinker;
+pub(crate) use swap::finish as finish_swap;
+pub use swap::locate;
 use write::ShardWriter;
 
 /// A store on disk. Only one may be open for a directory.
 #[derive(Debug)]
 pub struct Sled {
-    db: sled::Db,
-    synced: Synced,
+    /// Only the writer replaces it.
+    file: RwLock<SledFile>,
     /// What readers use.
     shards: RwLock<BTreeMap<ShardId, ShardState>>,
     /// State of the single writer.
@@ -62,16 +71,13 @@ enum ShardState {
 
 #[derive(Debug)]
 struct Writer {
-    catalogue: sled::Tree,
-    records: BTreeMap<ShardId, ShardRecord>,
-    shards: BTreeMap<ShardId, ShardWriter>,
-    /// Readers of forgotten shards that pins may still use.
-    retired: BTreeMap<ShardId, Vec<Weak<ShardReader>>>,
-    throttle: Arc<Throttle>,
+    contents: Contents,
+    shrinker: Shrinker,
     /// Set once a write has failed; every later one is refused. The caller of that write got the
     /// error itself, so only its text is left for the refusals.
     broken: Option<String>,
     dir: PathBuf,
+    options: Options,
     /// The version to which this process has raised the store's format.
     raised: u8,
 }
@@ -82,17 +88,17 @@ impl Sled {
     /// minutes. A damaged shard answers [`Error::Damaged`] from then on; the others work.
     pub fn open(dir: &Path, options: Options) -> Result<Self, Error> {
         catching_panic(|| {
-            let (db, synced) = make::open(dir, options)?;
-            let catalogue = db.open_tree(catalogue::TREE).map_err(read_error)?;
-            let records = make::read_catalogue(&db, &catalogue)?;
+            let file = make::open(dir, options)?;
+            let mut contents =
+                Contents::new(file.db.open_tree(catalogue::TREE).map_err(read_error)?);
+            contents.records = make::read_catalogue(&file.db, &contents.catalogue)?;
+            contents.orphans_bytes = make::read_orphans_bytes(&contents.catalogue)?;
             let mut states = BTreeMap::new();
-            let mut shards = BTreeMap::new();
-            let throttle = Arc::<Throttle>::default();
-            for (&id, &record) in &records {
-                match catching_panic(|| load(&db, &throttle, id, record)) {
+            for (&id, &record) in &contents.records {
+                match catching_panic(|| load(&file.db, &contents.throttle, id, record)) {
                     Ok(shard_writer) => {
                         states.insert(id, ShardState::Whole(Arc::clone(shard_writer.shard())));
-                        shards.insert(id, shard_writer);
+                        contents.shards.insert(id, shard_writer);
                     }
                     Err(error @ Error::Io(_)) => return Err(error),
                     Err(error) => {
@@ -102,16 +108,15 @@ impl Sled {
                 }
             }
             let writer = Writer {
-                catalogue,
-                records,
-                shards,
-                retired: BTreeMap::new(),
-                throttle,
+                contents,
+                shrinker: Shrinker::default(),
                 broken: None,
                 dir: dir.to_owned(),
+                options,
                 raised: format::FIRST,
             };
-            Ok(Self { db, synced, shards: RwLock::new(states), writer: Mutex::new(writer) })
+            let file = RwLock::new(file);
+            Ok(Self { file, shards: RwLock::new(states), writer: Mutex::new(writer) })
         })
     }
 
@@ -131,8 +136,8 @@ impl Sled {
         Ok(self.reader(shard)?.map_or(0, |shard| shard.tree.len()))
     }
 
-    /// Chunks that no entry refers to: wasted space, never lost data. More than none is a defect.
-    /// Reads every key; no write may run meanwhile.
+    /// Chunks that no entry refers to: wasted space, never lost data. The sweep leaves them only
+    /// ahead of a copy. Reads every key; no write may run meanwhile.
     pub fn orphans_count(&self, shard: ShardId) -> Result<usize, Error> {
         let shard = self.reader(shard)?;
         shard.map_or(Ok(0), |shard| catching_panic(|| check::orphans(shard.id, &shard.tree)))
@@ -173,12 +178,12 @@ impl Sled {
         let writer = &mut *writer;
         writer.check()?;
         let result = catching_panic(|| {
-            let mut shard_writer = match writer.shards.remove(&id) {
+            let mut shard_writer = match writer.contents.shards.remove(&id) {
                 Some(shard_writer) => shard_writer,
                 None => self.begin(writer, id)?,
             };
             let result = act(writer, &mut shard_writer);
-            writer.shards.insert(id, shard_writer);
+            writer.contents.shards.insert(id, shard_writer);
             result
         });
         writer.latch(result)
@@ -186,37 +191,32 @@ impl Sled {
 
     /// Creates the shard's tree.
     fn begin(&self, writer: &mut Writer, id: ShardId) -> Result<ShardWriter, Error> {
-        let record = writer.records.get(&id).copied().unwrap_or_default();
-        writer.save_record(id, record)?;
-        let mut shard_writer =
-            load(&self.db, &writer.throttle, id, ShardRecord { has_checkpoint: false, ..record })?;
-        shard_writer.retired = writer.retired.remove(&id).unwrap_or_default();
+        let record = writer.contents.records.get(&id).copied().unwrap_or_default();
+        writer.contents.save_record(id, record)?;
+        let record = ShardRecord { has_checkpoint: false, ..record };
+        let mut shard_writer = load(&self.file.read().db, &writer.contents.throttle, id, record)?;
+        shard_writer.retired = writer.contents.retired.remove(&id).unwrap_or_default();
         self.set_state(id, Some(ShardState::Whole(Arc::clone(shard_writer.shard()))));
         Ok(shard_writer)
     }
 
     fn sync(&self) -> Result<(), Error> {
-        self.db.flush().map_err(write_error)?;
-        self.synced.sync()?;
-        match self.synced.blobs_count()? {
-            0 => Ok(()),
-            _ => {
-                Err(Error::Unreadable("sled created a blob file, which it never syncs".to_owned()))
-            }
-        }
+        self.file.read().sync()
     }
 
     fn switch_to(&self, shard: ShardId, switch: &Switch) -> Result<(), Error> {
         self.write(shard, |writer, shard_writer| {
             shard_writer.switch(switch)?;
             self.sync()?;
-            let record = writer.records.get(&shard).copied().unwrap_or_default();
+            let record = writer.contents.records.get(&shard).copied().unwrap_or_default();
             if !record.has_checkpoint {
-                writer.save_record(shard, ShardRecord { has_checkpoint: true, ..record })?;
+                writer
+                    .contents
+                    .save_record(shard, ShardRecord { has_checkpoint: true, ..record })?;
                 self.sync()?;
             }
             shard_writer.publish();
-            Ok(())
+            writer.shrinker.follow(shard, switch)
         })
     }
 }
@@ -238,13 +238,6 @@ impl Writer {
             Err(error) => self.broken = Some(error.to_string()),
         }
         result
-    }
-
-    fn save_record(&mut self, id: ShardId, record: ShardRecord) -> Result<(), Error> {
-        let key = catalogue::key(id);
-        self.catalogue.insert(key, frame(&key, &record.encode())).map_err(write_error)?;
-        self.records.insert(id, record);
-        Ok(())
     }
 }
 
@@ -306,20 +299,23 @@ impl Store for Sled {
     fn forget(&self, shard: ShardId) -> Result<(), Error> {
         let mut writer = self.writer.lock();
         writer.check()?;
-        let Some(record) = writer.records.get(&shard).copied() else {
+        let Some(record) = writer.contents.records.get(&shard).copied() else {
             self.set_state(shard, None);
             return Ok(());
         };
         let result = catching_panic(|| {
             let generation = record.generation + 1;
-            writer.save_record(shard, ShardRecord { generation, has_checkpoint: false })?;
+            writer
+                .contents
+                .save_record(shard, ShardRecord { generation, has_checkpoint: false })?;
             self.sync()?;
-            if let Some(shard_writer) = writer.shards.remove(&shard) {
-                let retired = writer.retired.entry(shard).or_default();
+            if let Some(shard_writer) = writer.contents.shards.remove(&shard) {
+                let retired = writer.contents.retired.entry(shard).or_default();
                 retired.push(Arc::downgrade(shard_writer.shard()));
                 retired.extend(shard_writer.retired);
             }
             self.set_state(shard, None);
+            writer.shrinker.forget(shard);
             Ok(())
         });
         writer.latch(result)
@@ -331,10 +327,17 @@ impl Store for Sled {
 
     fn sweep(&self, shard: ShardId) -> Result<bool, Error> {
         // A forgotten shard has no state, but its old records are still there.
-        if self.reader(shard)?.is_none() && !self.writer.lock().records.contains_key(&shard) {
+        if self.reader(shard)?.is_none()
+            && !self.writer.lock().contents.records.contains_key(&shard)
+        {
             return Ok(false);
         }
-        self.write(shard, |_, shard_writer| shard_writer.sweep())
+        self.write(shard, |writer, shard_writer| {
+            let has_more = shard_writer.sweep()?;
+            let left_bytes = std::mem::take(&mut shard_writer.tally.new_orphans_bytes);
+            writer.contents.add_orphans(left_bytes)?;
+            Ok(has_more)
+        })
     }
 
     fn raise_format(&self, cluster: Format) -> Result<(), Error> {
@@ -349,36 +352,23 @@ impl Store for Sled {
         writer.latch(raised.map_err(Error::from))
     }
 
+    fn shrink(&self, terms: ShrinkTerms) -> Result<ShrinkStep, Error> {
+        self.shrink_step(terms)
+    }
+
     fn stored_bytes(&self) -> u64 {
-        let writer = self.writer.lock();
-        let records: u64 = writer.shards.values().map(|shard_writer| shard_writer.sum.count).sum();
-        writer.throttle.stored_bytes() + records * RECORD_BYTES
+        self.writer.lock().contents.stored_bytes()
     }
 
     fn bytes_on_disk(&self) -> Result<u64, Error> {
-        self.db.size_on_disk().map_err(write_error)
+        Ok(self.file.read().synced.bytes()?)
     }
 
     fn reusable_bytes(&self) -> Result<u64, Error> {
-        let stored = self.stored_bytes();
-        Ok(self.synced.bytes()?.saturating_sub(stored.saturating_mul(FILE_BYTES_PER_STORED_MAX)))
+        let writer = self.writer.lock();
+        let used = writer.contents.stored_bytes() + writer.contents.orphans_bytes;
+        Ok(self.bytes_on_disk()?.saturating_sub(used.saturating_mul(FILE_BYTES_PER_STORED_MAX)))
     }
-}
-
-/// Opens a shard's tree and checks it.
-fn load(
-    db: &sled::Db,
-    throttle: &Arc<Throttle>,
-    id: ShardId,
-    record: ShardRecord,
-) -> Result<ShardWriter, Error> {
-    let tree = db.open_tree(catalogue::tree_name(id, record.generation)).map_err(read_error)?;
-    let checked = check::shallow(id, &tree, record)?;
-    let old = (0..record.generation).map(|generation| catalogue::tree_name(id, generation));
-    let names = db.tree_names();
-    let old = old.filter(|name| names.iter().any(|there| there == name.as_bytes()));
-    let old: Result<Vec<_>, _> = old.map(|name| db.open_tree(name)).collect();
-    ShardWriter::load(id, tree, checked, Arc::clone(throttle), old.unwrap_or_default())
 }
 
 #[cfg(test)]

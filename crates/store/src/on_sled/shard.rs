@@ -49,6 +49,12 @@ impl ShardReader {
         Some(views.observers.first_key_value().map_or(current, |(oldest, _)| current.min(*oldest)))
     }
 
+    /// Whether somebody has been reading since before the last switch.
+    pub(super) fn has_old_pin(&self) -> bool {
+        let current = self.view().map(|view| view.version);
+        self.oldest_observed() < current
+    }
+
     /// Starts to observe the current version, if there is one.
     pub(super) fn observe(shard: &Arc<Self>) -> Option<Observer> {
         let mut views = shard.views.lock();
@@ -111,7 +117,7 @@ impl ShardReader {
     }
 }
 
-fn dropped(view: &View, name: &[u8], version: Version) -> bool {
+pub(super) fn dropped(view: &View, name: &[u8], version: Version) -> bool {
     entry::part_key(name).is_some_and(|key| view.drops.cover(key, version))
 }
 

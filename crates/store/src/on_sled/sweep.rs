@@ -14,23 +14,32 @@ use crate::layout::entry::{self, Entry};
 use crate::layout::{Version, change, chunk, dropped, unframe};
 use crate::limits::{BATCH_OPERATIONS_MAX, BATCH_WRITES, SWEEP_KEYS_MAX};
 
-/// Keys that may still be removed or inspected in this call.
-struct Budget(usize);
+/// What one call may still do.
+struct Budget {
+    /// Keys to remove or inspect.
+    keys: usize,
+    /// The chunks of versions up to this one are not removed with their entries.
+    orphans_upto: Option<Version>,
+}
 
 impl Budget {
+    fn unlimited() -> Self {
+        Self { keys: usize::MAX, orphans_upto: None }
+    }
+
     fn spend(&mut self, keys: usize) {
-        self.0 = self.0.saturating_sub(keys);
+        self.keys = self.keys.saturating_sub(keys);
     }
 
     fn is_spent(&self) -> bool {
-        self.0 == 0
+        self.keys == 0
     }
 }
 
 impl ShardWriter {
     /// Sweeps until the budget is spent. True if there may be more to sweep.
     pub(super) fn sweep(&mut self) -> Result<bool, Error> {
-        let mut budget = Budget(SWEEP_KEYS_MAX);
+        let mut budget = Budget { keys: SWEEP_KEYS_MAX, orphans_upto: self.orphans_upto };
         while let (Some(version), false) = (self.abandoned.first().copied(), budget.is_spent()) {
             self.sweep_version(version, &mut budget)?;
         }
@@ -38,14 +47,23 @@ impl ShardWriter {
             self.sweep_changes(oldest, &mut budget)?;
             self.sweep_drops(oldest, &mut budget)?;
         }
-        self.sweep_old_trees(&mut budget)?;
+        if self.orphans_upto.is_none() {
+            self.sweep_old_trees(&mut budget)?;
+        }
         Ok(budget.is_spent())
+    }
+
+    /// Begins or ends to spare the sweep the chunks that exist now, and the trees of a forgotten
+    /// shard. Later chunks are swept as always, so that new checkpoints don't make the file grow.
+    pub(super) fn leave_orphans(&mut self, leaves: bool) {
+        let current = self.shard.view().map(|view| view.version);
+        self.orphans_upto = self.orphans_upto.or(current).filter(|_| leaves);
     }
 
     /// Removes all records of the oldest abandoned version.
     pub(super) fn sweep_oldest_abandoned(&mut self) -> Result<(), Error> {
         if let Some(version) = self.abandoned.first().copied() {
-            self.sweep_version(version, &mut Budget(usize::MAX))?;
+            self.sweep_version(version, &mut Budget::unlimited())?;
         }
         Ok(())
     }
@@ -54,7 +72,7 @@ impl ShardWriter {
     /// then its entries, each with the change record that lists it.
     fn sweep_version(&mut self, version: Version, budget: &mut Budget) -> Result<(), Error> {
         let tree = self.shard.tree.clone();
-        let mut batch = Batch::new(&tree, &mut self.sum, &self.throttle);
+        let mut batch = Batch::new(&tree, &mut self.tally, &self.throttle);
         for kind in [chunk::prefix(version), dropped::prefix(version)] {
             for key in tree.scan_prefix(&kind).keys() {
                 if budget.is_spent() {
@@ -74,7 +92,7 @@ impl ShardWriter {
                 return Ok(());
             }
             let (key, value) = record.map_err(read_error)?;
-            let mut batch = Batch::new(&tree, &mut self.sum, &self.throttle);
+            let mut batch = Batch::new(&tree, &mut self.tally, &self.throttle);
             for name in self.shard.names_of(&key, &value)? {
                 let key = entry::key(&name, version);
                 if tree.contains_key(&key).map_err(read_error)? {
@@ -106,7 +124,7 @@ impl ShardWriter {
                 return Ok(());
             }
             let names = self.shard.names_of(&key, &value)?;
-            let mut batch = Batch::new(&tree, &mut self.sum, &self.throttle);
+            let mut batch = Batch::new(&tree, &mut self.tally, &self.throttle);
             for name in &names {
                 if budget.is_spent() {
                     return batch.commit();
@@ -123,7 +141,7 @@ impl ShardWriter {
     /// Removes entries under dropped prefixes, then the drop records, up to version `oldest`.
     fn sweep_drops(&mut self, oldest: Version, budget: &mut Budget) -> Result<(), Error> {
         let shard = Arc::clone(&self.shard);
-        let mut batch = Batch::new(&shard.tree, &mut self.sum, &self.throttle);
+        let mut batch = Batch::new(&shard.tree, &mut self.tally, &self.throttle);
         let mut uncommitted: Vec<Vec<u8>> = Vec::new();
         while let Some((&(version, at), prefix)) = self.drops.first_key_value() {
             if version > oldest || budget.is_spent() {
@@ -249,7 +267,17 @@ fn sweep_dropped(
     Ok(None)
 }
 
-/// Removes an entry after its chunks.
+/// Removes an entry and all its chunks.
+pub(super) fn erase_entry(
+    shard: &ShardReader,
+    batch: &mut Batch<'_>,
+    key: &[u8],
+    value: &[u8],
+) -> Result<(), Error> {
+    remove_entry(shard, batch, key, value, &mut Budget::unlimited())
+}
+
+/// Removes an entry after its chunks, unless those are to become orphans.
 fn remove_entry(
     shard: &ShardReader,
     batch: &mut Batch<'_>,
@@ -260,11 +288,17 @@ fn remove_entry(
     let bad = |error| damaged(shard.id, key, error);
     let (_, version) = entry::decode_key(key).map_err(bad)?;
     let entry = unframe(key, value).and_then(Entry::decode).map_err(bad)?;
-    if let Entry::Chunks { sequence, chunks, .. } = entry {
-        for number in 0..chunks {
-            batch.remove_chunk(&chunk::key(version, sequence, number))?;
+    match entry {
+        Entry::Removed | Entry::Here(_) => {}
+        Entry::Chunks { bytes, .. } if Some(version) <= budget.orphans_upto => {
+            batch.leave_chunks(u64::from(bytes));
         }
-        budget.spend(chunks as usize);
+        Entry::Chunks { sequence, chunks, .. } => {
+            for number in 0..chunks {
+                batch.remove_chunk(&chunk::key(version, sequence, number))?;
+            }
+            budget.spend(chunks as usize);
+        }
     }
     batch.remove(key)?;
     budget.spend(1);
@@ -272,7 +306,7 @@ fn remove_entry(
 }
 
 impl ShardReader {
-    fn names_of(&self, key: &[u8], value: &[u8]) -> Result<Vec<Vec<u8>>, Error> {
+    pub(super) fn names_of(&self, key: &[u8], value: &[u8]) -> Result<Vec<Vec<u8>>, Error> {
         let names = unframe(key, value).and_then(change::decode);
         names.map_err(|error| damaged(self.id, key, error))
     }

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use base::{Entropy, SeededEntropy};
 use tempfile::TempDir;
 
+use super::error::write_error;
 use super::*;
 use crate::{Memory, PUT_PARTS_MAX};
 
@@ -331,7 +332,7 @@ fn no_order_of_removals_makes_sled_create_a_blob_file() {
         let number = CheckpointNumber(number);
         store.switch(SHARD, Switch { number, removed, ..Switch::default() }).unwrap();
         sweep_all(&store);
-        assert_eq!(store.synced.blobs_count().unwrap(), 0);
+        assert_eq!(store.file.read().synced.blobs_count().unwrap(), 0);
     }
     assert_eq!(store.keys(SHARD, b"", None, 999).unwrap().len(), live.len());
 }
@@ -446,7 +447,7 @@ fn a_forgotten_shard_is_swept_although_nothing_replaces_it() {
             store = place.open();
         }
         while store.sweep(SHARD).unwrap() {}
-        assert!(store.db.open_tree(catalogue::tree_name(SHARD, 0)).unwrap().is_empty());
+        assert!(store.file.read().db.open_tree(catalogue::tree_name(SHARD, 0)).unwrap().is_empty());
         assert_eq!(store.root(SHARD).unwrap(), None);
     }
 }
@@ -461,7 +462,7 @@ fn a_damaged_shard_fails_every_call_until_it_is_forgotten_and_replaced() {
         let number = CheckpointNumber(1);
         store.switch(shard, Switch { number, ..Switch::default() }).unwrap();
     }
-    let tree = store.db.open_tree(catalogue::tree_name(SHARD, 0)).unwrap();
+    let tree = store.file.read().db.open_tree(catalogue::tree_name(SHARD, 0)).unwrap();
     let keys: Vec<_> = tree.iter().keys().map(Result::unwrap).collect();
     for key in keys.iter().filter(|key| key[0] != crate::layout::chunk::KIND) {
         tree.remove(key).unwrap();
@@ -480,7 +481,7 @@ fn a_damaged_shard_fails_every_call_until_it_is_forgotten_and_replaced() {
     let store = place.open();
     assert_eq!(store.keys(SHARD, b"", None, 9).unwrap(), ["b"]);
     sweep_all(&store);
-    let old = store.db.open_tree(catalogue::tree_name(SHARD, 0)).unwrap();
+    let old = store.file.read().db.open_tree(catalogue::tree_name(SHARD, 0)).unwrap();
     assert!(old.is_empty(), "the forgotten tree is emptied, too");
 }
 
@@ -527,6 +528,7 @@ fn a_failed_sync_inside_sled_is_reported_as_an_io_error() {
 
 mod damage;
 mod kill;
+mod shrink;
 
 /// spacejam/sled#1269: sled may deadlock when all of its threads are writing.
 #[test]

@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 use base::ShardId;
 use bytes::Bytes;
 
-use super::batch::{Batch, Throttle};
+use super::batch::{Batch, Tally, Throttle};
 use super::check::Checked;
 use super::error::{damaged, read_error};
 use super::shard::ShardReader;
@@ -15,7 +15,6 @@ use super::view::{Drops, View};
 use crate::api::{CheckpointNumber, Error, Part, Switch};
 use crate::layout::entry::{self, Entry};
 use crate::layout::root::{self, RootRecord};
-use crate::layout::sum::Sum;
 use crate::layout::{Version, change, chunk, dropped};
 use crate::limits::{ABANDONED_MAX, CHUNK_BYTES, INLINE_BYTES_MAX, check_parts, check_switch};
 
@@ -23,18 +22,20 @@ use crate::limits::{ABANDONED_MAX, CHUNK_BYTES, INLINE_BYTES_MAX, check_parts, c
 #[derive(Debug)]
 pub(super) struct ShardWriter {
     pub(super) shard: Arc<ShardReader>,
-    pub(super) sum: Sum,
+    pub(super) tally: Tally,
     pub(super) throttle: Arc<Throttle>,
     /// Checkpoint numbers with staged parts.
     open: BTreeMap<u64, OpenCheckpoint>,
     /// The attempt for numbers staged from now on: above that of any leftover version.
-    next_attempt: u32,
+    pub(super) next_attempt: u32,
     /// Versions that will never become current and may have records.
     pub(super) abandoned: BTreeSet<Version>,
     /// Drops that aren't swept yet.
     pub(super) drops: BTreeMap<(Version, u32), Bytes>,
     /// The last key swept for the first of them.
     pub(super) drop_swept: Option<Vec<u8>>,
+    /// While this is set, the sweep leaves the chunks of versions up to this one as orphans.
+    pub(super) orphans_upto: Option<Version>,
     /// The trees that the shard had before it was forgotten.
     pub(super) old: Vec<sled::Tree>,
     /// Readers that may still use those trees.
@@ -47,7 +48,7 @@ pub(super) struct ShardWriter {
 
 /// A checkpoint number with staged parts.
 #[derive(Debug)]
-struct OpenCheckpoint {
+pub(super) struct OpenCheckpoint {
     version: Version,
     next_sequence: u32,
     next_change: u32,
@@ -65,7 +66,6 @@ impl ShardWriter {
         old: Vec<sled::Tree>,
     ) -> Result<Self, Error> {
         let Checked { sum, root, drops, versions, chunks_bytes, .. } = checked;
-        throttle.add_stored(chunks_bytes);
         let current = root.as_ref().map(|root| root.version);
         let passed: BTreeSet<Version> =
             root.iter().flat_map(|root| root.abandoned.iter().copied()).collect();
@@ -77,13 +77,14 @@ impl ShardWriter {
         let shard = Arc::new(ShardReader::new(id, tree));
         let shard_writer = Self {
             shard,
-            sum,
+            tally: Tally { sum, chunks_bytes, new_orphans_bytes: 0 },
             throttle,
             open: BTreeMap::new(),
             next_attempt,
             abandoned,
             drops,
             drop_swept: None,
+            orphans_upto: None,
             old,
             retired: Vec::new(),
             next_view: None,
@@ -102,6 +103,10 @@ impl ShardWriter {
 
     pub(super) fn shard(&self) -> &Arc<ShardReader> {
         &self.shard
+    }
+
+    pub(super) fn has_staged(&self) -> bool {
+        !self.open.is_empty()
     }
 
     fn view_at(&self, version: Version, meta: Bytes, drops: Arc<Drops>) -> View {
@@ -136,9 +141,7 @@ impl ShardWriter {
 
     fn take_open(&mut self, number: CheckpointNumber) -> OpenCheckpoint {
         let version = Version { number: number.0, attempt: self.next_attempt };
-        let new =
-            || OpenCheckpoint { version, next_sequence: 0, next_change: 0, greatest: Vec::new() };
-        self.open.remove(&number.0).unwrap_or_else(new)
+        self.open.remove(&number.0).unwrap_or_else(|| OpenCheckpoint::new(version))
     }
 
     pub(super) fn put(&mut self, number: CheckpointNumber, parts: &[Part]) -> Result<(), Error> {
@@ -147,7 +150,7 @@ impl ShardWriter {
         let mut open = self.take_open(number);
         let names: Vec<Vec<u8>> = parts.iter().map(|part| entry::part_name(&part.key)).collect();
         let result = self.check_unwritten(&open, &names).and_then(|()| {
-            let mut batch = Batch::new(&self.shard.tree, &mut self.sum, &self.throttle);
+            let mut batch = Batch::new(&self.shard.tree, &mut self.tally, &self.throttle);
             open.begin(&mut batch)?;
             open.note_changes(&mut batch, &names)?;
             let values = parts.iter().map(|part| &part.value[..]);
@@ -196,7 +199,7 @@ impl ShardWriter {
         let drops = switch.dropped_prefixes.iter().enumerate();
         let drops: Vec<((Version, u32), Bytes)> =
             drops.map(|(at, prefix)| ((version, at as u32), prefix.clone())).collect();
-        let mut batch = Batch::new(&self.shard.tree, &mut self.sum, &self.throttle);
+        let mut batch = Batch::new(&self.shard.tree, &mut self.tally, &self.throttle);
         if !removed.is_empty() {
             open.note_changes(&mut batch, &removed)?;
         }
@@ -243,7 +246,7 @@ impl ShardWriter {
                 .collect(),
             meta: (!self.meta_entry).then(|| meta.to_vec()),
         };
-        let mut batch = Batch::new(&self.shard.tree, &mut self.sum, &self.throttle);
+        let mut batch = Batch::new(&self.shard.tree, &mut self.tally, &self.throttle);
         match self.shard.view() {
             Some(_) => batch.overwrite(root::KEY.to_vec(), &record.encode()),
             None => batch.insert(root::KEY.to_vec(), &record.encode())?,
@@ -264,6 +267,10 @@ impl ShardWriter {
 }
 
 impl OpenCheckpoint {
+    pub(super) fn new(version: Version) -> Self {
+        Self { version, next_sequence: 0, next_change: 0, greatest: Vec::new() }
+    }
+
     /// Records that the version exists, before its first chunk: after a crash the sweep finds its
     /// chunks by this record.
     fn begin(&mut self, batch: &mut Batch<'_>) -> Result<(), Error> {
@@ -287,7 +294,7 @@ impl OpenCheckpoint {
     }
 
     /// Writes the values of these names, once the keys of all their chunks are reserved.
-    fn insert<'a>(
+    pub(super) fn insert<'a>(
         &mut self,
         batch: &mut Batch<'_>,
         names: &[Vec<u8>],

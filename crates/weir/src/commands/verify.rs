@@ -91,7 +91,7 @@ fn check_store(
     damage: &mut Vec<String>,
 ) -> Result<store::Report, CommandError> {
     let store_dir = dir.join(guard::STORE_DIR);
-    if !store_dir.is_dir() {
+    if !store::locate(&store_dir).is_dir() {
         out::print("store: none yet");
         return Ok(store::Report::default());
     }
@@ -108,7 +108,7 @@ fn check_store(
         ))
     })?;
     let report = match store::verify(&store_dir, &made.path().join("store")) {
-        Ok(report) => report,
+        Ok((report, _)) => report,
         Err(error @ store::Error::Newer { .. }) => {
             return Err(CommandError::data(error.to_string()));
         }

@@ -1,5 +1,5 @@
-//! Kills a process that writes checkpoints with SIGKILL: every checkpoint that it reported must
-//! exist. This proves nothing about syncs; `scripts/power-cut` does.
+//! Kills a process that writes checkpoints and shrinks its store with SIGKILL: every checkpoint that
+//! it reported must exist. This proves nothing about syncs; `scripts/power-cut` does.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
@@ -8,6 +8,9 @@ use std::process::{Command, Stdio};
 use super::*;
 
 const KEYS: u64 = 40;
+
+/// Steps of shrinking after each checkpoint: a copy spans a few checkpoints.
+const SHRINK_STEPS: usize = 6;
 
 fn rounds() -> u64 {
     extent::of(4, 100)
@@ -44,6 +47,9 @@ fn churn() {
         writeln!(std::io::stdout(), "\ndone {number}").unwrap();
         if number.is_multiple_of(3) {
             while store.sweep(SHARD).unwrap() {}
+        }
+        for _ in 0..SHRINK_STEPS {
+            store.shrink(shrink::EAGER).unwrap();
         }
     }
 }

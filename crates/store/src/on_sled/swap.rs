@@ -1,0 +1,80 @@
+//! The directories of a store that is replaced by its copy. No contents are read here.
+//!
+//! ```text
+//! store   store.copy   store.old
+//!   x         x                      the copy is incomplete, and worthless after a crash
+//!             x            x         between the two renames: the copy is the store
+//!   x                      x         the old store is being deleted
+//! ```
+//!
+//! A copy is begun only when no old store is left, so both exist only between the renames.
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use super::make::{beside, making, parent};
+use crate::durable::sync_dir;
+use crate::limits::DELETE_STEP_BYTES;
+
+pub(super) fn copy_of(dir: &Path) -> PathBuf {
+    beside(dir, "copy")
+}
+
+pub(super) fn old_of(dir: &Path) -> PathBuf {
+    beside(dir, "old")
+}
+
+fn is_between_renames(dir: &Path) -> bool {
+    old_of(dir).exists() && copy_of(dir).exists()
+}
+
+/// The directory that has the store of `dir`: another one if a crash has interrupted a swap. For
+/// readers that must change nothing.
+pub fn locate(dir: &Path) -> PathBuf {
+    if is_between_renames(dir) { copy_of(dir) } else { dir.to_owned() }
+}
+
+/// Replaces the store by its copy, which must be complete and durable.
+pub(super) fn swap(dir: &Path) -> io::Result<()> {
+    rename(dir, &old_of(dir))?;
+    rename(&copy_of(dir), dir)
+}
+
+/// Completes a swap that a crash has interrupted, and makes one durable that a kill has.
+pub(crate) fn finish(dir: &Path) -> io::Result<()> {
+    if !old_of(dir).exists() {
+        return Ok(());
+    }
+    sync_dir(parent(dir))?;
+    if is_between_renames(dir) { rename(&copy_of(dir), dir) } else { Ok(()) }
+}
+
+fn rename(from: &Path, to: &Path) -> io::Result<()> {
+    let renamed = fs::rename(from, to).and_then(|()| sync_dir(parent(to)));
+    renamed.map_err(|error| {
+        let what = format!("renaming {} to {} and syncing", from.display(), to.display());
+        io::Error::new(error.kind(), format!("{what}: {error}"))
+    })
+}
+
+/// Deletes some of an old store or an incomplete copy, which nobody may have open. Returns false if
+/// there is none.
+pub(super) fn delete_some(dir: &Path) -> io::Result<bool> {
+    let remains = [old_of(dir), copy_of(dir), making(&copy_of(dir))];
+    let Some(remains) = remains.iter().find(|it| it.exists()) else { return Ok(false) };
+    let named = |error: io::Error| {
+        io::Error::new(error.kind(), format!("deleting {}: {error}", remains.display()))
+    };
+    shorten_or_delete(remains).map_err(named)?;
+    Ok(true)
+}
+
+fn shorten_or_delete(remains: &Path) -> io::Result<()> {
+    let file = remains.join("db");
+    let bytes = fs::metadata(&file).map_or(0, |it| it.len());
+    match bytes.checked_sub(DELETE_STEP_BYTES) {
+        Some(left) => fs::File::options().write(true).open(&file)?.set_len(left),
+        None => fs::remove_dir_all(remains),
+    }
+}
