@@ -10,6 +10,7 @@ use tests::compared::etcd::Etcd;
 use tests::compared::nats::Nats;
 use tests::compared::redis::Redis;
 use tests::machine::busy;
+use tests::speed::history::{self, History, Kind};
 use tests::speed::{self, Plan, Requests, Side, Table, prepare};
 use tests::speed::{
     commands, comparison, conditions, cycle, groups, long_stream, production, range, wake,
@@ -134,4 +135,17 @@ fn a_long_stream_is_measured_beside_a_short_one() {
     let table = long_stream::run(&plan, 100_000).unwrap();
     assert_eq!(measured(&table, "stream"), ["short", "long"].repeat(5));
     assert_figures(&table, "p50 ms");
+}
+
+#[test]
+fn a_history_is_filled_read_restarted_and_trimmed() {
+    let limit = limit();
+    let plan =
+        Plan { sides: &[], rounds: 1, turns: 10, limit, connections: 2, groups: 0, streams: 1 };
+    let history = History { nodes: 1, bytes: 6_000_000, kind: Kind::Random };
+    let table = history::run(&plan, history).unwrap();
+    // A file system in memory reads nothing from a disk.
+    for row in table.rows.iter().filter(|row| !row[0].contains("from the disk")) {
+        assert!(row[1].parse::<f64>().is_ok_and(|value| value > 0.0), "{}", table.text());
+    }
 }

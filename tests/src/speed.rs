@@ -7,6 +7,7 @@ pub mod comparison;
 pub mod conditions;
 pub mod cycle;
 pub mod groups;
+pub mod history;
 pub mod long_stream;
 pub mod measured;
 pub mod production;

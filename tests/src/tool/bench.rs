@@ -10,6 +10,7 @@ use tests::cluster::{Cluster, Options};
 use tests::compared::etcd::Etcd;
 use tests::compared::nats::Nats;
 use tests::compared::redis::Redis;
+use tests::speed::history::{self, History, Kind};
 use tests::speed::{
     Plan, Side, Table, chart, commands, comparison, conditions, cycle, groups, long_stream,
     production, queue, range, wake,
@@ -22,7 +23,7 @@ use tests::speed::{
 /// take part in the comparison of appends. Progress goes to stderr, tables to stdout.
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
-    /// What to measure, separated by commas [default: all]
+    /// What to measure, separated by commas [default: all but history]
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<What>,
     /// Measure only commands with these prefixes, such as XINFO, separated by commas
@@ -52,6 +53,15 @@ pub(crate) struct Arguments {
     /// Entries of the long stream; 100,000,000 take ten minutes and 15 GB of disk
     #[arg(long, default_value_t = 1_000_000)]
     entries: usize,
+    /// Size of the history, in units of 1,000,000,000 bytes
+    #[arg(long, default_value_t = 4.0)]
+    gigabytes: f64,
+    /// Entries of the history
+    #[arg(long, value_enum, default_value_t = Kind::Random)]
+    kind: Kind,
+    /// Nodes that keep the history: 1 or 3
+    #[arg(long, default_value_t = 1)]
+    nodes: u64,
     /// Shards of the Weir cluster
     #[arg(long, default_value_t = 1)]
     shards: u16,
@@ -91,6 +101,8 @@ enum What {
     Range,
     /// A long stream beside one with a hundredth of its entries.
     LongStream,
+    /// One stream of many gigabytes: appends, disk, replay, ranges, a producer beside them, a restart.
+    History,
     /// Many groups on one stream.
     Groups,
     /// Every stream command.
@@ -101,24 +113,39 @@ enum What {
     Backup,
 }
 
+impl Arguments {
+    fn wants(&self, what: What) -> bool {
+        match self.only.as_slice() {
+            // It takes gigabytes of disk.
+            [] => what != What::History,
+            only => only.contains(&what),
+        }
+    }
+
+    fn plan<'a>(&self, sides: &'a [Side]) -> Plan<'a> {
+        Plan {
+            sides,
+            rounds: self.rounds.max(1),
+            turns: self.turns.max(1),
+            limit: Duration::from_secs(self.seconds.max(1)),
+            connections: self.connections.max(1),
+            groups: self.groups.max(1),
+            streams: self.streams.max(1),
+        }
+    }
+}
+
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
+    // The history has a cluster of its own, and idle servers beside it would take processor time.
+    if arguments.only == [What::History] {
+        return Ok(show(&measure_history(arguments)?, arguments.json)?);
+    }
     let redis = if arguments.alone { None } else { Some(Redis::start()?) };
     let mut cluster = Cluster::start(&Options { shards: arguments.shards, ..Options::default() })?;
     let mut sides: Vec<Side> = redis.iter().map(Side::redis).collect();
     sides.push(Side::weir(&cluster));
-    let plan = Plan {
-        sides: &sides,
-        rounds: arguments.rounds.max(1),
-        turns: arguments.turns.max(1),
-        limit: Duration::from_secs(arguments.seconds.max(1)),
-        connections: arguments.connections.max(1),
-        groups: arguments.groups.max(1),
-        streams: arguments.streams.max(1),
-    };
-    for what in What::value_variants() {
-        if !arguments.only.is_empty() && !arguments.only.contains(what) {
-            continue;
-        }
+    let plan = arguments.plan(&sides);
+    for what in What::value_variants().iter().filter(|what| arguments.wants(**what)) {
         let table = match what {
             What::Comparison => {
                 let table = compare(&plan, arguments)?;
@@ -136,6 +163,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
             What::Wake => wake::run(&plan)?,
             What::Range => range::run(&plan)?,
             What::LongStream => long_stream::run(&plan, arguments.entries)?,
+            What::History => measure_history(arguments)?,
             What::Groups => groups::run(&plan)?,
             What::Commands if arguments.at_leader => {
                 let sides: Vec<Side> = sides.iter().map(Side::at_leader).collect();
@@ -148,6 +176,13 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     // The nodes of `scripts/pgo` write their counts only when they end in good order.
     cluster.stop()?;
     Ok(())
+}
+
+fn measure_history(arguments: &Arguments) -> anyhow::Result<Table> {
+    let Arguments { nodes, gigabytes, kind, .. } = *arguments;
+    anyhow::ensure!(matches!(nodes, 1 | 3), "--nodes must be 1 or 3");
+    let bytes = (gigabytes * 1e9) as u64;
+    history::run(&arguments.plan(&[]), History { nodes, bytes, kind })
 }
 
 /// Runs the comparison, with NATS and etcd between Redis and Weir.
