@@ -10,9 +10,9 @@ use std::time::Duration;
 use base::{EntryId, thread_time};
 use bytes::Bytes;
 use streams::command::{Add, Command, Keep, References, Stamp, Trim};
-use streams::id::{BlockKey, StreamNumber};
+use streams::id::{BlockKey, PageKey, StreamNumber};
 use streams::query::Query;
-use streams::{Block, Blocks, State, Texts};
+use streams::{Block, Blocks, IndexPage, Rules, State, Texts};
 
 const KEY: Bytes = Bytes::from_static(b"s");
 const SHORT: u64 = 1_000_000;
@@ -32,11 +32,18 @@ struct Shard {
 }
 
 #[derive(Default)]
-struct Samples(BTreeMap<BlockKey, Arc<Block>>);
+struct Samples {
+    blocks: BTreeMap<BlockKey, Arc<Block>>,
+    pages: BTreeMap<PageKey, Arc<IndexPage>>,
+}
 
 impl Blocks for Samples {
     fn block(&self, key: BlockKey) -> Option<Arc<Block>> {
-        self.0.get(&key).cloned()
+        self.blocks.get(&key).cloned()
+    }
+
+    fn index_page(&self, key: PageKey) -> Option<Arc<IndexPage>> {
+        self.pages.get(&key).cloned()
     }
 
     fn stream_parts(&self, _: StreamNumber) -> Option<Vec<(Bytes, Bytes)>> {
@@ -49,6 +56,7 @@ fn main() {
     let long = std::env::args().nth(1).map_or(100 * SHORT, |text| text.parse().expect("a number"));
     let mut shards = [SHORT, long].map(|entries| {
         let mut shard = Shard { step: entries / BLOCK_ENTRIES / SAMPLES, ..Shard::default() };
+        shard.state.adopt_rules(Rules::Paged);
         shard.append(entries);
         shard
     });
@@ -91,9 +99,15 @@ impl Shard {
             });
             let parts = self.state.checkpoint();
             self.header = parts.header;
-            self.parts.extend(parts.put.into_iter().filter(|it| !streams::is_block_part(&it.0)));
-            let sealed = self.state.release().into_iter();
-            self.blocks.0.extend(sealed.filter(|(key, _)| key.block.0.is_multiple_of(self.step)));
+            parts.removed.iter().for_each(|key| drop(self.parts.remove(key)));
+            let put = parts.put.into_iter();
+            self.parts.extend(put.filter(|(key, _)| streams::last_fetched_key(key).is_none()));
+            let released = self.state.release();
+            let sealed = released.blocks.into_iter();
+            self.blocks
+                .blocks
+                .extend(sealed.filter(|(key, _)| key.block.0.is_multiple_of(self.step)));
+            self.blocks.pages.extend(released.pages);
         }
         elapsed
     }

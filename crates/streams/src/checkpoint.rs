@@ -1,10 +1,13 @@
 //! Checkpoints of a shard's state: what is written, its encoding, and loading it. The hash by which
-//! replicas compare their states is here too, and the eviction of streams that a checkpoint has.
+//! replicas compare their states is here too, the eviction of streams that a checkpoint has, and the
+//! folding of their indexes.
 
 mod evict;
 pub(crate) mod export;
+pub(crate) mod fold;
 mod hash;
 pub(crate) mod import;
+mod index_values;
 pub(crate) mod load;
 mod values;
 pub(crate) mod write;

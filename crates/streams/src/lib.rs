@@ -4,8 +4,8 @@
 //! apply(state, blocks, stamp, command) -> reply + events
 //! ```
 //! `blocks` gives the state those sealed blocks that it has handed to the store. A sealed block
-//! never changes, so the moment at which it is fetched decides nothing. The same holds for a stream
-//! that was evicted: it is loaded before anything changes it.
+//! never changes, so the moment at which it is fetched decides nothing. The same holds for the pages
+//! of a folded index, and for a stream that was evicted: it is loaded before anything changes it.
 //!
 //! The crate uses no clock, no I/O, no randomness, no threads and no iteration order that differs
 //! between nodes: the same commands give the same state, replies and hash on every replica. It also
@@ -21,7 +21,7 @@
 //! | `encoding` | the bytes of commands, queries, replies and batches |
 //! | `data` | one stream: blocks, groups, producers' ids |
 //! | `shard` | the state of one shard: its streams by key, its slots, and the sessions of gateways |
-//! | `checkpoint` | saving and loading that state, evicting streams, and the hash |
+//! | `checkpoint` | saving and loading that state, evicting streams, folding indexes, and the hash |
 //! | `commands` | what each command does |
 //! | `queries` | how each query is answered |
 //! | `machine` | the entry points: `apply`, `answer`, `resolve`, exactly-once admission, transactions |
@@ -44,10 +44,12 @@ pub use api::{
     command, delivery, error, event, glob, id, limits, policy, query, reply, restore, split, string,
 };
 pub use checkpoint::export::{Exporter, names_dead_letter, remove_own_dead_letter};
+pub use checkpoint::fold::PageCheck;
 pub use checkpoint::load::Loader;
-pub use checkpoint::write::CheckpointParts;
+pub use checkpoint::write::{CheckpointParts, Released};
 pub use data::block::{Block, Blocks, NoBlocks};
 pub use data::idempotence::id_of_fields;
+pub use data::index_page::IndexPage;
 pub use data::part_key::{
     block_of_part, block_part_key, is_block_part, last_block_key, last_fetched_key, page_of_part,
     page_part_key, stream_prefix,

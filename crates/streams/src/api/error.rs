@@ -3,7 +3,7 @@
 use base::EntryId;
 use bytes::Bytes;
 
-use super::id::{BlockKey, StreamNumber};
+use super::id::{BlockKey, PageKey, StreamNumber};
 
 /// Why a command or query was refused. A refusal is deterministic: every replica gives the same
 /// one, and the command has changed nothing. The RESP server words the error message.
@@ -110,6 +110,9 @@ pub enum Fault {
     /// The state refers to a block that can't be fetched.
     #[error("block {0:?} can't be fetched")]
     BlockMissing(BlockKey),
+    /// The state refers to a page of an index that can't be fetched.
+    #[error("index page {0:?} can't be fetched")]
+    PageMissing(PageKey),
     /// The store lacks an evicted stream, or has it in another state.
     #[error("stream {} is missing from the store, or differs from the one evicted", .0.0)]
     StreamMissing(StreamNumber),

@@ -1,5 +1,7 @@
 //! The numbers of streams, blocks and pages of the index inside a shard.
 
+use std::ops::RangeInclusive;
+
 use super::limits::PAGE_BLOCKS;
 
 /// The number of a stream in its shard. It comes from a counter and is never reused, so the blocks
@@ -21,6 +23,24 @@ impl BlockNumber {
 /// The number of a page in its stream's index. It covers [`PAGE_BLOCKS`] consecutive block numbers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PageNumber(pub u64);
+
+impl PageNumber {
+    /// The numbers that the page covers.
+    pub fn blocks(self) -> RangeInclusive<BlockNumber> {
+        let first = self.0 * PAGE_BLOCKS;
+        BlockNumber(first)..=BlockNumber(first + (PAGE_BLOCKS - 1))
+    }
+}
+
+/// The name under which the state fetches a page of an index. A page may be removed and written
+/// again with other content, so only the whole key names the same bytes for ever.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct PageKey {
+    pub stream: StreamNumber,
+    pub page: PageNumber,
+    /// The [hash](crate::IndexPage::hash) of the content that the state expects.
+    pub hash: u64,
+}
 
 /// The name under which the state fetches a sealed block.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -13,10 +13,10 @@ use crate::api::id::StreamNumber;
 use crate::api::query::Query;
 use crate::api::reply::{EntryRef, Reply};
 use crate::data::block::Blocks;
+use crate::data::stream::Stream;
 use crate::shard::state::State;
 use crate::shard::stub::Stub;
 
-use super::hash::hash_input;
 use super::load::Loader;
 
 /// The streams that one call of [`State::evict`] examines, besides those owed for loads: about a
@@ -46,7 +46,7 @@ impl State {
         let Some(stream) = self.streams.get(&number).filter(|it| !it.changed.listed) else {
             return;
         };
-        self.evicted.insert(Stub(&Stub::encode(stream, &hash_input(stream))));
+        self.evicted.insert(Stub(&Stub::bytes_of(stream, self.rules)));
         self.names.remove(&stream.key);
         self.streams.remove(&number);
     }
@@ -126,20 +126,30 @@ impl State {
         }
         let Some(stub) = self.evicted.get(key) else { return Ok(()) };
         let number = stub.number();
-        let mut loader = Loader::of_stream();
-        for (key, value) in blocks.stream_parts(number).ok_or(Fault::StreamMissing(number))? {
-            loader.part(&key, &value)?;
-        }
-        let stream = loader.finish_stream()?.filter(|stream| {
-            stream.number == number && stream.key == key && hash_input(stream) == stub.hash_input()
-        });
-        let mut stream = stream.ok_or(Fault::StreamMissing(number))?;
+        let mut stream = stub.fetch(blocks)?;
         stub.restore_sightings(&mut stream);
         self.evicted.remove(key);
-        self.evictable.add(&stream);
+        if self.folding.note(&stream, self.rules) {
+            self.folding.is_behind = true;
+        } else {
+            self.evictable.add(&stream, self.rules);
+        }
         self.names.insert(stream.key.clone(), number);
         self.streams.insert(number, Box::new(stream));
         self.loads += 1;
         Ok(())
+    }
+}
+
+impl Stub<'_> {
+    /// Reads the stream from the store. Fails unless that has exactly the stream that was evicted.
+    pub(super) fn fetch(self, blocks: &dyn Blocks) -> Result<Stream, Fault> {
+        let missing = Fault::StreamMissing(self.number());
+        let Some(parts) = blocks.stream_parts(self.number()) else { return Err(missing) };
+        let mut loader = Loader::of_stream();
+        for (key, value) in parts {
+            loader.part(&key, &value)?;
+        }
+        loader.finish_stream()?.filter(|stream| self.stands_for(stream)).ok_or(missing)
     }
 }

@@ -1,5 +1,6 @@
 //! Cuts a checkpoint into the pieces of a backup. What only has a meaning in its own cluster stays
-//! behind: the sessions of gateways, the numbers for WATCH, and unfinished restores.
+//! behind: the sessions of gateways, the numbers for WATCH, and unfinished restores. So do the
+//! summaries of pages, which a restore derives from the pages.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -33,7 +34,7 @@ impl Exporter {
     pub fn wants(&self, key: &[u8]) -> bool {
         match PartKey::decode(key) {
             Some(PartKey::Stream(_)) => true,
-            Some(PartKey::Watch(_)) => false,
+            Some(PartKey::Watch(_) | PartKey::SummaryChunk(..)) => false,
             _ => self.open.as_ref().is_some_and(|(prefix, _)| key.starts_with(prefix)),
         }
     }

@@ -1,9 +1,12 @@
-//! Random bytes as checkpoints: they load as a state or fail with a fault, and nothing panics.
+//! Random bytes as checkpoints and as pages of an index: they load or fail with a fault, and nothing
+//! panics.
 
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 
+use crate::data::index_page::IndexPage;
+use crate::data::part_key::page_of_part;
 use crate::encoding::fuzz::unhex;
 use crate::shard::state::State;
 
@@ -20,6 +23,10 @@ fn check(input: &[u8]) -> bool {
     }
     pieces.push(Bytes::copy_from_slice(rest));
     let parts = pieces[1..].chunks_exact(2).map(|part| (part[0].clone(), part[1].clone()));
+    for (_, value) in parts.clone().filter(|(key, _)| page_of_part(key).is_some()) {
+        let Ok(page) = IndexPage::decode(&value) else { return false };
+        assert_eq!(page.encode(), value, "a page has one encoding");
+    }
     let Ok(mut state) = State::load(&pieces[0], parts) else { return false };
     // A state that loads can also be hashed and saved.
     state.hash();

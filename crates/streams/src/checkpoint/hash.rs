@@ -1,30 +1,36 @@
 //! The hash of a state, by which replicas compare themselves.
 
-use base::EntryId;
 use bytes::Bytes;
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
 
+use crate::api::error::Fault;
+use crate::api::rules::Rules;
 use crate::api::settings::ShardSettings;
-use crate::data::deletions::Deletions;
+use crate::data::deletions::put_deletions;
 use crate::data::group::{Group, Owner};
 use crate::data::idempotence::Idempotence;
+use crate::data::index_entry::IndexEntry;
 use crate::data::stream::Stream;
-use crate::encoding::primitives::Put;
+use crate::data::tail::Tail;
+use crate::encoding::primitives::{Put, Reader};
 use crate::encoding::reply::put_reply;
 use crate::encoding::{put_policy, put_retention};
 use crate::shard::listed::Listed;
+use crate::shard::restoring::Restoring;
 use crate::shard::slots::Ownership;
 use crate::shard::state::State;
+use crate::shard::stub::Stub;
 
-use super::values::{Header, put_header};
+use super::values::{Header, put_header, put_progress};
 
 impl State {
     /// A hash that is equal on all replicas which applied the same commands, whatever was saved,
-    /// loaded or evicted. It includes the boundaries of blocks, and leaves out what
-    /// [`State::note_seen`] notes. The cost is proportional to the metadata: it reads nothing
-    /// from the store.
+    /// loaded, evicted or folded. It includes the boundaries of blocks, and leaves out what
+    /// [`State::note_seen`] notes. The cost is proportional to the metadata, under the paged rules
+    /// without the indexes. It reads nothing from the store.
     pub fn hash(&self) -> u64 {
-        let mut hasher = Hasher { hash: Some(Box::default()), buffer: Vec::new() };
+        let sums_blocks = self.rules.are_paged();
+        let mut hasher = Hasher { hash: Some(Box::default()), sums_blocks, buffer: Vec::new() };
         hasher.buffer.put_number(self.clock.now_ms);
         hasher.buffer.put_number(self.stream_next);
         if self.settings != ShardSettings::default() {
@@ -43,7 +49,7 @@ impl State {
             hasher.buffer.put_bytes(listed.key());
             match listed {
                 Listed::Loaded(stream) => hasher.stream(stream),
-                Listed::Evicted(stub) => hasher.buffer.put_raw(stub.hash_input()),
+                Listed::Evicted(stub) => hasher.stub(stub),
             }
             hasher.drain();
         }
@@ -59,10 +65,8 @@ impl State {
                 hasher.drain();
             }
         }
-        for restoring in self.restoring.values() {
-            hasher.buffer.put_number(restoring.blocks.number.0);
-            restoring.pieces.iter().for_each(|piece| hasher.buffer.put_u64_le(xxh3_64(piece)));
-            hasher.drain();
+        for (key, restoring) in &self.restoring {
+            hasher.restoring(key, restoring);
         }
         if self.slots != Ownership::default() {
             hasher.buffer.put_raw(&put_header(&Header::of(self)));
@@ -74,13 +78,30 @@ impl State {
     }
 }
 
-/// The bytes that a stream adds to the hash, after its number and key. The hash of the state can't
-/// be composed of hashes of streams, so the stub of an evicted stream keeps these bytes.
-pub(super) fn hash_input(stream: &Stream) -> Vec<u8> {
-    let mut hasher = Hasher { hash: None, buffer: Vec::with_capacity(128) };
+impl Stub<'_> {
+    /// The stub of a stream. The hash of the state can't be composed of hashes of streams, so the
+    /// stub keeps the bytes that the stream adds to it.
+    pub(super) fn bytes_of(stream: &Stream, rules: Rules) -> Vec<u8> {
+        Stub::encode(stream, rules, &hash_input(stream, rules.are_paged()))
+    }
+
+    /// Whether this is the stub of a stream in exactly this state.
+    pub(super) fn stands_for(self, stream: &Stream) -> bool {
+        stream.number == self.number()
+            && stream.key == self.key()
+            && hash_input(stream, self.is_summed()) == self.hash_input()
+    }
+}
+
+/// The bytes that a stream adds to the hash, after its number and key.
+fn hash_input(stream: &Stream, sums_blocks: bool) -> Vec<u8> {
+    let mut hasher = Hasher { hash: None, sums_blocks, buffer: Vec::with_capacity(128) };
     hasher.stream(stream);
     hasher.buffer
 }
+
+/// The numbers that [`Hasher::stream`] puts before the count of the blocks. An id has two.
+const COUNTERS: usize = 9;
 
 /// Takes the place of a consumer's number, which is never as great.
 const NO_CONSUMER: u64 = u64::MAX;
@@ -91,6 +112,8 @@ const DRAIN_BYTES: usize = 16 << 10;
 struct Hasher {
     /// `None` leaves all bytes in the buffer.
     hash: Option<Box<Xxh3Default>>,
+    /// Whether the sum of their hashes stands for the sealed blocks of a stream.
+    sums_blocks: bool,
     buffer: Vec<u8>,
 }
 
@@ -139,21 +162,19 @@ impl Hasher {
         to.put_bool(stream.rewound);
         to.put_number(stream.block_next);
         to.put_number(stream.group_next);
-        to.put_size(stream.index.len());
-        for (base, meta) in stream.index.iter() {
-            let deletions = stream.deletions.get(&meta.number);
-            let sizes = [u64::from(meta.entries), u64::from(meta.live), u64::from(meta.bytes)];
-            self.block(*base, meta.last, meta.number.0, sizes, deletions, meta.checksum);
+        let totals = stream.index.totals();
+        if self.sums_blocks {
+            self.summed_blocks(totals.blocks, totals.hash);
+        } else {
+            to.put_number(totals.blocks);
+            for entry in stream.index.loose_entries() {
+                entry.put(&mut self.buffer);
+                self.drain();
+            }
         }
         self.buffer.put_bool(stream.tail.is_some());
         if let Some(tail) = &stream.tail {
-            let open = &tail.open;
-            let entries = u64::from(open.entries_count());
-            let sizes = [entries, u64::from(tail.live), u64::from(tail.listpack_bytes)];
-            let content = xxh3_64(open.content());
-            let base = open.base();
-            let last = open.last();
-            self.block(base, last, tail.number.0, sizes, tail.deletions.as_ref(), content);
+            self.tail(tail);
         }
         if let Some(expires_ms) = stream.expires_ms {
             self.buffer.put_raw(b"expires");
@@ -206,26 +227,54 @@ impl Hasher {
         }
     }
 
-    fn block(
-        &mut self,
-        base: EntryId,
-        last: EntryId,
-        number: u64,
-        sizes: [u64; 3],
-        deletions: Option<&Deletions>,
-        checksum: u64,
-    ) {
+    /// A stream without sealed blocks adds the same bytes under all rules.
+    fn summed_blocks(&mut self, count: u64, sum: u64) {
+        self.buffer.put_number(count);
+        if count > 0 {
+            self.buffer.put_u64_le(sum);
+        }
+    }
+
+    fn stub(&mut self, stub: Stub<'_>) {
+        if self.sums_blocks == stub.is_summed() {
+            return self.buffer.put_raw(stub.hash_input());
+        }
+        self.sum_listed_blocks(stub.hash_input()).expect("`Hasher::stream` wrote these bytes");
+    }
+
+    /// Adds a stream that was evicted before the paged rules, as if it had been under them.
+    fn sum_listed_blocks(&mut self, hash_input: &[u8]) -> Result<(), Fault> {
+        let mut from = Reader::new(Bytes::copy_from_slice(hash_input), "stub");
+        for _ in 0..COUNTERS {
+            self.buffer.put_number(from.number()?);
+        }
+        let entries = from.list(IndexEntry::read)?;
+        let sum = entries.iter().map(IndexEntry::hash).fold(0, u64::wrapping_add);
+        self.summed_blocks(entries.len() as u64, sum);
+        self.buffer.put_raw(from.rest());
+        Ok(())
+    }
+
+    fn tail(&mut self, tail: &Tail) {
         let to = &mut self.buffer;
-        to.put_id(base);
-        to.put_id(last);
-        to.put_number(number);
-        sizes.into_iter().for_each(|size| to.put_number(size));
-        to.put_u64_le(checksum);
-        to.put_option(deletions, |to, deletions| {
-            to.put_raw(&deletions.bits.to_le_bytes());
-            to.put_id(deletions.first);
-            to.put_id(deletions.last);
-        });
+        to.put_id(tail.open.base());
+        to.put_id(tail.open.last());
+        to.put_number(tail.number.0);
+        to.put_number(tail.open.entries_count().into());
+        to.put_number(tail.live.into());
+        to.put_number(tail.listpack_bytes.into());
+        to.put_u64_le(xxh3_64(tail.open.content()));
+        to.put_option(tail.deletions.as_ref(), put_deletions);
+    }
+
+    fn restoring(&mut self, key: &[u8], restoring: &Restoring) {
+        self.buffer.put_number(restoring.blocks.number.0);
+        restoring.pieces.iter().for_each(|piece| self.buffer.put_u64_le(xxh3_64(piece)));
+        if let Some(progress) = &restoring.progress {
+            let totals = restoring.blocks.index.totals();
+            self.buffer.put_raw(&put_progress(key, restoring, progress));
+            self.summed_blocks(totals.blocks, totals.hash);
+        }
         self.drain();
     }
 
@@ -293,7 +342,8 @@ mod tests {
         let reply = Reply::<Entry>::Transaction(texts.into());
         let mut encoded = Vec::new();
         put_reply(&mut encoded, &reply);
-        let mut hasher = Hasher { hash: Some(Box::default()), buffer: Vec::new() };
+        let mut hasher =
+            Hasher { hash: Some(Box::default()), sums_blocks: false, buffer: Vec::new() };
         put_reply(&mut hasher, &reply);
         assert!(hasher.buffer.capacity() <= DRAIN_BYTES, "{}", hasher.buffer.capacity());
         assert_eq!(hasher.finish(), xxh3_64(&encoded));

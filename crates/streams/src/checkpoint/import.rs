@@ -1,19 +1,26 @@
 //! Puts the pieces of a backup together again. They come from a client, so one that does not fit is
 //! a reason to refuse, never a fault.
+//!
+//! Under the paged rules the index grows piece by piece, and a running hash checks it against the
+//! blocks, so no step takes longer for a longer stream. Under older ones the last piece does both.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use base::EntryId;
 use bytes::Bytes;
 
 use super::export::part_key;
+use super::index_values;
 use super::load::Loader;
 use super::values;
+use crate::api::id::{BlockNumber, PageNumber};
 use crate::api::restore::Piece;
-use crate::data::block::Block;
+use crate::data::block::{Block, NoBlocks};
 use crate::data::group::Group;
+use crate::data::index_entry::IndexEntry;
+use crate::data::index_page::IndexPage;
 use crate::data::part_key::PartKey;
+use crate::data::section::{Section, are_in_order};
 use crate::data::stream::{Resident, Stream};
 use crate::shard::restoring::Restoring;
 
@@ -21,83 +28,159 @@ use crate::shard::restoring::Restoring;
 const COUNTER_MAX: u64 = 1 << 62;
 
 impl Restoring {
-    /// Adds the next piece; `None` if it is invalid.
+    /// Adds the next piece; `None` if it is invalid, and the restore must be given up.
     pub(crate) fn add(&mut self, now_ms: u64, piece: &Piece) -> Option<()> {
-        let mut piece = piece.clone();
-        let last = self.last_part();
-        let is_ascending = last.iter().chain(&piece.parts).is_sorted_by(|one, next| one.0 < next.0);
+        let last_name = self.last_name();
+        let names = piece.parts.iter().map(|(name, _)| name);
+        let is_ascending = last_name.iter().chain(names).is_sorted_by(|one, next| one < next);
         if !is_ascending || (piece.parts.is_empty() && !piece.is_last) {
             return None;
         }
-        for (name, value) in &mut piece.parts {
-            if let PartKey::Block(key) = PartKey::decode(&part_key(self.blocks.number, name))? {
-                // A copy: the value is a slice of a whole batch.
-                let block = Arc::new(Block::decode(&Bytes::copy_from_slice(value)).ok()?);
-                *value = summary(block.ids(), [block.checksum(), block.entries_count() as u64]);
-                self.blocks.resident.insert(key.block, Resident { block, stored: false });
-                self.blocks.changed.sealed.push(key.block);
+        let is_paged = self.progress.is_some();
+        let mut kept = Piece { key: piece.key.clone(), parts: Vec::new(), ..*piece };
+        for (name, value) in &piece.parts {
+            let part = PartKey::decode(&part_key(self.blocks.number, name))?;
+            match part {
+                PartKey::Block(key) => {
+                    let entry = self.add_block(key.block, value)?;
+                    kept.parts.extend((!is_paged).then(|| (name.clone(), summary(&entry))));
+                }
+                PartKey::IndexChunk(..) if is_paged => self.add_entries(value)?,
+                PartKey::IndexPage(_, number) if is_paged => self.add_page(number, value)?,
+                PartKey::IndexPage(..) | PartKey::SummaryChunk(..) => return None,
+                _ => kept.parts.push((name.clone(), value.clone())),
             }
         }
-        self.pieces.push(values::put_restored(now_ms, self.attempt, &piece));
+        if !is_paged || !kept.parts.is_empty() {
+            self.pieces.push(values::put_restored(now_ms, self.attempt, &kept));
+        }
+        if let Some(progress) = &mut self.progress {
+            progress.pieces_count += 1;
+            progress.changed = true;
+            if let Some((name, _)) = piece.parts.last() {
+                progress.last_name = Bytes::copy_from_slice(name);
+            }
+        }
         self.touched_ms = now_ms;
         Some(())
     }
 
-    /// The name and the value of the last part that was added.
-    fn last_part(&self) -> Option<(Bytes, Bytes)> {
+    /// The name of the last part that was added.
+    fn last_name(&self) -> Option<Bytes> {
+        if let Some(progress) = &self.progress {
+            return Some(progress.last_name.clone());
+        }
         let (_, _, mut piece) = values::read_restored(self.pieces.last()?).ok()?;
-        piece.parts.pop()
+        piece.parts.pop().map(|(name, _)| name)
+    }
+
+    /// Adds a sealed block, and returns what the index must say about it.
+    fn add_block(&mut self, number: BlockNumber, value: &Bytes) -> Option<IndexEntry> {
+        // A copy: the value is a slice of a whole batch.
+        let block = Arc::new(Block::decode(&Bytes::copy_from_slice(value)).ok()?);
+        let entry = IndexEntry::of_block(number, &block);
+        self.blocks.resident.insert(number, Resident { block, stored: false });
+        self.blocks.changed.sealed.push(number);
+        if let Some(progress) = &mut self.progress {
+            progress.balance = progress.balance.wrapping_add(entry.hash());
+        }
+        Some(entry)
+    }
+
+    /// Adds a chunk of loose entries to the index.
+    fn add_entries(&mut self, value: &Bytes) -> Option<()> {
+        for entry in index_values::read_index_chunk(value).ok()? {
+            if !self.blocks.index.has_place_for(&entry.into()) {
+                return None;
+            }
+            self.blocks.index.insert(entry);
+            self.expect_block(entry);
+        }
+        Some(())
+    }
+
+    /// Adds a folded page to the index.
+    fn add_page(&mut self, number: PageNumber, value: &Bytes) -> Option<()> {
+        let page = IndexPage::decode(value).ok()?;
+        let folded = page.folded();
+        let is_valid = folded.summary.number == number
+            && are_in_order(page.entries().map(Section::from))
+            && self.blocks.index.has_place_for(&Section::Page(folded));
+        if !is_valid {
+            return None;
+        }
+        page.entries().for_each(|entry| self.expect_block(entry));
+        self.blocks.index.insert_page(page);
+        Some(())
+    }
+
+    /// Notes that the index names a block, which comes earlier or later.
+    fn expect_block(&mut self, entry: IndexEntry) {
+        if let Some(progress) = &mut self.progress {
+            progress.balance = progress.balance.wrapping_sub(entry.without_deletions().hash());
+        }
     }
 
     /// The stream that the pieces describe, under its old key and without its sealed blocks; `None`
-    /// if they contradict each other.
-    pub(crate) fn assemble(&self) -> Option<Stream> {
+    /// if they contradict each other. Takes the index out of the restore.
+    pub(crate) fn assemble(&mut self) -> Option<Stream> {
         let number = self.blocks.number;
         let mut loader = Loader::of_stream();
-        let mut blocks = BTreeMap::new();
+        let mut summaries = BTreeMap::new();
         for piece in &self.pieces {
             let (_, _, piece) = values::read_restored(piece).ok()?;
             for (name, value) in piece.parts {
                 let key = part_key(number, &name);
                 match PartKey::decode(&key)? {
-                    PartKey::Block(key) => drop(blocks.insert(key.block, value)),
+                    PartKey::Block(key) => drop(summaries.insert(key.block, value)),
                     _ => loader.part(&key, &value).ok()?,
                 }
             }
         }
-        let stream = loader.finish_stream().ok()??;
-        for (base, meta) in stream.index.iter() {
-            let expected = summary((*base, meta.last), [meta.checksum, meta.entries.into()]);
-            if blocks.remove(&meta.number)? != expected {
-                return None;
-            }
-        }
-        (blocks.is_empty() && is_consistent(&stream)).then_some(stream)
+        let Some(progress) = &self.progress else {
+            return with_summarised_blocks(loader.finish_stream().ok()??, summaries);
+        };
+        let stream = loader.finish_stream_with(std::mem::take(&mut self.blocks.index)).ok()??;
+        let tail = stream.tail.iter().map(|tail| tail.number.0);
+        let has_its_blocks =
+            progress.balance == 0 && stream.ends_in_order() && are_below(tail, stream.block_next);
+        (has_its_blocks && is_consistent(&stream)).then_some(stream)
     }
 }
 
+/// The stream with an index that no checkpoint contains; `None` unless that names exactly the blocks
+/// with these summaries.
+fn with_summarised_blocks(
+    stream: Stream,
+    mut summaries: BTreeMap<BlockNumber, Bytes>,
+) -> Option<Stream> {
+    for entry in stream.index.loose_entries() {
+        if summaries.remove(&entry.meta.number)? != summary(&entry) {
+            return None;
+        }
+    }
+    let sealed = stream.index.loose_entries().map(|entry| entry.meta.number.0);
+    let numbers = sealed.chain(stream.tail.as_ref().map(|tail| tail.number.0));
+    let has_its_blocks = summaries.is_empty() && are_below(numbers, stream.block_next);
+    let index = stream.loose_index(&NoBlocks).ok()?;
+    (has_its_blocks && is_consistent(&stream)).then_some(Stream { index, ..stream })
+}
+
 /// What the index of a stream must say about a block.
-fn summary((base, last): (EntryId, EntryId), numbers: [u64; 2]) -> Bytes {
-    [base.ms, base.seq, last.ms, last.seq]
+fn summary(IndexEntry { base, meta, .. }: &IndexEntry) -> Bytes {
+    [base.ms, base.seq, meta.last.ms, meta.last.seq, meta.checksum, meta.entries.into()]
         .into_iter()
-        .chain(numbers)
         .flat_map(u64::to_le_bytes)
         .collect()
 }
 
-/// Whether the stream's counters are ahead of everything that they have numbered.
+/// Whether the stream's counters are ahead of everything but blocks that they have numbered.
 fn is_consistent(stream: &Stream) -> bool {
-    let blocks = stream
-        .index
-        .iter()
-        .map(|(_, it)| it.number)
-        .chain(stream.tail.as_ref().map(|it| it.number));
     let is_group_consistent = |group: &Group| {
         are_below(group.consumers.iter().map(|(it, _)| it.0), group.consumer_next)
             && group.pending.iter().all(|(_, it)| it.token.is_none_or(|it| it.get() < COUNTER_MAX))
     };
-    are_below(blocks.map(|it| it.0), stream.block_next)
-        && are_below(stream.groups.values().map(|it| it.number.0), stream.group_next)
+    are_below(stream.groups.values().map(|it| it.number.0), stream.group_next)
         && are_below(
             stream.idempotence.additions.iter().map(|(it, _)| *it),
             stream.idempotence.number_next,

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::command::Stamp;
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
-use crate::data::deletions::Deletions;
 use crate::data::group::{Group, GroupNumber};
+use crate::data::index::Index;
 use crate::data::part_key::PartKey;
 use crate::data::stream::Stream;
 use crate::shard::evictable::evictable_bytes;
@@ -20,13 +19,13 @@ use crate::shard::state::State;
 use crate::shard::stub::Stub;
 use crate::shard::stubs::Stubs;
 
-use super::hash::hash_input;
+use super::index_values;
 use super::values::{self, Counters, Header};
 
 impl State {
-    /// Loads a checkpoint: its header, and its parts in any order. Ignores sealed blocks; a caller
-    /// can leave them out ([`is_block_part`](crate::is_block_part)). Fails if the checkpoint is
-    /// damaged or incomplete.
+    /// Loads a checkpoint: its header, and its parts in any order. Ignores sealed blocks and pages;
+    /// a caller can leave them out ([`last_fetched_key`](crate::last_fetched_key)). Fails if the
+    /// checkpoint is damaged or incomplete.
     pub fn load(
         header: &[u8],
         parts: impl IntoIterator<Item = (Bytes, Bytes)>,
@@ -57,6 +56,8 @@ pub struct Loader {
     stubs: Option<Stubs>,
     /// Set if some of the keys have departed in a split.
     at_cut: Option<Counters>,
+    /// The keys that are being restored under the paged rules. Their indexes follow as parts.
+    restored_keys: BTreeMap<StreamNumber, Bytes>,
 }
 
 impl Loader {
@@ -75,26 +76,24 @@ impl Loader {
 
     /// Starts without a header, for the parts of one stream.
     pub(super) fn of_stream() -> Self {
-        Self { state: State::default(), open: None, open_group: None, stubs: None, at_cut: None }
+        Self {
+            state: State::default(),
+            open: None,
+            open_group: None,
+            stubs: None,
+            at_cut: None,
+            restored_keys: BTreeMap::new(),
+        }
     }
 
-    /// Adds a part, whose key must be above the previous one. Ignores sealed blocks. Fails if the
-    /// part is damaged or out of order.
+    /// Adds a part, whose key must be above the previous one. Ignores sealed blocks and pages. Fails
+    /// if the part is damaged or out of order.
     pub fn part(&mut self, key: &Bytes, value: &Bytes) -> Result<(), Fault> {
         let part = PartKey::decode(key).ok_or_else(|| damaged("unknown key"))?;
         match part {
             PartKey::Block(_) | PartKey::IndexPage(..) => {}
-            PartKey::Piece(number, _) => {
-                let (touched_ms, attempt, piece) = values::read_restored(value)?;
-                let restoring =
-                    self.state.restoring.entry(Bytes::copy_from_slice(&piece.key)).or_default();
-                restoring.pieces.push(value.clone());
-                restoring.attempt = attempt;
-                restoring.touched_ms = touched_ms;
-                restoring.stored = restoring.pieces.len();
-                restoring.blocks.number = number;
-                restoring.blocks.changed.stored = true;
-            }
+            PartKey::Piece(number, _) => self.piece(number, value)?,
+            PartKey::Progress(number) => self.progress(number, value)?,
             PartKey::Session(node) => {
                 let session = values::read_session(value)?;
                 self.state.sessions.by_node.insert(node, session);
@@ -103,7 +102,18 @@ impl Loader {
                 self.close()?;
                 self.open = Some(values::read_stream(number, value)?);
             }
-            PartKey::IndexChunk(number, chunk) => self.stream(number)?.load_index(chunk, value)?,
+            PartKey::IndexChunk(number, chunk) => {
+                let entries = index_values::read_index_chunk(value)?;
+                if !self.index(number)?.load_entries(chunk, &entries) {
+                    return Err(damaged("index out of order"));
+                }
+            }
+            PartKey::SummaryChunk(number, chunk) => {
+                let pages = index_values::read_summary_chunk(value)?;
+                if !self.index(number)?.load_summaries(chunk, &pages) {
+                    return Err(damaged("summaries out of order"));
+                }
+            }
             PartKey::ProducerChunk(number, chunk) => {
                 let items = values::read_producer_chunk(value)?;
                 if !self.stream(number)?.idempotence.load(chunk, items) {
@@ -173,15 +183,45 @@ impl Loader {
     /// The stream to which the last parts belong. Fails if they contradict each other.
     pub(super) fn finish_stream(&mut self) -> Result<Option<Stream>, Fault> {
         let Some(mut stream) = self.open.take() else { return Ok(None) };
-        if !stream.groups.values_mut().all(Group::link) {
-            return Err(damaged("pending entries without their consumer"));
-        }
-        let live: u64 = stream.spans_from(EntryId::MIN).map(|s| u64::from(s.live)).sum();
-        if live != stream.length {
-            return Err(damaged("length of a stream"));
-        }
-        stream.sealed_bytes = stream.index.iter().map(|(_, meta)| u64::from(meta.bytes)).sum();
-        Ok(Some(stream))
+        stream.index.is_irregular = !(stream.index.is_in_order() && stream.ends_in_order());
+        checked(stream).map(Some)
+    }
+
+    /// [`Loader::finish_stream`] for parts that came without the index.
+    pub(super) fn finish_stream_with(&mut self, index: Index) -> Result<Option<Stream>, Fault> {
+        self.open.take().map(|stream| checked(Stream { index, ..stream })).transpose()
+    }
+
+    fn piece(&mut self, number: StreamNumber, value: &Bytes) -> Result<(), Fault> {
+        let (touched_ms, attempt, piece) = values::read_restored(value)?;
+        let restoring = self.state.restoring.entry(Bytes::copy_from_slice(&piece.key)).or_default();
+        restoring.pieces.push(value.clone());
+        restoring.attempt = attempt;
+        restoring.touched_ms = touched_ms;
+        restoring.stored = restoring.pieces.len();
+        restoring.blocks.number = number;
+        restoring.blocks.changed.stored = true;
+        Ok(())
+    }
+
+    fn progress(&mut self, number: StreamNumber, value: &Bytes) -> Result<(), Fault> {
+        let (key, mut restoring) = values::read_progress(value)?;
+        restoring.pieces = self.state.restoring.remove(&key).unwrap_or_default().pieces;
+        restoring.stored = restoring.pieces.len();
+        restoring.blocks.number = number;
+        restoring.blocks.changed.stored = true;
+        self.state.restoring.insert(key.clone(), restoring);
+        self.restored_keys.insert(number, key);
+        Ok(())
+    }
+
+    /// The index of the open stream, or of one that is being restored.
+    fn index(&mut self, number: StreamNumber) -> Result<&mut Index, Fault> {
+        let Some(key) = self.restored_keys.get(&number) else {
+            return Ok(&mut self.stream(number)?.index);
+        };
+        let restoring = self.state.restoring.get_mut(key).ok_or_else(|| damaged("restore"))?;
+        Ok(&mut restoring.blocks.index)
     }
 
     fn stream(&mut self, number: StreamNumber) -> Result<&mut Stream, Fault> {
@@ -206,32 +246,44 @@ impl Loader {
         if let Some(expires_ms) = stream.expires_ms {
             state.expiring.insert((expires_ms, number));
         }
+        // A departed stream keeps the rules that the shard had at the cut.
+        let at_cut = self.at_cut.filter(|_| state.slots.departs(&stream.key));
+        let rules = at_cut.map_or(state.rules, |at_cut| at_cut.rules);
+        if !rules.are_paged() && stream.index.folded.len() > 0 {
+            return Err(damaged("folded index before the paged rules"));
+        }
+        let must_fold = state.folding.note(&stream, rules);
+        state.folding.is_behind |= must_fold;
         if let Some(stubs) = &mut self.stubs
-            && evictable_bytes(&stream).is_some()
+            && !must_fold
+            && evictable_bytes(&stream, rules).is_some()
         {
-            let is_new = stubs.insert(Stub(&Stub::encode(&stream, &hash_input(&stream))));
+            let is_new = stubs.insert(Stub(&Stub::bytes_of(&stream, rules)));
             return if is_new { Ok(()) } else { Err(damaged("stream twice")) };
         }
         state.strings_bytes += stream.string_charge();
         if stream.needs_upkeep() {
             state.upkeep.insert(number);
         }
-        state.evictable.add(&stream);
+        if !must_fold {
+            state.evictable.add(&stream, rules);
+        }
         let key_is_new = state.names.insert(stream.key.clone(), number).is_none();
         let number_is_new = state.streams.insert(number, Box::new(stream)).is_none();
         if key_is_new && number_is_new { Ok(()) } else { Err(damaged("stream twice")) }
     }
 }
 
-impl Stream {
-    fn load_index(&mut self, chunk: u64, value: &Bytes) -> Result<(), Fault> {
-        let items = values::read_index_chunk(value)?;
-        let deletions =
-            items.iter().filter_map(|(_, meta, deletions)| Some((meta.number, (*deletions)?)));
-        self.deletions.extend(deletions.collect::<Vec<(_, Deletions)>>());
-        let items = items.into_iter().map(|(base, meta, _)| (base, meta)).collect();
-        if self.index.load(chunk, items) { Ok(()) } else { Err(damaged("index out of order")) }
+/// Fails if the parts of a stream contradict each other.
+fn checked(mut stream: Stream) -> Result<Stream, Fault> {
+    if !stream.groups.values_mut().all(Group::link) {
+        return Err(damaged("pending entries without their consumer"));
     }
+    let tail_live = stream.tail.as_ref().map_or(0, |tail| tail.live);
+    if stream.index.totals().live + u64::from(tail_live) != stream.length {
+        return Err(damaged("length of a stream"));
+    }
+    Ok(stream)
 }
 
 fn damaged(detail: &str) -> Fault {

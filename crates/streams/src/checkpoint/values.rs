@@ -1,5 +1,6 @@
 //! The values of a checkpoint's parts. Each begins with its version. Numbers are LEB128 unless
-//! noted otherwise; names and texts are a length and bytes.
+//! noted otherwise; names and texts are a length and bytes. `index_values` has the chunks of the
+//! block index.
 //!
 //! ```text
 //! header          1 to 5 | clock ms | next stream number | from 2 on: settings
@@ -14,10 +15,6 @@
 //!   idempotence   duration ms? | ids a producer? | next number | added | duplicates | dropped
 //! string          4 | key | value; in the place of a stream
 //! producer chunk  1 | count | (number | added ms | producer | its id | entry id) ...
-//! index chunk     1 | count | block ...
-//!   block         base id | last id | number | entries | live | bytes | checksum u64 LE
-//!                 | deletions?
-//!   deletions     bits u128 LE | first, last live id
 //! open block      1 | number | listpack bytes | deletions? | the block as if sealed
 //!   retention     age ms? | bytes? | entries?
 //! group           1 to 4 | name | last id | entries read? | next consumer number | in 1: its consumers
@@ -34,6 +31,7 @@
 //! expiry          1 | the last millisecond
 //! watch           1 | number
 //! session         1 | incarnation count | random u64 LE | last sequence | count | kept reply ...
+//! restore         1 | key | attempt | touched ms | pieces | name of the last part | balance u64 LE
 //! ```
 
 use std::num::NonZeroU64;
@@ -51,16 +49,17 @@ use crate::api::rules::Rules;
 use crate::api::settings::ShardSettings;
 use crate::api::split::SplitProgress;
 use crate::data::block::{Block, OpenBlock};
-use crate::data::deletions::Deletions;
+use crate::data::deletions::{put_deletions, read_deletions};
 use crate::data::group::{Consumer, ConsumerNumber, Group, GroupNumber, Owner, Pending};
 use crate::data::idempotence::{Addition, Idempotence};
-use crate::data::stream::{BlockMeta, Changed, Stream};
+use crate::data::stream::{Changed, Stream};
 use crate::data::tail::Tail;
 use crate::encoding::primitives::{Put, Reader};
 use crate::encoding::reply::{put_reply, read_reply};
 use crate::encoding::restore::{put_piece, read_piece};
 use crate::encoding::split::read_slot;
 use crate::encoding::{put_policy, put_retention, read_policy, read_retention, read_settings};
+use crate::shard::restoring::{Progress, Restoring};
 use crate::shard::session::Session;
 use crate::shard::slots::Ownership;
 use crate::shard::state::State;
@@ -305,64 +304,6 @@ pub(crate) fn read_producer_chunk(value: &Bytes) -> Result<Vec<(u64, Addition)>,
     })
 }
 
-fn put_deletions(to: &mut Vec<u8>, deletions: &Deletions) {
-    to.put_raw(&deletions.bits.to_le_bytes());
-    to.put_id(deletions.first);
-    to.put_id(deletions.last);
-}
-
-/// The deletions of a block with `entries` entries, and how many entries remain live.
-fn read_deletions(from: &mut Reader, entries: u16) -> Result<(Option<Deletions>, u16), Fault> {
-    let deletions = from.option(|from| {
-        Ok(Deletions { bits: from.u128_le()?, first: from.id()?, last: from.id()? })
-    })?;
-    let bits = deletions.map_or(0, |deletions| deletions.bits);
-    let deleted = u16::try_from(bits.count_ones()).unwrap_or(u16::MAX);
-    let inside = 128 - bits.leading_zeros() <= u32::from(entries);
-    match entries.checked_sub(deleted) {
-        Some(live) if live > 0 && inside => Ok((deletions, live)),
-        _ => Err(from.damaged("deletions")),
-    }
-}
-
-/// A block of the index: its base id, its index entry, its deletions.
-pub(crate) type Indexed = (EntryId, BlockMeta, Option<Deletions>);
-
-pub(crate) fn put_index_chunk(stream: &Stream, chunk: &[(EntryId, BlockMeta)]) -> Bytes {
-    let mut to = vec![VERSION];
-    to.put_list(chunk, |to, (base, meta)| {
-        to.put_id(*base);
-        to.put_id(meta.last);
-        to.put_number(meta.number.0);
-        to.put_number(u64::from(meta.entries));
-        to.put_number(u64::from(meta.live));
-        to.put_number(u64::from(meta.bytes));
-        to.put_u64_le(meta.checksum);
-        to.put_option(stream.deletions.get(&meta.number), put_deletions);
-    });
-    Bytes::from(to)
-}
-
-pub(crate) fn read_index_chunk(value: &Bytes) -> Result<Vec<Indexed>, Fault> {
-    Reader::decode(value, "index chunk", VERSION, |from| {
-        let items = from.list(|from| {
-            let base = from.id()?;
-            let last = from.id()?;
-            let number = BlockNumber(from.number()?);
-            let entries = from.u16()?;
-            let live = from.u16()?;
-            let bytes = from.u32()?;
-            let checksum = from.u64_le()?;
-            let (deletions, left) = read_deletions(from, entries)?;
-            if left != live || usize::from(entries) > BLOCK_ENTRIES_MAX || base > last {
-                return Err(from.damaged("counts"));
-            }
-            Ok((base, BlockMeta { number, last, checksum, bytes, entries, live }, deletions))
-        })?;
-        Ok(items)
-    })
-}
-
 pub(crate) fn put_tail(tail: &mut Tail) -> Bytes {
     let mut to = vec![VERSION];
     to.put_number(tail.number.0);
@@ -595,5 +536,33 @@ pub(super) fn read_restored(value: &Bytes) -> Result<(u64, u64, Piece), Fault> {
     Reader::decode(value, "restored piece", VERSION, |from| {
         let now_ms = from.number()?;
         read_piece(from).map(|(attempt, piece)| (now_ms, attempt, piece))
+    })
+}
+
+/// How far a restore under the paged rules is.
+pub(super) fn put_progress(key: &[u8], restoring: &Restoring, progress: &Progress) -> Bytes {
+    let mut to = vec![VERSION];
+    to.put_bytes(key);
+    to.put_number(restoring.attempt);
+    to.put_number(restoring.touched_ms);
+    to.put_number(progress.pieces_count);
+    to.put_bytes(&progress.last_name);
+    to.put_u64_le(progress.balance);
+    Bytes::from(to)
+}
+
+/// The key that is being restored, and its restore without pieces and blocks.
+pub(super) fn read_progress(value: &Bytes) -> Result<(Bytes, Restoring), Fault> {
+    Reader::decode(value, "restore", VERSION, |from| {
+        let key = Bytes::copy_from_slice(&from.bytes()?);
+        let attempt = from.number()?;
+        let touched_ms = from.number()?;
+        let progress = Some(Progress {
+            pieces_count: from.number()?,
+            last_name: Bytes::copy_from_slice(&from.bytes()?),
+            balance: from.u64_le()?,
+            changed: false,
+        });
+        Ok((key, Restoring { attempt, touched_ms, progress, ..Restoring::default() }))
     })
 }

@@ -7,13 +7,15 @@ use std::sync::Arc;
 use base::planted::{Bug, is_planted};
 use bytes::Bytes;
 
-use crate::api::id::BlockKey;
+use crate::api::id::{BlockKey, PageKey};
 use crate::data::block::Block;
+use crate::data::index_page::IndexPage;
 use crate::data::part_key::PartKey;
 use crate::data::stream::Stream;
 use crate::shard::dirty::Dirty;
 use crate::shard::state::State;
 
+use super::index_values;
 use super::values::{self, Header};
 
 /// Everything that changed since the last checkpoint.
@@ -29,15 +31,27 @@ pub struct CheckpointParts {
     pub dropped_prefixes: Vec<Bytes>,
 }
 
+/// The parts that left memory with a checkpoint, for a cache.
+#[derive(Clone, Debug, Default)]
+pub struct Released {
+    pub blocks: Vec<(BlockKey, Arc<Block>)>,
+    pub pages: Vec<(PageKey, Arc<IndexPage>)>,
+}
+
 impl State {
     /// An estimate of what the next checkpoint would write.
     pub fn dirty(&self) -> Dirty {
         self.dirty
     }
 
-    /// Takes the changes since the last call. The sealed blocks among them stay in memory until
-    /// [`State::release`].
+    /// Takes the changes since the last call, and folds some pages of indexes. The sealed blocks and
+    /// the pages among the parts stay in memory until [`State::release`].
     pub fn checkpoint(&mut self) -> CheckpointParts {
+        self.fold();
+        self.take_changes()
+    }
+
+    fn take_changes(&mut self) -> CheckpointParts {
         let mut parts = CheckpointParts {
             header: values::put_header(&Header::of(self)),
             dropped_prefixes: std::mem::take(&mut self.dropped_prefixes),
@@ -50,6 +64,7 @@ impl State {
                 && std::mem::take(&mut stream.changed.listed)
             {
                 stream.checkpoint(&mut parts, &mut self.awaiting_release);
+                self.folding.note(stream, self.rules);
                 self.evictable.remove(number);
                 self.frozen.push(number);
             }
@@ -61,7 +76,7 @@ impl State {
                 parts.put.push((PartKey::Session(node).encode(), values::put_session(session)));
             }
         }
-        for restoring in self.restoring.values_mut() {
+        for (name, restoring) in &mut self.restoring {
             restoring.blocks.checkpoint(&mut parts, &mut self.awaiting_release);
             let new = (0..).zip(&restoring.pieces).skip(restoring.stored);
             for (at, piece) in new {
@@ -69,9 +84,16 @@ impl State {
                 parts.put.push((key, piece.clone()));
             }
             restoring.stored = restoring.pieces.len();
+            let is_changed =
+                restoring.progress.as_mut().is_some_and(|it| std::mem::take(&mut it.changed));
+            if let Some(progress) = restoring.progress.as_ref().filter(|_| is_changed) {
+                let key = PartKey::Progress(restoring.blocks.number).encode();
+                parts.put.push((key, values::put_progress(name, restoring, progress)));
+            }
         }
         if let Some(departed) = &mut self.departed {
-            let mut theirs = departed.state.checkpoint();
+            // Nothing of them is folded: the new shard starts from a copy of their parts.
+            let mut theirs = departed.state.take_changes();
             parts.put.append(&mut theirs.put);
             parts.removed.append(&mut theirs.removed);
             parts.dropped_prefixes.append(&mut theirs.dropped_prefixes);
@@ -81,11 +103,11 @@ impl State {
         parts
     }
 
-    /// Call this once the store has the last checkpoint. Returns the sealed blocks that were in
-    /// memory only for that, for a cache; from now on the state fetches them. The streams of the
-    /// checkpoint that have not changed since become evictable.
-    pub fn release(&mut self) -> Vec<(BlockKey, Arc<Block>)> {
-        let mut released = Vec::new();
+    /// Call this once the store has the last checkpoint. Returns what was in memory only for that;
+    /// from now on the state fetches it. The streams of the checkpoint that have not changed since
+    /// become evictable.
+    pub fn release(&mut self) -> Released {
+        let mut released = Released::default();
         let mut restoring: BTreeMap<_, _> =
             self.restoring.values_mut().map(|it| (it.blocks.number, &mut it.blocks)).collect();
         for key in std::mem::take(&mut self.awaiting_release) {
@@ -94,16 +116,21 @@ impl State {
                 .get_mut(&key.stream)
                 .or_else(|| restoring.get_mut(&key.stream).map(|it| &mut **it));
             if let Some(resident) = stream.and_then(|stream| stream.resident.remove(&key.block)) {
-                released.push((key, resident.block));
+                released.blocks.push((key, resident.block));
             }
         }
+        restoring.values_mut().for_each(|stream| stream.release_pages(&mut released));
         for number in std::mem::take(&mut self.frozen) {
-            if let Some(stream) = self.streams.get(&number).filter(|it| !it.changed.listed) {
-                self.evictable.add(stream);
+            let Some(stream) = self.streams.get_mut(&number) else { continue };
+            stream.release_pages(&mut released);
+            if !stream.changed.listed && !self.folding.streams.contains(&number) {
+                self.evictable.add(stream, self.rules);
             }
         }
         if let Some(departed) = &mut self.departed {
-            released.extend(departed.state.release());
+            let mut theirs = departed.state.release();
+            released.blocks.append(&mut theirs.blocks);
+            released.pages.append(&mut theirs.pages);
             departed.is_stored = departed.is_frozen;
         }
         released
@@ -131,24 +158,50 @@ impl Stream {
                 parts.put.push((PartKey::Block(key).encode(), resident.block.bytes().clone()));
             }
         }
+        self.checkpoint_pages(parts);
         parts.removed.append(&mut self.changed.removed);
         self.changed.freed_bytes = 0;
+        self.changed.unfolded_blocks = 0;
         parts.dropped_prefixes.append(&mut self.changed.dropped_prefixes);
         self.changed.stored = true;
     }
 
     fn checkpoint_index(&mut self, parts: &mut CheckpointParts) {
-        if !self.index.is_changed() {
-            return;
-        }
-        let mut index = std::mem::take(&mut self.index);
-        let changes = index.take_changes();
-        let key = |chunk| PartKey::IndexChunk(self.number, chunk).encode();
+        let stream = self.number;
+        let index = &mut self.index;
+        let key = |chunk| PartKey::IndexChunk(stream, chunk).encode();
+        let changes = index.loose.take_changes();
         for (chunk, items) in changes.put {
-            parts.put.push((key(chunk), values::put_index_chunk(self, items)));
+            parts.put.push((key(chunk), index_values::put_index_chunk(items, &index.deletions)));
         }
         parts.removed.extend(changes.removed.into_iter().map(key));
-        self.index = index;
+    }
+
+    fn checkpoint_pages(&mut self, parts: &mut CheckpointParts) {
+        let stream = self.number;
+        let index = &mut self.index;
+        for (page, resident) in &mut index.resident {
+            if !std::mem::replace(&mut resident.stored, true) {
+                parts
+                    .put
+                    .push((PartKey::IndexPage(stream, *page).encode(), resident.page.encode()));
+            }
+        }
+        let key = |chunk| PartKey::SummaryChunk(stream, chunk).encode();
+        let changes = index.folded.take_changes();
+        for (chunk, items) in changes.put {
+            parts.put.push((key(chunk), index_values::put_summary_chunk(items)));
+        }
+        parts.removed.extend(changes.removed.into_iter().map(key));
+        index.unfolded.clear();
+    }
+
+    /// Hands over the resident pages that a checkpoint contains.
+    fn release_pages(&mut self, released: &mut Released) {
+        let stored: Vec<_> = self.index.resident.extract_if(.., |_, it| it.stored).collect();
+        for (_, resident) in stored {
+            released.pages.push((self.page_key(&resident.page.folded()), resident.page));
+        }
     }
 
     fn checkpoint_tail(&mut self, parts: &mut CheckpointParts) {

@@ -139,7 +139,7 @@ impl Claimer<'_> {
                 continue;
             }
             let is_repeated = !named.insert(*id);
-            let span = self.stream.locate(*id);
+            let span = self.stream.locate(self.blocks, *id)?;
             let may_read = span.is_none_or(|span| match is_repeated {
                 true => budget.admit_again(&span),
                 false => budget.admit(&span),
@@ -172,7 +172,8 @@ impl Claimer<'_> {
         let mut budget = BlockBudget::default();
         let mut from = Some(claim.start);
         while let Some((id, pending)) = from.and_then(|from| next_pending(self.group, from)) {
-            if scans == 0 || count == 0 || !admits_entry(self.stream, id, &mut budget) {
+            if scans == 0 || count == 0 || !admits_entry(self.stream, self.blocks, id, &mut budget)?
+            {
                 found.next = id;
                 return Ok(found);
             }
@@ -232,8 +233,13 @@ fn next_pending(group: &Group, from: EntryId) -> Option<(EntryId, Pending)> {
 }
 
 /// Whether the budget allows reading the block that contains this id, if any does.
-pub(super) fn admits_entry(stream: &Stream, id: EntryId, budget: &mut BlockBudget) -> bool {
-    stream.locate(id).is_none_or(|span| budget.admit(&span))
+pub(super) fn admits_entry(
+    stream: &Stream,
+    blocks: &dyn Blocks,
+    id: EntryId,
+    budget: &mut BlockBudget,
+) -> Result<bool, Fault> {
+    Ok(stream.locate(blocks, id)?.is_none_or(|span| budget.admit(&span)))
 }
 
 fn scans_max(claim: &AutoClaim) -> u64 {

@@ -3,18 +3,14 @@
 //! too large for that is refused, and so are further copies in a transaction once they are too large
 //! together.
 
-use std::sync::Arc;
-
-use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::error::{Fault, Refusal};
 use crate::api::event::Event;
-use crate::api::id::BlockNumber;
 use crate::api::limits::COPY_BYTES_MAX;
 use crate::api::policy::Retention;
 use crate::api::reply::Reply;
-use crate::data::block::{Block, Blocks};
+use crate::data::block::Blocks;
 use crate::data::stream::{Changed, Resident, Stream};
 
 use super::context::{ApplyContext, Outcome};
@@ -35,7 +31,8 @@ impl ApplyContext<'_> {
         // The blocks alone limit the first stream; a second one must fit with everything it
         // contains.
         let fits = |bytes: &u64| copied == 0 || copied + bytes <= COPY_BYTES_MAX;
-        let bytes = blocks_bytes(stream).map(|bytes| bytes + other_bytes(stream)).filter(fits);
+        let blocks_bytes = Some(stream.blocks_bytes()).filter(|bytes| *bytes <= COPY_BYTES_MAX);
+        let bytes = blocks_bytes.map(|bytes| bytes + other_bytes(stream)).filter(fits);
         let Some(bytes) = bytes else { return Err(Refusal::TooBigToCopy.into()) };
         let copy = stream.copy(self.blocks)?;
         self.state.drop_stream(to);
@@ -45,18 +42,6 @@ impl ApplyContext<'_> {
         self.events.push(Event::Copied { key: to.clone() });
         Ok(Reply::Count(1))
     }
-}
-
-/// The size of all blocks; `None` if they are too large to be in memory at once.
-fn blocks_bytes(stream: &Stream) -> Option<u64> {
-    let mut bytes = 0;
-    for span in stream.spans_from(EntryId::MIN) {
-        bytes += span.bytes;
-        if bytes > COPY_BYTES_MAX {
-            return None;
-        }
-    }
-    Some(bytes)
 }
 
 /// The approximate size of everything in a stream except its blocks.
@@ -73,19 +58,21 @@ fn other_bytes(stream: &Stream) -> u64 {
 impl Stream {
     /// A copy of the stream that no checkpoint contains yet.
     fn copy(&self, blocks: &dyn Blocks) -> Result<Self, Fault> {
-        let numbers = self.index.iter().map(|(_, meta)| meta.number);
-        let block = |number| Ok((number, self.block(blocks, number)?));
-        let blocks_by_number: Vec<(BlockNumber, Arc<Block>)> =
-            numbers.map(block).collect::<Result<_, Fault>>()?;
         let mut copy = self.clone().unsaved();
         copy.archive();
-        copy.changed.sealed = blocks_by_number.iter().map(|(number, _)| *number).collect();
-        let resident = |(number, block)| (number, Resident { block, stored: false });
-        copy.resident = blocks_by_number.into_iter().map(resident).collect();
+        copy.index = self.loose_index(blocks)?;
+        copy.resident.clear();
+        for entry in copy.index.loose_entries() {
+            let number = entry.meta.number;
+            let block = self.block(blocks, number)?;
+            copy.changed.sealed.push(number);
+            copy.resident.insert(number, Resident { block, stored: false });
+        }
         Ok(copy)
     }
 
-    /// The stream as if no checkpoint had any of it. The caller adds the sealed blocks.
+    /// The stream as if no checkpoint had any of it. The caller sees to the sealed blocks and
+    /// their index.
     pub(super) fn unsaved(mut self) -> Self {
         for group in self.groups.values_mut() {
             group.pending = group.pending.copy();
@@ -97,13 +84,7 @@ impl Stream {
         let groups = self.groups.keys().cloned().collect();
         let changed =
             Changed { meta: true, tail: true, expiry: true, groups, ..Changed::default() };
-        Self {
-            index: self.index.copy(),
-            watched: None,
-            idempotence: self.idempotence.copy(),
-            changed,
-            ..self
-        }
+        Self { watched: None, idempotence: self.idempotence.copy(), changed, ..self }
     }
 
     /// Removes the policies and the retention.

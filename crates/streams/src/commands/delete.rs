@@ -32,7 +32,7 @@ impl ApplyContext<'_> {
 impl Stream {
     /// Whether the entry exists.
     pub(super) fn contains(&self, blocks: &dyn Blocks, id: EntryId) -> Result<bool, Fault> {
-        match self.locate(id) {
+        match self.locate(blocks, id)? {
             None => Ok(false),
             Some(span) if span.is_edge(id) => Ok(true),
             Some(span) => Ok(self.find_in(blocks, &span, id, |_| ())?.is_some()),
@@ -49,12 +49,10 @@ impl Stream {
         if losses == Losses::Counted && self.contains(blocks, id)? {
             self.lose_unread(blocks, id..=id, losses)?;
         }
-        let Some(span) = self.locate(id) else { return Ok(false) };
+        let Some(span) = self.locate(blocks, id)? else { return Ok(false) };
         if span.live == 1 {
             // The id is the only live one, so the block is removed with it.
-            let sealed = span.sealed;
-            let base = span.base;
-            self.drop_span(sealed, base);
+            self.drop_span(blocks, &span)?;
             self.max_deleted_id = self.max_deleted_id.max(id);
             return Ok(true);
         }
@@ -70,10 +68,8 @@ impl Stream {
             }
             true
         })?;
-        let sealed = span.sealed;
-        let base = span.base;
         let Some(position) = position else { return Ok(false) };
-        self.delete_positions(sealed, base, 1 << position, first.zip(last));
+        self.delete_positions(blocks, &span, 1 << position, first.zip(last))?;
         self.max_deleted_id = self.max_deleted_id.max(id);
         Ok(true)
     }

@@ -71,7 +71,7 @@ impl ApplyContext<'_> {
             let Some(pending) = group.pending.get(id).copied() else { continue };
             let position = pending.claim_position(*id).zip(group.deadlines(rules));
             let fate = position.and_then(|(at, deadlines)| deadlines.fate_at(at, now_ms));
-            if fate.is_none() || !admits_entry(stream, *id, &mut budget) {
+            if fate.is_none() || !admits_entry(stream, blocks, *id, &mut budget)? {
                 continue;
             }
             if !stream.still_contains(blocks, *id)? {

@@ -181,7 +181,7 @@ impl Reader<'_> {
         let mut delivered = Vec::new();
         for (id, fate) in candidates {
             let enough = delivered.len() as u64 >= entries_max || self.budget.is_spent();
-            if enough || !admits_entry(self.stream, id, &mut blocks) {
+            if enough || !admits_entry(self.stream, self.blocks, id, &mut blocks)? {
                 break;
             }
             let Some(before) = self.group.pending.get(&id).copied() else { continue };
@@ -231,9 +231,13 @@ impl Reader<'_> {
         let mut delivered = Vec::new();
         let has_policy = self.group.strict_deadlines(self.rules).is_some();
         let scans_max = if has_policy { scans_max(entries_max) } else { entries_max as usize };
-        let own = history(self.group, self.consumer, after).take(scans_max);
-        let ids: Vec<_> =
-            own.take_while(|id| admits_entry(self.stream, *id, &mut blocks)).collect();
+        let mut ids = Vec::new();
+        for id in history(self.group, self.consumer, after).take(scans_max) {
+            if !admits_entry(self.stream, self.blocks, id, &mut blocks)? {
+                break;
+            }
+            ids.push(id);
+        }
         for id in ids {
             if delivered.len() as u64 >= entries_max {
                 break;

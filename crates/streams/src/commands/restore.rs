@@ -8,7 +8,7 @@ use crate::api::reply::Reply;
 use crate::api::restore::Piece;
 use crate::data::part_key::pieces_prefix;
 use crate::data::stream::Stream;
-use crate::shard::restoring::Restoring;
+use crate::shard::restoring::{Progress, Restoring};
 
 impl ApplyContext<'_> {
     pub(super) fn restore(&mut self, attempt: u64, piece: &Piece) -> Outcome {
@@ -24,14 +24,15 @@ impl ApplyContext<'_> {
             return Ok(Reply::Count(0));
         }
         let is_next = state.restoring.get(key).map_or(piece.number == 0, |it| {
-            (it.attempt, it.pieces.len() as u64) == (attempt, piece.number)
+            (it.attempt, it.pieces_count()) == (attempt, piece.number)
         });
         if !is_next {
             return Err(Refusal::NotRestorable.into());
         }
         let mut restoring = state.restoring.remove(key).unwrap_or_else(|| {
             let blocks = Box::new(Stream { number: state.take_number(), ..Stream::default() });
-            Restoring { attempt, blocks, ..Restoring::default() }
+            let progress = state.rules.are_paged().then(Progress::default);
+            Restoring { attempt, blocks, progress, ..Restoring::default() }
         });
         state.dirty.bytes += piece.bytes();
         state.dirty.parts += piece.parts.len();
@@ -72,11 +73,12 @@ impl ApplyContext<'_> {
     fn publish(&mut self, piece: &Piece, stream: Stream, restoring: Restoring) {
         let state = &mut *self.state;
         let mut stream = stream.unsaved();
+        let is_stored = restoring.is_stored();
         let Stream { resident, changed, .. } = *restoring.blocks;
         stream.resident = resident;
         stream.changed.sealed = changed.sealed;
         stream.changed.stored = changed.stored;
-        state.dropped_prefixes.extend((restoring.stored > 0).then(|| pieces_prefix(stream.number)));
+        state.dropped_prefixes.extend(is_stored.then(|| pieces_prefix(stream.number)));
         state.dirty.bytes += restoring.pieces.iter().map(|piece| piece.len()).sum::<usize>();
         // No later delivery may get the token of a restored one.
         let tokens =

@@ -11,8 +11,9 @@ use crate::api::policy::Retention;
 use crate::api::reply::Reply;
 use crate::data::block::Blocks;
 use crate::data::losses::Losses;
-use crate::data::retention::{BLOCKS_MAX, times_around};
-use crate::data::stream::{Span, Stream};
+use crate::data::retention::{StepLimit, times_around};
+use crate::data::section::{Section, Span};
+use crate::data::stream::Stream;
 use crate::shard::dirty;
 
 use super::context::{ApplyContext, Outcome};
@@ -55,10 +56,11 @@ impl ApplyContext<'_> {
         let before = stream.length;
         if rules.are_strict() {
             // The key may have another stream by now, so the leader's choice is only a bound.
-            let cut = stream.retention_cut(rules, now_ms).unwrap_or(EntryId::MIN);
+            let cut = stream.retention_cut(blocks, rules, now_ms)?.unwrap_or(EntryId::MIN);
             stream.remove_blocks_below(blocks, from.min(cut), losses)?;
             if let Some((aged, last)) = stream.aged_out(now_ms).zip(from.previous()) {
-                stream.remove_range(blocks, *aged.start()..=last.min(*aged.end()), losses)?;
+                let ids = *aged.start()..=last.min(*aged.end());
+                stream.remove_range(blocks, ids, StepLimit::under(rules), losses)?;
             }
         } else {
             stream.remove_blocks_below(blocks, from.min(stream.protected_from()), losses)?;
@@ -79,31 +81,32 @@ impl Stream {
         cut: EntryId,
         losses: Losses,
     ) -> Result<(), Fault> {
-        loop {
-            let head = self.spans_from(EntryId::MIN).next().filter(|head| head.last_ever < cut);
-            let Some(Span { base, .. }) = head else { return Ok(()) };
-            self.remove_block(blocks, base, losses)?;
+        while let Some(head) = self.head().filter(|head| head.first() < cut) {
+            if head.last_ever() < cut && self.remove_page(&head, losses) {
+                continue;
+            }
+            let span = self.first_span(blocks, &head)?;
+            if span.last_ever >= cut {
+                break;
+            }
+            self.remove_block(blocks, &span, losses)?;
         }
+        Ok(())
     }
 
-    /// Removes the entries in a range of ids, from at most [`BLOCKS_MAX`] blocks.
+    /// Removes the entries in a range of ids, from as many blocks as one step may.
     fn remove_range(
         &mut self,
         blocks: &dyn Blocks,
         ids: RangeInclusive<EntryId>,
+        mut step: StepLimit,
         losses: Losses,
     ) -> Result<(), Fault> {
         let leaves_gap = self.first_id() < *ids.start();
-        let spans = self.spans_from(*ids.start()).skip_while(|span| span.last() < *ids.start());
-        let spans = spans.take_while(|span| span.first() <= *ids.end()).take(BLOCKS_MAX);
-        let edges: Vec<_> = spans.map(|span| (span.base, span.first(), span.last())).collect();
-        for (base, first, last) in edges {
-            let last_removed = if ids.contains(&first) && ids.contains(&last) {
-                self.remove_block(blocks, base, losses)?;
-                Some(last)
-            } else {
-                self.remove_part(blocks, first, &ids, losses)?
-            };
+        let sections = self.walk_from(*ids.start()).skip_while(|it| it.last() < *ids.start());
+        let sections = sections.take_while(|it| it.first() <= *ids.end() && step.admit(it));
+        for section in sections.collect::<Vec<_>>() {
+            let last_removed = self.remove_from_section(blocks, &section, &ids, losses)?;
             // As after XDEL: the lag of groups can no longer be told from the counters.
             if let Some(last_removed) = last_removed.filter(|_| leaves_gap) {
                 self.max_deleted_id = self.max_deleted_id.max(last_removed);
@@ -112,31 +115,59 @@ impl Stream {
         Ok(())
     }
 
-    /// Removes the entries in a range of ids from the block with the entry `first`. Returns the
-    /// last one removed.
-    fn remove_part(
+    /// Removes the entries in a range of ids from a section. Returns the last one removed.
+    fn remove_from_section(
         &mut self,
         blocks: &dyn Blocks,
-        first: EntryId,
+        section: &Section,
         ids: &RangeInclusive<EntryId>,
         losses: Losses,
     ) -> Result<Option<EntryId>, Fault> {
-        let Some(span) = self.locate(first) else { return Ok(None) };
+        let is_whole = ids.contains(&section.first()) && ids.contains(&section.last());
+        if is_whole && self.remove_page(section, losses) {
+            return Ok(Some(section.last()));
+        }
+        match section {
+            Section::Block(span) if is_whole => {
+                self.remove_block(blocks, span, losses)?;
+                Ok(Some(span.last()))
+            }
+            Section::Block(span) => self.remove_part(blocks, span, ids, losses),
+            Section::Page(folded) => {
+                let page = self.page(blocks, folded)?;
+                let overlaps = |it: &Section| it.last() >= *ids.start() && it.first() <= *ids.end();
+                let mut last_removed = None;
+                for block in page.entries().map(Section::from).filter(overlaps) {
+                    let removed = self.remove_from_section(blocks, &block, ids, losses)?;
+                    last_removed = last_removed.max(removed);
+                }
+                Ok(last_removed)
+            }
+        }
+    }
+
+    /// Removes the entries in a range of ids from a block. Returns the last one removed.
+    fn remove_part(
+        &mut self,
+        blocks: &dyn Blocks,
+        span: &Span,
+        ids: &RangeInclusive<EntryId>,
+        losses: Losses,
+    ) -> Result<Option<EntryId>, Fault> {
         let mut positions = 0u128;
         let mut removed: Option<(EntryId, EntryId)> = None;
         let mut left = None;
-        self.visit(blocks, &span, false, |entry| {
+        self.visit(blocks, span, false, |entry| {
             let is_removed = ids.contains(&entry.id);
             positions |= u128::from(is_removed) << entry.position;
             let edges = if is_removed { &mut removed } else { &mut left };
             *edges = Some((edges.map_or(entry.id, |(first, _)| first), entry.id));
             true
         })?;
-        let Span { sealed, base, .. } = span;
         let Some((first_removed, last_removed)) = removed else { return Ok(None) };
         self.lose_unread(blocks, first_removed..=last_removed, losses)?;
-        self.delete_positions(sealed, base, positions, left);
-        if sealed.is_none() {
+        self.delete_positions(blocks, span, positions, left)?;
+        if span.sealed.is_none() {
             // The bytes of removed entries leave the disk with their block, so it gets no newer ones.
             self.seal();
         }

@@ -1,4 +1,4 @@
-//! XTRIM, and the trimming of XADD. Removing a whole block doesn't read it.
+//! XTRIM, and the trimming of XADD. Removing a whole block or a whole folded page doesn't read it.
 
 use base::EntryId;
 use bytes::Bytes;
@@ -6,14 +6,14 @@ use bytes::Bytes;
 use crate::api::command::{Keep, References, Trim};
 use crate::api::error::Fault;
 use crate::api::event::Event;
-use crate::api::id::BlockNumber;
 use crate::api::limits::TRIM_BLOCKS_MAX_DEFAULT;
 use crate::api::reply::Reply;
 use crate::api::settings::ShardSettings;
 use crate::data::block::Blocks;
 use crate::data::budget::BlockBudget;
 use crate::data::losses::Losses;
-use crate::data::stream::{Span, Stream};
+use crate::data::section::{Section, Span};
+use crate::data::stream::Stream;
 use crate::shard::dirty;
 
 use super::context::{ApplyContext, Outcome};
@@ -32,7 +32,8 @@ impl ApplyContext<'_> {
     }
 }
 
-/// What a trim does with the first block.
+/// What a trim does with the first section.
+#[derive(PartialEq, Eq)]
 enum Head {
     Keep,
     Remove,
@@ -61,12 +62,13 @@ impl Trim {
         }
     }
 
-    /// What to do with the first block if `length` entries remain and `removed` were removed.
-    fn decide(&self, head: &Span<'_>, length: u64, removed: u64) -> Head {
-        let live = u64::from(head.live);
+    /// What to do with the first section if `length` entries remain and `removed` were removed. If
+    /// a page is to be removed, so is each of its blocks in turn.
+    fn decide(&self, head: &Section, length: u64, removed: u64) -> Head {
+        let live = head.live();
         let (done, whole) = match self.keep {
             Keep::Newest(newest) => (length <= newest, length - live >= newest),
-            Keep::From(id) => (head.first() >= id, head.last_ever < id),
+            Keep::From(id) => (head.first() >= id, head.last_ever() < id),
         };
         if done || removed + live > self.limit() {
             return Head::Keep;
@@ -103,9 +105,22 @@ impl<'a> ReferenceRule<'a> {
         Self { trim, referenced_from, read }
     }
 
-    /// The plan for a block if `length` entries remain and `removed` were removed.
-    fn plan(&self, stream: &Stream, span: &Span<'_>, length: u64, removed: u64) -> Plan {
-        let whole = match self.trim.decide(span, length, removed) {
+    /// Whether a section is a folded page whose blocks are all removed, and no reference with them.
+    fn removes_page(&self, stream: &Stream, section: &Section, removed: u64) -> bool {
+        // After XSETID the trim may pass over a block, because an earlier one had greater ids.
+        if stream.rewound || matches!(section, Section::Block(_)) {
+            return false;
+        }
+        self.trim.decide(section, stream.length, removed) == Head::Remove
+            && match self.trim.references == References::Acked {
+                true => section.last() < self.referenced_from,
+                false => stream.pending_between(section.first(), section.last()).is_empty(),
+            }
+    }
+
+    /// The plan for a block if `removed` entries were removed.
+    fn plan(&self, stream: &Stream, span: &Span, removed: u64) -> Plan {
+        let whole = match self.trim.decide(&Section::Block(*span), stream.length, removed) {
             Head::Keep => return Plan::Stop,
             Head::Remove => true,
             Head::RemovePart => false,
@@ -138,20 +153,25 @@ impl Stream {
         let mut budget = BlockBudget::default();
         let mut from = Some(EntryId::MIN);
         while let Some(start) = from {
-            let Some(span) = self.spans_from(start).find(|span| span.last_ever >= start) else {
+            let Some(section) = self.section_reaching(blocks, start)? else { break };
+            if trim.keeps(section.first(), self.length) {
                 break;
-            };
+            }
+            let removed = before - self.length;
+            if rule.removes_page(self, &section, removed) && self.remove_page(&section, losses) {
+                from = section.last_ever().next();
+                continue;
+            }
+            let span = self.first_span(blocks, &section)?;
             from = span.last_ever.next();
-            let sealed = span.sealed;
-            let base = span.base;
-            match rule.plan(self, &span, self.length, before - self.length) {
+            match rule.plan(self, &span, removed) {
                 Plan::Stop => break,
                 Plan::Remove(pending) => {
-                    self.remove_block(blocks, base, losses)?;
+                    self.remove_block(blocks, &span, losses)?;
                     self.drop_references(&pending, losses);
                 }
                 Plan::ByEntry if budget.admit(&span) => {
-                    self.trim_block(blocks, trim, sealed, base, losses)?;
+                    self.trim_block(blocks, trim, &span, losses)?;
                 }
                 Plan::ByEntry => break,
             }
@@ -159,22 +179,34 @@ impl Stream {
         Ok(before - self.length)
     }
 
+    /// The first block that ever had an id from `start` on, or a page that begins with that block.
+    fn section_reaching(
+        &self,
+        blocks: &dyn Blocks,
+        start: EntryId,
+    ) -> Result<Option<Section>, Fault> {
+        let mut walk = self.walk_from(start);
+        loop {
+            match walk.find(|section| section.last_ever() >= start) {
+                Some(Section::Page(page)) if page.base < start => walk.open(blocks, &page)?,
+                found => return Ok(found),
+            }
+        }
+    }
+
     /// Removes the entries of one block that the trim doesn't keep.
     fn trim_block(
         &mut self,
         blocks: &dyn Blocks,
         trim: &Trim,
-        sealed: Option<BlockNumber>,
-        base: EntryId,
+        span: &Span,
         losses: Losses,
     ) -> Result<(), Fault> {
-        let span = self.spans_from(base).find(|span| span.sealed == sealed);
-        let Some(span) = span else { return Ok(()) };
         let mut length = self.length;
         let mut cut = 0u128;
         let mut removed = Vec::new();
         let mut left = None;
-        self.visit(blocks, &span, false, |entry| {
+        self.visit(blocks, span, false, |entry| {
             let referenced = trim.references == References::Acked && self.is_referenced(entry.id);
             if referenced || trim.keeps(entry.id, length) {
                 let first = left.map_or(entry.id, |(first, _)| first);
@@ -188,7 +220,7 @@ impl Stream {
         })?;
         if let (Some(first), Some(last)) = (removed.first(), removed.last()) {
             self.lose_unread(blocks, *first..=*last, losses)?;
-            self.delete_positions(sealed, base, cut, left);
+            self.delete_positions(blocks, span, cut, left)?;
         }
         if trim.references == References::Delete {
             self.drop_references(&removed, losses);
@@ -207,13 +239,18 @@ impl Stream {
             return self.trim_by_entry(blocks, trim, losses);
         }
         let before = self.length;
-        loop {
-            let Some(head) = self.spans_from(EntryId::MIN).next() else { break };
-            match trim.decide(&head, self.length, before - self.length) {
+        while let Some(head) = self.head().filter(|head| !trim.keeps(head.first(), self.length)) {
+            let removed = before - self.length;
+            let is_whole = trim.decide(&head, self.length, removed) == Head::Remove;
+            if is_whole && self.remove_page(&head, losses) {
+                continue;
+            }
+            let span = self.first_span(blocks, &head)?;
+            match trim.decide(&Section::Block(span), self.length, removed) {
                 Head::Keep => break,
-                Head::Remove => self.remove_block(blocks, head.base, losses)?,
+                Head::Remove => self.remove_block(blocks, &span, losses)?,
                 Head::RemovePart => {
-                    self.trim_first_block(blocks, trim, losses)?;
+                    self.trim_first_block(blocks, trim, &span, losses)?;
                     break;
                 }
             }
@@ -221,36 +258,40 @@ impl Stream {
         Ok(before - self.length)
     }
 
-    /// Removes the block with this base id.
+    /// Removes a section if it is a folded page whose summary tells what the groups lose. Returns
+    /// whether it did.
+    pub(super) fn remove_page(&mut self, section: &Section, losses: Losses) -> bool {
+        let Section::Page(page) = section else { return false };
+        let is_counted = self.lose_page(page, losses);
+        if is_counted {
+            self.drop_page(page);
+        }
+        is_counted
+    }
+
     pub(super) fn remove_block(
         &mut self,
         blocks: &dyn Blocks,
-        base: EntryId,
+        span: &Span,
         losses: Losses,
     ) -> Result<(), Fault> {
-        let Some(span) = self.spans_from(base).find(|span| span.base == base) else {
-            return Ok(());
-        };
-        let sealed = span.sealed;
         self.lose_unread(blocks, span.first()..=span.last(), losses)?;
-        self.drop_span(sealed, base);
-        Ok(())
+        self.drop_span(blocks, span)
     }
 
     fn trim_first_block(
         &mut self,
         blocks: &dyn Blocks,
         trim: &Trim,
+        head: &Span,
         losses: Losses,
     ) -> Result<(), Fault> {
-        let Some(head) = self.spans_from(EntryId::MIN).next() else { return Ok(()) };
-        let Span { sealed, base, .. } = head;
         let first = head.first();
         let last = head.last();
         let mut length = self.length;
         let mut cut = 0u128;
         let mut first_left = None;
-        self.visit(blocks, &head, false, |entry| {
+        self.visit(blocks, head, false, |entry| {
             if trim.keeps(entry.id, length) {
                 first_left = Some(entry.id);
                 return false;
@@ -262,7 +303,7 @@ impl Stream {
         if cut != 0 {
             let last_cut = first_left.and_then(EntryId::previous).unwrap_or(last);
             self.lose_unread(blocks, first..=last_cut, losses)?;
-            self.delete_positions(sealed, base, cut, first_left.map(|first| (first, last)));
+            self.delete_positions(blocks, head, cut, first_left.map(|first| (first, last)))?;
         }
         Ok(())
     }

@@ -17,22 +17,28 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::api::error::Fault;
-use crate::api::id::{BlockKey, StreamNumber};
+use crate::api::id::{BlockKey, PageKey, StreamNumber};
 use crate::api::limits::BLOCK_ENTRIES_MAX;
 use crate::api::number::{number_len, read_number};
 use crate::api::texts::{Texts, each_text};
 use crate::encoding::primitives::Put;
 
+use super::index_page::IndexPage;
 use super::{resp_size, steps};
 
-/// Fetches the sealed blocks and the streams that are no longer in memory.
+/// Fetches the sealed blocks, the pages of indexes and the streams that are no longer in memory.
 pub trait Blocks {
     /// The block with this key: always the same one. `None` if it can't be fetched; the state that
     /// needs it is then unusable.
     fn block(&self, key: BlockKey) -> Option<Arc<Block>>;
 
+    /// The page that is stored under [`page_part_key`](crate::page_part_key). `None` if it can't be
+    /// fetched. The state checks that it has the content that the key names.
+    fn index_page(&self, key: PageKey) -> Option<Arc<IndexPage>>;
+
     /// The keys and values of the parts under [`stream_prefix`](crate::stream_prefix), in the order
-    /// of their keys. Sealed blocks may be left out. `None` if the parts can't be fetched.
+    /// of their keys. Sealed blocks and pages may be left out. `None` if the parts can't be
+    /// fetched.
     fn stream_parts(&self, stream: StreamNumber) -> Option<Vec<(Bytes, Bytes)>>;
 }
 
@@ -42,6 +48,10 @@ pub struct NoBlocks;
 
 impl Blocks for NoBlocks {
     fn block(&self, _: BlockKey) -> Option<Arc<Block>> {
+        None
+    }
+
+    fn index_page(&self, _: PageKey) -> Option<Arc<IndexPage>> {
         None
     }
 

@@ -8,7 +8,7 @@ use crate::api::read::ReadLimits;
 use crate::api::reply::Entry;
 
 use super::resp_size;
-use super::stream::Span;
+use super::section::Span;
 
 /// The most bytes of blocks to read of each stream, if one command reads `streams` streams.
 pub(crate) fn blocks_bytes_max(streams: usize) -> u64 {
@@ -148,13 +148,13 @@ impl BlockBudget {
     }
 
     /// Whether the block may be read: it is the last one again, or the limit is not reached.
-    pub(crate) fn admit(&mut self, span: &Span<'_>) -> bool {
+    pub(crate) fn admit(&mut self, span: &Span) -> bool {
         self.last == Some(span.base) || self.admit_again(span)
     }
 
     /// [`BlockBudget::admit`] for an id that was handled before. It counts even if its block is the
     /// last one read, because the reply contains the entry twice.
-    pub(crate) fn admit_again(&mut self, span: &Span<'_>) -> bool {
+    pub(crate) fn admit_again(&mut self, span: &Span) -> bool {
         if self.is_spent() {
             return false;
         }

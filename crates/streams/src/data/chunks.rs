@@ -258,10 +258,6 @@ impl<K: Ord + Copy, V, const MAX: usize> ChunkMap<K, V, MAX> {
         true
     }
 
-    pub(crate) fn is_changed(&self) -> bool {
-        !self.changed.is_empty() || !self.removed.is_empty()
-    }
-
     /// The changes since the last call, which then count as stored. The cost is proportional to the
     /// changes.
     pub(crate) fn take_changes(&mut self) -> Changes<'_, K, V> {
@@ -375,7 +371,7 @@ mod tests {
         let changes = map.take_changes();
         assert_eq!((changes.put.len(), changes.removed.len()), (1, 0));
         assert_eq!(map.get_unstored_mut(&5_000), Some(&mut 0));
-        assert!(!map.is_changed());
+        assert!(map.take_changes().put.is_empty());
     }
 
     #[test]

@@ -6,13 +6,16 @@
 use std::ops::RangeInclusive;
 
 use base::EntryId;
+use bytes::Bytes;
 
 use crate::api::error::Fault;
 use crate::api::rules::Rules;
 
 use super::block::Blocks;
 use super::group::Group;
-use super::stream::{Span, Stream};
+use super::index_page::{Folded, PageSummary};
+use super::section::Span;
+use super::stream::Stream;
 
 /// Whether the groups with a policy count what a command removes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,19 +58,46 @@ impl Stream {
         if losses == Losses::Ignored {
             return Ok(());
         }
-        let Some(span) = self.locate(*ids.start()) else { return Ok(()) };
+        let Some(span) = self.locate(blocks, *ids.start())? else { return Ok(()) };
         let mut counts = Vec::new();
         for (name, group) in &self.groups {
             if group.policy.is_some() && group.last_id < *ids.end() {
                 counts.push((name.clone(), self.unread_in(blocks, &span, &ids, group)?));
             }
         }
+        self.add_lost(counts);
+        Ok(())
+    }
+
+    /// Counts all entries of a page as lost for the groups that have yet to read them. Returns
+    /// `false`, and counts nothing, if the summary can't tell how many those are.
+    pub(crate) fn lose_page(&mut self, page: &Folded, losses: Losses) -> bool {
+        if losses == Losses::Ignored {
+            return true;
+        }
+        let PageSummary { first, last, live, .. } = page.summary;
+        let mut counts = Vec::new();
+        for (name, group) in &self.groups {
+            if group.policy.is_none() || group.last_id >= last {
+                continue;
+            }
+            let has_pending = group.pending.from(first).next().is_some_and(|(id, _)| *id <= last);
+            if group.last_id >= first || has_pending {
+                return false;
+            }
+            counts.push((name.clone(), live.into()));
+        }
+        self.add_lost(counts);
+        true
+    }
+
+    /// Adds to the lost entries of the groups with these names.
+    fn add_lost(&mut self, counts: Vec<(Bytes, u64)>) {
         for (name, count) in counts {
             if let Some(group) = self.group_mut(&name) {
                 group.add_lost(count);
             }
         }
-        Ok(())
     }
 
     /// The entries in `ids` that a group has neither read nor pending. Reads the block only if the
@@ -75,7 +105,7 @@ impl Stream {
     fn unread_in(
         &self,
         blocks: &dyn Blocks,
-        span: &Span<'_>,
+        span: &Span,
         ids: &RangeInclusive<EntryId>,
         group: &Group,
     ) -> Result<u64, Fault> {

@@ -3,7 +3,7 @@
 //! ```text
 //! "s" stream u64                          prefix of all parts of a stream
 //! "s" stream 1                            its key and counters
-//! "s" stream 2 chunk u64                  a chunk of its block index
+//! "s" stream 2 chunk u64                  a chunk of the loose entries of its block index
 //! "s" stream 3                            its open block
 //! "s" stream 4 group u64                  prefix of all parts of a group
 //! "s" stream 4 group 1                    its name and position
@@ -12,9 +12,11 @@
 //! "s" stream 5 block u64                  a sealed block
 //! "s" stream 6 chunk u64                  a chunk of its producers' ids
 //! "s" stream 7 page u64                   a page of its block index
+//! "s" stream 8 chunk u64                  a chunk of the summaries of those pages
 //! "s" stream 60                           its expiry
 //! "s" stream 61                           its number for WATCH
 //! "r" stream u64 piece u64                a piece of a stream that is being restored
+//! "r" stream 255                          how far that is, under the paged rules
 //! "x" node u64                            the session of a gateway
 //! ```
 //! Numbers are big-endian, so that the keys have the order of the numbers.
@@ -23,6 +25,7 @@ use base::{Fields, NodeId};
 use bytes::Bytes;
 
 use crate::api::id::{BlockKey, BlockNumber, PageNumber, StreamNumber};
+use crate::api::limits::PAGE_BLOCKS;
 
 use super::group::GroupNumber;
 
@@ -37,8 +40,12 @@ const GROUP: u8 = 4;
 const BLOCK: u8 = 5;
 const PRODUCERS: u8 = 6;
 const INDEX_PAGE: u8 = 7;
+const SUMMARIES: u8 = 8;
 const EXPIRY: u8 = 60;
 const WATCH: u8 = 61;
+
+/// Sorts behind the numbers of all pieces.
+const PROGRESS: u8 = 255;
 
 const GROUP_META: u8 = 1;
 const GROUP_PENDING: u8 = 2;
@@ -50,6 +57,7 @@ pub(crate) enum PartKey {
     Stream(StreamNumber),
     IndexChunk(StreamNumber, u64),
     IndexPage(StreamNumber, PageNumber),
+    SummaryChunk(StreamNumber, u64),
     Tail(StreamNumber),
     Group(StreamNumber, GroupNumber),
     PendingChunk(StreamNumber, GroupNumber, u64),
@@ -60,6 +68,7 @@ pub(crate) enum PartKey {
     ProducerChunk(StreamNumber, u64),
     Session(NodeId),
     Piece(StreamNumber, u64),
+    Progress(StreamNumber),
 }
 
 impl PartKey {
@@ -74,9 +83,14 @@ impl PartKey {
                 key.extend_from_slice(&pieces_prefix(stream));
                 key.extend_from_slice(&piece.to_be_bytes());
             }
+            Self::Progress(stream) => {
+                key.extend_from_slice(&pieces_prefix(stream));
+                key.push(PROGRESS);
+            }
             Self::Stream(stream) => put(&mut key, stream, META, &[]),
             Self::IndexChunk(stream, chunk) => put(&mut key, stream, INDEX, &[chunk]),
             Self::IndexPage(stream, page) => put(&mut key, stream, INDEX_PAGE, &[page.0]),
+            Self::SummaryChunk(stream, chunk) => put(&mut key, stream, SUMMARIES, &[chunk]),
             Self::Tail(stream) => put(&mut key, stream, TAIL, &[]),
             Self::Group(stream, group) => {
                 put(&mut key, stream, GROUP, &[group.0]);
@@ -104,6 +118,8 @@ impl PartKey {
             | Self::Stream(stream)
             | Self::IndexChunk(stream, _)
             | Self::IndexPage(stream, _)
+            | Self::SummaryChunk(stream, _)
+            | Self::Progress(stream)
             | Self::Tail(stream)
             | Self::Group(stream, _)
             | Self::PendingChunk(stream, ..)
@@ -128,6 +144,9 @@ impl PartKey {
         let stream = StreamNumber(owner);
         let kind = match first {
             SESSION => return Ok(Self::Session(NodeId(owner))),
+            RESTORING if from.rest() == [PROGRESS] => {
+                return from.u8().map(|_| Self::Progress(stream));
+            }
             RESTORING => return Ok(Self::Piece(stream, number(from)?)),
             STREAM => from.u8()?,
             _ => return Err(()),
@@ -136,6 +155,7 @@ impl PartKey {
             META => Self::Stream(stream),
             INDEX => Self::IndexChunk(stream, number(from)?),
             INDEX_PAGE => Self::IndexPage(stream, PageNumber(number(from)?)),
+            SUMMARIES => Self::SummaryChunk(stream, number(from)?),
             TAIL => Self::Tail(stream),
             GROUP => {
                 let group = GroupNumber(number(from)?);
@@ -233,6 +253,13 @@ pub fn last_block_key(key: &[u8]) -> Option<Bytes> {
     Some(block_part_key(BlockKey { stream, block: BlockNumber(u64::MAX) }))
 }
 
+/// The prefix of the keys of all blocks that a page covers.
+pub(crate) fn page_blocks_prefix(stream: StreamNumber, page: PageNumber) -> Bytes {
+    const { assert!(PAGE_BLOCKS == 1 << u8::BITS, "the last byte tells the blocks of a page apart") };
+    let key = block_part_key(BlockKey { stream, block: *page.blocks().start() });
+    key.slice(..key.len() - 1)
+}
+
 /// The prefix of all parts of a group.
 pub(crate) fn group_prefix(stream: StreamNumber, group: GroupNumber) -> Bytes {
     let mut prefix = Vec::with_capacity(18);
@@ -254,7 +281,7 @@ mod tests {
         let stream = StreamNumber(0x0102);
         let group = GroupNumber(3);
         let block = BlockKey { stream, block: BlockNumber(9) };
-        let keys: [(PartKey, &[u8]); 10] = [
+        let keys: [(PartKey, &[u8]); 12] = [
             (PartKey::Stream(stream), b"s\0\0\0\0\0\0\x01\x02\x01"),
             (PartKey::IndexChunk(stream, 7), b"s\0\0\0\0\0\0\x01\x02\x02\0\0\0\0\0\0\0\x07"),
             (PartKey::Tail(stream), b"s\0\0\0\0\0\0\x01\x02\x03"),
@@ -273,6 +300,8 @@ mod tests {
                 PartKey::IndexPage(stream, PageNumber(4)),
                 b"s\0\0\0\0\0\0\x01\x02\x07\0\0\0\0\0\0\0\x04",
             ),
+            (PartKey::SummaryChunk(stream, 2), b"s\0\0\0\0\0\0\x01\x02\x08\0\0\0\0\0\0\0\x02"),
+            (PartKey::Progress(stream), b"r\0\0\0\0\0\0\x01\x02\xff"),
             (PartKey::Session(NodeId(1)), b"x\0\0\0\0\0\0\0\x01"),
         ];
         for (key, bytes) in keys {

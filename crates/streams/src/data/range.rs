@@ -7,7 +7,9 @@ use crate::api::limits::{READ_BYTES_MAX, READ_ENTRIES_MAX};
 
 use super::block::{Blocks, RawEntry};
 use super::budget::{ReadBudget, blocks_bytes_max};
-use super::stream::{Span, Stream};
+use super::section::Section;
+use super::stream::Stream;
+use super::walk::Walk;
 
 /// A range of ids, both ends included, and how much of it to read.
 #[derive(Clone, Copy, Debug)]
@@ -42,21 +44,6 @@ impl RangeRead {
         Self { start, end, reverse, entries_max, bytes_max: READ_BYTES_MAX }
     }
 
-    /// The blocks that overlap the range, in the direction of the read.
-    fn spans<'a>(&self, stream: &'a Stream) -> Box<dyn Iterator<Item = Span<'a>> + 'a> {
-        let Self { start, end, .. } = *self;
-        if start > end {
-            return Box::new(std::iter::empty());
-        }
-        if self.reverse {
-            let spans = stream.spans_back_from(end).skip_while(move |span| span.first() > end);
-            Box::new(spans.take_while(move |span| span.last() >= start))
-        } else {
-            let spans = stream.spans_from(start).skip_while(move |span| span.last() < start);
-            Box::new(spans.take_while(move |span| span.first() <= end))
-        }
-    }
-
     /// The ids in the range that the budget allows, in the direction of the read.
     pub(crate) fn ids(
         &self,
@@ -75,13 +62,30 @@ impl RangeRead {
         budget: &mut ReadBudget,
         read: impl Fn(&RawEntry<'_>) -> T,
     ) -> Result<Vec<T>, Fault> {
+        match self.reverse {
+            _ if self.start > self.end => Ok(Vec::new()),
+            true => self.follow(stream.walk_back_from(self.end), stream, blocks, budget, read),
+            false => self.follow(stream.walk_from(self.start), stream, blocks, budget, read),
+        }
+    }
+
+    /// [`RangeRead::collect`] along a walk in the direction of the read.
+    fn follow<T>(
+        &self,
+        mut walk: Walk<'_, impl Iterator<Item = Section>>,
+        stream: &Stream,
+        blocks: &dyn Blocks,
+        budget: &mut ReadBudget,
+        read: impl Fn(&RawEntry<'_>) -> T,
+    ) -> Result<Vec<T>, Fault> {
         let mut found = Vec::new();
         let mut bytes = 0;
-        for span in self.spans(stream) {
+        loop {
             let enough = found.len() as u64 >= self.entries_max || bytes >= self.bytes_max;
             if enough || budget.is_spent() {
                 break;
             }
+            let Some(span) = walk.next_span_within(blocks, self.start, self.end)? else { break };
             let wanted = self.entries_max - found.len() as u64;
             found.reserve(wanted.min(u64::from(span.live)) as usize);
             stream.visit(blocks, &span, self.reverse, |entry| {

@@ -6,13 +6,49 @@ use std::ops::RangeInclusive;
 use base::EntryId;
 use base::planted::{Bug, is_planted};
 
+use crate::api::error::Fault;
+use crate::api::id::PageNumber;
 use crate::api::rules::Rules;
 
+use super::block::Blocks;
 use super::group::Group;
+use super::section::Section;
 use super::stream::Stream;
 
 /// The most blocks that one step removes: less than a millisecond of work.
 pub(crate) const BLOCKS_MAX: usize = 1000;
+
+/// The most pages whose blocks one step removes under the paged rules. A step thus ends with a page,
+/// and need not fetch it.
+const PAGES_MAX: usize = 4;
+
+/// Limits what one step of retention removes, whichever pages are folded.
+pub(crate) struct StepLimit {
+    counts_pages: bool,
+    /// The blocks or the pages that may follow.
+    left: usize,
+    /// The page that was counted last.
+    page: Option<PageNumber>,
+}
+
+impl StepLimit {
+    pub(crate) fn under(rules: Rules) -> Self {
+        let counts_pages = rules.are_paged();
+        Self { counts_pages, left: if counts_pages { PAGES_MAX } else { BLOCKS_MAX }, page: None }
+    }
+
+    /// Whether the next section belongs to the step.
+    pub(crate) fn admit(&mut self, section: &Section) -> bool {
+        let page = section.page_number().filter(|_| self.counts_pages);
+        if page.is_some() && page == self.page {
+            return true;
+        }
+        let Some(left) = self.left.checked_sub(1) else { return false };
+        self.left = left;
+        self.page = page;
+        true
+    }
+}
 
 /// How far an id may be from the clock if it is a time. Counters and times in seconds lie before
 /// this range, times in microseconds behind it.
@@ -28,26 +64,48 @@ impl Stream {
     /// The id below which retention removes whole blocks at `now_ms`; `None` if it removes none. A
     /// block goes once any limit allows it, but never the part that a group protects. Under the
     /// strict rules, [`Stream::aged_out`] takes the place of the age here.
-    pub(crate) fn retention_cut(&self, rules: Rules, now_ms: u64) -> Option<EntryId> {
+    pub(crate) fn retention_cut(
+        &self,
+        blocks: &dyn Blocks,
+        rules: Rules,
+        now_ms: u64,
+    ) -> Result<Option<EntryId>, Fault> {
         let limits = self.retention;
         let age_ms = limits.age_ms.filter(|_| !rules.are_strict());
         let protected = self.protected_from();
+        let allows = |length: u64, bytes: u64| {
+            limits.entries.is_some_and(|entries| length >= entries)
+                || limits.bytes.is_some_and(|limit| bytes >= limit)
+        };
         let mut length = self.length;
         let mut bytes = self.blocks_bytes();
         let mut cut = None;
-        for span in self.spans_from(EntryId::MIN).take(BLOCKS_MAX) {
-            length -= u64::from(span.live);
-            bytes = bytes.saturating_sub(span.bytes);
-            let is_old = |age_ms: u64| span.last_ever.ms.saturating_add(age_ms) < now_ms;
-            let may_go = age_ms.is_some_and(is_old)
-                || limits.entries.is_some_and(|entries| length >= entries)
-                || limits.bytes.is_some_and(|limit| bytes >= limit);
-            if !may_go || span.last_ever >= protected {
+        let mut step = StepLimit::under(rules);
+        let mut walk = self.walk_from(EntryId::MIN);
+        while let Some(section) = walk.next().filter(|section| step.admit(section)) {
+            let length_behind = length - section.live();
+            let bytes_behind = bytes.saturating_sub(section.bytes());
+            let last_ever = section.last_ever();
+            let is_old = age_ms.is_some_and(|age_ms| last_ever.ms.saturating_add(age_ms) < now_ms);
+            let may_go = (is_old || allows(length_behind, bytes_behind)) && last_ever < protected;
+            // After XSETID, the greatest id of a page need not be that of its last block.
+            if let Section::Page(page) = section
+                && (!may_go || self.rewound)
+            {
+                if section.first() >= protected || !allows(length - 1, bytes.saturating_sub(1)) {
+                    break;
+                }
+                walk.open(blocks, &page)?;
+                continue;
+            }
+            if !may_go {
                 break;
             }
-            cut = span.last_ever.next();
+            length = length_behind;
+            bytes = bytes_behind;
+            cut = last_ever.next();
         }
-        cut
+        Ok(cut)
     }
 
     /// The ids that are times, are older than KEEP-MS at `now_ms`, and that no group protects.

@@ -4,8 +4,7 @@
 //! ```text
 //! head                                                    tail
 //! [sealed 3][sealed 4: two deleted][sealed 7]...[sealed 9][open 10]
-//!  index:     base id -> number, last id, live, entries, bytes, checksum
-//!  deletions: number -> bitmap of deleted entries, first and last live id
+//!  index: base id -> number, last id, live, entries, bytes, checksum, deletions
 //! ```
 //! Each block has a live entry: it is removed with its last one. Base ids ascend from block to
 //! block, and so do live ids. Redis differs in two cases, visible only in XINFO and in `~`
@@ -26,29 +25,14 @@ use crate::api::settings::ShardSettings;
 use crate::api::texts::Texts;
 
 use super::block::{Block, Blocks, RawEntry};
-use super::chunks::ChunkMap;
 use super::deletions::Deletions;
 use super::group::{Group, GroupNumber};
 use super::idempotence::Idempotence;
+use super::index::Index;
+use super::index_entry::IndexEntry;
 use super::part_key;
+use super::section::Span;
 use super::tail::Tail;
-
-/// Sealed blocks in a chunk of the index.
-pub(crate) const INDEX_CHUNK_ITEMS: usize = 64;
-
-/// The index entry of a sealed block, under the block's base id.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct BlockMeta {
-    pub(crate) number: BlockNumber,
-    /// The id of the last entry that the block ever had.
-    pub(crate) last: EntryId,
-    pub(crate) checksum: u64,
-    /// The size of the encoded block.
-    pub(crate) bytes: u32,
-    /// The number of entries, deleted ones included.
-    pub(crate) entries: u16,
-    pub(crate) live: u16,
-}
 
 /// A sealed block that stays in memory until the store has it.
 #[derive(Clone, Debug)]
@@ -73,6 +57,8 @@ pub(crate) struct Changed {
     pub(crate) removed: Vec<Bytes>,
     /// See [`Stream::take_freed_bytes`].
     pub(crate) freed_bytes: u64,
+    /// The entries of the index that became loose, until the shard has charged their memory.
+    pub(crate) unfolded_blocks: usize,
     /// The prefixes of keys whose parts are all obsolete.
     pub(crate) dropped_prefixes: Vec<Bytes>,
     /// Whether a checkpoint contains the stream, and an open block of it.
@@ -98,8 +84,7 @@ pub(crate) struct Stream {
     /// Whether XSETID ever moved `last_id` back. If it didn't, an id that was ever in the stream
     /// and lies in a block without deletions still exists.
     pub(crate) rewound: bool,
-    pub(crate) index: ChunkMap<EntryId, BlockMeta, INDEX_CHUNK_ITEMS>,
-    pub(crate) deletions: BTreeMap<BlockNumber, Deletions>,
+    pub(crate) index: Index,
     pub(crate) resident: BTreeMap<BlockNumber, Resident>,
     pub(crate) tail: Option<Tail>,
     pub(crate) block_next: u64,
@@ -113,49 +98,7 @@ pub(crate) struct Stream {
     pub(crate) retention: Retention,
     /// The value, if the key is a string: see [`super::string`].
     pub(crate) string: Option<Bytes>,
-    /// The size of all sealed blocks, derived from the index.
-    pub(crate) sealed_bytes: u64,
     pub(crate) changed: Changed,
-}
-
-/// A sealed block or the open one, as its stream describes it.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Span<'a> {
-    /// The number of a sealed block; `None` is the open one.
-    pub(crate) sealed: Option<BlockNumber>,
-    pub(crate) base: EntryId,
-    /// The id of the last entry that the block ever had.
-    pub(crate) last_ever: EntryId,
-    pub(crate) live: u16,
-    pub(crate) bytes: u64,
-    pub(crate) deletions: Option<&'a Deletions>,
-}
-
-impl Span<'_> {
-    /// The first live id.
-    pub(crate) fn first(&self) -> EntryId {
-        self.deletions.map_or(self.base, |deletions| deletions.first)
-    }
-
-    /// The last live id.
-    pub(crate) fn last(&self) -> EntryId {
-        self.deletions.map_or(self.last_ever, |deletions| deletions.last)
-    }
-
-    /// Whether the id lies between the first and the last live one. No other block can contain it
-    /// then.
-    pub(crate) fn covers(&self, id: EntryId) -> bool {
-        self.first() <= id && id <= self.last()
-    }
-
-    /// Whether the id is the first or the last live one, and thus exists.
-    pub(crate) fn is_edge(&self, id: EntryId) -> bool {
-        id == self.first() || id == self.last()
-    }
-
-    pub(crate) fn is_deleted(&self, position: u16) -> bool {
-        self.deletions.is_some_and(|deletions| deletions.has(position))
-    }
 }
 
 impl Stream {
@@ -180,27 +123,16 @@ impl Stream {
 
     /// The first live id; 0-0 if the stream is empty.
     pub(crate) fn first_id(&self) -> EntryId {
-        self.spans_from(EntryId::MIN).next().map_or(EntryId::MIN, |span| span.first())
+        self.head().map_or(EntryId::MIN, |section| section.first())
     }
 
     /// The last live id; 0-0 if the stream is empty.
     pub(crate) fn last_live_id(&self) -> EntryId {
-        self.spans_back_from(EntryId::MAX).next().map_or(EntryId::MIN, |span| span.last())
-    }
-
-    fn span<'a>(&'a self, base: &EntryId, meta: &BlockMeta) -> Span<'a> {
-        Span {
-            sealed: Some(meta.number),
-            base: *base,
-            last_ever: meta.last,
-            live: meta.live,
-            bytes: u64::from(meta.bytes),
-            deletions: self.deletions.get(&meta.number),
-        }
+        self.walk_back_from(EntryId::MAX).next().map_or(EntryId::MIN, |section| section.last())
     }
 
     /// The open block.
-    pub(crate) fn tail_span(&self) -> Option<Span<'_>> {
+    pub(crate) fn tail_span(&self) -> Option<Span> {
         let tail = self.tail.as_ref()?;
         Some(Span {
             sealed: None,
@@ -208,37 +140,18 @@ impl Stream {
             last_ever: tail.open.last(),
             live: tail.live,
             bytes: tail.open.bytes_count() as u64,
-            deletions: tail.deletions.as_ref(),
+            deletions: tail.deletions,
         })
-    }
-
-    /// The blocks in ascending order, from the one that could contain `from`.
-    pub(crate) fn spans_from(&self, from: EntryId) -> impl Iterator<Item = Span<'_>> {
-        let start = self.index.at_or_before(&from).map_or(EntryId::MIN, |(base, _)| *base);
-        self.index.from(start).map(|(base, meta)| self.span(base, meta)).chain(self.tail_span())
     }
 
     /// The size of all blocks, the open one included.
     pub(crate) fn blocks_bytes(&self) -> u64 {
-        self.sealed_bytes + self.tail_span().map_or(0, |tail| tail.bytes)
+        self.index.totals().bytes + self.tail_span().map_or(0, |tail| tail.bytes)
     }
 
     /// The number of blocks, the open one included.
     pub(crate) fn blocks_count(&self) -> u64 {
-        self.index.len() as u64 + u64::from(self.tail_span().is_some())
-    }
-
-    /// The blocks in descending order, from the one that could contain `from`.
-    pub(crate) fn spans_back_from(&self, from: EntryId) -> impl Iterator<Item = Span<'_>> {
-        let tail = self.tail_span().filter(|tail| tail.base <= from);
-        let sealed = self.index.back_from(from).map(|(base, meta)| self.span(base, meta));
-        tail.into_iter().chain(sealed)
-    }
-
-    /// The only block that can contain the id; `None` if the id doesn't exist.
-    pub(crate) fn locate(&self, id: EntryId) -> Option<Span<'_>> {
-        let span = self.spans_back_from(id).next()?;
-        span.covers(id).then_some(span)
+        self.index.totals().blocks + u64::from(self.tail_span().is_some())
     }
 
     /// A sealed block, from memory or fetched.
@@ -258,7 +171,7 @@ impl Stream {
     pub(crate) fn visit(
         &self,
         blocks: &dyn Blocks,
-        span: &Span<'_>,
+        span: &Span,
         reverse: bool,
         mut visit: impl FnMut(&RawEntry<'_>) -> bool,
     ) -> Result<(), Fault> {
@@ -288,14 +201,14 @@ impl Stream {
         id: EntryId,
         read: impl Fn(&RawEntry<'_>) -> T,
     ) -> Result<Option<T>, Fault> {
-        self.locate(id).map_or(Ok(None), |span| self.find_in(blocks, &span, id, read))
+        self.locate(blocks, id)?.map_or(Ok(None), |span| self.find_in(blocks, &span, id, read))
     }
 
     /// As [`Stream::find`], in the block that [`Stream::locate`] has returned.
     pub(crate) fn find_in<T>(
         &self,
         blocks: &dyn Blocks,
-        span: &Span<'_>,
+        span: &Span,
         id: EntryId,
         read: impl Fn(&RawEntry<'_>) -> T,
     ) -> Result<Option<T>, Fault> {
@@ -321,7 +234,7 @@ impl Stream {
     /// Whether an id that was ever in the stream still exists. Reads the block only if the index
     /// can't tell.
     pub(crate) fn still_contains(&self, blocks: &dyn Blocks, id: EntryId) -> Result<bool, Fault> {
-        match self.locate(id) {
+        match self.locate(blocks, id)? {
             None => Ok(false),
             Some(span) if span.is_edge(id) || span.deletions.is_none() && !self.rewound => Ok(true),
             Some(span) => Ok(self.find_in(blocks, &span, id, |_| ())?.is_some()),
@@ -354,23 +267,11 @@ impl Stream {
     /// Seals the open block. Returns whether there was one.
     pub(crate) fn seal(&mut self) -> bool {
         let Some(tail) = self.tail.take() else { return false };
-        let base = tail.open.base();
-        let last = tail.open.last();
-        let entries = tail.open.entries_count();
         let block = Arc::new(tail.open.seal());
-        let meta = BlockMeta {
-            number: tail.number,
-            last,
-            checksum: block.checksum(),
-            bytes: u32::try_from(block.bytes().len()).unwrap_or(u32::MAX),
-            entries,
-            live: tail.live,
-        };
-        if let Some(deletions) = tail.deletions {
-            self.deletions.insert(tail.number, deletions);
-        }
-        self.sealed_bytes += u64::from(meta.bytes);
-        self.index.insert(base, meta);
+        let mut entry = IndexEntry::of_block(tail.number, &block);
+        entry.meta.live = tail.live;
+        entry.deletions = tail.deletions;
+        self.index.insert(entry);
         self.resident.insert(tail.number, Resident { block, stored: false });
         self.changed.sealed.push(tail.number);
         self.changed.tail = true;
@@ -378,27 +279,22 @@ impl Stream {
     }
 
     /// Removes a block with all its entries.
-    pub(crate) fn drop_span(&mut self, sealed: Option<BlockNumber>, base: EntryId) {
+    pub(crate) fn drop_span(&mut self, blocks: &dyn Blocks, span: &Span) -> Result<(), Fault> {
         self.changed.meta = true;
-        match sealed {
-            None => {
-                if let Some(tail) = self.tail.take() {
-                    self.length -= u64::from(tail.live);
-                }
-                self.changed.tail = true;
-            }
-            Some(number) => {
-                let Some(BlockMeta { live, bytes, .. }) = self.index.remove(&base) else { return };
-                self.length -= u64::from(live);
-                self.sealed_bytes -= u64::from(bytes);
-                self.deletions.remove(&number);
-                let resident = self.resident.remove(&number);
-                if resident.is_none_or(|resident| resident.stored) {
-                    self.changed.removed.push(part_key::block_part_key(self.block_key(number)));
-                    self.changed.freed_bytes += u64::from(bytes);
-                }
-            }
+        self.length -= u64::from(span.live);
+        let Some(number) = span.sealed else {
+            self.tail = None;
+            self.changed.tail = true;
+            return Ok(());
+        };
+        self.unfold_block(blocks, span.base)?;
+        self.index.remove(span.base);
+        let resident = self.resident.remove(&number);
+        if resident.is_none_or(|resident| resident.stored) {
+            self.changed.removed.push(part_key::block_part_key(self.block_key(number)));
+            self.changed.freed_bytes += span.bytes;
         }
+        Ok(())
     }
 
     /// The size of the stored blocks that were removed since the last call or checkpoint.
@@ -410,29 +306,29 @@ impl Stream {
     /// remain live; if there are none, the block is removed.
     pub(crate) fn delete_positions(
         &mut self,
-        sealed: Option<BlockNumber>,
-        base: EntryId,
+        blocks: &dyn Blocks,
+        span: &Span,
         positions: u128,
         left: Option<(EntryId, EntryId)>,
-    ) {
-        let Some((first, last)) = left else { return self.drop_span(sealed, base) };
-        let count = positions.count_ones();
+    ) -> Result<(), Fault> {
+        let Some((first, last)) = left else { return self.drop_span(blocks, span) };
+        let count = u16::try_from(positions.count_ones()).expect("a bitmap has 128 bits");
+        let bits = positions | span.deletions.map_or(0, |deletions| deletions.bits);
+        let deletions = Some(Deletions { bits, first, last });
         self.length -= u64::from(count);
         self.changed.meta = true;
-        let fresh = Deletions { bits: 0, first, last };
-        let (deletions, live) = match sealed {
-            None => {
-                self.changed.tail = true;
-                let Some(tail) = &mut self.tail else { return };
-                (tail.deletions.get_or_insert(fresh), &mut tail.live)
-            }
-            Some(number) => {
-                let Some(meta) = self.index.get_mut(&base) else { return };
-                (self.deletions.entry(number).or_insert(fresh), &mut meta.live)
-            }
-        };
-        *deletions = Deletions { bits: deletions.bits | positions, first, last };
-        *live -= u16::try_from(count).expect("a block has at most 128 entries");
+        if span.sealed.is_some() {
+            self.unfold_block(blocks, span.base)?;
+            let mut entry = self.index.get(span.base).expect("the block's entry is loose");
+            entry.meta.live -= count;
+            entry.deletions = deletions;
+            self.index.insert(entry);
+        } else if let Some(tail) = &mut self.tail {
+            tail.live -= count;
+            tail.deletions = deletions;
+            self.changed.tail = true;
+        }
+        Ok(())
     }
 
     /// The group with this name. It counts as changed.

@@ -255,6 +255,11 @@ impl Reader {
         Ok(items)
     }
 
+    /// The bytes that are not read yet.
+    pub(crate) fn rest(&self) -> &[u8] {
+        &self.bytes[self.at..]
+    }
+
     /// Fails if bytes are left.
     pub(crate) fn finish(self) -> Result<(), Fault> {
         if self.at == self.bytes.len() { Ok(()) } else { Err(self.damaged("bytes left over")) }

@@ -9,7 +9,7 @@ use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
 use crate::api::reply::{Entry, EntryRef};
 use crate::data::block::{Block, Blocks, OpenBlock, Search};
-use crate::data::stream::Span;
+use crate::data::section::Span;
 use crate::shard::state::State;
 
 /// Finds entries in all streams of a shard.
@@ -23,7 +23,7 @@ pub(crate) struct Finder<'a> {
 /// A block that is being searched.
 struct CurrentBlock<'a> {
     stream: StreamNumber,
-    span: Span<'a>,
+    span: Span,
     source: Source<'a>,
     search: Search,
 }
@@ -62,7 +62,7 @@ impl<'a> Finder<'a> {
         id: EntryId,
     ) -> Result<Option<CurrentBlock<'a>>, Fault> {
         let Some(stream) = self.state.numbered(number) else { return Ok(None) };
-        let Some(span) = stream.locate(id) else { return Ok(None) };
+        let Some(span) = stream.locate(self.blocks, id)? else { return Ok(None) };
         let source = match (span.sealed, &stream.tail) {
             (Some(sealed), _) => Source::Sealed(stream.block(self.blocks, sealed)?),
             (None, Some(tail)) => Source::Open(&tail.open),

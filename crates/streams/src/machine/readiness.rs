@@ -7,6 +7,7 @@ use crate::api::command::ReadGroup;
 use crate::api::query::{After, Query};
 use crate::commands::prospect::would_deliver;
 use crate::data::deadlines::Fate;
+use crate::data::section::Section;
 use crate::shard::listed::Listed;
 use crate::shard::state::State;
 
@@ -17,7 +18,7 @@ pub enum Undelivered {
     Gone,
     /// The stream is evicted, so only a read can tell.
     Unknown,
-    /// The number of entries never delivered to the group, which may be slightly too high, and of
+    /// The number of entries never delivered to the group, which may be too high, and of
     /// pending ones that its policy delivers again. Those that are due for their last delivery count
     /// as `last` only.
     Entries { new: u64, due: u64, last: u64 },
@@ -83,8 +84,8 @@ impl State {
     }
 
     /// The entries of a stream that the readers of a group would get at `now_ms`, up to `max` of
-    /// each kind. Of a sealed block that was delivered in part all entries count as new, so that
-    /// no block has to be fetched.
+    /// each kind. Of a sealed block or a folded page that was delivered in part all entries count
+    /// as new, so that nothing has to be fetched.
     pub fn undelivered(&self, key: &[u8], group: &[u8], now_ms: u64, max: u64) -> Undelivered {
         let stream = match self.at(self.clock.now_ms).listed(key) {
             Some(Listed::Loaded(stream)) => stream,
@@ -101,18 +102,18 @@ impl State {
         let due = count_due(&[Fate::DeliverAgain]);
         let last = count_due(&[Fate::DeliverLast]);
         let mut entries = 0;
-        for span in stream.spans_from(group.last_id) {
+        for section in stream.walk_from(group.last_id) {
             if entries >= max {
                 break;
             }
-            entries += match &stream.tail {
-                _ if span.first() > group.last_id => u64::from(span.live),
-                _ if span.last() <= group.last_id => 0,
-                Some(tail) if span.sealed.is_none() => {
+            entries += match (section, &stream.tail) {
+                _ if section.first() > group.last_id => section.live(),
+                _ if section.last() <= group.last_id => 0,
+                (Section::Block(span), Some(tail)) if span.sealed.is_none() => {
                     let new = tail.open.entries().filter(|entry| entry.id > group.last_id);
                     new.filter(|entry| !span.is_deleted(entry.position)).count() as u64
                 }
-                _ => u64::from(span.live),
+                _ => section.live(),
             };
         }
         Undelivered::Entries { new: entries.min(max), due, last }

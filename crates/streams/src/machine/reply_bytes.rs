@@ -1,41 +1,45 @@
 //! The memory that a reply takes, with the blocks that its entries are in.
 
+use crate::api::error::Fault;
 use crate::api::reply::{EntryRef, Reply};
-use crate::data::stream::Span;
+use crate::data::block::Blocks;
+use crate::data::section::Span;
 use crate::shard::state::State;
 
 impl State {
     /// The memory that a reply takes once it is resolved: its entries are slices of whole blocks.
-    /// Reads no block.
-    pub fn reply_bytes(&self, reply: &Reply<EntryRef>) -> u64 {
+    /// Reads no block, but the pages of their indexes.
+    pub fn reply_bytes(&self, blocks: &dyn Blocks, reply: &Reply<EntryRef>) -> Result<u64, Fault> {
         let mut blocks_bytes = 0;
         // The following entries are mostly in the same block.
-        let mut last: Option<LastEntry<'_>> = None;
+        let mut last: Option<LastEntry> = None;
+        let mut fault = None;
         reply.each_entry(&mut |entry| {
-            if last.as_mut().is_some_and(|last| last.shares_block(entry)) {
+            if fault.is_some() || last.as_mut().is_some_and(|last| last.shares_block(entry)) {
                 return;
             }
             let Some(stream) = self.numbered(entry.stream) else { return };
-            last = stream.locate(entry.id).map(|span| LastEntry {
-                entry: *entry,
-                span,
-                ascends: None,
-            });
-            blocks_bytes += last.as_ref().map_or(0, |last| last.span.bytes);
+            match stream.locate(blocks, entry.id) {
+                Ok(span) => {
+                    blocks_bytes += span.map_or(0, |span| span.bytes);
+                    last = span.map(|span| LastEntry { entry: *entry, span, ascends: None });
+                }
+                Err(failed) => fault = Some(failed),
+            }
         });
-        blocks_bytes + reply.kept_bytes() as u64
+        fault.map_or(Ok(blocks_bytes + reply.kept_bytes() as u64), Err)
     }
 }
 
 /// The last entry visited, and its block.
-struct LastEntry<'a> {
+struct LastEntry {
     entry: EntryRef,
-    span: Span<'a>,
+    span: Span,
     /// The direction in which the reply lists the entries of the block; `None` until it has two.
     ascends: Option<bool>,
 }
 
-impl LastEntry<'_> {
+impl LastEntry {
     /// Whether the next entry is in the same block and continues in the same direction. Otherwise
     /// the reply repeats entries, which take the memory of the block again.
     fn shares_block(&mut self, next: &EntryRef) -> bool {

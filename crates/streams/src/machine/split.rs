@@ -67,7 +67,7 @@ impl State {
             let mut bytes = 0;
             for (at, reply) in replies {
                 self.load_for_reply(blocks, &reply)?;
-                bytes += self.reply_bytes(&reply);
+                bytes += self.reply_bytes(blocks, &reply)?;
                 let kept = match bytes <= SPLIT_KEPT_BYTES_MAX {
                     true => self.with_entries(blocks, reply)?,
                     false => Reply::Refused(Refusal::Stale),

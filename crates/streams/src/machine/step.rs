@@ -9,6 +9,7 @@ use crate::commands::context::ApplyContext;
 use crate::data::block::Blocks;
 use crate::queries;
 use crate::queries::found::Found;
+use crate::shard::dirty;
 use crate::shard::state::State;
 use crate::shard::view::View;
 
@@ -44,13 +45,16 @@ impl State {
         Ok(applied)
     }
 
-    /// Adds the blocks that a command has removed to the space that a checkpoint would free.
+    /// Adds the blocks that a command has removed to the space that a checkpoint would free, and
+    /// charges the pages that it has unfolded for that.
     fn count_freed(&mut self, events: &[Event]) {
         for event in events {
             if let Event::Trimmed { key } | Event::Deleted { key } = event
                 && let Some(stream) = self.names.get(key).and_then(|it| self.streams.get_mut(it))
             {
                 self.dirty.freed_bytes += stream.take_freed_bytes();
+                let unfolded_blocks = std::mem::take(&mut stream.changed.unfolded_blocks);
+                self.dirty.bytes += unfolded_blocks * dirty::INDEX_ENTRY_BYTES;
             }
         }
     }

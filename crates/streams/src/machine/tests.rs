@@ -10,6 +10,7 @@ use crate::api::command::{
 use crate::api::id::StreamNumber;
 use crate::api::query::Query;
 use crate::api::reply::{EntryRef, Reply};
+use crate::api::rules::Rules;
 use crate::api::texts::Texts;
 use crate::data::block::NoBlocks;
 use crate::data::steps;
@@ -252,4 +253,15 @@ fn resolving_a_reply_decodes_each_entry_once() {
         });
         assert!(taken <= 300, "{taken} steps");
     }
+}
+
+#[test]
+fn under_the_paged_rules_the_hash_visits_no_block_of_the_index() {
+    let hash_steps = |entries, rules| {
+        let mut state = state(entries, 0);
+        state.adopt_rules(rules);
+        steps::of(|| state.hash())
+    };
+    assert!(hash_steps(1_000, Rules::Strict) < hash_steps(10_000, Rules::Strict));
+    assert_eq!(hash_steps(1_000, Rules::Paged), hash_steps(10_000, Rules::Paged));
 }

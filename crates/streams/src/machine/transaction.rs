@@ -51,7 +51,7 @@ impl State {
                     }
                 }
             };
-            replies_bytes += self.reply_bytes(&reply);
+            replies_bytes += self.reply_bytes(blocks, &reply)?;
             let removed_later = last_removal.is_some_and(|removal| removal > at);
             replies.push(match names_entries(&reply) && removed_later {
                 true => Reply::Resolved(Box::new(self.resolve(blocks, reply)?)),

@@ -81,7 +81,7 @@ impl State {
             }
             position.due = Some(stream.number);
             search.find_retained(stream)?;
-            search.find_given_up(stream);
+            search.find_given_up(stream)?;
         }
         for stream in self.upkeep_behind(position.lost) {
             if search.examined >= UPKEEP_ENTRIES_MAX {
@@ -123,10 +123,11 @@ impl Search<'_> {
         if !stream.retention.is_set() {
             return Ok(());
         }
-        let cut = stream.retention_cut(self.view.rules(), self.view.now_ms());
+        let cut = stream.retention_cut(self.blocks, self.view.rules(), self.view.now_ms())?;
         let Some(from) = cut.max(self.age_cut(stream)?) else { return Ok(()) };
-        let spans = stream.spans_from(EntryId::MIN).take_while(|span| span.first() < from);
-        self.work += 1 + spans.take(BLOCKS_MAX).count();
+        let sections = stream.walk_from(EntryId::MIN).take_while(|section| section.first() < from);
+        let blocks_count: usize = sections.take(BLOCKS_MAX).map(|it| it.blocks_count()).sum();
+        self.work += 1 + blocks_count.min(BLOCKS_MAX);
         let key = stream.key.clone();
         self.commands.push(Command::Retain { key, retention: stream.retention, from });
         Ok(())
@@ -138,18 +139,21 @@ impl Search<'_> {
         let overdue = stream.aged_out(now_ms.saturating_sub(AGE_SLACK_MS));
         let aged = stream.aged_out(now_ms).filter(|_| self.view.rules().are_strict());
         let Some((aged, overdue)) = aged.zip(overdue) else { return Ok(None) };
-        let read = RangeRead::range(*aged.start(), *overdue.end(), false, 1);
-        let oldest = read.ids(stream, self.blocks, &mut ReadBudget::unbounded())?;
-        Ok(aged.end().next().filter(|_| !oldest.is_empty()))
+        let ids = *aged.start()..=*overdue.end();
+        let read = RangeRead::range(*ids.start(), *ids.end(), false, 1);
+        // The first id mostly tells, so that nothing is read of what is about to be removed.
+        let is_overdue = stream.head().is_some_and(|head| ids.contains(&head.first()))
+            || !read.ids(stream, self.blocks, &mut ReadBudget::unbounded())?.is_empty();
+        Ok(aged.end().next().filter(|_| is_overdue))
     }
 
     /// Finds the entries that groups give up, and groups with entries of deleted consumers.
-    fn find_given_up(&mut self, stream: &Stream) {
+    fn find_given_up(&mut self, stream: &Stream) -> Result<(), Fault> {
         for (name, group) in &stream.groups {
             if self.is_full() {
-                return;
+                break;
             }
-            let ids = self.given_up_in(stream, group);
+            let ids = self.given_up_in(stream, group)?;
             if !group.leaving.is_empty() {
                 self.work += GIVEN_UP_MAX;
             } else if ids.is_empty() {
@@ -157,21 +161,22 @@ impl Search<'_> {
             }
             self.propose(stream, name, ids);
         }
+        Ok(())
     }
 
-    fn given_up_in(&mut self, stream: &Stream, group: &Group) -> Vec<EntryId> {
+    fn given_up_in(&mut self, stream: &Stream, group: &Group) -> Result<Vec<EntryId>, Fault> {
         let mut ids = Vec::new();
-        let Some(deadlines) = group.deadlines(self.view.rules()) else { return ids };
+        let Some(deadlines) = group.deadlines(self.view.rules()) else { return Ok(ids) };
         if group.pending.len() == 0 || self.view.is_dead_letter_blocked(group) {
-            return ids;
+            return Ok(ids);
         }
         for (id, _) in deadlines.due(&[Fate::GiveUp], self.view.now_ms()).take(GIVEN_UP_MAX) {
-            if stream.locate(id).is_some_and(|span| !self.copied.admit(&span)) {
+            if stream.locate(self.blocks, id)?.is_some_and(|span| !self.copied.admit(&span)) {
                 break;
             }
             ids.push(id);
         }
-        ids
+        Ok(ids)
     }
 
     /// Finds entries that are due and no longer exist. Of the entries that wait for a reader it

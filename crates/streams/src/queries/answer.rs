@@ -51,7 +51,7 @@ pub(crate) fn answer<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Quer
             };
             pending::range(view, key, group, view.now_ms(), &range)?
         }
-        Query::Stream { key } => info::stream(view, stream_of(key)?),
+        Query::Stream { key } => info::stream(view, stream_of(key)?, blocks)?,
         Query::StreamFull { key, count } => {
             info::stream_full(view, stream_of(key)?, blocks, *count)?
         }

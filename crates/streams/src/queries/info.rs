@@ -22,14 +22,21 @@ use super::lag::UnreadCounts;
 /// streams: dashboards run XINFO every few seconds.
 const NODES_BLOCKS_MAX: usize = 10_000;
 
-pub(super) fn stream(view: View<'_>, stream: &Stream) -> Reply<EntryRef> {
+/// [`NODES_BLOCKS_MAX`] under the paged rules, where the pages of these blocks are fetched.
+const NODES_BLOCKS_PAGED_MAX: usize = 1000;
+
+pub(super) fn stream(
+    view: View<'_>,
+    stream: &Stream,
+    blocks: &dyn Blocks,
+) -> Result<Reply<EntryRef>, Fault> {
     let edge = |id: EntryId| (stream.length > 0).then(|| stream.entry_ref(id));
-    Reply::Stream(Box::new(StreamInfo {
-        summary: summary(view, stream),
+    Ok(Reply::Stream(Box::new(StreamInfo {
+        summary: summary(view, stream, blocks)?,
         groups_count: stream.groups.len() as u64,
         first: edge(stream.first_id()),
         last: edge(stream.last_live_id()),
-    }))
+    })))
 }
 
 pub(super) fn stream_full(
@@ -50,18 +57,26 @@ pub(super) fn stream_full(
         group_full(view, info, group, &mut budget)
     });
     Ok(Reply::StreamFull(Box::new(StreamFullInfo {
-        summary: summary(view, stream),
+        summary: summary(view, stream, blocks)?,
         entries: stream.entry_refs(ids),
         groups: groups.collect(),
     })))
 }
 
-fn summary(view: View<'_>, stream: &Stream) -> StreamSummary {
+fn summary(view: View<'_>, stream: &Stream, blocks: &dyn Blocks) -> Result<StreamSummary, Fault> {
     let blocks_count = stream.blocks_count();
-    let bases = stream.spans_from(EntryId::MIN).map(|span| span.base).take(NODES_BLOCKS_MAX);
-    let (seen, nodes) = count_nodes(bases);
+    let bases_max =
+        if view.rules().are_paged() { NODES_BLOCKS_PAGED_MAX } else { NODES_BLOCKS_MAX };
+    let mut bases = Vec::new();
+    let mut walk = stream.walk_from(EntryId::MIN);
+    while bases.len() < bases_max
+        && let Some(span) = walk.next_span(blocks)?
+    {
+        bases.push(span.base);
+    }
+    let (seen, nodes) = count_nodes(bases.into_iter());
     let tree_nodes_count = if seen < blocks_count { nodes * blocks_count / seen } else { nodes };
-    StreamSummary {
+    Ok(StreamSummary {
         length: stream.length,
         blocks_count,
         tree_nodes_count,
@@ -70,7 +85,7 @@ fn summary(view: View<'_>, stream: &Stream) -> StreamSummary {
         entries_added: stream.entries_added,
         first_id: stream.first_id(),
         idempotence: Some(stream.idempotence.info(view.settings(), view.now_ms())),
-    }
+    })
 }
 
 /// The number of keys, and of the nodes of their radix tree, which joins chains of single children:

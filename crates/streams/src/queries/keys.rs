@@ -1,7 +1,6 @@
 //! Queries about keys of any type: SCAN, KEYS, RANDOMKEY, TTL, OBJECT and MEMORY USAGE. They read
 //! no block.
 
-use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::error::Refusal;
@@ -105,11 +104,11 @@ fn encoding(record: &Stream) -> &'static str {
 /// The approximate size of a stream: its entries, in memory or in the store, and everything in
 /// memory.
 fn bytes_of(stream: &Stream) -> u64 {
-    let blocks = stream.spans_from(EntryId::MIN).map(|span| span.bytes + BLOCK_BYTES);
+    let blocks = stream.blocks_bytes() + stream.blocks_count() * BLOCK_BYTES;
     let groups = stream.groups.iter().map(|(name, group)| {
         let consumers = group.names.keys().map(|name| CONSUMER_BYTES + 2 * name.len() as u64);
         let pending = group.pending.len() as u64 * PENDING_BYTES;
         GROUP_BYTES + name.len() as u64 + consumers.sum::<u64>() + pending
     });
-    STREAM_BYTES + 2 * stream.key.len() as u64 + blocks.sum::<u64>() + groups.sum::<u64>()
+    STREAM_BYTES + 2 * stream.key.len() as u64 + blocks + groups.sum::<u64>()
 }

@@ -1,5 +1,6 @@
 //! The number of entries that groups have yet to read, for groups whose lag Redis can't tell. One
-//! pass over the index counts for all groups; only blocks that a group has read in part are read.
+//! pass over the index counts for all groups; only blocks and pages that a group has read in part
+//! are fetched.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,8 @@ use crate::api::error::Fault;
 use crate::data::block::Blocks;
 use crate::data::budget::BlockBudget;
 use crate::data::group::Group;
-use crate::data::stream::{Span, Stream};
+use crate::data::section::Section;
+use crate::data::stream::Stream;
 
 /// The last delivered ids of the groups whose lag has to be counted.
 struct GroupPositions {
@@ -26,21 +28,10 @@ impl GroupPositions {
         Self { ascending, budget: BlockBudget::default() }
     }
 
-    /// The blocks that contain ids after the first position.
-    fn spans<'a>(&self, stream: &'a Stream) -> impl Iterator<Item = Span<'a>> + use<'a> {
-        let first = self.ascending.first().copied();
-        first.into_iter().flat_map(|first| stream.spans_from(first))
-    }
-
-    /// The positions inside a block, with entries before and after them.
-    fn inside(&self, span: &Span<'_>) -> &[EntryId] {
+    /// The positions inside a section, with entries before and after them.
+    fn inside(&self, section: &Section) -> &[EntryId] {
         let below = |end: EntryId| self.ascending.partition_point(move |position| *position < end);
-        &self.ascending[below(span.first())..below(span.last().max(span.first()))]
-    }
-
-    /// Whether to read a block: a position lies inside it, and the budget allows it.
-    fn admit(&mut self, span: &Span<'_>) -> bool {
-        !self.inside(span).is_empty() && self.budget.admit(span)
+        &self.ascending[below(section.first())..below(section.last().max(section.first()))]
     }
 }
 
@@ -53,18 +44,30 @@ impl UnreadCounts {
     /// nothing of it.
     pub(super) fn new(stream: &Stream, blocks: &dyn Blocks) -> Result<Self, Fault> {
         let mut positions = GroupPositions::of(stream);
+        let Some(from) = positions.ascending.first() else { return Ok(Self(BTreeMap::new())) };
+        let mut walk = stream.walk_from(*from);
         let mut entries_up_to = BTreeMap::new();
         let mut passed = 0;
-        for span in positions.spans(stream) {
-            for position in
-                positions.ascending.iter().take_while(|position| **position < span.first())
+        let mut reached = 0;
+        while let Some(section) = walk.next() {
+            let inside = positions.inside(&section).to_vec();
+            if let Section::Page(page) = section
+                && !inside.is_empty()
+            {
+                walk.open(blocks, &page)?;
+                continue;
+            }
+            while let Some(position) =
+                positions.ascending.get(reached).filter(|position| **position < section.first())
             {
                 entries_up_to.entry(*position).or_insert(passed);
+                reached += 1;
             }
-            let is_read = positions.admit(&span);
-            let inside = positions.inside(&span).to_vec();
             let mut counts = vec![passed; inside.len()];
-            if is_read {
+            if let Section::Block(span) = section
+                && !inside.is_empty()
+                && positions.budget.admit(&span)
+            {
                 stream.visit(blocks, &span, false, |entry| {
                     let from = inside.partition_point(|position| *position < entry.id);
                     counts[from..].iter_mut().for_each(|count| *count += 1);
@@ -72,7 +75,7 @@ impl UnreadCounts {
                 })?;
             }
             entries_up_to.extend(inside.into_iter().zip(counts));
-            passed += u64::from(span.live);
+            passed += section.live();
         }
         let counted = positions.ascending.iter();
         let after =

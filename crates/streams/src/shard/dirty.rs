@@ -8,6 +8,9 @@ pub(crate) const ADDED_ENTRY_BYTES: usize = 16;
 /// An id that a command deletes from a stream.
 pub(crate) const DELETED_ENTRY_BYTES: usize = 64;
 
+/// An entry of the block index whose page is unfolded.
+pub(crate) const INDEX_ENTRY_BYTES: usize = 56;
+
 /// A producer's id that is remembered, beside its text and the producer's name.
 pub(crate) const PRODUCER_ID_BYTES: usize = 32;
 

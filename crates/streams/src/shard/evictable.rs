@@ -6,17 +6,25 @@ use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 
 use crate::api::id::StreamNumber;
+use crate::api::rules::Rules;
 use crate::data::stream::Stream;
 
 /// A stream with more sealed blocks, producers' ids, groups, consumers and pending entries together
 /// stays in memory: loading it would delay every other command of its shard.
 const ITEMS_MAX: usize = 256;
 
+/// Under the paged rules, this many loose entries or summaries of the index count as one item: they
+/// load fast, and the stub keeps nothing of them.
+const INDEX_ITEMS_PER_ITEM: usize = 8;
+
 /// The approximate memory of a stream without its key and its open block, of a group with the first
 /// nodes of its trees, and of any other item.
 const STREAM_BYTES: usize = 1024;
 const GROUP_BYTES: usize = 6 << 10;
 const ITEM_BYTES: usize = 200;
+
+/// The approximate memory of a loose entry or a summary of the index.
+const INDEX_ITEM_BYTES: usize = 100;
 
 /// The streams that may be evicted, unless they have changed since they were added.
 #[derive(Clone, Debug, Default)]
@@ -40,9 +48,9 @@ impl Evictable {
     }
 
     /// Adds a stream that the store has, unless it is of a kind that stays in memory.
-    pub(crate) fn add(&mut self, stream: &Stream) {
+    pub(crate) fn add(&mut self, stream: &Stream, rules: Rules) {
         self.remove(stream.number);
-        if let Some(bytes) = evictable_bytes(stream) {
+        if let Some(bytes) = evictable_bytes(stream, rules) {
             self.bytes += bytes;
             self.streams.insert(stream.number, Candidate { bytes, is_used: true });
         }
@@ -81,14 +89,16 @@ impl Evictable {
 /// The approximate memory that evicting a stream frees; `None` if it stays in memory. Strings stay
 /// because they have a limit of their own, and streams with upkeep because the leader examines them
 /// all the time.
-pub(crate) fn evictable_bytes(stream: &Stream) -> Option<usize> {
+pub(crate) fn evictable_bytes(stream: &Stream, rules: Rules) -> Option<usize> {
     let groups = stream.groups.len();
     if groups > ITEMS_MAX || stream.string.is_some() || stream.needs_upkeep() {
         return None;
     }
     let in_groups = stream.groups.values().map(|group| group.pending.len() + group.consumers.len());
-    let items = stream.index.len() + stream.idempotence.additions.len() + in_groups.sum::<usize>();
+    let items = stream.idempotence.additions.len() + in_groups.sum::<usize>();
     let open_bytes = stream.tail.as_ref().map_or(0, |tail| tail.open.memory_bytes());
     let bytes = STREAM_BYTES + open_bytes + groups * GROUP_BYTES + items * ITEM_BYTES;
-    (groups + items <= ITEMS_MAX).then_some(bytes)
+    let indexed = stream.index.loose.len() + stream.index.folded.len();
+    let weight = if rules.are_paged() { indexed / INDEX_ITEMS_PER_ITEM } else { indexed };
+    (groups + items + weight <= ITEMS_MAX).then_some(bytes + indexed * INDEX_ITEM_BYTES)
 }

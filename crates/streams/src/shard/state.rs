@@ -9,6 +9,7 @@ use bytes::Bytes;
 use super::dirty::{self, Dirty};
 use super::evictable::Evictable;
 use super::evicted::Evicted;
+use super::folding::Folding;
 use super::listed::Listed;
 use super::restoring::Restoring;
 use crate::api::command::Stamp;
@@ -43,6 +44,7 @@ pub struct State {
     pub(crate) streams: BTreeMap<StreamNumber, Box<Stream>>,
     pub(crate) evicted: Evicted,
     pub(crate) evictable: Evictable,
+    pub(crate) folding: Folding,
     /// The streams loaded since the last eviction.
     pub(crate) loads: usize,
     /// An evicted stream that was taken for a missing one. See [`State::check_loaded`].
@@ -100,9 +102,16 @@ impl State {
 
     /// Takes over the rules of a [`Batch`](crate::Batch), unless the shard has newer ones.
     pub fn adopt_rules(&mut self, rules: Rules) {
-        if rules > self.rules {
-            self.rules = rules;
-            self.dirty.parts += 1;
+        if rules <= self.rules {
+            return;
+        }
+        self.rules = rules;
+        self.dirty.parts += 1;
+        if rules.are_paged() {
+            // The visit also makes those streams evictable that only the new rules allow to be.
+            let indexed = self.streams.values().filter(|it| it.index.totals().blocks > 0);
+            self.folding.streams.extend(indexed.map(|stream| stream.number));
+            self.folding.is_behind = true;
         }
     }
 
@@ -221,6 +230,7 @@ impl State {
         self.names.clear();
         self.evicted = Evicted::default();
         self.evictable = Evictable::default();
+        self.folding = Folding::default();
         self.scan_index = ScanIndex::default();
         self.expiring.clear();
         self.upkeep.clear();
@@ -288,7 +298,7 @@ impl State {
 
     /// Removes what checkpoints have of a restore that is given up.
     pub(crate) fn discard(&mut self, restoring: &Restoring) {
-        if restoring.stored > 0 {
+        if restoring.is_stored() {
             let number = restoring.blocks.number;
             self.dropped_prefixes
                 .extend([part_key::pieces_prefix(number), part_key::stream_prefix(number)]);

@@ -2,8 +2,9 @@
 //! the state need, so that none of them reads the store.
 //!
 //! ```text
-//! stub        number | size | key | bytes of blocks | groups | expiry ms?
+//! stub        number | size | key | bytes of blocks | groups | flags | expiry ms if flagged
 //!             | last live id XOR last id | size | hash input | sighting ...
+//! flags       1: it has an expiry; 2: the hash input has the sum of its blocks' hashes
 //! hash input  length | last id | the rest of what the stream adds to the hash
 //! sighting    group number | consumer number | when the leader last saw that consumer
 //! ```
@@ -13,9 +14,13 @@ use base::EntryId;
 
 use crate::api::id::StreamNumber;
 use crate::api::number::read_number;
+use crate::api::rules::Rules;
 use crate::data::group::ConsumerNumber;
 use crate::data::stream::Stream;
 use crate::encoding::primitives::Put;
+
+const EXPIRES: u64 = 1;
+const SUMMED: u64 = 2;
 
 /// What is known of a key whether its stream is in memory or not.
 #[derive(Clone, Copy, Debug)]
@@ -55,20 +60,31 @@ fn take_bytes<'a>(from: &mut &'a [u8]) -> &'a [u8] {
     from.split_off(..size).expect("`Stub::encode` wrote this many bytes")
 }
 
+/// The fields of a stub behind its key.
+struct Decoded<'a> {
+    outline: Outline,
+    is_summed: bool,
+    hash_input: &'a [u8],
+    sightings: &'a [u8],
+}
+
 /// The result of [`Stub::encode`].
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Stub<'a>(pub(crate) &'a [u8]);
 
 impl<'a> Stub<'a> {
-    /// `hash_input` is what the stream adds to the hash of the state, after its number and key.
-    pub(crate) fn encode(stream: &Stream, hash_input: &[u8]) -> Vec<u8> {
+    /// `hash_input` is what the stream adds to the hash of the state under `rules`, after its number
+    /// and key.
+    pub(crate) fn encode(stream: &Stream, rules: Rules, hash_input: &[u8]) -> Vec<u8> {
         let mut to = Vec::with_capacity(stream.key.len() + hash_input.len() + 64);
         let Outline { number, bytes, groups_count, last_id, last_live_id, .. } =
             Outline::of(stream);
         to.put_number(number.0);
         to.put_bytes(&stream.key);
         [bytes, groups_count].into_iter().for_each(|number| to.put_number(number));
-        to.put_option(stream.expires_ms, Put::put_number);
+        let expires = u64::from(stream.expires_ms.is_some()) * EXPIRES;
+        to.put_number(expires + u64::from(rules.are_paged()) * SUMMED);
+        stream.expires_ms.into_iter().for_each(|expires_ms| to.put_number(expires_ms));
         // Mostly two zeros.
         to.put_number(last_live_id.ms ^ last_id.ms);
         to.put_number(last_live_id.seq ^ last_id.seq);
@@ -92,20 +108,24 @@ impl<'a> Stub<'a> {
     }
 
     pub(crate) fn outline(self) -> Outline {
-        self.read().0
+        self.read().outline
     }
 
     pub(crate) fn hash_input(self) -> &'a [u8] {
-        self.read().1
+        self.read().hash_input
     }
 
-    /// The outline, the hash input and the sightings.
-    fn read(self) -> (Outline, &'a [u8], &'a [u8]) {
+    /// Whether the stream was evicted under the paged rules.
+    pub(crate) fn is_summed(self) -> bool {
+        self.read().is_summed
+    }
+
+    fn read(self) -> Decoded<'a> {
         let from = &mut { self.0 };
         let number = take_number(from);
         take_bytes(from);
-        let [bytes, groups_count, has_expiry] = [(); 3].map(|()| take_number(from));
-        let expires_ms = (has_expiry != 0).then(|| take_number(from));
+        let [bytes, groups_count, flags] = [(); 3].map(|()| take_number(from));
+        let expires_ms = (flags & EXPIRES != 0).then(|| take_number(from));
         let [live_ms, live_seq] = [(); 2].map(|()| take_number(from));
         let hash_input = take_bytes(from);
         let mut head = hash_input;
@@ -119,12 +139,12 @@ impl<'a> Stub<'a> {
             groups_count,
             expires_ms,
         };
-        (outline, hash_input, from)
+        Decoded { outline, is_summed: flags & SUMMED != 0, hash_input, sightings: from }
     }
 
     /// Gives the stream, loaded again, what only the leader knew of its consumers.
     pub(crate) fn restore_sightings(self, stream: &mut Stream) {
-        let mut sightings = self.read().2;
+        let mut sightings = self.read().sightings;
         while !sightings.is_empty() {
             let [group, consumer, seen_ms] = [(); 3].map(|()| take_number(&mut sightings));
             let group = stream.groups.values_mut().find(|it| it.number.0 == group);

@@ -135,7 +135,7 @@ fn a_decoded_batch_consists_of_slices_of_its_bytes() {
 }
 
 /// The checkpoints that must stay readable.
-const CHECKPOINTS: [&str; 10] = [
+const CHECKPOINTS: [&str; 11] = [
     "checkpoint.txt",
     // Version 1 of groups, which contains their consumers.
     "checkpoint_consumers_inside.txt",
@@ -147,6 +147,7 @@ const CHECKPOINTS: [&str; 10] = [
     "checkpoint_strings.txt",
     "checkpoint_tokens.txt",
     "checkpoint_strict.txt",
+    "checkpoint_paged.txt",
 ];
 
 #[test]
@@ -160,6 +161,7 @@ fn checkpoints() {
     check_checkpoint("checkpoint_strings.txt", samples::strings::state());
     check_checkpoint("checkpoint_tokens.txt", samples::deliveries::state());
     check_checkpoint("checkpoint_strict.txt", samples::strict::state());
+    check_checkpoint("checkpoint_paged.txt", samples::paged::state());
 }
 
 fn check_checkpoint(name: &str, mut state: State) {

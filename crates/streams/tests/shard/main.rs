@@ -6,6 +6,8 @@
 mod costs;
 mod encodings;
 mod eviction;
+mod paged_sequences;
+mod paging;
 mod plain;
 mod policies;
 mod random;

@@ -1,18 +1,20 @@
 //! Five replicas of a state: one left alone, one saved and loaded before every call, one whose
 //! sealed blocks are evicted before every call, one whose streams are, and one that evicts streams
-//! while its checkpoints are on their way to the store. Each must reply as the model does.
+//! while its checkpoints are on their way to the store. Each must reply as the model does. Only the
+//! first never folds an index.
 
 use bytes::Bytes;
 use streams::command::{Command, Stamp};
 use streams::query::Query;
-use streams::{CheckpointParts, NoBlocks, Rules, State};
+use streams::{CheckpointParts, NoBlocks, Rules, State, UpkeepPosition};
 
 use super::plain::Model;
 use super::stored::Stored;
 
 #[derive(Default)]
 pub(crate) struct Replicas {
-    model: Model,
+    /// `None` for sequences with what the model lacks, such as policies.
+    model: Option<Model>,
     alone: State,
     evicted: Stored,
     loaded: Stored,
@@ -24,6 +26,33 @@ pub(crate) struct Replicas {
 }
 
 impl Replicas {
+    pub(crate) fn with_model() -> Self {
+        Self { model: Some(Model::default()), ..Self::default() }
+    }
+
+    /// Replicas without a model, of a state that was never saved and of the same one in a store.
+    pub(crate) fn of(alone: &State, stored: &Stored) -> Self {
+        let mut replicas = Self { alone: alone.clone(), ..Self::default() };
+        replicas.stored().into_iter().for_each(|(_, replica)| *replica = stored.clone());
+        replicas
+    }
+
+    /// The replica that makes a checkpoint before every call.
+    pub(crate) fn saved(&mut self) -> &mut Stored {
+        &mut self.evicted
+    }
+
+    /// Applies what the leader would propose, whichever replica it is.
+    pub(crate) fn upkeep(&mut self, stamp: Stamp) -> Result<(), String> {
+        let commands =
+            self.alone.search_upkeep(&NoBlocks, stamp, &mut UpkeepPosition::default()).unwrap();
+        for (name, replica) in self.stored() {
+            let found = replica.state.search_upkeep(replica, stamp, &mut UpkeepPosition::default());
+            compare(name, &commands, &found.unwrap())?;
+        }
+        commands.iter().try_for_each(|command| self.apply(stamp, command))
+    }
+
     pub(crate) fn adopt_rules(&mut self, rules: Rules) {
         self.alone.adopt_rules(rules);
         self.stored().into_iter().for_each(|(_, replica)| replica.state.adopt_rules(rules));
@@ -31,14 +60,18 @@ impl Replicas {
 
     pub(crate) fn apply(&mut self, stamp: Stamp, command: &Command) -> Result<(), String> {
         self.save();
-        let reply = self.model.apply(stamp.now_ms, command);
         let applied = self.alone.apply(&NoBlocks, stamp, command).unwrap();
-        compare("left alone", &reply, &self.alone.resolve(&NoBlocks, applied.reply).unwrap())?;
+        let reply_bytes = self.alone.reply_bytes(&NoBlocks, &applied.reply);
+        let reply = self.alone.resolve(&NoBlocks, applied.reply.clone()).unwrap();
+        if let Some(model) = &mut self.model {
+            compare("left alone", &model.apply(stamp.now_ms, command), &reply)?;
+        }
         let expected = (reply, applied.events);
         let hash = self.alone.hash();
         for (name, replica) in self.stored() {
             compare(name, &expected, &replica.apply_with_events(stamp, command))?;
             compare(name, &hash, &replica.state.hash())?;
+            compare(name, &reply_bytes, &replica.state.reply_bytes(replica, &applied.reply))?;
         }
         Ok(())
     }
@@ -46,13 +79,16 @@ impl Replicas {
     pub(crate) fn answer(&mut self, stamp: Stamp, query: &Query) -> Result<(), String> {
         self.save();
         self.compare_lists(stamp, query)?;
-        let expected = self.model.answer(stamp.now_ms, query);
         let answer = self.alone.answer(&NoBlocks, stamp, query).unwrap();
-        compare("left alone", &expected, &self.alone.resolve(&NoBlocks, answer).unwrap())?;
+        let expected = self.alone.resolve(&NoBlocks, answer).unwrap();
+        if let Some(model) = &mut self.model {
+            compare("left alone", &model.answer(stamp.now_ms, query), &expected)?;
+        }
         for (name, replica) in self.stored() {
             compare(name, &expected, &replica.load_and_answer(stamp, query))?;
         }
-        let nodes: usize = self.model.keys.values().map(|stream| stream.nodes.len()).sum();
+        let nodes_of = |model: &Model| model.keys.values().map(|stream| stream.nodes.len()).sum();
+        let nodes = self.model.as_ref().map_or(usize::MAX, nodes_of);
         let stored = [&self.evicted, &self.loaded, &self.without_streams].map(Stored::blocks_count);
         if stored != [stored[0]; 3] || stored[0] > nodes {
             return Err(format!("{stored:?} blocks stored of {nodes} nodes"));

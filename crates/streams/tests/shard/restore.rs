@@ -1,18 +1,19 @@
 //! Keys that go through a backup into another shard.
 
 use base::{Entropy, SeededEntropy};
-use streams::UpkeepPosition;
 use streams::command::Command;
 use streams::command::Stamp;
 use streams::error::Refusal;
 use streams::limits::RESTORE_KEPT_MS;
 use streams::reply::{Entry, Reply};
 use streams::restore::Piece;
+use streams::{Rules, UpkeepPosition};
 
 use crate::random::Script;
-use crate::script::command;
+use crate::script::{Request, Words, command};
 use crate::sequences::Step;
 use crate::stored::Stored;
+use crate::{paging, samples};
 
 const NOW: Stamp = Stamp { now_ms: 1000 };
 const REFUSED: Reply<Entry> = Reply::Refused(Refusal::NotRestorable);
@@ -21,6 +22,12 @@ fn restore(shard: &mut Stored, attempt: u64, piece: &Piece) -> Reply<Entry> {
     let command = Command::Restore { attempt, piece: piece.clone() };
     assert_eq!(Command::decode(&command.encode()).unwrap(), command);
     shard.apply(Stamp::default(), &command)
+}
+
+fn shard_under(rules: Rules) -> Stored {
+    let mut shard = Stored::default();
+    shard.state.adopt_rules(rules);
+    shard
 }
 
 /// The same keys with a piece for each part.
@@ -55,8 +62,8 @@ fn a_restored_shard_goes_on_as_the_original_does() {
     for seed in 0..150 {
         let steps = Script::new(seed).steps();
         let (before, after) = steps.split_at(steps.len() / 2);
-        let [mut original, mut in_memory, mut evicted, mut loaded] =
-            [(); 4].map(|()| Stored::default());
+        let rules = [Rules::Lenient, Rules::Paged][seed as usize % 2];
+        let [mut original, mut in_memory, mut evicted, mut loaded] = [rules; 4].map(shard_under);
         before.iter().for_each(|step| drop(run(&mut original, step)));
         for piece in split(original.export()) {
             for copy in [&mut in_memory, &mut evicted, &mut loaded] {
@@ -105,8 +112,13 @@ fn queue() -> [Vec<Piece>; 2] {
 #[test]
 fn an_unfinished_restore_shows_no_key_and_leaves_nothing_behind() {
     let [pieces, _] = queue();
-    for (now_ms, end) in [(0, Command::Flush), (RESTORE_KEPT_MS + 1, Command::ExpireDue)] {
-        let mut shard = Stored::default();
+    for (rules, now_ms, end) in [
+        (Rules::Lenient, 0, Command::Flush),
+        (Rules::Lenient, RESTORE_KEPT_MS + 1, Command::ExpireDue),
+        (Rules::Paged, 0, Command::Flush),
+        (Rules::Paged, RESTORE_KEPT_MS + 1, Command::ExpireDue),
+    ] {
+        let mut shard = shard_under(rules);
         for attempt in [1, 2] {
             pieces[..pieces.len() - 1]
                 .iter()
@@ -159,12 +171,20 @@ fn dead_letters_wait_until_their_stream_is_restored() {
 #[test]
 fn spoiled_pieces_are_refused_or_give_a_stream_that_works() {
     let [whole, _] = queue();
+    let refused = spoil(&whole, Rules::Lenient, 3000);
+    assert!((1000..3000).contains(&refused), "{refused}");
+    let refused = spoil(&split(samples::paged::sparse().export()), Rules::Paged, 1000);
+    assert!((500..1000).contains(&refused), "{refused}");
+}
+
+/// Restores the pieces with a flipped bit, many times. Returns how often that was refused.
+fn spoil(whole: &[Piece], rules: Rules, rounds: usize) -> usize {
     let entropy = SeededEntropy::new(1);
     let mut refused = 0;
     let below = |count: usize| entropy.below(count as u64) as usize;
-    for _ in 0..3000 {
-        let mut pieces = whole.clone();
-        let mut shard = Stored::default();
+    for _ in 0..rounds {
+        let mut pieces = whole.to_vec();
+        let mut shard = shard_under(rules);
         let (name, value) = &mut pieces[below(whole.len() - 1)].parts[0];
         let text = if below(8) == 0 { name } else { value };
         let mut spoiled = text.to_vec();
@@ -176,12 +196,96 @@ fn spoiled_pieces_are_refused_or_give_a_stream_that_works() {
             "xautoclaim s g c 0 -",
             "xreadgroup group g d streams s >",
             "xtrim s maxlen 70",
+            "xtrim s maxlen 9",
         ] {
             shard.reload();
             shard.apply(NOW, &command(line));
         }
     }
-    assert!((1000..3000).contains(&refused), "{refused}");
+    refused
+}
+
+fn all_entries(shard: &mut Stored) -> Reply<Entry> {
+    let Request::Query(all) = Words::new("xrange s - +").request() else { panic!() };
+    shard.load_and_answer(NOW, &all)
+}
+
+#[test]
+fn a_stream_is_restored_whichever_of_its_pages_are_folded() {
+    let mut original = samples::paged::sparse();
+    let folded = original.export();
+    original.apply(NOW, &command("xdel s 257-0"));
+    let partly_folded = original.export();
+    let mut unfolded = paging::shard(Rules::Strict, 3);
+    let never_folded = unfolded.export();
+    for (pieces, mut original) in
+        [(folded, samples::paged::sparse()), (partly_folded, original), (never_folded, unfolded)]
+    {
+        let [mut in_memory, mut saved] = [Rules::Paged; 2].map(shard_under);
+        for piece in split(pieces) {
+            assert_eq!(restore(&mut in_memory, 1, &piece), Reply::Count(1));
+            assert_eq!(restore(&mut saved, 1, &piece), Reply::Count(1));
+            if piece.number < 30 {
+                saved.reload()
+            } else {
+                saved.evict()
+            }
+            assert_eq!(saved.state.hash(), in_memory.state.hash());
+        }
+        assert_eq!(saved.pages_count(), 2);
+        assert!(!saved.parts.keys().any(|key| key.starts_with(b"r")));
+        for copy in [&mut in_memory, &mut saved] {
+            assert_eq!(all_entries(copy), all_entries(&mut original));
+            // Of the first copy, this removes pages that no checkpoint has yet.
+            copy.apply(NOW, &command("xtrim s maxlen 0"));
+            copy.reload();
+            assert_eq!((copy.blocks_count(), copy.pages_count()), (0, 0));
+        }
+    }
+}
+
+#[test]
+fn a_backup_that_lacks_a_part_of_its_stream_is_refused() {
+    let whole = samples::paged::sparse().export().remove(0);
+    for at in 0..whole.parts.len() {
+        let mut piece = whole.clone();
+        piece.parts.remove(at);
+        assert_eq!(restore(&mut shard_under(Rules::Paged), 1, &piece), REFUSED, "part {at}");
+    }
+}
+
+/// Replicas with an older program refuse the same piece.
+#[test]
+fn a_page_is_refused_by_a_restore_that_began_before_the_paged_rules() {
+    let pieces = split(samples::paged::sparse().export());
+    let mut shard = shard_under(Rules::Strict);
+    let refused = pieces.iter().find(|piece| restore(&mut shard, 1, piece) == REFUSED).unwrap();
+    let key = [&streams::stream_prefix(Default::default())[..], &refused.parts[0].0].concat();
+    assert!(streams::page_of_part(&key).is_some());
+
+    let [pieces, _] = queue();
+    for piece in &pieces {
+        assert_eq!(restore(&mut shard, 2, piece), Reply::Count(1));
+        shard.state.adopt_rules(Rules::Paged);
+        shard.reload();
+    }
+    assert_eq!(shard.state.keys_count(), 1);
+}
+
+#[test]
+fn an_unfinished_restore_keeps_only_a_summary_for_each_page() {
+    const PAGES: u64 = 7;
+    let [little, much] = [PAGES, 10 * PAGES].map(|pages| {
+        let mut shard = shard_under(Rules::Paged);
+        for piece in paging::shard(Rules::Paged, pages).export() {
+            let unfinished = Piece { is_last: false, ..piece };
+            assert_eq!(restore(&mut shard, 1, &unfinished), Reply::Count(1));
+            shard.evict();
+        }
+        shard.parts.clear();
+        paging::bytes_of(shard.state)
+    });
+    assert!(much <= little + 9 * PAGES * 128, "{little} bytes, and {much}");
 }
 
 #[test]

@@ -3,6 +3,7 @@
 pub(crate) mod deliveries;
 pub(crate) mod keys;
 mod moves;
+pub(crate) mod paged;
 pub(crate) mod policies;
 pub(crate) mod strict;
 pub(crate) mod strings;

@@ -1,7 +1,7 @@
 //! Runs the scripts in `tests/scripts`. Each file starts from an empty state and consists of
 //! blocks: commands, `---`, and the expected replies. `WEIR_TEST_UPDATE=1` writes the replies; read
 //! them before you keep them. Each script runs a second time, with every stream evicted before each
-//! line.
+//! line, and a third time with the paged rules in the place of the strict ones.
 //!
 //! ```text
 //! at 100 xadd s * f 1       runs at time 100; without `at` the time stays the same
@@ -28,6 +28,8 @@ struct Runner {
     shard: Stored,
     now_ms: u64,
     evicts_streams: bool,
+    /// The rules to which `strict` switches.
+    strict: Rules,
 }
 
 impl Runner {
@@ -54,7 +56,7 @@ impl Runner {
             return "reloaded".to_owned();
         }
         if words.take("strict") {
-            self.shard.state.adopt_rules(Rules::Strict);
+            self.shard.state.adopt_rules(self.strict);
             return "strict".to_owned();
         }
         if words.take("lost") {
@@ -121,9 +123,9 @@ impl Runner {
 }
 
 /// The file with the actual replies, and the file as it is. Empty lines separate the blocks.
-fn run_file(path: &Path, evicts_streams: bool) -> (String, String) {
+fn run_file(path: &Path, evicts_streams: bool, strict: Rules) -> (String, String) {
     let text = std::fs::read_to_string(path).unwrap();
-    let mut runner = Runner { evicts_streams, ..Runner::default() };
+    let mut runner = Runner { evicts_streams, strict, ..Runner::default() };
     let blocks = text.trim_end().split("\n\n").map(|block| {
         let commands: Vec<&str> = block.lines().take_while(|line| *line != "---").collect();
         let mut out = commands.join("\n");
@@ -147,8 +149,11 @@ fn scripts_get_the_expected_replies() {
     assert!(files.len() > 10);
     let mut wrong = Vec::new();
     for path in files {
-        let (got, expected) = run_file(&path, false);
-        assert_eq!(run_file(&path, true).0, got, "{} with streams evicted", path.display());
+        let (got, expected) = run_file(&path, false, Rules::Strict);
+        for rules in [Rules::Strict, Rules::Paged] {
+            let evicted = run_file(&path, true, rules).0;
+            assert_eq!(evicted, got, "{} with streams evicted, {rules:?}", path.display());
+        }
         if got == expected {
             continue;
         }

@@ -20,11 +20,14 @@ pub(crate) enum Step {
 }
 
 fn run(steps: &[Step]) -> Result<(), String> {
-    let mut replicas = Replicas::default();
+    let mut replicas = Replicas::with_model();
     for (at, step) in steps.iter().enumerate() {
         // The model has no policies, and groups without one are the same under all rules.
-        if at == steps.len() / 2 {
+        if at == steps.len() / 3 {
             replicas.adopt_rules(streams::Rules::Strict);
+        }
+        if at == steps.len() / 2 {
+            replicas.adopt_rules(streams::Rules::Paged);
         }
         let done = match step {
             Step::Command(now_ms, command) => replicas.apply(Stamp { now_ms: *now_ms }, command),

@@ -7,14 +7,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use streams::command::{Command, Stamp};
 use streams::event::Event;
-use streams::id::{BlockKey, StreamNumber};
+use streams::id::{BlockKey, PageKey, StreamNumber};
 use streams::query::Query;
 use streams::reply::{Entry, EntryRef, Reply};
 use streams::restore::Piece;
-use streams::{Block, Blocks, CheckpointParts, Exporter, State};
+use streams::{Block, Blocks, CheckpointParts, Exporter, IndexPage, State};
 
 /// A state and the store of its checkpoints.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Stored {
     pub(crate) state: State,
     pub(crate) parts: BTreeMap<Bytes, Bytes>,
@@ -39,12 +39,16 @@ impl Stored {
         self.parts.len()
     }
 
-    /// Makes a checkpoint, after which no sealed block is in memory.
+    /// Makes a checkpoint, after which no sealed block and no folded page is in memory.
     pub(crate) fn evict(&mut self) {
         let parts = self.state.checkpoint();
         self.store(parts);
-        for (key, block) in self.state.release() {
+        let released = self.state.release();
+        for (key, block) in released.blocks {
             assert_eq!(self.parts.get(&streams::block_part_key(key)), Some(block.bytes()));
+        }
+        for (key, page) in released.pages {
+            assert_eq!(self.index_page(key), Some(page));
         }
         assert_eq!(self.state.dirty(), streams::Dirty::default());
     }
@@ -111,14 +115,14 @@ impl Stored {
 
     /// The number of stored blocks that a command would read. Changes nothing.
     pub(crate) fn blocks_read(&self, stamp: Stamp, command: &Command) -> usize {
-        let recorded = RecordedBlocks { stored: self, keys: RefCell::default() };
+        let recorded = RecordedBlocks::of(self);
         self.state.clone().apply(&recorded, stamp, command).unwrap();
         recorded.keys.into_inner().len()
     }
 
     /// The number of stored blocks that a query reads, without resolving its reply.
     pub(crate) fn blocks_read_by_query(&self, stamp: Stamp, query: &Query) -> usize {
-        let recorded = RecordedBlocks { stored: self, keys: RefCell::default() };
+        let recorded = RecordedBlocks::of(self);
         self.state.answer(&recorded, stamp, query).unwrap();
         recorded.keys.into_inner().len()
     }
@@ -126,12 +130,29 @@ impl Stored {
     pub(crate) fn blocks_count(&self) -> usize {
         self.parts.keys().filter(|key| streams::is_block_part(key)).count()
     }
+
+    pub(crate) fn pages_count(&self) -> usize {
+        self.parts.keys().filter_map(|key| streams::page_of_part(key)).count()
+    }
+
+    /// The numbers of stored pages and blocks that a query reads, with resolving its reply.
+    pub(crate) fn fetched_by_query(&self, stamp: Stamp, query: &Query) -> (usize, usize) {
+        let recorded = RecordedBlocks::of(self);
+        let reply = self.state.answer(&recorded, stamp, query).unwrap();
+        self.state.resolve(&recorded, reply).unwrap();
+        (recorded.pages.into_inner().len(), recorded.keys.into_inner().len())
+    }
 }
 
 impl Blocks for Stored {
     fn block(&self, key: BlockKey) -> Option<Arc<Block>> {
         let bytes = self.parts.get(&streams::block_part_key(key))?;
         Some(Arc::new(Block::decode(bytes).unwrap()))
+    }
+
+    fn index_page(&self, key: PageKey) -> Option<Arc<IndexPage>> {
+        let bytes = self.parts.get(&streams::page_part_key(key.stream, key.page))?;
+        Some(Arc::new(IndexPage::decode(bytes).unwrap()))
     }
 
     fn stream_parts(&self, stream: StreamNumber) -> Option<Vec<(Bytes, Bytes)>> {
@@ -145,12 +166,24 @@ impl Blocks for Stored {
 struct RecordedBlocks<'a> {
     stored: &'a Stored,
     keys: RefCell<BTreeSet<BlockKey>>,
+    pages: RefCell<BTreeSet<PageKey>>,
+}
+
+impl<'a> RecordedBlocks<'a> {
+    fn of(stored: &'a Stored) -> Self {
+        Self { stored, keys: RefCell::default(), pages: RefCell::default() }
+    }
 }
 
 impl Blocks for RecordedBlocks<'_> {
     fn block(&self, key: BlockKey) -> Option<Arc<Block>> {
         self.keys.borrow_mut().insert(key);
         self.stored.block(key)
+    }
+
+    fn index_page(&self, key: PageKey) -> Option<Arc<IndexPage>> {
+        self.pages.borrow_mut().insert(key);
+        self.stored.index_page(key)
     }
 
     fn stream_parts(&self, stream: StreamNumber) -> Option<Vec<(Bytes, Bytes)>> {

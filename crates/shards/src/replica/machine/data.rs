@@ -3,6 +3,7 @@
 //! a command does is up to `streams`.
 
 use std::cell::RefCell;
+use std::fmt::Debug;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -13,13 +14,13 @@ use store::{Store, Unwanted};
 use streams::command::{Command, ReadGroup, Stamp};
 use streams::error::{Fault, Refusal};
 use streams::event::Event;
-use streams::id::{BlockKey, StreamNumber};
+use streams::id::{BlockKey, PageKey, StreamNumber};
 use streams::limits::RUN_REPLY_BYTES_MAX;
 use streams::query::Query;
 use streams::reply::{Entry, EntryRef, Reply};
 use streams::{
-    Admit, Applied, Batch, Block, Blocks, CommandRun, Loader, NotAdmitted, Origin, Rules, State,
-    UpkeepPosition, last_block_key,
+    Admit, Applied, Batch, Block, Blocks, CommandRun, IndexPage, Loader, NotAdmitted, Origin,
+    Rules, State, UpkeepPosition, last_fetched_key,
 };
 use tokio::sync::mpsc;
 
@@ -28,8 +29,22 @@ use crate::replica::cache::Cache;
 use crate::replica::parts::stored_parts;
 use crate::runtime::types::Outcomes;
 
-/// Cache for the blocks of all shards of a node.
-pub(crate) type BlockCache = Cache<BlockKey, Arc<Block>>;
+/// Cache for the blocks and the index pages of all shards of a node.
+pub(crate) type BlockCache = Cache<CacheKey, Cached>;
+
+/// The name of a cached value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum CacheKey {
+    Block(BlockKey),
+    Page(PageKey),
+}
+
+/// A cached value, of the kind that its key names.
+#[derive(Clone, Debug)]
+pub(crate) enum Cached {
+    Block(Arc<Block>),
+    Page(Arc<IndexPage>),
+}
 
 /// A node's memory for streams that could be evicted. Each machine holds a clone and gets an equal
 /// share, since keys are spread evenly over the shards.
@@ -86,7 +101,7 @@ impl EventReceiver {
     }
 }
 
-/// Reads sealed blocks and streams that the state doesn't hold, from cache or store.
+/// Reads sealed blocks, index pages and streams that the state doesn't hold, from cache or store.
 struct BlockReader {
     shard: ShardId,
     store: Arc<dyn Store>,
@@ -245,7 +260,7 @@ impl Data {
                 }
                 Admit::Refused(refused) => Reply::Refused(refusal(refused)),
             };
-            cost_bytes += self.state.reply_bytes(&reply);
+            cost_bytes += self.blocks.open(|blocks| self.state.reply_bytes(blocks, &reply))?;
             if answer {
                 replies.push(self.resolve(reply)?);
             }
@@ -301,8 +316,12 @@ impl BlockReader {
     /// Runs an operation that may read the store. If a read fails, returns that error, whatever
     /// `run` returns.
     fn open<T>(&self, run: impl FnOnce(&dyn Blocks) -> Result<T, Fault>) -> Result<T, Broken> {
-        let reads =
-            OperationReads { reader: self, last: RefCell::new(None), failure: RefCell::new(None) };
+        let reads = OperationReads {
+            reader: self,
+            last: RefCell::new(None),
+            last_page: RefCell::new(None),
+            failure: RefCell::new(None),
+        };
         let done = run(&reads);
         match reads.failure.into_inner() {
             Some(broken) => Err(broken),
@@ -311,20 +330,45 @@ impl BlockReader {
     }
 
     fn block(&self, key: BlockKey) -> Result<Arc<Block>, Broken> {
-        if let Some(block) = self.cache.get(self.shard, key) {
+        if let Some(Cached::Block(block)) = self.cache.get(self.shard, CacheKey::Block(key)) {
             return Ok(block);
         }
-        let part = streams::block_part_key(key);
-        let damaged = |detail: &str| store::Error::Damaged {
-            shard: self.shard,
-            key: format!("{key:?}"),
-            detail: detail.to_owned(),
-        };
-        let bytes = self.store.get(self.shard, &part)?.ok_or_else(|| damaged("it is missing"))?;
-        let block = Block::decode(&bytes).map_err(|fault| damaged(&fault.to_string()))?;
-        let block = Arc::new(block);
-        self.cache.insert(self.shard, key, block.clone(), cached_bytes(&block));
+        let block = Arc::new(self.read(&streams::block_part_key(key), key, Block::decode)?);
+        let cached = Cached::Block(block.clone());
+        self.cache.insert(self.shard, CacheKey::Block(key), cached, cached_bytes(&block));
         Ok(block)
+    }
+
+    fn index_page(&self, key: PageKey) -> Result<Arc<IndexPage>, Broken> {
+        if let Some(Cached::Page(page)) = self.cache.get(self.shard, CacheKey::Page(key)) {
+            return Ok(page);
+        }
+        let page =
+            self.read(&streams::page_part_key(key.stream, key.page), key, IndexPage::decode)?;
+        if page.hash() != key.hash {
+            return Err(self.damaged(key, "it has other content"));
+        }
+        let page = Arc::new(page);
+        let cached = Cached::Page(page.clone());
+        self.cache.insert(self.shard, CacheKey::Page(key), cached, page.memory_bytes());
+        Ok(page)
+    }
+
+    /// Reads and decodes a part that the state refers to as `name`.
+    fn read<T>(
+        &self,
+        part: &[u8],
+        name: impl Debug,
+        decode: fn(&Bytes) -> Result<T, Fault>,
+    ) -> Result<T, Broken> {
+        let bytes = self.store.get(self.shard, part)?;
+        let bytes = bytes.ok_or_else(|| self.damaged(&name, "it is missing"))?;
+        decode(&bytes).map_err(|fault| self.damaged(&name, &fault.to_string()))
+    }
+
+    fn damaged(&self, name: impl Debug, detail: &str) -> Broken {
+        let key = format!("{name:?}");
+        store::Error::Damaged { shard: self.shard, key, detail: detail.to_owned() }.into()
     }
 }
 
@@ -333,6 +377,7 @@ struct OperationReads<'a> {
     reader: &'a BlockReader,
     /// Most operations read the same block many times, one stream entry after another.
     last: RefCell<Option<(BlockKey, Arc<Block>)>>,
+    last_page: RefCell<Option<(PageKey, Arc<IndexPage>)>>,
     failure: RefCell<Option<Broken>>,
 }
 
@@ -358,10 +403,19 @@ impl Blocks for OperationReads<'_> {
         Some(block)
     }
 
+    fn index_page(&self, key: PageKey) -> Option<Arc<IndexPage>> {
+        if let Some((_, page)) = self.last_page.borrow().as_ref().filter(|(at, _)| *at == key) {
+            return Some(Arc::clone(page));
+        }
+        let page = self.note_failure(self.reader.index_page(key))?;
+        *self.last_page.borrow_mut() = Some((key, Arc::clone(&page)));
+        Some(page)
+    }
+
     fn stream_parts(&self, stream: StreamNumber) -> Option<Vec<(Bytes, Bytes)>> {
         let BlockReader { shard, store, .. } = self.reader;
         let prefix = streams::stream_prefix(stream);
-        self.note_failure(stored_parts(&**store, *shard, &prefix, &last_block_key).collect())
+        self.note_failure(stored_parts(&**store, *shard, &prefix, &last_fetched_key).collect())
     }
 }
 
@@ -405,7 +459,13 @@ impl Machine for Data {
     }
 
     fn checkpoint(&mut self) -> Contents {
-        let parts = self.state.checkpoint();
+        let mut parts = self.state.checkpoint();
+        // A bundle may straddle the prefix of a page's blocks, so they are removed one by one.
+        let block_key = |prefix: &Bytes, last: u8| Bytes::from([&prefix[..], &[last]].concat());
+        let is_of_page = |prefix: &mut Bytes| streams::is_block_part(&block_key(prefix, 0));
+        for prefix in parts.dropped_prefixes.extract_if(.., is_of_page) {
+            parts.removed.extend((0..=u8::MAX).map(|last| block_key(&prefix, last)));
+        }
         Contents {
             header: parts.header,
             put: parts.put,
@@ -415,9 +475,15 @@ impl Machine for Data {
     }
 
     fn switched(&mut self) {
-        for (key, block) in self.state.release() {
+        let BlockReader { shard, cache, .. } = &self.blocks;
+        let released = self.state.release();
+        for (key, block) in released.blocks {
             let bytes = cached_bytes(&block);
-            self.blocks.cache.insert_unread(self.blocks.shard, key, block, bytes);
+            cache.insert_unread(*shard, CacheKey::Block(key), Cached::Block(block), bytes);
+        }
+        for (key, page) in released.pages {
+            let bytes = page.memory_bytes();
+            cache.insert_unread(*shard, CacheKey::Page(key), Cached::Page(page), bytes);
         }
     }
 
@@ -426,7 +492,7 @@ impl Machine for Data {
     }
 
     fn unwanted(&self) -> Unwanted<'static> {
-        &last_block_key
+        &last_fetched_key
     }
 
     fn load(&mut self, header: &[u8], parts: &mut Parts<'_>) -> Result<(), Broken> {

@@ -3,6 +3,7 @@
 use fuzz::Random;
 
 use super::*;
+use crate::api::rules::Rules;
 use crate::data::stream::Stream;
 
 type Plain = BTreeMap<Vec<u8>, StreamNumber>;
@@ -12,7 +13,7 @@ const KEYS: usize = 1_500;
 fn stub(key: &[u8], number: StreamNumber) -> Vec<u8> {
     let stream = Stream { key: key.to_vec().into(), number, ..Stream::default() };
     // Sizes of one byte and of two.
-    Stub::encode(&stream, &vec![0; 3 + number.0 as usize % 200])
+    Stub::encode(&stream, Rules::default(), &vec![0; 3 + number.0 as usize % 200])
 }
 
 fn key(random: &mut Random) -> Vec<u8> {

@@ -3,10 +3,12 @@
 
 use base::{Entropy, EntryId, Incarnation, NodeId, SeededEntropy};
 use store::{CheckpointNumber, Memory, PUT_PARTS_MAX, Part, Switch};
-use streams::Texts;
 use streams::command::{
     Add, AddId, AutoClaim, Claim, GroupStart, Keep, ReadFrom, References, Trim,
 };
+use streams::id::PageNumber;
+use streams::limits::PAGE_BLOCKS;
+use streams::{ShardSettings, Texts};
 
 use super::*;
 
@@ -320,4 +322,48 @@ fn an_idle_shard_with_keys_gets_a_log_entry_that_switches_its_rules() {
     kept.checkpoint();
     kept.reload();
     assert_eq!(upkeep(&kept.data), []);
+}
+
+/// A saved shard whose stream has a block for each of its entries, and folded pages.
+fn paged(pages: u64) -> StoredData {
+    let settings = ShardSettings { revision: 1, block_entries_max: 1, ..ShardSettings::default() };
+    let adds = (0..=pages * PAGE_BLOCKS).map(|value| add(&value.to_string()));
+    let mut kept = StoredData::new();
+    kept.apply(&Batch { rules: Rules::Paged, ..Batch::default() }.encode());
+    kept.apply(&propose(1, 1, [Command::Set(settings)].into_iter().chain(adds).collect()));
+    kept.checkpoint();
+    kept
+}
+
+/// The sequence number in the id of the first entry from `seq` on.
+fn first_from(kept: &mut StoredData, seq: u64) -> Result<u64, Broken> {
+    let key = Bytes::from_static(b"k");
+    let start = EntryId::new(5, seq);
+    let range = Query::Range { key, start, end: EntryId::MAX, count: Some(1), reverse: false };
+    let reply = kept.data.answer(&range, Stamp::default())?;
+    let Reply::Entries(entries) = reply else { panic!("{reply:?}") };
+    Ok(entries[0].id.seq)
+}
+
+#[test]
+fn a_damaged_page_fails_only_the_reads_that_need_it() {
+    let mut kept = paged(3);
+    assert!(kept.store.damage(SHARD, &streams::page_part_key(StreamNumber(0), PageNumber(1))));
+    kept.reload();
+    assert_eq!(first_from(&mut kept, 600).unwrap(), 600);
+    let broken = first_from(&mut kept, 300).unwrap_err();
+    assert!(crate::replica::repair::damaged_part(SHARD, &broken).is_some(), "{broken}");
+}
+
+#[test]
+fn a_page_that_was_folded_again_is_not_read_from_the_cache() {
+    let mut kept = paged(3);
+    kept.data = Data { state: kept.data.state().clone(), ..data(&kept.store, 1 << 20) };
+    assert_eq!(first_from(&mut kept, 300).unwrap(), 300);
+    let first = kept.data.last_applied(&origin(1)).unwrap() + 1;
+    let delete = Command::Delete { key: Bytes::from_static(b"k"), ids: vec![EntryId::new(5, 300)] };
+    kept.apply(&propose(first, first, vec![delete]));
+    kept.checkpoint();
+    kept.checkpoint();
+    assert_eq!(first_from(&mut kept, 300).unwrap(), 301);
 }

@@ -1,0 +1,115 @@
+//! Folding the indexes of a shard's streams, a bounded part in each checkpoint. It changes no reply,
+//! no event and no hash.
+//!
+//! ```text
+//! loose ── checkpoint ──> folded, resident ── release ──> folded, fetched on demand
+//!   ^                           │                           │
+//!   └────────── a command deletes from the page ────────────┘
+//! ```
+
+use bytes::Bytes;
+
+use crate::api::error::Fault;
+use crate::api::id::{PageNumber, StreamNumber};
+use crate::api::limits::PAGE_BLOCKS;
+use crate::data::block::Blocks;
+use crate::data::index_page::{Folded, IndexPage};
+use crate::data::stream::Stream;
+use crate::shard::listed::Listed;
+use crate::shard::state::State;
+
+/// The pages that a checkpoint folds beyond those that its changes account for: some milliseconds of
+/// work.
+const SPARE_PAGES_MAX: usize = 64;
+
+/// The unchanged streams that a checkpoint visits.
+const VISITS_MAX: usize = 256;
+
+/// Whether some bytes can take the place of a damaged page.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PageCheck {
+    /// They are the page that the state's summary describes.
+    Expected,
+    /// The state needs a page with other content.
+    Differs,
+    /// The state has no summary of this page, and never fetches it.
+    Unneeded,
+}
+
+impl State {
+    /// Whether a checkpoint has indexes to fold, even if nothing was applied since the last.
+    pub fn wants_checkpoint(&self) -> bool {
+        self.folding.is_behind && !self.folding.streams.is_empty()
+    }
+
+    /// About the number of blocks whose entries wait to be folded. Takes time in proportion to the
+    /// number of their streams.
+    pub fn blocks_to_fold(&self) -> u64 {
+        let streams = self.folding.streams.iter().filter_map(|number| self.streams.get(number));
+        streams.map(|stream| stream.index.loose.len() as u64).sum()
+    }
+
+    /// Folds pages for the checkpoint that is being made.
+    pub(super) fn fold(&mut self) {
+        if !self.rules.are_paged() {
+            return;
+        }
+        for number in std::iter::from_fn(|| self.folding.streams.pop_first()).take(VISITS_MAX) {
+            if let Some(stream) = self.streams.get_mut(&number)
+                && !std::mem::replace(&mut stream.changed.listed, true)
+            {
+                self.changed.push(number);
+            }
+        }
+        self.folding.is_behind = !self.folding.streams.is_empty();
+        let mut spare = SPARE_PAGES_MAX;
+        for number in &self.changed {
+            let Some(stream) = self.streams.get_mut(number) else { continue };
+            // As many pages as commands have made loose, so that folding keeps up with any load.
+            let sealed_pages = stream.changed.sealed.len().div_ceil(PAGE_BLOCKS as usize);
+            let earned = sealed_pages + stream.index.unfolded.len();
+            let mut pages: Vec<_> = stream.foldable_pages().take(earned + spare + 1).collect();
+            self.folding.is_behind |= pages.len() > earned + spare;
+            pages.truncate(earned + spare);
+            spare -= pages.len().saturating_sub(earned);
+            pages.into_iter().for_each(|(page, base)| stream.index.fold(page, base));
+        }
+    }
+
+    /// Checks the value of a page's part, such as one from a peer. Reads `blocks` only if the stream
+    /// is evicted. Takes time in proportion to the number of the stream's pages.
+    pub fn check_page(
+        &self,
+        blocks: &dyn Blocks,
+        stream: StreamNumber,
+        page: PageNumber,
+        value: &Bytes,
+    ) -> Result<PageCheck, Fault> {
+        let Some(expected) = self.folded_page(blocks, stream, page)? else {
+            return Ok(PageCheck::Unneeded);
+        };
+        let is_expected = IndexPage::decode(value).is_ok_and(|it| it.folded() == expected);
+        Ok(if is_expected { PageCheck::Expected } else { PageCheck::Differs })
+    }
+
+    /// The summary of a page. Its stream may be evicted, being restored or departed.
+    fn folded_page(
+        &self,
+        blocks: &dyn Blocks,
+        number: StreamNumber,
+        page: PageNumber,
+    ) -> Result<Option<Folded>, Fault> {
+        let find = |stream: &Stream| {
+            let found = stream.index.folded.iter().find(|(_, summary)| summary.number == page);
+            found.map(|(base, summary)| Folded { base: *base, summary: *summary })
+        };
+        let restoring = self.restoring.values().find(|it| it.blocks.number == number);
+        Ok(match (self.listed_as(number), restoring, &self.departed) {
+            (Some(Listed::Loaded(stream)), ..) => find(stream),
+            (Some(Listed::Evicted(stub)), ..) => find(&stub.fetch(blocks)?),
+            (None, Some(restoring), _) => find(&restoring.blocks),
+            (None, None, Some(departed)) => departed.state.folded_page(blocks, number, page)?,
+            (None, None, None) => None,
+        })
+    }
+}
