@@ -11,6 +11,9 @@ pub struct NodeId(pub u64);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ShardId(pub u16);
 
+/// The ids of inboxes: far above those of data shards, and below the meta group's.
+const INBOXES: std::ops::Range<u16> = 0x8000..0xc000;
+
 impl ShardId {
     /// The meta group: the nodes, the shard map and the settings.
     pub const META: ShardId = ShardId(u16::MAX);
@@ -18,6 +21,17 @@ impl ShardId {
     /// Whether this is the meta group.
     pub fn is_meta(self) -> bool {
         self == Self::META
+    }
+
+    /// The id under which a node's store keeps the blocks of this shard that transfers have brought,
+    /// until one is complete. No Raft group has such an id.
+    pub fn inbox(self) -> Self {
+        Self(INBOXES.start + self.0 % (INBOXES.end - INBOXES.start))
+    }
+
+    /// Whether this is the id of an [inbox](ShardId::inbox).
+    pub fn is_inbox(self) -> bool {
+        INBOXES.contains(&self.0)
     }
 }
 

@@ -14,8 +14,10 @@ use streams::query::Query;
 use streams::reply::Reply;
 use topology::{Addresses, Meta, MetaCommand, MetaReply};
 
+use crate::group::refills::RefillRequest;
 use crate::node::membership::forming::message;
 use crate::peers::wire;
+use crate::replica::snapshot::ranges::BlockRanges;
 use crate::replica::state::RootMeta;
 use crate::requests::gateway::codec;
 use crate::requests::queued::{Follower, Queries};
@@ -29,7 +31,7 @@ use crate::runtime::types::{
 type Decode = fn(&Bytes) -> bool;
 
 /// The decoders. The first byte of an input selects one.
-const DECODERS: [Decode; 26] = [
+const DECODERS: [Decode; 28] = [
     |bytes| wire::decode_append(bytes, Vec::new()).is_ok(),
     |bytes| wire::decode_append(bytes, vec![Bytes::new(), bytes.clone()]).is_ok(),
     |bytes| wire::decode_appended(bytes).is_ok(),
@@ -56,6 +58,8 @@ const DECODERS: [Decode; 26] = [
     |bytes| crate::peers::router::report::Report::decode(bytes).is_some(),
     |bytes| codec::decode_follower_read(NodeId(2), bytes).is_ok(),
     |bytes| codec::decode_read_reply(bytes.clone()).is_ok(),
+    |bytes| RefillRequest::decode(bytes).is_ok(),
+    |bytes| BlockRanges::decode(bytes).is_ok_and(|it| BlockRanges::decode(&it.encode()) == Ok(it)),
 ];
 
 /// Checks that a command can be decoded from its own encoding.
@@ -125,6 +129,8 @@ fn corpus() -> Vec<Vec<u8>> {
                 &Queries { splits: 2, list: vec![length_of(b"s")] },
             ),
         ),
+        (26, RefillRequest::Chunks { number: 1, at_least: 9, count: 4 }.encode()),
+        (27, [&[2, 0, 0, 0][..], &[1; 24], &[1; 16], &[u8::MAX; 8]].concat().into()),
     ];
     messages.iter().map(|(kind, bytes)| [&[*kind][..], bytes].concat()).collect()
 }

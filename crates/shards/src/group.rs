@@ -15,3 +15,4 @@ pub(crate) mod slots;
 pub(crate) mod snapshot_receive;
 pub(crate) mod snapshot_send;
 pub(crate) mod spares;
+pub(crate) mod transfer;

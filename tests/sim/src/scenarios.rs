@@ -23,6 +23,7 @@ mod replacement;
 mod scale;
 mod settings;
 mod splits;
+mod transfers;
 mod users;
 mod waits;
 

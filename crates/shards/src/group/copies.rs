@@ -54,6 +54,14 @@ impl Copies {
 }
 
 impl CopyMeter {
+    /// Counts the bytes that an interrupted copy has left. They are no part of the rate.
+    pub(crate) fn resume(&self, bytes: u64) {
+        let mut progress = self.0.lock();
+        progress.bytes += bytes;
+        progress.older.bytes += bytes;
+        progress.newer.bytes += bytes;
+    }
+
     pub(crate) fn add(&self, bytes: usize) {
         let mut progress = self.0.lock();
         progress.advance();

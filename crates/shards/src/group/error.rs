@@ -31,8 +31,8 @@ pub(crate) enum ServeError {
     NotBegun,
     #[error("a chunk of the snapshot is missing")]
     ChunkMissing,
-    #[error("a chunk is still being written")]
-    ChunkInProgress,
+    #[error("a later leader is sending a snapshot")]
+    LaterLeader,
     #[error("the snapshot's log position differs from the announced one")]
     OtherPosition,
     #[error(transparent)]

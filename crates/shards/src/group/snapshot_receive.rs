@@ -1,118 +1,265 @@
 //! Receives snapshots: chunks are staged in the store, and the complete snapshot is installed in
-//! one atomic switch. A snapshot is never whole in memory.
+//! one atomic switch. A call is answered before its chunks are written, so the next ones arrive
+//! meanwhile. A snapshot is never whole in memory. `snapshot_send` describes the messages.
 //!
 //! While a snapshot is installed, its group receives no appends (openraft #2116). Otherwise
 //! openraft could read a log entry that overtook the switch after that entry was purged.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use base::{NodeId, ShardId};
+use bytes::Bytes;
 use parking_lot::Mutex;
+use tokio::sync::OwnedMutexGuard;
+use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout};
 
 use crate::group::copies::{Copies, CopyMeter};
 use crate::group::error::ServeError;
 use crate::group::shard::Group;
+use crate::group::snapshot_send::{BUSY, KEEPS_BLOCKS};
+use crate::group::transfer::ChunkSink;
 use crate::peers::router::call::Content;
 use crate::peers::wire;
-use crate::replica::snapshot::{Snapshot, SnapshotData, SnapshotWriter};
+use crate::replica::machine::Broken;
+use crate::replica::snapshot::inbox::{Inbox, InboxGuard};
+use crate::replica::snapshot::writer::{SnapshotWriter, blocks_of};
+use crate::replica::snapshot::{Snapshot, SnapshotData};
 use crate::replica::state::Replica;
 use crate::runtime::types::{SnapshotMeta, Vote, encode_vote};
+
+/// How long a call waits for earlier work before it is answered with [`BUSY`]: well below its timeout.
+const BUSY_AFTER: Duration = Duration::from_secs(10);
 
 /// How long an installation waits until earlier appends are answered.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A transfer that receives no chunk for this long is dropped. A sender repeats a chunk within 30
+/// A transfer that receives no call for this long is dropped. A sender repeats a chunk within 30
 /// s, or has given up.
 const ABANDONED_AFTER: Duration = Duration::from_secs(2 * 60);
 
-/// Incoming snapshots, at most one for each shard and sender.
+/// Incoming snapshots, at most one for each shard.
 #[derive(Default)]
 pub(crate) struct IncomingSnapshots {
-    open: Mutex<BTreeMap<(ShardId, NodeId), Arc<SharedSnapshot>>>,
+    open: Mutex<BTreeMap<ShardId, Arc<Transfer>>>,
+    /// A transfer locks its shard's inbox, even if it doesn't use it, so that no two overlap.
+    inboxes: Mutex<BTreeMap<ShardId, Arc<tokio::sync::Mutex<Inbox>>>>,
     /// Counts these transfers, and the checkpoints that this node fetches itself.
     pub(crate) copies: Copies,
 }
 
-/// An incoming snapshot, locked while a chunk of it is written.
-type SharedSnapshot = tokio::sync::Mutex<IncomingSnapshot>;
-
-struct IncomingSnapshot {
-    writer: SnapshotWriter,
-    meter: CopyMeter,
-    next: u64,
-    /// When the last chunk arrived, or when the transfer began.
-    last_chunk_at: Instant,
+/// An incoming snapshot. Dropping it ends its work.
+struct Transfer {
+    begin: Begin,
+    /// Locked while the transfer is prepared, and while chunks are written.
+    progress: Arc<tokio::sync::Mutex<Progress>>,
+    /// The task that does so.
+    work: Mutex<Option<AbortHandle>>,
+    /// The number of the next call with chunks.
+    next: AtomicU64,
+    called_at: Mutex<Instant>,
 }
 
-impl IncomingSnapshot {
-    fn new(replica: &Arc<Replica>, meter: CopyMeter) -> Self {
-        Self { writer: SnapshotWriter::new(replica), meter, next: 0, last_chunk_at: Instant::now() }
+/// What a sender has announced.
+#[derive(Clone, PartialEq)]
+struct Begin {
+    from: NodeId,
+    vote: Vote,
+    meta: SnapshotMeta,
+    keeps_blocks: bool,
+}
+
+struct Progress {
+    /// The error is that of the last work.
+    sink: Result<ChunkSink, ServeError>,
+    /// The body of the reply to the begin.
+    known_blocks: Option<Bytes>,
+}
+
+impl Progress {
+    fn take_sink(&mut self) -> Result<ChunkSink, ServeError> {
+        std::mem::replace(&mut self.sink, Err(ServeError::NotBegun))
+    }
+}
+
+impl Transfer {
+    /// A transfer that is being prepared.
+    fn start(
+        begin: Begin,
+        replica: Arc<Replica>,
+        inbox: Arc<tokio::sync::Mutex<Inbox>>,
+        meter: CopyMeter,
+    ) -> Self {
+        let progress = Progress { sink: Err(ServeError::NotBegun), known_blocks: None };
+        let progress = Arc::new(tokio::sync::Mutex::new(progress));
+        let mut locked = progress.clone().try_lock_owned().expect("the lock is new");
+        let announced = begin.clone();
+        let work = crate::runtime::spawn(async move {
+            let inbox = inbox.lock_owned().await;
+            let offload = replica.offload.bulk();
+            *locked = offload.run(move || prepare(&announced, &replica, inbox, meter)).await;
+        });
+        Self {
+            begin,
+            progress,
+            work: Mutex::new(Some(work.abort_handle())),
+            next: AtomicU64::new(0),
+            called_at: Mutex::new(Instant::now()),
+        }
     }
 
-    async fn accept(&mut self, content: &Content) -> Result<(), ServeError> {
-        if content.head[..] != self.next.to_le_bytes() {
+    /// Waits until earlier work is done. `None` if the sender should call again instead.
+    async fn wait_for_work(&self) -> Option<OwnedMutexGuard<Progress>> {
+        *self.called_at.lock() = Instant::now();
+        let done = self.progress.clone().lock_owned();
+        if self.begin.keeps_blocks {
+            timeout(BUSY_AFTER, done).await.ok()
+        } else {
+            Some(done.await)
+        }
+    }
+
+    async fn answer_begin(&self) -> Result<Content, ServeError> {
+        let Some(mut progress) = self.wait_for_work().await else { return Ok(busy()) };
+        progress.sink = Ok(progress.take_sink()?);
+        Ok(Content { body: Vec::from_iter(progress.known_blocks.clone()), ..Content::default() })
+    }
+
+    /// Begins to write the chunks of a call. If that fails, the next call is refused.
+    async fn accept(&self, content: Content) -> Result<Content, ServeError> {
+        let Some(mut progress) = self.wait_for_work().await else { return Ok(busy()) };
+        let sink = progress.take_sink()?;
+        let number = self.next.fetch_add(1, Ordering::SeqCst);
+        if content.head[..] != number.to_le_bytes() {
             return Err(ServeError::ChunkMissing);
         }
-        self.next += 1;
-        self.last_chunk_at = Instant::now();
-        for chunk in &content.body {
-            self.writer.accept(chunk)?;
-            self.meter.add(chunk.len());
-            // Lets other shards run between writes to the store.
-            tokio::task::yield_now().await;
-        }
-        Ok(())
+        progress.known_blocks = None;
+        let work = crate::runtime::spawn(async move {
+            progress.sink = sink.write(content.body).await.map_err(ServeError::from);
+            drop(progress);
+        });
+        *self.work.lock() = Some(work.abort_handle());
+        Ok(Content::default())
     }
+}
+
+impl Drop for Transfer {
+    fn drop(&mut self) {
+        if let Some(work) = self.work.get_mut() {
+            work.abort();
+        }
+    }
+}
+
+fn busy() -> Content {
+    Bytes::from_static(BUSY).into()
+}
+
+/// Opens the writer of a transfer, and lists the blocks that need not be sent. Blocks on the disk.
+fn prepare(begin: &Begin, replica: &Arc<Replica>, inbox: InboxGuard, meter: CopyMeter) -> Progress {
+    let mut known_blocks = None;
+    let writer = if begin.keeps_blocks {
+        meter.resume(inbox.added_bytes());
+        let position = begin.meta.last_log_id.map_or(0, |log_id| log_id.index);
+        let writer = open_keeping(replica, inbox, position).map_err(Broken::from);
+        known_blocks = writer.as_ref().ok().map(|writer| writer.known_blocks().encode());
+        writer.inspect_err(|broken| drop(replica.break_with(broken)))
+    } else {
+        Ok(SnapshotWriter::new(replica).with_inbox(inbox))
+    };
+    let sink = writer.map(|writer| ChunkSink::new(writer, meter)).map_err(ServeError::from);
+    Progress { sink, known_blocks }
+}
+
+fn open_keeping(
+    replica: &Arc<Replica>,
+    mut inbox: InboxGuard,
+    position: u64,
+) -> Result<SnapshotWriter, store::Error> {
+    inbox.open(&*replica.store, position)?;
+    SnapshotWriter::new(replica).with_inbox(inbox).keeping(blocks_of(replica)?)
 }
 
 impl IncomingSnapshots {
-    /// Drops the transfers of a peer whose connection is gone, including a chunk that is being
-    /// written.
+    /// Drops the transfers of a peer whose connection is gone.
     pub(crate) fn forget(&self, peer: NodeId) {
-        self.open.lock().retain(|(_, from), _| *from != peer);
+        self.open.lock().retain(|_, transfer| transfer.begin.from != peer);
     }
 
-    /// Drops transfers that receive no more chunks. A sender stops if another node leads now whose
+    /// Drops transfers that receive no more calls. A sender stops if another node leads now whose
     /// log is enough.
     pub(crate) fn drop_abandoned(&self) {
-        let is_alive = |transfer: &Arc<SharedSnapshot>| match transfer.try_lock() {
-            Ok(transfer) => transfer.last_chunk_at.elapsed() < ABANDONED_AFTER,
-            Err(_) => true,
-        };
-        self.open.lock().retain(|_, transfer| is_alive(transfer));
+        self.open.lock().retain(|_, it| it.called_at.lock().elapsed() < ABANDONED_AFTER);
     }
 
-    pub(crate) fn begin(
+    pub(crate) fn inbox(&self, shard: ShardId) -> Arc<tokio::sync::Mutex<Inbox>> {
+        let new = || Arc::new(tokio::sync::Mutex::new(Inbox::of(shard)));
+        self.inboxes.lock().entry(shard).or_insert_with(new).clone()
+    }
+
+    /// Ends the shard's transfer, and locks its inbox once the staged parts are deleted.
+    pub(crate) async fn take_inbox(&self, shard: ShardId) -> InboxGuard {
+        self.open.lock().remove(&shard);
+        self.inbox(shard).lock_owned().await
+    }
+
+    pub(crate) async fn begin(
         &self,
-        group: &Group,
+        replica: &Arc<Replica>,
         from: NodeId,
-        head: &[u8],
+        content: &Content,
     ) -> Result<Content, ServeError> {
-        let (vote, meta) = wire::decode_snapshot(head)?;
-        tracing::info!(shard = %group.shard, %from, %vote, ?meta.last_log_id, "a snapshot begins");
-        // Drops an earlier transfer first, which deletes its staged parts.
-        self.open.lock().remove(&(group.shard, from));
-        let meter = self.copies.begin(group.shard, from);
-        let transfer = Arc::new(SharedSnapshot::new(IncomingSnapshot::new(&group.replica, meter)));
-        self.open.lock().insert((group.shard, from), transfer);
-        Ok(Content::default())
+        let (vote, meta) = wire::decode_snapshot(&content.head)?;
+        let keeps_blocks = content.body.first().is_some_and(|body| body == KEEPS_BLOCKS);
+        let transfer = self.open(replica, Begin { from, vote, meta, keeps_blocks })?;
+        let reply = transfer.answer_begin().await;
+        reply.inspect_err(|_| self.close(replica.shard(), &transfer))
+    }
+
+    /// The transfer that a begin announces: a new one, unless the call is repeated.
+    fn open(&self, replica: &Arc<Replica>, begin: Begin) -> Result<Arc<Transfer>, ServeError> {
+        let shard = replica.shard();
+        let mut open = self.open.lock();
+        if let Some(earlier) = open.get(&shard) {
+            if earlier.begin == begin && earlier.next.load(Ordering::SeqCst) == 0 {
+                return Ok(earlier.clone());
+            }
+            if earlier.begin.vote > begin.vote {
+                return Err(ServeError::LaterLeader);
+            }
+        }
+        let Begin { from, vote, meta, .. } = &begin;
+        tracing::info!(%shard, %from, %vote, ?meta.last_log_id, "a snapshot begins");
+        let meter = self.copies.begin(shard, *from);
+        let transfer = Arc::new(Transfer::start(begin, replica.clone(), self.inbox(shard), meter));
+        open.insert(shard, transfer.clone());
+        Ok(transfer)
+    }
+
+    fn find(&self, shard: ShardId, from: NodeId) -> Option<Arc<Transfer>> {
+        self.open.lock().get(&shard).filter(|transfer| transfer.begin.from == from).cloned()
+    }
+
+    /// Removes a transfer, unless another has taken its place.
+    fn close(&self, shard: ShardId, transfer: &Arc<Transfer>) {
+        let mut open = self.open.lock();
+        if open.get(&shard).is_some_and(|open| Arc::ptr_eq(open, transfer)) {
+            open.remove(&shard);
+        }
     }
 
     pub(crate) async fn accept(
         &self,
         shard: ShardId,
         from: NodeId,
-        content: &Content,
+        content: Content,
     ) -> Result<Content, ServeError> {
-        let transfer = self.open.lock().get(&(shard, from)).cloned().ok_or(ServeError::NotBegun)?;
-        let accepted = transfer.lock().await.accept(content).await;
-        if accepted.is_err() {
-            self.open.lock().remove(&(shard, from));
-        }
-        accepted.map(|()| Content::default())
+        let transfer = self.find(shard, from).ok_or(ServeError::NotBegun)?;
+        let reply = transfer.accept(content).await;
+        reply.inspect_err(|_| self.close(shard, &transfer))
     }
 
     pub(crate) async fn finish(
@@ -122,17 +269,11 @@ impl IncomingSnapshots {
         head: &[u8],
     ) -> Result<Content, ServeError> {
         let (vote, meta) = wire::decode_snapshot(head)?;
-        let Some(transfer) = self.open.lock().remove(&(group.shard, from)) else {
-            // The reply to an earlier request may have been lost.
-            let has_it = group.replica.applied() >= meta.last_log_id;
-            return if has_it {
-                Ok(encode_vote(&group.metrics().vote).into())
-            } else {
-                Err(ServeError::NotBegun)
-            };
+        let Some(transfer) = self.find(group.shard, from) else {
+            return self.finish_again(group, &meta).await;
         };
-        let transfer = Arc::into_inner(transfer).ok_or(ServeError::ChunkInProgress)?.into_inner();
-        let staged = transfer.writer.finish()?;
+        self.close(group.shard, &transfer);
+        let staged = transfer.progress.lock().await.take_sink()?.finish()?;
         let position = staged.position()?;
         if position != meta {
             return Err(ServeError::OtherPosition);
@@ -140,6 +281,23 @@ impl IncomingSnapshots {
         let snapshot = Snapshot { meta, snapshot: SnapshotData::Staged(staged) };
         let vote = install(group, vote, snapshot).await?;
         Ok(encode_vote(&vote).into())
+    }
+
+    /// Answers a sender that has lost the reply to its request to install a snapshot.
+    async fn finish_again(
+        &self,
+        group: &Group,
+        meta: &SnapshotMeta,
+    ) -> Result<Content, ServeError> {
+        // The installation may still be under way.
+        let is_receiving = self.open.lock().contains_key(&group.shard);
+        if !is_receiving {
+            drop(timeout(ABANDONED_AFTER, self.inbox(group.shard).lock_owned()).await);
+        }
+        if group.replica.applied() < meta.last_log_id {
+            return Err(ServeError::NotBegun);
+        }
+        Ok(encode_vote(&group.metrics().vote).into())
     }
 }
 
@@ -180,9 +338,10 @@ mod tests {
 
     use super::*;
     use crate::group::shard::{GroupSetup, Times};
+    use crate::replica::snapshot::ranges::BlockRanges;
     use crate::replica::snapshot::tests::{at, chunks, receive};
     use crate::rig::{
-        ME, NodeStorage, PEER, Process, entry, hash_at, last_log_id, router_without_peers,
+        ME, NodeStorage, PEER, Process, SHARD, entry, hash_at, last_log_id, router_without_peers,
     };
     use crate::runtime::types::{Entry, log_id};
 
@@ -232,20 +391,76 @@ mod tests {
         });
     }
 
+    /// The call with which the leader of a term begins a snapshot.
+    fn begin_call(term: u64, from: NodeId) -> Content {
+        let meta = SnapshotMeta { last_log_id: last_log_id(10), ..SnapshotMeta::default() };
+        let head = wire::encode_snapshot(&Vote::new_committed(term, from.0), &meta);
+        Content { head, body: vec![Bytes::from_static(KEEPS_BLOCKS)] }
+    }
+
+    fn chunk_call(number: u64, body: Vec<Bytes>) -> Content {
+        Content { head: Bytes::copy_from_slice(&number.to_le_bytes()), body }
+    }
+
     /// Otherwise a partial snapshot would occupy the disk for as long as the connection lives, even
     /// if another node leads whose log is enough.
     #[tokio::test(start_paused = true)]
     async fn a_snapshot_that_receives_no_more_chunks_is_dropped() {
         let process = NodeStorage::new(1).start();
         let transfers = IncomingSnapshots::default();
-        let at = (process.replica.shard(), NodeId(2));
-        let transfer = IncomingSnapshot::new(&process.replica, transfers.copies.begin(at.0, at.1));
-        transfers.open.lock().insert(at, Arc::new(SharedSnapshot::new(transfer)));
+        transfers.begin(&process.replica, PEER, &begin_call(1, PEER)).await.unwrap();
         tokio::time::advance(ABANDONED_AFTER / 2).await;
         transfers.drop_abandoned();
-        assert!(transfers.open.lock().contains_key(&at), "more may come");
+        assert!(transfers.inbox(SHARD).try_lock().is_err(), "more may come");
         tokio::time::advance(ABANDONED_AFTER).await;
         transfers.drop_abandoned();
-        assert!(transfers.open.lock().is_empty());
+        assert!(transfers.inbox(SHARD).try_lock().is_ok());
+    }
+
+    /// Two leaders that took turns would never complete a snapshot.
+    #[tokio::test(start_paused = true)]
+    async fn only_a_later_leader_ends_the_snapshot_of_another() {
+        let process = NodeStorage::new(1).start();
+        let transfers = IncomingSnapshots::default();
+        let begin = async |term, from| {
+            transfers.begin(&process.replica, from, &begin_call(term, from)).await
+        };
+        let other = NodeId(3);
+        begin(2, PEER).await.unwrap();
+        assert!(matches!(begin(1, other).await, Err(ServeError::LaterLeader)));
+        transfers.accept(SHARD, PEER, chunk_call(0, Vec::new())).await.unwrap();
+        begin(3, other).await.unwrap();
+        let late = transfers.accept(SHARD, PEER, chunk_call(1, Vec::new())).await;
+        assert!(matches!(late, Err(ServeError::NotBegun)));
+        transfers.accept(SHARD, other, chunk_call(0, Vec::new())).await.unwrap();
+    }
+
+    /// If the call timed out instead, the sender would begin again, and meet the same long work.
+    #[tokio::test(start_paused = true)]
+    async fn a_call_that_waits_for_long_work_is_to_be_repeated() {
+        let process = NodeStorage::new(1).start();
+        let transfers = IncomingSnapshots::default();
+        let begin = async || transfers.begin(&process.replica, PEER, &begin_call(1, PEER)).await;
+        let inbox = transfers.take_inbox(SHARD).await;
+        assert_eq!(begin().await.unwrap().head, BUSY);
+        drop(inbox);
+        assert_eq!(begin().await.unwrap().body, [BlockRanges::default().encode()]);
+
+        let chunk = async || transfers.accept(SHARD, PEER, chunk_call(0, Vec::new())).await;
+        let writing = transfers.find(SHARD, PEER).unwrap().wait_for_work().await;
+        assert_eq!(chunk().await.unwrap().head, BUSY);
+        drop(writing);
+        assert!(chunk().await.unwrap().head.is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_chunk_that_cannot_be_written_fails_the_next_call() {
+        let process = NodeStorage::new(1).start();
+        let transfers = IncomingSnapshots::default();
+        transfers.begin(&process.replica, PEER, &begin_call(1, PEER)).await.unwrap();
+        let damaged = vec![Bytes::from_static(b"no chunk")];
+        transfers.accept(SHARD, PEER, chunk_call(0, damaged)).await.unwrap();
+        let next = transfers.accept(SHARD, PEER, chunk_call(1, Vec::new())).await;
+        assert!(matches!(next, Err(ServeError::Snapshot(_))));
     }
 }

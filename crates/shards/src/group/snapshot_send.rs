@@ -1,40 +1,51 @@
-//! Sends a snapshot to a follower: begin, chunks one after another on their own lane, end. The
-//! snapshot is never whole in memory.
+//! Sends a snapshot to a follower: begin, chunks one call after another on their own lane, end. The
+//! next chunks are read while a call is under way. The snapshot is never whole in memory.
+//!
+//! ```text
+//! begin   head: vote and position      body: from format 9 on, the byte 1
+//!         reply's body: from format 9 on, the ranges of the blocks that the follower has
+//! chunk   head: number of the call u64 body: chunks
+//! end     head: vote and position      reply: the follower's vote
+//! ```
+//! From format 9 on, the follower may reply to a begin or a chunk with the head 1: it is still busy,
+//! and the call is to be repeated.
 
-use std::ops::Range;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
-use base::{NodeId, ShardId};
+use base::{Feature, NodeId, ShardId};
 use bytes::Bytes;
+use futures::future::join;
 use openraft::errors::{NetworkError, StreamingError, Unreachable};
 use tokio::time::{Instant, sleep};
 
 use crate::api::limits::time_on_slowest_line;
+use crate::group::transfer::{chunks_after, hold_while_catching_up};
 use crate::peers::router::Router;
 use crate::peers::router::call::{CallError, Content, Method};
 use crate::peers::wire;
-use crate::replica::holds::Hold;
-use crate::replica::snapshot::{CHUNK_BYTES, Snapshot, SnapshotReader};
+use crate::replica::snapshot::Snapshot;
+use crate::replica::snapshot::ranges::{BlockRanges, RANGES_BYTES_MAX};
+use crate::replica::snapshot::reader::SnapshotReader;
 use crate::replica::state::Replica;
 use crate::runtime::types::{TypeConfig, Vote, decode_vote};
 
-/// Timeout of a chunk. The follower writes the chunk to the store before it replies.
+/// The body of a begin whose sender lets blocks be kept, and repeats calls that find the follower busy.
+pub(super) const KEEPS_BLOCKS: &[u8] = &[1];
+
+/// The head of a reply that asks for the same call again.
+pub(super) const BUSY: &[u8] = &[1];
+
+/// Timeout of a chunk. The follower writes the chunks of the call before it, and then replies.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Most chunks in one call: as many bytes as appends may have in flight. A nearby peer gets one
-/// chunk at a time, so that other shards don't wait behind them.
-const CHUNKS_MAX: usize = 16;
-
-/// A call whose duration is in this range spends most of it on the way to a distant peer. A shorter
-/// call means a nearby peer, a longer one a slow disk.
-const FAR: Range<Duration> = Duration::from_millis(50)..Duration::from_secs(1);
 
 /// Timeout of the switch at the end, which loads the state.
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Interval between requests to install the snapshot while there is no link.
 const RETRY_EVERY: Duration = Duration::from_millis(500);
+
+type SendFailure = StreamingError<TypeConfig>;
 
 /// Sends a checkpoint to a follower, and returns the follower's vote.
 pub(crate) async fn send(
@@ -43,42 +54,96 @@ pub(crate) async fn send(
     replica: &Arc<Replica>,
     vote: &Vote,
     snapshot: Snapshot,
-) -> Result<Vote, StreamingError<TypeConfig>> {
-    let shard = replica.shard();
+) -> Result<Vote, SendFailure> {
     let head = wire::encode_snapshot(vote, &snapshot.meta);
-    let mut reader = snapshot.snapshot.reader().map_err(|error| network(&error))?;
-    let call = |method, content: Content, timeout| async move {
-        router.call(peer, shard, method, content, timeout).await.map_err(unreachable)
-    };
-    call(Method::SnapshotBegin, head.clone().into(), CHUNK_TIMEOUT).await?;
-    let mut number = 0u64;
-    let mut chunks_max = 1;
-    loop {
-        let chunks = next_chunks(&mut reader, chunks_max).await?;
-        if chunks.is_empty() {
-            break;
-        }
-        if !reader.is_held() {
-            let error =
-                NetworkError::from_string("disk space is low: a later snapshot will be sent");
-            return Err(StreamingError::Network(error));
-        }
-        let head = Bytes::copy_from_slice(&number.to_le_bytes());
-        let began = Instant::now();
-        let timeout = CHUNK_TIMEOUT + time_on_slowest_line(chunks.iter().map(Bytes::len).sum());
-        call(Method::SnapshotChunk, Content { head, body: chunks }, timeout).await?;
-        let is_far = FAR.contains(&began.elapsed());
-        chunks_max = if is_far { (2 * chunks_max).min(CHUNKS_MAX) } else { 1 };
-        number += 1;
-    }
-    let answer = request_install(router, peer, shard, &head).await.map_err(unreachable)?;
+    let reader = snapshot.snapshot.reader().map_err(|error| network(&error))?;
+    let keeps_blocks = router.format.has(Feature::Archive);
+    let follower = Follower { router, peer, replica, keeps_blocks };
+    let known = follower.begin(head.clone()).await?;
+    let reader = follower.send_all(reader.keeping(known)).await?;
+    let answer = request_install(router, peer, replica.shard(), &head).await;
+    let answer = answer.map_err(unreachable)?;
     let hold = reader.into_hold();
     hold.until_caught_up(peer);
-    crate::runtime::spawn(hold_until_caught_up(hold, Arc::downgrade(replica)));
+    hold_while_catching_up(hold, replica);
     decode_vote(&answer.head).map_err(|error| network(&error))
 }
 
-/// Has the peer install the snapshot. While the peer loads a large state it answers nothing, not
+/// The receiver of a snapshot.
+struct Follower<'a> {
+    router: &'a Router,
+    peer: NodeId,
+    /// This node's replica.
+    replica: &'a Replica,
+    /// Whether the cluster's format lets it keep blocks.
+    keeps_blocks: bool,
+}
+
+impl Follower<'_> {
+    /// Returns the blocks that the follower has.
+    async fn begin(&self, head: Bytes) -> Result<BlockRanges, SendFailure> {
+        if !self.keeps_blocks {
+            self.call(Method::SnapshotBegin, head.into(), 0).await?;
+            return Ok(BlockRanges::default());
+        }
+        let content = Content { head, body: vec![Bytes::from_static(KEEPS_BLOCKS)] };
+        let reply = self.call(Method::SnapshotBegin, content, RANGES_BYTES_MAX).await?;
+        let ranges = reply.body.into_iter().next().unwrap_or_default();
+        let known = self.replica.offload.bulk().run(move || BlockRanges::decode(&ranges)).await;
+        known.map_err(|error| network(&error))
+    }
+
+    async fn send_all(&self, reader: SnapshotReader) -> Result<SnapshotReader, SendFailure> {
+        let mut count = 1;
+        let mut number = 0;
+        let (mut reader, mut chunks) = reader.read(count).await.map_err(|it| network(&it))?;
+        while !chunks.is_empty() {
+            if !reader.is_held() {
+                let error =
+                    NetworkError::from_string("disk space is low: a later snapshot will be sent");
+                return Err(StreamingError::Network(error));
+            }
+            let (sent, read) = join(self.send_chunks(number, chunks), reader.read(count)).await;
+            count = chunks_after(count, sent?);
+            (reader, chunks) = read.map_err(|error| network(&error))?;
+            number += 1;
+        }
+        // Keeping blocks may take longer than the installation is given.
+        if self.keeps_blocks {
+            self.send_chunks(number, Vec::new()).await?;
+        }
+        Ok(reader)
+    }
+
+    /// Returns how long the call took.
+    async fn send_chunks(&self, number: u64, chunks: Vec<Bytes>) -> Result<Duration, SendFailure> {
+        let began = Instant::now();
+        let head = Bytes::copy_from_slice(&number.to_le_bytes());
+        let bytes = chunks.iter().map(Bytes::len).sum();
+        self.call(Method::SnapshotChunk, Content { head, body: chunks }, bytes).await?;
+        Ok(began.elapsed())
+    }
+
+    /// Repeats a call for as long as the follower is busy. It carries at most `bytes`.
+    async fn call(
+        &self,
+        method: Method,
+        content: Content,
+        bytes: usize,
+    ) -> Result<Content, SendFailure> {
+        let shard = self.replica.shard();
+        let timeout = CHUNK_TIMEOUT + time_on_slowest_line(bytes);
+        loop {
+            let reply = self.router.call(self.peer, shard, method, content.clone(), timeout).await;
+            let reply = reply.map_err(unreachable)?;
+            if reply.head != BUSY {
+                return Ok(reply);
+            }
+        }
+    }
+}
+
+/// Has the peer install the snapshot. While the peer loads a large state it may answer nothing, not
 /// even the link's keep-alive, so the link is cut. The request is then repeated, and the peer
 /// replies that it has the snapshot. Without the repetition the peer would receive another
 /// snapshot, and so on for ever.
@@ -100,43 +165,11 @@ pub(crate) async fn request_install(
     }
 }
 
-/// Keeps the log entries after a snapshot for as long as the follower that received it catches up.
-async fn hold_until_caught_up(hold: Hold, replica: Weak<Replica>) {
-    let behind = || Some(replica.upgrade()?.last_index().saturating_sub(hold.index()?));
-    let mut before = behind();
-    while before.is_some() {
-        sleep(INSTALL_TIMEOUT).await;
-        let now = behind();
-        if now >= before {
-            return;
-        }
-        before = now;
-    }
-}
-
-/// Reads `count` chunks, or those that are left. A chunk above [`CHUNK_BYTES`] counts as several.
-/// Lets other shards run between reads of the store.
-async fn next_chunks(
-    reader: &mut SnapshotReader,
-    count: usize,
-) -> Result<Vec<Bytes>, StreamingError<TypeConfig>> {
-    let mut chunks = Vec::new();
-    let mut bytes = 0;
-    while bytes < count * CHUNK_BYTES
-        && let Some(chunk) = reader.next_chunk().map_err(|error| network(&error))?
-    {
-        bytes += chunk.len().max(CHUNK_BYTES);
-        chunks.push(chunk);
-        tokio::task::yield_now().await;
-    }
-    Ok(chunks)
-}
-
-fn network<E: std::error::Error + 'static>(error: &E) -> StreamingError<TypeConfig> {
+fn network<E: std::error::Error + 'static>(error: &E) -> SendFailure {
     StreamingError::Network(NetworkError::new(error))
 }
 
-fn unreachable(error: CallError) -> StreamingError<TypeConfig> {
+fn unreachable(error: CallError) -> SendFailure {
     StreamingError::Unreachable(Unreachable::new(&error))
 }
 

@@ -3,10 +3,12 @@
 //!
 //! ```text
 //! refill   copies a peer's checkpoint
+//! inboxes  deletes the blocks of interrupted copies that are no longer needed
 //! keeper   decides which replica to copy, start or delete
 //! reports  tells the peers which replicas this node has
 //! ```
 
+mod inboxes;
 pub(super) mod keeper;
 mod refill;
 pub(super) mod reports;

@@ -1,6 +1,7 @@
 //! A *fork* makes the first checkpoint of a split's new shard from the old shard's parts, inside
 //! this node's store. The copy begins before the cut and then follows the old shard's checkpoints,
-//! so that only the last changes are left to copy while clients wait.
+//! so that only the last changes are left to copy while clients wait. Parts in the archive are not
+//! copied: both shards list their files.
 //!
 //! ```text
 //! the old shard's parts, by key:   | copied, and kept in step | not copied yet |
@@ -16,7 +17,7 @@ use base::ShardId;
 use bytes::Bytes;
 use store::{CheckpointNumber, PUT_PARTS_MAX, Part, Root, Switch};
 use streams::split::SplitProgress;
-use streams::{State, last_block_key};
+use streams::{State, last_fetched_key};
 use tokio::sync::oneshot;
 
 use crate::api::status::DiskSpace;
@@ -57,7 +58,10 @@ pub(crate) struct Fork {
 pub(crate) struct ForkStatus {
     /// The number of the split.
     pub(crate) number: u64,
+    /// Archived parts are shared, and don't count.
     pub(crate) copied_bytes: u64,
+    /// Rises while the copy passes keys, even if it need not copy their parts.
+    pub(crate) steps_count: u64,
     /// Everything is copied, and as little is unsaved as the load allows.
     pub(crate) is_ready: bool,
     /// The shard is cut, so clients wait for the copy.
@@ -92,6 +96,7 @@ pub(crate) fn begin(replica: &Replica, number: u64, new: ShardId) -> oneshot::Re
     let status = ForkStatus {
         number,
         copied_bytes: 0,
+        steps_count: 0,
         is_ready: false,
         is_awaited: false,
         waits_for_space: false,
@@ -195,14 +200,23 @@ impl Fork {
         });
         let Some(departing) = departing else { return Ok(()) };
         self.has_copied_all = keys.is_empty();
+        self.status.steps_count += 1;
         let mut parts = Vec::new();
         let mut bytes = 0;
         for (key, departs) in keys.into_iter().zip(departing) {
             if bytes >= STEP_BYTES {
                 break;
             }
+            if Some(&key) <= self.copied_upto.as_ref() {
+                continue;
+            }
             if !departs {
-                self.copied_upto = last_block_key(&key).or(Some(key));
+                self.copied_upto = last_fetched_key(&key).or(Some(key));
+                continue;
+            }
+            if let Some(last) = store.share(shard, self.new, self.checkpoint, &key)? {
+                self.copied_upto = Some(last);
+                self.has_staged = true;
                 continue;
             }
             let value = store.get(shard, &key)?.ok_or_else(|| store::Error::Damaged {

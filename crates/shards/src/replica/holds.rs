@@ -16,7 +16,15 @@ struct HoldTable {
     /// The index of each hold, by its id.
     indices: BTreeMap<u64, u64>,
     /// Holds by peer that has the snapshot and is catching up.
-    installed: BTreeMap<NodeId, u64>,
+    installed: BTreeMap<NodeId, Installed>,
+}
+
+/// The hold for a peer that has the snapshot.
+#[derive(Clone, Copy)]
+struct Installed {
+    id: u64,
+    /// Whether the peer's group runs. Until then the peer doesn't count as caught up.
+    is_started: bool,
 }
 
 /// Keeps the log entries after an index from being purged, until it is dropped.
@@ -38,7 +46,9 @@ impl Holds {
     /// there.
     pub(crate) fn advance(&self, peer: NodeId, index: u64) {
         let mut table = self.0.lock();
-        let Some(id) = table.installed.get(&peer).copied() else { return };
+        let Some(installed) = table.installed.get_mut(&peer) else { return };
+        installed.is_started = true;
+        let id = installed.id;
         if let Some(held) = table.indices.get_mut(&id) {
             *held = index.max(*held);
         }
@@ -51,8 +61,8 @@ impl Holds {
     pub(crate) fn purge_upto(&self, free: u64, near: u64) -> u64 {
         let mut table = self.0.lock();
         let HoldTable { indices, installed, .. } = &mut *table;
-        installed.retain(|_, id| {
-            let is_behind = indices.get(id).is_some_and(|held| *held < near);
+        installed.retain(|_, Installed { id, is_started }| {
+            let is_behind = indices.get(id).is_some_and(|held| *held < near || !*is_started);
             if !is_behind {
                 indices.remove(id);
             }
@@ -74,9 +84,18 @@ impl Hold {
     /// The peer has the snapshot: the log entries after it are kept until the peer has caught up
     /// with them ([`Holds::advance`]), or until this is dropped.
     pub(crate) fn until_caught_up(&self, peer: NodeId) {
+        self.follow(peer, true);
+    }
+
+    /// [`Hold::until_caught_up`] for a peer that has yet to start its group.
+    pub(crate) fn until_started_and_caught_up(&self, peer: NodeId) {
+        self.follow(peer, false);
+    }
+
+    fn follow(&self, peer: NodeId, is_started: bool) {
         let mut table = self.holds.0.lock();
-        if let Some(earlier) = table.installed.insert(peer, self.id) {
-            table.indices.remove(&earlier);
+        if let Some(earlier) = table.installed.insert(peer, Installed { id: self.id, is_started }) {
+            table.indices.remove(&earlier.id);
         }
     }
 
@@ -90,6 +109,6 @@ impl Drop for Hold {
     fn drop(&mut self) {
         let mut table = self.holds.0.lock();
         table.indices.remove(&self.id);
-        table.installed.retain(|_, id| *id != self.id);
+        table.installed.retain(|_, installed| installed.id != self.id);
     }
 }

@@ -16,8 +16,10 @@ use crate::api::node_error::NodeError;
 use crate::peers::router::call::CallError;
 use crate::replica::log::{restart_after, sync, to_journal};
 use crate::replica::machine::{Broken, JournalFault};
-use crate::replica::snapshot::{SnapshotError, SnapshotWriter, Staged};
+use crate::replica::snapshot::writer::SnapshotWriter;
+use crate::replica::snapshot::{SnapshotError, Staged};
 use crate::replica::state::RootMeta;
+use crate::runtime::offload::Offload;
 use crate::runtime::types::{LogId, log_id};
 
 /// The damage to record in the data directory (`journal::guard::note_damaged`) before the process
@@ -155,10 +157,14 @@ pub fn lost_checkpoint(
 }
 
 /// Deletes a shard's state from the store and starts receiving a peer's checkpoint, chunk by chunk.
-/// Until [`install`] the shard has no state, and Raft must not be started for it.
-pub(crate) fn begin(store: Arc<dyn Store>, shard: ShardId) -> Result<SnapshotWriter, Broken> {
+/// Until [`install`] the shard has no state, and Raft must not be started for it. Blocks on the disk.
+pub(crate) fn begin(
+    store: Arc<dyn Store>,
+    shard: ShardId,
+    offload: Offload,
+) -> Result<SnapshotWriter, Broken> {
     store.forget(shard)?;
-    Ok(SnapshotWriter::without_replica(store, shard))
+    Ok(SnapshotWriter::without_replica(store, shard, offload))
 }
 
 /// Whether a checkpoint of the meta group says that a node needs no replica of a shard.
@@ -171,8 +177,9 @@ pub fn is_placed_elsewhere(meta: &store::Root, node: NodeId, shard: ShardId) -> 
 /// log begins after that entry. The shard thus looks as if its store were lost, and can start again
 /// only from a peer's checkpoint that has everything this node has ever helped to commit.
 pub(crate) async fn release(
-    store: &dyn Store,
+    store: &Arc<dyn Store>,
     journal: &Journal,
+    offload: &Offload,
     shard: ShardId,
     since: (u64, u64),
 ) -> Result<(), RepairError> {
@@ -184,7 +191,8 @@ pub(crate) async fn release(
     restart_after(journal, shard, log_id(term, index)).await?;
     // After a restart the replica is released again; it need not be forgotten again.
     if !matches!(store.root(shard), Ok(None)) {
-        store.forget(shard).map_err(Broken::from)?;
+        let store = store.clone();
+        offload.run(move || store.forget(shard)).await.map_err(Broken::from)?;
     }
     Ok(())
 }
@@ -230,15 +238,12 @@ impl From<SnapshotError> for RepairError {
 /// position, the log is first discarded, durably, and starts after that position. A node that ends
 /// at this point therefore accepts no older checkpoint at its next start. The vote is kept.
 pub(crate) async fn install(
-    store: &Arc<dyn Store>,
     journal: &Journal,
     shard: ShardId,
     staged: Staged,
 ) -> Result<(), RepairError> {
     prepare_log(journal, shard, staged.position()?.last_log_id).await?;
-    let (number, meta) = staged.into_parts();
-    store.replace(shard, number, meta).map_err(Broken::from)?;
-    Ok(())
+    Ok(staged.replace_checkpoint().await?)
 }
 
 /// Makes the log continue from the position of a checkpoint that is about to be installed.

@@ -55,7 +55,6 @@ pub(crate) struct Replica {
     pub(crate) journal: Journal,
     pub(crate) store: Arc<dyn Store>,
     /// Runs calls of the store, so that they don't block the shard's thread.
-    #[expect(dead_code, reason = "its first user follows")]
     pub(crate) offload: Offload,
     pub(crate) holds: Holds,
     /// Held during every change to the shard's state in the store.
@@ -411,15 +410,20 @@ impl Replica {
         CheckpointNumber(state.staging_last)
     }
 
-    /// Replaces the whole state by the parts stored under `number`.
-    pub(crate) fn replace(&self, number: CheckpointNumber, meta: Bytes) -> Result<(), Broken> {
+    /// Replaces the whole state by the parts stored under `number`. Returns false if the replica is
+    /// closed: another one may have loaded the old state.
+    pub(crate) fn replace(&self, number: CheckpointNumber, meta: Bytes) -> Result<bool, Broken> {
         let mut writing = self.writing.lock();
         self.set_fork(&mut writing, None);
         // Held throughout: a query of the old state must not load a stream of the new one.
         let mut state = self.state.lock();
+        if state.closed {
+            return Ok(false);
+        }
         state.in_progress = None;
         self.store.replace(self.shard, number, meta)?;
-        self.load(&mut state)
+        self.load(&mut state)?;
+        Ok(true)
     }
 
     /// Loads the state from the store's checkpoint.

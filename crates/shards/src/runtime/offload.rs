@@ -4,11 +4,16 @@
 use std::panic::resume_unwind;
 use std::sync::Arc;
 
+use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
 /// The most pieces of work that run at once on a node. Enough to keep a fast disk busy with small
 /// reads; each takes a thread.
 const RUNNING_MAX: usize = 16;
+
+/// The most pieces of work of transfers that run at once, beside those. Their writes wait for each
+/// other, so more would gain nothing.
+const BULK_RUNNING_MAX: usize = 4;
 
 /// Where a node's blocking work runs. Clones share the limit.
 #[derive(Clone, Debug)]
@@ -17,14 +22,19 @@ pub(crate) struct Offload(Place);
 #[derive(Clone, Debug)]
 enum Place {
     /// The blocking threads of the caller's runtime, with a permit for each running piece.
-    Threads(Arc<Semaphore>),
+    Threads {
+        permits: Arc<Semaphore>,
+        bulk_permits: Arc<Semaphore>,
+    },
     Inline,
 }
 
 impl Offload {
     /// Runs work on other threads: production.
     pub(crate) fn threads() -> Self {
-        Self(Place::Threads(Arc::new(Semaphore::new(RUNNING_MAX))))
+        let permits = Arc::new(Semaphore::new(RUNNING_MAX));
+        let bulk_permits = Arc::new(Semaphore::new(BULK_RUNNING_MAX));
+        Self(Place::Threads { permits, bulk_permits })
     }
 
     /// Runs work in the caller's task, so that a seed determines a simulation. Other tasks get a
@@ -33,16 +43,38 @@ impl Offload {
         Self(Place::Inline)
     }
 
+    /// The place for snapshots and refills. It has a limit of its own, so that no query waits for
+    /// their long pieces of work.
+    pub(crate) fn bulk(&self) -> Self {
+        match &self.0 {
+            Place::Threads { bulk_permits, .. } => {
+                let bulk_permits = bulk_permits.clone();
+                Self(Place::Threads { permits: bulk_permits.clone(), bulk_permits })
+            }
+            Place::Inline => Self::inline(),
+        }
+    }
+
+    /// Starts work that nobody awaits, such as that of a `Drop`. In a simulation, and outside a
+    /// runtime, it is done at once.
+    pub(crate) fn spawn(&self, work: impl FnOnce() + Send + 'static) {
+        match &self.0 {
+            Place::Threads { permits, .. } if Handle::try_current().is_ok() => {
+                drop(crate::runtime::spawn(run_on_thread(permits.clone(), work)));
+            }
+            Place::Threads { .. } | Place::Inline => work(),
+        }
+    }
+
     /// Runs `work` and returns its result. Callers beyond the limit wait in order of arrival. Work
     /// that has begun runs to its end even if the future is dropped. Its panic continues in the
     /// caller.
-    #[cfg_attr(not(test), expect(dead_code, reason = "its first user follows"))]
     pub(crate) async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> T {
         match &self.0 {
-            Place::Threads(permits) => run_on_thread(permits.clone(), work).await,
+            Place::Threads { permits, .. } => run_on_thread(permits.clone(), work).await,
             Place::Inline => {
                 tokio::task::yield_now().await;
                 let done = work();
@@ -99,8 +131,9 @@ mod tests {
         };
         let mut running = Box::pin(join_all((0..RUNNING_MAX).map(blocked)));
         assert!(running.as_mut().now_or_never().is_none());
-        let Place::Threads(permits) = &offload.0 else { unreachable!() };
+        let Place::Threads { permits, .. } = &offload.0 else { unreachable!() };
         assert_eq!(permits.available_permits(), 0);
+        assert_eq!(offload.bulk().run(|| 5).await, 5, "transfers have a limit of their own");
         barrier.wait();
         running.await;
         assert_eq!(offload.run(|| 7).await, 7);

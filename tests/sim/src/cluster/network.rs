@@ -38,6 +38,7 @@ struct Net {
     /// Number of snapshot messages until the one that is lost with its connection; 0 disables this.
     transfer_cut: AtomicU64,
     frames_sent: AtomicU64,
+    bulk_bytes: AtomicU64,
 }
 
 /// One node's link to the network.
@@ -97,6 +98,7 @@ impl SimNet {
             blocked: watch::Sender::default(),
             transfer_cut: AtomicU64::new(0),
             frames_sent: AtomicU64::new(0),
+            bulk_bytes: AtomicU64::new(0),
         }))
     }
 
@@ -104,6 +106,18 @@ impl SimNet {
     #[cfg(test)]
     pub(crate) fn frames_sent(&self) -> u64 {
         self.0.frames_sent.load(Ordering::Relaxed)
+    }
+
+    /// Bytes that all nodes have sent on the lane of snapshots.
+    #[cfg(test)]
+    pub(crate) fn bulk_bytes(&self) -> u64 {
+        self.0.bulk_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Whether the message that [`SimNet::cut_transfer`] has chosen is yet to come.
+    #[cfg(test)]
+    pub(crate) fn is_cut_pending(&self) -> bool {
+        self.0.transfer_cut.load(Ordering::SeqCst) > 0
     }
 
     /// Creates a node's link. A restarted node gets a new one.
@@ -351,6 +365,9 @@ impl Link for SimLink {
         }
         pipe.bytes.fetch_add(size, Ordering::SeqCst);
         net.frames_sent.fetch_add(1, Ordering::Relaxed);
+        if lane == Lane::Bulk {
+            net.bulk_bytes.fetch_add(size as u64, Ordering::Relaxed);
+        }
         let frame = Frame { envelope: handler.handler.envelope(to), messages: vec![message] };
         let at = Instant::now() + net.delay(self.node, to);
         pipe.sender.send((at, frame, size)).map_err(|_| SendError::Down)

@@ -133,7 +133,7 @@ impl LocalShards {
 
         for shard in [ShardId::META].into_iter().chain(data_shards) {
             if !shard.is_meta() && !storage.has_log(shard) && storage.has_unfinished_fork(shard) {
-                storage.forget(shard)?;
+                storage.forget(shard).await?;
             }
             let damage =
                 repair::damage(&**storage.store(), storage.journal(), shard, notes, witness)?;
@@ -174,7 +174,9 @@ impl LocalShards {
 
     /// Starts the group of a shard whose data is intact again.
     pub(crate) async fn restart(&self, shard: ShardId) -> Result<(), FatalCause> {
-        self.start_group(self.open_intact(shard, None)?, true).await
+        let loaded = self.storage.load_replica(shard).await;
+        let replica = loaded.map_err(|broken| self.data_dir.record_damage(shard, &broken))?;
+        self.start_group(replica, true).await
     }
 
     /// Starts the group of a shard that a split has made, with the state of its first checkpoint.
@@ -184,16 +186,9 @@ impl LocalShards {
         state: State,
     ) -> Result<(), FatalCause> {
         let has_voted = self.storage.journal().log_state(shard).vote.is_some();
-        self.start_group(self.open_intact(shard, Some(state))?, has_voted).await
-    }
-
-    fn open_intact(
-        &self,
-        shard: ShardId,
-        forked: Option<State>,
-    ) -> Result<Arc<Replica>, FatalCause> {
-        let opened = self.storage.open_replica(shard, forked);
-        opened.map_err(|broken| self.data_dir.record_damage(shard, &broken))
+        let opened = self.storage.open_replica(shard, Some(state));
+        let replica = opened.map_err(|broken| self.data_dir.record_damage(shard, &broken))?;
+        self.start_group(replica, has_voted).await
     }
 
     async fn start_group(&self, replica: Arc<Replica>, restarted: bool) -> Result<(), FatalCause> {

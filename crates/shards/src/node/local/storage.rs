@@ -106,6 +106,16 @@ impl Storage {
         shard: ShardId,
         forked: Option<State>,
     ) -> Result<Arc<Replica>, Broken> {
+        Replica::open(self.setup(shard, forked))
+    }
+
+    /// Opens a shard's replica on another thread, while the node serves its other shards.
+    pub(super) async fn load_replica(&self, shard: ShardId) -> Result<Arc<Replica>, Broken> {
+        let setup = self.setup(shard, None);
+        self.offload.run(move || Replica::open(setup)).await
+    }
+
+    fn setup(&self, shard: ShardId, forked: Option<State>) -> Setup {
         let machine: Box<dyn Machine> = if shard.is_meta() {
             Box::new(MetaMachine::default())
         } else {
@@ -114,7 +124,7 @@ impl Storage {
             Box::new(data.with_clock(&self.clock).with_forked(forked))
         };
         let cache = self.cache.clone();
-        Replica::open(Setup {
+        Setup {
             shard,
             journal: self.journal.clone(),
             store: self.store.clone(),
@@ -122,7 +132,7 @@ impl Storage {
             machine,
             fatal: self.on_broken.clone(),
             dirty: Box::new(move |bytes| cache.set_dirty(shard, bytes)),
-        })
+        }
     }
 
     /// Makes checkpoints of a replica from now on.
@@ -149,8 +159,9 @@ impl Storage {
     }
 
     /// Deletes what the store has of a shard whose group does not run.
-    pub(crate) fn forget(&self, shard: ShardId) -> Result<(), FatalCause> {
-        self.store.forget(shard)?;
+    pub(crate) async fn forget(&self, shard: ShardId) -> Result<(), FatalCause> {
+        let store = self.store.clone();
+        self.offload.run(move || store.forget(shard)).await?;
         self.free_forgotten(shard);
         Ok(())
     }

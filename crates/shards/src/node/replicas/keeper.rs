@@ -21,6 +21,7 @@ use crate::node::disk::gauge::DiskGauge;
 use crate::node::fatal::FatalCause;
 use crate::node::local::groups::Groups;
 use crate::node::local::shards::{LocalShards, Presence};
+use crate::node::replicas::inboxes::InboxCleaner;
 use crate::node::replicas::refill::Refill;
 use crate::peers::router::Router;
 use crate::replica::repair::RepairError;
@@ -76,6 +77,17 @@ impl ReplicaKeeper {
 
     /// Runs until the node stops or must end.
     pub(crate) async fn run(self: Arc<Self>) -> Result<(), FatalCause> {
+        let Self { me, groups, gauge, snapshots, .. } = &*self;
+        let cleaner = InboxCleaner { me: *me, groups, gauge, snapshots };
+        // A copy may take hours, which the inboxes of other shards must not wait for.
+        tokio::select! {
+            biased;
+            failed = self.keep_replicas() => failed,
+            failed = cleaner.run() => failed,
+        }
+    }
+
+    async fn keep_replicas(&self) -> Result<(), FatalCause> {
         // Only a node that has started with data can have remains of damage.
         let mut may_have_remains = self.groups.shards().is_some();
         let had_damage = self.groups.shards().is_some_and(LocalShards::has_damage);
@@ -191,9 +203,9 @@ impl ReplicaKeeper {
             return Ok(());
         }
         let storage = shards.storage();
-        if let Err(error) =
-            repair::release(&**storage.store(), storage.journal(), shard, since).await
-        {
+        let released =
+            repair::release(storage.store(), storage.journal(), storage.offload(), shard, since);
+        if let Err(error) = released.await {
             return self.retry_later(shard, error);
         }
         if shards.presence(shard) == Presence::Stopped {

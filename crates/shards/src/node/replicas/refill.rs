@@ -1,23 +1,39 @@
 //! Copies a peer's checkpoint of a shard whose group does not run here, because its store is
-//! damaged or because the shard is moving to this node.
+//! damaged or because the shard is moving to this node. Chunks are written while the next ones are
+//! fetched.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
-use base::{NodeId, ShardId};
+use base::{Feature, NodeId, ShardId};
 use bytes::Bytes;
-use tokio::time::{Instant, sleep_until};
+use futures::future::join;
+use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::group::refills;
+use crate::api::limits::time_on_slowest_line;
+use crate::group::refills::RefillRequest;
 use crate::group::snapshot_receive::IncomingSnapshots;
+use crate::group::transfer::{CHUNKS_MAX, ChunkSink, chunks_after};
 use crate::node::disk::gauge::DiskGauge;
 use crate::node::local::shards::LocalShards;
 use crate::peers::router::Router;
-use crate::peers::router::call::Method;
+use crate::peers::router::call::{Content, Method};
+use crate::replica::machine::Broken;
 use crate::replica::repair;
 use crate::replica::repair::RepairError;
+use crate::replica::snapshot::inbox::InboxGuard;
+use crate::replica::snapshot::ranges::BlockRanges;
+use crate::replica::snapshot::{CHUNK_BYTES, Staged, is_last_chunk};
 
-/// Timeout for one chunk. The peer may have to make a checkpoint first.
+/// Timeout for one request. The peer may have to make a checkpoint first.
 const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How often the peer is told that this node is still at work: well within the time after which it
+/// gives a transfer up.
+const RENEW_EVERY: Duration = Duration::from_secs(10);
+
+/// A move asks for the chunks of at most this part of a second at once, so that its rate is even.
+const REQUESTS_PER_SECOND_MIN: u64 = 4;
 
 const MICROS_PER_SECOND: u64 = 1_000_000;
 
@@ -68,46 +84,147 @@ impl Refill<'_> {
     }
 
     async fn copy_from(&self, peer: NodeId) -> Result<(), RepairError> {
-        let shard = self.shard;
-        let storage = self.shards.storage();
-        let purged = storage.journal().log_state(shard).purged.map_or(0, |purged| purged.index);
+        let Self { shard, router, .. } = *self;
+        let journal = self.shards.storage().journal();
+        let mut source = Source {
+            router,
+            peer,
+            shard,
+            at_least: journal.log_state(shard).purged.map_or(0, |purged| purged.index),
+            keeps_blocks: router.format.has(Feature::Archive),
+            number: 0,
+            count: 1,
+            count_max: self.chunks_max(),
+        };
+        let renewals = source.renew();
+        let copy =
+            async { repair::install(journal, shard, self.receive(&mut source).await?).await };
+        let copied = tokio::select! {
+            biased;
+            copied = copy => copied,
+            never = renewals => match never {},
+        };
+        // Waits until the parts of a failed copy are deleted: a split may use their number next.
+        drop(self.snapshots.take_inbox(shard).await);
+        copied
+    }
+
+    async fn receive(&self, source: &mut Source<'_>) -> Result<Staged, RepairError> {
+        let (inbox, known) = self.open_inbox(source.keeps_blocks).await?;
         // The old data is deleted only once a peer has sent the first chunk of its replacement.
-        let mut number = 0;
-        let mut next = self.fetch_chunk(peer, number, purged).await?;
-        let mut writer = repair::begin(storage.store().clone(), shard)?;
-        storage.free_forgotten(shard);
-        let meter = self.snapshots.copies.begin(shard, peer);
-        while let Some(chunk) = next {
-            let due = Instant::now() + self.time_for(chunk.len());
-            writer.accept(&chunk)?;
-            meter.add(chunk.len());
+        let mut chunks = source.fetch(known).await?;
+        let mut sink = self.begin(source, inbox).await?;
+        while chunks.last().is_some_and(|chunk| !is_last_chunk(chunk)) {
+            let due = Instant::now() + self.time_for(chunks.iter().map(Bytes::len).sum());
+            let (written, next) = join(sink.write(chunks), source.fetch(None)).await;
+            sink = written?;
+            chunks = next?;
             self.check_wanted()?;
-            number += 1;
-            next = self.fetch_chunk(peer, number, purged).await?;
             if due > Instant::now() {
                 sleep_until(due).await;
             }
         }
-        let staged = writer.finish()?;
-        repair::install(storage.store(), storage.journal(), shard, staged).await
+        let staged = sink.write(chunks).await?.finish()?;
+        // From this request on, the peer waits for this node to catch up. Without it the copy is
+        // complete all the same.
+        drop(source.fetch(None).await);
+        Ok(staged)
     }
 
-    /// `None` after the last chunk. This node's log begins after the entry at `purged`.
-    async fn fetch_chunk(
-        &self,
-        peer: NodeId,
-        number: u64,
-        purged: u64,
-    ) -> Result<Option<Bytes>, RepairError> {
-        let request = refills::encode_request(number, purged);
-        match self.router.call(peer, self.shard, Method::Refill, request, TIMEOUT).await {
-            Ok(reply) => Ok(reply.body.into_iter().next()),
-            Err(source) => Err(RepairError::Peer { peer, source }),
+    /// Locks the shard's inbox. If blocks may be kept, also returns the encoded ranges of its blocks.
+    async fn open_inbox(&self, keeps_blocks: bool) -> Result<(InboxGuard, Option<Bytes>), Broken> {
+        let mut inbox = self.snapshots.take_inbox(self.shard).await;
+        if !keeps_blocks {
+            return Ok((inbox, None));
         }
+        let storage = self.shards.storage();
+        let store = storage.store().clone();
+        let open = move || {
+            inbox.open(&*store, 0)?;
+            let known = inbox.blocks().encode();
+            Ok((inbox, Some(known)))
+        };
+        storage.offload().bulk().run(open).await
+    }
+
+    /// Deletes the shard's old data, and begins to write its replacement.
+    async fn begin(&self, source: &Source<'_>, inbox: InboxGuard) -> Result<ChunkSink, Broken> {
+        let Source { peer, shard, keeps_blocks, .. } = *source;
+        let storage = self.shards.storage();
+        let store = storage.store().clone();
+        let offload = storage.offload().bulk();
+        let arrived_bytes = inbox.added_bytes();
+        let begin = move || -> Result<_, Broken> {
+            let writer = repair::begin(store, shard, offload)?.with_inbox(inbox);
+            Ok(if keeps_blocks { writer.keeping(BlockRanges::default())? } else { writer })
+        };
+        let writer = storage.offload().bulk().run(begin).await?;
+        storage.free_forgotten(shard);
+        let meter = self.snapshots.copies.begin(shard, peer);
+        meter.resume(arrived_bytes);
+        Ok(ChunkSink::new(writer, meter))
+    }
+
+    /// The most chunks that one request may ask for at the allowed rate.
+    fn chunks_max(&self) -> usize {
+        let chunks = self.bytes_per_second / REQUESTS_PER_SECOND_MIN / CHUNK_BYTES as u64;
+        usize::try_from(chunks).unwrap_or(usize::MAX).clamp(1, CHUNKS_MAX)
     }
 
     /// How long this many bytes take at the allowed rate.
     fn time_for(&self, bytes: usize) -> Duration {
         Duration::from_micros(MICROS_PER_SECOND * bytes as u64 / self.bytes_per_second)
+    }
+}
+
+/// The peer from which a checkpoint is fetched.
+struct Source<'a> {
+    router: &'a Router,
+    peer: NodeId,
+    shard: ShardId,
+    /// This node's log begins after the entry with this index.
+    at_least: u64,
+    /// Whether the cluster's format lets blocks be kept, and a reply have several chunks.
+    keeps_blocks: bool,
+    /// The number of the next request, and how many chunks it asks for.
+    number: u64,
+    count: usize,
+    count_max: usize,
+}
+
+impl<'a> Source<'a> {
+    /// The next chunks; none after the last. The first request names the `known` blocks.
+    async fn fetch(&mut self, known: Option<Bytes>) -> Result<Vec<Bytes>, RepairError> {
+        let Self { router, peer, shard, at_least, number, .. } = *self;
+        let count = u8::try_from(self.count).expect("a request asks for few chunks");
+        let request = match self.keeps_blocks {
+            true => RefillRequest::Chunks { number, at_least, count },
+            false => RefillRequest::OneChunk { number, at_least },
+        };
+        // The peer has read ahead, so the reply may be as long as an earlier request asked for.
+        let bytes = known.as_ref().map_or(self.count_max * CHUNK_BYTES, Bytes::len);
+        let timeout = TIMEOUT + time_on_slowest_line(bytes);
+        let request = Content { head: request.encode(), body: Vec::from_iter(known) };
+        let began = Instant::now();
+        let reply = router.call(peer, shard, Method::Refill, request, timeout).await;
+        let reply = reply.map_err(|source| RepairError::Peer { peer, source })?;
+        self.number += 1;
+        self.count = chunks_after(self.count, began.elapsed()).min(self.count_max);
+        Ok(reply.body)
+    }
+
+    /// Keeps the peer's transfer open, however long this node takes to write. It never ends: the next
+    /// request for chunks finds out about a failure.
+    fn renew(&self) -> impl Future<Output = Infallible> + use<'a> {
+        let Self { router, peer, shard, keeps_blocks, .. } = *self;
+        async move {
+            loop {
+                sleep(RENEW_EVERY).await;
+                if keeps_blocks {
+                    let request = RefillRequest::Renew.encode();
+                    drop(router.call(peer, shard, Method::Refill, request, RENEW_EVERY).await);
+                }
+            }
+        }
     }
 }

@@ -144,7 +144,7 @@ async fn fork_once(shards: &LocalShards, old: &Group, split: Split) -> Result<()
     // No move changes the voters between the beginning of a split and its end.
     let (_, membership) = old.replica.applied_state();
     let voters = membership.voter_ids().collect();
-    storage.forget(split.new)?;
+    storage.forget(split.new).await?;
     let mut copying = crate::replica::fork::begin(&old.replica, split.number, split.new);
     let copied = loop {
         // The checkpointer would notice the cut only when its sleep ends.
@@ -153,7 +153,7 @@ async fn fork_once(shards: &LocalShards, old: &Group, split: Split) -> Result<()
             break copied;
         }
     };
-    let Ok(mut forked) = copied else { return storage.forget(split.new) };
+    let Ok(mut forked) = copied else { return storage.forget(split.new).await };
     install(storage, split.new, voters, &mut forked).await?;
     shards.start_forked(split.new, forked.state).await?;
     tracing::info!(shard = %split.new, from = %split.shard, "started a shard of a split");
@@ -179,5 +179,6 @@ async fn install(
         Err(error) => return Err(FatalCause::unlocated(NodeError::Refused(error.to_string()))),
     }
     let switch = Switch { number: forked.checkpoint, meta, ..Switch::default() };
-    Ok(storage.store().switch(new, switch)?)
+    let store = storage.store().clone();
+    Ok(storage.offload().run(move || store.switch(new, switch)).await?)
 }

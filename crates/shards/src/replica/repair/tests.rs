@@ -23,7 +23,7 @@ fn at(storage: &NodeStorage, index: u64) -> Process {
 fn stage(source: &Process, target: &NodeStorage) -> Staged {
     let snapshot = crate::replica::snapshot::pin_checkpoint(&source.replica).unwrap().unwrap();
     let mut reader = snapshot.snapshot.reader().unwrap();
-    let mut writer = begin(Arc::new(target.store.clone()), SHARD).unwrap();
+    let mut writer = begin(Arc::new(target.store.clone()), SHARD, Offload::inline()).unwrap();
     while let Some(chunk) = reader.next_chunk().unwrap() {
         writer.accept(&chunk).unwrap();
     }
@@ -33,8 +33,7 @@ fn stage(source: &Process, target: &NodeStorage) -> Staged {
 /// Installs the staged state over the journal of `target`, and steps its committer meanwhile.
 fn put_in_place(target: &NodeStorage, staged: Staged) -> Result<(), RepairError> {
     let (journal, mut committer) = target.journal();
-    let store: Arc<dyn Store> = Arc::new(target.store.clone());
-    let mut install = Box::pin(install(&store, &journal, SHARD, staged));
+    let mut install = Box::pin(install(&journal, SHARD, staged));
     let mut context = std::task::Context::from_waker(std::task::Waker::noop());
     loop {
         match install.as_mut().poll(&mut context) {
@@ -91,8 +90,7 @@ fn after_an_interrupted_refill_no_older_checkpoint_is_accepted() {
     node.store.damage_shard(SHARD);
     let staged = stage(&source, &node);
     let (journal, mut committer) = node.journal();
-    let store: Arc<dyn Store> = Arc::new(node.store.clone());
-    let mut install = Box::pin(install(&store, &journal, SHARD, staged));
+    let mut install = Box::pin(install(&journal, SHARD, staged));
     let mut context = std::task::Context::from_waker(std::task::Waker::noop());
     while journal.log_state(SHARD).purged.is_none() {
         assert!(install.as_mut().poll(&mut context).is_pending());

@@ -1,18 +1,26 @@
 //! Fuzzing of snapshot chunks: arbitrary bytes are accepted as a complete snapshot or refused,
 //! nothing panics, and the position of an accepted snapshot can be read. Most inputs get valid
-//! checksums first. Installing is tested in `tests.rs`.
+//! checksums first. The receiver has some blocks to keep. Installing is tested in `tests.rs`.
 
 use ::fuzz::feed_varied;
-use store::Memory;
+use base::ShardId;
+use base::sum::crc32c_append;
+use store::{Memory, Part, Store};
+use streams::id::StreamNumber;
 
+use super::inbox::Inbox;
+use super::ranges::{BlockRange, BlockRanges};
 use super::*;
-use crate::runtime::types::log_id;
+use crate::runtime::offload::Offload;
+use crate::runtime::types::{Reader, log_id};
 
 const SHARD: ShardId = ShardId(3);
 /// Separator between chunks.
 const BETWEEN: &[u8] = b"\xfe\xff|";
 /// First byte of an input whose checksums are to be corrected.
 const MENDED: u8 = 1;
+/// The blocks in the receiver's inbox.
+const ARRIVED: BlockRange = BlockRange { stream: StreamNumber(1), first: 2, last: 4 };
 
 fn pieces(input: &[u8]) -> Vec<Vec<u8>> {
     let mut pieces = Vec::new();
@@ -36,6 +44,10 @@ fn correct_checksums(chunks: &mut [Vec<u8>]) {
                 for _ in 0..reader.u32().unwrap_or(0) {
                     let mut next = || -> Result<(), DecodeError> {
                         let bytes = reader.u16()?;
+                        if bytes == KEEP {
+                            sum = crc32c_append(sum, reader.take(ARRIVED.encode().len())?);
+                            return Ok(());
+                        }
                         sum = crc32c_append(sum, reader.take(bytes.into())?);
                         let bytes = reader.u32()?;
                         sum = crc32c_append(sum, reader.take(bytes as usize)?);
@@ -58,6 +70,20 @@ fn correct_checksums(chunks: &mut [Vec<u8>]) {
     }
 }
 
+/// A writer after an interrupted transfer.
+fn writer() -> SnapshotWriter {
+    let store: Arc<dyn Store> = Arc::new(Memory::new());
+    let mut inbox = Inbox::of(SHARD);
+    let block = |number| Part { key: ARRIVED.key(number), value: Bytes::from_static(b"block") };
+    let blocks: Vec<Part> = (ARRIVED.first..=ARRIVED.last).map(block).collect();
+    inbox.expect(ARRIVED);
+    inbox.put(&*store, &blocks).unwrap();
+    inbox.open(&*store, 0).unwrap();
+    let inbox = Arc::new(tokio::sync::Mutex::new(inbox)).try_lock_owned().unwrap();
+    let writer = SnapshotWriter::without_replica(store, SHARD, Offload::inline());
+    writer.with_inbox(inbox).keeping(BlockRanges::default()).unwrap()
+}
+
 /// Whether the chunks are accepted as a snapshot.
 fn accepts(input: &[u8]) -> bool {
     let Some((kind, input)) = input.split_first() else { return false };
@@ -65,8 +91,7 @@ fn accepts(input: &[u8]) -> bool {
     if kind & MENDED != 0 {
         correct_checksums(&mut chunks);
     }
-    let store: Arc<dyn Store> = Arc::new(Memory::new());
-    let mut writer = SnapshotWriter::without_replica(store, SHARD);
+    let mut writer = writer();
     for chunk in chunks {
         if writer.accept(&Bytes::from(chunk)).is_err() {
             return false;
@@ -94,8 +119,10 @@ fn corpus() -> Vec<Vec<u8>> {
     let end = [&[1, TAG_END], &[0; 12][..], &root].concat();
     let first = parts(&[part(b"a", b"one"), part(b"b", &[7; 700])]);
     let second = parts(&[part(b"c", b"")]);
+    let keep = [&KEEP.to_le_bytes()[..], &BlockRange { first: 3, ..ARRIVED }.encode()].concat();
+    let blocks = parts(&[keep, part(&ARRIVED.key(5), b"new")]);
     let with = |chunks: &[&[u8]]| [&[MENDED][..], &chunks.join(BETWEEN)].concat();
-    vec![with(&[&first, &second, &end]), with(&[&first, &end]), with(&[&end])]
+    vec![with(&[&first, &second, &end]), with(&[&first, &blocks, &end]), with(&[&end])]
 }
 
 #[test]

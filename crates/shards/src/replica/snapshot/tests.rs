@@ -4,7 +4,7 @@
 use std::io;
 
 use openraft::storage::RaftStateMachine;
-use store::Memory;
+use store::{CheckpointNumber, Memory, Part, Store};
 
 use super::*;
 use crate::replica::holds::Holds;
@@ -146,6 +146,19 @@ fn checkpoints_go_on_after_an_install_and_one_that_was_being_written_is_given_up
     to.disk.crash();
     to.store.crash();
     assert_eq!(to.start().replica.hash(), source.replica.hash());
+}
+
+/// The shard's next replica may have loaded the old state by then.
+#[test]
+fn a_snapshot_is_not_installed_once_its_replica_is_closed() {
+    let to = NodeStorage::new(2);
+    let mut target = at(&to, 10);
+    let (chunks, meta) = chunks(&at(&NodeStorage::new(1), 100));
+    let staged = receive(&target, &chunks).unwrap();
+    let root = to.store.root(SHARD).unwrap();
+    target.replica.close().unwrap();
+    install(&mut target, &meta, SnapshotData::Staged(staged)).unwrap();
+    assert_eq!(to.store.root(SHARD).unwrap(), root);
 }
 
 #[test]

@@ -18,7 +18,8 @@ use tempfile::TempDir;
 use crate::replica::checkpoint::{Checkpointer, Options, Step};
 use crate::replica::log::to_record;
 use crate::replica::machine::data::{BlockCache, Data, StreamsMemory};
-use crate::replica::snapshot::{SnapshotWriter, pin_checkpoint};
+use crate::replica::snapshot::pin_checkpoint;
+use crate::replica::snapshot::writer::SnapshotWriter;
 use crate::replica::state::{Replica, Setup};
 use crate::runtime::offload::Offload;
 use crate::runtime::types::{Entry, Proposal, log_id};
@@ -189,8 +190,7 @@ fn send(process: &mut Process, to: &Path) {
     while let Some(chunk) = reader.next_chunk().unwrap() {
         writer.accept(&chunk).unwrap();
     }
-    let (number, meta) = writer.finish().unwrap().into_parts();
-    target.replica.replace(number, meta).unwrap();
+    writer.finish().unwrap().replace_state_of(&target.replica).unwrap();
     assert_eq!(target.replica.hash(), process.replica.hash());
     assert_eq!(target.range("c"), process.range("c"));
     drop(target);

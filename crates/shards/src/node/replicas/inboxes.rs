@@ -1,0 +1,65 @@
+//! Deletes the inboxes that no transfer will need. It never waits for one that is in use.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use base::{NodeId, ShardId};
+use tokio::time::sleep;
+use topology::Meta;
+
+use crate::group::snapshot_receive::IncomingSnapshots;
+use crate::node::disk::gauge::DiskGauge;
+use crate::node::fatal::FatalCause;
+use crate::node::local::groups::Groups;
+use crate::node::local::shards::LocalShards;
+
+/// Time between two rounds.
+const EVERY: Duration = Duration::from_secs(1);
+
+/// Looks after the inboxes of all shards.
+pub(super) struct InboxCleaner<'a> {
+    pub(super) me: NodeId,
+    pub(super) groups: &'a Groups,
+    pub(super) gauge: &'a DiskGauge,
+    pub(super) snapshots: &'a IncomingSnapshots,
+}
+
+impl InboxCleaner<'_> {
+    /// Runs until the node stops or must end.
+    pub(super) async fn run(&self) -> Result<(), FatalCause> {
+        // The inboxes that the checkpointer sweeps.
+        let mut swept = BTreeSet::new();
+        loop {
+            sleep(EVERY).await;
+            let Some(shards) = self.groups.shards() else { continue };
+            let Some(meta) = shards.meta() else { continue };
+            let Some(map) = meta.map() else { continue };
+            for shard in map.shards() {
+                self.clean(shards, &meta, shard, &mut swept).await?;
+            }
+        }
+    }
+
+    async fn clean(
+        &self,
+        shards: &LocalShards,
+        meta: &Meta,
+        shard: ShardId,
+        swept: &mut BTreeSet<ShardId>,
+    ) -> Result<(), FatalCause> {
+        let storage = shards.storage();
+        let store = storage.store().clone();
+        let Ok(mut inbox) = self.snapshots.inbox(shard).try_lock_owned() else { return Ok(()) };
+        let Some(needed_until) = inbox.needed_until(&*store) else { return Ok(()) };
+        if swept.insert(shard) {
+            storage.free_forgotten(inbox.id());
+        }
+        let applied = shards.group(shard).and_then(|group| group.replica.applied());
+        let has_caught_up = applied.is_some_and(|applied| applied.index >= needed_until);
+        // A full disk also stops the shards that this node has.
+        if has_caught_up || !meta.holds(self.me, shard) || self.gauge.is_full(self.me) {
+            storage.offload().bulk().run(move || inbox.delete(&*store)).await?;
+        }
+        Ok(())
+    }
+}
