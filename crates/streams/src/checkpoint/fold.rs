@@ -42,9 +42,12 @@ impl State {
         self.folding.is_behind && !self.folding.streams.is_empty()
     }
 
-    /// About the number of blocks whose entries wait to be folded. Takes time in proportion to the
-    /// number of their streams.
+    /// About the number of blocks whose entries wait to be folded; 0 unless the state wants a
+    /// checkpoint for them. Takes time in proportion to the number of their streams.
     pub fn blocks_to_fold(&self) -> u64 {
+        if !self.wants_checkpoint() {
+            return 0;
+        }
         let streams = self.folding.streams.iter().filter_map(|number| self.streams.get(number));
         streams.map(|stream| stream.index.loose.len() as u64).sum()
     }

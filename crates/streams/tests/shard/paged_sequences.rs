@@ -30,8 +30,8 @@ const LIVE_ENTRIES: u64 = PAGES * 2 * EDGE_BLOCKS * BLOCK_ENTRIES;
 
 const NOW: Stamp = Stamp { now_ms: ENTRIES + 1_000 };
 
-/// A shard that was never saved. If `is_rewound`, the last id was moved back at each end of a page,
-/// so that blocks had ids that later ones have again.
+/// A shard that was never saved. If `is_rewound`, the last id was moved back at the end of every other
+/// page, so that blocks had ids that later ones have again.
 fn shard(is_rewound: bool) -> Stored {
     let mut shard = Stored::default();
     shard.state.adopt_rules(Rules::Paged);
@@ -43,7 +43,10 @@ fn shard(is_rewound: bool) -> Stored {
         run(format!("xadd s {ms} f v"));
         if (EDGE_BLOCKS..PAGE_BLOCKS - EDGE_BLOCKS).contains(&position) {
             run(format!("xdel s {ms}"));
-        } else if is_rewound && position + 3 >= PAGE_BLOCKS {
+        } else if is_rewound
+            && block % (2 * PAGE_BLOCKS) < PAGE_BLOCKS
+            && position + 3 >= PAGE_BLOCKS
+        {
             let ahead = ms + 4 * (PAGE_BLOCKS - position);
             run(format!("xadd s {ahead} f v"));
             run(format!("xdel s {ahead}"));
@@ -185,4 +188,33 @@ fn folding_changes_no_reply_no_event_and_no_hash() {
         }
     }
     assert!(given.is_some() || folded > count * STEPS / 2, "{folded} steps had a folded page");
+}
+
+/// Random sequences seldom trim across a whole page with a group at just the right place.
+#[test]
+fn a_trim_across_pages_removes_what_it_would_block_by_block() {
+    let page_end = 3 * PAGE_ENTRIES;
+    let near_end = [page_end - 9, page_end - 1, page_end, page_end + 1, page_end + 9, ENTRIES];
+    let with_policy = "ensure s g 0 ackwait 100";
+    let plain = "xgroup create s g 0";
+    for (is_rewound, group) in [(false, with_policy), (false, plain), (true, with_policy)] {
+        let mut alone = shard(is_rewound);
+        alone.apply(NOW, &command(group));
+        let mut folded = alone.clone();
+        folded.evict();
+        for (read, from) in near_end.into_iter().flat_map(|read| near_end.map(|it| (read, it))) {
+            for references in ["keepref", "delref", "acked"] {
+                let lines = [
+                    format!("xgroup setid s g {read}"),
+                    format!("xtrim s minid {from} {references}"),
+                ];
+                let [expected, got] = [&alone, &folded].map(|shard| {
+                    let mut shard = shard.clone();
+                    let replies = lines.each_ref().map(|line| shard.apply(NOW, &command(line)));
+                    (replies, shard.state.hash())
+                });
+                assert_eq!(got, expected, "{group}, {lines:?}, rewound: {is_rewound}");
+            }
+        }
+    }
 }
