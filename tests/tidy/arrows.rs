@@ -7,7 +7,7 @@ use std::process::Command;
 const LAYERS: &[&[&str]] = &[
     &["base", "extent"],
     &["streams", "topology", "resp", "journal", "store", "tls", "fuzz"],
-    &["rpc", "weir-proto", "acl", "backup", "load", "checker"],
+    &["archive", "rpc", "weir-proto", "acl", "backup", "load", "checker"],
     &["transport"],
     &["shards"],
     &["server", "weir-client"],
@@ -28,6 +28,7 @@ const NEVER: &[(&str, &[&str])] = &[("rpc", &["journal", "store", "resp"])];
 /// Libraries with a fence, and who is inside.
 const FENCED: &[(&str, &[&str])] = &[
     ("sled", &["store"]),
+    ("zstd", &["archive"]),
     ("openraft", &["shards"]),
     ("tonic", &["rpc", "weir-proto", "transport", "server", "weir-client", "sim", "tests"]),
     ("prost", &["rpc", "weir-proto", "tests"]),

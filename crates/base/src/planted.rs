@@ -55,6 +55,8 @@ bugs! {
     ProtectIgnored "protect-ignored" "retention removes entries that a group protects"
     StringNotSaved "string-not-saved" "a checkpoint lacks the new value of a string"
     SplitForgetsPending "split-forgets-pending" "the new shard of a split lacks the pending entries"
+    ArchiveNotSynced "archive-not-synced" "a checkpoint lists a file of the archive that is not synced"
+    FileDeletedEarly "file-deleted-early" "a file of the archive is deleted while a durable checkpoint or a pin needs it"
 }
 
 #[cfg(feature = "planted")]

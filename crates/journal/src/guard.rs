@@ -30,6 +30,8 @@ pub use witness::{Witness, load_witness, save_witness};
 pub const JOURNAL_DIR: &str = "journal";
 /// The store's directory in a node's data directory.
 pub const STORE_DIR: &str = "store";
+/// The archive's directory. A node has none until its store exceeds its budget.
+pub const ARCHIVE_DIR: &str = "archive";
 
 /// Contents of a data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -86,6 +86,8 @@ pub struct Node {
     pub journal: Journal,
     /// Dirty bytes that start a checkpoint of a shard.
     pub checkpoint_dirty_bytes: u64,
+    /// Bytes in the store beyond which entries go to the archive; `None` if none do.
+    pub archive_after_bytes: Option<u64>,
     pub reads: Reads,
     pub security: Security,
     pub log: Log,
@@ -270,6 +272,8 @@ impl Node {
         let node = document.section(&keys::NODE)?;
         let listen = listen(&document.section(&keys::LISTEN)?)?;
         let checkpoint = document.section(&keys::CHECKPOINT)?;
+        let archive = document.section(&keys::ARCHIVE)?;
+        let archive_after_bytes = archive.get("after_bytes")?.bytes()?;
         let read = document.section(&keys::READ)?;
         let id = NodeId(node.get("id")?.number()?);
         Ok(Self {
@@ -283,6 +287,7 @@ impl Node {
             limits: limits(&document.section(&keys::LIMITS)?)?,
             journal: journal(&document.section(&keys::JOURNAL)?)?,
             checkpoint_dirty_bytes: checkpoint.get("dirty_bytes")?.bytes()?,
+            archive_after_bytes: archive.get("enabled")?.flag()?.then_some(archive_after_bytes),
             reads: match read.get("reads")?.choice()? {
                 "lease" => Reads::Lease,
                 _ => Reads::Quorum,

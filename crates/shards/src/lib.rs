@@ -42,11 +42,14 @@ pub use api::status::{
 pub use api::subscription::{Subscriber, Subscription, SubscriptionChange};
 pub use api::users::KnownUsers;
 pub use api::{problem, settings};
+pub use archive::{Options as ArchiveOptions, Status as ArchiveStatus};
 pub use node::backup::{BackupError, ShardBackup};
 pub use node::environment::{DiskTime, Driver, Environment};
+pub use node::is_archivable;
 pub use node::service::{SIMULATED_PANIC, ShardService};
 pub use offline::{Finding, StoppedNodes};
 pub use replica::fork::is_unfinished_fork;
+pub use replica::repair::archived::archived_key_of;
 pub use replica::repair::{is_placed_elsewhere, lost_checkpoint};
 pub use requests::unavailable::Unavailable;
 pub use runtime::spawn;

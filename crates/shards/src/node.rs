@@ -41,3 +41,5 @@ mod status;
 mod supervisor;
 mod tasks;
 mod users;
+
+pub use local::open::is_archivable;

@@ -232,13 +232,17 @@ pub trait Stores: Send + Sync + 'static {
     fn remove_set_aside(&self, dir: &Path) -> io::Result<()>;
 }
 
-/// Why a call to the store failed. No error is worth a retry.
+/// Why a call to the store failed. Only [`Error::ArchiveDamaged`] is worth a retry.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// A value is missing or fails its checksum. Found while running, it is recorded and ends the
     /// process; found at open, it makes every call for that shard fail while other shards go on.
     #[error("damaged value in the store of shard {shard}, key {key}: {detail}")]
     Damaged { shard: ShardId, key: String, detail: String },
+    /// An archived part exists, but can't be read. Everything else stays usable, and the part is
+    /// readable again once a peer's copy has replaced it.
+    #[error("damaged file in the archive of shard {shard}, {}: {detail}", file.display())]
+    ArchiveDamaged { shard: ShardId, key: Bytes, file: PathBuf, detail: String },
     /// The whole store is unreadable.
     #[error("damaged store: {0}")]
     Unreadable(String),

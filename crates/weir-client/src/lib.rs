@@ -34,7 +34,7 @@ pub use conditional::Conditions;
 pub use connect::{Builder, Client};
 pub use consumer::{Consumer, ConsumerOptions};
 pub use delivery::{Delivery, Settled, Settling, Verdict};
-pub use diagnosis::{Diagnosis, Problem, ShardCopy};
+pub use diagnosis::{ArchiveStatus, Diagnosis, Problem, ShardCopy};
 pub use entry::{Append, Description, Entry, Group, IdChoice, Trim};
 pub use error::{Detail, Error};
 pub use groups::{ConsumerGroup, GroupStatus, PendingEntry, Redriven};

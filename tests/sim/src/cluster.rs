@@ -9,7 +9,10 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use base::{Clock, Entropy, NodeId, SeededEntropy};
-use shards::{ClusterView, Member, NodeError, NodeState, NodeStatus, ShardService, ShardStatus};
+use shards::{
+    ArchiveOptions, ClusterView, Member, NodeError, NodeState, NodeStatus, ShardService,
+    ShardStatus,
+};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
@@ -104,9 +107,17 @@ impl Cluster {
             // Every other node evicts all streams that it can, so that replicas differ in that.
             evictable_bytes: if (self.options.seed ^ id.0) & 1 == 0 { 0 } else { u64::MAX },
             checkpoint_dirty_bytes: self.options.checkpoint_bytes,
+            archive: self.archive_of(id),
             reads: self.options.reads,
             ..shards::Options::default()
         }
+    }
+
+    /// Frames differ from node to node, so that nothing can rely on equal files.
+    fn archive_of(&self, id: NodeId) -> ArchiveOptions {
+        let Some(budget) = self.options.archive_budget else { return ArchiveOptions::default() };
+        let frame_bytes = (1 + id.0 % 3 * 4) << 10;
+        ArchiveOptions { frame_bytes, run_bytes: 12 << 10, ..ArchiveOptions::tiny(budget) }
     }
 
     /// Starts a node's process.

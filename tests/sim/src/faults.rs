@@ -1,6 +1,7 @@
 //! Injects faults, and ends each after its time. Any kinds may coincide, but damage to disks is
 //! limited to a minority of the nodes, which the cluster must survive.
 
+pub(crate) mod archive;
 mod damage;
 mod kind;
 mod members;
@@ -73,6 +74,10 @@ pub(crate) struct Faults {
     /// replaced. They are exempt from checks.
     damaged: Vec<NodeId>,
     plans: Vec<(NodeId, damage::Plan)>,
+    /// Nodes whose archives were ever damaged.
+    harmed: Vec<NodeId>,
+    /// Their files as they were, until the damage is undone.
+    originals: Vec<(NodeId, archive::Original)>,
     /// Nodes with emptied disks that haven't noticed it yet.
     emptied: Vec<NodeId>,
     replacement: Option<replace::Replacement>,
@@ -113,6 +118,16 @@ impl Faults {
         statuses.retain(|(process, _)| !self.damaged.contains(&process.id));
         self.durability.check_all(cluster, &self.damaged, &statuses);
         self.commits.check_all(cluster, &statuses);
+        // Peers would mend such damage before any client notices it.
+        for process in cluster.processes().filter(|it| !self.harmed.contains(&it.id)) {
+            let status = process.node.archive_status();
+            assert!(
+                status.damaged_files_count == 0,
+                "the archive of node {} is damaged without injected damage: {:?}",
+                process.id,
+                status.damage
+            );
+        }
     }
 
     /// Runs due events and handles nodes that ended.
@@ -150,6 +165,9 @@ impl Faults {
             machine.disk.forget_accidents();
             // Nobody may have read the damage yet: a later leader would end because of it.
             machine.store.clear_damage();
+        }
+        for id in cluster.all() {
+            self.undo_harm(cluster, id);
         }
         let deadline = Instant::now() + REPLACE_TIMEOUT;
         let mut calm_since = Instant::now();

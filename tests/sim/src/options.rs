@@ -32,6 +32,8 @@ pub(crate) struct Options {
     /// Bytes of the journal that are kept for absent followers.
     pub(crate) kept_bytes: u64,
     pub(crate) checkpoint_bytes: u64,
+    /// The store's budget, with tiny files in the archive. With `None` nothing gets that far.
+    pub(crate) archive_budget: Option<u64>,
     pub(crate) memory_bytes: u64,
     /// With fewer free bytes on disk, a node accepts no appends.
     pub(crate) disk_free_min: u64,
@@ -80,6 +82,7 @@ impl Options {
             disk: ms(one_of(&[0, 1, 3, 10])),
             kept_bytes: one_of(&[32, 128, 1024]) << 10,
             checkpoint_bytes: one_of(&[4, 16, 64]) << 10,
+            archive_budget: [None, Some(0), Some(0), Some(64 << 10)][(seed % 4) as usize],
             memory_bytes: 1 << 30,
             disk_free_min: 32 << 10,
             ballast_bytes: 32 << 10,
@@ -100,7 +103,7 @@ impl fmt::Display for Options {
              {:?} or \
              sooner, entries up to {} B; messages take {:?} to {:?}, syncs up to {:?}; {} KiB \
               of journal \
-             kept, checkpoints at {} KiB; reads = {:?}; faults for {:?}, every {:?} or sooner: {}",
+             kept, checkpoints at {} KiB, archive after {:?} B; reads = {:?}; faults for {:?}, every {:?} or sooner: {}",
             self.seed,
             self.nodes,
             self.replicas,
@@ -114,6 +117,7 @@ impl fmt::Display for Options {
             self.disk,
             self.kept_bytes >> 10,
             self.checkpoint_bytes >> 10,
+            self.archive_budget,
             self.reads,
             self.faults_for,
             self.faults_every,

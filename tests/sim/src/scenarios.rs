@@ -55,6 +55,7 @@ fn options(seed: u64) -> Options {
         disk: Duration::ZERO,
         kept_bytes: 256 << 20,
         checkpoint_bytes: 16 << 10,
+        archive_budget: None,
         memory_bytes: 1 << 30,
         disk_free_min: 0,
         ballast_bytes: 0,

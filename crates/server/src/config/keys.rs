@@ -91,7 +91,7 @@ pub(super) static CLUSTER_FILE: FileSpec =
 
 pub(super) static NODE_FILE: FileSpec = FileSpec {
     name: "node-N.toml",
-    sections: &[&NODE, &LISTEN, &LIMITS, &JOURNAL, &CHECKPOINT, &READ, &SECURITY, &LOG],
+    sections: &[&NODE, &LISTEN, &LIMITS, &JOURNAL, &CHECKPOINT, &ARCHIVE, &READ, &SECURITY, &LOG],
 };
 
 pub(super) static CLUSTER: SectionSpec = SectionSpec {
@@ -340,6 +340,26 @@ pub(super) static CHECKPOINT: SectionSpec = SectionSpec {
         Default("8MiB"),
         "Changed or deleted bytes of a shard that start a checkpoint. More makes a restart apply more.",
     )],
+};
+
+pub(super) static ARCHIVE: SectionSpec = SectionSpec {
+    name: "archive",
+    is_list: false,
+    doc: "When older entries leave the store for compressed files. Nodes may differ in this.",
+    keys: &[
+        key(
+            "enabled",
+            Flag,
+            Default("true"),
+            "`false` keeps all further entries in the store, which suits [a few GiB](limits.md#disk).",
+        ),
+        key(
+            "after_bytes",
+            Size(64 * KIB, 4 * GIB),
+            Default("512MiB"),
+            "The store's budget: beyond it, entries go to the archive. More makes a start take longer.",
+        ),
+    ],
 };
 
 pub(super) static READ: SectionSpec = SectionSpec {

@@ -8,6 +8,12 @@ pub(super) fn message(diagnosis: Diagnosis) -> v1::Diagnosis {
         node_id: diagnosis.node.0,
         problems: diagnosis.problems.into_iter().map(problem_message).collect(),
         copies: diagnosis.copies.into_iter().map(copy_message).collect(),
+        archive: Some(v1::ArchiveStatus {
+            files: diagnosis.archive.files_count,
+            bytes_on_disk: diagnosis.archive.bytes_on_disk,
+            entries_bytes: diagnosis.archive.parts_bytes,
+            to_move_bytes: diagnosis.archive.to_move_bytes,
+        }),
     }
 }
 

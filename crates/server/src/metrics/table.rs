@@ -27,6 +27,7 @@ pub(super) enum Source {
     /// Seconds.
     Histogram(&'static Histogram),
     Node(fn(&NodeStatus) -> u64),
+    NodeCounter(fn(&NodeStatus) -> u64),
     Shard(fn(&ShardStatus) -> u64),
     /// The lag of each follower, known to the leader of a shard.
     Followers,
@@ -153,6 +154,51 @@ pub(super) static METRICS: &[Metric] = &[
         source: Source::Followers,
     },
     Metric {
+        name: "weir_archive_files_count",
+        help: "Files in this node's archive.",
+        source: Source::Node(|node| node.archive.files_count),
+    },
+    Metric {
+        name: "weir_archive_disk_bytes",
+        help: "The size of those files.",
+        source: Source::Node(|node| node.archive.bytes_on_disk),
+    },
+    Metric {
+        name: "weir_archive_entries_bytes",
+        help: "The size of the archived entries before compression.",
+        source: Source::Node(|node| node.archive.parts_bytes),
+    },
+    Metric {
+        name: "weir_archive_to_move_bytes",
+        help: "What the store has beyond its budget, while it moves to the archive.",
+        source: Source::Node(|node| node.archive.to_move_bytes),
+    },
+    Metric {
+        name: "weir_archive_lost_blocks",
+        help: "Archived blocks that are damaged, and that no other node has supplied yet.",
+        source: Source::Node(|node| node.archive.damage.iter().map(|it| it.parts_count).sum()),
+    },
+    Metric {
+        name: "weir_archive_damaged_files_total",
+        help: "Files of the archive in which damage was found. Each is a reason to check the disk.",
+        source: Source::NodeCounter(|node| node.archive.damaged_files_count),
+    },
+    Metric {
+        name: "weir_archive_reads_total",
+        help: "Reads of the archive's files.",
+        source: Source::NodeCounter(|node| node.archive.reads_count),
+    },
+    Metric {
+        name: "weir_archive_compacted_bytes_total",
+        help: "Entries that compaction has written to new files.",
+        source: Source::NodeCounter(|node| node.archive.compacted_bytes),
+    },
+    Metric {
+        name: "weir_archive_scrubbed_bytes_total",
+        help: "Bytes of files whose checksums the scrub has verified.",
+        source: Source::NodeCounter(|node| node.archive.scrubbed_bytes),
+    },
+    Metric {
         name: "weir_peers_connected_count",
         help: "Nodes that this node is connected to, itself included.",
         source: Source::Node(|node| node.peers.iter().filter(|it| it.connected).count() as u64),
@@ -163,7 +209,7 @@ impl Source {
     /// The metric's type, as Prometheus calls it.
     pub(super) fn kind(&self) -> &'static str {
         match self {
-            Self::Counter(_) => "counter",
+            Self::Counter(_) | Self::NodeCounter(_) => "counter",
             Self::Histogram(_) => "histogram",
             _ => "gauge",
         }
@@ -198,7 +244,9 @@ impl Metric {
                 let (counts, sum) = histogram.read();
                 page.histogram(self, &LATENCY_BOUNDS, &counts, sum);
             }
-            Source::Node(value) => status.into_iter().for_each(|status| add("", value(status))),
+            Source::Node(value) | Source::NodeCounter(value) => {
+                status.into_iter().for_each(|status| add("", value(status)));
+            }
             Source::Shard(value) => {
                 shards.iter().for_each(|shard| add(&shard_label(shard), value(shard)));
             }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use shards::problem::ProblemBoard;
-use shards::{Driver, Member, Options, Reads, Unset};
+use shards::{ArchiveOptions, Driver, Member, Options, Reads, Unset};
 use transport::Link;
 
 use super::World;
@@ -19,6 +19,9 @@ const STORE_CACHE_SHARE: u64 = 32;
 /// Streams that could be evicted get the node's memory divided by this: about 50,000 small ones with
 /// the default.
 const EVICTABLE_SHARE: u64 = 16;
+
+/// The divisor of the memory limit for the tables of the archive's files.
+const TABLES_SHARE: u64 = 32;
 
 /// The options for the node's shards. `shards` chooses the sizes that are not configured, because it
 /// knows the size of the volume.
@@ -61,6 +64,11 @@ pub(super) fn for_shards(config: &Config, problems: ProblemBoard) -> Options {
         ballast_bytes: journal.ballast_bytes.unwrap_or(defaults.ballast_bytes),
         kept_bytes: journal.kept_bytes.unwrap_or(defaults.kept_bytes),
         checkpoint_dirty_bytes: node.checkpoint_dirty_bytes,
+        archive: ArchiveOptions {
+            budget_bytes: node.archive_after_bytes,
+            cache_bytes: usize::try_from(node.limits.memory / TABLES_SHARE).unwrap_or(usize::MAX),
+            ..ArchiveOptions::default()
+        },
         reads: match node.reads {
             config::Reads::Quorum => Reads::Quorum,
             config::Reads::Lease => Reads::Lease,

@@ -59,6 +59,7 @@ pub struct Options {
     pub kept_bytes: u64,
     /// Dirty bytes at which a shard is checkpointed.
     pub checkpoint_dirty_bytes: u64,
+    pub archive: archive::Options,
     pub reads: Reads,
     /// Problems that the rest of the program finds. The node lists them with its own.
     pub problems: ProblemBoard,
@@ -107,6 +108,7 @@ impl Default for Options {
             ballast_bytes: 64 << 20,
             kept_bytes: 256 << 20,
             checkpoint_dirty_bytes: 8 << 20,
+            archive: archive::Options::default(),
             reads: Reads::Quorum,
             problems: ProblemBoard::default(),
         }

@@ -25,6 +25,7 @@ pub struct Diagnosis {
     /// Ordered by kind and node.
     pub problems: Vec<Problem>,
     pub copies: Vec<CopyStatus>,
+    pub archive: archive::Status,
 }
 
 /// A shard's checkpoint that this node is receiving.
@@ -66,6 +67,8 @@ pub enum ProblemKind {
     Clock,
     /// A replica is damaged, and is restored from another node.
     Damage,
+    /// Files of the archive are damaged. Their entries are fetched from other nodes.
+    ArchiveDamage,
     /// Replicas have different states at the same log entry.
     StatesDiffer,
     NoLeader,
@@ -90,6 +93,7 @@ impl ProblemKind {
             Self::DiskShort => "disk_short",
             Self::Clock => "clock",
             Self::Damage => "damage",
+            Self::ArchiveDamage => "archive_damage",
             Self::StatesDiffer => "states_differ",
             Self::NoLeader => "no_leader",
             Self::AppendsRefused => "appends_refused",

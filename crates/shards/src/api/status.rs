@@ -23,6 +23,7 @@ pub struct NodeStatus {
     pub replicas: usize,
     /// Bytes that this node's shards hold in memory because no checkpoint has them yet.
     pub unsaved_bytes: u64,
+    pub archive: archive::Status,
     /// The id that a replacement node would get.
     pub node_id_next: u64,
     /// The format by which this node accepts or refuses requests.

@@ -72,7 +72,8 @@ impl FatalCause {
 fn names_file(broken: &Broken) -> bool {
     match broken {
         Broken::Journal(JournalFault::SyncForCheckpoint | JournalFault::EntryMissing(_)) => false,
-        Broken::Journal(_) | Broken::Store(store::Error::Newer { .. }) => true,
+        Broken::Journal(_)
+        | Broken::Store(store::Error::Newer { .. } | store::Error::ArchiveDamaged { .. }) => true,
         Broken::Store(_) | Broken::Fault(_) | Broken::Decode(_) => false,
     }
 }

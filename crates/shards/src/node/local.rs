@@ -15,7 +15,7 @@
 mod early_requests;
 pub(super) mod groups;
 pub(super) mod intake;
-mod open;
+pub(super) mod open;
 pub(super) mod shards;
 mod starters;
 pub(super) mod storage;

@@ -13,7 +13,8 @@ use base::{Feature, Format, ShardId};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use store::{
-    CheckpointNumber, Error, PUT_PARTS_MAX, Part, PartsPage, Pin, Root, Store, Switch, Unwanted,
+    CheckpointNumber, Error, PUT_PARTS_MAX, Part, PartsPage, Pin, Root, ShrinkStep, ShrinkTerms,
+    Store, Switch, Unwanted,
 };
 use streams::id::BlockKey;
 use streams::{block_of_part, block_part_key};
@@ -362,6 +363,10 @@ impl Store for Bundled {
 
     fn sweep(&self, shard: ShardId) -> Result<bool, Error> {
         self.store.sweep(shard)
+    }
+
+    fn shrink(&self, terms: ShrinkTerms) -> Result<ShrinkStep, Error> {
+        self.store.shrink(terms)
     }
 
     fn stored_bytes(&self) -> u64 {

@@ -9,6 +9,7 @@
 //! switch   one atomic batch of the store; after it, a restart begins at the position
 //! mark     openraft records the position (nothing is copied); the log before it may be purged
 //! sweep    unreferenced parts are deleted, a few at a time
+//! archive  blocks move to files, which are compacted and scrubbed
 //! fork     during a split, every other step copies parts for the new shard
 //! ```
 
@@ -16,6 +17,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use archive::Archive;
 use base::{Clock, ShardId};
 use journal::Journal;
 use parking_lot::{Condvar, Mutex};
@@ -27,8 +29,10 @@ use crate::replica::fork::{self, Fork};
 use crate::replica::machine::Broken;
 use crate::replica::state::Replica;
 
+mod archiving;
 mod open;
 
+use archiving::Archiving;
 use open::{OpenCheckpoint, Progress};
 
 /// How long the thread sleeps if nothing wakes it.
@@ -202,6 +206,9 @@ pub(crate) struct Checkpointer {
     sweeps_due: usize,
     /// Whether the next step belongs to the copy for a split.
     is_forks_turn: bool,
+    archiving: Option<Archiving>,
+    /// Whether the next spare step belongs to the archive instead of sweeping.
+    is_archives_turn: bool,
 }
 
 /// A shard, and when its last checkpoint began.
@@ -235,7 +242,14 @@ impl Checkpointer {
             sweeping,
             sweeps_due: 0,
             is_forks_turn: false,
+            archiving: None,
+            is_archives_turn: false,
         }
+    }
+
+    /// Also does the background work of the archive, which must be the replicas' store.
+    pub(crate) fn with_archive(self, archive: Arc<Archive>) -> Self {
+        Self { archiving: Some(Archiving::new(archive)), ..self }
     }
 
     /// Controls [`Checkpointer::run`].
@@ -278,6 +292,7 @@ impl Checkpointer {
         // Clients of the new shard wait for this checkpoint.
         if forking.fork_status().is_some_and(|it| it.is_awaited) {
             self.sweeps_due = 0;
+            self.archiving.iter_mut().for_each(Archiving::waive_steps);
         }
         let step = self.step_checkpoints()?;
         if step == Step::Worked {
@@ -287,7 +302,7 @@ impl Checkpointer {
         Ok(if has_fork_worked { Step::Worked } else { step })
     }
 
-    /// Does one bounded piece of a checkpoint, of purging or of sweeping.
+    /// Does one bounded piece of a checkpoint, of purging, of sweeping or of the archive's work.
     fn step_checkpoints(&mut self) -> Result<Step, Broken> {
         if let Some(open) = &mut self.in_progress {
             let step = open.step(&self.handle);
@@ -298,9 +313,13 @@ impl Checkpointer {
             self.sweeps_due -= 1;
             return self.sweep();
         }
+        if self.archiving.as_ref().is_some_and(Archiving::is_due) && self.archive()? {
+            return Ok(Step::Worked);
+        }
         if let Some(at) = self.next_due() {
             self.shards[at].checkpointed_at = self.clock.monotonic();
             let replica = self.shards[at].replica.clone();
+            self.archiving.iter_mut().for_each(|it| it.earn_steps(replica.dirty().bytes));
             self.in_progress = OpenCheckpoint::begin(replica).map(|open| open.of_shard(at));
             self.sweeps_due = self.in_progress.as_ref().map_or(0, OpenCheckpoint::sweeps);
             return Ok(Step::Worked);
@@ -311,7 +330,15 @@ impl Checkpointer {
             // has changes.
             (0..self.shards.len()).for_each(|at| self.sweep_later(Sweeping::Watched(at)));
         }
+        self.is_archives_turn = !self.is_archives_turn || self.sweeping.is_empty();
+        if self.is_archives_turn && self.archive()? {
+            return Ok(Step::Worked);
+        }
         self.sweep()
+    }
+
+    fn archive(&mut self) -> Result<bool, Broken> {
+        self.archiving.as_mut().map_or(Ok(false), Archiving::step)
     }
 
     /// Lets go of replicas whose state the store has forgotten, which frees their memory. The
@@ -401,13 +428,17 @@ impl Checkpointer {
         (done < kept.saturating_sub(1)).then_some(oldest)
     }
 
-    /// Sets each shard's purge position, and schedules sweeping of the shards that are being
-    /// refilled.
+    /// Sets each shard's purge position, and schedules the archive's work and the sweeping of the
+    /// shards that are being refilled.
     fn purge(&mut self) {
         self.purged_at = self.clock.monotonic();
         let refilled: Vec<ShardId> = self.refilled.keys().copied().collect();
         refilled.into_iter().for_each(|shard| self.sweep_later(Sweeping::Refilled(shard)));
-        let short = self.handle.disk_space() != DiskSpace::Enough;
+        let space = self.handle.disk_space();
+        if let Some(archiving) = &mut self.archiving {
+            archiving.visit(self.shards.iter().map(|watched| &watched.replica), space);
+        }
+        let short = space != DiskSpace::Enough;
         let short_since = self.short_since.unwrap_or(self.purged_at);
         let too_long = short && self.purged_at >= short_since + SHORT_TIMEOUT;
         self.short_since = if short && !too_long { Some(short_since) } else { None };

@@ -39,6 +39,11 @@ pub(crate) trait Machine: Any + Send {
         false
     }
 
+    /// Whether a checkpoint would change the store although nothing was applied since the last.
+    fn wants_checkpoint(&self) -> bool {
+        false
+    }
+
     /// Returns everything that changed since the last call, and marks it clean. The returned data
     /// stays readable in the machine until [`Machine::switched`].
     fn checkpoint(&mut self) -> Contents;

@@ -1,6 +1,8 @@
 //! Repair of a shard whose store is incomplete: installs a peer's checkpoint before Raft starts.
 //! Fetching that checkpoint is up to the caller. The vote is never changed.
 
+pub(crate) mod archived;
+
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -29,6 +31,7 @@ pub(crate) fn damaged_part(shard: ShardId, broken: &Broken) -> Option<DamagedPar
         // A log entry, perhaps of a newer program: no checkpoint repairs that.
         Broken::Fault(Fault::Damaged { what: BATCH, .. }) => return None,
         Broken::Store(store::Error::Damaged { key, .. }) => key.clone(),
+        Broken::Store(store::Error::ArchiveDamaged { key, .. }) => archived::note_key(key),
         Broken::Store(store::Error::Unreadable(_)) => WHOLE_STORE.to_owned(),
         Broken::Fault(fault) => fault.to_string(),
         Broken::Store(
@@ -113,7 +116,8 @@ pub(crate) fn damage(
     notes: &[DamagedPart],
     witness: &Witness,
 ) -> Result<Option<String>, Broken> {
-    if let Some(part) = notes.iter().find(|part| part.shard == shard) {
+    let is_of_store = |part: &&DamagedPart| archived::archived_key_of(part).is_none();
+    if let Some(part) = notes.iter().filter(is_of_store).find(|part| part.shard == shard) {
         return Ok(Some(format!("a value is damaged: {:?}", part.key)));
     }
     let root = match store.root(shard) {

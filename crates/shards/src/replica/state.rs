@@ -88,6 +88,8 @@ struct ReplicaState {
     closed: bool,
     /// The next checkpoint is due at once.
     is_requested: bool,
+    /// The next checkpoint is due at once, even if nothing is applied until then.
+    is_forced: bool,
 }
 
 /// A replica's current checkpoint.
@@ -160,6 +162,7 @@ impl Replica {
             staging_last: 0,
             closed: false,
             is_requested: false,
+            is_forced: false,
         };
         let replica = Self {
             shard: setup.shard,
@@ -218,8 +221,7 @@ impl Replica {
         self.state.lock().machine.is_pressed()
     }
 
-    /// Whether log entries were applied since the last checkpoint and no checkpoint is being
-    /// written.
+    /// Whether a checkpoint would have something to save, and none is being written.
     pub(crate) fn has_changes(&self) -> bool {
         self.state.lock().may_freeze()
     }
@@ -229,8 +231,18 @@ impl Replica {
         self.state.lock().is_requested = true;
     }
 
+    /// Has the checkpointer make a checkpoint, with or without changes: the store has some of its
+    /// own. Returns whether that makes one due.
+    pub(crate) fn force_checkpoint(&self) -> bool {
+        let mut state = self.state.lock();
+        let was_forced = state.is_forced;
+        state.is_forced = true;
+        !was_forced && state.may_freeze()
+    }
+
     pub(crate) fn is_checkpoint_requested(&self) -> bool {
-        self.state.lock().is_requested
+        let state = self.state.lock();
+        state.is_requested || state.is_forced || state.machine.wants_checkpoint()
     }
 
     /// How far the copy for a split is, while one is under way.
@@ -282,8 +294,18 @@ impl Replica {
     }
 
     /// Reports an error after which this node can't be trusted; the process ends. Returns the error
-    /// for tests, which continue.
+    /// for tests, which continue. A part that the archive has lost only fails its reader, who can
+    /// try again when a peer has supplied it.
     pub(crate) fn break_with(&self, broken: &Broken) -> io::Error {
+        if matches!(broken, Broken::Store(store::Error::ArchiveDamaged { .. })) {
+            return io::Error::other(broken.to_string());
+        }
+        self.break_in_apply(broken)
+    }
+
+    /// As [`Replica::break_with`], whatever the error: a log entry that is half applied can't be
+    /// tried again.
+    pub(crate) fn break_in_apply(&self, broken: &Broken) -> io::Error {
         // The store of a closed replica moves on without it, so a late read may miss its stream or
         // a block. If that is damage, the shard's next replica finds it.
         let is_missing = matches!(
@@ -361,6 +383,7 @@ impl Replica {
         let number = CheckpointNumber(state.number_next);
         state.number_next += 1;
         state.is_requested = false;
+        state.is_forced = false;
         state.in_progress = Some(number);
         state.in_progress_bytes = state.machine.dirty().bytes;
         let contents = state.machine.checkpoint();
@@ -455,7 +478,9 @@ impl Replica {
 impl ReplicaState {
     fn may_freeze(&self) -> bool {
         let done = self.checkpoint.as_ref().and_then(|checkpoint| checkpoint.meta.last_log_id);
-        !self.closed && self.in_progress.is_none() && self.applied > done
+        let is_wanted =
+            self.applied.is_some() && (self.is_forced || self.machine.wants_checkpoint());
+        !self.closed && self.in_progress.is_none() && (self.applied > done || is_wanted)
     }
 
     fn snapshot_meta(&self) -> SnapshotMeta {

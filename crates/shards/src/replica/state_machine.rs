@@ -38,7 +38,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
             let applied = self.0.apply(entry, responder.is_some());
-            let applied = applied.map_err(|broken| self.0.break_with(&broken))?;
+            let applied = applied.map_err(|broken| self.0.break_in_apply(&broken))?;
             if let Some(responder) = responder {
                 responder.send(applied);
             }

@@ -63,6 +63,22 @@ pub struct Diagnosis {
     pub problems: ::prost::alloc::vec::Vec<Problem>,
     #[prost(message, repeated, tag = "3")]
     pub copies: ::prost::alloc::vec::Vec<ShardCopy>,
+    #[prost(message, optional, tag = "4")]
+    pub archive: ::core::option::Option<ArchiveStatus>,
+}
+/// The files in which the answering node keeps its older entries.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ArchiveStatus {
+    #[prost(uint64, tag = "1")]
+    pub files: u64,
+    #[prost(uint64, tag = "2")]
+    pub bytes_on_disk: u64,
+    /// The size of those entries before compression.
+    #[prost(uint64, tag = "3")]
+    pub entries_bytes: u64,
+    /// What the store has beyond its budget, while the node moves it to the archive.
+    #[prost(uint64, tag = "4")]
+    pub to_move_bytes: u64,
 }
 /// Something that an operator should act on.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

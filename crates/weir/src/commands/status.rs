@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use base::{NodeId, ShardId};
+use bytesize::ByteSize;
 use serde::{Serialize, Serializer};
 use shards::problem::{ProblemKind, agreed_clock_ms};
 use weir_client::{Node, Shard, ShardCopy, Split};
@@ -118,6 +119,16 @@ struct NodeView {
     clock_error_ms: Option<i64>,
     /// The nodes that it must reach before shards can have leaders, as text.
     waits_for: Option<String>,
+    /// `None` if the node did not answer, or is of a version without an archive.
+    archive: Option<ArchiveView>,
+}
+
+#[derive(Debug, Serialize)]
+struct ArchiveView {
+    files: u64,
+    bytes_on_disk: u64,
+    entries_bytes: u64,
+    to_move_bytes: u64,
 }
 
 #[derive(Debug, Serialize)]
@@ -219,6 +230,7 @@ impl View {
                 clock_offset_ms: node.clock_offset_ms,
                 clock_error_ms: clock.zip(agreed_ms).map(|((_, ms), agreed)| ms - agreed),
                 waits_for: answer.and_then(|answer| answer.waits_for.clone()),
+                archive: ArchiveView::of(survey, node.id),
             }
         };
         let nodes: Vec<NodeView> = first.nodes.iter().map(view).collect();
@@ -301,7 +313,32 @@ impl View {
         let split = self.split.iter().map(split_note);
         let copies = self.shards.iter().flat_map(|shard| &shard.copies);
         let copies = copies.map(|(node, copy)| copy_note(*node, copy));
-        leaderless.chain(placed).chain(copies).chain(split).chain(waiting).chain(upgrade).collect()
+        let archiving = self.nodes.iter().filter_map(|node| node.archive.as_ref()?.note(node.id));
+        let of_shards = leaderless.chain(placed).chain(copies).chain(split);
+        of_shards.chain(archiving).chain(waiting).chain(upgrade).collect()
+    }
+}
+
+impl ArchiveView {
+    /// Under load the store is often beyond its budget by a file or two, which is not worth a line.
+    const NOTED_BYTES: u64 = 256 << 20;
+
+    fn of(survey: &Survey, node: u64) -> Option<Self> {
+        let archive = survey.diagnoses.get(&node)?.archive?;
+        Some(Self {
+            files: archive.files,
+            bytes_on_disk: archive.bytes_on_disk,
+            entries_bytes: archive.entries_bytes,
+            to_move_bytes: archive.to_move_bytes,
+        })
+    }
+
+    fn note(&self, node: u64) -> Option<String> {
+        let moved = ByteSize(self.entries_bytes);
+        let left = ByteSize(self.to_move_bytes);
+        (self.to_move_bytes >= Self::NOTED_BYTES).then(|| {
+            format!("node {node} is moving history to its archive: {moved} are there, {left} to go")
+        })
     }
 }
 

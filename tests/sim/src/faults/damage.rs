@@ -8,6 +8,7 @@ use std::time::Duration;
 use base::{Disk, Entropy, NodeId, ShardId};
 use shards::{ClusterView, ShardStatus};
 
+use super::archive::{self, ARCHIVE_DIR, Harm};
 use super::{Faults, Kind, Recovery};
 use crate::cluster::Cluster;
 
@@ -34,6 +35,8 @@ pub(super) enum Plan {
     /// One part of the store, chosen by a number.
     Part(ShardId, u64),
     Store,
+    /// One file of the archive, chosen by a number.
+    Archive(Harm, u64),
 }
 
 impl Faults {
@@ -101,6 +104,13 @@ impl Faults {
             Plan::Shard(shard) => machine.store.damage_shard(shard),
             Plan::Part(shard, at) => machine.store.damage_some(shard, at),
             Plan::Store => machine.store.make_unreadable(),
+            Plan::Archive(harm, number) => {
+                let files = archive::files(&machine.disk);
+                let file = number.checked_rem(files.len() as u64).map(|at| &files[at as usize]);
+                let original = file.and_then(|file| harm.apply(&machine.disk, file));
+                self.originals.extend(original.map(|original| (one, original)));
+                self.harmed.push(one);
+            }
         }
         self.schedule(CHECK_INTERVAL, Recovery::CheckDamaged(one));
         self.start(cluster, one).await;
@@ -113,12 +123,19 @@ impl Faults {
         if !self.damaged.contains(&one) || self.lost.contains(&one) || self.emptied.contains(&one) {
             return;
         }
-        if !has_all(cluster, one) {
+        if !has_all(cluster, one) || !self.undo_harm(cluster, one) {
             return self.schedule(CHECK_INTERVAL, Recovery::CheckDamaged(one));
         }
         cluster.machines[&one].store.clear_damage();
         cluster.trace.note(format!("{one} is undamaged again"));
         self.damaged.retain(|id| *id != one);
+    }
+
+    /// Puts back the files of a node's archive. Returns false if its disk refuses that now.
+    pub(super) fn undo_harm(&mut self, cluster: &Cluster, one: NodeId) -> bool {
+        let disk = &cluster.machines[&one].disk;
+        self.originals.retain(|(of, original)| *of != one || !original.put_back(disk));
+        self.originals.iter().all(|(of, _)| *of != one)
     }
 }
 
@@ -160,6 +177,11 @@ fn choose_damage(cluster: &Cluster, kind: Kind, one: NodeId) -> Option<(Plan, St
         3 if kind == Kind::Flip => {
             return Some((Plan::Store, "its store can't be read".to_owned()));
         }
+        4 | 5 if cluster.options.archive_budget.is_some() => {
+            let harm = Harm::draw(&*cluster.entropy);
+            let what = format!("a file of its archive is damaged: {harm:?}");
+            return Some((Plan::Archive(harm, cluster.entropy.next_u64()), what));
+        }
         _ => {}
     }
     let disk = &cluster.machines.get(&one)?.disk;
@@ -177,7 +199,7 @@ fn choose_damage(cluster: &Cluster, kind: Kind, one: NodeId) -> Option<(Plan, St
     Some((Plan::Flip { path, offset, byte: bytes[offset] }, what))
 }
 
-/// All files of a node except its store, which has faults of its own.
+/// All files of a node except its store and its archive, which have faults of their own.
 fn data_files(disk: &impl Disk) -> Vec<PathBuf> {
     let mut dirs = vec![PathBuf::from(DATA_DIR)];
     let mut data_files = Vec::new();
@@ -185,6 +207,7 @@ fn data_files(disk: &impl Disk) -> Vec<PathBuf> {
         for name in disk.list(&dir).unwrap_or_default() {
             let path = Path::new(&dir).join(name);
             match disk.list(&path) {
+                Ok(_) if path == Path::new(ARCHIVE_DIR) => {}
                 Ok(_) => dirs.push(path),
                 Err(_) => data_files.push(path),
             }

@@ -25,6 +25,7 @@ const DISK_FREE_MIN_PART: u64 = 10;
 const SEGMENT_PART: u64 = 128;
 const BALLAST_PART: u64 = 16;
 const KEPT_PART: u64 = 8;
+const ARCHIVE_FILE_PART: u64 = 128;
 
 /// Minimum size of a segment: a smaller one would hold a single batch.
 const SEGMENT_BYTES_LEAST: u64 = 4 * MIB;
@@ -65,7 +66,9 @@ fn fit_to(options: Options, volume: u64) -> Options {
     let unset = options.unset;
     let segment_bytes = part(unset.segment_bytes, options.segment_bytes, SEGMENT_PART);
     let least = if unset.segment_bytes { SEGMENT_BYTES_LEAST } else { 0 };
+    let file_bytes = options.archive.file_bytes.min((volume / ARCHIVE_FILE_PART).max(MIB));
     Options {
+        archive: archive::Options { file_bytes, ..options.archive },
         segment_bytes: segment_bytes.max(least),
         ballast_bytes: part(unset.ballast_bytes, options.ballast_bytes, BALLAST_PART),
         kept_bytes: part(unset.kept_bytes, options.kept_bytes, KEPT_PART),

@@ -1,7 +1,8 @@
-//! Opens the journal and the store of a node. It starts no thread.
+//! Opens the journal, the store and the archive of a node. It starts no thread.
 
 use std::sync::Arc;
 
+use archive::Archive;
 use base::ShardId;
 use journal::guard::DamagedPart;
 use journal::{Committer, Journal, Witness, guard};
@@ -43,8 +44,8 @@ pub(super) fn open_store(
     parts: &CommonParts,
     journal: &Journal,
     notes: &mut Vec<DamagedPart>,
-) -> Result<Arc<dyn Store>, FatalCause> {
-    let CommonParts { options, environment, data_dir, router, .. } = parts;
+) -> Result<Arc<Archive>, FatalCause> {
+    let CommonParts { options, environment, data_dir, .. } = parts;
     let stores = &*environment.stores;
     let dir = options.data_dir.join(guard::STORE_DIR);
     let opened = match notes.iter().any(repair::is_whole_store) {
@@ -67,7 +68,27 @@ pub(super) fn open_store(
         }
         Err(error) => return Err(error.into()),
     };
-    Ok(Arc::new(Bundled::new(store, router.format.clone())))
+    Ok(Arc::new(open_archive(parts, store)?))
+}
+
+fn open_archive(parts: &CommonParts, store: Arc<dyn Store>) -> Result<Archive, store::Error> {
+    let CommonParts { options, environment, router, .. } = parts;
+    let format = router.format.clone();
+    Archive::open(archive::Setup {
+        store: Arc::new(Bundled::new(store, format.clone())),
+        disk: environment.disk.clone(),
+        dir: options.data_dir.join(guard::ARCHIVE_DIR),
+        clock: environment.clock.clone(),
+        entropy: environment.entropy.clone(),
+        is_in_series: is_archivable,
+        format: Arc::new(move || format.get()),
+        options: options.archive.clone(),
+    })
+}
+
+/// Whether a part may be archived: a sealed block, or a page of an index.
+pub fn is_archivable(key: &[u8]) -> bool {
+    streams::is_block_part(key) || streams::page_of_part(key).is_some()
 }
 
 fn log_kept(shards: &[ShardId]) {

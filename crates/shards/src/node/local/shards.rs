@@ -27,6 +27,7 @@ use crate::node::local::storage::Storage;
 use crate::node::tasks::Tasks;
 use crate::peers::router::Router;
 use crate::replica::meta::view;
+use crate::replica::repair::archived;
 use crate::replica::state::Replica;
 use crate::replica::{log, repair};
 use crate::requests::gateway::handle::Handle;
@@ -139,10 +140,14 @@ impl LocalShards {
                 repair::damage(&**storage.store(), storage.journal(), shard, notes, witness)?;
             let is_empty =
                 !required.contains(&shard) && !storage.has_log(shard) && !storage.is_stored(shard);
-            let presence = match damage {
-                Some(why) => Presence::Damaged(why),
-                None if is_empty => Presence::Empty,
-                None => Presence::Stopped,
+            let needed =
+                if damage.is_none() { archived::needed_parts(shard, notes) } else { Vec::new() };
+            let lost = archived::first_unreadable(&**storage.store(), shard, &needed)?;
+            let presence = match (damage, lost) {
+                (Some(why), _) => Presence::Damaged(why),
+                (None, Some(error)) => Presence::Damaged(error.to_string()),
+                (None, None) if is_empty => Presence::Empty,
+                (None, None) => Presence::Stopped,
             };
             self.by_id.write().insert(shard, self.new_shard(shard, presence));
             self.start_if_intact(shard, restarted).await?;

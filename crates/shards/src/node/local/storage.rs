@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use archive::Archive;
 use base::{Clock, ShardId};
 use journal::guard::DamagedPart;
 use journal::{Journal, Witness};
@@ -34,6 +35,8 @@ const SYNCS_WITHIN: Duration = Duration::from_secs(3);
 pub(crate) struct Storage {
     journal: Journal,
     store: Arc<dyn Store>,
+    /// The same as `store`.
+    archive: Arc<Archive>,
     offload: Offload,
     cache: Arc<BlockCache>,
     streams_memory: StreamsMemory,
@@ -42,6 +45,7 @@ pub(crate) struct Storage {
     gauge: Arc<DiskGauge>,
     clock: Arc<dyn Clock>,
     on_broken: OnBroken,
+    had_damage_notes: bool,
 }
 
 impl Storage {
@@ -54,7 +58,7 @@ impl Storage {
         let CommonParts { options, environment, data_dir, gauge, fatal, .. } = parts;
         let (journal, committer) = open_journal(parts, witness)?;
         let mut notes = data_dir.damage_notes()?;
-        let store = open_store(parts, &journal, &mut notes)?;
+        let archive = open_store(parts, &journal, &mut notes)?;
 
         let mut workers = Workers::new(environment.driver.clone(), fatal.clone());
         workers.start_committer(committer, &journal);
@@ -64,13 +68,15 @@ impl Storage {
             ..checkpoint::Options::default()
         };
         let checkpointer =
-            Checkpointer::new(journal.clone(), environment.clock.clone(), limits, []);
+            Checkpointer::new(journal.clone(), environment.clock.clone(), limits, [])
+                .with_archive(archive.clone());
         let handle = checkpointer.handle();
         workers.start_checkpointer(checkpointer);
 
         let storage = Self {
             journal,
-            store,
+            store: archive.clone(),
+            archive,
             offload: environment.driver.offload(),
             cache: Arc::new(BlockCache::new(saturating_usize(options.memory_bytes / BLOCKS_PART))),
             streams_memory: StreamsMemory::new(saturating_usize(options.evictable_bytes)),
@@ -79,6 +85,7 @@ impl Storage {
             gauge: gauge.clone(),
             clock: environment.clock.clone(),
             on_broken: data_dir.on_broken(fatal),
+            had_damage_notes: !notes.is_empty(),
         };
         // Before any shard starts: a split's copy must not resume on a full disk.
         storage.measure_disk();
@@ -97,6 +104,15 @@ impl Storage {
     /// Runs calls of the store, so that they block no thread of shards or connections.
     pub(crate) fn offload(&self) -> &Offload {
         &self.offload
+    }
+
+    /// Whether an earlier process has left damage notes. Any others belong to the next start.
+    pub(crate) fn had_damage_notes(&self) -> bool {
+        self.had_damage_notes
+    }
+
+    pub(crate) fn archive(&self) -> &Arc<Archive> {
+        &self.archive
     }
 
     /// Opens a shard's replica. `forked` is the state of its first checkpoint, if a split has just

@@ -90,7 +90,6 @@ impl ReplicaKeeper {
     async fn keep_replicas(&self) -> Result<(), FatalCause> {
         // Only a node that has started with data can have remains of damage.
         let mut may_have_remains = self.groups.shards().is_some();
-        let had_damage = self.groups.shards().is_some_and(LocalShards::has_damage);
         let mut announced = BTreeSet::new();
         loop {
             if let Some(shards) = self.groups.shards() {
@@ -98,7 +97,7 @@ impl ReplicaKeeper {
                     self.step(shards, shard, &mut announced).await?;
                 }
                 if may_have_remains && !shards.has_damage() {
-                    self.delete_remains(had_damage)?;
+                    self.delete_remains(shards)?;
                     may_have_remains = false;
                 }
             }
@@ -235,12 +234,14 @@ impl ReplicaKeeper {
         Ok(())
     }
 
-    /// Deletes the damage notes and the store that was set aside. Call it once every damaged shard
-    /// has been refilled.
-    fn delete_remains(&self, had_damage: bool) -> Result<(), FatalCause> {
-        if had_damage {
+    /// Deletes the damage notes, the store that was set aside and the archive's strays. Call it once
+    /// every damaged shard has been refilled.
+    fn delete_remains(&self, shards: &LocalShards) -> Result<(), FatalCause> {
+        let storage = shards.storage();
+        if storage.had_damage_notes() {
             self.data_dir.forget_damage()?;
         }
+        storage.archive().note_shards_whole();
         let store_dir = self.options.data_dir.join(guard::STORE_DIR);
         self.stores.remove_set_aside(&store_dir).map_err(store::Error::from)?;
         Ok(())

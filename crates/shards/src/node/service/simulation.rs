@@ -25,6 +25,11 @@ impl ShardService {
         }
     }
 
+    /// That part of the node's status which costs nothing to gather.
+    pub fn archive_status(&self) -> archive::Status {
+        self.groups.storage().map(|storage| storage.archive().status()).unwrap_or_default()
+    }
+
     /// Whether this node's journal has synced a log entry of a shard. openraft learns of it later.
     pub fn is_synced(&self, shard: ShardId, index: u64) -> bool {
         self.groups.storage().is_none_or(|storage| storage.journal().is_synced(shard, index))

@@ -77,6 +77,7 @@ impl Diagnoser {
             problems.extend(self.disk(peer));
         }
         problems.extend(clocks(status));
+        problems.extend(archive_damage(status));
         if let Some(shards) = self.groups.shards() {
             let meta = shards.meta().unwrap_or_default();
             let placements = status.all_shards();
@@ -89,7 +90,8 @@ impl Diagnoser {
             problems.extend(self.stuck_split(shards, &meta));
         }
         problems.sort();
-        Diagnosis { node: self.me, problems, copies: self.keeper.copies() }
+        let copies = self.keeper.copies();
+        Diagnosis { node: self.me, problems, copies, archive: status.archive.clone() }
     }
 
     /// A member without a connection. Only the node that dials knows why.
@@ -258,6 +260,26 @@ fn loopback(status: &NodeStatus, peer: &PeerStatus) -> Option<Problem> {
         }
     }
     None
+}
+
+/// Archived blocks that this node can't read. They are listed until a peer has supplied them.
+fn archive_damage(status: &NodeStatus) -> Option<Problem> {
+    let damage = &status.archive.damage;
+    let first = damage.first()?;
+    let blocks: u64 = damage.iter().map(|it| it.parts_count).sum();
+    let others = match damage.len() {
+        1 => String::new(),
+        count => format!(", and {} more files", count - 1),
+    };
+    let cause = format!(
+        "its archive has lost {blocks} blocks, and no other node has supplied them yet: {}: \
+         {}{others}",
+        first.file.display(),
+        first.cause
+    );
+    let next_step = "keep the other nodes running, and check its disk. Without another replica, \
+                     put back a copy of the file or restore a backup";
+    Some(ProblemKind::ArchiveDamage.at(status.node, cause, next_step))
 }
 
 fn clocks(status: &NodeStatus) -> Vec<Problem> {

@@ -1,0 +1,101 @@
+//! Moves parts from the store to a file while the store exceeds its budget. It goes round the keys
+//! in their order, so the oldest parts of a series leave first, and runs are as long as they can be.
+
+use std::sync::atomic::Ordering;
+
+use base::ShardId;
+use bytes::Bytes;
+use store::Error;
+
+use super::state::{Archive, STEP_BYTES, STEP_ITEMS, ShardWork, Writing};
+use crate::layout::records::RESERVED;
+use crate::series::Series;
+
+/// A search reads all keys of a shard. The next one waits until this part of the budget is new, in
+/// case other parts alone exceed it.
+const NEW_PART_MIN: u64 = 16;
+
+impl Archive {
+    /// Does a bounded piece of moving, and returns whether there was one.
+    pub(super) fn move_some(&self, writing: &mut Writing, shard: ShardId) -> Result<bool, Error> {
+        let is_under_way = match &writing.moving {
+            Some((of, _)) if *of != shard => return Ok(false),
+            Some(_) => true,
+            None => false,
+        };
+        if !is_under_way && !self.should_move(writing, shard) {
+            return Ok(false);
+        }
+        let work = self.work(writing, shard);
+        let after = work.moved_up_to.take();
+        if after.is_none() {
+            work.unmoved_bytes = 0;
+        }
+        let passed = self.copy_from_store(writing, shard, after);
+        let work = self.work(writing, shard);
+        // A search that fails must begin again.
+        work.moved_up_to = passed.inspect_err(|_| work.unmoved_bytes = u64::MAX)?;
+
+        let has_ended = work.moved_up_to.is_none();
+        let file_bytes = self.options.file_bytes;
+        let done = writing.moving.take_if(|(_, it)| has_ended || it.parts_bytes() >= file_bytes);
+        if let Some((_, file)) = done {
+            let bytes = file.parts_bytes();
+            let work = self.work(writing, shard);
+            self.offer(shard, work, file).inspect_err(|_| work.unmoved_bytes = u64::MAX)?;
+            work.unswept_bytes += bytes;
+            self.counters.moved_bytes.fetch_add(bytes, Ordering::Relaxed);
+        }
+        Ok(true)
+    }
+
+    fn should_move(&self, writing: &mut Writing, shard: ShardId) -> bool {
+        let Some(budget) = self.budget_bytes() else { return false };
+        let unswept: u64 = writing.work.values().map(|work| work.unswept_bytes).sum();
+        let stored = self.store.stored_bytes().saturating_sub(unswept);
+        self.counters.stored_bytes.store(stored, Ordering::Relaxed);
+        let has_parts = |work: &ShardWork| {
+            work.moved_up_to.is_some() || work.unmoved_bytes > budget / NEW_PART_MIN
+        };
+        let is_over = stored > budget;
+        let is_moving = is_over && writing.work.values().any(has_parts);
+        self.counters.is_moving.store(is_moving, Ordering::Relaxed);
+        let work = self.work(writing, shard);
+        // The store's file doesn't shrink by what leaves it, so moving takes space at first.
+        is_over && has_parts(work) && work.ready.is_empty() && !self.is_disk_short()
+    }
+
+    /// Copies the next parts of series after a key. Returns the last key that it has passed; `None`
+    /// if there are no more.
+    fn copy_from_store(
+        &self,
+        writing: &mut Writing,
+        shard: ShardId,
+        after: Option<Bytes>,
+    ) -> Result<Option<Bytes>, Error> {
+        let keys = self.store.keys(shard, b"", after.as_deref(), STEP_ITEMS)?;
+        let mut passed = None;
+        let mut bytes = 0;
+        for key in keys.into_iter().take_while(|key| **key < *RESERVED) {
+            let key = passed.insert(key);
+            let Some((series, number)) = Series::of_key(key, self.shared.is_in_series) else {
+                continue;
+            };
+            let value = self.store.get(shard, key)?.ok_or_else(|| Error::Damaged {
+                shard,
+                key: key.escape_ascii().to_string(),
+                detail: "its key is listed, but its value is missing".to_owned(),
+            })?;
+            let (_, file) = match &mut writing.moving {
+                Some(moving) => moving,
+                none @ None => none.insert((shard, self.create_job_file(shard)?)),
+            };
+            file.push(series, number, &value)?;
+            bytes += value.len() as u64;
+            if bytes >= STEP_BYTES || file.parts_bytes() >= self.options.file_bytes {
+                break;
+            }
+        }
+        Ok(passed)
+    }
+}

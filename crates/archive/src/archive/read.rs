@@ -1,0 +1,163 @@
+//! Reads a checkpoint as if all its parts were in the store. Each part is in exactly one place: in
+//! the store, or in an extent.
+
+use std::sync::Arc;
+
+use base::ShardId;
+use bytes::Bytes;
+use parking_lot::Mutex;
+use store::{Error, PART_KEY_BYTES_MAX, Pin, Root};
+
+use super::state::{Archive, Shared};
+use crate::catalogue::Catalogue;
+use crate::files::about;
+use crate::inventory::Hold;
+use crate::layout::records::{Extent, RESERVED};
+use crate::reader::ReadError;
+use crate::series::Series;
+
+/// Readers of one series that are this many numbers apart each keep an extent cached.
+const NUMBERS_APART: u64 = 1024;
+
+/// A checkpoint with its files.
+pub(super) struct Pinned {
+    shared: Arc<Shared>,
+    shard: ShardId,
+    pin: Box<dyn Pin>,
+    last_extent: Mutex<Option<Arc<Extent>>>,
+    _hold: Hold,
+}
+
+impl Archive {
+    pub(super) fn pin_checkpoint(&self, shard: ShardId) -> Result<Option<Pinned>, Error> {
+        let hold = self.shared.inventory.hold(shard);
+        let Some(pin) = self.store.pin(shard)? else { return Ok(None) };
+        let shared = self.shared.clone();
+        Ok(Some(Pinned { shared, shard, pin, last_extent: Mutex::default(), _hold: hold }))
+    }
+
+    pub(super) fn read_part(&self, shard: ShardId, key: &[u8]) -> Result<Option<Bytes>, Error> {
+        let Some((series, number)) = Series::of_key(key, self.shared.is_in_series) else {
+            return self.store.get(shard, key);
+        };
+        let hold = self.shared.inventory.hold(shard);
+        let nearby = (shard, hold.epoch(), series, number / NUMBERS_APART);
+        let recent = self.recent_extents.get(&nearby);
+        if let Some(extent) = recent.filter(|extent| extent.live.contains(number)) {
+            return self.shared.read(shard, &extent, number).map(Some);
+        }
+        if let Some(value) = self.store.get(shard, key)? {
+            return Ok(Some(value));
+        }
+        let Some(pin) = self.store.pin(shard)? else { return Ok(None) };
+        let catalogue = Catalogue { shard, pin: &*pin };
+        // A switch may have put the part back into the store since it was looked for there.
+        let Some(extent) = catalogue.extent_of(series, number)? else { return pin.get(key) };
+        drop(pin);
+        let extent = Arc::new(extent);
+        self.recent_extents.insert(nearby, extent.clone(), 1);
+        self.shared.read(shard, &extent, number).map(Some)
+    }
+
+    /// Lists the store first: a part that moves to a file meanwhile is then seen twice, not never.
+    pub(super) fn list_keys(
+        &self,
+        shard: ShardId,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        limit: usize,
+    ) -> Result<Vec<Bytes>, Error> {
+        let stored = self.store.keys(shard, prefix, after, limit)?;
+        let Some(pin) = self.store.pin(shard)? else { return Ok(stored) };
+        with_archived(stored, Catalogue { shard, pin: &*pin }, prefix, after, limit)
+    }
+
+    /// For the key of a record or of a part of a series: the last key of that kind.
+    pub(super) fn end_of_unlisted(&self, key: &[u8]) -> Option<Bytes> {
+        if key >= RESERVED {
+            return Some(Bytes::from_static(&[u8::MAX; PART_KEY_BYTES_MAX]));
+        }
+        let (series, _) = Series::of_key(key, self.shared.is_in_series)?;
+        Some(series.key(u64::MAX))
+    }
+}
+
+/// Merges the first keys of the store with those of archived parts.
+fn with_archived(
+    mut keys: Vec<Bytes>,
+    catalogue: Catalogue<'_>,
+    prefix: &[u8],
+    after: Option<&[u8]>,
+    limit: usize,
+) -> Result<Vec<Bytes>, Error> {
+    keys.retain(|key| **key < *RESERVED);
+    let enough = keys.last().filter(|_| keys.len() == limit);
+    let archived = catalogue.keys(prefix, after, limit, enough)?;
+    keys.extend(archived);
+    keys.sort();
+    keys.dedup();
+    keys.truncate(limit);
+    Ok(keys)
+}
+
+impl Shared {
+    /// The value of a part that the extent lists. The caller keeps its file with a hold.
+    fn read(&self, shard: ShardId, extent: &Extent, number: u64) -> Result<Bytes, Error> {
+        self.reader.read(extent, number).map_err(|error| self.note(shard, extent, number, error))
+    }
+
+    /// Lists damage that was met while reading a part, and returns the error for the reader.
+    pub(super) fn note(
+        &self,
+        shard: ShardId,
+        extent: &Extent,
+        number: u64,
+        error: ReadError,
+    ) -> Error {
+        let file = self.files.path(extent.file());
+        let (lost, cause) = match error {
+            ReadError::Damaged(lost, cause) => (lost, cause.to_string()),
+            ReadError::Refused(error) => return Error::Io(about(&file, &error)),
+        };
+        // An operator may put a whole copy of the file in its place.
+        self.files.close(extent.file());
+        let is_first = self.damage.add(shard, extent.file(), (extent.series, &lost), &cause);
+        if is_first {
+            tracing::warn!(%shard, file = %file.display(), %cause, "a file of the archive is damaged");
+        }
+        Error::ArchiveDamaged { shard, key: extent.series.key(number), file, detail: cause }
+    }
+}
+
+impl Pinned {
+    pub(super) fn catalogue(&self) -> Catalogue<'_> {
+        Catalogue { shard: self.shard, pin: &*self.pin }
+    }
+}
+
+impl Pin for Pinned {
+    fn root(&self) -> Root {
+        self.pin.root()
+    }
+
+    fn keys(&self, after: Option<&[u8]>, limit: usize) -> Result<Vec<Bytes>, Error> {
+        with_archived(self.pin.keys(after, limit)?, self.catalogue(), b"", after, limit)
+    }
+
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
+        let Some((series, number)) = Series::of_key(key, self.shared.is_in_series) else {
+            return self.pin.get(key);
+        };
+        let last = self.last_extent.lock().clone();
+        if let Some(extent) = last.filter(|it| it.series == series && it.live.contains(number)) {
+            return self.shared.read(self.shard, &extent, number).map(Some);
+        }
+        if let Some(value) = self.pin.get(key)? {
+            return Ok(Some(value));
+        }
+        let Some(extent) = self.catalogue().extent_of(series, number)? else { return Ok(None) };
+        let extent = Arc::new(extent);
+        *self.last_extent.lock() = Some(extent.clone());
+        self.shared.read(self.shard, &extent, number).map(Some)
+    }
+}

@@ -1,0 +1,179 @@
+//! Stages the parts of a checkpoint: in the store, in a new file, or by sharing an extent.
+
+use std::io;
+
+use base::ShardId;
+use bytes::Bytes;
+use store::{CheckpointNumber, Error, PUT_PARTS_MAX, Part};
+
+use super::state::{Archive, Staged};
+use crate::layout::records::{Extent, RESERVED};
+use crate::numbers::Numbers;
+use crate::series::{Selection, Series};
+
+/// A run that ends a full put probably goes on in the next. It counts as long at this fraction.
+const UNFINISHED_RUN_PART: u64 = 8;
+
+const STAGED_TWICE: &str = "a key is written twice under one number";
+
+/// Consecutive parts of one series in a put.
+struct PutRun<'a> {
+    series: Series,
+    parts: &'a [Part],
+}
+
+impl Archive {
+    pub(super) fn stage_parts(
+        &self,
+        shard: ShardId,
+        number: CheckpointNumber,
+        parts: &[Part],
+    ) -> Result<(), Error> {
+        if parts.len() > PUT_PARTS_MAX {
+            return Err(Error::Misuse("too many parts in one put"));
+        }
+        if parts.iter().any(|part| *part.key >= *RESERVED) {
+            return Err(Error::Misuse("a part's key is reserved for the archive"));
+        }
+        self.check_number(shard, number)?;
+        let mut writing = self.writing.lock();
+        let staged = writing.staged.entry((shard, number)).or_default();
+        self.check_new(staged, parts)?;
+
+        let is_beyond_budget = self.is_beyond_budget();
+        let mut for_store = Vec::new();
+        let mut stored_runs = Vec::new();
+        let mut filed_runs = Vec::new();
+        let mut left = parts.len();
+        for chunk in parts.chunk_by(|one, next| self.follows(one, next)) {
+            left -= chunk.len();
+            let may_go_on = left == 0 && parts.len() == PUT_PARTS_MAX;
+            match self.run_of(chunk) {
+                Some(run) if is_beyond_budget && self.is_for_file(staged, &run, may_go_on) => {
+                    filed_runs.push(run);
+                }
+                run => {
+                    stored_runs.extend(run);
+                    for_store.extend_from_slice(chunk);
+                }
+            }
+        }
+
+        if !for_store.is_empty() {
+            self.store.put(shard, number, &for_store)?;
+        }
+        for run in &stored_runs {
+            run.numbers().for_each(|number| staged.in_store.insert(run.series, number..=number));
+            staged.in_store_bytes += run.bytes();
+        }
+        let written = filed_runs.iter().try_for_each(|run| self.write_run(shard, staged, run));
+        staged.has_failed |= written.is_err();
+        Ok(written?)
+    }
+
+    pub(super) fn stage_shared(
+        &self,
+        from: ShardId,
+        to: ShardId,
+        number: CheckpointNumber,
+        key: &[u8],
+    ) -> Result<Option<Bytes>, Error> {
+        let Some((series, first)) = Series::of_key(key, self.shared.is_in_series) else {
+            return Ok(None);
+        };
+        let Some(pinned) = self.pin_checkpoint(from)? else { return Ok(None) };
+        let Some(extent) = pinned.catalogue().extent_of(series, first)? else { return Ok(None) };
+        let last = extent.live.end_of_range(first).expect("the extent has the part");
+        let live = Numbers::of(first..=last);
+
+        self.check_number(to, number)?;
+        let mut writing = self.writing.lock();
+        let staged = writing.staged.entry((to, number)).or_default();
+        if staged.in_store.others(series, &staged.in_files.others(series, &live)) != live {
+            return Err(Error::Misuse(STAGED_TWICE));
+        }
+        staged.in_files.insert(series, first..=last);
+        let file = extent.file();
+        staged.claims.entry(file).or_insert_with(|| self.shared.inventory.claim(file));
+        match staged.extents.last_mut() {
+            Some(before) if before.run == extent.run => before.live.insert(first..=last),
+            Some(_) | None => staged.extents.push(Extent { live, ..extent }),
+        }
+        Ok(Some(series.key(last)))
+    }
+
+    /// Counts history wherever it is. By the store alone, a retention that has trimmed the store's
+    /// share would send the next writes through it again.
+    fn is_beyond_budget(&self) -> bool {
+        self.budget_bytes().is_some_and(|budget| {
+            self.store.stored_bytes() + self.shared.inventory.totals().live_bytes > budget
+        })
+    }
+
+    fn is_for_file(&self, staged: &Staged, run: &PutRun<'_>, may_go_on: bool) -> bool {
+        // No job relieves the store before the switch, and a snapshot may be of any size.
+        if staged.in_store_bytes >= self.options.file_bytes {
+            return true;
+        }
+        // Free space inside the store's file is then all that appends can count on.
+        if self.is_disk_short() {
+            return false;
+        }
+        let first = run.numbers().next().expect("a run has a part");
+        let goes_on = staged.open.as_ref().is_some_and(|it| it.is_continued_by(run.series, first));
+        let part = if may_go_on { UNFINISHED_RUN_PART } else { 1 };
+        goes_on || run.bytes() >= self.options.long_run_bytes / part
+    }
+
+    fn write_run(&self, shard: ShardId, staged: &mut Staged, run: &PutRun<'_>) -> io::Result<()> {
+        for (number, part) in run.numbers().zip(run.parts) {
+            // A full file ends only now, so that the next put still finds its run open.
+            let full = staged.open.take_if(|file| file.parts_bytes() >= self.options.file_bytes);
+            if let Some(full) = full {
+                staged.add_file(self.finish_file(full)?);
+            }
+            let file = match &mut staged.open {
+                Some(file) => file,
+                none @ None => none.insert(self.create_file(shard)?),
+            };
+            file.push(run.series, number, &part.value)?;
+            staged.in_files.insert(run.series, number..=number);
+        }
+        Ok(())
+    }
+
+    fn check_new(&self, staged: &Staged, parts: &[Part]) -> Result<(), Error> {
+        let mut seen = Selection::default();
+        for (series, number) in parts.iter().filter_map(|part| self.place_in_series(part)) {
+            if seen.contains(series, number) || staged.contains(series, number) {
+                return Err(Error::Misuse(STAGED_TWICE));
+            }
+            seen.insert(series, number..=number);
+        }
+        Ok(())
+    }
+
+    fn place_in_series(&self, part: &Part) -> Option<(Series, u64)> {
+        Series::of_key(&part.key, self.shared.is_in_series)
+    }
+
+    fn follows(&self, one: &Part, next: &Part) -> bool {
+        let places = self.place_in_series(one).zip(self.place_in_series(next));
+        places.is_some_and(|(one, next)| one.0 == next.0 && one.1 < next.1)
+    }
+
+    fn run_of<'a>(&self, parts: &'a [Part]) -> Option<PutRun<'a>> {
+        let (series, _) = self.place_in_series(parts.first()?)?;
+        Some(PutRun { series, parts })
+    }
+}
+
+impl PutRun<'_> {
+    fn numbers(&self) -> impl Iterator<Item = u64> + '_ {
+        self.parts.iter().filter_map(|part| Series::split(&part.key)).map(|(_, number)| number)
+    }
+
+    fn bytes(&self) -> u64 {
+        self.parts.iter().map(|part| part.value.len() as u64).sum()
+    }
+}

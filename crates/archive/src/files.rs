@@ -1,0 +1,123 @@
+//! The archive's directory: creates, reads and deletes files, with few of them open.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use base::{Access, Disk, DiskFile};
+
+use crate::layout::FileId;
+use crate::layout::run::Place;
+use crate::recent::Recent;
+
+/// Files that stay open for reading. Opening one costs far less than reading it from the disk.
+const OPEN_FILES_MAX: usize = 32;
+
+pub(crate) struct Files {
+    disk: Arc<dyn Disk>,
+    dir: PathBuf,
+    /// Whether this process has made the directory durable. A node that never needs the archive
+    /// has none.
+    has_dir: AtomicBool,
+    open: Recent<FileId, Arc<dyn DiskFile>>,
+    reads_count: AtomicU64,
+}
+
+impl Files {
+    pub(crate) fn new(disk: Arc<dyn Disk>, dir: &Path) -> Self {
+        Self {
+            disk,
+            dir: dir.to_owned(),
+            has_dir: AtomicBool::new(false),
+            open: Recent::new(OPEN_FILES_MAX),
+            reads_count: AtomicU64::new(0),
+        }
+    }
+
+    pub(crate) fn path(&self, file: FileId) -> PathBuf {
+        self.dir.join(file.to_string())
+    }
+
+    /// The files in the directory. Those with other names are none of the archive's business.
+    pub(crate) fn list(&self) -> io::Result<BTreeSet<FileId>> {
+        match self.disk.list(&self.dir) {
+            Ok(names) => Ok(names.iter().filter_map(|name| FileId::of_name(name)).collect()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(BTreeSet::new()),
+            Err(error) => Err(about(&self.dir, &error)),
+        }
+    }
+
+    pub(crate) fn create(&self, file: FileId) -> io::Result<Arc<dyn DiskFile>> {
+        let path = self.path(file);
+        let create = || {
+            self.make_dir()?;
+            self.disk.open(&path, Access::Create)
+        };
+        create().map_err(|error| about(&path, &error))
+    }
+
+    fn make_dir(&self) -> io::Result<()> {
+        // An operator may have deleted the directory with the files that are to be repaired.
+        if self.has_dir.load(Ordering::Relaxed) && self.disk.exists(&self.dir) {
+            return Ok(());
+        }
+        self.disk.create_dir_all(&self.dir)?;
+        // A process that was killed may have created it without a sync.
+        let parent = self.dir.parent().filter(|parent| !parent.as_os_str().is_empty());
+        self.disk.sync_dir(parent.unwrap_or(Path::new(".")))?;
+        self.has_dir.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Makes the names of new files durable.
+    pub(crate) fn sync_dir(&self) -> io::Result<()> {
+        self.disk.sync_dir(&self.dir).map_err(|error| about(&self.dir, &error))
+    }
+
+    pub(crate) fn read(&self, place: Place, bytes: u64) -> io::Result<Vec<u8>> {
+        let file = match self.open.get(&place.file) {
+            Some(file) => file,
+            None => {
+                let file = self.disk.open(&self.path(place.file), Access::Read)?;
+                self.open.insert(place.file, file.clone(), 1);
+                file
+            }
+        };
+        self.reads_count.fetch_add(1, Ordering::Relaxed);
+        let mut buffer = vec![0; usize::try_from(bytes).map_err(io::Error::other)?];
+        file.read_exact_at(&mut buffer, place.offset)?;
+        Ok(buffer)
+    }
+
+    /// How often [`Files::read`] has read.
+    pub(crate) fn reads_count(&self) -> u64 {
+        self.reads_count.load(Ordering::Relaxed)
+    }
+
+    /// Closes a file, so that the next read finds what its name stands for now.
+    pub(crate) fn close(&self, file: FileId) {
+        self.open.remove(&file);
+    }
+
+    /// Needs no sync: a file that comes back after a power cut is a stray.
+    pub(crate) fn delete(&self, file: FileId) -> io::Result<()> {
+        self.close(file);
+        let path = self.path(file);
+        match self.disk.remove(&path) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(about(&path, &error)),
+            Ok(()) | Err(_) => Ok(()),
+        }
+    }
+
+    /// What may still be written to the volume.
+    pub(crate) fn free_bytes(&self) -> u64 {
+        self.dir.ancestors().find_map(|dir| self.disk.free_bytes(dir).ok()).unwrap_or(u64::MAX)
+    }
+}
+
+/// The same kind of error, with the name of its file.
+pub(crate) fn about(path: &Path, error: &io::Error) -> io::Error {
+    io::Error::new(error.kind(), format!("{}: {error}", path.display()))
+}

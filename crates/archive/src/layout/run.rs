@@ -1,0 +1,184 @@
+//! A run: parts of one series, as frames and a table. A file is a sequence of runs.
+//!
+//! ```text
+//! frame      1 | bytes of the content u32 | the content, compressed by zstd | checksum
+//! content    (length u32 | value) ...
+//! table      1 | series | numbers | count u32 | (bytes of a frame u32 | its parts u32) ... | checksum
+//! checksum   crc32c u32 of: file id | offset in the file u64 | all before it
+//! ```
+
+use std::ops::Range;
+
+use base::Fields;
+use base::sum::{crc32c, crc32c_append};
+use bytes::{BufMut, Bytes};
+use store::limits::PART_VALUE_BYTES_MAX;
+use zstd::bulk::{Compressor, Decompressor};
+
+use super::{
+    FileId, Malformed, VERSION, check_end, put_count, put_numbers, read_numbers, versioned,
+};
+use crate::numbers::Numbers;
+use crate::series::Series;
+
+/// The most that a frame is allowed to claim: the largest part, behind others.
+const CONTENT_BYTES_MAX: usize = PART_VALUE_BYTES_MAX + (1 << 20);
+
+/// Where a frame or a table begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Place {
+    pub(crate) file: FileId,
+    pub(crate) offset: u64,
+}
+
+impl Place {
+    fn checksum(self, bytes: &[u8]) -> [u8; 4] {
+        let mut place = Vec::new();
+        self.file.put(&mut place);
+        place.put_u64_le(self.offset);
+        crc32c_append(crc32c(&place), bytes).to_le_bytes()
+    }
+
+    /// Appends the checksum of what is written here.
+    fn seal(self, mut bytes: Vec<u8>) -> Vec<u8> {
+        let checksum = self.checksum(&bytes);
+        bytes.put_slice(&checksum);
+        bytes
+    }
+
+    /// Verifies what was read here, and returns it without its checksum.
+    pub(crate) fn verify(self, bytes: &[u8]) -> Result<&[u8], Malformed> {
+        let (body, checksum) = bytes.split_last_chunk().ok_or(Malformed::Length)?;
+        if *checksum == self.checksum(body) { Ok(body) } else { Err(Malformed::Checksum) }
+    }
+}
+
+/// Adds a value to the content of a frame.
+pub(crate) fn put_value(content: &mut Vec<u8>, value: &[u8]) {
+    put_count(content, value.len());
+    content.put_slice(value);
+}
+
+/// A copy of the value at a position: a slice would keep the whole content in memory.
+pub(crate) fn value_at(content: &[u8], position: u64) -> Result<Bytes, Malformed> {
+    let mut fields = Fields::new(content, Malformed::PartMissing);
+    for _ in 0..position {
+        fields.bytes()?;
+    }
+    fields.bytes().map(Bytes::copy_from_slice)
+}
+
+pub(crate) fn encode_frame(place: Place, content: &[u8], zstd: &mut Compressor<'_>) -> Vec<u8> {
+    let compressed = zstd.compress(content).expect("zstd gets room for its worst case");
+    let mut frame = vec![VERSION];
+    put_count(&mut frame, content.len());
+    frame.put_slice(&compressed);
+    place.seal(frame)
+}
+
+/// The content of a frame.
+pub(crate) fn decode_frame(
+    place: Place,
+    frame: &[u8],
+    zstd: &mut Decompressor<'_>,
+) -> Result<Vec<u8>, Malformed> {
+    let mut fields = versioned(place.verify(frame)?)?;
+    let bytes = fields.u32()? as usize;
+    if bytes > CONTENT_BYTES_MAX {
+        return Err(Malformed::Length);
+    }
+    let content = zstd.decompress(fields.rest(), bytes).map_err(|_| Malformed::Compression)?;
+    if content.len() == bytes { Ok(content) } else { Err(Malformed::Length) }
+}
+
+/// Says which frame of a run has which part.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Table {
+    pub(crate) series: Series,
+    /// All parts that were written to the run.
+    pub(crate) numbers: Numbers,
+    /// For each frame: the bytes and the parts of the run up to its end.
+    ends: Vec<(u32, u32)>,
+}
+
+/// One frame of a run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Frame {
+    /// Counted from the start of the run.
+    pub(crate) bytes: Range<u64>,
+    /// The positions of its parts among those of the run.
+    pub(crate) parts: Range<u64>,
+}
+
+impl Table {
+    pub(crate) fn new(series: Series) -> Self {
+        Self { series, numbers: Numbers::default(), ends: Vec::new() }
+    }
+
+    /// Adds a frame; `None` if the run would be too long for its table.
+    pub(crate) fn push(&mut self, bytes: u32, parts: u32) -> Option<()> {
+        let (bytes_before, parts_before) = self.ends.last().copied().unwrap_or_default();
+        self.ends.push((bytes_before.checked_add(bytes)?, parts_before.checked_add(parts)?));
+        Some(())
+    }
+
+    fn frame(&self, at: usize) -> Option<Frame> {
+        let (bytes_to, parts_to) = *self.ends.get(at)?;
+        let (bytes_from, parts_from) = at.checked_sub(1).map_or((0, 0), |it| self.ends[it]);
+        Some(Frame {
+            bytes: bytes_from.into()..bytes_to.into(),
+            parts: parts_from.into()..parts_to.into(),
+        })
+    }
+
+    pub(crate) fn frames(&self) -> impl Iterator<Item = Frame> + '_ {
+        (0..self.ends.len()).filter_map(|at| self.frame(at))
+    }
+
+    /// The frame that has a part, and the part's position in it.
+    pub(crate) fn find(&self, number: u64) -> Option<(Frame, u64)> {
+        let position = self.numbers.position(number)?;
+        let at = self.ends.partition_point(|(_, parts)| u64::from(*parts) <= position);
+        let frame = self.frame(at)?;
+        let within = position - frame.parts.start;
+        Some((frame, within))
+    }
+
+    /// The numbers of a frame's parts.
+    pub(crate) fn numbers_in(&self, frame: &Frame) -> Numbers {
+        let mut numbers = Numbers::default();
+        for (position, number) in (0..frame.parts.end).zip(self.numbers.iter()) {
+            if frame.parts.contains(&position) {
+                numbers.insert(number..=number);
+            }
+        }
+        numbers
+    }
+
+    pub(crate) fn encode(&self, place: Place) -> Vec<u8> {
+        let mut table = vec![VERSION];
+        table.put_slice(&self.series.0);
+        put_numbers(&mut table, &self.numbers);
+        put_count(&mut table, self.ends.len());
+        let mut before = (0, 0);
+        for &(bytes, parts) in &self.ends {
+            table.put_u32_le(bytes - before.0);
+            table.put_u32_le(parts - before.1);
+            before = (bytes, parts);
+        }
+        place.seal(table)
+    }
+
+    pub(crate) fn decode(place: Place, bytes: &[u8]) -> Result<Self, Malformed> {
+        let mut fields = versioned(place.verify(bytes)?)?;
+        let mut table = Self::new(Series(fields.array()?));
+        table.numbers = read_numbers(&mut fields)?;
+        for _ in 0..fields.u32()? {
+            table.push(fields.u32()?, fields.u32()?).ok_or(Malformed::Length)?;
+        }
+        check_end(&fields)?;
+        table.ends.shrink_to_fit();
+        let parts = table.ends.last().map_or(0, |(_, parts)| u64::from(*parts));
+        if parts == table.numbers.count() { Ok(table) } else { Err(Malformed::Length) }
+    }
+}

@@ -1,0 +1,34 @@
+//! History outside sled: immutable, compressed files, behind the interface of the store.
+//!
+//! [`Archive`] wraps a store. It keeps parts of a *series*, such as the blocks of a stream, in files
+//! once the store exceeds its budget, and lists them in the store's own checkpoints. Its users can't
+//! tell where a part is. The contents of parts are opaque bytes.
+//!
+//! ```text
+//! file     run | run | ...            the parts of one series each
+//! run      frame | frame | table      a frame is compressed and checksummed on its own
+//! extent   a record in the store      a run's place, and which of its parts still exist
+//! ```
+
+mod archive;
+mod catalogue;
+mod compaction;
+mod damage;
+mod edit;
+mod files;
+mod inventory;
+mod layout;
+mod numbers;
+mod options;
+mod reader;
+mod recent;
+mod series;
+mod writer;
+
+pub use archive::{Archive, Checked, Setup, Status};
+pub use damage::Damage;
+pub use options::Options;
+pub use series::IsInSeries;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,82 @@
+//! The archive's budget, sizes and pace, with their reasons.
+
+use std::time::Duration;
+
+const KIB: u64 = 1 << 10;
+const MIB: u64 = 1 << 20;
+const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// Sizes are those of the parts before compression. Only tests need other ones than the defaults.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// Bytes in the store beyond which parts go to files. With `None` they stay in the store; files
+    /// that exist are still read, compacted and scrubbed.
+    pub budget_bytes: Option<u64>,
+    /// A file ends at this size. Space comes back in steps of one file, and the store has a record
+    /// for each.
+    pub file_bytes: u64,
+    /// A run ends at this size. Reading one of its parts may take its table, of 8 bytes a frame.
+    pub run_bytes: u64,
+    /// A frame ends at this size. Larger ones compress better, but are decompressed as a whole.
+    pub frame_bytes: u64,
+    /// A checkpoint writes consecutive parts of this size directly to a file. Fewer would fill the
+    /// store with extents.
+    pub long_run_bytes: u64,
+    /// Smaller extents of a series are merged.
+    pub short_extent_bytes: u64,
+    /// Memory for the tables of runs.
+    pub cache_bytes: usize,
+    /// Compaction looks for work this often, and spares files and garbage that are younger: most of
+    /// what a retention has begun to remove is gone by then.
+    pub compact_every: Duration,
+    pub compact_bytes_per_second: u64,
+    /// A file is rewritten once it has had garbage for this long, however little.
+    pub garbage_age: Duration,
+    /// The pause between two scrubs of a shard.
+    pub scrub_every: Duration,
+    /// No scrub runs this soon after a start, when the disk is busy with catching up.
+    pub scrub_delay: Duration,
+    /// In bytes of files.
+    pub scrub_bytes_per_second: u64,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Self {
+            budget_bytes: Some(512 * MIB),
+            file_bytes: 64 * MIB,
+            run_bytes: 16 * MIB,
+            frame_bytes: 30 * KIB,
+            long_run_bytes: 256 * KIB,
+            short_extent_bytes: 4 * MIB,
+            cache_bytes: 32 << 20,
+            compact_every: Duration::from_secs(600),
+            compact_bytes_per_second: 16 * MIB,
+            garbage_age: DAY,
+            scrub_every: 7 * DAY,
+            scrub_delay: Duration::from_secs(60),
+            scrub_bytes_per_second: 8 * MIB,
+        }
+    }
+}
+
+impl Options {
+    /// Sizes and times at which a few kilobytes and seconds use every path.
+    pub fn tiny(budget_bytes: u64) -> Self {
+        Self {
+            budget_bytes: Some(budget_bytes),
+            file_bytes: 16 * KIB,
+            run_bytes: 4 * KIB,
+            frame_bytes: KIB,
+            long_run_bytes: 2 * KIB,
+            short_extent_bytes: 2 * KIB,
+            cache_bytes: 2 << 10,
+            compact_every: Duration::from_secs(2),
+            compact_bytes_per_second: MIB,
+            garbage_age: Duration::from_secs(10),
+            scrub_every: Duration::from_secs(5),
+            scrub_delay: Duration::from_secs(1),
+            scrub_bytes_per_second: MIB,
+        }
+    }
+}

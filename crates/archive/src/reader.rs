@@ -1,0 +1,192 @@
+//! Reads parts from files, and checks whole runs. It returns nothing that it has not verified.
+
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use zstd::bulk::Decompressor;
+
+use crate::files::Files;
+use crate::layout::Malformed;
+use crate::layout::records::{Extent, Run};
+use crate::layout::run::{self, Place, Table};
+use crate::numbers::Numbers;
+use crate::recent::Recent;
+
+/// Memory for the frames that were read last, whose next parts are usually read next.
+const FRAMES_BYTES: usize = 2 << 20;
+
+/// What a cached table takes beside its bytes.
+const TABLE_OVERHEAD_BYTES: usize = 200;
+
+/// A run of at most this size is read together with its table, in one read.
+const SHORT_RUN_BYTES: u64 = 64 << 10;
+
+/// Why parts can't be read.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Cause {
+    #[error("the file is missing")]
+    Missing,
+    #[error("the file is cut short")]
+    Cut,
+    #[error("the disk cannot read it: {0}")]
+    Unreadable(io::Error),
+    #[error(transparent)]
+    Malformed(#[from] Malformed),
+}
+
+#[derive(Debug)]
+pub(crate) enum ReadError {
+    /// These parts of the extent are lost on this node.
+    Damaged(Numbers, Cause),
+    /// The file may be whole.
+    Refused(io::Error),
+}
+
+pub(crate) struct Reader {
+    files: Arc<Files>,
+    tables: Recent<Place, Arc<Table>>,
+    frames: Recent<Place, Arc<Vec<u8>>>,
+    /// One for each thread that has read at the same time.
+    decompressors: Mutex<Vec<Decompressor<'static>>>,
+}
+
+/// The bytes of a run.
+struct RunBytes<'a> {
+    files: &'a Files,
+    run: &'a Run,
+    /// All of them, if they were read at once.
+    whole: Option<Bytes>,
+}
+
+impl Reader {
+    pub(crate) fn new(files: Arc<Files>, tables_bytes: usize) -> Self {
+        Self {
+            files,
+            tables: Recent::new(tables_bytes),
+            frames: Recent::new(FRAMES_BYTES.min(tables_bytes)),
+            decompressors: Mutex::default(),
+        }
+    }
+
+    /// The value of a part that the extent lists.
+    pub(crate) fn read(&self, extent: &Extent, number: u64) -> Result<Bytes, ReadError> {
+        let run = &extent.run;
+        let mut bytes = RunBytes { files: &self.files, run, whole: None };
+        let all_lost = |cause| ReadError::of(cause, extent.live.clone());
+        let table = self.table(extent, &mut bytes).map_err(all_lost)?;
+        let found = table.find(number).ok_or(Malformed::PartMissing.into());
+        let (frame, position) = found.map_err(all_lost)?;
+        let content = self.content(&bytes, frame.bytes.clone());
+        let value = content.and_then(|content| Ok(run::value_at(&content, position)?));
+        value.map_err(|cause| match cause {
+            Cause::Missing => all_lost(cause),
+            Cause::Cut | Cause::Unreadable(_) | Cause::Malformed(_) => {
+                ReadError::of(cause, table.numbers_in(&frame).within(&extent.live))
+            }
+        })
+    }
+
+    /// Reads an extent from the disk, whatever is cached, and verifies all checksums.
+    pub(crate) fn check(&self, extent: &Extent) -> Result<(), ReadError> {
+        self.files.close(extent.file());
+        let run = &extent.run;
+        let mut bytes = RunBytes { files: &self.files, run, whole: None };
+        // If that fails, frames are read one by one, so that a bad sector costs only its own.
+        drop(bytes.read_whole());
+        let table = read_table(extent, &bytes);
+        let table = table.map_err(|cause| ReadError::of(cause, extent.live.clone()))?;
+        let mut lost = Numbers::default();
+        let mut first_cause = None;
+        for frame in table.frames() {
+            let read = bytes.get(frame.bytes.clone());
+            let place = run.at(frame.bytes.start);
+            let Err(cause) = read.and_then(|it| Ok(place.verify(&it).map(drop)?)) else { continue };
+            let listed = table.numbers_in(&frame).within(&extent.live);
+            if !listed.is_empty() {
+                lost.insert_all(&listed);
+                first_cause.get_or_insert(cause);
+            }
+        }
+        first_cause.map_or(Ok(()), |cause| Err(ReadError::of(cause, lost)))
+    }
+
+    fn table(&self, extent: &Extent, bytes: &mut RunBytes<'_>) -> Result<Arc<Table>, Cause> {
+        let run = &extent.run;
+        if let Some(table) = self.tables.get(&run.start) {
+            return Ok(table);
+        }
+        if run.bytes_on_disk() <= SHORT_RUN_BYTES {
+            bytes.read_whole()?;
+        }
+        let table = Arc::new(read_table(extent, bytes)?);
+        let weight = run.table_bytes as usize + TABLE_OVERHEAD_BYTES;
+        self.tables.insert(run.start, table.clone(), weight);
+        Ok(table)
+    }
+
+    fn content(&self, bytes: &RunBytes<'_>, frame: Range<u64>) -> Result<Arc<Vec<u8>>, Cause> {
+        let place = bytes.run.at(frame.start);
+        if let Some(content) = self.frames.get(&place) {
+            return Ok(content);
+        }
+        let frame = bytes.get(frame)?;
+        let spare = self.decompressors.lock().pop();
+        let mut zstd = spare.unwrap_or_default();
+        let content = run::decode_frame(place, &frame, &mut zstd);
+        self.decompressors.lock().push(zstd);
+        let content = Arc::new(content?);
+        self.frames.insert(place, content.clone(), content.len());
+        Ok(content)
+    }
+}
+
+fn read_table(extent: &Extent, bytes: &RunBytes<'_>) -> Result<Table, Cause> {
+    let run = &extent.run;
+    let start = u64::from(run.frames_bytes);
+    let table = Table::decode(run.at(start), &bytes.get(start..run.bytes_on_disk())?)?;
+    if table.series != extent.series || !extent.live.without(&table.numbers).is_empty() {
+        return Err(Malformed::PartMissing.into());
+    }
+    Ok(table)
+}
+
+impl RunBytes<'_> {
+    fn read_whole(&mut self) -> Result<(), Cause> {
+        self.whole = Some(self.get(0..self.run.bytes_on_disk())?);
+        Ok(())
+    }
+
+    /// `range` counts from the start of the run.
+    fn get(&self, range: Range<u64>) -> Result<Bytes, Cause> {
+        if range.end > self.run.bytes_on_disk() {
+            return Err(Malformed::Length.into());
+        }
+        if let Some(whole) = &self.whole {
+            return Ok(whole.slice(range.start as usize..range.end as usize));
+        }
+        let read = self.files.read(self.run.at(range.start), range.end - range.start);
+        read.map(Bytes::from).map_err(|error| match error.kind() {
+            io::ErrorKind::NotFound => Cause::Missing,
+            io::ErrorKind::UnexpectedEof => Cause::Cut,
+            _ => Cause::Unreadable(error),
+        })
+    }
+}
+
+impl ReadError {
+    fn of(cause: Cause, lost: Numbers) -> Self {
+        match cause {
+            Cause::Unreadable(error) if !is_damage(&error) => Self::Refused(error),
+            cause => Self::Damaged(lost, cause),
+        }
+    }
+}
+
+/// Whether the device or the file system reports bad data. The lack of a permission, of memory or of
+/// a descriptor says nothing about the file.
+fn is_damage(error: &io::Error) -> bool {
+    matches!(error.raw_os_error(), Some(libc::EIO | libc::EBADMSG | libc::EUCLEAN | libc::ENODATA))
+}

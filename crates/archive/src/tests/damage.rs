@@ -1,0 +1,160 @@
+//! Damaged files are noticed, never served, and mended part by part.
+
+use super::*;
+
+/// Mends what is known to be lost, and returns how many parts that was.
+fn mend(machine: &Machine, archive: &Archive, parts: &[Part]) -> usize {
+    let lost = archive.lost_keys(SHARD, b"", usize::MAX).unwrap();
+    assert_eq!(archive.mend(SHARD, parts).unwrap(), lost.len());
+    machine.run_for(archive, 1);
+    assert_eq!(archive.lost_keys(SHARD, b"", usize::MAX).unwrap(), Vec::<Bytes>::new());
+    assert_eq!(archive.status().damage, []);
+    assert_readable(archive, SHARD, parts);
+    lost.len()
+}
+
+#[test]
+fn every_flipped_bit_is_noticed_and_costs_one_run_at_most() {
+    let (machine, _, _) = archived(12);
+    for offset in (0..machine.files_bytes() as u64).step_by(extent::of(13, 1)) {
+        let (machine, archive, parts) = archived(12);
+        machine.disk.flip(&machine.files()[0], offset, (offset % 8) as u8).unwrap();
+        let mut failed = 0;
+        for part in &parts {
+            match archive.get(SHARD, &part.key) {
+                Ok(value) => assert!(value.as_ref() == Some(&part.value), "at {offset}"),
+                Err(Error::ArchiveDamaged { key, .. }) if key == part.key => failed += 1,
+                Err(error) => panic!("{error}"),
+            }
+        }
+        assert!((1..=9).contains(&failed), "{failed} at {offset}");
+        assert_eq!(mend(&machine, &archive, &parts), failed);
+    }
+}
+
+#[test]
+fn the_scrub_finds_a_flipped_bit_that_is_cached_or_never_read() {
+    let (machine, archive, parts) = archived(100);
+    machine.run_for(&archive, 2);
+    assert_readable(&archive, SHARD, &parts);
+    machine.disk.flip(&machine.files()[0], 100, 1).unwrap();
+    machine.run_for(&archive, 6);
+    let damage = archive.status().damage;
+    assert_eq!(damage.len(), 1);
+    assert_eq!(damage[0].cause, "it fails its checksum");
+    assert!(mend(&machine, &archive, &parts) <= 3);
+}
+
+#[test]
+fn the_scrub_goes_on_after_a_restart_and_pauses_at_its_end() {
+    let (machine, archive, _) = archived(6000);
+    machine.clock.advance(machine.options.scrub_delay);
+    assert!(archive.step(SHARD).unwrap());
+    let first = archive.status().scrubbed_bytes;
+    save(&archive, &[]);
+    let options = Options { scrub_every: Duration::from_secs(1000), ..machine.options.clone() };
+    let machine = Machine { options, ..machine };
+    let archive = machine.open();
+    machine.run_for(&archive, 20);
+    assert!(first > 0);
+    assert_eq!(first + archive.status().scrubbed_bytes, machine.files_bytes() as u64);
+    let archive = machine.open();
+    machine.run_for(&archive, 20);
+    assert_eq!(archive.status().scrubbed_bytes, 0);
+}
+
+#[test]
+fn a_missing_cut_or_other_file_is_named_and_replaced() {
+    type Harm = fn(&SimDisk, &[PathBuf]);
+    let harms: [(Harm, &str); 3] = [
+        (|disk, files| disk.remove(&files[0]).unwrap(), "the file is missing"),
+        (
+            |disk, files| disk.tamper(&files[0], |it| it.truncate(700)).unwrap(),
+            "the file is cut short",
+        ),
+        (
+            |disk, files| {
+                let other = disk.bytes(&files[1]).unwrap();
+                disk.tamper(&files[0], |it| *it = other).unwrap();
+            },
+            "it fails its checksum",
+        ),
+    ];
+    for (harm, cause) in harms {
+        // Two full files.
+        let (machine, _, parts) = archived(66);
+        let files = machine.files();
+        harm(&machine.disk, &files);
+        let archive = machine.open();
+        machine.run_for(&archive, 2);
+        let damage = archive.status().damage;
+        assert_eq!((&damage[0].file, &damage[0].cause[..]), (&files[0], cause));
+        assert_eq!(mend(&machine, &archive, &parts), 33);
+        assert!(!machine.disk.exists(&files[0]));
+    }
+}
+
+#[test]
+fn a_file_that_is_put_back_is_no_longer_listed_as_damaged() {
+    let (machine, archive, parts) = archived(10);
+    let file = machine.files().remove(0);
+    machine.disk.rename(&file, Path::new("/data/elsewhere")).unwrap();
+    machine.run_for(&archive, 2);
+    archive.recheck(SHARD).unwrap();
+    assert_eq!(archive.lost_keys(SHARD, b"", usize::MAX).unwrap().len(), 10);
+    machine.disk.rename(Path::new("/data/elsewhere"), &file).unwrap();
+    archive.recheck(SHARD).unwrap();
+    assert_eq!(archive.status().damage, []);
+    assert_readable(&archive, SHARD, &parts);
+}
+
+#[test]
+fn a_part_that_was_removed_meanwhile_is_not_brought_back() {
+    let (machine, archive, parts) = archived(10);
+    machine.disk.remove(&machine.files()[0]).unwrap();
+    machine.run_for(&archive, 2);
+    remove(&archive, &parts[..1]);
+    assert_eq!(archive.mend(SHARD, &parts).unwrap(), 9);
+    remove(&archive, &parts[1..2]);
+    assert_eq!(archive.keys(SHARD, b"s", None, usize::MAX).unwrap().len(), 8);
+    assert_readable(&archive, SHARD, &parts[2..]);
+}
+
+#[test]
+fn the_files_of_a_damaged_shard_stay_until_a_peer_replaces_it() {
+    let (machine, _, _) = archived(10);
+    machine.below.damage_shard(SHARD);
+    let archive = machine.open();
+    archive.sweep(ShardId(9)).unwrap();
+    assert_eq!((machine.files().len(), archive.status().strays_count), (1, 1));
+    archive.forget(SHARD).unwrap();
+    archive.sweep(SHARD).unwrap();
+    assert_eq!((machine.files().len(), archive.status().strays_count), (0, 0));
+}
+
+/// The store may have fallen back to a checkpoint before a compaction, whose file is the only copy.
+#[test]
+fn strays_stay_while_a_listed_file_is_missing() {
+    let (machine, _, parts) = archived(10);
+    let stray = Path::new(DIR).join("1-0000000000000001");
+    machine.disk.rename(&machine.files()[0], &stray).unwrap();
+    let archive = machine.open();
+    archive.note_shards_whole();
+    machine.run_for(&archive, 5);
+    assert!(machine.disk.exists(&stray));
+    mend(&machine, &archive, &parts);
+    assert!(!machine.disk.exists(&stray));
+}
+
+#[test]
+fn an_archive_that_is_only_read_deletes_nothing() {
+    let (machine, _, parts) = archived(10);
+    let below = Arc::new(machine.below.clone());
+    let disk = Arc::new(machine.disk.clone());
+    let archive = Archive::open_read_only(below, disk, Path::new(DIR), |key| key[0] == b's');
+    let archive = archive.unwrap();
+    assert_readable(&archive, SHARD, &parts);
+    remove(&archive, &parts);
+    archive.sweep(SHARD).unwrap();
+    assert_eq!(machine.files().len(), 1);
+}
