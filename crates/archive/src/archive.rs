@@ -22,6 +22,8 @@ mod state;
 mod switch;
 mod upkeep;
 
+use std::ops::RangeInclusive;
+
 use base::{Format, ShardId};
 use bytes::Bytes;
 use store::{
@@ -79,9 +81,13 @@ impl Store for Archive {
         from: ShardId,
         to: ShardId,
         number: CheckpointNumber,
-        key: &[u8],
+        keys: RangeInclusive<&[u8]>,
     ) -> Result<Option<Bytes>, Error> {
-        self.stage_shared(from, to, number, key)
+        self.stage_shared(from, to, number, keys)
+    }
+
+    fn long_run_bytes(&self) -> Option<u64> {
+        self.is_beyond_budget().then_some(self.options.long_run_bytes)
     }
 
     fn abandon(&self, shard: ShardId, number: CheckpointNumber) -> Result<(), Error> {

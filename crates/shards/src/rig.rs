@@ -7,15 +7,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use archive::Archive;
 use base::{
-    ClusterId, Entropy, Incarnation, ManualClock, NodeId, SeededEntropy, ShardId, SimDisk,
+    ClusterId, Entropy, Format, Incarnation, ManualClock, NodeId, SeededEntropy, ShardId, SimDisk,
     SystemClock,
 };
 use journal::{Committer, Journal, Witness};
 use openraft::EntryPayload;
 use openraft::storage::RaftStateMachine;
 use parking_lot::Mutex;
-use store::Memory;
+use store::{Memory, Store};
 use transport::{Envelope, Frame, Lane, Link, LinkHandler, Message, SendError};
 
 use crate::peers::router::{Me, Router, kind};
@@ -30,6 +31,8 @@ use crate::runtime::offload::Offload;
 use crate::runtime::types::{Entry, LogId, Proposal, decode_entry, log_id};
 
 pub(crate) const SHARD: ShardId = ShardId(3);
+
+pub(crate) const ARCHIVE_DIR: &str = "/archive";
 
 /// The parts of a node that survive a crash.
 pub(crate) struct NodeStorage {
@@ -92,6 +95,21 @@ impl NodeStorage {
         };
         let disk = Arc::new(self.disk.clone());
         journal::open(disk, Path::new("/journal"), options, &Witness::default()).unwrap()
+    }
+
+    /// An archive on the node's disk, in the newest format.
+    pub(crate) fn archive(&self, store: Arc<dyn Store>, options: archive::Options) -> Arc<Archive> {
+        let archive = Archive::open(archive::Setup {
+            store,
+            disk: Arc::new(self.disk.clone()),
+            dir: ARCHIVE_DIR.into(),
+            clock: Arc::new(ManualClock::default()),
+            entropy: Arc::new(SeededEntropy::new(self.entropy.next_u64())),
+            is_in_series: crate::is_archivable,
+            format: Arc::new(|| Format::NEWEST),
+            options,
+        });
+        Arc::new(archive.unwrap())
     }
 
     pub(crate) fn start(&self) -> Process {

@@ -8,6 +8,7 @@
 //! ```
 
 use std::io;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -87,6 +88,15 @@ pub trait Pin: Send + Sync + 'static {
     fn keys(&self, after: Option<&[u8]>, limit: usize) -> Result<Vec<Bytes>, Error>;
     /// The value of one of its parts.
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error>;
+    /// If a part is archived: the key of the last part of a run without gaps that begins with it.
+    /// More may follow that one. Far quicker than listing those keys.
+    fn archived_until(&self, _key: &[u8]) -> Result<Option<Bytes>, Error> {
+        Ok(None)
+    }
+    /// The keys of the archived parts that reads have found damaged. Some may be mended by now.
+    fn damaged_keys(&self) -> Vec<RangeInclusive<Bytes>> {
+        Vec::new()
+    }
 }
 
 /// A node's store. Any thread may call it; changes to one shard must not overlap.
@@ -155,17 +165,24 @@ pub trait Store: Send + Sync + 'static {
     /// under lower numbers.
     fn put(&self, shard: ShardId, number: CheckpointNumber, parts: &[Part]) -> Result<(), Error>;
 
-    /// Stages a part of the current checkpoint of `from` for the shard `to`, as [`Store::put`] would,
-    /// but without copying it. Does the same for parts that follow it directly, and returns the key
-    /// of the last one. `None` if nothing was staged: only archived parts can be shared.
+    /// Stages the part with the first of `keys`, from the current checkpoint of `from`, for the shard
+    /// `to`. It is as with [`Store::put`], but nothing is copied. Does the same for some of `keys` that
+    /// follow without a gap, and returns the last one. `None` if nothing was staged: only archived
+    /// parts can be shared.
     fn share(
         &self,
         _from: ShardId,
         _to: ShardId,
         _number: CheckpointNumber,
-        _key: &[u8],
+        _keys: RangeInclusive<&[u8]>,
     ) -> Result<Option<Bytes>, Error> {
         Ok(None)
+    }
+
+    /// The size from which consecutive blocks of a [`Store::put`] are archived at once; `None` while
+    /// none are.
+    fn long_run_bytes(&self) -> Option<u64> {
+        None
     }
 
     /// Discards the parts staged under a number, for example after a failed snapshot transfer. The

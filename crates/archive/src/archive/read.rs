@@ -1,6 +1,7 @@
 //! Reads a checkpoint as if all its parts were in the store. Each part is in exactly one place: in
 //! the store, or in an extent.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use base::ShardId;
@@ -159,5 +160,25 @@ impl Pin for Pinned {
         let extent = Arc::new(extent);
         *self.last_extent.lock() = Some(extent.clone());
         self.shared.read(self.shard, &extent, number).map(Some)
+    }
+
+    fn archived_until(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
+        let Some((series, number)) = Series::of_key(key, self.shared.is_in_series) else {
+            return Ok(None);
+        };
+        let extent = self.catalogue().extent_of(series, number)?;
+        let last = extent.and_then(|extent| extent.live.end_of_range(number));
+        Ok(last.map(|last| series.key(last)))
+    }
+
+    fn damaged_keys(&self) -> Vec<RangeInclusive<Bytes>> {
+        let mut keys = Vec::new();
+        for parts in self.shared.damage.of(self.shard).values() {
+            for (series, numbers) in parts.iter() {
+                let ranges = numbers.ranges().map(RangeInclusive::into_inner);
+                keys.extend(ranges.map(|(first, last)| series.key(first)..=series.key(last)));
+            }
+        }
+        keys
     }
 }

@@ -1,6 +1,7 @@
 //! Stages the parts of a checkpoint: in the store, in a new file, or by sharing an extent.
 
 use std::io;
+use std::ops::RangeInclusive;
 
 use base::ShardId;
 use bytes::Bytes;
@@ -76,14 +77,16 @@ impl Archive {
         from: ShardId,
         to: ShardId,
         number: CheckpointNumber,
-        key: &[u8],
+        keys: RangeInclusive<&[u8]>,
     ) -> Result<Option<Bytes>, Error> {
-        let Some((series, first)) = Series::of_key(key, self.shared.is_in_series) else {
+        let Some((series, first)) = Series::of_key(keys.start(), self.shared.is_in_series) else {
             return Ok(None);
         };
         let Some(pinned) = self.pin_checkpoint(from)? else { return Ok(None) };
         let Some(extent) = pinned.catalogue().extent_of(series, first)? else { return Ok(None) };
         let last = extent.live.end_of_range(first).expect("the extent has the part");
+        let bound = Series::split(keys.end()).filter(|(of, _)| *of == series);
+        let last = bound.map_or(last, |(_, bound)| bound.clamp(first, last));
         let live = Numbers::of(first..=last);
 
         self.check_number(to, number)?;
@@ -104,7 +107,7 @@ impl Archive {
 
     /// Counts history wherever it is. By the store alone, a retention that has trimmed the store's
     /// share would send the next writes through it again.
-    fn is_beyond_budget(&self) -> bool {
+    pub(super) fn is_beyond_budget(&self) -> bool {
         self.budget_bytes().is_some_and(|budget| {
             self.store.stored_bytes() + self.shared.inventory.totals().live_bytes > budget
         })

@@ -100,7 +100,11 @@ impl Trial {
                 continue;
             }
             let may_share = self.below(8) > 0;
-            shared = if may_share { self.archive.share(SHARD, to, number, key)? } else { None };
+            shared = if may_share {
+                self.archive.share(SHARD, to, number, key..=&[u8::MAX])?
+            } else {
+                None
+            };
             if shared.is_none() {
                 self.archive.put(to, number, &[Part { key: key.clone(), value: value.clone() }])?;
             }

@@ -92,7 +92,8 @@ fn a_split_writes_no_file_and_leaves_no_garbage() {
     let mut shared = Bytes::new();
     for part in &parts[50..] {
         if part.key > shared {
-            shared = archive.share(SHARD, new, number, &part.key).unwrap().unwrap();
+            shared =
+                archive.share(SHARD, new, number, &part.key[..]..=&[u8::MAX]).unwrap().unwrap();
         }
     }
     archive.replace(new, number, Bytes::new()).unwrap();

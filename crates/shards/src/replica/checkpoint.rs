@@ -505,9 +505,12 @@ fn purge_upto(replica: &Replica, journal: &Journal, short: bool) -> Option<u64> 
 /// a snapshot; the checkpointer creates all others.
 pub(crate) async fn create(replica: &Arc<Replica>) -> Result<(), Broken> {
     let Some(mut open) = OpenCheckpoint::begin(replica.clone()) else { return Ok(()) };
-    let handle = CheckpointerHandle::default();
+    let offload = replica.offload.bulk();
     loop {
-        match open.step(&handle)? {
+        let step = move || open.step(&CheckpointerHandle::default()).map(|step| (open, step));
+        let (stepped, progress) = offload.run(step).await?;
+        open = stepped;
+        match progress {
             Progress::Continues => {}
             Progress::Waiting => crate::replica::log::sync(&replica.journal).await?,
             Progress::Done => return Ok(()),

@@ -214,7 +214,7 @@ impl Fork {
                 self.copied_upto = last_fetched_key(&key).or(Some(key));
                 continue;
             }
-            if let Some(last) = store.share(shard, self.new, self.checkpoint, &key)? {
+            if let Some(last) = self.share(replica, &key)? {
                 self.copied_upto = Some(last);
                 self.has_staged = true;
                 continue;
@@ -235,6 +235,13 @@ impl Fork {
             self.switch_staged(replica)?;
         }
         Ok(())
+    }
+
+    /// Stages a part and some that follow it without copying them, if they are archived. Returns the
+    /// key of the last one.
+    fn share(&self, replica: &Replica, key: &[u8]) -> Result<Option<Bytes>, Broken> {
+        let Some(last) = last_fetched_key(key) else { return Ok(None) };
+        Ok(replica.store.share(replica.shard, self.new, self.checkpoint, key..=&last[..])?)
     }
 
     /// Copies some of a checkpoint's changes. Those of parts that are not copied yet are left out.

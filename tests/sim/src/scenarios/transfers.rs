@@ -17,9 +17,16 @@ const SECOND_BYTES: u64 = MOVE_BYTES_PER_SECOND;
 
 const ENTRY_BYTES: u64 = SECOND_BYTES / 8;
 
-fn one_shard(options: &mut Options) {
-    little_journal(options);
-    options.shards = 1;
+/// Runs a scenario with one shard: once with all blocks in sled, and once with the archive.
+fn with_and_without_archive(test: impl AsyncFn(&mut Cluster) + Sync) {
+    for archive_budget in [None, Some(0)] {
+        let change = |options: &mut Options| {
+            little_journal(options);
+            options.shards = 1;
+            options.archive_budget = archive_budget;
+        };
+        scenario_with(change, &test);
+    }
 }
 
 impl Cluster {
@@ -61,7 +68,7 @@ impl Cluster {
 
 #[test]
 fn a_follower_that_was_away_gets_only_what_is_new() {
-    scenario_with(one_shard, async |cluster| {
+    with_and_without_archive(async |cluster| {
         cluster.write_history(4 * SECOND_BYTES).await;
         let follower = cluster.other(cluster.leader(SHARD));
         cluster.crash(follower);
@@ -75,7 +82,7 @@ fn a_follower_that_was_away_gets_only_what_is_new() {
 
 #[test]
 fn a_snapshot_arrives_although_no_connection_lasts_for_all_of_it() {
-    scenario_with(one_shard, async |cluster| {
+    with_and_without_archive(async |cluster| {
         let follower = cluster.other(cluster.leader(SHARD));
         cluster.crash(follower);
         cluster.write_history(8 * SECOND_BYTES).await;
@@ -96,7 +103,7 @@ fn a_snapshot_arrives_although_no_connection_lasts_for_all_of_it() {
 
 #[test]
 fn a_move_resumes_after_cut_links_and_from_another_sender() {
-    scenario_with(one_shard, async |cluster| {
+    with_and_without_archive(async |cluster| {
         let size = 8 * SECOND_BYTES;
         cluster.write_history(size).await;
         let new = cluster.begin_move().await;
@@ -119,7 +126,7 @@ fn a_move_resumes_after_cut_links_and_from_another_sender() {
 
 #[test]
 fn a_move_resumes_after_a_power_cut_of_its_receiver() {
-    scenario_with(one_shard, async |cluster| {
+    with_and_without_archive(async |cluster| {
         let size = 9 * SECOND_BYTES;
         cluster.write_history(size).await;
         let new = cluster.begin_move().await;

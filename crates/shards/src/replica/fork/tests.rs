@@ -67,13 +67,17 @@ fn open(store: &Arc<dyn Store>, journal: &Journal, memory: usize) -> (Arc<Replic
 }
 
 impl SplittingShard {
+    /// With an odd seed, the archive has most blocks.
     fn new(seed: u64) -> Self {
         let mut meta = Meta::default();
         let in_use = InUse::default();
         meta.apply(format::command(base::Format::NEWEST));
         in_use.follow(&meta).unwrap();
-        let store: Arc<dyn Store> = Arc::new(Bundled::new(Arc::new(Memory::new()), in_use));
-        let (journal, committer) = crate::rig::NodeStorage::new(seed).journal();
+        let storage = crate::rig::NodeStorage::new(seed);
+        let bundled = Arc::new(Bundled::new(Arc::new(Memory::new()), in_use));
+        let budget = if seed % 2 == 1 { 0 } else { u64::MAX };
+        let store: Arc<dyn Store> = storage.archive(bundled, archive::Options::tiny(budget));
+        let (journal, committer) = storage.journal();
         let (replica, checkpointer) = open(&store, &journal, 0);
         let by = SeededEntropy::new(seed);
         let whole = data(&store, ShardId(9), usize::MAX);
@@ -269,6 +273,34 @@ fn both_halves_of_a_split_together_are_the_shard_that_was_never_split() {
     for seed in 0..seeds {
         println!("seed {seed}");
         split_and_compare(seed);
+    }
+}
+
+#[test]
+fn a_split_copies_no_archived_block_and_passes_those_that_stay_at_once() {
+    const ENTRY_BYTES: usize = 3000;
+    let work_for = |staying: usize, departing: usize| {
+        let mut shards = SplittingShard::new(1);
+        // The first checkpoint takes the store beyond its budget.
+        shards.apply(Command::Add(entry(keys(false)[0].clone(), 1)));
+        shards.checkpoint();
+        for (departs, blocks) in [(false, staying), (true, departing)] {
+            let key = &keys(departs)[0];
+            (0..blocks).for_each(|_| shards.apply(Command::Add(entry(key.clone(), ENTRY_BYTES))));
+        }
+        shards.split(SplitStep::Begin { first: SlotId(0), cut: CUT, last: SlotId(16_383) });
+        shards.checkpoint();
+        let _forked = shards.begin_fork();
+        while step(&shards.replica, DiskSpace::Enough).unwrap() {}
+        let copy = shards.parts(NEW).into_values().flatten();
+        assert!(copy.map(|value| value.len()).sum::<usize>() >= departing * ENTRY_BYTES);
+        shards.replica.fork_status().unwrap()
+    };
+    for blocks in [60, 600] {
+        // The open block, and the index with some bytes for each block.
+        let copied_bytes = work_for(0, blocks).copied_bytes as usize;
+        assert!(copied_bytes < 2 * ENTRY_BYTES + 64 * blocks, "{copied_bytes} for {blocks} blocks");
+        assert!(work_for(blocks, 1).steps_count <= 3);
     }
 }
 

@@ -5,7 +5,7 @@
 use ::fuzz::feed_varied;
 use base::ShardId;
 use base::sum::crc32c_append;
-use store::{Memory, Part, Store};
+use store::{CheckpointNumber, Memory, Part, Store, Switch};
 use streams::id::StreamNumber;
 
 use super::inbox::Inbox;
@@ -73,11 +73,13 @@ fn correct_checksums(chunks: &mut [Vec<u8>]) {
 /// A writer after an interrupted transfer.
 fn writer() -> SnapshotWriter {
     let store: Arc<dyn Store> = Arc::new(Memory::new());
-    let mut inbox = Inbox::of(SHARD);
     let block = |number| Part { key: ARRIVED.key(number), value: Bytes::from_static(b"block") };
     let blocks: Vec<Part> = (ARRIVED.first..=ARRIVED.last).map(block).collect();
-    inbox.expect(ARRIVED);
-    inbox.put(&*store, &blocks).unwrap();
+    Inbox::of(SHARD).put(&*store, &blocks).unwrap();
+    store
+        .switch(SHARD.inbox(), Switch { number: CheckpointNumber(2), ..Switch::default() })
+        .unwrap();
+    let mut inbox = Inbox::of(SHARD);
     inbox.open(&*store, 0).unwrap();
     let inbox = Arc::new(tokio::sync::Mutex::new(inbox)).try_lock_owned().unwrap();
     let writer = SnapshotWriter::without_replica(store, SHARD, Offload::inline());

@@ -9,13 +9,17 @@
 
 use base::ShardId;
 use bytes::Bytes;
-use store::{CheckpointNumber, Error, Part, Store, Switch};
+use store::{CheckpointNumber, Error, PUT_PARTS_MAX, Part, Store, Switch};
 
 use super::ranges::{BlockRange, BlockRanges, RANGES_MAX};
 use super::walk::list_blocks;
 use crate::runtime::types::Reader;
 
 const VERSION: u8 = 1;
+
+/// Shorter runs of blocks bypass the inbox. They are sent again after an interruption, like the other
+/// parts of their streams, which are about as large.
+const RUN_BYTES_MIN: u64 = 32 << 10;
 
 /// An inbox, locked for one transfer or for its deletion.
 pub(crate) type InboxGuard = tokio::sync::OwnedMutexGuard<Inbox>;
@@ -93,29 +97,31 @@ impl Inbox {
         Ok(())
     }
 
-    /// Whether these blocks should be added. A block that sled keeps is then written twice, so the
-    /// inbox takes blocks only once a transfer was interrupted.
-    pub(super) fn wants(&self, range: BlockRange) -> bool {
-        let is_in_use = self.number.is_some() || self.has_lost_blocks;
+    /// Decides whether consecutive blocks go into the inbox. If so, the next [`Inbox::put`] must bring
+    /// them, and their range is returned.
+    pub(super) fn admit(&mut self, store: &dyn Store, run: &[Part]) -> Option<BlockRange> {
+        let range = BlockRange::between(&run.first()?.key, &run.last()?.key)?;
+        let bytes = bytes_of(run);
+        let is_worth_it = match store.long_run_bytes() {
+            // Shorter runs would stay in sled, where nothing archives an inbox.
+            Some(long) => bytes >= long || (run.len() == PUT_PARTS_MAX && bytes >= RUN_BYTES_MIN),
+            // They will be written twice, which pays only where transfers are interrupted.
+            None => (self.number.is_some() || self.has_lost_blocks) && bytes >= RUN_BYTES_MIN,
+        };
         // A block is written only once, so every one must stay listed.
-        is_in_use && self.blocks.ranges_count() < RANGES_MAX && !self.blocks.overlaps(range)
-    }
-
-    /// Notes that blocks were staged outside the inbox, so that an interruption loses them.
-    pub(super) fn note_bypassed(&mut self) {
-        self.was_bypassed = true;
+        if !is_worth_it || self.blocks.ranges_count() >= RANGES_MAX || self.blocks.overlaps(range) {
+            self.was_bypassed |= bytes >= RUN_BYTES_MIN;
+            return None;
+        }
+        self.blocks.insert(range);
+        Some(range)
     }
 
     pub(super) fn note_installed(&mut self) {
         self.was_bypassed = false;
     }
 
-    /// Lists blocks that the next [`Inbox::put`] brings.
-    pub(super) fn expect(&mut self, range: BlockRange) {
-        self.blocks.insert(range);
-    }
-
-    /// Adds blocks. They can be read, and survive a restart, once they are saved.
+    /// Adds admitted blocks. They can be read, and survive a restart, once they are saved.
     pub(super) fn put(&mut self, store: &dyn Store, blocks: &[Part]) -> Result<(), Error> {
         // Without a checkpoint, nothing would tell that there is an inbox to delete.
         if self.number.is_none() {
@@ -123,7 +129,7 @@ impl Inbox {
         }
         store.put(self.id, self.next_number(), blocks)?;
         self.has_unsaved = true;
-        self.added_bytes += blocks.iter().map(|block| block.value.len() as u64).sum::<u64>();
+        self.added_bytes += bytes_of(blocks);
         Ok(())
     }
 
@@ -161,4 +167,8 @@ impl Inbox {
         *self = Self::empty(self.id);
         store.forget(self.id)
     }
+}
+
+fn bytes_of(blocks: &[Part]) -> u64 {
+    blocks.iter().map(|block| block.value.len() as u64).sum()
 }

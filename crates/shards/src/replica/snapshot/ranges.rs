@@ -8,8 +8,8 @@
 use std::collections::BTreeMap;
 
 use bytes::{BufMut, Bytes};
-use streams::block_part_key;
 use streams::id::{BlockKey, BlockNumber, StreamNumber};
+use streams::{block_of_part, block_part_key};
 
 use crate::runtime::types::{DecodeError, Reader};
 
@@ -33,6 +33,11 @@ pub(super) struct BlockRange {
 impl BlockRange {
     pub(super) fn of(block: BlockKey) -> Self {
         Self { stream: block.stream, first: block.block.0, last: block.block.0 }
+    }
+
+    /// The blocks from one key to another; `None` for the keys of other parts.
+    pub(super) fn between(first: &[u8], last: &[u8]) -> Option<Self> {
+        Some(Self { last: block_of_part(last)?.block.0, ..Self::of(block_of_part(first)?) })
     }
 
     pub(super) fn block(self, number: u64) -> BlockKey {
@@ -114,6 +119,20 @@ impl BlockRanges {
         self.0.insert(range.block(range.first), range.last);
     }
 
+    pub(super) fn remove(&mut self, range: BlockRange) {
+        while let Some(other) = self.last_up_to(range.block(range.last))
+            && other.last >= range.first
+        {
+            self.0.remove(&other.block(other.first));
+            if let Some(after) = other.after(range.last) {
+                self.0.insert(after.block(after.first), after.last);
+            }
+            if other.first < range.first {
+                self.0.insert(other.block(other.first), range.first - 1);
+            }
+        }
+    }
+
     /// Removes short ranges until at most `count` are left.
     pub(super) fn keep_longest(&mut self, count: usize) {
         if self.0.len() <= count {
@@ -173,8 +192,13 @@ mod tests {
                 let first = by.below(40);
                 let new = range(by.below(2), first, first + by.below(6));
                 assert_eq!(ranges.overlaps(new), blocks(new).any(|block| model.contains(&block)));
-                ranges.insert(new);
-                model.extend(blocks(new));
+                if by.below(4) == 0 {
+                    ranges.remove(new);
+                    model.retain(|block| !blocks(new).any(|removed| removed == *block));
+                } else {
+                    ranges.insert(new);
+                    model.extend(blocks(new));
+                }
             }
             assert!(ranges.iter().flat_map(blocks).eq(model.iter().copied()));
             assert!(ranges.iter().all(|it| !model.contains(&it.block(it.last + 1))));

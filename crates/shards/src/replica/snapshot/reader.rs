@@ -75,7 +75,7 @@ impl SnapshotReader {
         offload.run(read).await
     }
 
-    /// The next chunk; `None` after the last one. An error has already broken the replica.
+    /// The next chunk; `None` after the last one. An error has already been reported to the replica.
     pub(crate) fn next_chunk(&mut self) -> Result<Option<Bytes>, Broken> {
         let chunk = self.read_chunk();
         if let Err(broken) = &chunk {
@@ -96,7 +96,7 @@ impl SnapshotReader {
         let mut keeps = 0;
         while body.len() < CHUNK_BYTES && keeps < KEEPS_MAX {
             let Some(key) = self.walk.next(&*self.pinned.pin)? else { break };
-            match self.pass_known(&key) {
+            match self.pass_known(&key)? {
                 Some(range) => {
                     self.put_keep(range, &mut body);
                     keeps += 1;
@@ -115,10 +115,10 @@ impl SnapshotReader {
     }
 
     /// If the receiver has the block with this key: passes it and some that follow it.
-    fn pass_known(&mut self, key: &[u8]) -> Option<BlockRange> {
-        let block = block_of_part(key)?;
-        let known = self.known.containing(block)?;
-        Some(self.walk.pass_blocks(block, known.last))
+    fn pass_known(&mut self, key: &[u8]) -> Result<Option<BlockRange>, Broken> {
+        let Some(block) = block_of_part(key) else { return Ok(None) };
+        let Some(known) = self.known.containing(block) else { return Ok(None) };
+        Ok(Some(self.walk.pass_blocks(&*self.pinned.pin, block, known.last)?))
     }
 
     fn put_keep(&mut self, range: BlockRange, body: &mut BytesMut) {

@@ -6,8 +6,10 @@ use std::sync::Arc;
 use base::ShardId;
 use bytes::Bytes;
 use store::{CheckpointNumber, Error, Part, Store};
+use streams::block_of_part;
 
 use super::inbox::InboxGuard;
+use super::ranges::BlockRange;
 use crate::replica::state::Replica;
 use crate::runtime::offload::Offload;
 
@@ -30,6 +32,16 @@ impl Target {
 
     pub(super) fn put(&self, parts: &[Part]) -> Result<(), Error> {
         self.change(|store| store.put(self.shard, self.number, parts))
+    }
+
+    /// Stages the first blocks of a range without copying them, if a shard has them in the archive.
+    /// Returns the number of the last one.
+    pub(super) fn share(&self, from: ShardId, range: BlockRange) -> Result<Option<u64>, Error> {
+        let first = range.key(range.first);
+        let last = range.key(range.last);
+        let keys = &first[..]..=&last[..];
+        let shared = self.change(|store| store.share(from, self.shard, self.number, keys))?;
+        Ok(shared.and_then(|key| block_of_part(&key)).map(|last| last.block.0))
     }
 
     fn abandon(&self) {

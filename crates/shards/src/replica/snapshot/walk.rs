@@ -12,6 +12,9 @@ use super::ranges::{BlockRange, BlockRanges, RANGES_MAX};
 /// Keys that are read from a pinned checkpoint at once.
 const READ_KEYS: usize = 256;
 
+/// Runs of archived blocks that are passed at once.
+const RUNS_MAX: usize = 16;
+
 /// A position among the keys of a pinned checkpoint.
 #[derive(Default)]
 pub(super) struct KeyWalk {
@@ -35,7 +38,12 @@ impl KeyWalk {
 
     /// Passes some of the blocks that follow `first` without a gap, up to the number `last_max`.
     /// `first` is the block that [`KeyWalk::next`] has just returned, and begins the returned range.
-    pub(super) fn pass_blocks(&mut self, first: BlockKey, last_max: u64) -> BlockRange {
+    pub(super) fn pass_blocks(
+        &mut self,
+        pin: &dyn Pin,
+        first: BlockKey,
+        last_max: u64,
+    ) -> Result<BlockRange, Error> {
         let mut range = BlockRange::of(first);
         while range.last < last_max
             && let Some(next) = self.listed.front().and_then(|key| block_of_part(key))
@@ -44,21 +52,46 @@ impl KeyWalk {
             self.listed.pop_front();
             range.last += 1;
         }
-        range
+        if self.listed.is_empty() && !self.is_all_listed {
+            range = extend_by_archived(pin, range, last_max)?;
+            self.after = Some(range.key(range.last));
+        }
+        Ok(range)
     }
 }
 
-/// The blocks of a checkpoint; of more than [`RANGES_MAX`] ranges only the longest.
+/// Adds archived blocks that follow a range without a gap, up to the number `last_max`.
+fn extend_by_archived(
+    pin: &dyn Pin,
+    mut range: BlockRange,
+    last_max: u64,
+) -> Result<BlockRange, Error> {
+    for _ in 0..RUNS_MAX {
+        if range.last >= last_max {
+            break;
+        }
+        let until = pin.archived_until(&range.key(range.last + 1))?;
+        let Some(last) = until.and_then(|key| block_of_part(&key)) else { break };
+        range.last = last.block.0.min(last_max);
+    }
+    Ok(range)
+}
+
+/// The blocks of a checkpoint that are not known to be damaged; of more than [`RANGES_MAX`] ranges
+/// only the longest.
 pub(super) fn list_blocks(pin: &dyn Pin) -> Result<BlockRanges, Error> {
     let mut walk = KeyWalk::default();
     let mut ranges = BlockRanges::default();
     while let Some(key) = walk.next(pin)? {
         let Some(block) = block_of_part(&key) else { continue };
-        ranges.insert(walk.pass_blocks(block, u64::MAX));
+        ranges.insert(walk.pass_blocks(pin, block, u64::MAX)?);
         if ranges.ranges_count() >= 2 * RANGES_MAX {
             ranges.keep_longest(RANGES_MAX);
         }
     }
+    let damaged = pin.damaged_keys();
+    let damaged = damaged.iter().filter_map(|keys| BlockRange::between(keys.start(), keys.end()));
+    damaged.for_each(|range| ranges.remove(range));
     ranges.keep_longest(RANGES_MAX);
     Ok(ranges)
 }

@@ -29,10 +29,6 @@ use crate::runtime::types::Reader;
 /// ordinary blocks has. An interruption loses the parts that wait.
 const WAITING_BYTES_MAX: usize = 1 << 20;
 
-/// Shorter runs of blocks bypass the inbox. They are sent again after an interruption, like the other
-/// parts of their streams, which are about as large.
-const INBOX_RUN_BYTES_MIN: usize = 32 << 10;
-
 /// Writes a peer's checkpoint chunk by chunk. Dropping it deletes what was received, except for the
 /// blocks in the inbox.
 pub(crate) struct SnapshotWriter {
@@ -306,15 +302,10 @@ impl SnapshotWriter {
             let mut blocks = Vec::new();
             let mut others = Vec::new();
             for run in parts.chunk_by(are_consecutive_blocks) {
-                match long_range(run) {
-                    Some(range) if inbox.wants(range) => {
-                        inbox.expect(range);
+                match inbox.admit(&*target.store, run) {
+                    Some(range) => {
                         self.unsaved.push(range);
                         blocks.extend_from_slice(run);
-                    }
-                    Some(_) => {
-                        inbox.note_bypassed();
-                        others.extend_from_slice(run);
                     }
                     None => others.extend_from_slice(run),
                 }
@@ -342,35 +333,49 @@ impl SnapshotWriter {
     }
 
     fn keep_next(&mut self) -> Result<(), SnapshotError> {
-        while !self.copied.is_full()
-            && let Some(Stored { shard, range }) = self.to_keep.pop_front()
-        {
-            let key = range.key(range.first);
-            let value = self.read_kept(shard, &key)?;
-            self.copied.push(Part { key, value });
-            if let Some(range) = range.after(range.first) {
-                self.to_keep.push_front(Stored { shard, range });
+        for _ in 0..PUT_PARTS_MAX {
+            let Some(stored) = self.to_keep.pop_front() else { break };
+            let last = self.keep_start(stored)?;
+            if let Some(range) = stored.range.after(last) {
+                self.to_keep.push_front(Stored { range, ..stored });
+            }
+            if self.copied.is_full() {
+                break;
             }
         }
-        if self.copied.is_full() || self.meta.is_some() {
+        let is_last = self.meta.is_some() && self.to_keep.is_empty();
+        if self.copied.is_full() || (is_last && !self.copied.parts.is_empty()) {
             self.staged.target.put(&self.copied.take())?;
         }
         Ok(())
     }
 
-    /// Reads a block that is to be kept. The replica may have removed it since it was named. An
-    /// inbox that lacks it is deleted.
-    fn read_kept(&mut self, shard: ShardId, key: &[u8]) -> Result<Bytes, SnapshotError> {
+    /// Shares the first blocks of a range, or else copies one. Returns the number of the last.
+    fn keep_start(&mut self, stored: Stored) -> Result<u64, SnapshotError> {
+        let Stored { shard, range } = stored;
+        let shared = self.staged.target.share(shard, range);
+        if let Some(last) = shared.map_err(|error| self.keeping_failed(shard, Some(error)))? {
+            return Ok(last);
+        }
+        let key = range.key(range.first);
+        match self.staged.target.store.get(shard, &key) {
+            Ok(Some(value)) => self.copied.push(Part { key, value }),
+            failed => return Err(self.keeping_failed(shard, failed.err())),
+        }
+        Ok(range.first)
+    }
+
+    /// The error for a block that is to be kept, and is missing or can't be read. The replica may have
+    /// removed it since it was named. An inbox that has lost it is deleted.
+    fn keeping_failed(&mut self, shard: ShardId, error: Option<store::Error>) -> SnapshotError {
         let StagedParts { target, inbox, .. } = &mut self.staged;
         let inbox = inbox.as_deref_mut().filter(|inbox| inbox.id() == shard);
-        match (target.store.get(shard, key), inbox) {
-            (Ok(Some(value)), _) => Ok(value),
-            (Ok(None) | Err(store::Error::Damaged { .. }), Some(inbox)) => {
-                inbox.delete(&*target.store)?;
-                Err(SnapshotError::BlockGone)
+        match (error, inbox) {
+            (None | Some(store::Error::Damaged { .. }), Some(inbox)) => {
+                inbox.delete(&*target.store).map_or_else(Into::into, |()| SnapshotError::BlockGone)
             }
-            (Ok(None), None) => Err(SnapshotError::BlockGone),
-            (Err(error), _) => Err(error.into()),
+            (None, None) => SnapshotError::BlockGone,
+            (Some(error), _) => error.into(),
         }
     }
 }
@@ -380,13 +385,4 @@ fn are_consecutive_blocks(part: &Part, next: &Part) -> bool {
         (Some(block), Some(next)) => BlockRange::of(block).is_followed_by(next),
         _ => false,
     }
-}
-
-/// The range of consecutive blocks, if they are worth the inbox.
-fn long_range(run: &[Part]) -> Option<BlockRange> {
-    let first = block_of_part(&run.first()?.key)?;
-    let last = block_of_part(&run.last()?.key)?;
-    let bytes: usize = run.iter().map(|block| block.value.len()).sum();
-    (bytes >= INBOX_RUN_BYTES_MIN)
-        .then(|| BlockRange { last: last.block.0, ..BlockRange::of(first) })
 }
