@@ -4,12 +4,14 @@
 pub(crate) mod bundles;
 pub(crate) mod cache;
 pub(crate) mod checkpoint;
+pub(crate) mod fetch;
 pub(crate) mod fork;
 pub(crate) mod holds;
 pub(crate) mod log;
 pub(crate) mod machine;
 pub(crate) mod meta;
 pub(crate) mod parts;
+pub(crate) mod read_ahead;
 pub(crate) mod repair;
 pub(crate) mod snapshot;
 pub(crate) mod state;

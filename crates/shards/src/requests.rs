@@ -1,6 +1,7 @@
 //! The path of a request: from the node that the client is connected to, to the shard's leader, and
 //! back.
 
+pub(crate) mod answer;
 pub(crate) mod barrier;
 pub(crate) mod empty_reads;
 pub(crate) mod gateway;

@@ -321,3 +321,100 @@ async fn a_group_read_that_finds_entries_is_proposed_without_confirming_the_lead
     assert_eq!(would().await, Ok(Reply::Count(1)));
     assert!(length(&node, 0).await.is_err());
 }
+
+/// Makes the reads of blocks on every node wait until it is opened.
+#[derive(Default)]
+struct BlockGate {
+    is_open: std::sync::Mutex<bool>,
+    opened: std::sync::Condvar,
+    waiting: tokio::sync::watch::Sender<usize>,
+}
+
+impl BlockGate {
+    fn pass(&self, key: &[u8]) {
+        // The key of a bundle begins with that of a block.
+        if (0..=key.len()).any(|end| streams::is_block_part(&key[..end])) {
+            self.waiting.send_modify(|count| *count += 1);
+            // A read on the test's own thread must fail the test, not hang it.
+            let is_open = self.is_open.lock().unwrap();
+            let limit = Duration::from_secs(20);
+            let (_is_open, waited) =
+                self.opened.wait_timeout_while(is_open, limit, |it| !*it).unwrap();
+            assert!(!waited.timed_out(), "the gate was never opened");
+        }
+    }
+
+    fn open(&self) {
+        *self.is_open.lock().unwrap() = true;
+        self.opened.notify_all();
+    }
+}
+
+/// Fills the first stream, and restarts every node once its checkpoint has the entries.
+async fn fill_and_restart(cluster: &mut Cluster, entries: u64) {
+    let node = cluster.nodes[&NodeId(1)].clone();
+    let pending: Vec<_> = (0..entries).map(|at| write(&node, 0, at)).collect();
+    futures::future::join_all(pending).await.into_iter().for_each(|added| drop(added.unwrap()));
+    let shard = node.shard_of(&key(0));
+    drop(node);
+    for node in cluster.nodes.values() {
+        // A backup begins with a checkpoint.
+        drop(node.back_up(shard, Default::default()).await.unwrap());
+    }
+    for id in (1..=3).map(NodeId) {
+        cluster.stop(id).await;
+    }
+    for id in (1..=3).map(NodeId) {
+        cluster.start(id).await;
+    }
+    cluster.ready().await;
+}
+
+#[tokio::test]
+async fn a_read_that_waits_for_the_disk_delays_only_the_later_reads_of_its_caller() {
+    let mut cluster = Cluster::new().await;
+    cluster.ready().await;
+    fill_and_restart(&mut cluster, 1000).await;
+    cluster.agree().await;
+    let gate = Arc::new(BlockGate::default());
+    for store in cluster.stores.values() {
+        let gate = gate.clone();
+        store.observe_gets(move |key| gate.pass(key));
+    }
+
+    // One node leads. The others have applied everything, so they answer from their own replicas.
+    let mut callers = Vec::new();
+    for (count, node) in (1..).zip(cluster.nodes.values().cloned()) {
+        callers.push(tokio::spawn(async move {
+            let start = EntryId::MIN;
+            let end = EntryId::MAX;
+            let range = Query::Range { key: key(0), start, end, count: Some(1), reverse: false };
+            let cold = node.read(node.shard_of(&key(0)), range);
+            tokio::join!(cold, length(&node, 0))
+        }));
+        let mut waiting = gate.waiting.subscribe();
+        let is_waiting = waiting.wait_for(|waiting| *waiting >= count);
+        let waited = tokio::time::timeout(Duration::from_secs(10), is_waiting).await;
+        assert!(waited.is_ok(), "read {count} has not reached the store");
+    }
+    for node in cluster.nodes.values() {
+        assert!(matches!(write(node, 0, 0).await, Ok(Reply::Added(_))));
+    }
+    for node in cluster.nodes.values() {
+        assert_eq!(length(node, 0).await, Ok(Reply::Count(1003)));
+    }
+
+    gate.open();
+    for caller in callers {
+        let (cold, later) = caller.await.unwrap();
+        assert!(matches!(cold, Ok(Reply::Entries(entries)) if entries.len() == 1));
+        assert_eq!(
+            later,
+            Ok(Reply::Count(1003)),
+            "it saw an earlier state than the read before it"
+        );
+    }
+    for id in (1..=3).map(NodeId) {
+        cluster.stop(id).await;
+    }
+}

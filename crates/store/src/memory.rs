@@ -46,6 +46,19 @@ struct Contents {
     fault_hit: bool,
     /// Switches left until one fails, and how it fails.
     switch_fault: Option<(u64, SwitchFault)>,
+    observer: Option<Observer>,
+}
+
+/// Called with the key of each [`Store::get`].
+#[derive(Clone)]
+struct Observer(Arc<ObserveKey>);
+
+type ObserveKey = dyn Fn(&[u8]) + Send + Sync;
+
+impl std::fmt::Debug for Observer {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("Observer")
+    }
 }
 
 type Parts = BTreeMap<Bytes, Value>;
@@ -156,6 +169,12 @@ impl Memory {
     /// is set aside.
     pub fn damage_unseen(&self) {
         self.lock().hidden_damage = true;
+    }
+
+    /// Calls `observe` with the key before each [`Store::get`], on the reader's thread. It may block,
+    /// as a slow disk does.
+    pub fn observe_gets(&self, observe: impl Fn(&[u8]) + Send + Sync + 'static) {
+        self.lock().observer = Some(Observer(Arc::new(observe)));
     }
 
     /// How many stores were set aside and not removed yet.
@@ -291,6 +310,10 @@ impl Store for Memory {
     }
 
     fn get(&self, shard: ShardId, key: &[u8]) -> Result<Option<Bytes>, Error> {
+        let observer = self.lock().observer.clone();
+        if let Some(Observer(observe)) = observer {
+            observe(key);
+        }
         self.with(shard, |state| get(shard, &state.parts, key))
     }
 

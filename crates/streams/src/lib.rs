@@ -55,6 +55,7 @@ pub use data::part_key::{
     page_part_key, stream_prefix,
 };
 pub use encoding::batch::{Batch, CommandRun};
+pub use machine::forecast::{Forecast, Need, Stretch};
 pub use machine::readiness::Undelivered;
 pub use machine::step::Applied;
 pub use machine::upkeep::UpkeepPosition;

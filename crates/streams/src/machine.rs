@@ -3,6 +3,7 @@
 mod apply;
 mod exactly_once;
 mod finder;
+pub(crate) mod forecast;
 pub(crate) mod readiness;
 mod reply_bytes;
 mod resolve;

@@ -2,7 +2,7 @@
 
 pub(crate) mod answer;
 pub(crate) mod found;
-mod info;
+pub(crate) mod info;
 mod keys;
 mod lag;
 mod pages;

@@ -64,7 +64,8 @@ pub trait Shards: ClusterView {
     /// latency, up to the request deadline.
     fn write(&self, shard: ShardId, command: Command) -> Pending;
 
-    /// Runs a query behind a read barrier.
+    /// Runs a query behind a read barrier. The queries that one task sends to one shard see states
+    /// in the order of the calls. One that waits for the disk may be overtaken by other tasks' queries.
     fn read(&self, shard: ShardId, query: Query) -> Pending;
 
     /// Runs a query on this node's own replica, without a barrier: the result may be stale.

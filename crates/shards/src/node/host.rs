@@ -23,7 +23,7 @@ use crate::peers::router::host::{AppendSession, Host, IncomingAppend};
 use crate::requests::gateway::codec::{
     decode_follower_read, decode_queries, encode_outcome, encode_read_reply,
 };
-use crate::requests::queued::{QueuedRun, ReadRequest, RequestError};
+use crate::requests::queued::{Asker, QueuedRun, ReadRequest, RequestError};
 use crate::requests::shard::Shard;
 use crate::requests::size::command_bytes;
 use crate::requests::waits::message::decode_message;
@@ -181,14 +181,14 @@ impl PeerRequests {
         let Some(shard) = self.leading(&call) else { return self.refuse_as_follower(call) };
         let decoded = match call.method {
             Method::FollowerRead => decode_follower_read(call.from, &call.content.head)
-                .map(|(follower, queries)| (Some(follower), queries)),
-            _ => decode_queries(call.content.head).map(|queries| (None, queries)),
+                .map(|(follower, queries)| (Asker::Follower(follower), queries)),
+            _ => decode_queries(call.content.head).map(|queries| (Asker::Other, queries)),
         };
-        let Ok((follower, queries)) = decoded else {
+        let Ok((asker, queries)) = decoded else {
             return call.responder.refuse("malformed queries");
         };
         let (answer, outcome) = oneshot::channel();
-        drop(shard.reader.send(ReadRequest { queries, follower, answer }));
+        drop(shard.reader.send(ReadRequest { queries: Arc::new(queries), asker, answer }));
         send_reply(call.responder, outcome, encode_read_reply);
     }
 

@@ -2,44 +2,84 @@
 //! counts against the budget, so the cache shrinks as dirty data grows. The cache never holds the
 //! only copy of anything.
 //!
-//! The cache has two generations. A value that is used moves to the young one. When the young one
+//! ```text
+//! written ─────> unread ─┐ first use              later use
+//! read ahead ──> window ─┼──────────> probation ──────────> young <──> old
+//! fetched ───────────────┘
+//! ```
+//! Most values are used once or never, so they must neither displace those in use nor make a node
+//! take all of its memory. Each of the first three parts therefore has a small share of the budget.
+//!
+//! The rest is for two generations. A value that is used moves to the young one. When the young one
 //! reaches half of the allowed size, the old one is dropped and the young one becomes old. This
 //! approximates least recently used without a list.
-//!
-//! Values that were written and never read wait in a short queue instead. Most are read soon or
-//! never, so they must neither displace those in use nor make a node take all of its memory.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 use base::ShardId;
 use parking_lot::Mutex;
+use tokio::time::Instant;
+
+mod queue;
+mod reservation;
+mod windows;
+
+use queue::Queue;
+pub(crate) use reservation::Reservation;
+use reservation::Reservations;
+pub(crate) use windows::WindowNumber;
+use windows::Windows;
 
 /// Most dirty bytes, however much memory there is. Writes stop until the checkpoint with all dirty
 /// data is written, and clients wait only so long. The store writes some 40 MB/s.
 const DIRTY_BYTES_MAX: usize = 128 << 20;
 
-/// The divisor of the budget for values that were never read.
+/// The divisors of the budget for values that were never read, that were read ahead, and that are
+/// on probation.
 const UNREAD_PART: usize = 8;
+const WINDOWS_PART: usize = 8;
+const PROBATION_PART: usize = 8;
+
+/// Readers may hold the budget divided by this outside the cache, while they are answered.
+const RESERVED_PART: usize = 4;
+
+/// A use of a value ends its probation if it comes this long after the first. A replay uses each
+/// block several times in a row. One that stays with a block for longer promotes one block in this
+/// time at most.
+const LATER: Duration = Duration::from_secs(1);
+
+/// The least size that a value counts with once it has left probation unpromoted. It keeps the
+/// memory for the keys of such values below a thirtieth of the budget.
+const DISMISSED_BYTES_MIN: usize = 4096;
 
 /// A cache of values `V` by shard and key `K`, shared by all shards of a node.
 #[derive(Debug)]
 pub(crate) struct Cache<K, V> {
     budget_bytes: usize,
     state: Mutex<CacheState<K, V>>,
+    reservations: Reservations,
 }
 
 #[derive(Debug)]
 struct CacheState<K, V> {
     young: Generation<K, V>,
     old: Generation<K, V>,
-    unread: Generation<K, V>,
-    /// The keys that were added to `unread`, oldest first, with their bytes. A key that was read
-    /// since keeps its place, so that the queue is bounded.
-    written: VecDeque<((ShardId, K), usize)>,
-    written_bytes: usize,
+    unread: Queue<(ShardId, K), V>,
+    windows: Windows<(ShardId, K), V>,
+    probation: Queue<(ShardId, K), OnProbation<V>>,
+    /// The first use of values that have left probation unpromoted, as many as the cache could
+    /// hold. A replay empties probation faster than [`LATER`].
+    dismissed: Queue<(ShardId, K), Instant>,
     /// Dirty bytes of each shard.
     dirty: BTreeMap<ShardId, usize>,
     dirty_bytes: usize,
+}
+
+#[derive(Debug)]
+struct OnProbation<V> {
+    value: V,
+    first_used: Instant,
 }
 
 #[derive(Debug)]
@@ -60,40 +100,91 @@ impl<K: Ord + Copy, V: Clone> Cache<K, V> {
         let state = CacheState {
             young: Generation::default(),
             old: Generation::default(),
-            unread: Generation::default(),
-            written: VecDeque::new(),
-            written_bytes: 0,
+            unread: Queue::default(),
+            windows: Windows::default(),
+            probation: Queue::default(),
+            dismissed: Queue::default(),
             dirty: BTreeMap::new(),
             dirty_bytes: 0,
         };
-        Self { budget_bytes, state: Mutex::new(state) }
+        let reservations = Reservations::new(budget_bytes / RESERVED_PART);
+        Self { budget_bytes, state: Mutex::new(state), reservations }
     }
 
-    /// The value, if it is cached.
+    /// The value, if it is cached. It counts as used.
     pub(crate) fn get(&self, shard: ShardId, key: K) -> Option<V> {
+        let key = (shard, key);
         let mut state = self.state.lock();
-        if let Some((value, _)) = state.young.values.get(&(shard, key)) {
+        if let Some((value, _)) = state.young.values.get(&key) {
             return Some(value.clone());
         }
-        let (value, bytes) =
-            state.old.take(&(shard, key)).or_else(|| state.unread.take(&(shard, key)))?;
-        state.insert((shard, key), value.clone(), bytes, self.budget_bytes);
+        if let Some(tried) = state.probation.get(&key)
+            && tried.first_used.elapsed() < LATER
+        {
+            return Some(tried.value.clone());
+        }
+        let value = state.promote(key).or_else(|| state.begin_use(key))?;
+        state.shrink(self.budget_bytes);
         Some(value)
     }
 
-    /// Caches a value that was read, and occupies `bytes`.
+    /// The value, if it is cached. It doesn't count as used.
+    pub(crate) fn peek(&self, shard: ShardId, key: K) -> Option<V> {
+        let key = (shard, key);
+        let state = self.state.lock();
+        let promoted = state.young.values.get(&key).or_else(|| state.old.values.get(&key));
+        let value = promoted.map(|(value, _)| value);
+        let value = value.or_else(|| state.probation.get(&key).map(|tried| &tried.value));
+        let value = value.or_else(|| state.unread.get(&key));
+        value.or_else(|| state.windows.get(&key).map(|(value, _)| value)).cloned()
+    }
+
+    /// Caches a value that was fetched and used, and occupies `bytes`.
     pub(crate) fn insert(&self, shard: ShardId, key: K, value: V, bytes: usize) {
-        self.state.lock().insert((shard, key), value, bytes, self.budget_bytes);
+        let mut state = self.state.lock();
+        state.remove(&(shard, key));
+        state.admit((shard, key), value, bytes);
+        state.shrink(self.budget_bytes);
     }
 
     /// Caches a value that was written, and occupies `bytes`.
     pub(crate) fn insert_unread(&self, shard: ShardId, key: K, value: V, bytes: usize) {
         let mut state = self.state.lock();
         state.remove(&(shard, key));
-        state.unread.insert((shard, key), value, bytes);
-        state.written.push_back(((shard, key), bytes));
-        state.written_bytes += bytes;
+        state.unread.push((shard, key), value, bytes);
         state.shrink(self.budget_bytes);
+    }
+
+    /// Keeps values that were read ahead, each with its bytes, until their window is closed. If all
+    /// windows together are too large, the oldest are closed. A key must always have the same value.
+    pub(crate) fn open_window(
+        &self,
+        shard: ShardId,
+        values: Vec<(K, V, usize)>,
+        replaced: Option<WindowNumber>,
+    ) -> WindowNumber {
+        let values = values.into_iter().map(|(key, value, bytes)| ((shard, key), value, bytes));
+        let mut state = self.state.lock();
+        let number = state.windows.open(values);
+        if let Some(replaced) = replaced {
+            state.windows.close(replaced);
+        }
+        state.shrink(self.budget_bytes);
+        number
+    }
+
+    pub(crate) fn close_window(&self, number: WindowNumber) {
+        self.state.lock().windows.close(number);
+    }
+
+    /// The most bytes of all windows while nothing is dirty.
+    pub(crate) fn windows_bytes_max(&self) -> usize {
+        self.budget_bytes / WINDOWS_PART
+    }
+
+    /// An empty reservation for a reader that will fetch values.
+    pub(crate) fn reservation(&self) -> Reservation {
+        self.reservations.begin()
     }
 
     /// Drops a shard's values, because its state was replaced.
@@ -101,7 +192,9 @@ impl<K: Ord + Copy, V: Clone> Cache<K, V> {
         let mut state = self.state.lock();
         state.young.retain(|at| at != shard);
         state.old.retain(|at| at != shard);
-        state.unread.retain(|at| at != shard);
+        state.unread.retain(|(at, _)| *at != shard);
+        state.windows.retain(|(at, _)| *at != shard);
+        state.probation.retain(|(at, _)| *at != shard);
     }
 
     /// Sets a shard's dirty bytes.
@@ -137,32 +230,56 @@ impl<K: Ord + Copy, V: Clone> Cache<K, V> {
     #[cfg(test)]
     pub(crate) fn bytes(&self) -> usize {
         let state = self.state.lock();
-        state.young.bytes + state.old.bytes + state.unread.bytes
+        let unpromoted = state.unread.bytes() + state.windows.bytes() + state.probation.bytes();
+        state.young.bytes + state.old.bytes + unpromoted
     }
 }
 
-impl<K: Ord + Copy, V> CacheState<K, V> {
-    fn insert(&mut self, key: (ShardId, K), value: V, bytes: usize, budget_bytes: usize) {
-        self.remove(&key);
-        self.young.insert(key, value, bytes);
-        self.shrink(budget_bytes);
+impl<K: Ord + Copy, V: Clone> CacheState<K, V> {
+    /// Moves a value from the old generation or from probation to the young generation.
+    fn promote(&mut self, key: (ShardId, K)) -> Option<V> {
+        let tried = || self.probation.take(&key).map(|(tried, bytes)| (tried.value, bytes));
+        let (value, bytes) = self.old.take(&key).or_else(tried)?;
+        self.young.insert(key, value.clone(), bytes);
+        Some(value)
+    }
+
+    /// Admits a value that was written or read ahead.
+    fn begin_use(&mut self, key: (ShardId, K)) -> Option<V> {
+        let ahead = || self.windows.get(&key).map(|(value, bytes)| (value.clone(), bytes));
+        let (value, bytes) = self.unread.take(&key).or_else(ahead)?;
+        self.admit(key, value.clone(), bytes);
+        Some(value)
+    }
+
+    /// Puts a value that is being used on probation, or promotes it if it was used long enough ago.
+    fn admit(&mut self, key: (ShardId, K), value: V, bytes: usize) {
+        let now = Instant::now();
+        let first_used = self.dismissed.take(&key).map_or(now, |(first_used, _)| first_used);
+        match now - first_used >= LATER {
+            true => self.young.insert(key, value, bytes),
+            false => self.probation.push(key, OnProbation { value, first_used }, bytes),
+        }
     }
 
     fn remove(&mut self, key: &(ShardId, K)) {
-        for generation in [&mut self.young, &mut self.old, &mut self.unread] {
-            generation.take(key);
-        }
+        self.young.take(key);
+        self.old.take(key);
+        self.unread.take(key);
+        self.probation.take(key);
     }
 
     fn shrink(&mut self, budget_bytes: usize) {
         let free = budget_bytes.saturating_sub(self.dirty_bytes);
-        while self.written_bytes > free / UNREAD_PART
-            && let Some((key, bytes)) = self.written.pop_front()
-        {
-            self.written_bytes -= bytes;
-            self.unread.take(&key);
+        self.unread.shrink(free / UNREAD_PART);
+        self.windows.shrink(free / WINDOWS_PART);
+        while let Some((key, tried, bytes)) = self.probation.pop_beyond(free / PROBATION_PART) {
+            self.dismissed.push(key, tried.first_used, bytes.max(DISMISSED_BYTES_MIN));
         }
-        let allowed = free - self.unread.bytes;
+        self.dismissed.shrink(budget_bytes);
+
+        // The shares that a replay fills count in full, so that filling them displaces nothing.
+        let allowed = free - self.unread.bytes() - free / WINDOWS_PART - free / PROBATION_PART;
         if self.young.bytes > allowed / 2 {
             self.old = std::mem::take(&mut self.young);
         }
@@ -192,85 +309,4 @@ impl<K: Ord + Copy, V> Generation<K, V> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const A: ShardId = ShardId(1);
-    const B: ShardId = ShardId(2);
-
-    #[test]
-    fn never_keeps_more_than_its_budget_less_what_is_dirty() {
-        let cache = Cache::new(1000);
-        for key in 0..100 {
-            cache.insert(A, key, key, 90);
-            assert!(cache.bytes() <= 1000, "{}", cache.bytes());
-        }
-        assert!(cache.bytes() >= 500);
-        cache.set_dirty(B, 500);
-        assert!(!cache.is_pressed() && cache.is_filling());
-        cache.set_dirty(B, 800);
-        cache.set_dirty(A, 100);
-        assert_eq!(cache.dirty_bytes(), 900);
-        assert!(cache.is_pressed());
-        assert!(cache.bytes() <= 100);
-        cache.set_dirty(B, 2000);
-        cache.insert(A, 1, 1, 10);
-        assert_eq!(cache.bytes(), 0);
-        cache.set_dirty(B, 0);
-        assert!(!cache.is_pressed());
-    }
-
-    /// On a node with much memory, writes could wait minutes for one checkpoint.
-    #[test]
-    fn dirty_data_is_bounded_however_large_the_memory_is() {
-        let cache: Cache<u64, u64> = Cache::new(16 << 30);
-        cache.set_dirty(A, DIRTY_BYTES_MAX);
-        assert!(cache.is_filling() && !cache.is_pressed());
-        cache.set_dirty(A, DIRTY_BYTES_MAX + 1);
-        assert!(cache.is_pressed());
-    }
-
-    #[test]
-    fn used_values_stay_and_unused_ones_are_evicted() {
-        let cache = Cache::new(1000);
-        cache.insert(A, 0, 0, 100);
-        for key in 1..50 {
-            cache.insert(A, key, key, 100);
-            assert_eq!(cache.get(A, 0), Some(0), "after {key}");
-        }
-        assert_eq!(cache.get(A, 1), None);
-    }
-
-    #[test]
-    fn values_that_nobody_reads_take_little_memory_and_displace_nothing() {
-        let cache = Cache::new(8000);
-        cache.insert(A, 0, 0, 100);
-        cache.insert_unread(A, 1, 1, 100);
-        assert_eq!(cache.get(A, 1), Some(1));
-        (2..500).for_each(|key| cache.insert_unread(A, key, key, 100));
-        assert_eq!(cache.bytes(), 200 + 8000 / UNREAD_PART);
-        let is_cached = [0, 1, 489, 490].map(|key| cache.get(A, key).is_some());
-        assert_eq!(is_cached, [true, true, false, true]);
-        cache.set_dirty(B, 8000);
-        assert_eq!(cache.bytes(), 0);
-    }
-
-    #[test]
-    fn a_value_inserted_again_counts_once() {
-        let cache = Cache::new(1000);
-        cache.insert(A, 0, 1, 100);
-        cache.insert_unread(A, 0, 2, 50);
-        cache.insert(A, 0, 2, 150);
-        assert_eq!((cache.get(A, 0), cache.bytes()), (Some(2), 150));
-    }
-
-    #[test]
-    fn forgetting_a_shard_leaves_the_others() {
-        let cache = Cache::new(1000);
-        cache.insert(A, 0, 1, 100);
-        cache.insert_unread(A, 1, 1, 100);
-        cache.insert(B, 0, 2, 100);
-        cache.forget(A);
-        assert_eq!((cache.get(A, 0), cache.get(B, 0), cache.bytes()), (None, Some(2), 100));
-    }
-}
+mod tests;

@@ -20,9 +20,9 @@ use crate::api::format::InUse;
 use crate::group::shard::Group;
 use crate::peers::clock::LeaderClock;
 use crate::replica::machine::data::Data;
+use crate::requests::answer::Answerer;
 use crate::requests::barrier::Barrier;
-use crate::requests::queued::{Queries, QueuedRun, RequestError};
-use crate::requests::read::answer_all;
+use crate::requests::queued::{QueuedRun, RequestError};
 
 /// Confirms with a majority that this node leads. Fails if it doesn't.
 type Round = Pin<Box<dyn Future<Output = Result<(), RequestError>> + Send>>;
@@ -139,9 +139,13 @@ impl EmptyReads {
         if run.first <= last_applied || run.first > first_missing {
             return None;
         }
-        let ask = |read: &Cow<'_, ReadGroup>| Query::WouldDeliver(ReadGroup::clone(read));
-        let queries = Queries { splits: run.splits, list: reads.iter().map(ask).collect() };
-        let answered = answer_all(&self.group, self.clock.stamp(), &queries).ok()?;
+        let answerer =
+            Answerer { group: &self.group, stamp: self.clock.stamp(), splits: run.splits };
+        // This may load an evicted stream. Waiting for it elsewhere would let later runs overtake.
+        let ask = |read: &Cow<'_, ReadGroup>| {
+            answerer.blocking(&Query::WouldDeliver(ReadGroup::clone(read))).ok()
+        };
+        let answered: Vec<Reply<Entry>> = reads.iter().map(ask).collect::<Option<_>>()?;
         let reply = |(read, found)| match found {
             Reply::Count(0) => Some(Reply::empty_group_read(read)),
             Reply::Refused(Refusal::Misplaced | Refusal::ShardSplit) => None,

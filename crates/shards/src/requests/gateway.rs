@@ -43,12 +43,14 @@ use crate::requests::size::command_bytes;
 
 mod calls;
 pub(crate) mod codec;
+mod cold;
 pub(crate) mod handle;
 mod own_replica;
 mod reads;
 mod split;
 
 use calls::call_run;
+use own_replica::Confirmed;
 use reads::{PendingRead, ReadQueue};
 
 /// The most sequence numbers in use at once, from the lowest unanswered one. Must stay below
@@ -84,8 +86,23 @@ struct PendingWrite {
 
 /// The result of a run or of queries that were sent to the leader.
 enum CallResult {
-    Run { attempt: u64, first: u64, count: usize, outcome: RunOutcome },
-    Reads { call: u64, outcome: ReadOutcome },
+    Run {
+        attempt: u64,
+        first: u64,
+        count: usize,
+        outcome: RunOutcome,
+    },
+    Reads {
+        call: u64,
+        outcome: ReadOutcome,
+    },
+    /// This node's replica answers the reads of a call, and those without a reply are cold.
+    ColdReads {
+        call: u64,
+        replies: Vec<Option<Reply<Entry>>>,
+        confirmed: Confirmed,
+    },
+    Fetched(cold::Fetched),
 }
 
 /// The arguments of [`Gateway::new`].
@@ -209,8 +226,9 @@ impl Gateway {
                     attempt: self.attempt,
                 });
             }
-            GatewayRequest::Read { query, answer } => {
-                self.reads.waiting.push_back(PendingRead { query, waiter: Some(answer), deadline });
+            GatewayRequest::Read { query, caller, answer } => {
+                let waiter = Some(answer);
+                self.reads.waiting.push_back(PendingRead { query, caller, waiter, deadline });
             }
             GatewayRequest::Split(next) => self.next_map = Some(next),
         }
@@ -339,6 +357,10 @@ impl Gateway {
                 self.handle_run(attempt, first..first + count as u64, outcome);
             }
             CallResult::Reads { call, outcome } => self.handle_reads(call, outcome),
+            CallResult::ColdReads { call, replies, confirmed } => {
+                self.handle_cold(call, replies, &confirmed);
+            }
+            CallResult::Fetched(fetched) => self.handle_fetched(fetched),
         }
     }
 

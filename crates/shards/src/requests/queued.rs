@@ -1,5 +1,7 @@
 //! Requests that wait at a shard's leader, and their outcomes.
 
+use std::sync::Arc;
+
 use base::NodeId;
 use streams::CommandRun;
 use streams::command::Stamp;
@@ -23,12 +25,52 @@ pub(crate) struct Queries {
     pub(crate) list: Vec<Query>,
 }
 
+/// The task that has sent a query: a connection, or a call of the gRPC API. The queries of one
+/// caller to one shard see states in the order in which they were sent. Those of different callers
+/// may overtake each other.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Caller(Option<tokio::task::Id>);
+
+impl Caller {
+    /// The running task. All code outside of tasks is one caller.
+    pub(crate) fn current() -> Self {
+        Self(tokio::task::try_id())
+    }
+}
+
 /// Queries that wait to be answered.
 pub(crate) struct ReadRequest {
-    pub(crate) queries: Queries,
-    /// The sender's replica; `None` if the sender leads, has none, or uses an older format.
-    pub(crate) follower: Option<Follower>,
+    pub(crate) queries: Arc<Queries>,
+    pub(crate) asker: Asker,
     pub(crate) answer: oneshot::Sender<Result<ReadReply, RequestError>>,
+}
+
+/// The gateway that has sent queries to the leader.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Asker {
+    /// The leader's own.
+    Leader,
+    Follower(Follower),
+    /// That of a node which has no replica, or uses an older format.
+    Other,
+}
+
+impl Asker {
+    pub(crate) fn follower(self) -> Option<Follower> {
+        match self {
+            Self::Follower(follower) => Some(follower),
+            Self::Leader | Self::Other => None,
+        }
+    }
+
+    /// Whether the gateway answers from its own replica if that must have this log entry.
+    pub(crate) fn answers_at(self, index: u64) -> bool {
+        match self {
+            Self::Leader => true,
+            Self::Follower(follower) => follower.answers_up_to.is_some_and(|up_to| up_to >= index),
+            Self::Other => false,
+        }
+    }
 }
 
 /// A follower's replica, at a moment after the reads of its clients had arrived.
@@ -45,7 +87,7 @@ pub(crate) struct Follower {
 pub(crate) enum ReadReply {
     /// The replies to the first queries.
     Replies(Vec<Reply<Entry>>),
-    /// The follower answers them as of `stamp`, once it has applied the log entry at `index`.
+    /// The gateway answers them as of `stamp`, once its replica has the log entry at `index`.
     Delegated { index: u64, stamp: Stamp },
 }
 

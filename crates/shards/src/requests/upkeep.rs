@@ -12,6 +12,7 @@ use streams::{Rules, UpkeepPosition};
 
 use crate::api::format::InUse;
 use crate::peers::clock::LeaderClock;
+use crate::replica::fetch::{Fetcher, Unanswered};
 use crate::replica::machine::data::Data;
 use crate::requests::gateway::handle::{Handle, Request};
 use crate::requests::routing::Routing;
@@ -42,7 +43,7 @@ pub(crate) async fn run(
     // A gateway must send nothing before the node knows how often its shard has been split.
     drop(routing.count().wait_for(|count| *count > 0).await);
     let mut position = UpkeepPosition::default();
-    while let Some(due) = search(&shard, &clock, Rules::of(format.get()), &mut position) {
+    while let Some(due) = search(&shard, &clock, Rules::of(format.get()), &mut position).await {
         // All are sent before any is awaited, so that they share a log entry.
         let send = |command| {
             let (request, answered) = Request::own(command);
@@ -61,19 +62,31 @@ pub(crate) async fn run(
 }
 
 /// What is due, if this node leads the shard; `None` once the shard has ended.
-fn search(
+async fn search(
     shard: &Weak<Shard>,
     clock: &LeaderClock,
     rules: Rules,
     position: &mut UpkeepPosition,
 ) -> Option<Due> {
-    let group = &shard.upgrade()?.group;
-    if !group.leads() {
+    let shard = shard.upgrade()?;
+    let replica = &shard.group.replica;
+    if !shard.group.leads() {
         return Some(Due { commands: Vec::new(), pause: TICK });
     }
-    Some(group.replica.with::<Data, _>(|data| {
+    let start = *position;
+    let search = |data: &mut Data| {
+        // A search that has lacked a block or a page is repeated from the same place.
+        *position = start;
         let searches = u32::try_from(data.state().upkeep_searches()).unwrap_or(u32::MAX);
         let commands = data.upkeep(|| clock.stamp(), rules, position);
-        Due { commands, pause: TICK.min(ROUND / searches.max(1)) }
-    }))
+        Ok(Due { commands, pause: TICK.min(ROUND / searches.max(1)) })
+    };
+    match Fetcher::new(replica).run(&[], search).await {
+        Ok(due) => Some(due),
+        Err(Unanswered::Closed) => None,
+        Err(Unanswered::Broken(broken)) => {
+            drop(replica.break_with(&broken));
+            None
+        }
+    }
 }

@@ -57,20 +57,31 @@ impl State {
     }
 
     /// Loads the evicted streams that [`State::answer`] needs for a query.
-    #[deny(clippy::wildcard_enum_match_arm)]
     pub fn load_for_query(&mut self, blocks: &dyn Blocks, query: &Query) -> Result<(), Fault> {
+        if self.answers_from_stubs(query) {
+            return Ok(());
+        }
+        query.keys().try_for_each(|key| {
+            if let Some(number) = self.names.get(key) {
+                self.evictable.note_used(*number);
+                return Ok(());
+            }
+            self.load_key(blocks, key)
+        })
+    }
+
+    /// Whether a query leaves evicted streams in the store.
+    #[deny(clippy::wildcard_enum_match_arm)]
+    pub(crate) fn answers_from_stubs(&self, query: &Query) -> bool {
         match query {
-            // The stubs answer these.
             Query::Length { .. }
             | Query::Exists { .. }
             | Query::Type { .. }
             | Query::Lifetime { .. }
-            | Query::LastIds { .. } => Ok(()),
+            | Query::LastIds { .. } => true,
             // Metrics ask every stream for its groups in turn.
-            Query::GroupPage { key, .. }
-                if self.evicted.get(key).is_some_and(|it| it.outline().groups_count == 0) =>
-            {
-                Ok(())
+            Query::GroupPage { key, .. } => {
+                self.evicted.get(key).is_some_and(|it| it.outline().groups_count == 0)
             }
             Query::Range { .. }
             | Query::Read { .. }
@@ -82,7 +93,6 @@ impl State {
             | Query::Consumers { .. }
             | Query::Policy { .. }
             | Query::StreamPage { .. }
-            | Query::GroupPage { .. }
             | Query::String { .. }
             | Query::Strings { .. }
             | Query::KeysCount
@@ -90,13 +100,7 @@ impl State {
             | Query::Keys { .. }
             | Query::KeyAt { .. }
             | Query::Object { .. }
-            | Query::WouldDeliver(_) => query.keys().try_for_each(|key| {
-                if let Some(number) = self.names.get(key) {
-                    self.evictable.note_used(*number);
-                    return Ok(());
-                }
-                self.load_key(blocks, key)
-            }),
+            | Query::WouldDeliver(_) => false,
         }
     }
 

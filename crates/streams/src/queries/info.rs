@@ -23,7 +23,7 @@ use super::lag::UnreadCounts;
 const NODES_BLOCKS_MAX: usize = 10_000;
 
 /// [`NODES_BLOCKS_MAX`] under the paged rules, where the pages of these blocks are fetched.
-const NODES_BLOCKS_PAGED_MAX: usize = 1000;
+pub(crate) const NODES_BLOCKS_PAGED_MAX: usize = 1000;
 
 pub(super) fn stream(
     view: View<'_>,

@@ -8,13 +8,14 @@ use base::{Feature, NodeId, ShardId};
 use streams::command::Command;
 use streams::error::Refusal;
 use streams::query::Query;
-use streams::reply::Reply;
+use streams::reply::{Entry, Reply};
 use tokio::sync::oneshot;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::api::answer::{Outcome, Pending, ProposeError};
 use crate::api::format;
 use crate::api::send_state::SendState;
+use crate::group::shard::Group;
 use crate::node::common::{CommonParts, pending_bytes_max};
 use crate::node::disk::data_dir::DataDir;
 use crate::node::disk::gauge::DiskGauge;
@@ -23,8 +24,9 @@ use crate::node::local::early_requests::EarlyRequests;
 use crate::node::local::groups::Groups;
 use crate::node::local::shards::LocalShards;
 use crate::peers::router::Router;
+use crate::requests::answer::Answerer;
 use crate::requests::gateway::handle::Request;
-use crate::requests::read;
+use crate::requests::queued::Caller;
 use crate::requests::routing::{Routing, Table};
 
 /// How often waiting requests are checked for their timeout.
@@ -40,6 +42,7 @@ pub(crate) struct Intake {
     router: Arc<Router>,
     /// The number of shards in `cluster.toml`.
     configured_shards: u16,
+    request_timeout: Duration,
 }
 
 impl Intake {
@@ -53,6 +56,7 @@ impl Intake {
             data_dir: parts.data_dir.clone(),
             router: parts.router.clone(),
             configured_shards: parts.first_map.len(),
+            request_timeout: options.request_timeout,
         }
     }
 
@@ -79,17 +83,43 @@ impl Intake {
             return Pending::ready(Err(error));
         }
         let (answer, pending) = Pending::new();
-        self.send(shard, Request::Read { query, answer });
+        self.send(shard, Request::Read { query, caller: Caller::current(), answer });
         pending
     }
 
     /// Answers from this node's replica if it can, and asks the leader otherwise.
-    pub(crate) fn read_here(&self, shard: ShardId, query: Query) -> Pending {
+    pub(crate) fn read_here(self: &Arc<Self>, shard: ShardId, query: Query) -> Pending {
         let Some(group) = self.groups.get(shard) else { return self.read(shard, query) };
-        match read::answer_here(&group, &query) {
+        match Answerer::unconfirmed(&group).cached(&query) {
+            Ok(Some(reply)) => self.reply_here(shard, query, reply),
+            Ok(None) => {
+                let (answer, pending) = Pending::new();
+                let intake = self.clone();
+                group.thread.clone().spawn(async move {
+                    drop(answer.send(intake.fetch_here(&group, query).await));
+                });
+                pending
+            }
+            Err(_) => Pending::ready(Err(ProposeError::Stopped)),
+        }
+    }
+
+    /// Answers a cold query from this node's replica.
+    async fn fetch_here(&self, group: &Group, query: Query) -> Outcome {
+        let answering = Answerer::unconfirmed(group).fetching(&query);
+        match timeout(self.request_timeout, answering).await {
+            Ok(Ok(reply)) => self.reply_here(group.shard, query, reply).await,
+            // The replica was closed meanwhile.
+            Ok(Err(_)) => self.read(group.shard, query).await,
+            Err(_) => Err(ProposeError::Expired),
+        }
+    }
+
+    fn reply_here(&self, shard: ShardId, query: Query, reply: Reply<Entry>) -> Pending {
+        match reply {
             // The replica may have applied a split that the node's map lacks.
-            Ok(Reply::Refused(Refusal::Misplaced)) => self.read(shard, query),
-            outcome => Pending::ready(outcome),
+            Reply::Refused(Refusal::Misplaced) => self.read(shard, query),
+            reply => Pending::ready(Ok(reply)),
         }
     }
 

@@ -25,7 +25,7 @@ use crate::peers::router::Router;
 use crate::replica::machine::OnBroken;
 use crate::replica::machine::data::{Data, EventReceiver};
 use crate::replica::state::Replica;
-use crate::replica::state_machine;
+use crate::replica::{read_ahead, state_machine};
 use crate::requests::barrier::Barrier;
 use crate::requests::empty_reads::EmptyReads;
 use crate::requests::gateway::handle::{Budget, Handle};
@@ -164,9 +164,10 @@ impl GroupStarter {
         Ok(Arc::new(Shard { group, proposer, reader, waits }))
     }
 
-    /// Starts the tasks that only a data shard has: for its events and for its upkeep.
+    /// Starts the tasks that only a data shard has: for reading ahead, its events and its upkeep.
     pub(super) fn start_data_tasks(&self, shard: &Arc<Shard>, gateway: Handle, tasks: &Tasks) {
         let Self { router, routing, clock, bus, .. } = self;
+        tasks.spawn(read_ahead::run(Arc::downgrade(&shard.group.replica)));
         let wanted = bus.events_wanted();
         let events = shard.group.replica.with(|data: &mut Data| data.events_while(wanted));
         let shard = Arc::downgrade(shard);

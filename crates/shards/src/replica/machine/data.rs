@@ -2,8 +2,6 @@
 //! and evicted streams from cache and store, and applies each gateway's commands exactly once. What
 //! a command does is up to `streams`.
 
-use std::cell::RefCell;
-use std::fmt::Debug;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -12,39 +10,32 @@ use base::{Clock, ShardId};
 use bytes::Bytes;
 use store::{Store, Unwanted};
 use streams::command::{Command, ReadGroup, Stamp};
-use streams::error::{Fault, Refusal};
+use streams::error::Refusal;
 use streams::event::Event;
-use streams::id::{BlockKey, PageKey, StreamNumber};
 use streams::limits::RUN_REPLY_BYTES_MAX;
 use streams::query::Query;
 use streams::reply::{Entry, EntryRef, Reply};
 use streams::{
-    Admit, Applied, Batch, Block, Blocks, CommandRun, IndexPage, Loader, NotAdmitted, Origin,
-    Rules, State, UpkeepPosition, last_fetched_key,
+    Admit, Applied, Batch, CommandRun, Loader, NotAdmitted, Origin, Rules, State, UpkeepPosition,
+    last_fetched_key,
 };
 use tokio::sync::mpsc;
 
 use super::{Broken, Contents, Dirty, Machine, Parts};
-use crate::replica::cache::Cache;
-use crate::replica::parts::stored_parts;
 use crate::runtime::types::Outcomes;
 
-/// Cache for the blocks and the index pages of all shards of a node.
-pub(crate) type BlockCache = Cache<CacheKey, Cached>;
+mod cursors;
+mod fetching;
+mod held;
+mod reader;
+mod source;
 
-/// The name of a cached value.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum CacheKey {
-    Block(BlockKey),
-    Page(PageKey),
-}
-
-/// A cached value, of the kind that its key names.
-#[derive(Clone, Debug)]
-pub(crate) enum Cached {
-    Block(Arc<Block>),
-    Page(Arc<IndexPage>),
-}
+pub(crate) use cursors::CursorName;
+use cursors::Cursors;
+pub(crate) use fetching::{FORECAST_BYTES, Missing};
+pub(crate) use held::Held;
+use reader::BlockReader;
+pub(crate) use source::{BlockCache, Source};
 
 /// A node's memory for streams that could be evicted. Each machine holds a clone and gets an equal
 /// share, since keys are spread evenly over the shards.
@@ -66,6 +57,7 @@ impl StreamsMemory {
 pub(crate) struct Data {
     state: State,
     blocks: BlockReader,
+    cursors: Cursors,
     memory: StreamsMemory,
     event_senders: Vec<EventSender>,
     /// Keys that have expired since this replica was opened.
@@ -101,13 +93,6 @@ impl EventReceiver {
     }
 }
 
-/// Reads sealed blocks, index pages and streams that the state doesn't hold, from cache or store.
-struct BlockReader {
-    shard: ShardId,
-    store: Arc<dyn Store>,
-    cache: Arc<BlockCache>,
-}
-
 impl Data {
     /// An empty shard whose blocks are in `store`.
     pub(crate) fn new(
@@ -116,10 +101,11 @@ impl Data {
         cache: Arc<BlockCache>,
         memory: StreamsMemory,
     ) -> Self {
-        let blocks = BlockReader { shard, store, cache };
+        let blocks = BlockReader::new(Source { shard, store }, cache);
         Self {
             state: State::new(),
             blocks,
+            cursors: Cursors::default(),
             memory,
             event_senders: Vec::new(),
             expired: 0,
@@ -168,6 +154,7 @@ impl Data {
             let reply = self.state.answer(blocks, stamp, query)?;
             self.state.resolve(blocks, reply)
         })?;
+        self.cursors.answered(&self.state, &self.blocks, query, &reply);
         self.shrink();
         Ok(reply)
     }
@@ -260,7 +247,9 @@ impl Data {
                 }
                 Admit::Refused(refused) => Reply::Refused(refusal(refused)),
             };
-            cost_bytes += self.blocks.open(|blocks| self.state.reply_bytes(blocks, &reply))?;
+            let reply_bytes = self.blocks.open(|blocks| self.state.reply_bytes(blocks, &reply))?;
+            cost_bytes += reply_bytes;
+            self.cursors.note_command(command, reply_bytes);
             if answer {
                 replies.push(self.resolve(reply)?);
             }
@@ -312,118 +301,13 @@ fn refusal(refused: NotAdmitted) -> Refusal {
     }
 }
 
-impl BlockReader {
-    /// Runs an operation that may read the store. If a read fails, returns that error, whatever
-    /// `run` returns.
-    fn open<T>(&self, run: impl FnOnce(&dyn Blocks) -> Result<T, Fault>) -> Result<T, Broken> {
-        let reads = OperationReads {
-            reader: self,
-            last: RefCell::new(None),
-            last_page: RefCell::new(None),
-            failure: RefCell::new(None),
-        };
-        let done = run(&reads);
-        match reads.failure.into_inner() {
-            Some(broken) => Err(broken),
-            None => Ok(done?),
-        }
+fn load_state(header: &[u8], parts: &mut Parts<'_>) -> Result<State, Broken> {
+    let mut loader = Loader::new(header)?.evicting();
+    for part in parts {
+        let (key, value) = part?;
+        loader.part(&key, &value)?;
     }
-
-    fn block(&self, key: BlockKey) -> Result<Arc<Block>, Broken> {
-        if let Some(Cached::Block(block)) = self.cache.get(self.shard, CacheKey::Block(key)) {
-            return Ok(block);
-        }
-        let block = Arc::new(self.read(&streams::block_part_key(key), key, Block::decode)?);
-        let cached = Cached::Block(block.clone());
-        self.cache.insert(self.shard, CacheKey::Block(key), cached, cached_bytes(&block));
-        Ok(block)
-    }
-
-    fn index_page(&self, key: PageKey) -> Result<Arc<IndexPage>, Broken> {
-        if let Some(Cached::Page(page)) = self.cache.get(self.shard, CacheKey::Page(key)) {
-            return Ok(page);
-        }
-        let page =
-            self.read(&streams::page_part_key(key.stream, key.page), key, IndexPage::decode)?;
-        if page.hash() != key.hash {
-            return Err(self.damaged(key, "it has other content"));
-        }
-        let page = Arc::new(page);
-        let cached = Cached::Page(page.clone());
-        self.cache.insert(self.shard, CacheKey::Page(key), cached, page.memory_bytes());
-        Ok(page)
-    }
-
-    /// Reads and decodes a part that the state refers to as `name`.
-    fn read<T>(
-        &self,
-        part: &[u8],
-        name: impl Debug,
-        decode: fn(&Bytes) -> Result<T, Fault>,
-    ) -> Result<T, Broken> {
-        let bytes = self.store.get(self.shard, part)?;
-        let bytes = bytes.ok_or_else(|| self.damaged(&name, "it is missing"))?;
-        decode(&bytes).map_err(|fault| self.damaged(&name, &fault.to_string()))
-    }
-
-    fn damaged(&self, name: impl Debug, detail: &str) -> Broken {
-        let key = format!("{name:?}");
-        store::Error::Damaged { shard: self.shard, key, detail: detail.to_owned() }.into()
-    }
-}
-
-/// The reads of one operation.
-struct OperationReads<'a> {
-    reader: &'a BlockReader,
-    /// Most operations read the same block many times, one stream entry after another.
-    last: RefCell<Option<(BlockKey, Arc<Block>)>>,
-    last_page: RefCell<Option<(PageKey, Arc<IndexPage>)>>,
-    failure: RefCell<Option<Broken>>,
-}
-
-impl OperationReads<'_> {
-    fn note_failure<T>(&self, read: Result<T, Broken>) -> Option<T> {
-        match read {
-            Ok(value) => Some(value),
-            Err(broken) => {
-                *self.failure.borrow_mut() = Some(broken);
-                None
-            }
-        }
-    }
-}
-
-impl Blocks for OperationReads<'_> {
-    fn block(&self, key: BlockKey) -> Option<Arc<Block>> {
-        if let Some((_, block)) = self.last.borrow().as_ref().filter(|(at, _)| *at == key) {
-            return Some(Arc::clone(block));
-        }
-        let block = self.note_failure(self.reader.block(key))?;
-        *self.last.borrow_mut() = Some((key, Arc::clone(&block)));
-        Some(block)
-    }
-
-    fn index_page(&self, key: PageKey) -> Option<Arc<IndexPage>> {
-        if let Some((_, page)) = self.last_page.borrow().as_ref().filter(|(at, _)| *at == key) {
-            return Some(Arc::clone(page));
-        }
-        let page = self.note_failure(self.reader.index_page(key))?;
-        *self.last_page.borrow_mut() = Some((key, Arc::clone(&page)));
-        Some(page)
-    }
-
-    fn stream_parts(&self, stream: StreamNumber) -> Option<Vec<(Bytes, Bytes)>> {
-        let BlockReader { shard, store, .. } = self.reader;
-        let prefix = streams::stream_prefix(stream);
-        self.note_failure(stored_parts(&**store, *shard, &prefix, &last_fetched_key).collect())
-    }
-}
-
-/// Approximate memory that a cached block uses beside its bytes.
-const BLOCK_OVERHEAD_BYTES: usize = 160;
-
-fn cached_bytes(block: &Block) -> usize {
-    block.bytes().len() + BLOCK_OVERHEAD_BYTES
+    Ok(loader.finish()?)
 }
 
 impl Machine for Data {
@@ -442,6 +326,7 @@ impl Machine for Data {
         if let Some(events) = events.filter(|events| !events.is_empty()) {
             self.wanting_events().for_each(|one| drop(one.events.send(events.clone())));
         }
+        self.cursors.applied(&self.state, &self.blocks);
         self.shrink();
         Ok(outcomes)
     }
@@ -475,16 +360,9 @@ impl Machine for Data {
     }
 
     fn switched(&mut self) {
-        let BlockReader { shard, cache, .. } = &self.blocks;
         let released = self.state.release();
-        for (key, block) in released.blocks {
-            let bytes = cached_bytes(&block);
-            cache.insert_unread(*shard, CacheKey::Block(key), Cached::Block(block), bytes);
-        }
-        for (key, page) in released.pages {
-            let bytes = page.memory_bytes();
-            cache.insert_unread(*shard, CacheKey::Page(key), Cached::Page(page), bytes);
-        }
+        self.cursors.switched(&self.state, &released);
+        self.blocks.switched(released);
     }
 
     fn shrink(&mut self) -> bool {
@@ -496,17 +374,12 @@ impl Machine for Data {
     }
 
     fn load(&mut self, header: &[u8], parts: &mut Parts<'_>) -> Result<(), Broken> {
-        self.blocks.cache.forget(self.blocks.shard);
-        if let Some(state) = self.forked.take() {
-            self.state = *state;
-            return Ok(());
-        }
-        let mut loader = Loader::new(header)?.evicting();
-        for part in parts {
-            let (key, value) = part?;
-            loader.part(&key, &value)?;
-        }
-        self.state = loader.finish()?;
+        self.blocks.forget();
+        self.state = match self.forked.take() {
+            Some(state) => *state,
+            None => load_state(header, parts)?,
+        };
+        self.cursors.loaded(&self.state, &self.blocks);
         Ok(())
     }
 

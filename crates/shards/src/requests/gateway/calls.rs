@@ -1,5 +1,4 @@
-//! Calls from a gateway to a shard's leader on another node. Retries after a failure are up to the
-//! gateway.
+//! Calls from a gateway to a shard's leader. Retries after a failure are up to the gateway.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,15 +7,14 @@ use base::{NodeId, ShardId};
 use bytes::Bytes;
 use streams::command::Command;
 use streams::{Batch, CommandRun};
+use tokio::sync::oneshot;
 
 use super::codec::{self, Malformed};
-use super::own_replica;
+use super::own_replica::{self, Answered, Confirmed, ReadCall};
 use crate::api::limits::time_on_slowest_line;
 use crate::peers::router::Router;
 use crate::peers::router::call::{CallError, Content, Method};
-use crate::requests::queued::{
-    Follower, Queries, ReadOutcome, ReadReply, RequestError, RunOutcome,
-};
+use crate::requests::queued::{Asker, Follower, ReadReply, ReadRequest, RequestError, RunOutcome};
 use crate::requests::shard::Shard;
 
 /// How long a remote leader may take to answer a run before the run is sent again. The answer comes
@@ -51,26 +49,48 @@ pub(super) async fn call_reads(
     router: Arc<Router>,
     leader: NodeId,
     shard: ShardId,
-    queries: Queries,
+    reads: ReadCall,
     replica: Option<(Follower, Arc<Shard>)>,
-) -> ReadOutcome {
+) -> Result<Answered, RequestError> {
+    let queries = &*reads.queries;
     let call = async |method, content: Bytes| {
         let timeout = CALL_TIMEOUT + ENTRIES_TIMEOUT;
         let called = router.call(leader, shard, method, content, timeout).await;
         outcome_of(called, codec::decode_read_reply)
     };
     if let Some((follower, replica)) = replica {
-        match call(Method::FollowerRead, codec::encode_follower_read(&follower, &queries)).await? {
-            ReadReply::Replies(replies) => return Ok(replies),
+        match call(Method::FollowerRead, codec::encode_follower_read(&follower, queries)).await? {
+            ReadReply::Replies(replies) => return Ok(Answered::All(replies)),
             ReadReply::Delegated { index, stamp } => {
-                let answered = own_replica::answer_at(&replica.group, index, stamp, &queries).await;
-                if answered.is_ok() {
-                    return answered;
+                let applied = own_replica::await_applied(&replica.group, index).await;
+                let confirmed = Confirmed { shard: replica, stamp, splits: queries.splits };
+                if applied.is_ok()
+                    && let Ok(answered) = confirmed.answer(&reads).await
+                {
+                    return Ok(answered);
                 }
             }
         }
     }
-    call(Method::Read, codec::encode_queries(&queries)).await?.replies()
+    call(Method::Read, codec::encode_queries(queries)).await?.replies().map(Answered::All)
+}
+
+/// Has the leader on this node confirm queries, and answers them from its replica.
+pub(super) fn ask_own_leader(
+    shard: Arc<Shard>,
+    reads: ReadCall,
+) -> impl Future<Output = Result<Answered, RequestError>> {
+    let (answer, reply) = oneshot::channel();
+    let queries = reads.queries.clone();
+    drop(shard.reader.send(ReadRequest { queries, asker: Asker::Leader, answer }));
+    async move {
+        match reply.await.unwrap_or(Err(RequestError::OutcomeUnknown))? {
+            ReadReply::Replies(replies) => Ok(Answered::All(replies)),
+            ReadReply::Delegated { stamp, .. } => {
+                Confirmed { shard, stamp, splits: reads.queries.splits }.answer(&reads).await
+            }
+        }
+    }
 }
 
 fn outcome_of<T>(

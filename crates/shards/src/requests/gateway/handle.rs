@@ -11,12 +11,13 @@ use topology::ShardMap;
 
 use crate::api::answer::{Outcome, ProposeError};
 use crate::api::send_state::SendState;
+use crate::requests::queued::Caller;
 use crate::requests::size::command_bytes;
 
 /// A request of a client, on its way to a gateway.
 pub(crate) enum Request {
     Write { command: Command, answer: oneshot::Sender<Outcome>, send_state: SendState },
-    Read { query: Query, answer: oneshot::Sender<Outcome> },
+    Read { query: Query, caller: Caller, answer: oneshot::Sender<Outcome> },
 }
 
 impl Request {
@@ -43,6 +44,7 @@ pub(crate) enum GatewayRequest {
     },
     Read {
         query: Query,
+        caller: Caller,
         answer: oneshot::Sender<Outcome>,
     },
     Split(Box<NextMap>),
@@ -125,8 +127,8 @@ impl Handle {
             Request::Write { command, answer, send_state } => {
                 self.write(command, answer, send_state)
             }
-            Request::Read { query, answer } => {
-                drop(self.requests.send(GatewayRequest::Read { query, answer }));
+            Request::Read { query, caller, answer } => {
+                drop(self.requests.send(GatewayRequest::Read { query, caller, answer }));
             }
         }
     }

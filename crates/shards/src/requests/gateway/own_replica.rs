@@ -1,15 +1,18 @@
-//! Reads that a follower answers from its own replica, once the leader has confirmed which log
-//! entry they must see. Their replies are not encoded, and cross no network.
+//! Reads that a gateway answers from its own node's replica, once the leader has confirmed which
+//! log entry they must see. Their replies are not encoded, and cross no network.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use base::NodeId;
 use streams::command::Stamp;
 use streams::query::Query;
+use streams::reply::{Entry, Reply};
 
 use crate::group::shard::Group;
-use crate::requests::queued::{Follower, Queries, ReadOutcome, RequestError};
-use crate::requests::read::{answer, answer_some};
+use crate::requests::answer::Answerer;
+use crate::requests::queued::{Caller, Follower, Queries, RequestError};
+use crate::requests::shard::Shard;
 
 /// From this size on, the replies to one call cost the leader and the link more than a short wait
 /// costs their readers.
@@ -58,23 +61,53 @@ fn is_replicated(query: &Query) -> bool {
     )
 }
 
-/// Answers the first queries once the log entry at `index` is applied. Fails if that takes too
-/// long, or if the replica is being replaced or deleted.
-pub(super) async fn answer_at(
-    group: &Group,
-    index: u64,
-    stamp: Stamp,
-    queries: &Queries,
-) -> ReadOutcome {
+/// Waits until a follower has applied the log entry at `index`. Fails if that takes too long, or if
+/// its replica is being replaced or deleted.
+pub(super) async fn await_applied(group: &Group, index: u64) -> Result<(), RequestError> {
     let is_applied = || group.replica.applied().is_some_and(|applied| applied.index >= index);
     if !is_applied() {
         let wait = group.raft.wait(None);
         let applied = wait.applied_index_at_least(Some(index), "a follower's read");
         drop(tokio::time::timeout(APPLY_TIMEOUT, applied).await);
     }
-    let answer = |query: &Query| match is_applied() && !group.feed.is_stopped() {
-        true => answer(group, stamp, queries.splits, query),
+    match is_applied() && !group.feed.is_stopped() {
+        true => Ok(()),
         false => Err(RequestError::OutcomeUnknown),
-    };
-    answer_some(&queries.list, &mut 0, answer).await
+    }
+}
+
+/// The queries of one call, with the caller of each.
+pub(super) struct ReadCall {
+    pub(super) queries: Arc<Queries>,
+    pub(super) callers: Vec<Caller>,
+}
+
+/// The replies to the first queries of a call.
+pub(super) enum Answered {
+    All(Vec<Reply<Entry>>),
+    /// Those that are `None` are cold, or follow a cold one of their caller.
+    Partly(Vec<Option<Reply<Entry>>>, Confirmed),
+}
+
+/// A replica that has applied everything that the queries of one call must see.
+#[derive(Clone)]
+pub(super) struct Confirmed {
+    pub(super) shard: Arc<Shard>,
+    pub(super) stamp: Stamp,
+    pub(super) splits: u16,
+}
+
+impl Confirmed {
+    pub(super) fn answerer(&self) -> Answerer<'_> {
+        Answerer { group: &self.shard.group, stamp: self.stamp, splits: self.splits }
+    }
+
+    /// Answers the first queries of a call, as far as that needs no store.
+    pub(super) async fn answer(self, call: &ReadCall) -> Result<Answered, RequestError> {
+        let replies = self.answerer().some_cached(&call.queries.list, &call.callers).await?;
+        Ok(match replies.iter().all(Option::is_some) {
+            true => Answered::All(replies.into_iter().flatten().collect()),
+            false => Answered::Partly(replies, self),
+        })
+    }
 }

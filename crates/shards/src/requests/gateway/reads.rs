@@ -3,8 +3,11 @@
 //! There is only one call at a time, because the leader answers only the first queries of a call if
 //! the replies are large. A second call could answer later queries from an earlier state than the
 //! repeated ones, or its queries would have to wait for them.
+//!
+//! Reads that wait for this node's store leave their call, and hold back only the later reads of
+//! their own caller.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use base::{Feature, NodeId};
@@ -15,12 +18,13 @@ use streams::reply::Reply;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::calls::call_reads;
+use super::calls::{ask_own_leader, call_reads};
 use super::handle::Request;
+use super::own_replica::{Answered, ReadCall};
 use super::{CallResult, Gateway, GatewaySetup, own_replica};
 use crate::api::answer::{Outcome, ProposeError};
 use crate::api::limits::MESSAGE_BYTES;
-use crate::requests::queued::{Follower, Queries, ReadOutcome, ReadRequest, RequestError};
+use crate::requests::queued::{Caller, Follower, Queries, ReadOutcome, RequestError};
 use crate::requests::shard::Shard;
 use crate::requests::size::query_bytes;
 
@@ -29,6 +33,7 @@ const QUERIES_MAX: usize = 1024;
 
 pub(super) struct PendingRead {
     pub(super) query: Query,
+    pub(super) caller: Caller,
     /// `None` once answered, which includes a deadline that passed while the call was in flight.
     pub(super) waiter: Option<oneshot::Sender<Outcome>>,
     pub(super) deadline: Instant,
@@ -36,23 +41,26 @@ pub(super) struct PendingRead {
 
 impl PendingRead {
     /// Whether a client still waits for the reply.
-    fn is_open(&self) -> bool {
+    pub(super) fn is_open(&self) -> bool {
         self.waiter.as_ref().is_some_and(|waiter| !waiter.is_closed())
     }
 
-    fn answer(&mut self, outcome: Outcome) {
+    pub(super) fn answer(&mut self, outcome: Outcome) {
         if let Some(waiter) = self.waiter.take() {
             drop(waiter.send(outcome));
         }
     }
 }
 
-/// The unanswered reads, in the order of their deadlines.
+/// The unanswered reads. Each list is in the order of their deadlines.
 #[derive(Default)]
 pub(super) struct ReadQueue {
     /// The reads of the call in flight.
     pub(super) sent: Vec<PendingRead>,
     pub(super) waiting: VecDeque<PendingRead>,
+    /// The callers that have cold reads, each with its later reads. The cold ones have earlier
+    /// deadlines and end by them, so these need no watching.
+    pub(super) held_back: BTreeMap<Caller, Vec<PendingRead>>,
     /// The number of the latest call. Results of earlier calls are ignored.
     pub(super) call: u64,
     /// Whether the replies to the last call were above [`own_replica::LARGE_BYTES`].
@@ -67,20 +75,36 @@ impl ReadQueue {
 
     /// The earliest deadline.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        let mut reads = self.sent.iter().chain(&self.waiting);
-        reads.find(|one| one.waiter.is_some()).map(|one| one.deadline)
+        let is_unanswered = |one: &&PendingRead| one.waiter.is_some();
+        let firsts =
+            [self.sent.iter().find(is_unanswered), self.waiting.iter().find(is_unanswered)];
+        firsts.into_iter().flatten().map(|one| one.deadline).min()
     }
 
-    /// Puts the reads in flight back at the front of the queue, and ignores the result of their call.
+    /// Puts the reads in flight back into the queue, and ignores the result of their call.
     pub(super) fn send_again(&mut self) {
         self.call += 1;
-        self.sent.drain(..).rev().for_each(|one| self.waiting.push_front(one));
+        let sent = std::mem::take(&mut self.sent);
+        self.put_back(sent);
+    }
+
+    /// Puts reads back into the queue, before the later ones of their callers.
+    pub(super) fn put_back(&mut self, reads: Vec<PendingRead>) {
+        let are_earliest = match (reads.last(), self.waiting.front()) {
+            (Some(last), Some(next)) => last.deadline <= next.deadline,
+            (None, _) | (_, None) => true,
+        };
+        reads.into_iter().rev().for_each(|one| self.waiting.push_front(one));
+        if !are_earliest {
+            self.waiting.make_contiguous().sort_by_key(|one| one.deadline);
+        }
     }
 
     /// Answers the reads whose deadline has passed. The call in flight continues for the others.
     pub(super) fn expire(&mut self, now: Instant) {
-        let reads = self.sent.iter_mut().chain(&mut self.waiting);
-        let late = reads.take_while(|one| one.deadline <= now);
+        let is_late = |one: &&mut PendingRead| one.deadline <= now;
+        let sent = self.sent.iter_mut().take_while(is_late);
+        let late = sent.chain(self.waiting.iter_mut().take_while(is_late));
         late.for_each(|one| one.answer(Err(ProposeError::Expired)));
         // Without a leader, nothing else removes answered reads.
         while self.waiting.pop_front_if(|one| one.waiter.is_none()).is_some() {}
@@ -90,11 +114,13 @@ impl ReadQueue {
     pub(super) fn take_requests(&mut self) -> impl Iterator<Item = Request> {
         self.send_again();
         let reads = self.waiting.drain(..);
-        reads.filter_map(|it| Some(Request::Read { query: it.query, answer: it.waiter? }))
+        reads.filter_map(|PendingRead { query, caller, waiter, .. }| {
+            Some(Request::Read { query, caller, answer: waiter? })
+        })
     }
 
     /// Starts a call with as many reads as fit into a message, and returns their queries. `None` if
-    /// all clients have gone.
+    /// all clients have gone or are held back.
     fn begin_call(&mut self) -> Option<Vec<Query>> {
         self.waiting.retain(PendingRead::is_open);
         let mut bytes = 0;
@@ -102,6 +128,10 @@ impl ReadQueue {
             && self.sent.len() < QUERIES_MAX
             && let Some(read) = self.waiting.pop_front()
         {
+            if let Some(held_back) = self.held_back.get_mut(&read.caller) {
+                held_back.push(read);
+                continue;
+            }
             bytes += query_bytes(&read.query);
             self.sent.push(read);
         }
@@ -123,24 +153,28 @@ impl Gateway {
     /// Sends waiting reads to the leader in one call.
     pub(super) fn send_reads(&mut self, target: NodeId) {
         let Some(list) = self.reads.begin_call() else { return };
-        let queries = Queries { splits: self.splits(), list };
+        let queries = Arc::new(Queries { splits: self.splits(), list });
+        let callers = self.reads.sent.iter().map(|one| one.caller).collect();
+        let reads = ReadCall { queries, callers };
         let results = self.result_sender.clone();
         let call = self.reads.call;
-        let outcome = if let Some(here) = self.setup.route.here() {
-            let (answer, outcome) = oneshot::channel();
-            drop(here.reader.send(ReadRequest { queries, follower: None, answer }));
-            Either::Left(async move {
-                outcome.await.unwrap_or(Err(RequestError::OutcomeUnknown))?.replies()
-            })
+        let answered = if let Some(here) = self.setup.route.here() {
+            Either::Left(ask_own_leader(here.clone(), reads))
         } else {
             let router = self.setup.router.clone();
             let shard = self.setup.shard;
-            let replica = self.offer_replica(&queries);
-            Either::Right(call_reads(router, target, shard, queries, replica))
+            let replica = self.offer_replica(&reads.queries);
+            Either::Right(call_reads(router, target, shard, reads, replica))
         };
         crate::runtime::spawn(async move {
-            let outcome = outcome.await;
-            drop(results.send(CallResult::Reads { call, outcome }));
+            let result = match answered.await {
+                Ok(Answered::All(replies)) => CallResult::Reads { call, outcome: Ok(replies) },
+                Ok(Answered::Partly(replies, confirmed)) => {
+                    CallResult::ColdReads { call, replies, confirmed }
+                }
+                Err(failed) => CallResult::Reads { call, outcome: Err(failed) },
+            };
+            drop(results.send(result));
         });
     }
 

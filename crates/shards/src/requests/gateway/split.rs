@@ -16,11 +16,14 @@ impl Gateway {
     }
 
     /// Switches the node's routing to the next map, if that is known and no caller waits for a
-    /// command that may still be applied.
+    /// command that may still be applied, or for the store.
     pub(super) fn follow_split(&mut self) {
         let is_settled = |write: &PendingWrite| write.waiter.is_none() || write.awaits_next_map;
         let numbered = to_index(self.never_sent - self.lowest);
         if self.next_map.is_none() || !self.writes.range(..numbered).all(is_settled) {
+            return;
+        }
+        if !self.reads.held_back.is_empty() {
             return;
         }
         let next = self.next_map.take().expect("it was just checked");

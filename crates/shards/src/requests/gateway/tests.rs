@@ -7,7 +7,7 @@ use streams::query::Query;
 
 use super::*;
 use crate::requests::gateway::handle::Handle;
-use crate::requests::queued::Queries;
+use crate::requests::queued::{Caller, Queries};
 use crate::requests::size::query_bytes;
 
 type Answer = oneshot::Receiver<Outcome>;
@@ -180,7 +180,8 @@ fn router_without_peers() -> Gateway {
 fn read(key: Bytes) -> (PendingRead, Answer) {
     let (waiter, answer) = oneshot::channel();
     let deadline = Instant::now() + Duration::from_secs(9);
-    (PendingRead { query: Query::Length { key }, waiter: Some(waiter), deadline }, answer)
+    let query = Query::Length { key };
+    (PendingRead { query, caller: Caller::default(), waiter: Some(waiter), deadline }, answer)
 }
 
 /// Otherwise reads would wait until the call to the old leader times out.

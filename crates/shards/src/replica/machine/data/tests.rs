@@ -6,11 +6,12 @@ use store::{CheckpointNumber, Memory, PUT_PARTS_MAX, Part, Switch};
 use streams::command::{
     Add, AddId, AutoClaim, Claim, GroupStart, Keep, ReadFrom, References, Trim,
 };
-use streams::id::PageNumber;
+use streams::id::{PageNumber, StreamNumber};
 use streams::limits::PAGE_BLOCKS;
 use streams::{ShardSettings, Texts};
 
 use super::*;
+use crate::replica::parts::stored_parts;
 
 const SHARD: ShardId = ShardId(1);
 

@@ -1,0 +1,88 @@
+//! Fetches what a shard's state needs from the store, on whichever thread calls it.
+
+use std::sync::Arc;
+
+use base::ShardId;
+use bytes::Bytes;
+use store::Store;
+use streams::id::{BlockKey, PageKey, StreamNumber};
+use streams::{Block, IndexPage, Need};
+
+use crate::replica::cache::Cache;
+use crate::replica::machine::Broken;
+use crate::replica::parts::stored_parts;
+
+/// Approximate memory that a cached value uses beside its bytes.
+const OVERHEAD_BYTES: usize = 192;
+
+/// Cache for the blocks and the pages of indexes of all shards of a node. Their keys name the same
+/// value for ever. That of an evicted stream doesn't, so it is never cached.
+pub(crate) type BlockCache = Cache<Need, Fetched>;
+
+/// The value that a [`Need`] names.
+#[derive(Clone, Debug)]
+pub(crate) enum Fetched {
+    Block(Arc<Block>),
+    Page(Arc<IndexPage>),
+    Stream(Arc<[(Bytes, Bytes)]>),
+}
+
+impl Fetched {
+    /// About the memory that the value takes.
+    pub(super) fn bytes(&self) -> usize {
+        let own = match self {
+            Self::Block(block) => block.bytes().len(),
+            Self::Page(page) => page.memory_bytes(),
+            Self::Stream(parts) => parts.iter().map(|(key, value)| key.len() + value.len()).sum(),
+        };
+        own + OVERHEAD_BYTES
+    }
+}
+
+/// The current checkpoint of one shard.
+#[derive(Clone)]
+pub(crate) struct Source {
+    pub(super) shard: ShardId,
+    pub(super) store: Arc<dyn Store>,
+}
+
+impl Source {
+    /// Blocks on the disk. An error is damage only if the state has needed the value all along.
+    pub(crate) fn fetch(&self, need: Need) -> Result<Fetched, Broken> {
+        match need {
+            Need::Block(key) => self.block(key),
+            Need::Page(key) => self.page(key),
+            Need::Stream(number) => self.stream(number),
+        }
+    }
+
+    fn block(&self, key: BlockKey) -> Result<Fetched, Broken> {
+        let bytes = self.part(&streams::block_part_key(key), &key)?;
+        let block = Block::decode(&bytes).map_err(|fault| self.damaged(&key, &fault))?;
+        Ok(Fetched::Block(Arc::new(block)))
+    }
+
+    fn page(&self, key: PageKey) -> Result<Fetched, Broken> {
+        let bytes = self.part(&streams::page_part_key(key.stream, key.page), &key)?;
+        let page = IndexPage::decode(&bytes).map_err(|fault| self.damaged(&key, &fault))?;
+        if page.hash() != key.hash {
+            return Err(self.damaged(&key, &"it differs from its summary"));
+        }
+        Ok(Fetched::Page(Arc::new(page)))
+    }
+
+    fn stream(&self, number: StreamNumber) -> Result<Fetched, Broken> {
+        let prefix = streams::stream_prefix(number);
+        let parts = stored_parts(&*self.store, self.shard, &prefix, &streams::last_fetched_key);
+        Ok(Fetched::Stream(parts.collect::<Result<_, _>>()?))
+    }
+
+    fn part(&self, part_key: &[u8], name: &dyn std::fmt::Debug) -> Result<Bytes, Broken> {
+        self.store.get(self.shard, part_key)?.ok_or_else(|| self.damaged(name, &"it is missing"))
+    }
+
+    fn damaged(&self, name: &dyn std::fmt::Debug, detail: &dyn std::fmt::Display) -> Broken {
+        let key = format!("{name:?}");
+        store::Error::Damaged { shard: self.shard, key, detail: detail.to_string() }.into()
+    }
+}

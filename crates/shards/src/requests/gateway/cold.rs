@@ -1,0 +1,89 @@
+//! Reads that wait for the store of this node. Each caller's have a task of their own, so the
+//! gateway's next call doesn't wait for them. They have passed the leader's barrier, so a change of
+//! leaders doesn't concern them.
+
+use std::collections::BTreeMap;
+
+use streams::error::Refusal;
+use streams::reply::{Entry, Reply};
+use tokio::time::timeout_at;
+
+use super::own_replica::Confirmed;
+use super::reads::PendingRead;
+use super::{CallResult, Gateway};
+use crate::requests::queued::{Caller, RequestError};
+
+/// The end of the task for one caller's cold reads.
+pub(super) struct Fetched {
+    caller: Caller,
+    /// The reads that must be sent again, in their order.
+    unanswered: Vec<PendingRead>,
+    failure: Option<RequestError>,
+}
+
+impl Gateway {
+    /// Handles the replies to the first reads of a call, among which some are missing because they
+    /// are cold.
+    pub(super) fn handle_cold(
+        &mut self,
+        call: u64,
+        replies: Vec<Option<Reply<Entry>>>,
+        confirmed: &Confirmed,
+    ) {
+        if call != self.reads.call {
+            return;
+        }
+        if replies.iter().flatten().any(is_split) {
+            self.is_map_outdated = true;
+            return self.reads.send_again();
+        }
+        let mut cold: BTreeMap<Caller, Vec<PendingRead>> = BTreeMap::new();
+        for (mut read, reply) in self.reads.sent.drain(..replies.len()).zip(replies) {
+            match reply {
+                Some(reply) => read.answer(Ok(reply)),
+                None if read.is_open() => cold.entry(read.caller).or_default().push(read),
+                None => {}
+            }
+        }
+        for (caller, reads) in cold {
+            self.reads.held_back.insert(caller, Vec::new());
+            let confirmed = confirmed.clone();
+            let results = self.result_sender.clone();
+            crate::runtime::spawn(async move {
+                let fetched = answer(caller, reads, &confirmed).await;
+                drop(results.send(CallResult::Fetched(fetched)));
+            });
+        }
+        self.reads.send_again();
+    }
+
+    /// Lets the later reads of a caller go on, behind those that are still unanswered.
+    pub(super) fn handle_fetched(&mut self, fetched: Fetched) {
+        let Fetched { caller, mut unanswered, failure } = fetched;
+        unanswered.extend(self.reads.held_back.remove(&caller).unwrap_or_default());
+        self.reads.put_back(unanswered);
+        if failure.is_some() {
+            self.setup.route.pause();
+        }
+    }
+}
+
+/// Answers the first of a caller's reads, until the earliest deadline at most. There must be one.
+async fn answer(caller: Caller, mut reads: Vec<PendingRead>, confirmed: &Confirmed) -> Fetched {
+    let queries: Vec<_> = reads.iter().map(|read| read.query.clone()).collect();
+    let answering = confirmed.answerer().some_fetching(&queries, Vec::new());
+    let (replies, failure) = match timeout_at(reads[0].deadline, answering).await {
+        Ok(Ok(replies)) => (replies, None),
+        Ok(Err(failure)) => (Vec::new(), Some(failure)),
+        // The gateway answers what has expired.
+        Err(_) => (Vec::new(), None),
+    };
+    // The gateway learns of a split from its next call.
+    let answered = replies.iter().take_while(|reply| !is_split(reply)).count();
+    reads.drain(..answered).zip(replies).for_each(|(mut read, reply)| read.answer(Ok(reply)));
+    Fetched { caller, unanswered: reads, failure }
+}
+
+fn is_split(reply: &Reply<Entry>) -> bool {
+    matches!(reply, Reply::Refused(Refusal::ShardSplit))
+}

@@ -1,0 +1,362 @@
+//! Which stored parts a query or a reader that moves through a stream will need, so that the node
+//! can fetch them beforehand. A forecast is a hint: it may name too much or too little, and no
+//! reply depends on it. It reads no block.
+
+use base::EntryId;
+use bytes::Bytes;
+
+use crate::api::id::{BlockKey, PageKey, StreamNumber};
+use crate::api::limits::READ_BYTES_MAX;
+use crate::api::query::{After, Query};
+use crate::api::read::ReadLimits;
+use crate::checkpoint::write::Released;
+use crate::data::block::Blocks;
+use crate::data::group::Group;
+use crate::data::range::RangeRead;
+use crate::data::section::Section;
+use crate::data::stream::Stream;
+use crate::data::walk::Walk;
+use crate::queries::info::NODES_BLOCKS_PAGED_MAX;
+use crate::shard::listed::Listed;
+use crate::shard::state::State;
+
+/// About the memory of a page of an index, and of an evicted stream.
+const PAGE_BYTES: u64 = 12 << 10;
+const STREAM_BYTES: u64 = 16 << 10;
+
+/// Something that the state fetches through [`Blocks`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Need {
+    Block(BlockKey),
+    Page(PageKey),
+    Stream(StreamNumber),
+}
+
+/// What will be needed, each with about its size. The blocks of a page are named only if `blocks`
+/// has the page, so a forecast grows once its pages are fetched.
+pub struct Forecast<'a> {
+    blocks: &'a dyn Blocks,
+    pub needs: Vec<(Need, u64)>,
+    /// The size of all `needs`.
+    pub bytes: u64,
+}
+
+/// The stretch of a stream that a forecast for a moving reader covers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Stretch {
+    /// The first id of its second half.
+    pub middle: EntryId,
+    pub last: EntryId,
+    /// Whether it ends early, at entries that the store doesn't have yet.
+    pub is_short: bool,
+}
+
+/// How much of a stream a walk has passed.
+#[derive(Clone, Copy, Default)]
+struct Passed {
+    entries: u64,
+    bytes: u64,
+}
+
+impl<'a> Forecast<'a> {
+    /// An empty forecast. `blocks` is asked only for pages, and may lack any of them.
+    pub fn new(blocks: &'a dyn Blocks) -> Self {
+        Self { blocks, needs: Vec::new(), bytes: 0 }
+    }
+
+    /// Adds what a query needs. Of an evicted stream that is only the stream itself.
+    pub fn add_query(&mut self, state: &State, query: &Query) {
+        if state.answers_from_stubs(query) {
+            return;
+        }
+        for stub in query.keys().filter_map(|key| state.evicted.get(key)) {
+            self.add(Need::Stream(stub.number()), STREAM_BYTES);
+        }
+        if let Query::Read { count, limits, streams } = query {
+            return self.add_read(state, *count, *limits, streams);
+        }
+        let Some(stream) = query.keys().next().and_then(|key| state.loaded(key)) else { return };
+        let whole = |reverse, count| RangeRead::range(EntryId::MIN, EntryId::MAX, reverse, count);
+        match query {
+            Query::Range { count: Some(0), .. } => {}
+            Query::Range { start, end, count, reverse, .. } => {
+                let range = RangeRead::range(*start, *end, *reverse, count.unwrap_or(0));
+                self.add_range(stream, range);
+            }
+            Query::Stream { .. } => {
+                self.add_first_pages(stream, NODES_BLOCKS_PAGED_MAX);
+                self.add_range(stream, whole(false, 1));
+                self.add_range(stream, whole(true, 1));
+            }
+            Query::StreamFull { count, .. } => {
+                self.add_first_pages(stream, NODES_BLOCKS_PAGED_MAX);
+                self.add_range(stream, whole(false, *count));
+                self.add_unknown_lags(stream);
+            }
+            Query::Groups { .. } | Query::GroupPage { .. } => self.add_unknown_lags(stream),
+            _ => {}
+        }
+    }
+
+    /// Adds the blocks from an id on, until they have `bytes`, and their pages. `None` if the stream
+    /// is not in memory.
+    pub fn add_blocks_from(
+        &mut self,
+        state: &State,
+        stream: StreamNumber,
+        from: EntryId,
+        bytes: u64,
+    ) -> Option<Stretch> {
+        let stream = state.streams.get(&stream)?;
+        let mut walk = stream.walk_from(from);
+        let mut stretch = Stretch { middle: EntryId::MAX, last: from, is_short: true };
+        let mut passed = 0;
+        while let Some(section) = walk.next().filter(|section| stream.may_fetch(section)) {
+            if section.last() < from || self.enter(stream, &mut walk, &section) {
+                continue;
+            }
+            stretch.pass(&section, passed >= bytes / 2);
+            passed += section.bytes();
+            if passed >= bytes {
+                return Some(stretch.complete());
+            }
+        }
+        Some(stretch)
+    }
+
+    /// Adds the pages of the first blocks of a stream. `None` if the stream is not in memory.
+    pub fn add_head_pages(
+        &mut self,
+        state: &State,
+        stream: StreamNumber,
+        blocks_count: usize,
+    ) -> Option<Stretch> {
+        Some(self.add_first_pages(state.streams.get(&stream)?, blocks_count))
+    }
+
+    fn add_first_pages(&mut self, stream: &Stream, blocks_count: usize) -> Stretch {
+        let mut stretch = Stretch { middle: EntryId::MAX, last: EntryId::MIN, is_short: true };
+        let mut passed = 0;
+        for section in stream.walk_from(EntryId::MIN) {
+            self.add_page(stream, &section);
+            stretch.pass(&section, passed >= blocks_count / 2);
+            passed += section.blocks_count();
+            if passed >= blocks_count {
+                return stretch.complete();
+            }
+        }
+        stretch
+    }
+
+    fn add_read(&mut self, state: &State, count: u64, limits: ReadLimits, of: &[(Bytes, After)]) {
+        let mut entries_left = limits.entries.unwrap_or(u64::MAX);
+        let mut bytes_left = limits.bytes.unwrap_or(u64::MAX).clamp(1, READ_BYTES_MAX);
+        for (key, after) in of {
+            let range = match after {
+                After::Id(id) => RangeRead::after(*id, count, of.len()),
+                After::Newest => Some(RangeRead::range(EntryId::MIN, EntryId::MAX, true, 1)),
+                After::Last => None,
+            };
+            let Some((stream, mut range)) = state.loaded(key).zip(range) else { continue };
+            range.entries_max = range.entries_max.min(entries_left);
+            range.bytes_max = range.bytes_max.min(bytes_left);
+            let passed = self.add_range(stream, range);
+            entries_left = entries_left.saturating_sub(passed.entries.min(range.entries_max));
+            bytes_left = bytes_left.saturating_sub(passed.bytes);
+        }
+    }
+
+    /// Adds the blocks in which groups stand whose lag has to be counted.
+    fn add_unknown_lags(&mut self, stream: &Stream) {
+        for group in stream.groups.values().filter(|group| stream.lag(group).is_none()) {
+            if self.bytes >= READ_BYTES_MAX {
+                break;
+            }
+            self.add_range(stream, RangeRead::range(group.last_id, group.last_id, false, 1));
+        }
+    }
+
+    fn add_range(&mut self, stream: &Stream, range: RangeRead) -> Passed {
+        match range.reverse {
+            _ if range.start > range.end => Passed::default(),
+            true => self.follow(stream, stream.walk_back_from(range.end), range),
+            false => self.follow(stream, stream.walk_from(range.start), range),
+        }
+    }
+
+    /// [`Forecast::add_range`] along a walk in the direction of the read.
+    fn follow(
+        &mut self,
+        stream: &Stream,
+        mut walk: Walk<'_, impl Iterator<Item = Section>>,
+        range: RangeRead,
+    ) -> Passed {
+        let mut passed = Passed::default();
+        while passed.entries < range.entries_max
+            && passed.bytes < range.bytes_max
+            && let Some(section) = walk.next()
+        {
+            let is_below = section.last() < range.start;
+            let is_above = section.first() > range.end;
+            let is_behind = if range.reverse { is_below } else { is_above };
+            if is_behind {
+                break;
+            }
+            if is_below || is_above || self.enter(stream, &mut walk, &section) {
+                continue;
+            }
+            // A block in which the range begins may have a single entry for it. A page counts in
+            // full: most ranges end in their first.
+            let is_cut = section.first() < range.start || section.last() > range.end;
+            match section {
+                Section::Block(_) if is_cut => passed.entries += 1,
+                Section::Block(_) | Section::Page(_) => {
+                    passed.entries += section.live();
+                    passed.bytes += section.bytes();
+                }
+            }
+        }
+        passed
+    }
+
+    /// Adds a section that a walk has just returned. Returns whether it is a page whose blocks come
+    /// next.
+    fn enter(
+        &mut self,
+        stream: &Stream,
+        walk: &mut Walk<'_, impl Iterator<Item = Section>>,
+        section: &Section,
+    ) -> bool {
+        match section {
+            Section::Block(span) => {
+                if let Some(number) = span.sealed.filter(|_| stream.may_fetch(section)) {
+                    self.add(Need::Block(stream.block_key(number)), span.bytes);
+                }
+                false
+            }
+            Section::Page(folded) => {
+                self.add_page(stream, section);
+                walk.open(self.blocks, folded).is_ok()
+            }
+        }
+    }
+
+    fn add_page(&mut self, stream: &Stream, section: &Section) {
+        if let Section::Page(folded) = section
+            && !stream.index.resident.contains_key(&folded.summary.number)
+        {
+            self.add(Need::Page(stream.page_key(folded)), PAGE_BYTES);
+        }
+    }
+
+    fn add(&mut self, need: Need, bytes: u64) {
+        self.needs.push((need, bytes));
+        self.bytes += bytes;
+    }
+}
+
+impl Stretch {
+    fn pass(&mut self, section: &Section, is_in_second_half: bool) {
+        if is_in_second_half {
+            self.middle = self.middle.min(section.first());
+        }
+        self.last = section.last();
+    }
+
+    /// The stretch once it has its full length.
+    fn complete(self) -> Self {
+        Self { middle: self.middle.min(self.last), is_short: false, ..self }
+    }
+}
+
+impl Stream {
+    /// Whether reading a section may need the store.
+    fn may_fetch(&self, section: &Section) -> bool {
+        match section {
+            Section::Block(span) => span.sealed.is_some_and(|it| !self.resident.contains_key(&it)),
+            Section::Page(_) => true,
+        }
+    }
+
+    /// The section with the first entry from an id on, if reading it may need the store.
+    fn stored_section(&self, from: EntryId) -> Option<Section> {
+        if from > self.last_id {
+            return None;
+        }
+        let section = self.walk_from(from).find(|section| section.last() >= from);
+        section.filter(|section| self.may_fetch(section))
+    }
+
+    /// The section that a group reads next, if that may need the store.
+    fn stored_section_of(&self, group: &Group) -> Option<Section> {
+        self.stored_section(group.last_id.next()?)
+    }
+}
+
+impl State {
+    /// The number of a key's stream, if it is in memory.
+    pub fn loaded_number(&self, key: &[u8]) -> Option<StreamNumber> {
+        self.names.get(key).copied()
+    }
+
+    /// Whether reading a stream from an id on may need the store at once.
+    pub fn is_stored_from(&self, stream: StreamNumber, from: EntryId) -> bool {
+        self.streams.get(&stream).is_some_and(|stream| stream.stored_section(from).is_some())
+    }
+
+    /// The lowest id that a group has yet to read, if reading it may need the store.
+    pub fn stored_position(&self, stream: StreamNumber, group: &[u8]) -> Option<EntryId> {
+        let stream = self.streams.get(&stream)?;
+        let group = stream.groups.get(group)?;
+        stream.stored_section_of(group).and(group.last_id.next())
+    }
+
+    /// The first id of a stream, if reading it may need the store.
+    pub fn stored_head(&self, stream: StreamNumber) -> Option<EntryId> {
+        Some(self.streams.get(&stream)?.stored_section(EntryId::MIN)?.first())
+    }
+
+    /// Whether the index of a stream has folded pages.
+    pub fn has_folded_pages(&self, stream: StreamNumber) -> bool {
+        self.streams.get(&stream).is_some_and(|stream| stream.index.folded.len() > 0)
+    }
+
+    /// The groups of the streams in memory whose next read may need the store.
+    pub fn lagging_groups(&self) -> impl Iterator<Item = (StreamNumber, &Bytes)> {
+        self.streams.keys().flat_map(|it| self.lagging_groups_of(*it).map(|name| (*it, name)))
+    }
+
+    /// The groups of one stream in memory whose next read may need the store.
+    pub fn lagging_groups_of(&self, stream: StreamNumber) -> impl Iterator<Item = &Bytes> {
+        self.streams.get(&stream).into_iter().flat_map(|stream| {
+            let groups = stream.groups.iter();
+            groups.filter_map(|(name, group)| stream.stored_section_of(group).and(Some(name)))
+        })
+    }
+
+    /// The keys of the evicted streams that have groups, and blocks of `bytes_min` at least.
+    pub fn evicted_with_groups(&self, bytes_min: u64) -> impl Iterator<Item = Bytes> {
+        let is_wanted = move |listed: &Listed<'_>| {
+            let Listed::Evicted(stub) = listed else { return false };
+            let outline = stub.outline();
+            outline.groups_count > 0 && outline.bytes >= bytes_min
+        };
+        self.listed_by_number().filter(is_wanted).map(Listed::to_key)
+    }
+
+    /// The groups whose next read needs blocks that have just left memory.
+    pub fn groups_within(&self, released: &Released) -> Vec<(StreamNumber, Bytes)> {
+        let mut found = Vec::new();
+        for blocks in released.blocks.chunk_by(|(one, _), (next, _)| one.stream == next.stream) {
+            let (key, block) = &blocks[0];
+            let Some(stream) = self.streams.get(&key.stream) else { continue };
+            let (base, _) = block.ids();
+            for (name, group) in &stream.groups {
+                if stream.stored_section_of(group).is_some_and(|section| section.last() >= base) {
+                    found.push((stream.number, name.clone()));
+                }
+            }
+        }
+        found
+    }
+}
