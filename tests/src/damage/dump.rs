@@ -3,8 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::sync::Arc;
 
 use anyhow::{Context, Result};
+use archive::Archive;
 use base::{RealDisk, ShardId};
 use bytes::Bytes;
 use journal::{LogState, Record, guard};
@@ -71,7 +73,7 @@ fn read(dir: &Path) -> Result<Dump> {
         cache_bytes: 1 << 20,
         ..journal::Options::default()
     };
-    let disk = std::sync::Arc::new(RealDisk);
+    let disk = Arc::new(RealDisk);
     let (journal, _committer) =
         journal::open(disk, &dir.join(guard::JOURNAL_DIR), options, &marks).context("journal")?;
     let options = store::Options { cache_bytes: 8 << 20 };
@@ -79,6 +81,11 @@ fn read(dir: &Path) -> Result<Dump> {
         Err(error @ store::Error::Newer { .. }) => return Err(error).context("store"),
         opened => opened,
     };
+    let archive_dir = dir.join(guard::ARCHIVE_DIR);
+    let is_in_series = |key: &[u8]| streams::last_fetched_key(key).is_some();
+    let store = store.and_then(|store| {
+        Archive::open_read_only(Arc::new(store), Arc::new(RealDisk), &archive_dir, is_in_series)
+    });
     let mut dump = Dump { is_storeless: store.is_err(), ..Dump::default() };
     for shard in [ShardId(0), ShardId(1), ShardId(2), ShardId::META] {
         let log = journal.log_state(shard);
@@ -99,7 +106,7 @@ fn read(dir: &Path) -> Result<Dump> {
     Ok(dump)
 }
 
-fn state(store: &Sled, shard: ShardId) -> Result<Option<State>, store::Error> {
+fn state(store: &Archive, shard: ShardId) -> Result<Option<State>, store::Error> {
     let Some(root) = store.root(shard)? else { return Ok(None) };
     let mut parts = BTreeMap::new();
     for key in store.keys(shard, b"", None, usize::MAX)? {

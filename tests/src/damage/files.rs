@@ -22,6 +22,9 @@ pub(crate) enum Damage {
 
 pub(crate) const DAMAGES: [Damage; 4] = [Damage::Flip, Damage::Truncate, Damage::Old, Damage::Gone];
 
+/// The kind of the archive's files.
+pub(crate) const ARCHIVE_FILE: &str = "archive file";
+
 /// A file of a data directory.
 #[derive(Clone, Debug)]
 pub(crate) struct Target {
@@ -87,22 +90,23 @@ fn kind(within: &Path) -> String {
     let text = within.display().to_string();
     match text.split('/').collect::<Vec<_>>().as_slice() {
         ["journal", _] => "journal segment".to_owned(),
+        ["archive", _] => ARCHIVE_FILE.to_owned(),
         ["store", file] if file.starts_with("snap.") => "store/snap".to_owned(),
         ["store", "blobs", _] => "store/blob".to_owned(),
         _ => text,
     }
 }
 
-/// Chooses a file. All kinds are equally likely, except for journal segments and the store's database, which are chosen more
+/// Chooses a file. All kinds are equally likely, except for journal segments, the store's database and the archive, which are chosen more
 /// often since they hold nearly all data.
 pub(crate) fn choose<'a>(files: &'a [Target], entropy: &SeededEntropy) -> Option<&'a Target> {
     if files.is_empty() {
         return None;
     }
-    let common = ["journal segment", "store/db"];
     let wanted = match entropy.below(10) {
-        0..=3 => common.first().copied(),
-        4..=6 => common.last().copied(),
+        0..=2 => Some("journal segment"),
+        3..=5 => Some("store/db"),
+        6..=7 => Some(ARCHIVE_FILE),
         _ => None,
     };
     let of_kind = |kind: &str| files.iter().filter(|it| it.kind == kind).collect::<Vec<_>>();

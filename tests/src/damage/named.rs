@@ -5,7 +5,7 @@ use std::path::Path;
 
 use base::ShardId;
 
-use crate::damage::files::Target;
+use crate::damage::files::{ARCHIVE_FILE, Target};
 
 /// Messages about a store that can not be read at all; they need not name shards.
 const WHOLE_STORE: [&str; 3] =
@@ -23,6 +23,7 @@ pub(crate) fn missing(
     let is_store = within.starts_with("store");
     let lacks = match target.kind.as_str() {
         "journal segment" => !names_segment(&target.path, message),
+        ARCHIVE_FILE => !message.contains(&target.path.display().to_string()),
         _ if is_store => !names_store(dir, message) && !names_file(&target.path, message),
         _ => !names_file(&target.path, message),
     };

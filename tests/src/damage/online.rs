@@ -19,17 +19,17 @@ use tempfile::TempDir;
 use all_nodes::Required;
 
 use crate::damage::dump::{self, Comparison};
-use crate::damage::files::{self, DAMAGES, Damage, DamagedFile};
+use crate::damage::files::{self, ARCHIVE_FILE, DAMAGES, Damage, DamagedFile};
 use crate::damage::named;
 use crate::damage::say;
 
 const NODES: usize = 3;
 /// The node that is damaged in cases with a single one.
 const VICTIM: usize = 2;
-/// Small limits, for several segments and checkpoints, and fast copies.
+/// Small limits, for several segments, checkpoints and files of the archive, and fast copies.
 const EXTRA: &str = "[checkpoint]\ndirty_bytes = \"64KiB\"\n[journal]\nsegment_bytes = \"1MiB\"\n\
                      ballast_bytes = \"1MiB\"\nkept_bytes = \"2MiB\"\n[limits]\n\
-                     disk_free_min = \"64MiB\"\n";
+                     disk_free_min = \"64MiB\"\n[archive]\nafter_bytes = \"1MiB\"\n";
 pub(crate) const BYTES_MAX: u64 = 20_000;
 /// The round of entries that is written first and never changes.
 const FIRST_ROUND: u64 = 1;
@@ -247,6 +247,10 @@ impl OnlineTest {
             say(&format!("WRONG: {}: {error:#}", case.file));
             Outcome::Violated
         });
+        // What nobody has read is not mended before the next scrub, and would count for later cases.
+        if case.file.target.kind == ARCHIVE_FILE {
+            case.file.undo()?;
+        }
         let name = case.name();
         *tallies.entry((name, outcome.clone())).or_default() += 1;
         if !matches!(outcome, Outcome::Harmless | Outcome::Repaired) {

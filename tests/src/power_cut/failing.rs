@@ -22,10 +22,10 @@ use checker::ledger::{Figures, Ledger};
 use crate::power_cut::say;
 
 const CAMPAIGN: &str = "failing-sync";
-/// Small limits, so that the store is synced as well as the journal.
+/// Small limits, so that the store and the archive are synced as well as the journal.
 const EXTRA: &str = "[checkpoint]\ndirty_bytes = \"64KiB\"\n[journal]\nsegment_bytes = \"1MiB\"\n\
                      ballast_bytes = \"16MiB\"\nkept_bytes = \"1MiB\"\n[limits]\n\
-                     disk_free_min = \"64MiB\"\n";
+                     disk_free_min = \"64MiB\"\n[archive]\nafter_bytes = \"64KiB\"\n";
 const WRITERS: usize = 4;
 const WRITER_PAUSE: Duration = Duration::from_millis(2);
 const BYTES_MAX: u64 = 50_000;
@@ -164,7 +164,7 @@ impl FailedSync {
     /// Whether replies depend on the sync. The data of the store is in the journal as well, so a failed sync there only has to
     /// end the node.
     fn is_counted_on(&self) -> bool {
-        !self.path.contains("/store/")
+        !self.path.contains("/store/") && !self.path.contains("/archive")
     }
 
     fn sent_after<'a>(&self, ops: &'a [Op]) -> impl Iterator<Item = &'a Op> {
@@ -244,6 +244,7 @@ impl<'a> Case<'a> {
             Some([]) => "data directory".to_owned(),
             Some([file]) => (*file).to_owned(),
             Some(["journal", ..]) => "journal/*".to_owned(),
+            Some(["archive", ..]) => "archive/*".to_owned(),
             Some(["store", file, ..]) if file.starts_with("snap.") => "store/snap.*".to_owned(),
             Some([dir, file, ..]) => format!("{dir}/{file}"),
         }

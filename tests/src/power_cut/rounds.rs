@@ -17,10 +17,10 @@ use crate::power_cut::cluster::{ClusterArguments, Cut, Moment, ensure_written};
 const NODES: usize = 3;
 const WRITERS: usize = 6;
 const WRITER_PAUSE: Duration = Duration::from_millis(10);
-/// Small limits, for constant checkpoints and new segments, and so that a node that was away needs a snapshot.
+/// Small limits, for constant checkpoints, new segments and files of the archive, and so that a node that was away needs a snapshot.
 const EXTRA: &str = "[checkpoint]\ndirty_bytes = \"64KiB\"\n[journal]\nsegment_bytes = \"1MiB\"\n\
                      ballast_bytes = \"16MiB\"\nkept_bytes = \"2MiB\"\n[limits]\n\
-                     disk_free_min = \"64MiB\"\n";
+                     disk_free_min = \"64MiB\"\n[archive]\nafter_bytes = \"64KiB\"\n";
 /// Every node is ready within this after a cut, even on a busy machine.
 const HEAL_WAIT: Duration = Duration::from_secs(300);
 /// Appends before a cut.

@@ -141,6 +141,8 @@ impl OnlineTest {
                 files::flip_in_part(&files, kind, (node, NODES), entropy)?
             } else {
                 let taken = cases.iter().flatten().map(|case| case.file.target.kind.clone());
+                // The simulation damages the archives of all nodes.
+                let taken = taken.chain([files::ARCHIVE_FILE.to_owned()]);
                 self.damage_file(node, &taken.collect::<Vec<_>>(), entropy)?
             };
             cases.push(file.map(|file| self.case(node, file)).transpose()?);
