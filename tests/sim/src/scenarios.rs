@@ -4,6 +4,7 @@
 //! `WEIR_TEST_SEED` and `WEIR_TEST_SEEDS` set the first seed and the number of seeds.
 
 mod alone;
+mod archive;
 mod clocks;
 mod costs;
 mod damage;

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::clients::{Client, Shared, Workload};
 use crate::cluster::{Cluster, is_gone};
-use crate::faults::Faults;
+use crate::faults::{Faults, archive};
 use crate::invariants::Invariants;
 use crate::machine::Process;
 use crate::options::{Options, Overrides};
@@ -208,6 +208,7 @@ impl Simulation {
     /// Waits until all replicas have applied the same entries, and compares their states.
     async fn check_replicas(&mut self) {
         self.until("in the same state", CALM_TIMEOUT, Cluster::has_equal_replicas).await;
+        self.until("mended", CALM_TIMEOUT, archive::is_mended).await;
         self.cluster.trace.note("all replicas are equal");
     }
 

@@ -88,6 +88,12 @@ impl CallFailure {
         Self::refused(InvalidArgument, reason, message)
     }
 
+    /// A read needs entries that the node's archive has lost.
+    fn damaged() -> Self {
+        let message = "a file with these entries is damaged, and no other node has supplied them";
+        Self::refused(Code::DataLoss, "DAMAGED", message)
+    }
+
     /// The node is stopping and did not begin the call.
     pub(super) fn stopping() -> Self {
         Self::refused(Unavailable, "STOPPING", "the node is stopping; retry at another one")
@@ -250,6 +256,7 @@ pub(super) fn refusal_failure(refusal: &Refusal) -> CallFailure {
         Refusal::AnswerTooLarge => {
             exhausted("ANSWER_TOO_LARGE", "the reply would be too large; request less")
         }
+        Refusal::ArchiveDamaged => CallFailure::damaged(),
         Refusal::NoFrequency => failed("NOT_COUNTED", "the server does not count key accesses"),
         Refusal::LastIdDiffers(last_id) => {
             failed("LAST_ID_DIFFERS", "the stream has a different last id")

@@ -15,6 +15,7 @@ use crate::group::sessions::Sessions;
 use crate::group::snapshot_receive::IncomingSnapshots;
 use crate::node::local::groups::Groups;
 use crate::node::membership::forming::Formation;
+use crate::node::replicas::mender;
 use crate::node::split::fork::answer_stage;
 use crate::node::users::sync::UserSync;
 use crate::peers::router::Router;
@@ -61,6 +62,7 @@ impl Host for PeerRequests {
             Method::UsersChanged => self.receive_users(call),
             Method::Fork => answer_stage(&self.groups, call),
             Method::Refill => self.refill(call),
+            Method::Parts => mender::serve(&self.groups, call),
             Method::Vote
             | Method::PreVote
             | Method::Transfer

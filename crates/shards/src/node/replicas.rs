@@ -4,11 +4,13 @@
 //! ```text
 //! refill   copies a peer's checkpoint
 //! inboxes  deletes the blocks of interrupted copies that are no longer needed
+//! mender   gets the parts that the archive has lost from peers
 //! keeper   decides which replica to copy, start or delete
 //! reports  tells the peers which replicas this node has
 //! ```
 
 mod inboxes;
 pub(super) mod keeper;
+pub(super) mod mender;
 mod refill;
 pub(super) mod reports;

@@ -6,6 +6,8 @@
 //! The forecast names all that a query will need, as far as that can be told. So a range of any
 //! length takes one fetch for its pages and one for its blocks.
 
+use std::time::Duration;
+
 use futures::StreamExt;
 use streams::Need;
 use streams::query::Query;
@@ -18,6 +20,11 @@ use crate::replica::state::Replica;
 /// After this many fetches, an operation reads what it still lacks on the shard's thread. Otherwise
 /// it might never end on a stream that is trimmed faster than it is fetched.
 const FETCHES_MAX: usize = 12;
+
+/// A reader waits this often and this long for a peer's copy of what the archive has lost. Mending
+/// takes less than a second, and other reads of the same client wait meanwhile.
+const MENDING_WAITS_MAX: u32 = 6;
+const MENDING_WAIT: Duration = Duration::from_millis(500);
 
 /// The most threads that fetch for one reader, so that other readers get some, too.
 const JOBS_MAX: usize = 8;
@@ -46,6 +53,8 @@ pub(crate) struct Fetcher<'a> {
     source: Source,
     held: Held,
     reservation: Reservation,
+    /// How often it has waited for a peer's copy of a lost part.
+    waits: u32,
 }
 
 impl<'a> Fetcher<'a> {
@@ -56,6 +65,7 @@ impl<'a> Fetcher<'a> {
             source: data.source(),
             held: Held::default(),
             reservation: data.reservation(),
+            waits: 0,
         })
     }
 
@@ -72,7 +82,7 @@ impl<'a> Fetcher<'a> {
                 Err(lacked) => lacked,
             };
             if let Some(broken) = self.held.take_failure(lacked) {
-                self.handle_failure(broken)?;
+                self.wait_for_mending(broken).await?;
             }
             if fetches == 0 && self.held.bytes() as u64 > KEPT_BYTES_MAX {
                 self.held.clear();
@@ -86,8 +96,16 @@ impl<'a> Fetcher<'a> {
 
     /// Decides on a failed fetch of a value that the state still needs, which means damage. The
     /// value is fetched again if this succeeds.
-    fn handle_failure(&self, broken: Broken) -> Result<(), Unanswered> {
-        Err(Unanswered::Broken(broken))
+    async fn wait_for_mending(&mut self, broken: Broken) -> Result<(), Unanswered> {
+        let is_mendable = matches!(broken, Broken::Store(store::Error::ArchiveDamaged { .. }));
+        if !is_mendable || self.waits == MENDING_WAITS_MAX {
+            return Err(Unanswered::Broken(broken));
+        }
+        self.waits += 1;
+        // The other failures that it holds are out of date after the wait, too.
+        self.held.clear();
+        tokio::time::sleep(MENDING_WAIT).await;
+        Ok(())
     }
 
     /// Gives access to the machine, with what was fetched.

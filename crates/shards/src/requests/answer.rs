@@ -166,6 +166,9 @@ impl<'a> Answerer<'a> {
         match fetcher.run(queries, |data| self.answer(data, &queries[0])).await {
             Ok(reply) => Ok(reply),
             Err(Unanswered::Closed) => Err(RequestError::OutcomeUnknown),
+            Err(Unanswered::Broken(Broken::Store(store::Error::ArchiveDamaged { .. }))) => {
+                Ok(Reply::Refused(Refusal::ArchiveDamaged))
+            }
             Err(Unanswered::Broken(broken)) => Err(self.break_with(&broken)),
         }
     }

@@ -13,6 +13,7 @@ use streams::{Rules, UpkeepPosition};
 use crate::api::format::InUse;
 use crate::peers::clock::LeaderClock;
 use crate::replica::fetch::{Fetcher, Unanswered};
+use crate::replica::machine::Broken;
 use crate::replica::machine::data::Data;
 use crate::requests::gateway::handle::{Handle, Request};
 use crate::requests::routing::Routing;
@@ -74,16 +75,20 @@ async fn search(
         return Some(Due { commands: Vec::new(), pause: TICK });
     }
     let start = *position;
-    let search = |data: &mut Data| {
+    let mut search = |data: &mut Data| {
         // A search that has lacked a block or a page is repeated from the same place.
         *position = start;
         let searches = u32::try_from(data.state().upkeep_searches()).unwrap_or(u32::MAX);
         let commands = data.upkeep(|| clock.stamp(), rules, position);
         Ok(Due { commands, pause: TICK.min(ROUND / searches.max(1)) })
     };
-    match Fetcher::new(replica).run(&[], search).await {
+    match Fetcher::new(replica).run(&[], &mut search).await {
         Ok(due) => Some(due),
         Err(Unanswered::Closed) => None,
+        // Keys must still expire. Without a fetcher, the search passes over what it can't read.
+        Err(Unanswered::Broken(Broken::Store(store::Error::ArchiveDamaged { .. }))) => {
+            replica.with(search).ok()
+        }
         Err(Unanswered::Broken(broken)) => {
             drop(replica.break_with(&broken));
             None

@@ -47,6 +47,8 @@ pub enum Refusal {
     NameTooLong,
     /// The reply to a query is larger than a message between nodes may be.
     AnswerTooLarge,
+    /// A query needs entries that the answering node has lost, and that no peer has supplied.
+    ArchiveDamaged,
     /// A piece of a backup is out of order, or the pieces of its key do not fit together.
     NotRestorable,
     /// OBJECT FREQ: access frequencies are not recorded.

@@ -230,6 +230,7 @@ fn refusal_bytes(refusal: &Refusal) -> usize {
         | Refusal::TransactionReadsTooMuch
         | Refusal::NameTooLong
         | Refusal::AnswerTooLarge
+        | Refusal::ArchiveDamaged
         | Refusal::NotRestorable
         | Refusal::NoFrequency
         | Refusal::LastIdDiffers(_)

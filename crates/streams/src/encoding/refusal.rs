@@ -29,6 +29,7 @@ pub(super) fn put_refusal(to: &mut impl Put, refusal: &Refusal) {
         Refusal::TransactionReadsTooMuch => (Tag::TransactionReadsTooMuch, None),
         Refusal::NameTooLong => (Tag::NameTooLong, None),
         Refusal::AnswerTooLarge => (Tag::AnswerTooLarge, None),
+        Refusal::ArchiveDamaged => (Tag::ArchiveDamaged, None),
         Refusal::LastIdDiffers(last_id) => {
             to.put_tag(Tag::LastIdDiffers);
             return to.put_id(*last_id);
@@ -76,6 +77,7 @@ pub(super) fn read_refusal(from: &mut Reader) -> Result<Refusal, Fault> {
         Tag::NameTooLong => Refusal::NameTooLong,
         Tag::NotRestorable => Refusal::NotRestorable,
         Tag::AnswerTooLarge => Refusal::AnswerTooLarge,
+        Tag::ArchiveDamaged => Refusal::ArchiveDamaged,
         Tag::WrongType => Refusal::WrongType,
         Tag::String => Refusal::String(read_string_refusal(from)?),
         Tag::LastIdDiffers => Refusal::LastIdDiffers(from.id()?),

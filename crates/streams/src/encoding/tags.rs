@@ -189,6 +189,7 @@ tags! {
         TransactionReadsTooMuch = 62,
         NameTooLong = 63,
         AnswerTooLarge = 64,
+        ArchiveDamaged = 65,
         WrongType = 80,
         String = 81,
         LastIdDiffers = 100,

@@ -425,6 +425,7 @@ pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
     replies.extend(deliveries::replies(entries));
     replies.extend(strict::replies(entries));
     replies.extend(moves::replies());
+    replies.push(Reply::Refused(Refusal::ArchiveDamaged));
     replies
 }
 

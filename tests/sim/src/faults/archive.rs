@@ -4,6 +4,8 @@ use std::path::{Path, PathBuf};
 
 use base::{Access, Disk, Entropy, SimDisk};
 
+use crate::cluster::Cluster;
+
 pub(crate) const ARCHIVE_DIR: &str = "/data/archive";
 
 /// What happens to a file.
@@ -58,4 +60,9 @@ impl Original {
 pub(crate) fn files(disk: &SimDisk) -> Vec<PathBuf> {
     let dir = Path::new(ARCHIVE_DIR);
     disk.list(dir).unwrap_or_default().iter().map(|name| dir.join(name)).collect()
+}
+
+/// Whether no running node knows of damage in its archive.
+pub(crate) fn is_mended(cluster: &Cluster) -> bool {
+    cluster.processes().all(|process| process.node.archive_status().damage.is_empty())
 }

@@ -428,6 +428,10 @@ pub(crate) fn refusal_text(refusal: &Refusal) -> Cow<'static, str> {
         }
         Refusal::NameTooLong => "ERR the name of a key, group or consumer has at most 1 MiB",
         Refusal::AnswerTooLarge => "ERR the reply would exceed 192 MiB; request less at a time",
+        Refusal::ArchiveDamaged => {
+            "DAMAGED a file with these entries is damaged, and no other node has supplied them; \
+             see `weir status`"
+        }
         Refusal::NoFrequency => {
             "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please \
              note that when switching between policies at runtime LRU and LFU data will take some \

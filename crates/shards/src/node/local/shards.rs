@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use base::{NodeId, ShardId};
+use bytes::Bytes;
 use journal::Witness;
 use journal::guard::{DamagedPart, Identity};
 use parking_lot::{Mutex, RwLock};
@@ -26,6 +27,7 @@ use crate::node::local::starters::{GatewayStarter, GroupStarter};
 use crate::node::local::storage::Storage;
 use crate::node::tasks::Tasks;
 use crate::peers::router::Router;
+use crate::replica::machine::Broken;
 use crate::replica::meta::view;
 use crate::replica::repair::archived;
 use crate::replica::state::Replica;
@@ -64,6 +66,9 @@ pub(crate) struct LocalShard {
     /// None for the meta group.
     subscriber: Option<Subscriber>,
     presence: Mutex<Presence>,
+    /// The archived parts that its log needs, if their loss is all that keeps its group from
+    /// starting.
+    needed_parts: Mutex<Vec<Bytes>>,
     /// Held while a replica is copied, started or deleted.
     pub(crate) filling: tokio::sync::Mutex<()>,
 }
@@ -143,13 +148,16 @@ impl LocalShards {
             let needed =
                 if damage.is_none() { archived::needed_parts(shard, notes) } else { Vec::new() };
             let lost = archived::first_unreadable(&**storage.store(), shard, &needed)?;
+            let is_lost = lost.is_some();
             let presence = match (damage, lost) {
                 (Some(why), _) => Presence::Damaged(why),
                 (None, Some(error)) => Presence::Damaged(error.to_string()),
                 (None, None) if is_empty => Presence::Empty,
                 (None, None) => Presence::Stopped,
             };
-            self.by_id.write().insert(shard, self.new_shard(shard, presence));
+            let local = self.new_shard(shard, presence);
+            *local.needed_parts.lock() = if is_lost { needed } else { Vec::new() };
+            self.by_id.write().insert(shard, local);
             self.start_if_intact(shard, restarted).await?;
         }
         // A split that was cancelled may have left parts that no checkpoint refers to.
@@ -175,6 +183,21 @@ impl LocalShards {
             }
             Err(broken) => Err(broken.into()),
         }
+    }
+
+    /// See [`LocalShard::needed_parts`]. Empty once a refill has deleted the shard's checkpoint.
+    pub(crate) fn needed_parts(&self, shard: ShardId) -> Vec<Bytes> {
+        let local = self.local_shard(shard);
+        let mut needed = local.needed_parts.lock();
+        if !matches!(self.storage.store().root(shard), Ok(Some(_))) {
+            needed.clear();
+        }
+        needed.clone()
+    }
+
+    /// Opens the replica of a shard whose group does not run, and starts none.
+    pub(crate) async fn load_stopped(&self, shard: ShardId) -> Result<Arc<Replica>, Broken> {
+        self.storage.load_replica(shard).await
     }
 
     /// Starts the group of a shard whose data is intact again.
@@ -304,7 +327,8 @@ impl LocalShards {
         };
         let presence = Mutex::new(presence);
         let filling = tokio::sync::Mutex::default();
-        Arc::new(LocalShard { running, gateway, subscriber, presence, filling })
+        let needed_parts = Mutex::default();
+        Arc::new(LocalShard { running, gateway, subscriber, presence, needed_parts, filling })
     }
 
     /// The gateway of a data shard, which is added if it is new.

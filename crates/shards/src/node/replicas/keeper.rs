@@ -22,6 +22,7 @@ use crate::node::fatal::FatalCause;
 use crate::node::local::groups::Groups;
 use crate::node::local::shards::{LocalShards, Presence};
 use crate::node::replicas::inboxes::InboxCleaner;
+use crate::node::replicas::mender::Mender;
 use crate::node::replicas::refill::Refill;
 use crate::peers::router::Router;
 use crate::replica::repair::RepairError;
@@ -79,12 +80,18 @@ impl ReplicaKeeper {
     pub(crate) async fn run(self: Arc<Self>) -> Result<(), FatalCause> {
         let Self { me, groups, gauge, snapshots, .. } = &*self;
         let cleaner = InboxCleaner { me: *me, groups, gauge, snapshots };
-        // A copy may take hours, which the inboxes of other shards must not wait for.
+        let mender = self.mender();
+        // A copy may take hours, which the other shards must not wait for.
         tokio::select! {
             biased;
             failed = self.keep_replicas() => failed,
             failed = cleaner.run() => failed,
+            failed = mender.run() => failed,
         }
+    }
+
+    fn mender(&self) -> Mender<'_> {
+        Mender { groups: &self.groups, router: &self.router, data_dir: &self.data_dir }
     }
 
     async fn keep_replicas(&self) -> Result<(), FatalCause> {
@@ -148,6 +155,10 @@ impl ReplicaKeeper {
             // The leader fills an empty replica, as fast as it can: its group is a replica short.
             Presence::Empty if is_replacement || is_voter => shards.restart(shard).await,
             Presence::Damaged(why) if shard.is_meta() || meta.keeps_vote(me, shard) => {
+                let mended = self.mender().mend_stopped(shards, shard).await;
+                if mended.map_err(|broken| self.data_dir.record_damage(shard, &broken))? {
+                    return shards.restart(shard).await;
+                }
                 if announced.insert(shard) {
                     tracing::warn!(%shard, %why, "a store is damaged: a peer's checkpoint is fetched");
                 }

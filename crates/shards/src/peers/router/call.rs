@@ -56,9 +56,11 @@ pub(crate) enum Method {
     Fork,
     /// Asks a node to try the addresses of others, before a new node joins.
     Probe,
+    /// Asks for archived parts that the sender has lost. Only a node with an archive sends it.
+    Parts,
 }
 
-const METHODS: [Method; 20] = [
+const METHODS: [Method; 21] = [
     Method::Vote,
     Method::PreVote,
     Method::Transfer,
@@ -79,6 +81,7 @@ const METHODS: [Method; 20] = [
     Method::FollowerRead,
     Method::Fork,
     Method::Probe,
+    Method::Parts,
 ];
 
 impl Method {
@@ -95,7 +98,7 @@ impl Method {
     pub(super) fn lane(self) -> Lane {
         match self {
             Method::Run => Lane::Log,
-            Method::SnapshotChunk | Method::Refill => Lane::Bulk,
+            Method::SnapshotChunk | Method::Refill | Method::Parts => Lane::Bulk,
             Method::Vote
             | Method::PreVote
             | Method::Transfer

@@ -16,8 +16,8 @@ use streams::limits::RUN_REPLY_BYTES_MAX;
 use streams::query::Query;
 use streams::reply::{Entry, EntryRef, Reply};
 use streams::{
-    Admit, Applied, Batch, CommandRun, Loader, NotAdmitted, Origin, Rules, State, UpkeepPosition,
-    last_fetched_key,
+    Admit, Applied, Batch, CommandRun, Loader, NotAdmitted, Origin, PageCheck, Rules, State,
+    UpkeepPosition, last_fetched_key,
 };
 use tokio::sync::mpsc;
 
@@ -195,6 +195,15 @@ impl Data {
         tick.into_iter().chain(found.unwrap_or_default()).collect()
     }
 
+    /// Whether a peer's copy of a part can stand for this replica's. A block is the same everywhere,
+    /// but a page changes with each deletion in it, and the peer may be ahead or behind.
+    pub(crate) fn is_own_part(&self, key: &[u8], value: &Bytes) -> Result<bool, Broken> {
+        let Some((stream, page)) = streams::page_of_part(key) else { return Ok(true) };
+        let check =
+            self.blocks.open(|blocks| self.state.check_page(blocks, stream, page, value))?;
+        Ok(check == PageCheck::Expected)
+    }
+
     /// Number of keys.
     pub(crate) fn keys_count(&self) -> u64 {
         self.state.keys_count()
@@ -343,14 +352,12 @@ impl Machine for Data {
         self.blocks.cache.is_pressed()
     }
 
+    fn wants_checkpoint(&self) -> bool {
+        self.state.wants_checkpoint()
+    }
+
     fn checkpoint(&mut self) -> Contents {
-        let mut parts = self.state.checkpoint();
-        // A bundle may straddle the prefix of a page's blocks, so they are removed one by one.
-        let block_key = |prefix: &Bytes, last: u8| Bytes::from([&prefix[..], &[last]].concat());
-        let is_of_page = |prefix: &mut Bytes| streams::is_block_part(&block_key(prefix, 0));
-        for prefix in parts.dropped_prefixes.extract_if(.., is_of_page) {
-            parts.removed.extend((0..=u8::MAX).map(|last| block_key(&prefix, last)));
-        }
+        let parts = self.state.checkpoint();
         Contents {
             header: parts.header,
             put: parts.put,

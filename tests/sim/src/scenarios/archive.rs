@@ -1,0 +1,138 @@
+//! History in the archive: its damage is mended from peers, by the blocks concerned.
+
+use std::time::Duration;
+
+use base::{EntryId, NodeId, ShardId};
+use shards::problem::ProblemKind;
+use shards::{ClusterView, Shards};
+use streams::command::{Command, Keep, References, Trim};
+use streams::error::Refusal;
+use streams::reply::Reply;
+use tokio::time::sleep;
+
+use super::load::{KEYS, Writes, key, whole};
+use super::scenario_with;
+use crate::cluster::Cluster;
+use crate::faults::archive::{self, Harm, Original};
+use crate::options::Options;
+
+const SHARD: ShardId = ShardId(0);
+const WITHIN: Duration = Duration::from_secs(30);
+
+fn all_archived(options: &mut Options) {
+    options.shards = 1;
+    options.archive_budget = Some(0);
+}
+
+impl Cluster {
+    /// Fills the archives, and ends all nodes.
+    async fn archived_and_down(&mut self) -> Writes {
+        let writes = self.load(&self.all(), 6).end().await;
+        sleep(Duration::from_secs(40)).await;
+        for id in self.all() {
+            assert!(self.node(id).archive_status().parts_bytes > 300_000);
+            self.crash(id);
+        }
+        writes
+    }
+
+    fn remove_archive(&self, node: NodeId) -> Vec<Original> {
+        let disk = &self.machines[&node].disk;
+        archive::files(disk).iter().filter_map(|file| Harm::Remove.apply(disk, file)).collect()
+    }
+
+    async fn until_mended(&self, node: NodeId) {
+        let is_mended = |cluster: &Self| {
+            cluster.node(node).archive_status().mended_parts_count > 0
+                && archive::is_mended(cluster)
+        };
+        self.until("mended", WITHIN, is_mended).await;
+    }
+}
+
+#[test]
+fn three_damaged_nodes_mend_each_other_by_the_blocks_concerned_and_none_ends() {
+    scenario_with(all_archived, async |cluster| {
+        let writes = cluster.archived_and_down().await;
+        for (id, harm) in
+            cluster.all().into_iter().zip([Harm::Flip(99), Harm::Cut(9), Harm::Remove])
+        {
+            let disk = &cluster.machines[&id].disk;
+            let files = archive::files(disk);
+            harm.apply(disk, &files[id.0 as usize % files.len()]).unwrap();
+        }
+        cluster.start_all().await;
+        for id in cluster.all() {
+            cluster.until_mended(id).await;
+            let mended = cluster.node(id).archive_status().mended_parts_count;
+            assert!(mended <= 6, "one file has no more blocks: {mended}");
+        }
+        cluster.settle(&writes).await;
+        assert!(cluster.take_ended().is_empty());
+    });
+}
+
+#[test]
+fn a_read_of_lost_blocks_waits_for_their_copies() {
+    scenario_with(all_archived, async |cluster| {
+        let writes = cluster.archived_and_down().await;
+        cluster.remove_archive(NodeId(1));
+        cluster.remove_archive(NodeId(2));
+        cluster.start_all().await;
+        cluster.settle(&writes).await;
+        assert!(cluster.take_ended().is_empty());
+    });
+}
+
+#[test]
+fn blocks_that_all_nodes_have_lost_are_refused_and_named_until_a_file_is_put_back() {
+    scenario_with(all_archived, async |cluster| {
+        let writes = cluster.archived_and_down().await;
+        let originals = cluster.all().into_iter().map(|id| cluster.remove_archive(id));
+        let originals: Vec<_> = originals.collect();
+        cluster.start_all().await;
+        cluster.ready().await;
+        let node = cluster.node(NodeId(1));
+        let refused = Reply::Refused(Refusal::ArchiveDamaged);
+        assert_eq!(node.read(SHARD, whole(key(0))).await, Ok(refused));
+        let problems = node.diagnosis().problems;
+        assert!(problems.iter().any(|it| it.kind == ProblemKind::ArchiveDamage), "{problems:?}");
+
+        assert!(originals[0].iter().all(|it| it.put_back(&cluster.machines[&NodeId(1)].disk)));
+        cluster.until("mended", WITHIN, archive::is_mended).await;
+        cluster.settle(&writes).await;
+    });
+}
+
+/// The trim cuts inside a block, so it must read that block, and leaves it in place.
+#[test]
+fn a_node_whose_log_needs_a_lost_block_ends_and_gets_that_block_at_its_next_start() {
+    scenario_with(all_archived, async |cluster| {
+        let writes = cluster.archived_and_down().await;
+        cluster.start_all().await;
+        cluster.ready().await;
+        let leader = cluster.leader(SHARD);
+        let node = cluster.other(leader);
+        cluster.crash(node);
+        cluster.remove_archive(node);
+        let ids = writes.added.iter().filter(|((stream, _), _)| *stream == 0).map(|(_, id)| *id);
+        let keep = Keep::From(ids.min().and_then(EntryId::next).unwrap());
+        let trim = Trim { keep, approximate: false, limit: None, references: References::Keep };
+        let trimmed = cluster.node(leader).write(SHARD, Command::Trim { key: key(0), trim }).await;
+        assert_eq!(trimmed, Ok(Reply::Count(1)));
+
+        cluster.start(node).await.unwrap();
+        let failure = cluster.failure(node, 10).await;
+        assert_eq!(failure.exit_code(), 2, "{failure}");
+        assert!(failure.to_string().contains("/data/archive/"), "{failure}");
+        cluster.crash(node);
+        cluster.start(node).await.unwrap();
+        cluster.until_mended(node).await;
+        cluster.ready().await;
+        cluster.agree().await;
+        for number in 0..KEYS {
+            let here = cluster.node(node).read(SHARD, whole(key(number))).await;
+            assert!(matches!(here, Ok(Reply::Entries(_))), "{here:?}");
+        }
+    });
+}
