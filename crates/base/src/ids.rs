@@ -33,6 +33,11 @@ impl ShardId {
     pub fn is_inbox(self) -> bool {
         INBOXES.contains(&self.0)
     }
+
+    /// The data shard whose inbox has this id, or else this shard.
+    pub fn owner(self) -> Self {
+        if self.is_inbox() { Self(self.0 - INBOXES.start) } else { self }
+    }
 }
 
 /// A cluster, identified by random bits chosen when it was formed.

@@ -152,7 +152,8 @@ impl Archive {
     }
 
     pub(super) fn create_file(&self, shard: ShardId) -> io::Result<FileWriter> {
-        let file = FileId { shard, random: self.entropy.next_u64() };
+        // What an inbox has received is given up with its shard, if the store loses both.
+        let file = FileId { shard: shard.owner(), random: self.entropy.next_u64() };
         FileWriter::create(&self.shared.files, self.shared.inventory.claim(file), &self.options)
     }
 

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use base::{NodeId, ShardId};
 use tokio::time::sleep;
-use topology::Meta;
 
 use crate::group::snapshot_receive::IncomingSnapshots;
 use crate::node::disk::gauge::DiskGauge;
@@ -32,28 +31,27 @@ impl InboxCleaner<'_> {
         loop {
             sleep(EVERY).await;
             let Some(shards) = self.groups.shards() else { continue };
-            let Some(meta) = shards.meta() else { continue };
-            let Some(map) = meta.map() else { continue };
-            for shard in map.shards() {
-                self.clean(shards, &meta, shard, &mut swept).await?;
+            let storage = shards.storage();
+            // A deleted inbox is listed, too, if a restart has interrupted its sweeping.
+            for id in storage.store().shards().into_iter().filter(|id| id.is_inbox()) {
+                if swept.insert(id) {
+                    storage.free_forgotten(id);
+                }
+                self.delete_if_needless(shards, id.owner()).await?;
             }
         }
     }
 
-    async fn clean(
+    async fn delete_if_needless(
         &self,
         shards: &LocalShards,
-        meta: &Meta,
         shard: ShardId,
-        swept: &mut BTreeSet<ShardId>,
     ) -> Result<(), FatalCause> {
+        let Some(meta) = shards.meta() else { return Ok(()) };
         let storage = shards.storage();
         let store = storage.store().clone();
         let Ok(mut inbox) = self.snapshots.inbox(shard).try_lock_owned() else { return Ok(()) };
         let Some(needed_until) = inbox.needed_until(&*store) else { return Ok(()) };
-        if swept.insert(shard) {
-            storage.free_forgotten(inbox.id());
-        }
         let applied = shards.group(shard).and_then(|group| group.replica.applied());
         let has_caught_up = applied.is_some_and(|applied| applied.index >= needed_until);
         // A full disk also stops the shards that this node has.

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use archive::Archive;
 use base::{Access, Disk, Entropy, SeededEntropy};
-use store::{CheckpointNumber, PUT_PARTS_MAX, Part, Store, Switch};
+use store::{CheckpointNumber, Memory, PUT_PARTS_MAX, Part, Store, Switch};
 use streams::block_part_key;
 use streams::id::{BlockKey, BlockNumber, StreamNumber};
 
@@ -259,6 +259,19 @@ fn a_transfer_resumes_after_a_restart_of_its_receiver() {
         let sent = follower.restart().receive(&leader);
         assert!(sent <= bytes_of(size + 1), "{sent} bytes for {size} blocks");
     }
+}
+
+/// Otherwise the refill of a lost store would need room for the old files and the new ones.
+#[test]
+fn files_that_came_through_the_inbox_are_deleted_when_their_shard_is_refilled() {
+    let follower = Node::with(ARCHIVED, &[]);
+    follower.receive(&Node::with(ARCHIVED, &[0..512, 600..601]));
+    let files = || follower.storage.disk.list(Path::new(ARCHIVE_DIR)).unwrap();
+    assert!(!files().is_empty());
+    let store = follower.storage.archive(Arc::new(Memory::new()), archive::Options::default());
+    store.forget(SHARD).unwrap();
+    while store.sweep(SHARD).unwrap() {}
+    assert!(files().is_empty());
 }
 
 #[test]
