@@ -19,11 +19,13 @@ use openraft::EntryPayload;
 use parking_lot::{Mutex, MutexGuard};
 use store::{CheckpointNumber, Store};
 use streams::error::Fault;
+use streams::last_fetched_key;
 use tokio::sync::watch;
 
 use crate::replica::fork::{Fork, ForkStatus};
 use crate::replica::holds::Holds;
 use crate::replica::log::to_journal;
+use crate::replica::machine::data::{Data, Source, load_state};
 use crate::replica::machine::{Broken, Contents, Dirty, Machine, OnBroken};
 use crate::replica::parts::with_all_parts;
 use crate::runtime::offload::Offload;
@@ -434,19 +436,46 @@ impl Replica {
     }
 
     /// Replaces the whole state by the parts stored under `number`. Returns false if the replica is
-    /// closed: another one may have loaded the old state.
+    /// closed: another one may have loaded the old state. No log entry may be applied meanwhile.
     pub(crate) fn replace(&self, number: CheckpointNumber, meta: Bytes) -> Result<bool, Broken> {
         let mut writing = self.writing.lock();
         self.set_fork(&mut writing, None);
-        // Held throughout: a query of the old state must not load a stream of the new one.
         let mut state = self.state.lock();
         if state.closed {
             return Ok(false);
         }
         state.in_progress = None;
-        self.store.replace(self.shard, number, meta)?;
-        self.load(&mut state)?;
+        if let Some(source) = state.data().map(|data| data.source()) {
+            drop(state);
+            self.replace_data(&source, number, meta)?;
+        } else {
+            self.store.replace(self.shard, number, meta)?;
+            self.load(&mut state)?;
+        }
         Ok(true)
+    }
+
+    /// A large shard takes seconds to switch and to load. Its old state goes on answering meanwhile,
+    /// from the old checkpoint, so that no thread waits for its lock.
+    fn replace_data(
+        &self,
+        source: &Source,
+        number: CheckpointNumber,
+        meta: Bytes,
+    ) -> Result<(), Broken> {
+        let root = RootMeta::decode(&meta)?;
+        source.pin()?;
+        self.store.replace(self.shard, number, meta)?;
+        let loaded = with_all_parts(&*self.store, self.shard, &last_fetched_key, |parts| {
+            load_state(&root.header, parts)
+        })?;
+        let mut state = self.state.lock();
+        let old = state.data().expect("a replica keeps its machine").replace_state(loaded);
+        self.note_loaded(&mut state, number, root);
+        // Freeing a large state takes long, too.
+        drop(state);
+        drop(old);
+        Ok(())
     }
 
     /// Loads the state from the store's checkpoint.
@@ -456,16 +485,21 @@ impl Replica {
         with_all_parts(&*self.store, self.shard, state.machine.unwanted(), |parts| {
             state.machine.load(&meta.header, parts)
         })?;
+        self.note_loaded(state, root.number, meta);
+        Ok(())
+    }
+
+    /// Records that the machine has the state of a checkpoint.
+    fn note_loaded(&self, state: &mut ReplicaState, number: CheckpointNumber, meta: RootMeta) {
         state.applied = meta.snapshot.last_log_id;
         state.membership = meta.snapshot.last_membership.clone();
         state.in_progress = None;
         state.in_progress_bytes = 0;
-        state.number_next = root.number.0 + 1;
-        state.checkpoint = Some(Checkpoint { number: root.number, meta: meta.snapshot });
+        state.number_next = number.0 + 1;
+        state.checkpoint = Some(Checkpoint { number, meta: meta.snapshot });
         let dirty = state.machine.dirty().bytes;
         (self.report_dirty)(dirty);
         self.report_checkpoint(state.applied);
-        Ok(())
     }
 
     fn damaged(&self, key: &str, detail: &dyn std::fmt::Display) -> Broken {
@@ -476,6 +510,12 @@ impl Replica {
 }
 
 impl ReplicaState {
+    /// The machine, if it is that of a data shard.
+    fn data(&mut self) -> Option<&mut Data> {
+        let machine: &mut dyn Any = &mut *self.machine;
+        machine.downcast_mut()
+    }
+
     fn may_freeze(&self) -> bool {
         let done = self.checkpoint.as_ref().and_then(|checkpoint| checkpoint.meta.last_log_id);
         let is_wanted =

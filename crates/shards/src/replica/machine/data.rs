@@ -101,7 +101,7 @@ impl Data {
         cache: Arc<BlockCache>,
         memory: StreamsMemory,
     ) -> Self {
-        let blocks = BlockReader::new(Source { shard, store }, cache);
+        let blocks = BlockReader::new(Source::new(shard, store), cache);
         Self {
             state: State::new(),
             blocks,
@@ -141,6 +141,14 @@ impl Data {
     /// The streams after the last applied log entry.
     pub(crate) fn state(&self) -> &State {
         &self.state
+    }
+
+    /// Takes the state of the store's checkpoint, and returns the old one.
+    pub(crate) fn replace_state(&mut self, state: State) -> State {
+        self.blocks.forget();
+        let old = std::mem::replace(&mut self.state, state);
+        self.cursors.loaded(&self.state, &self.blocks);
+        old
     }
 
     fn wanting_events(&self) -> impl Iterator<Item = &EventSender> {
@@ -310,7 +318,8 @@ fn refusal(refused: NotAdmitted) -> Refusal {
     }
 }
 
-fn load_state(header: &[u8], parts: &mut Parts<'_>) -> Result<State, Broken> {
+/// The state of a checkpoint, with all streams evicted that can be.
+pub(crate) fn load_state(header: &[u8], parts: &mut Parts<'_>) -> Result<State, Broken> {
     let mut loader = Loader::new(header)?.evicting();
     for part in parts {
         let (key, value) = part?;
@@ -381,12 +390,11 @@ impl Machine for Data {
     }
 
     fn load(&mut self, header: &[u8], parts: &mut Parts<'_>) -> Result<(), Broken> {
-        self.blocks.forget();
-        self.state = match self.forked.take() {
+        let state = match self.forked.take() {
             Some(state) => *state,
             None => load_state(header, parts)?,
         };
-        self.cursors.loaded(&self.state, &self.blocks);
+        self.replace_state(state);
         Ok(())
     }
 

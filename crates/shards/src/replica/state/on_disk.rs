@@ -3,12 +3,13 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use base::{Entropy, EntryId, Incarnation, NodeId, RealDisk, SeededEntropy, ShardId, SystemClock};
 use bytes::Bytes;
 use journal::{Committer, Journal, Witness};
 use openraft::EntryPayload;
-use store::{Sled, Store};
+use store::{Memory, Sled, Store};
 use streams::command::{Add, AddId, Command, Keep, References, Stamp, Trim};
 use streams::query::Query;
 use streams::reply::{Entry as StreamEntry, Reply};
@@ -35,6 +36,11 @@ struct Process {
 }
 
 fn open(dir: &Path, cache_bytes: usize) -> Process {
+    let store = Sled::open(&dir.join("store"), store::Options::default()).unwrap();
+    open_with(Arc::new(store), dir, cache_bytes)
+}
+
+fn open_with(store: Arc<dyn Store>, dir: &Path, cache_bytes: usize) -> Process {
     let options = journal::Options {
         segment_bytes: 256 * 1024,
         kept_bytes: 512 * 1024,
@@ -43,8 +49,6 @@ fn open(dir: &Path, cache_bytes: usize) -> Process {
     let opened =
         journal::open(Arc::new(RealDisk), &dir.join("journal"), options, &Witness::default());
     let (journal, committer) = opened.unwrap();
-    let store = Sled::open(&dir.join("store"), store::Options::default()).unwrap();
-    let store: Arc<dyn Store> = Arc::new(store);
     let cache = Arc::new(BlockCache::new(cache_bytes));
     let dirty = cache.clone();
     let replica = Replica::open(Setup {
@@ -115,17 +119,21 @@ impl Process {
     }
 
     fn range(&self, key: &str) -> Vec<StreamEntry> {
-        let query = Query::Range {
-            key: Bytes::copy_from_slice(key.as_bytes()),
-            start: EntryId::MIN,
-            end: EntryId::MAX,
-            count: None,
-            reverse: false,
-        };
-        let reply = self.replica.with(|data: &mut Data| data.answer(&query, Stamp::default()));
-        let Reply::Entries(entries) = reply.unwrap() else { panic!("no entries") };
-        entries
+        range(&self.replica, key)
     }
+}
+
+fn range(replica: &Replica, key: &str) -> Vec<StreamEntry> {
+    let query = Query::Range {
+        key: Bytes::copy_from_slice(key.as_bytes()),
+        start: EntryId::MIN,
+        end: EntryId::MAX,
+        count: None,
+        reverse: false,
+    };
+    let reply = replica.with(|data: &mut Data| data.answer(&query, Stamp::default()));
+    let Reply::Entries(entries) = reply.unwrap() else { panic!("no entries") };
+    entries
 }
 
 fn add(key: &str, bytes: usize) -> Command {
@@ -197,6 +205,40 @@ fn send(process: &mut Process, to: &Path) {
     let target = open(to, 0);
     assert_eq!(target.replica.hash(), process.replica.hash());
     assert_eq!(target.range("c"), process.range("c"));
+}
+
+#[test]
+fn while_a_snapshot_is_loaded_the_old_state_answers_and_its_lock_is_free() {
+    let dirs = [TempDir::new().unwrap(), TempDir::new().unwrap()];
+    let store = Memory::new();
+    let mut follower = open_with(Arc::new(store.clone()), dirs[0].path(), 0);
+    let mut leader = open_with(Arc::new(Memory::new()), dirs[1].path(), 0);
+    for process in [&mut follower, &mut leader] {
+        process.propose([vec![add("a", 5000); 3], vec![add("b", 1)]].concat());
+        process.replica.request_checkpoint();
+        process.settle();
+    }
+    leader.propose(vec![Command::Remove { keys: vec![Bytes::from_static(b"a")] }]);
+    leader.replica.request_checkpoint();
+    leader.settle();
+    let mut reader = pin_checkpoint(&leader.replica).unwrap().unwrap().snapshot.reader().unwrap();
+    let mut writer = SnapshotWriter::new(&follower.replica);
+    while let Some(chunk) = reader.next_chunk().unwrap() {
+        writer.accept(&chunk).unwrap();
+    }
+
+    let replica = follower.replica.clone();
+    let entries_count = Arc::new(AtomicUsize::new(0));
+    let answered = entries_count.clone();
+    store.observe_gets(move |_| {
+        assert!(!replica.state.is_locked());
+        answered.store(range(&replica, "a").len(), Ordering::SeqCst);
+    });
+    writer.finish().unwrap().replace_state_of(&follower.replica).unwrap();
+    store.observe_gets(|_| {});
+    assert_eq!(entries_count.load(Ordering::SeqCst), 3, "the evicted stream and its blocks");
+    assert_eq!(follower.replica.hash(), leader.replica.hash());
+    assert_eq!(follower.range("b"), leader.range("b"));
 }
 
 /// A request may still hold a replica whose shard has moved to another node.

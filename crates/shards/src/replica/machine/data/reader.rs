@@ -85,6 +85,7 @@ impl BlockReader {
 
     /// Drops what was fetched for a state that is being replaced.
     pub(super) fn forget(&mut self) {
+        self.source.unpin();
         self.epoch.loads += 1;
         self.cache.forget(self.source.shard);
     }

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use base::ShardId;
 use bytes::Bytes;
-use store::Store;
+use parking_lot::RwLock;
+use store::{Pin, Store};
 use streams::id::{BlockKey, PageKey, StreamNumber};
 use streams::{Block, IndexPage, Need};
 
@@ -39,14 +40,31 @@ impl Fetched {
     }
 }
 
-/// The current checkpoint of one shard.
+/// The checkpoint of one shard that its state in memory builds on.
 #[derive(Clone)]
 pub(crate) struct Source {
     pub(super) shard: ShardId,
-    pub(super) store: Arc<dyn Store>,
+    store: Arc<dyn Store>,
+    /// That checkpoint, while a snapshot replaces it. Otherwise it is the store's current one.
+    pinned: Arc<RwLock<Option<Box<dyn Pin>>>>,
 }
 
 impl Source {
+    pub(super) fn new(shard: ShardId, store: Arc<dyn Store>) -> Self {
+        Self { shard, store, pinned: Arc::default() }
+    }
+
+    /// Has all fetches read the present checkpoint until another state is loaded, whatever the store
+    /// switches to. Waits for those that are under way.
+    pub(crate) fn pin(&self) -> Result<(), Broken> {
+        *self.pinned.write() = self.store.pin(self.shard)?;
+        Ok(())
+    }
+
+    pub(super) fn unpin(&self) {
+        *self.pinned.write() = None;
+    }
+
     /// Blocks on the disk. An error is damage only if the state has needed the value all along.
     pub(crate) fn fetch(&self, need: Need) -> Result<Fetched, Broken> {
         match need {
@@ -73,12 +91,36 @@ impl Source {
 
     fn stream(&self, number: StreamNumber) -> Result<Fetched, Broken> {
         let prefix = streams::stream_prefix(number);
-        let parts = stored_parts(&*self.store, self.shard, &prefix, &streams::last_fetched_key);
-        Ok(Fetched::Stream(parts.collect::<Result<_, _>>()?))
+        let parts = match &*self.pinned.read() {
+            Some(pin) => self.pinned_parts(&**pin, &prefix)?,
+            None => stored_parts(&*self.store, self.shard, &prefix, &streams::last_fetched_key)
+                .collect::<Result<_, _>>()?,
+        };
+        Ok(Fetched::Stream(parts.into()))
+    }
+
+    /// The parts with a stream's prefix, without its blocks and pages.
+    fn pinned_parts(&self, pin: &dyn Pin, prefix: &Bytes) -> Result<Vec<(Bytes, Bytes)>, Broken> {
+        let mut parts = Vec::new();
+        let mut after = prefix.clone();
+        while let Some(key) = pin.keys(Some(&after), 1)?.pop().filter(|it| it.starts_with(prefix)) {
+            if let Some(last) = streams::last_fetched_key(&key) {
+                after = last;
+                continue;
+            }
+            let value = pin.get(&key)?.ok_or_else(|| self.damaged(&key, &"it is missing"))?;
+            after = key.clone();
+            parts.push((key, value));
+        }
+        Ok(parts)
     }
 
     fn part(&self, part_key: &[u8], name: &dyn std::fmt::Debug) -> Result<Bytes, Broken> {
-        self.store.get(self.shard, part_key)?.ok_or_else(|| self.damaged(name, &"it is missing"))
+        let value = match &*self.pinned.read() {
+            Some(pin) => pin.get(part_key)?,
+            None => self.store.get(self.shard, part_key)?,
+        };
+        value.ok_or_else(|| self.damaged(name, &"it is missing"))
     }
 
     fn damaged(&self, name: &dyn std::fmt::Debug, detail: &dyn std::fmt::Display) -> Broken {
