@@ -50,9 +50,19 @@ pub enum Obstacle {
     InUse,
     /// A damaged shard must be forgotten first: a copy would lack it without a trace.
     Damage,
+    /// The store's directory is a mount point or a link, so no other can take its place.
+    Mounted,
 }
 
 impl Shrinking {
+    /// What a copy in progress still lacks.
+    pub fn to_copy_bytes(self) -> u64 {
+        match self {
+            Self::Copying { copied_bytes, live_bytes } => live_bytes.saturating_sub(copied_bytes),
+            Self::Idle | Self::Postponed(_) | Self::Measuring | Self::Deleting => 0,
+        }
+    }
+
     /// Whether the next step has work, even if nothing else happens.
     pub fn is_working(self) -> bool {
         match self {

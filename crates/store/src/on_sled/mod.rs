@@ -109,7 +109,7 @@ impl Sled {
             }
             let writer = Writer {
                 contents,
-                shrinker: Shrinker::default(),
+                shrinker: Shrinker::new(swap::is_mounted(dir)?),
                 broken: None,
                 dir: dir.to_owned(),
                 options,

@@ -45,6 +45,8 @@ pub(super) struct Shrinker {
     trigger: Trigger,
     /// The stored bytes when the store began to be emptied.
     emptying_from: Option<u64>,
+    /// See [`Obstacle::Mounted`].
+    is_mounted: bool,
 }
 
 #[derive(Debug, Default)]
@@ -63,6 +65,10 @@ enum Phase {
 type Next = (Phase, Shrinking);
 
 impl Shrinker {
+    pub(super) fn new(is_mounted: bool) -> Self {
+        Self { is_mounted, ..Self::default() }
+    }
+
     /// Takes note of a switch that has become visible.
     pub(super) fn follow(&mut self, shard: ShardId, switch: &Switch) -> Result<(), Error> {
         if let Phase::Copying(copy) = &mut self.phase
@@ -165,6 +171,7 @@ impl Sled {
         }
         let live_bytes = match writer.shrinker.trigger.need(sizes, terms.slack_bytes) {
             Need::Nothing => return Ok((Phase::Idle, Shrinking::Idle)),
+            _ if writer.shrinker.is_mounted => return postponed(Obstacle::Mounted),
             _ if !terms.may_begin => return Ok((Phase::Idle, Shrinking::Idle)),
             _ if self.has_damage() => return postponed(Obstacle::Damage),
             Need::Survey => return Ok((Phase::Surveying(Survey::default()), Shrinking::Measuring)),
@@ -220,7 +227,10 @@ impl Sled {
 
     /// After an error it is unknown which directory is the store, so no write may follow.
     fn swap(&self, writer: &mut Writer, file: SledFile, contents: Contents) -> Result<Next, Error> {
-        swap::swap(&writer.dir)?;
+        if !swap::swap(&writer.dir)? {
+            writer.shrinker.is_mounted = true;
+            return Ok(give_up((contents, file), "the store's directory is a mount point"));
+        }
         // sled keeps the old name, but uses it only for blob files, which are errors anyway.
         let file = SledFile { db: file.db, synced: Synced::open(&writer.dir)? };
         let whole = |it: &ShardWriter| (it.shard.id, ShardState::Whole(Arc::clone(it.shard())));
@@ -239,12 +249,13 @@ impl Writer {
     /// Lets the sweep leave orphans while a copy is certain to dispose of them. Without ample room
     /// it is not, and the space inside the file is needed.
     fn choose_sweep(&mut self, terms: ShrinkTerms, sizes: Sizes) {
-        let Shrinker { phase, emptying_from, .. } = &mut self.shrinker;
+        let Shrinker { phase, emptying_from, is_mounted, .. } = &mut self.shrinker;
         let from = emptying_from.unwrap_or(sizes.stored_bytes);
         *emptying_from = terms.is_emptying.then_some(from);
         let has_emptied = terms.is_emptying && from > sizes.stored_bytes + terms.slack_bytes;
         let is_copying = matches!(phase, Phase::Copying(_));
-        let leaves_orphans = (has_emptied || is_copying) && has_ample_room(terms, sizes);
+        let is_possible = !*is_mounted && has_ample_room(terms, sizes);
+        let leaves_orphans = (has_emptied || is_copying) && is_possible;
         self.contents.shards.values_mut().for_each(|it| it.leave_orphans(leaves_orphans));
     }
 

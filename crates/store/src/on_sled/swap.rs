@@ -11,6 +11,7 @@
 
 use std::fs;
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use super::make::{beside, making, parent};
@@ -35,10 +36,20 @@ pub fn locate(dir: &Path) -> PathBuf {
     if is_between_renames(dir) { copy_of(dir) } else { dir.to_owned() }
 }
 
-/// Replaces the store by its copy, which must be complete and durable.
-pub(super) fn swap(dir: &Path) -> io::Result<()> {
-    rename(dir, &old_of(dir))?;
-    rename(&copy_of(dir), dir)
+/// Whether an operator has put the store on another volume. A bind mount of the same volume shows
+/// only in [`swap`].
+pub(super) fn is_mounted(dir: &Path) -> io::Result<bool> {
+    let own = fs::symlink_metadata(dir)?;
+    Ok(own.is_symlink() || own.dev() != fs::metadata(parent(dir))?.dev())
+}
+
+/// Replaces the store by its copy, which must be complete and durable. Returns false, and changes
+/// nothing, if the store is a mount point.
+pub(super) fn swap(dir: &Path) -> io::Result<bool> {
+    match rename(dir, &old_of(dir)) {
+        Err(error) if error.kind() == io::ErrorKind::ResourceBusy && dir.exists() => Ok(false),
+        renamed => renamed.and_then(|()| rename(&copy_of(dir), dir)).map(|()| true),
+    }
 }
 
 /// Completes a swap that a crash has interrupted, and makes one durable that a kill has.

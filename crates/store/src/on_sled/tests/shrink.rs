@@ -274,6 +274,18 @@ fn after_a_crash_at_any_point_of_the_swap_readers_and_the_node_find_the_store() 
 }
 
 #[test]
+fn a_store_that_is_linked_from_elsewhere_stays_there() {
+    let elsewhere = Place::new();
+    drop(sparse(&elsewhere));
+    let place = Place::new();
+    std::os::unix::fs::symlink(elsewhere.path(), place.path()).unwrap();
+    let store = place.open();
+    sweep_all(&store);
+    assert_eq!(settle(&store, EAGER), Shrinking::Postponed(Obstacle::Mounted));
+    assert_eq!(names(&place), ["store"]);
+}
+
+#[test]
 fn a_copy_never_hides_damage() {
     let place = Place::new();
     let store = sparse(&place);
