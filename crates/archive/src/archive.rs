@@ -10,6 +10,7 @@
 //! | `moving`, `compacting`, `mending` | fill files in the background, which the next switch lists |
 //! | `scrub` | reads all files slowly |
 //! | `upkeep` | takes turns among these, and deletes files |
+//! | `verify` | reads all files of a stopped node at once |
 
 mod compacting;
 mod mending;
@@ -21,6 +22,7 @@ mod stage;
 mod state;
 mod switch;
 mod upkeep;
+mod verify;
 
 use std::ops::RangeInclusive;
 
@@ -35,6 +37,7 @@ pub use open::Setup;
 pub use scrub::Checked;
 pub use state::Archive;
 pub use upkeep::Status;
+pub use verify::{DamagedFile, FileFault, Verified};
 
 impl Store for Archive {
     fn shards(&self) -> Vec<ShardId> {

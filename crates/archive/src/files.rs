@@ -91,6 +91,11 @@ impl Files {
         Ok(buffer)
     }
 
+    /// The length of a file.
+    pub(crate) fn bytes(&self, file: FileId) -> io::Result<u64> {
+        self.disk.open(&self.path(file), Access::Read)?.len()
+    }
+
     /// How often [`Files::read`] has read.
     pub(crate) fn reads_count(&self) -> u64 {
         self.reads_count.load(Ordering::Relaxed)

@@ -25,7 +25,7 @@ mod recent;
 mod series;
 mod writer;
 
-pub use archive::{Archive, Checked, Setup, Status};
+pub use archive::{Archive, Checked, DamagedFile, FileFault, Setup, Status, Verified};
 pub use damage::Damage;
 pub use options::Options;
 pub use series::IsInSeries;

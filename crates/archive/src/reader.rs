@@ -113,6 +113,12 @@ impl Reader {
         first_cause.map_or(Ok(()), |cause| Err(ReadError::of(cause, lost)))
     }
 
+    /// Whether the table of an extent's run is whole on the disk.
+    pub(crate) fn has_table(&self, extent: &Extent) -> bool {
+        let bytes = RunBytes { files: &self.files, run: &extent.run, whole: None };
+        read_table(extent, &bytes).is_ok()
+    }
+
     fn table(&self, extent: &Extent, bytes: &mut RunBytes<'_>) -> Result<Arc<Table>, Cause> {
         let run = &extent.run;
         if let Some(table) = self.tables.get(&run.start) {

@@ -53,7 +53,8 @@ pub fn inspect(disk: &dyn Disk, dir: &Path, configured: NodeId) -> Result<Found,
     let Some(identity) = Identity::load(disk, dir)? else {
         // A joining node saves an empty witness before its identity.
         let promised = witness.is_some_and(|witness| witness != Witness::default());
-        if promised || has_journal || disk.exists(&dir.join(STORE_DIR)) {
+        let has_store = [STORE_DIR, ARCHIVE_DIR].iter().any(|name| disk.exists(&dir.join(name)));
+        if promised || has_journal || has_store {
             let file = dir.join(identity::FILE);
             return Err(GuardError::Missing { file, dir: dir.to_owned() });
         }

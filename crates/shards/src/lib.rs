@@ -47,7 +47,7 @@ pub use node::backup::{BackupError, ShardBackup};
 pub use node::environment::{DiskTime, Driver, Environment};
 pub use node::is_archivable;
 pub use node::service::{SIMULATED_PANIC, ShardService};
-pub use offline::{Finding, StoppedNodes};
+pub use offline::{ArchiveReport, Finding, StoppedNodes, verify_archive};
 pub use replica::fork::is_unfinished_fork;
 pub use replica::repair::archived::archived_key_of;
 pub use replica::repair::{is_placed_elsewhere, lost_checkpoint};

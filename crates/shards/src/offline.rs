@@ -1,5 +1,6 @@
 //! Reads a cluster's data from the directories of stopped nodes, for a backup, without a majority.
-//! It never writes to those directories: each store is opened in a copy.
+//! It never writes to those directories: each store is opened in a copy, and each archive is read in
+//! place.
 //!
 //! Each shard is taken from the replica with the most up-to-date log, as in an election, and that
 //! whole log is applied. An entry that was acknowledged may lie beyond the last commit position
@@ -11,6 +12,7 @@ mod replay;
 mod slots;
 #[cfg(test)]
 mod tests;
+mod verify;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -32,6 +34,7 @@ use crate::runtime::types::DecodeError;
 use directory::Directory;
 pub use finding::Finding;
 use slots::{ShardSlots, Sources};
+pub use verify::{ArchiveReport, verify_archive};
 
 /// Memory for the blocks, and for the streams, of the one shard that is being replayed.
 const CACHE_BYTES: usize = 64 << 20;

@@ -91,6 +91,18 @@ pub(crate) fn decode_frame(
     if content.len() == bytes { Ok(content) } else { Err(Malformed::Length) }
 }
 
+/// Whether the bytes begin with what looks like a frame, but was not written to this place.
+pub(crate) fn begins_with_misplaced_frame(place: Place, bytes: &[u8]) -> bool {
+    let frame = || {
+        let mut fields = versioned(bytes).ok()?;
+        fields.u32().ok()?;
+        let head_bytes = bytes.len() - fields.rest().len();
+        let compressed_bytes = zstd::zstd_safe::find_frame_compressed_size(fields.rest()).ok()?;
+        bytes.get(..head_bytes + compressed_bytes + size_of::<u32>())
+    };
+    frame().is_some_and(|frame| place.verify(frame).is_err())
+}
+
 /// Says which frame of a run has which part.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Table {

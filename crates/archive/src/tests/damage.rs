@@ -1,6 +1,8 @@
 //! Damaged files are noticed, never served, and mended part by part.
 
 use super::*;
+use crate::FileFault;
+use crate::layout::records::FILES;
 
 /// Mends what is known to be lost, and returns how many parts that was.
 fn mend(machine: &Machine, archive: &Archive, parts: &[Part]) -> usize {
@@ -157,4 +159,60 @@ fn an_archive_that_is_only_read_deletes_nothing() {
     remove(&archive, &parts);
     archive.sweep(SHARD).unwrap();
     assert_eq!(machine.files().len(), 1);
+}
+
+/// The faults that a check of the whole archive finds, each with the number of its lost parts.
+fn faults(machine: &Machine) -> Vec<(FileFault, u64)> {
+    let verified = machine.open().verify(drop).unwrap();
+    assert!(verified.bad_records.is_empty(), "{verified:?}");
+    let number = |key: &Bytes| Series::split(key).unwrap().1;
+    let count = |file: crate::DamagedFile| {
+        (file.fault, file.parts.iter().map(|it| number(it.end()) - number(it.start()) + 1).sum())
+    };
+    verified.damaged.into_iter().map(count).collect()
+}
+
+#[test]
+fn verifying_names_a_missing_a_cut_and_a_foreign_file_with_their_parts() {
+    let (machine, archive, _) = archived(12);
+    let mut checked_bytes = 0;
+    let verified = archive.verify(|bytes| checked_bytes = bytes).unwrap();
+    assert_eq!((verified.files_count, verified.extents_count, checked_bytes), (1, 2, 12 * 500));
+    assert_eq!(faults(&machine), []);
+
+    let file = machine.files().remove(0);
+    let written_bytes = machine.files_bytes() as u64;
+    let bytes = written_bytes - 1;
+    machine.disk.open(&file, base::Access::Create).unwrap().set_len(bytes).unwrap();
+    let [(fault, _)] = &faults(&machine)[..] else { panic!("one file is damaged") };
+    assert_eq!(*fault, FileFault::Cut { bytes, written_bytes });
+
+    let parts: Vec<Part> = (0..8).map(|number| machine.part(2, number, 500)).collect();
+    save(&machine.open(), &parts);
+    let other = machine.files().into_iter().find(|it| *it != file).unwrap();
+    machine.disk.rename(&other, &file).unwrap();
+    let found = faults(&machine);
+    assert!(found.contains(&(FileFault::Foreign, 12)), "{found:?}");
+    assert!(found.contains(&(FileFault::Missing, 8)), "{found:?}");
+}
+
+#[test]
+fn verifying_calls_every_flipped_bit_damage() {
+    let (machine, _, _) = archived(12);
+    let file = machine.files().remove(0);
+    for offset in (0..machine.files_bytes() as u64).step_by(extent::of(29, 1)) {
+        machine.disk.flip(&file, offset, (offset % 8) as u8).unwrap();
+        let found = faults(&machine);
+        assert!(matches!(found[..], [(FileFault::Damaged(_), 1..=9)]), "{found:?} at {offset}");
+        machine.disk.flip(&file, offset, (offset % 8) as u8).unwrap();
+    }
+}
+
+#[test]
+fn verifying_finds_extents_in_a_file_that_no_record_keeps() {
+    let (machine, _, _) = archived(12);
+    let removed = machine.below.keys(SHARD, FILES, None, 1).unwrap();
+    save_to(&machine.below, SHARD, &[], Switch { removed, ..Switch::default() }).unwrap();
+    let verified = machine.open().verify(drop).unwrap();
+    assert_eq!((verified.strays_count, verified.bad_records.len()), (1, 1), "{verified:?}");
 }

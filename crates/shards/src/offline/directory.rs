@@ -1,17 +1,19 @@
-//! The data directory of one stopped node: locked, its journal open for reading, and its store
-//! copied. A damaged part is reported and left out, because the rest may be all that is left.
+//! The data directory of one stopped node: locked, its journal and archive open for reading, and its
+//! store copied. A damaged part is reported and left out, because the rest may be all that is left.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use base::{ClusterId, Disk, NodeId, ShardId};
-use journal::guard::{DataLock, Identity, JOURNAL_DIR, STORE_DIR, load_witness};
+use archive::Archive;
+use base::{ClusterId, Disk, NodeId, RealDisk, ShardId};
+use journal::guard::{ARCHIVE_DIR, DataLock, Identity, JOURNAL_DIR, STORE_DIR, load_witness};
 use journal::{OpenError, ReadOnlyJournal, Witness};
 use store::{Sled, Store};
 
 use super::Finding;
 use crate::api::format::InUse;
 use crate::api::node_error::NodeError;
+use crate::node::is_archivable;
 use crate::replica::bundles::Bundled;
 use crate::replica::machine::Broken;
 
@@ -24,7 +26,7 @@ pub(super) struct Directory {
     pub(super) journal: ReadOnlyJournal,
     /// Whether the journal is known to have every log entry that the node has acknowledged.
     pub(super) is_journal_whole: bool,
-    /// A copy; empty if the store is unreadable.
+    /// A copy, with the archive; empty if the store is unreadable.
     pub(super) store: Arc<dyn Store>,
     _lock: Option<DataLock>,
 }
@@ -122,7 +124,7 @@ fn copy_store(
 ) -> Result<Arc<dyn Store>, NodeError> {
     let original = dir.join(STORE_DIR);
     let empty = || Sled::open(&copy.with_extension("empty"), store::Options::default());
-    let copied = disk.exists(&original).then(|| store::open_copy(&original, copy));
+    let copied = disk.exists(&store::locate(&original)).then(|| store::open_copy(&original, copy));
     let opened = match copied {
         None => empty(),
         Some(Err(store::Error::Unreadable(why))) => {
@@ -132,7 +134,10 @@ fn copy_store(
         Some(opened) => opened,
     };
     match opened {
-        Ok(store) => Ok(Arc::new(Bundled::new(Arc::new(store), InUse::default()))),
+        Ok(store) => match open_archive(Arc::new(store), dir) {
+            Ok(archive) => Ok(Arc::new(archive)),
+            Err(error) => Err(NodeError::Refused(error.to_string())),
+        },
         Err(error @ store::Error::Newer { .. }) => Err(NodeError::Untrusted(error.to_string())),
         Err(error) => Err(NodeError::Refused(format!(
             "cannot copy {} to {}: {error}; {FULL_DISK_HINT}",
@@ -140,6 +145,12 @@ fn copy_store(
             copy.display()
         ))),
     }
+}
+
+/// The archive of a data directory, over a copy of its store. Like sled's files, it is on the real disk.
+pub(super) fn open_archive(copy: Arc<Sled>, dir: &Path) -> Result<Archive, store::Error> {
+    let store = Arc::new(Bundled::new(copy, InUse::default()));
+    Archive::open_read_only(store, Arc::new(RealDisk), &dir.join(ARCHIVE_DIR), is_archivable)
 }
 
 const FULL_DISK_HINT: &str = "if the disk is full, name another directory with --scratch DIR";

@@ -65,6 +65,11 @@ impl Progress {
         out::note(format!("{verb} {count} {noun} in {seconds:.1} s"));
     }
 
+    /// Removes the bar and prints nothing.
+    pub(super) fn clear(self) {
+        self.bar.iter().for_each(ProgressBar::finish_and_clear);
+    }
+
     fn draw(&mut self) {
         if self.bar.is_none() && SystemClock.monotonic().saturating_sub(self.began) > BAR_DELAY {
             self.bar = Some(bar(self.verb, self.total));

@@ -1,5 +1,5 @@
 //! `weir verify`: checks the data of a stopped node without changing it. The store is opened in a
-//! temporary copy.
+//! temporary copy, and the archive is read in place.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -8,9 +8,12 @@ use base::{NodeId, RealDisk, ShardId};
 use journal::guard::{self, DataLock, Found, Identity};
 use journal::{LogState, OpenError, Witness};
 
+use super::progress::Progress;
 use crate::cli::Verify;
 use crate::command_error::CommandError;
 use crate::out;
+
+const MIB: u64 = 1 << 20;
 
 /// The state of each shard's log.
 type Logs = BTreeMap<ShardId, LogState>;
@@ -31,7 +34,9 @@ pub(crate) fn run(args: &Verify) -> Result<(), CommandError> {
         // Report the damage found so far, too.
         Err(failed) => damage.push(failed.to_string()),
     }
-    let noted = guard::damaged_parts(&RealDisk, dir)?;
+    let mut noted = guard::damaged_parts(&RealDisk, dir)?;
+    // The archive has been read: its files are named above, unless they were put back.
+    noted.retain(|note| shards::archived_key_of(note).is_none());
     damage.extend(noted.iter().map(|part| format!("noted while running: {part:?}")));
     match damage.split_first() {
         None => {
@@ -93,6 +98,7 @@ fn check_store(
     let store_dir = dir.join(guard::STORE_DIR);
     if !store::locate(&store_dir).is_dir() {
         out::print("store: none yet");
+        skip_archive(dir);
         return Ok(store::Report::default());
     }
     let mut scratch_dir = tempfile::Builder::new();
@@ -107,8 +113,8 @@ fn check_store(
              --scratch DIR"
         ))
     })?;
-    let report = match store::verify(&store_dir, &made.path().join("store")) {
-        Ok((report, _)) => report,
+    let (report, copy) = match store::verify(&store_dir, &made.path().join("store")) {
+        Ok(verified) => verified,
         Err(error @ store::Error::Newer { .. }) => {
             return Err(CommandError::data(error.to_string()));
         }
@@ -131,7 +137,37 @@ fn check_store(
     if !report.is_whole() {
         damage.push(format!("{}: see the lines above", store_dir.display()));
     }
+    match copy {
+        Some(copy) => check_archive(dir, copy, damage)?,
+        None => skip_archive(dir),
+    }
     Ok(report)
+}
+
+/// Checks the files that the copy of the store lists.
+fn check_archive(
+    dir: &Path,
+    copy: store::Sled,
+    damage: &mut Vec<String>,
+) -> Result<(), CommandError> {
+    let mut progress = None;
+    let report = shards::verify_archive(dir, copy, |checked_bytes, all_bytes| {
+        let begin = || Progress::new("checking the archive, MiB:", Some(all_bytes / MIB));
+        progress.get_or_insert_with(begin).set(checked_bytes / MIB);
+    });
+    progress.into_iter().for_each(Progress::clear);
+    let report = report.map_err(|error| CommandError::machine(error.to_string()))?;
+    if !report.is_empty() {
+        out::print(report.to_string().trim_end());
+    }
+    damage.extend(report.first_damage());
+    Ok(())
+}
+
+fn skip_archive(dir: &Path) {
+    if dir.join(guard::ARCHIVE_DIR).exists() {
+        out::print("archive: not checked, because only the store knows what its files hold");
+    }
 }
 
 fn is_only_a_fork(report: &store::ShardReport) -> bool {
