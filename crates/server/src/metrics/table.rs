@@ -154,6 +154,11 @@ pub(super) static METRICS: &[Metric] = &[
         source: Source::Followers,
     },
     Metric {
+        name: "weir_store_to_copy_bytes",
+        help: "What is left to copy, while the store moves into a smaller file.",
+        source: Source::Node(|node| node.shrinking.to_copy_bytes()),
+    },
+    Metric {
         name: "weir_archive_files_count",
         help: "Files in this node's archive.",
         source: Source::Node(|node| node.archive.files_count),

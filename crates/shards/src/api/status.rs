@@ -24,6 +24,8 @@ pub struct NodeStatus {
     /// Bytes that this node's shards hold in memory because no checkpoint has them yet.
     pub unsaved_bytes: u64,
     pub archive: archive::Status,
+    /// How far the store is with making its file small.
+    pub shrinking: store::Shrinking,
     /// The id that a replacement node would get.
     pub node_id_next: u64,
     /// The format by which this node accepts or refuses requests.

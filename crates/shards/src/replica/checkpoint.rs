@@ -10,6 +10,7 @@
 //! mark     openraft records the position (nothing is copied); the log before it may be purged
 //! sweep    unreferenced parts are deleted, a few at a time
 //! archive  blocks move to files, which are compacted and scrubbed
+//! shrink   a store's file that is mostly waste is replaced by a copy
 //! fork     during a split, every other step copies parts for the new shard
 //! ```
 
@@ -31,9 +32,11 @@ use crate::replica::state::Replica;
 
 mod archiving;
 mod open;
+pub(crate) mod shrinker;
 
 use archiving::Archiving;
 use open::{OpenCheckpoint, Progress};
+use shrinker::Shrinker;
 
 /// How long the thread sleeps if nothing wakes it.
 const IDLE: Duration = Duration::from_millis(100);
@@ -209,6 +212,7 @@ pub(crate) struct Checkpointer {
     archiving: Option<Archiving>,
     /// Whether the next spare step belongs to the archive instead of sweeping.
     is_archives_turn: bool,
+    shrinker: Option<Shrinker>,
 }
 
 /// A shard, and when its last checkpoint began.
@@ -244,12 +248,18 @@ impl Checkpointer {
             is_forks_turn: false,
             archiving: None,
             is_archives_turn: false,
+            shrinker: None,
         }
     }
 
     /// Also does the background work of the archive, which must be the replicas' store.
     pub(crate) fn with_archive(self, archive: Arc<Archive>) -> Self {
         Self { archiving: Some(Archiving::new(archive)), ..self }
+    }
+
+    /// Also makes the file of the replicas' store small again.
+    pub(crate) fn with_shrinker(self, shrinker: Shrinker) -> Self {
+        Self { shrinker: Some(shrinker), ..self }
     }
 
     /// Controls [`Checkpointer::run`].
@@ -274,6 +284,41 @@ impl Checkpointer {
         let (watch, refill) = self.handle.take_shards();
         self.refilled.extend(refill);
         watch.into_iter().for_each(|replica| self.watch(replica));
+        let is_in_checkpoint = self.in_progress.is_some();
+        if self.shrinker.as_mut().is_some_and(|it| it.is_due(is_in_checkpoint)) && self.shrink()? {
+            return Ok(Step::Worked);
+        }
+        let step = self.step_shards()?;
+        let has_time =
+            step != Step::Worked && self.shrinker.as_ref().is_some_and(Shrinker::is_working);
+        Ok(if has_time && self.shrink()? { Step::Worked } else { step })
+    }
+
+    /// Returns whether there was work. Damage breaks the replica that it belongs to, any other error
+    /// the first one.
+    fn shrink(&mut self) -> Result<bool, Broken> {
+        let error = match self.shrinker.as_mut().map_or(Ok(false), Shrinker::step) {
+            Ok(has_worked) => return Ok(has_worked),
+            Err(error) => error,
+        };
+        let is_concerned = |replica: &&Arc<Replica>| match &error {
+            store::Error::Damaged { shard, .. } => replica.shard() == *shard,
+            _ => true,
+        };
+        let mut open =
+            self.shards.iter().map(|watched| &watched.replica).filter(|it| !it.is_closed());
+        let Some(replica) = open.find(is_concerned) else {
+            // No group runs for the shard: it is about to be refilled or removed.
+            tracing::warn!(%error, "cannot copy the store into a smaller file");
+            return Ok(false);
+        };
+        let broken = Broken::Store(error);
+        replica.break_with(&broken);
+        Err(broken)
+    }
+
+    /// Does one bounded piece of a split's copy, or of [`Checkpointer::step_checkpoints`].
+    fn step_shards(&mut self) -> Result<Step, Broken> {
         let forking = self.shards.iter().find(|it| it.replica.fork_status().is_some());
         let Some(forking) = forking.map(|watched| watched.replica.clone()) else {
             return self.step_checkpoints();

@@ -72,6 +72,12 @@ impl DiskGauge {
         move || volume::follow(&store, &corrections, &ballast)
     }
 
+    /// The disk space that a copy of the store may take now; unlimited if the disk doesn't report any.
+    pub(crate) fn room_for_copy(&self) -> u64 {
+        let room = volume::room(&self.options, &*self.disk, &self.ballast(), &self.corrections);
+        room.map_or(u64::MAX, |room| room.for_copy)
+    }
+
     fn ballast(&self) -> Ballast {
         volume::ballast(&self.options, &self.disk)
     }

@@ -193,6 +193,9 @@ pub(crate) struct Room {
     /// Bytes for appends, which peers compare with `disk_free_min`. Includes free space inside the
     /// store's file.
     pub(crate) for_appends: u64,
+    /// Bytes that a copy of the store may take. It never makes the node refuse appends; if the node
+    /// does so anyway, it leaves what trimming needs.
+    pub(crate) for_copy: u64,
 }
 
 /// Computes the space left on the volume. `None` if the disk doesn't report it.
@@ -220,7 +223,9 @@ pub(crate) fn room(
         Some(spare) if spare < options.kept_bytes => DiskSpace::Short,
         Some(_) => DiskSpace::Enough,
     };
-    Some(Room { space, for_appends: left.saturating_add(reusable) })
+    let after_trimming = free.saturating_sub(needed_to_trim(options));
+    let for_copy = left.checked_sub(options.disk_free_min).unwrap_or(after_trimming);
+    Some(Room { space, for_appends: left.saturating_add(reusable), for_copy })
 }
 
 /// Converts a volume's free bytes to the number that is compared with `disk_free_min`.
@@ -326,6 +331,21 @@ mod tests {
         assert_eq!(left(), 100, "there is no space yet");
         corrections.try_again(&ballast);
         assert!(left() > 1 << 39, "the quota was raised");
+    }
+
+    #[test]
+    fn a_copy_of_the_store_takes_the_reserve_only_of_a_disk_that_is_full_anyway() {
+        let disk = Arc::new(SimDisk::new(1));
+        disk.create_dir_all(Path::new("/data")).unwrap();
+        let options = Options { data_dir: "/data".into(), ballast_bytes: 0, ..Options::default() };
+        let ballast = Ballast::new(disk.clone(), &options.data_dir, 0);
+        let for_copy = |free: u64| {
+            disk.set_capacity(free);
+            room(&options, &*disk, &ballast, &SpaceCorrections::default()).unwrap().for_copy
+        };
+        assert_eq!(for_copy(options.disk_free_min + MIB), MIB);
+        assert_eq!(for_copy(needed_to_trim(&options) + MIB), MIB);
+        assert_eq!(for_copy(MIB), 0);
     }
 
     #[test]

@@ -4,18 +4,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use archive::Archive;
-use base::{Clock, ShardId};
+use base::{Clock, Feature, ShardId};
 use journal::guard::DamagedPart;
 use journal::{Journal, Witness};
-use store::Store;
+use store::{Shrinking, Store};
 use streams::State;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::node::common::{CommonParts, saturating_usize};
 use crate::node::disk::gauge::DiskGauge;
+use crate::node::environment::Driver;
 use crate::node::fatal::FatalCause;
 use crate::node::local::open::{open_journal, open_store};
 use crate::node::local::workers::Workers;
+use crate::replica::checkpoint::shrinker::{Conditions, ShrinkStatus, Shrinker};
 use crate::replica::checkpoint::{Checkpointer, CheckpointerHandle};
 use crate::replica::fork::is_unfinished_fork;
 use crate::replica::machine::data::{BlockCache, Data, StreamsMemory};
@@ -41,6 +43,7 @@ pub(crate) struct Storage {
     cache: Arc<BlockCache>,
     streams_memory: StreamsMemory,
     checkpointer: CheckpointerHandle,
+    shrinking: ShrinkStatus,
     workers: Workers,
     gauge: Arc<DiskGauge>,
     clock: Arc<dyn Clock>,
@@ -67,9 +70,12 @@ impl Storage {
             journal_bytes: options.kept_bytes,
             ..checkpoint::Options::default()
         };
+        let shrinker = shrinker(parts, &archive);
+        let shrinking = shrinker.status();
         let checkpointer =
             Checkpointer::new(journal.clone(), environment.clock.clone(), limits, [])
-                .with_archive(archive.clone());
+                .with_archive(archive.clone())
+                .with_shrinker(shrinker);
         let handle = checkpointer.handle();
         workers.start_checkpointer(checkpointer);
 
@@ -81,6 +87,7 @@ impl Storage {
             cache: Arc::new(BlockCache::new(saturating_usize(options.memory_bytes / BLOCKS_PART))),
             streams_memory: StreamsMemory::new(saturating_usize(options.evictable_bytes)),
             checkpointer: handle,
+            shrinking,
             workers,
             gauge: gauge.clone(),
             clock: environment.clock.clone(),
@@ -113,6 +120,11 @@ impl Storage {
 
     pub(crate) fn archive(&self) -> &Arc<Archive> {
         &self.archive
+    }
+
+    /// How far the store is with making its file small.
+    pub(crate) fn shrinking(&self) -> Shrinking {
+        self.shrinking.get()
     }
 
     /// Opens a shard's replica. `forked` is the state of its first checkpoint, if a split has just
@@ -233,4 +245,21 @@ impl Storage {
         self.workers.abort_tasks();
         skipped
     }
+}
+
+fn shrinker(parts: &CommonParts, archive: &Arc<Archive>) -> Shrinker {
+    let CommonParts { options, environment, gauge, router, .. } = parts;
+    // A simulated store has no file.
+    let has_file = matches!(environment.driver, Driver::Thread);
+    let format = router.format.clone();
+    let gauge = gauge.clone();
+    let watched = archive.clone();
+    let conditions = Box::new(move || {
+        (has_file && format.has(Feature::Archive)).then(|| Conditions {
+            room_bytes: gauge.room_for_copy(),
+            is_emptying: watched.status().to_move_bytes > 0,
+        })
+    });
+    let budget_bytes = options.archive.budget_bytes;
+    Shrinker::new(archive.clone(), environment.clock.clone(), budget_bytes, conditions)
 }

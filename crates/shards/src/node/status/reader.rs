@@ -119,6 +119,7 @@ impl StatusReader {
             replicas: meta.replicas(),
             unsaved_bytes: self.groups.storage().map_or(0, Storage::dirty_bytes) as u64,
             archive: self.groups.storage().map(|it| it.archive().status()).unwrap_or_default(),
+            shrinking: self.groups.storage().map(Storage::shrinking).unwrap_or_default(),
             node_id_next: meta.node_next().0,
             format: meta.format(),
             formed: self.formation.has_formed(),
