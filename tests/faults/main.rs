@@ -22,6 +22,7 @@ mod distance;
 mod encryption;
 mod failover;
 mod grpc;
+mod history;
 mod keys;
 mod known_bugs;
 mod locked_out;

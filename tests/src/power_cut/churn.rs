@@ -1,25 +1,34 @@
-//! The workload under journal and store. Every shard appends, votes, truncates, makes and installs checkpoints, and sweeps, all
-//! in parallel, until the process is paused and killed. Since it is paused before the cut, any error is a real one and ends the
+//! The workload under journal and store. Every shard appends, votes, truncates, makes and installs checkpoints, sweeps, and shrinks
+//! the store, all in parallel, until the process is paused and killed. Since it is paused before the cut, any error is a real one and ends the
 //! process. It reports entries once they are durable, and truncations before they happen.
 
 use std::convert::Infallible;
 use std::io::Write;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::{Arc, RwLock};
 
 use anyhow::{Context, Result, bail};
 use base::{Entropy, SeededEntropy, ShardId};
 use bytes::Bytes;
 use journal::{Done, Journal, LogId, Record};
-use store::{CheckpointNumber, PUT_PARTS_MAX, Part, Sled, Store, Switch};
+use store::{CheckpointNumber, PUT_PARTS_MAX, Part, ShrinkTerms, Sled, Store, Switch};
 
 use crate::power_cut::expect::Line;
 use crate::power_cut::{data_dir, model, recover};
 
 /// Most entries that are not synced yet.
 const IN_FLIGHT_MAX: u64 = 40;
+
+/// Room for a copy of the store, for each stored byte. With more, the sweep would leave orphans on purpose.
+const ROOM_PER_STORED: u64 = 3;
+
+/// Most steps of shrinking in a row: often enough for a whole copy, often not.
+const SHRINK_STEPS_MAX: u64 = 60;
+
+/// Checkpoints and sweeps share this, and shrinking has it alone: a copy begins and ends only while no part is staged.
+static WRITING: RwLock<()> = RwLock::new(());
 
 /// Exit code after an error.
 pub(crate) const FAILED: u8 = 4;
@@ -136,8 +145,28 @@ impl Worker {
             0 => self.vote(),
             1 => self.take_back()?,
             2..5 => self.checkpoint()?,
-            5..8 => drop(self.store.sweep(self.shard)?),
+            5..8 => self.sweep()?,
+            8 => self.shrink()?,
             _ => self.append(),
+        }
+        Ok(())
+    }
+
+    fn sweep(&self) -> Result<()> {
+        let _writing = WRITING.read().expect("a panic ends the process");
+        self.store.sweep(self.shard)?;
+        Ok(())
+    }
+
+    fn shrink(&self) -> Result<()> {
+        let _alone = WRITING.write().expect("a panic ends the process");
+        for _ in 0..self.entropy.below(SHRINK_STEPS_MAX) {
+            self.store.shrink(ShrinkTerms {
+                slack_bytes: 0,
+                room_bytes: ROOM_PER_STORED * self.store.stored_bytes(),
+                is_emptying: false,
+                may_begin: true,
+            })?;
         }
         Ok(())
     }
@@ -219,6 +248,7 @@ impl Worker {
         let shard = self.shard;
         let number = self.number + 1 + self.entropy.below(2);
         let meta = Bytes::copy_from_slice(&applied.to_le_bytes());
+        let _writing = WRITING.read().expect("a panic ends the process");
         if self.entropy.below(12) == 0 {
             let state = model::state(shard, applied).into_iter().collect();
             self.put(number, state)?;
