@@ -357,7 +357,7 @@ fn extended_descriptions<E: Clone>(entries: &[E]) -> [Reply<E>; 3] {
     ]
 }
 
-pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
+fn replies_of_streams_and_groups<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
     let all = entries.to_vec();
     let mut replies = vec![
         Reply::Ok,
@@ -418,6 +418,12 @@ pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
     let released = vec![pending(b("alice"), Some(12)), pending(b(""), None)];
     replies.push(Reply::Deleted(vec![Deleted::Missing, Deleted::Done, Deleted::Kept]));
     replies.push(Reply::Pending(released));
+    replies
+}
+
+/// A sample of every reply. New ones go to the end, so that the golden bytes of the others stay.
+pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
+    let mut replies = replies_of_streams_and_groups(entries);
     replies.extend(keys::replies());
     replies.extend(extended_descriptions(entries));
     replies.extend(policies::replies());
