@@ -101,12 +101,12 @@ impl Stored {
     pub(crate) fn unpack(release: Release) -> Self {
         let ports = Ports::take_at(STORED_PORT).unwrap();
         let dir = tempfile::tempdir().unwrap();
-        let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("released").join(release.commit);
+        let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("released").join(release.commit);
         let python = std::env::var("WEIR_TEST_PYTHON").unwrap_or_else(|_| "python3".into());
         let unpack = ["-m", "tarfile", "-e"].map(str::to_owned);
         let unpacked = Command::new(python)
             .args(unpack)
-            .args([&archive.join("data.tar.xz"), dir.path()])
+            .args([&files.join("data.tar.xz"), dir.path()])
             .output()
             .unwrap();
         assert!(unpacked.status.success(), "{unpacked:?}");

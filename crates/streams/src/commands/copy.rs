@@ -1,7 +1,7 @@
 //! COPY: a stream with its groups and pending entries, under another key, but without policies and
-//! retention: a copy is often an archive. All its blocks are in memory at once, so a stream that is
-//! too large for that is refused, and so are further copies in a transaction once they are too large
-//! together.
+//! retention: a copy is often meant to stay as it is. All its blocks are in memory at once, so a
+//! stream that is too large for that is refused, and so are further copies in a transaction once they
+//! are too large together.
 
 use bytes::Bytes;
 
@@ -59,7 +59,7 @@ impl Stream {
     /// A copy of the stream that no checkpoint contains yet.
     fn copy(&self, blocks: &dyn Blocks) -> Result<Self, Fault> {
         let mut copy = self.clone().unsaved();
-        copy.archive();
+        copy.remove_policies_and_retention();
         copy.index = self.loose_index(blocks)?;
         copy.resident.clear();
         for entry in copy.index.loose_entries() {
@@ -87,8 +87,7 @@ impl Stream {
         Self { watched: None, idempotence: self.idempotence.copy(), changed, ..self }
     }
 
-    /// Removes the policies and the retention.
-    pub(super) fn archive(&mut self) {
+    pub(super) fn remove_policies_and_retention(&mut self) {
         self.retention = Retention::default();
         self.groups.values_mut().for_each(|group| group.policy = None);
     }

@@ -1,5 +1,5 @@
 //! Restores a key from the pieces of a backup. It never replaces one. Under another name than in
-//! the backup, the key is an archive: without policies, retention and expiry.
+//! the backup, the key stays as it is: it has no policies, retention and expiry.
 
 use super::context::{ApplyContext, Outcome};
 use crate::api::error::{Refusal, Stop};
@@ -60,7 +60,7 @@ impl ApplyContext<'_> {
             return Err(Refusal::NotRestorable.into());
         }
         if stream.key != piece.key {
-            stream.archive();
+            stream.remove_policies_and_retention();
             stream.expires_ms = None;
         }
         for policy in stream.groups.values().filter_map(|group| group.policy.as_ref()) {
