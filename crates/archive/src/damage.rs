@@ -68,6 +68,11 @@ impl DamageList {
         }
     }
 
+    pub(crate) fn has(&self, shard: ShardId, file: FileId, series: Series, number: u64) -> bool {
+        let found = self.0.lock();
+        found.by_file.get(&(shard, file)).is_some_and(|it| it.parts.contains(series, number))
+    }
+
     pub(crate) fn of(&self, shard: ShardId) -> BTreeMap<FileId, Selection> {
         let found = self.0.lock();
         let of_shard = found.by_file.iter().filter(|((of, _), _)| *of == shard);

@@ -105,6 +105,18 @@ impl Selection {
         self.get(series).map_or_else(|| numbers.clone(), |own| numbers.without(own))
     }
 
+    /// The keys after one, which is empty or the key of a part of a series.
+    pub(crate) fn keys_after(&self, after: &[u8]) -> impl Iterator<Item = Bytes> {
+        let passed = Series::split(after);
+        let first_series = passed.map_or(Series([0; SERIES_BYTES]), |(series, _)| series);
+        self.0.range(first_series..).flat_map(move |(series, numbers)| {
+            let passed = passed.filter(|(of, _)| of == series).map(|(_, number)| number);
+            let left = numbers.without(&passed.map(|it| Numbers::of(0..=it)).unwrap_or_default());
+            let ranges: Vec<_> = left.ranges().collect();
+            ranges.into_iter().flatten().map(|number| series.key(number))
+        })
+    }
+
     pub(crate) fn iter(&self) -> impl Iterator<Item = (Series, &Numbers)> {
         self.0.iter().map(|(series, numbers)| (*series, numbers))
     }

@@ -156,6 +156,25 @@ fn nothing_leaves_the_store_below_the_budget_before_the_format_or_if_it_is_turne
 }
 
 #[test]
+fn a_backlog_moves_only_if_the_disk_has_room_for_all_of_it() {
+    let old = Machine { format: Format::of(8u32), ..Machine::new(1, Options::tiny(20_000)) };
+    let parts: Vec<Part> = (0..1200).map(|number| old.part(1, number, 500)).collect();
+    save(&old.open(), &parts);
+    let machine = Machine { format: Format::NEWEST, ..old };
+    machine.disk.set_capacity(machine.disk.used() + 400_000);
+    let archive = machine.open();
+    machine.run_for(&archive, 30);
+    assert_eq!(machine.files().len(), 1, "the one that shows how well the parts compress");
+    let lacking_bytes = archive.status().lacking_bytes;
+    assert!((200_000..300_000).contains(&lacking_bytes), "{lacking_bytes}");
+
+    machine.disk.set_capacity(machine.disk.used() + 400_000 + lacking_bytes + 50_000);
+    machine.run_for(&archive, 30);
+    assert_eq!((archive.status().to_move_bytes, archive.status().lacking_bytes), (0, 0));
+    assert_readable(&archive, SHARD, &parts);
+}
+
+#[test]
 fn history_of_an_older_format_moves_out_oldest_first_until_the_budget_is_met() {
     let budget = 50_000;
     let old = Machine { format: Format::of(8u32), ..Machine::new(1, Options::tiny(budget)) };

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use store::{Error, Part};
 
 use super::state::Archive;
+use crate::layout::records::Extent;
 use crate::numbers::Numbers;
 use crate::series::{Selection, Series};
 
@@ -20,9 +21,33 @@ impl Archive {
         after: &[u8],
         limit: usize,
     ) -> Result<Vec<Bytes>, Error> {
-        let lost = self.lost_parts(shard)?;
-        let keys = lost.iter().flat_map(|(series, it)| it.iter().map(move |it| series.key(it)));
-        Ok(keys.filter(|key| **key > *after).take(limit).collect())
+        // Once for each pass through the keys: it reads the records of all damaged extents.
+        if after.is_empty() {
+            self.drop_outdated_damage(shard)?;
+        }
+        let mut lost = Selection::default();
+        self.shared.damage.of(shard).values().for_each(|parts| lost.add(parts));
+        Ok(lost.keys_after(after).take(limit).collect())
+    }
+
+    /// Lists all that the shard has in missing files as damaged, without waiting for a reader.
+    pub fn examine_missing(&self, shard: ShardId) -> Result<(), Error> {
+        let missing = self.writing.lock().missing.clone();
+        let Some(pinned) = self.pin_checkpoint(shard)?.filter(|_| !missing.is_empty()) else {
+            return Ok(());
+        };
+        for extent in pinned.catalogue().extents(b"", b"") {
+            let extent = extent?;
+            if missing.contains(&extent.file())
+                && let Err(error) = self.shared.reader.check(&extent)
+            {
+                match self.shared.note(shard, &extent, *extent.span().start(), error) {
+                    Error::ArchiveDamaged { .. } => {}
+                    error => return Err(error),
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Reads the damaged extents again, and takes those off the list of damage that are whole: an
@@ -48,14 +73,20 @@ impl Archive {
     /// has taken.
     pub fn mend(&self, shard: ShardId, parts: &[Part]) -> Result<usize, Error> {
         let mut writing = self.writing.lock();
-        let lost = self.lost_parts(shard)?;
+        let Some(pinned) = self.pin_checkpoint(shard)? else { return Ok(0) };
+        let mut extent = None;
         let mut file = None;
         let mut count = 0;
         for part in parts {
-            let place = Series::split(&part.key);
-            let Some((series, number)) = place.filter(|(of, it)| lost.contains(*of, *it)) else {
+            let Some((series, number)) = Series::split(&part.key) else { continue };
+            let lists_it = |it: &Extent| it.series == series && it.live.contains(number);
+            if !extent.as_ref().is_some_and(lists_it) {
+                extent = pinned.catalogue().extent_of(series, number)?;
+            }
+            let is_lost = |it: &Extent| self.shared.damage.has(shard, it.file(), series, number);
+            if !extent.as_ref().is_some_and(is_lost) {
                 continue;
-            };
+            }
             let file = match &mut file {
                 Some(file) => file,
                 none @ None => none.insert(self.create_job_file(shard)?),
@@ -70,12 +101,11 @@ impl Archive {
         Ok(count)
     }
 
-    /// Also takes the parts off the list of damage that have left their damaged places.
-    pub(super) fn lost_parts(&self, shard: ShardId) -> Result<Selection, Error> {
-        let mut lost = Selection::default();
+    /// Takes the parts off the list of damage that have left their damaged places.
+    fn drop_outdated_damage(&self, shard: ShardId) -> Result<(), Error> {
         let damage = self.shared.damage.of(shard);
         if damage.is_empty() {
-            return Ok(lost);
+            return Ok(());
         }
         let pinned = self.pin_checkpoint(shard)?;
         for (file, parts) in damage {
@@ -86,10 +116,9 @@ impl Archive {
                     let of_file = extents.iter().filter(|extent| extent.file() == file);
                     of_file.for_each(|extent| in_file.insert_all(&extent.live));
                 }
-                lost.insert_all(series, &numbers.within(&in_file));
                 self.shared.damage.remove(shard, file, series, &numbers.without(&in_file));
             }
         }
-        Ok(lost)
+        Ok(())
     }
 }

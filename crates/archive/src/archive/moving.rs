@@ -15,6 +15,9 @@ use crate::series::Series;
 /// case other parts alone exceed it.
 const NEW_PART_MIN: u64 = 16;
 
+/// A copy of the store begins only with room for twice what it keeps.
+const BUDGETS_FOR_COPY: u64 = 2;
+
 impl Archive {
     /// Does a bounded piece of moving, and returns whether there was one.
     pub(super) fn move_some(&self, writing: &mut Writing, shard: ShardId) -> Result<bool, Error> {
@@ -60,9 +63,25 @@ impl Archive {
         let is_over = stored > budget;
         let is_moving = is_over && writing.work.values().any(has_parts);
         self.counters.is_moving.store(is_moving, Ordering::Relaxed);
+        let lacking = if is_moving { self.lacking_bytes(stored - budget, budget) } else { 0 };
+        self.counters.lacking_bytes.store(lacking, Ordering::Relaxed);
         let work = self.work(writing, shard);
-        // The store's file doesn't shrink by what leaves it, so moving takes space at first.
-        is_over && has_parts(work) && work.ready.is_empty() && !self.is_disk_short()
+        let has_room = lacking == 0 && !self.is_disk_short();
+        is_over && has_parts(work) && work.ready.is_empty() && has_room
+    }
+
+    /// The free space that is lacking to move a backlog, as an upgrade leaves one. The store's file
+    /// doesn't shrink by what leaves it: only its copy at the end frees space. A move that stopped
+    /// halfway would have filled the disk for nothing.
+    fn lacking_bytes(&self, backlog: u64, budget: u64) -> u64 {
+        let totals = self.shared.inventory.totals();
+        // The first file shows how well the parts compress.
+        if backlog <= budget || totals.live_bytes == 0 {
+            return 0;
+        }
+        let percent = (totals.bytes_on_disk * 100).div_ceil(totals.live_bytes).min(100);
+        let needed = backlog / 100 * percent + BUDGETS_FOR_COPY * budget;
+        needed.saturating_sub(self.shared.files.free_bytes())
     }
 
     /// Copies the next parts of series after a key. Returns the last key that it has passed; `None`

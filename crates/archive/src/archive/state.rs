@@ -67,6 +67,7 @@ pub(super) struct Shared {
 #[derive(Default)]
 pub(super) struct Counters {
     pub(super) stored_bytes: AtomicU64,
+    pub(super) lacking_bytes: AtomicU64,
     pub(super) strays: AtomicU64,
     pub(super) moved_bytes: AtomicU64,
     pub(super) compacted_bytes: AtomicU64,

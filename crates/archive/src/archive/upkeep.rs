@@ -21,6 +21,8 @@ pub struct Status {
     pub parts_bytes: u64,
     /// What the store has beyond its budget, while parts wait to be moved.
     pub to_move_bytes: u64,
+    /// They wait until this much more disk space is free.
+    pub lacking_bytes: u64,
     /// Files that no checkpoint lists, and that are kept until all shards are whole.
     pub strays_count: u64,
     pub damage: Vec<Damage>,
@@ -71,7 +73,8 @@ impl Archive {
         self.is_disk_short.store(is_short, Ordering::Relaxed);
     }
 
-    /// Reports that every shard of the node is whole, so that files which none lists are of no use.
+    /// Reports that every shard of the node is whole or forgotten, so that files which none lists are
+    /// of no use.
     pub fn note_shards_whole(&self) {
         self.are_shards_whole.store(true, Ordering::Relaxed);
     }
@@ -88,6 +91,7 @@ impl Archive {
             bytes_on_disk: totals.bytes_on_disk,
             parts_bytes: totals.live_bytes,
             to_move_bytes: count(&counters.stored_bytes).saturating_sub(budget),
+            lacking_bytes: count(&counters.lacking_bytes),
             strays_count: count(&counters.strays),
             damage: self.shared.damage.all(|file| self.shared.files.path(file)),
             reads_count: self.shared.files.reads_count(),

@@ -123,6 +123,19 @@ fn a_part_that_was_removed_meanwhile_is_not_brought_back() {
 }
 
 #[test]
+fn all_parts_of_missing_files_are_named_without_a_reader_page_by_page() {
+    let (machine, _, parts) = archived(100);
+    machine.files().iter().for_each(|file| machine.disk.remove(file).unwrap());
+    let archive = machine.open();
+    archive.examine_missing(SHARD).unwrap();
+    let mut lost = archive.lost_keys(SHARD, b"", 7).unwrap();
+    for _ in 0..20 {
+        lost.extend(archive.lost_keys(SHARD, lost.last().unwrap(), 7).unwrap());
+    }
+    assert!(lost.iter().eq(parts.iter().map(|part| &part.key)));
+}
+
+#[test]
 fn the_files_of_a_damaged_shard_stay_until_a_peer_replaces_it() {
     let (machine, _, _) = archived(10);
     machine.below.damage_shard(SHARD);

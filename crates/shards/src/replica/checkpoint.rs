@@ -481,7 +481,7 @@ impl Checkpointer {
         refilled.into_iter().for_each(|shard| self.sweep_later(Sweeping::Refilled(shard)));
         let space = self.handle.disk_space();
         if let Some(archiving) = &mut self.archiving {
-            archiving.visit(self.shards.iter().map(|watched| &watched.replica), space);
+            archiving.visit(self.shards.iter().map(|watched| &watched.replica));
         }
         let short = space != DiskSpace::Enough;
         let short_since = self.short_since.unwrap_or(self.purged_at);

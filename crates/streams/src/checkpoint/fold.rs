@@ -7,6 +7,7 @@
 //!   └────────── a command deletes from the page ────────────┘
 //! ```
 
+use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::error::Fault;
@@ -80,7 +81,7 @@ impl State {
     }
 
     /// Checks the value of a page's part, such as one from a peer. Reads `blocks` only if the stream
-    /// is evicted. Takes time in proportion to the number of the stream's pages.
+    /// is evicted. For a wrong value it takes time in proportion to the number of the stream's pages.
     pub fn check_page(
         &self,
         blocks: &dyn Blocks,
@@ -88,11 +89,12 @@ impl State {
         page: PageNumber,
         value: &Bytes,
     ) -> Result<PageCheck, Fault> {
-        let Some(expected) = self.folded_page(blocks, stream, page)? else {
+        let given = IndexPage::decode(value).ok().map(|it| it.folded());
+        let Some(expected) = self.folded_page(blocks, stream, page, given.map(|it| it.base))?
+        else {
             return Ok(PageCheck::Unneeded);
         };
-        let is_expected = IndexPage::decode(value).is_ok_and(|it| it.folded() == expected);
-        Ok(if is_expected { PageCheck::Expected } else { PageCheck::Differs })
+        Ok(if given == Some(expected) { PageCheck::Expected } else { PageCheck::Differs })
     }
 
     /// The summary of a page. Its stream may be evicted, being restored or departed.
@@ -101,9 +103,12 @@ impl State {
         blocks: &dyn Blocks,
         number: StreamNumber,
         page: PageNumber,
+        likely_base: Option<EntryId>,
     ) -> Result<Option<Folded>, Fault> {
         let find = |stream: &Stream| {
-            let found = stream.index.folded.iter().find(|(_, summary)| summary.number == page);
+            let likely = likely_base.and_then(|base| stream.index.folded.at_or_before(&base));
+            let mut candidates = likely.into_iter().chain(stream.index.folded.iter());
+            let found = candidates.find(|(_, summary)| summary.number == page);
             found.map(|(base, summary)| Folded { base: *base, summary: *summary })
         };
         let restoring = self.restoring.values().find(|it| it.blocks.number == number);
@@ -111,7 +116,9 @@ impl State {
             (Some(Listed::Loaded(stream)), ..) => find(stream),
             (Some(Listed::Evicted(stub)), ..) => find(&stub.fetch(blocks)?),
             (None, Some(restoring), _) => find(&restoring.blocks),
-            (None, None, Some(departed)) => departed.state.folded_page(blocks, number, page)?,
+            (None, None, Some(departed)) => {
+                departed.state.folded_page(blocks, number, page, likely_base)?
+            }
             (None, None, None) => None,
         })
     }

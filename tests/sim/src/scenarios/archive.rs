@@ -41,6 +41,15 @@ impl Cluster {
         archive::files(disk).iter().filter_map(|file| Harm::Remove.apply(disk, file)).collect()
     }
 
+    /// The trim cuts inside a block, so it must read that block, and leaves it in place.
+    async fn trim_first_entry(&self, node: NodeId, writes: &Writes, stream: u64) {
+        let ids = writes.added.iter().filter(|((of, _), _)| *of == stream).map(|(_, id)| *id);
+        let keep = Keep::From(ids.min().and_then(EntryId::next).unwrap());
+        let trim = Trim { keep, approximate: false, limit: None, references: References::Keep };
+        let trimmed = self.node(node).write(SHARD, Command::Trim { key: key(stream), trim }).await;
+        assert_eq!(trimmed, Ok(Reply::Count(1)));
+    }
+
     async fn until_mended(&self, node: NodeId) {
         let is_mended = |cluster: &Self| {
             cluster.node(node).archive_status().mended_parts_count > 0
@@ -104,9 +113,8 @@ fn blocks_that_all_nodes_have_lost_are_refused_and_named_until_a_file_is_put_bac
     });
 }
 
-/// The trim cuts inside a block, so it must read that block, and leaves it in place.
 #[test]
-fn a_node_whose_log_needs_a_lost_block_ends_and_gets_that_block_at_its_next_start() {
+fn a_node_whose_log_needs_a_lost_block_ends_once_and_gets_all_lost_blocks_at_its_next_start() {
     scenario_with(all_archived, async |cluster| {
         let writes = cluster.archived_and_down().await;
         cluster.start_all().await;
@@ -115,11 +123,9 @@ fn a_node_whose_log_needs_a_lost_block_ends_and_gets_that_block_at_its_next_star
         let node = cluster.other(leader);
         cluster.crash(node);
         cluster.remove_archive(node);
-        let ids = writes.added.iter().filter(|((stream, _), _)| *stream == 0).map(|(_, id)| *id);
-        let keep = Keep::From(ids.min().and_then(EntryId::next).unwrap());
-        let trim = Trim { keep, approximate: false, limit: None, references: References::Keep };
-        let trimmed = cluster.node(leader).write(SHARD, Command::Trim { key: key(0), trim }).await;
-        assert_eq!(trimmed, Ok(Reply::Count(1)));
+        for stream in 0..KEYS {
+            cluster.trim_first_entry(leader, &writes, stream).await;
+        }
 
         cluster.start(node).await.unwrap();
         let failure = cluster.failure(node, 10).await;
@@ -134,5 +140,36 @@ fn a_node_whose_log_needs_a_lost_block_ends_and_gets_that_block_at_its_next_star
             let here = cluster.node(node).read(SHARD, whole(key(number))).await;
             assert!(matches!(here, Ok(Reply::Entries(_))), "{here:?}");
         }
+        assert!(cluster.take_ended().is_empty());
+    });
+}
+
+#[test]
+fn a_replica_is_not_replaced_from_peers_that_have_lost_the_same_block() {
+    scenario_with(all_archived, async |cluster| {
+        let writes = cluster.archived_and_down().await;
+        cluster.start_all().await;
+        cluster.ready().await;
+        let leader = cluster.leader(SHARD);
+        let node = cluster.other(leader);
+        cluster.crash(node);
+        let own_files = cluster.remove_archive(node);
+        cluster.trim_first_entry(leader, &writes, 0).await;
+        sleep(Duration::from_secs(40)).await;
+        for peer in cluster.all().into_iter().filter(|id| *id != node) {
+            cluster.crash(peer);
+            cluster.remove_archive(peer);
+            cluster.start(peer).await.unwrap();
+        }
+        cluster.start(node).await.unwrap();
+        assert_eq!(cluster.failure(node, 20).await.exit_code(), 2);
+        cluster.crash(node);
+        cluster.start(node).await.unwrap();
+        sleep(Duration::from_secs(10)).await;
+
+        assert!(own_files.iter().all(|it| it.put_back(&cluster.machines[&node].disk)));
+        cluster.until("mended", WITHIN, archive::is_mended).await;
+        cluster.ready().await;
+        cluster.agree().await;
     });
 }

@@ -349,9 +349,11 @@ impl LocalShards {
         *self.local_shard(shard).presence.lock() = presence;
     }
 
-    pub(crate) fn has_damage(&self) -> bool {
+    pub(crate) fn damaged(&self) -> Vec<ShardId> {
         let by_id = self.by_id.read();
-        by_id.values().any(|local| matches!(*local.presence.lock(), Presence::Damaged(_)))
+        let damaged =
+            by_id.iter().filter(|(_, it)| matches!(*it.presence.lock(), Presence::Damaged(_)));
+        damaged.map(|(shard, _)| *shard).collect()
     }
 
     /// The shard, if its group runs.

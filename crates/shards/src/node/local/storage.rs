@@ -11,6 +11,7 @@ use store::{Shrinking, Store};
 use streams::State;
 use tokio::time::{Instant, timeout, timeout_at};
 
+use crate::api::status::DiskSpace;
 use crate::node::common::{CommonParts, saturating_usize};
 use crate::node::disk::gauge::DiskGauge;
 use crate::node::environment::Driver;
@@ -219,11 +220,12 @@ impl Storage {
         self.cache.is_pressed()
     }
 
-    /// Measures the free disk space, and reports it to the peers and to the checkpointer. If the
-    /// disk doesn't report it, the previous state stays.
+    /// Measures the free disk space, and reports it to the peers, the checkpointer and the archive.
+    /// If the disk doesn't report it, the previous state stays.
     pub(crate) fn measure_disk(&self) {
         if let Some(space) = self.gauge.measure() {
             self.checkpointer.set_disk_space(space);
+            self.archive.set_disk_short(space != DiskSpace::Enough);
         }
     }
 

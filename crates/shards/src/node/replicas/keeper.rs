@@ -22,7 +22,7 @@ use crate::node::fatal::FatalCause;
 use crate::node::local::groups::Groups;
 use crate::node::local::shards::{LocalShards, Presence};
 use crate::node::replicas::inboxes::InboxCleaner;
-use crate::node::replicas::mender::Mender;
+use crate::node::replicas::mender::{Mender, Mending};
 use crate::node::replicas::refill::Refill;
 use crate::peers::router::Router;
 use crate::replica::repair::RepairError;
@@ -103,7 +103,7 @@ impl ReplicaKeeper {
                 for shard in self.in_order(shards) {
                     self.step(shards, shard, &mut announced).await?;
                 }
-                if may_have_remains && !shards.has_damage() {
+                if may_have_remains && shards.damaged().is_empty() {
                     self.delete_remains(shards)?;
                     may_have_remains = false;
                 }
@@ -156,32 +156,36 @@ impl ReplicaKeeper {
             Presence::Empty if is_replacement || is_voter => shards.restart(shard).await,
             Presence::Damaged(why) if shard.is_meta() || meta.keeps_vote(me, shard) => {
                 let mended = self.mender().mend_stopped(shards, shard).await;
-                if mended.map_err(|broken| self.data_dir.record_damage(shard, &broken))? {
-                    return shards.restart(shard).await;
-                }
+                let from = match mended.map_err(|it| self.data_dir.record_damage(shard, &it))? {
+                    Mending::Done => return shards.restart(shard).await,
+                    Mending::Waits => return Ok(()),
+                    Mending::CopyFrom(peers) => peers,
+                };
                 if announced.insert(shard) {
                     tracing::warn!(%shard, %why, "a store is damaged: a peer's checkpoint is fetched");
                 }
-                self.copy(shards, shard, UNLIMITED, "the shard is refilled and started").await
+                self.copy(shards, shard, from, UNLIMITED, "the shard is refilled and started").await
             }
             Presence::Empty | Presence::Damaged(_) | Presence::Released => {
                 let rate = self.options.move_bytes_per_second;
-                self.copy(shards, shard, rate, "copied a shard that moves to this node").await
+                let from = Vec::from_iter(self.router.connected_peers());
+                self.copy(shards, shard, from, rate, "copied a shard that moves to this node").await
             }
         }
     }
 
-    /// Copies a shard and starts its group, and then logs `done`.
+    /// Copies a shard from one of these peers and starts its group, and then logs `done`.
     async fn copy(
         &self,
         shards: &LocalShards,
         shard: ShardId,
+        from: Vec<NodeId>,
         bytes_per_second: u64,
         done: &str,
     ) -> Result<(), FatalCause> {
         let Self { me, router, gauge, snapshots, .. } = self;
         let refill = Refill { me: *me, shard, bytes_per_second, shards, router, gauge, snapshots };
-        if let Err(error) = refill.run().await {
+        if let Err(error) = refill.run(from).await {
             *self.last_error.lock() = Some(error.to_string());
             return self.retry_later(shard, error);
         }

@@ -24,7 +24,9 @@ use crate::replica::state::Replica;
 
 mod message;
 
-use message::{KEYS_MAX, REPLY_BYTES, decode_reply, decode_request, encode_reply, encode_request};
+use message::{
+    Answer, KEYS_MAX, REPLY_BYTES, decode_reply, decode_request, encode_reply, encode_request,
+};
 
 /// Time between two looks at the archive's list of damage.
 const EVERY: Duration = Duration::from_millis(200);
@@ -34,6 +36,17 @@ const PAUSE_MAX: Duration = Duration::from_secs(3);
 
 /// Timeout for one reply.
 const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// What comes next for a damaged shard.
+pub(super) enum Mending {
+    /// Its group can start.
+    Done,
+    /// No peer supplies the part now. The replica is kept: a copy would replace it before it fails at
+    /// the same part, and the rest of it may be what the peers need.
+    Waits,
+    /// Only a whole checkpoint of one of these peers helps.
+    CopyFrom(Vec<NodeId>),
+}
 
 /// Gets lost parts from peers.
 pub(super) struct Mender<'a> {
@@ -86,32 +99,73 @@ impl Mender<'_> {
         Ok(is_complete)
     }
 
-    /// Mends a shard whose group can't start because its log needs a lost part. Returns whether the
-    /// group can start now.
+    /// Mends a damaged shard, if its group can't start only because its log needs a lost part.
     pub(super) async fn mend_stopped(
         &self,
         shards: &LocalShards,
         shard: ShardId,
-    ) -> Result<bool, Broken> {
+    ) -> Result<Mending, Broken> {
         let storage = shards.storage();
         let needed = shards.needed_parts(shard);
-        if needed.is_empty() || self.router.connected_peers().is_empty() {
-            return Ok(false);
+        let peers = Vec::from_iter(self.router.connected_peers());
+        if needed.is_empty() {
+            return Ok(Mending::CopyFrom(peers));
         }
+        if peers.is_empty() {
+            return Ok(Mending::Waits);
+        }
+        // The log may need more of what is missing, and each such part would end the node again.
+        let archive = storage.archive().clone();
+        storage.offload().run(move || archive.examine_missing(shard)).await?;
         // Only the state knows which pages of an index are the right ones.
         let replica = shards.load_stopped(shard).await?;
         let mended = self.mend(storage, &replica).await;
+        let moved_on = self.moved_on(storage, &replica, peers, &needed).await;
         replica.close()?;
         mended?;
+        let moved_on = moved_on?;
         let archive = storage.archive().clone();
         let finish = move || {
             if let Some(root) = archive.root(shard)?.filter(|_| archive.wants_switch(shard)) {
                 let number = CheckpointNumber(root.number.0 + 1);
                 archive.switch(shard, Switch { number, meta: root.meta, ..Switch::default() })?;
             }
-            Ok(first_unreadable(&*archive, shard, &needed)?.is_none())
+            Ok(match first_unreadable(&*archive, shard, &needed)? {
+                None => Mending::Done,
+                Some(_) if moved_on.is_empty() => Mending::Waits,
+                Some(_) => Mending::CopyFrom(moved_on),
+            })
         };
         storage.offload().run(finish).await
+    }
+
+    /// The peers whose checkpoints have removed or changed one of these parts, and have lost none.
+    async fn moved_on(
+        &self,
+        storage: &Storage,
+        replica: &Arc<Replica>,
+        peers: Vec<NodeId>,
+        keys: &[Bytes],
+    ) -> Result<Vec<NodeId>, Broken> {
+        let keys = &keys[..keys.len().min(KEYS_MAX)];
+        let mut moved_on = Vec::new();
+        for peer in peers {
+            let Some(answers) = self.ask(peer, replica.shard(), keys).await else { continue };
+            if answers.contains(&Answer::Lost) {
+                continue;
+            }
+            let asked = answers.len();
+            if own_parts(storage, replica, keys, answers).await?.len() < asked {
+                moved_on.push(peer);
+            }
+        }
+        Ok(moved_on)
+    }
+
+    /// A peer's answers for the first keys; `None` if there is no good reply.
+    async fn ask(&self, peer: NodeId, shard: ShardId, keys: &[Bytes]) -> Option<Vec<Answer>> {
+        let reply = self.router.call(peer, shard, Method::Parts, encode_request(keys), TIMEOUT);
+        decode_reply(keys, reply.await.ok()?).ok()
     }
 
     /// Asks the peers for all that is known to be lost. Returns whether they had it all.
@@ -141,13 +195,10 @@ impl Mender<'_> {
         let shard = replica.shard();
         let mut left = Vec::new();
         while !keys.is_empty() {
-            let request = encode_request(&keys);
-            let reply = self.router.call(peer, shard, Method::Parts, request, TIMEOUT).await;
-            let Some((parts, answered)) = reply.ok().and_then(|it| decode_reply(&keys, it).ok())
-            else {
-                break;
-            };
-            let taken = take(storage, replica, parts).await?;
+            let Some(answers) = self.ask(peer, shard, &keys).await else { break };
+            let answered = answers.len();
+            let parts = own_parts(storage, replica, &keys, answers).await?;
+            let taken = take(storage, shard, parts).await?;
             if !taken.is_empty() {
                 tracing::info!(%shard, %peer, parts = taken.len(), "mended the archive from a peer");
             }
@@ -163,26 +214,36 @@ async fn lost_keys(storage: &Storage, shard: ShardId, after: Bytes) -> Result<Ve
     Ok(storage.offload().run(move || archive.lost_keys(shard, &after, KEYS_MAX)).await?)
 }
 
-/// Gives the archive those of a peer's parts that are right for this replica, and returns their keys.
-async fn take(
+/// Those of a peer's parts that are right for this replica.
+async fn own_parts(
     storage: &Storage,
     replica: &Arc<Replica>,
-    parts: Vec<Part>,
-) -> Result<Vec<Bytes>, Broken> {
-    let archive = storage.archive().clone();
+    keys: &[Bytes],
+    answers: Vec<Answer>,
+) -> Result<Vec<Part>, Broken> {
+    let answers: Vec<_> = keys.iter().cloned().zip(answers).collect();
     let replica = replica.clone();
-    let take = move || {
-        let mut right = Vec::new();
-        for part in parts {
-            if replica.with(|data: &mut Data| data.is_own_part(&part.key, &part.value))? {
-                right.push(part);
+    let check = move || {
+        let mut own = Vec::new();
+        for (key, answer) in answers {
+            if let Answer::Has(value) = answer
+                && replica.with(|data: &mut Data| data.is_own_part(&key, &value))?
+            {
+                own.push(Part { key, value });
             }
         }
-        match archive.mend(replica.shard(), &right) {
-            Ok(_) => Ok(right.into_iter().map(|part| part.key).collect()),
-            Err(store::Error::Io(error)) if is_full(&error) => Ok(Vec::new()),
-            Err(error) => Err(error.into()),
-        }
+        Ok(own)
+    };
+    storage.offload().run(check).await
+}
+
+/// Gives parts to the archive, and returns their keys; none if the disk is full.
+async fn take(storage: &Storage, shard: ShardId, parts: Vec<Part>) -> Result<Vec<Bytes>, Broken> {
+    let archive = storage.archive().clone();
+    let take = move || match archive.mend(shard, &parts) {
+        Ok(_) => Ok(parts.into_iter().map(|part| part.key).collect()),
+        Err(store::Error::Io(error)) if is_full(&error) => Ok(Vec::new()),
+        Err(error) => Err(error.into()),
     };
     storage.offload().run(take).await
 }
@@ -207,18 +268,21 @@ pub(crate) fn serve(groups: &Groups, call: IncomingCall) {
 fn read(store: &dyn Store, shard: ShardId, keys: &[Bytes]) -> Result<Content, store::Error> {
     // The copy for a split that was cancelled may have the blocks of another shard under these keys.
     let pin = store.pin(shard)?.filter(|pin| !is_unfinished_fork(&pin.root()));
-    let mut values = Vec::new();
+    let mut answers = Vec::new();
     let mut bytes = 0;
     for key in keys {
-        let value = match pin.as_ref().map_or(Ok(None), |pin| pin.get(key)) {
-            Err(store::Error::ArchiveDamaged { .. }) => None,
-            value => value?,
-        };
-        bytes += value.as_ref().map_or(0, Bytes::len);
-        values.push(value);
+        answers.push(match pin.as_ref().map(|pin| pin.get(key)) {
+            Some(Ok(Some(value))) => {
+                bytes += value.len();
+                Answer::Has(value)
+            }
+            Some(Ok(None)) => Answer::Lacks,
+            Some(Err(store::Error::ArchiveDamaged { .. })) | None => Answer::Lost,
+            Some(Err(error)) => return Err(error),
+        });
         if bytes >= REPLY_BYTES {
             break;
         }
     }
-    Ok(encode_reply(keys, values))
+    Ok(encode_reply(keys, answers))
 }

@@ -49,11 +49,10 @@ pub(super) struct Refill<'a> {
 }
 
 impl Refill<'_> {
-    /// Asks the peers in turn, the leader first: the sender keeps the log entries after its
+    /// Asks these peers in turn, the leader first: the sender keeps the log entries after its
     /// checkpoint.
-    pub(super) async fn run(&self) -> Result<(), RepairError> {
+    pub(super) async fn run(&self, mut peers: Vec<NodeId>) -> Result<(), RepairError> {
         let leader = self.shards.leader(self.shard);
-        let mut peers = Vec::from_iter(self.router.connected_peers());
         peers.sort_by_key(|peer| Some(*peer) != leader);
         // The first error is that of the leader. Other peers may not even have the shard.
         let mut first_error = None;
@@ -159,6 +158,10 @@ impl Refill<'_> {
             Ok(if keeps_blocks { writer.keeping(BlockRanges::default())? } else { writer })
         };
         let writer = storage.offload().bulk().run(begin).await?;
+        if self.shards.damaged() == [shard] {
+            // A shard from a split had files in another shard's name. Its copy needs their space.
+            storage.archive().note_shards_whole();
+        }
         storage.free_forgotten(shard);
         let meter = self.snapshots.copies.begin(shard, peer);
         meter.resume(arrived_bytes);

@@ -78,6 +78,7 @@ impl Diagnoser {
         }
         problems.extend(clocks(status));
         problems.extend(archive_damage(status));
+        problems.extend(archive_backlog(status));
         if let Some(shards) = self.groups.shards() {
             let meta = shards.meta().unwrap_or_default();
             let placements = status.all_shards();
@@ -280,6 +281,15 @@ fn archive_damage(status: &NodeStatus) -> Option<Problem> {
     let next_step = "keep the other nodes running, and check its disk. Without another replica, \
                      put back a copy of the file or restore a backup";
     Some(ProblemKind::ArchiveDamage.at(status.node, cause, next_step))
+}
+
+fn archive_backlog(status: &NodeStatus) -> Option<Problem> {
+    let lacking_mib = status.archive.lacking_bytes.div_ceil(1 << 20);
+    let cause = format!(
+        "its history stays in the store, which makes starts slow: moving it to the archive needs \
+         {lacking_mib} MiB more of free disk space"
+    );
+    (lacking_mib > 0).then(|| ProblemKind::DiskShort.at(status.node, cause, FREE_SPACE))
 }
 
 fn clocks(status: &NodeStatus) -> Vec<Problem> {

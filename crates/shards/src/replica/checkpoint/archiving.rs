@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use archive::Archive;
 
-use crate::api::status::DiskSpace;
 use crate::replica::machine::Broken;
 use crate::replica::state::Replica;
 
@@ -44,12 +43,7 @@ impl Archiving {
     }
 
     /// Has the next steps look at these replicas.
-    pub(super) fn visit<'a>(
-        &mut self,
-        replicas: impl Iterator<Item = &'a Arc<Replica>>,
-        space: DiskSpace,
-    ) {
-        self.archive.set_disk_short(space != DiskSpace::Enough);
+    pub(super) fn visit<'a>(&mut self, replicas: impl Iterator<Item = &'a Arc<Replica>>) {
         for replica in replicas.filter(|replica| !replica.shard().is_meta()) {
             if !self.queue.iter().any(|queued| Arc::ptr_eq(queued, replica)) {
                 self.queue.push_back(replica.clone());

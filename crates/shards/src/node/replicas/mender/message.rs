@@ -2,13 +2,12 @@
 //!
 //! ```text
 //! request   1, each: key length u16, key
-//! reply     1, for each of the first keys: 0 if the peer lacks the part; or 1, crc32c of key and
-//!           value u32. The body has the values
+//! reply     1, for each of the first keys: 0 if the peer lacks the part; 1, crc32c of key and
+//!           value u32; or 2 if the peer has lost it. The body has the values
 //! ```
 
 use base::sum::{crc32c, crc32c_append};
 use bytes::{BufMut, Bytes, BytesMut};
-use store::Part;
 
 use crate::node::local::open::is_archivable;
 use crate::peers::router::call::Content;
@@ -23,6 +22,17 @@ pub(super) const REPLY_BYTES: usize = 1 << 20;
 const VERSION: u8 = 1;
 const LACKS: u8 = 0;
 const HAS: u8 = 1;
+const LOST: u8 = 2;
+
+/// What a peer says of one part.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Answer {
+    Has(Bytes),
+    /// Its checkpoint has no such part.
+    Lacks,
+    /// The part is damaged there, too, or the peer has no checkpoint.
+    Lost,
+}
 
 pub(super) fn encode_request(keys: &[Bytes]) -> Bytes {
     let mut out = BytesMut::new();
@@ -49,47 +59,48 @@ pub(super) fn decode_request(request: &[u8]) -> Result<Vec<Bytes>, DecodeError> 
     Ok(keys)
 }
 
-/// `values` belong to the first of `keys`.
-pub(super) fn encode_reply(keys: &[Bytes], values: Vec<Option<Bytes>>) -> Content {
+/// `answers` belong to the first of `keys`.
+pub(super) fn encode_reply(keys: &[Bytes], answers: Vec<Answer>) -> Content {
     let mut head = BytesMut::new();
+    let mut body = Vec::new();
     head.put_u8(VERSION);
-    for (key, value) in keys.iter().zip(&values) {
-        match value {
-            None => head.put_u8(LACKS),
-            Some(value) => {
+    for (key, answer) in keys.iter().zip(answers) {
+        match answer {
+            Answer::Lacks => head.put_u8(LACKS),
+            Answer::Lost => head.put_u8(LOST),
+            Answer::Has(value) => {
                 head.put_u8(HAS);
-                head.put_u32_le(checksum(key, value));
+                head.put_u32_le(checksum(key, &value));
+                body.push(value);
             }
         }
     }
-    Content { head: head.freeze(), body: values.into_iter().flatten().collect() }
+    Content { head: head.freeze(), body }
 }
 
-/// The parts that a peer has sent, and how many of the keys it has answered: at least one.
-pub(super) fn decode_reply(
-    keys: &[Bytes],
-    reply: Content,
-) -> Result<(Vec<Part>, usize), DecodeError> {
+/// A peer's answers for the first of the keys: at least one.
+pub(super) fn decode_reply(keys: &[Bytes], reply: Content) -> Result<Vec<Answer>, DecodeError> {
     let mut reader = Reader::new("reply with parts", &reply.head);
     reader.version()?;
     let mut values = reply.body.into_iter();
-    let mut parts = Vec::new();
-    let mut answered = 0;
+    let mut answers = Vec::new();
     for key in keys {
-        if answered > 0 && reader.end().is_ok() {
+        if !answers.is_empty() && reader.end().is_ok() {
             break;
         }
-        answered += 1;
-        if reader.u8()? == LACKS {
-            continue;
-        }
-        let expected = reader.u32()?;
-        let value = values.next().filter(|value| checksum(key, value) == expected);
-        let value = value.ok_or_else(|| reader.error("a value is missing or damaged"))?;
-        parts.push(Part { key: key.clone(), value });
+        answers.push(match reader.u8()? {
+            LACKS => Answer::Lacks,
+            LOST => Answer::Lost,
+            HAS => {
+                let expected = reader.u32()?;
+                let value = values.next().filter(|value| checksum(key, value) == expected);
+                Answer::Has(value.ok_or_else(|| reader.error("a value is missing or damaged"))?)
+            }
+            _ => return Err(reader.error("an unknown answer")),
+        });
     }
     reader.end()?;
-    Ok((parts, answered))
+    Ok(answers)
 }
 
 fn checksum(key: &[u8], value: &[u8]) -> u32 {
@@ -108,12 +119,11 @@ mod tests {
 
     #[test]
     fn a_reply_may_answer_only_the_first_keys_and_never_passes_off_another_value() {
-        let keys = [key(1), key(2), key(3)];
+        let keys = [key(1), key(2), key(3), key(4)];
         assert_eq!(decode_request(&encode_request(&keys)).unwrap(), keys);
-        let value = Bytes::from_static(b"block");
-        let reply = encode_reply(&keys, vec![None, Some(value.clone())]);
-        let (parts, answered) = decode_reply(&keys, reply.clone()).unwrap();
-        assert_eq!((parts, answered), (vec![Part { key: key(2), value }], 2));
+        let answers = vec![Answer::Lacks, Answer::Has(Bytes::from_static(b"block")), Answer::Lost];
+        let reply = encode_reply(&keys, answers.clone());
+        assert_eq!(decode_reply(&keys, reply.clone()).unwrap(), answers);
         assert!(decode_reply(&keys[1..], reply).is_err());
         assert!(decode_reply(&keys, encode_reply(&keys, Vec::new())).is_err());
     }
