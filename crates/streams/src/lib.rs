@@ -58,7 +58,7 @@ pub use encoding::batch::{Batch, CommandRun};
 pub use machine::forecast::{Forecast, Need, Stretch};
 pub use machine::readiness::Undelivered;
 pub use machine::step::Applied;
-pub use machine::upkeep::UpkeepPosition;
+pub use machine::upkeep::{PartlySearched, UpkeepPosition};
 pub use shard::dirty::Dirty;
 pub use shard::scan_index::SCAN_POSITION_BITS;
 pub use shard::state::State;

@@ -53,8 +53,8 @@ pub(crate) struct Fetcher<'a> {
     source: Source,
     held: Held,
     reservation: Reservation,
-    /// How often it has waited for a peer's copy of a lost part.
-    waits: u32,
+    /// How often it may still wait for a peer's copy of a lost part.
+    waits_left: u32,
 }
 
 impl<'a> Fetcher<'a> {
@@ -65,8 +65,13 @@ impl<'a> Fetcher<'a> {
             source: data.source(),
             held: Held::default(),
             reservation: data.reservation(),
-            waits: 0,
+            waits_left: MENDING_WAITS_MAX,
         })
+    }
+
+    /// Fails at once at a part that the archive has lost.
+    pub(crate) fn impatient(self) -> Self {
+        Self { waits_left: 0, ..self }
     }
 
     /// Repeats an operation until it lacks nothing. It must not change what replicas share.
@@ -98,12 +103,13 @@ impl<'a> Fetcher<'a> {
     /// value is fetched again if this succeeds.
     async fn wait_for_mending(&mut self, broken: Broken) -> Result<(), Unanswered> {
         let is_mendable = matches!(broken, Broken::Store(store::Error::ArchiveDamaged { .. }));
-        if !is_mendable || self.waits == MENDING_WAITS_MAX {
+        if !is_mendable || self.waits_left == 0 {
             return Err(Unanswered::Broken(broken));
         }
-        self.waits += 1;
+        self.waits_left -= 1;
         // The other failures that it holds are out of date after the wait, too.
         self.held.clear();
+        self.reservation.renew(0).await;
         tokio::time::sleep(MENDING_WAIT).await;
         Ok(())
     }

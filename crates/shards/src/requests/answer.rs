@@ -15,7 +15,7 @@ use crate::group::shard::Group;
 use crate::replica::fetch::{Fetcher, Unanswered};
 use crate::replica::machine::Broken;
 use crate::replica::machine::data::Data;
-use crate::requests::queued::{Caller, ReadOutcome, RequestError};
+use crate::requests::queued::{Caller, RequestError};
 
 /// After this many bytes of replies other tasks get a turn, so that large reads don't delay
 /// heartbeats.
@@ -140,12 +140,13 @@ impl<'a> Answerer<'a> {
     }
 
     /// Answers the first queries in their order, up to [`ANSWER_BYTES`] of replies. The cold ones
-    /// among them are fetched for at the same time. `replies` are those that the first have already.
+    /// among them are fetched for at the same time. It adds to `replies`, those that the first have
+    /// already.
     pub(crate) async fn some_fetching(
         self,
         queries: &[Query],
-        mut replies: Vec<Reply<Entry>>,
-    ) -> ReadOutcome {
+        replies: &mut Vec<Reply<Entry>>,
+    ) -> Result<(), RequestError> {
         let bytes = replies.iter().map(Reply::approximate_bytes).sum();
         let mut replied = Replied { bytes, since_turn: 0 };
         let mut fetcher = Fetcher::new(&self.group.replica);
@@ -154,7 +155,7 @@ impl<'a> Answerer<'a> {
             replied.add(&mut reply).await;
             replies.push(reply);
         }
-        Ok(replies)
+        Ok(())
     }
 
     /// Answers the first query. If it is cold, the others are fetched for, too.

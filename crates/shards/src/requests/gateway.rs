@@ -26,7 +26,7 @@ use streams::command::Command;
 use streams::error::Refusal;
 use streams::reply::{Entry, Reply};
 use streams::{CommandRun, Origin};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 use crate::api::answer::{Outcome, ProposeError};
@@ -139,6 +139,8 @@ pub(crate) struct Gateway {
     /// Whether the shard has refused a request because of a split.
     is_map_outdated: bool,
     next_map: Option<Box<NextMap>>,
+    /// Ends the tasks of cold reads. Otherwise a split, and with it all writes, would wait for them.
+    recall_cold: watch::Sender<()>,
     /// Given to the task of each call, which sends its result to `results`.
     result_sender: mpsc::UnboundedSender<CallResult>,
     results: mpsc::UnboundedReceiver<CallResult>,
@@ -160,6 +162,7 @@ impl Gateway {
             splits: None,
             is_map_outdated: false,
             next_map: None,
+            recall_cold: watch::Sender::new(()),
             result_sender,
             results,
         }
@@ -230,7 +233,10 @@ impl Gateway {
                 let waiter = Some(answer);
                 self.reads.waiting.push_back(PendingRead { query, caller, waiter, deadline });
             }
-            GatewayRequest::Split(next) => self.next_map = Some(next),
+            GatewayRequest::Split(next) => {
+                self.next_map = Some(next);
+                self.recall_cold.send_replace(());
+            }
         }
     }
 

@@ -97,13 +97,13 @@ impl Reader {
 
     /// Answers the rest of a request with a cold query in a task of its own, so that other nodes'
     /// requests don't wait for the store.
-    fn reply_later(&self, one: ReadRequest, stamp: Stamp, replies: Vec<Reply<Entry>>) {
+    fn reply_later(&self, one: ReadRequest, stamp: Stamp, mut replies: Vec<Reply<Entry>>) {
         let barrier = self.barrier.clone();
         let ReadRequest { queries, answer, .. } = one;
         crate::runtime::spawn(async move {
             let answerer = Answerer { group: &barrier.group, stamp, splits: queries.splits };
-            let outcome = answerer.some_fetching(&queries.list, replies).await;
-            drop(answer.send(outcome.map(ReadReply::Replies)));
+            let outcome = answerer.some_fetching(&queries.list, &mut replies).await;
+            drop(answer.send(outcome.map(|()| ReadReply::Replies(replies))));
         });
     }
 }

@@ -82,10 +82,10 @@ async fn search(
         let commands = data.upkeep(|| clock.stamp(), rules, position);
         Ok(Due { commands, pause: TICK.min(ROUND / searches.max(1)) })
     };
-    match Fetcher::new(replica).run(&[], &mut search).await {
+    match Fetcher::new(replica).impatient().run(&[], &mut search).await {
         Ok(due) => Some(due),
         Err(Unanswered::Closed) => None,
-        // Keys must still expire. Without a fetcher, the search passes over what it can't read.
+        // Other streams must not wait. Without a fetcher, the search passes over what it can't read.
         Err(Unanswered::Broken(Broken::Store(store::Error::ArchiveDamaged { .. }))) => {
             replica.with(search).ok()
         }

@@ -48,6 +48,16 @@ pub struct UpkeepPosition {
     lost: Option<StreamNumber>,
 }
 
+/// A search has passed over streams that it could not read.
+#[derive(Debug, thiserror::Error)]
+#[error("{fault}")]
+pub struct PartlySearched {
+    /// What is due in the other streams.
+    pub commands: Vec<Command>,
+    /// The first that it has met.
+    pub fault: Fault,
+}
+
 impl State {
     /// Whether any stream has a retention or a group with a policy.
     pub fn has_upkeep(&self) -> bool {
@@ -66,7 +76,8 @@ impl State {
         blocks: &dyn Blocks,
         stamp: Stamp,
         position: &mut UpkeepPosition,
-    ) -> Result<Vec<Command>, Fault> {
+    ) -> Result<Vec<Command>, PartlySearched> {
+        let mut fault = None;
         let mut search = Search {
             view: self.at(self.clock.max(stamp).now_ms),
             blocks,
@@ -80,17 +91,20 @@ impl State {
                 break;
             }
             position.due = Some(stream.number);
-            search.find_retained(stream)?;
-            search.find_given_up(stream)?;
+            fault = fault.or(search.find_retained(stream).err());
+            fault = fault.or(search.find_given_up(stream).err());
         }
         for stream in self.upkeep_behind(position.lost) {
             if search.examined >= UPKEEP_ENTRIES_MAX {
                 break;
             }
             position.lost = Some(stream.number);
-            search.find_lost(stream)?;
+            fault = fault.or(search.find_lost(stream).err());
         }
-        Ok(search.commands)
+        match fault {
+            None => Ok(search.commands),
+            Some(fault) => Err(PartlySearched { commands: search.commands, fault }),
+        }
     }
 
     fn upkeep_behind(&self, last: Option<StreamNumber>) -> impl Iterator<Item = &Stream> {

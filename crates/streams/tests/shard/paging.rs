@@ -254,3 +254,15 @@ fn departed_streams_keep_their_rules_and_their_parts() {
         assert_eq!(shard.pages_count(), 1);
     }
 }
+
+#[test]
+fn a_stream_that_cannot_be_read_stops_the_upkeep_of_no_other() {
+    let mut shard = shard(Rules::Paged, 4);
+    shard.apply(NOW, &command("xretain s keeplen 500"));
+    append(&mut shard, "u", 3);
+    shard.apply(NOW, &command("xretain u keeplen 1"));
+    let found = shard.state.search_upkeep(&NoBlocks, NOW, &mut UpkeepPosition::default());
+    let partly = found.unwrap_err();
+    assert!(matches!(partly.fault, Fault::PageMissing(_)), "{partly}");
+    assert!(matches!(&partly.commands[..], [.., Command::Retain { key, .. }] if key == "u"));
+}

@@ -198,9 +198,14 @@ impl Data {
         let stamp = stamp();
         let needs_tick = has_old_rules || self.state.is_due(stamp);
         let tick = needs_tick.then_some(Command::ExpireDue);
-        let found = self.blocks.open(|blocks| self.state.search_upkeep(blocks, stamp, position));
+        let mut commands = Vec::from_iter(tick);
         // A block that can't be read here is reported when a command or a query needs it.
-        tick.into_iter().chain(found.unwrap_or_default()).collect()
+        drop(self.blocks.open(|blocks| {
+            let found = self.state.search_upkeep(blocks, stamp, position);
+            commands.extend(found.unwrap_or_else(|partly| partly.commands));
+            Ok(())
+        }));
+        commands
     }
 
     /// Whether a peer's copy of a part can stand for this replica's. A block is the same everywhere,

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 
 use streams::error::Refusal;
 use streams::reply::{Entry, Reply};
-use tokio::time::timeout_at;
+use tokio::sync::watch;
+use tokio::time::sleep_until;
 
 use super::own_replica::Confirmed;
 use super::reads::PendingRead;
@@ -46,11 +47,16 @@ impl Gateway {
             }
         }
         for (caller, reads) in cold {
+            if self.next_map.is_some() {
+                self.reads.put_back(reads);
+                continue;
+            }
+            let recall = self.recall_cold.subscribe();
             self.reads.held_back.insert(caller, Vec::new());
             let confirmed = confirmed.clone();
             let results = self.result_sender.clone();
             crate::runtime::spawn(async move {
-                let fetched = answer(caller, reads, &confirmed).await;
+                let fetched = answer(caller, reads, &confirmed, recall).await;
                 drop(results.send(CallResult::Fetched(fetched)));
             });
         }
@@ -68,15 +74,22 @@ impl Gateway {
     }
 }
 
-/// Answers the first of a caller's reads, until the earliest deadline at most. There must be one.
-async fn answer(caller: Caller, mut reads: Vec<PendingRead>, confirmed: &Confirmed) -> Fetched {
+/// Answers the first of a caller's reads, until the earliest deadline at most, or until the gateway
+/// recalls them. There must be one.
+async fn answer(
+    caller: Caller,
+    mut reads: Vec<PendingRead>,
+    confirmed: &Confirmed,
+    mut recall: watch::Receiver<()>,
+) -> Fetched {
     let queries: Vec<_> = reads.iter().map(|read| read.query.clone()).collect();
-    let answering = confirmed.answerer().some_fetching(&queries, Vec::new());
-    let (replies, failure) = match timeout_at(reads[0].deadline, answering).await {
-        Ok(Ok(replies)) => (replies, None),
-        Ok(Err(failure)) => (Vec::new(), Some(failure)),
+    let mut replies = Vec::new();
+    let failure = tokio::select! {
+        biased;
+        answered = confirmed.answerer().some_fetching(&queries, &mut replies) => answered.err(),
         // The gateway answers what has expired.
-        Err(_) => (Vec::new(), None),
+        () = sleep_until(reads[0].deadline) => None,
+        _ = recall.changed() => None,
     };
     // The gateway learns of a split from its next call.
     let answered = replies.iter().take_while(|reply| !is_split(reply)).count();
