@@ -16,7 +16,7 @@ use std::time::Duration;
 use base::{Clock, Disk, Entropy, threads_of};
 use shards::ClusterView;
 use shards::problem::ProblemBoard;
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::Runtime;
 use transport::GrpcLink;
 
 use crate::access::Access;
@@ -25,7 +25,7 @@ use crate::descriptors;
 use crate::failure::{MachineError, ServerFailure};
 use crate::http::{self, Pages};
 use crate::ports;
-use crate::threads::Threads;
+use crate::threads::{self, BLOCKING, Threads};
 use crate::watchdog::Watchdog;
 use client_ports::ClientPorts;
 use signals::Signals;
@@ -33,10 +33,6 @@ use stop_deadline::StopDeadline;
 
 /// How often a stopping node checks whether a peer can still take over its leaderships.
 const PEERS_CHECK_INTERVAL: Duration = Duration::from_millis(50);
-
-/// The name of the threads for blocking calls, mostly DNS lookups. No acknowledged write depends on
-/// them.
-const BLOCKING: &str = "blocking";
 
 /// How long the node waits for blocking calls after everything else has ended.
 const BLOCKING_TIMEOUT: Duration = Duration::from_millis(500);
@@ -238,8 +234,7 @@ fn bind_optional(
 }
 
 fn runtime() -> Result<Runtime, ServerFailure> {
-    let built = Builder::new_current_thread().enable_all().thread_name(BLOCKING).build();
-    built.map_err(|error| ServerFailure::cannot("start a runtime", error))
+    threads::runtime().map_err(|error| ServerFailure::cannot("start a runtime", error))
 }
 
 fn warn_without_password(config: &Config, access: &Access) {

@@ -6,7 +6,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use tokio::runtime::{Builder, Handle};
+use tokio::runtime::{Builder, Handle, Runtime};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// The most threads that a node gets by default. The one thread that talks to peers does about an
@@ -16,6 +16,28 @@ const DEFAULT_MAX: usize = 8;
 /// Up to this many threads, the main thread is one of them. With more, it keeps to the links to
 /// peers, which all shards need.
 const WITH_MAIN_MAX: usize = 2;
+
+/// The name of the threads for blocking calls: reads of old entries, snapshots and DNS lookups.
+pub(crate) const BLOCKING: &str = "blocking";
+
+/// Their nice value is higher by this much. There may be many more of them than cores, and new
+/// entries must not wait for old ones. On a busy core they still get a third of another thread's time.
+const BLOCKING_NICENESS: i32 = 5;
+
+/// The runtime for one thread.
+pub(crate) fn runtime() -> io::Result<Runtime> {
+    let give_way = || {
+        // Only Linux has a nice value for each thread. A refusal costs some latency, and no more.
+        if cfg!(target_os = "linux") {
+            rustix::process::nice(BLOCKING_NICENESS).ok();
+        }
+    };
+    Builder::new_current_thread()
+        .enable_all()
+        .thread_name(BLOCKING)
+        .on_thread_start(give_way)
+        .build()
+}
 
 /// The number of threads for a machine with this many cores. The other half of the cores is for the
 /// journal, the store, the links and the kernel.
@@ -43,7 +65,7 @@ impl Threads {
         let guard = stop.clone().drop_guard();
         let mut runtimes = Vec::from_iter((count <= WITH_MAIN_MAX).then(Handle::current));
         while runtimes.len() < count {
-            let runtime = Builder::new_current_thread().enable_all().build()?;
+            let runtime = runtime()?;
             runtimes.push(runtime.handle().clone());
             let stopped = stop.clone().cancelled_owned();
             let name = format!("worker-{}", runtimes.len());
@@ -74,6 +96,16 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn blocking_calls_give_way_to_the_thread_that_started_them() {
+        let niceness = || rustix::process::getpriority_process(None).unwrap();
+        let before = niceness();
+        let runtime = runtime().unwrap();
+        let blocking = runtime.block_on(runtime.spawn_blocking(niceness)).unwrap();
+        assert_eq!((niceness(), blocking), (before, (before + BLOCKING_NICENESS).min(19)));
+    }
 
     #[tokio::test]
     async fn connections_are_spread_over_all_threads_and_spare_the_main_one_among_many() {
