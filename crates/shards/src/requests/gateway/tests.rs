@@ -163,7 +163,7 @@ async fn an_empty_reply_is_ignored_once_the_command_was_sent_to_another_leader()
 /// A gateway without peers or a local group.
 fn router_without_peers() -> Gateway {
     let router = crate::rig::router_without_peers();
-    let (_, current) = tokio::sync::watch::channel(None);
+    let (_, current) = watch::channel(None);
     let (_, requests) = mpsc::unbounded_channel();
     Gateway::new(GatewaySetup {
         origin: Origin::default(),
