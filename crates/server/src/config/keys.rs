@@ -351,7 +351,7 @@ pub(super) static ARCHIVE: SectionSpec = SectionSpec {
             "enabled",
             Flag,
             Default("true"),
-            "`false` keeps all further entries in the store, which suits [a few GiB](limits.md#disk).",
+            "`false` keeps all further entries in the store, which suits [a few GiB](limits.md#history).",
         ),
         key(
             "after_bytes",
