@@ -9,8 +9,11 @@
 #   Redis clients          6379, 6389, 6399
 #   Redis Cluster clients  6380, 6390, 6400
 #   gRPC clients           6381, 6391, 6401
+#   console, HTTP API      6383, 6393, 6403
 # In the containers' network the nodes are called node-1 to node-3 and all use the ports 6379 to 6381. Every client gets
 # addresses of other nodes that it can reach.
+#
+# Monitoring: with `--profile monitoring` before `up`, Grafana is at http://127.0.0.1:3000 and Prometheus at port 9090.
 #
 # Password: the nodes run as user 65532. Run `chown 65532 password && chmod 400 password`, mount the file into each node
 # (`./password:/password:ro`), and set WEIR_SECURITY__PASSWORD_FILE and WEIR_PASSWORD_FILE to /password. If you mount a host
@@ -18,7 +21,7 @@
 #
 # Upgrade: run `build` instead of `up`, then `up -d node-1`. Continue with the next node when `/weir status` reports all nodes
 # ready. After the last one, run `/weir upgrade finish` in a container.
-version: "3.8"
+version: "3.9"
 
 x-node: &node
   image: weir:dev
@@ -43,8 +46,27 @@ services:
     command: ["server", "--config", "/etc/weir/node-3.toml"]
     volumes: ["node-3:/data"]
     ports: ["127.0.0.1:6399:7379", "127.0.0.1:6400:7380", "127.0.0.1:6401:7381", "127.0.0.1:6403:6383"]
+  prometheus:
+    profiles: ["monitoring"]
+    image: prom/prometheus:v3.5.0
+    restart: unless-stopped
+    volumes: ["./monitoring:/etc/prometheus:ro", "prometheus:/prometheus"]
+    ports: ["127.0.0.1:9090:9090"]
+  grafana:
+    profiles: ["monitoring"]
+    image: grafana/grafana:12.1.0
+    restart: unless-stopped
+    environment:
+      GF_AUTH_ANONYMOUS_ENABLED: "true"
+      GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/weir/dashboard.json
+    volumes:
+      - ./monitoring/dashboard.json:/etc/weir/dashboard.json:ro
+      - ./monitoring/grafana-datasource.yml:/etc/grafana/provisioning/datasources/weir.yml:ro
+      - ./monitoring/grafana-provider.yml:/etc/grafana/provisioning/dashboards/weir.yml:ro
+    ports: ["127.0.0.1:3000:3000"]
 
 volumes:
+  prometheus:
   node-1:
   node-2:
   node-3:

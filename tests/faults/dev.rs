@@ -13,13 +13,13 @@ use tests::client::Client;
 use tests::cluster::{Options, Ports, READY_WAIT, weir};
 use tests::wait;
 
-struct Dev {
+pub(crate) struct Dev {
     child: Child,
     ready: serde_json::Value,
 }
 
 impl Dev {
-    fn start(dir: &Path, ports: &Ports, more: &[&str]) -> Self {
+    pub(crate) fn start(dir: &Path, ports: &Ports, more: &[&str]) -> Self {
         let mut child = Command::new(weir().unwrap())
             .args(["dev", "--json", "--base-port", &ports.first_of(1).to_string(), "--data-dir"])
             .arg(dir)
@@ -33,11 +33,11 @@ impl Dev {
         Self { child, ready: serde_json::from_str(&line).unwrap() }
     }
 
-    fn node(&self, index: usize, key: &str) -> String {
+    pub(crate) fn node(&self, index: usize, key: &str) -> String {
         self.ready["nodes"][index][key].as_str().unwrap().to_owned()
     }
 
-    fn pids(&self) -> Vec<Pid> {
+    pub(crate) fn pids(&self) -> Vec<Pid> {
         let nodes = self.ready["nodes"].as_array().unwrap();
         let pid = |node: &serde_json::Value| i32::try_from(node["pid"].as_i64().unwrap()).unwrap();
         nodes.iter().map(|node| Pid::from_raw(pid(node)).unwrap()).collect()

@@ -44,3 +44,4 @@ mod transactions;
 mod upgrade;
 mod users;
 mod verify;
+mod web;

@@ -58,6 +58,8 @@ const ORDERS: &[(&str, &[&str])] = &[
             "logging",
             "ports",
             "metrics",
+            "entry_json",
+            "service",
             "resp/limits",
             "resp/spec",
             "resp/protocol",

@@ -47,6 +47,8 @@ pub enum Feature {
     SkippedIds,
     /// History leaves sled for the archive, and shards switch to the rules with a paged index.
     Archive,
+    /// Nodes ask each other for their figures, and for what happens next to pending entries.
+    Console,
 }
 
 impl Feature {
@@ -67,6 +69,7 @@ impl Feature {
             | Self::StrictRules
             | Self::ShortenedLocks => const { Format::supported(8) },
             Self::Archive => const { Format::supported(9) },
+            Self::Console => const { Format::supported(10) },
         }
     }
 }
@@ -76,7 +79,7 @@ impl Format {
     pub const FIRST: Self = Self(1);
 
     /// The newest format that this program supports.
-    pub const NEWEST: Self = Self(9);
+    pub const NEWEST: Self = Self(10);
 
     /// A format up to [`Format::NEWEST`]. In a `const` block, a higher number fails the build: no
     /// cluster would ever reach its features.

@@ -89,6 +89,7 @@ pub struct Node {
     /// Bytes in the store beyond which entries go to the archive; `None` if none do.
     pub archive_after_bytes: Option<u64>,
     pub reads: Reads,
+    pub web: Web,
     pub security: Security,
     pub log: Log,
 }
@@ -136,6 +137,14 @@ pub enum Reads {
     Quorum,
     /// The leader trusts its lease.
     Lease,
+}
+
+/// The console and the HTTP API.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Web {
+    pub is_enabled: bool,
+    /// Host names by which they are reached, beside those in `cluster.toml`.
+    pub hosts: Vec<String>,
 }
 
 /// The program's log.
@@ -275,6 +284,7 @@ impl Node {
         let archive = document.section(&keys::ARCHIVE)?;
         let archive_after_bytes = archive.get("after_bytes")?.bytes()?;
         let read = document.section(&keys::READ)?;
+        let web = document.section(&keys::WEB)?;
         let id = NodeId(node.get("id")?.number()?);
         Ok(Self {
             id,
@@ -291,6 +301,14 @@ impl Node {
             reads: match read.get("reads")?.choice()? {
                 "lease" => Reads::Lease,
                 _ => Reads::Quorum,
+            },
+            web: Web {
+                is_enabled: web.get("enabled")?.flag()?,
+                hosts: web
+                    .given("hosts")
+                    .map(|found| found.names())
+                    .transpose()?
+                    .unwrap_or_default(),
             },
             security: security::read(document, id, &listen, base)?,
             log: log(&document.section(&keys::LOG)?, base)?,

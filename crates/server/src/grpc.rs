@@ -1,13 +1,12 @@
-//! The gRPC API of `proto/weir/v1`, `grpc.health.v1` and reflection, on top of [`Shards`].
+//! The gRPC API of `proto/weir/v1`, `grpc.health.v1` and reflection, on top of `service`.
 //!
-//! The services translate a request into a `Command` or `Query` and its reply into a message or a
-//! status. They decide nothing about streams and know nothing of RESP.
+//! It translates a request into a `Command` or `Query` and its reply into a message or a
+//! status. It decides nothing about streams and knows nothing of RESP.
 
 mod accept;
 mod append_many;
 mod auth;
 mod authority;
-mod backend;
 mod backup;
 mod cluster;
 mod convert;
@@ -19,7 +18,6 @@ mod groups;
 mod health;
 pub mod limits;
 mod list;
-mod members;
 mod newcomers;
 mod options;
 mod range;
@@ -49,10 +47,11 @@ use tonic::service::interceptor::InterceptorLayer;
 use tonic::transport::Server;
 use weir_proto::v1;
 
+use crate::service::deadline::Deadline;
+pub use crate::service::members::{Members, NodeMembers, Progress, ReplaceError, Roster};
 use cluster::ClusterService;
 use cut_off::CutOff;
 pub use groups::GroupsService;
-pub use members::{Members, NodeMembers, Progress, ReplaceError, Roster};
 pub use options::Options;
 pub use streams::StreamsService;
 
@@ -86,7 +85,7 @@ pub async fn serve(
     let routes = routes(Arc::clone(&shards), members, &options, stopping.clone(), cut_off.clone())?;
     // The deadline counts from here. Layers inside the router run only when the call gets its turn.
     let router = limits::apply(Server::builder())
-        .layer(InterceptorLayer::new(deadline::Deadline::attach))
+        .layer(InterceptorLayer::new(Deadline::attach))
         .add_routes(routes);
     let drain_timeout = async {
         stopping.cancelled().await;
@@ -132,7 +131,8 @@ fn routes(
         .layer(from_fn(waiting::admit))
         .layer(from_fn(receiving::charge))
         .layer(from_fn_with_state(Arc::clone(&options.access), auth::admit))
-        .layer(from_fn(tonic_errors::translate));
+        .layer(from_fn(tonic_errors::translate))
+        .layer(from_fn(waiting::time));
     Ok(Routes::from(router))
 }
 

@@ -6,6 +6,7 @@
 pub mod access;
 pub mod config;
 mod descriptors;
+pub mod entry_json;
 pub mod failure;
 pub mod grpc;
 mod http;
@@ -17,5 +18,6 @@ mod number;
 pub mod pages;
 pub mod ports;
 pub mod resp;
+mod service;
 pub mod threads;
 mod watchdog;

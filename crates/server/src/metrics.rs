@@ -1,18 +1,26 @@
 //! Metrics: observations, and the page `/metrics`. Never asks the shards anything: their status is
 //! handed in.
 
+mod busiest;
 mod disk;
+mod facts;
+pub(crate) mod figures;
 mod groups;
 mod metered;
 mod observations;
 mod page;
+mod series;
 mod table;
 mod text;
 
+pub(crate) use busiest::Busiest;
 pub(crate) use disk::TimedDisk;
+pub(crate) use facts::{Facts, resident_bytes};
 pub(crate) use groups::Groups;
 pub use metered::MeteredShards;
-pub(crate) use observations::CERTIFICATE_EXPIRY;
+pub(crate) use observations::{
+    CERTIFICATE_EXPIRY, LATENCY_BOUNDS, Port, observe_backup, observe_request,
+};
 pub use observations::{
     observe_connection_closed, observe_connection_opened, observe_connection_refused,
 };
@@ -20,14 +28,12 @@ pub(crate) use page::page;
 use table::METRICS;
 use text::Page;
 
-use shards::NodeStatus;
-
-/// The page `/metrics`. Without `status`, while the data is being opened, it has no metrics of the
+/// The page `/metrics`. Without `facts`, while the data is being opened, it has no metrics of the
 /// node and its shards.
-pub(crate) fn render(status: Option<&NodeStatus>, groups: &Groups) -> String {
+pub(crate) fn render(facts: Option<&Facts>, groups: &Groups) -> String {
     let mut page = Page::default();
     let groups = groups.labelled();
-    METRICS.iter().for_each(|metric| metric.show(&mut page, status, &groups));
+    METRICS.iter().for_each(|metric| metric.show(&mut page, facts, &groups));
     page.into_text()
 }
 

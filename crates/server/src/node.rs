@@ -50,7 +50,7 @@ pub fn run(config: &Config, world: &World) -> Result<(), ServerFailure> {
     let listeners = Listeners::bind(&config.node.listen)?;
 
     descriptors::raise(config.node.limits.connections_max);
-    let pages = Pages::new(&config.node, Arc::clone(&world.clock));
+    let pages = Pages::new(config, Arc::clone(&world.clock));
     let http = http::Server::start(
         listeners.http,
         config.node.security.clients.policy.clone(),
@@ -116,7 +116,7 @@ async fn serve(
     pages.access.attach(Arc::clone(&node));
     warn_without_password(config, &pages.access);
     tokio::spawn(user_requests::serve(config.node.data_dir.clone(), Arc::clone(&pages.access)));
-    pages.open(Arc::<shards::ShardService>::clone(&node));
+    pages.open(&node);
     let _watchdog = Watchdog::start(threads.all()).map_err(no_thread)?;
     let mut client_ports = ClientPorts::open(config, world, &node, pages, listeners, &threads)?;
     tracing::info!(node = %config.node.id, resp = %config.node.listen.resp, "serving");

@@ -37,7 +37,7 @@ pub use api::options::{Member, Options, Reads, Unset};
 pub use api::reach::Unreached;
 pub use api::shards::{ClusterView, ReplicaCount, Shards};
 pub use api::status::{
-    NodeStatus, PeerStatus, ShardPlacement, ShardStatus, SplitStatus, reaches_majority,
+    DiskUsage, NodeStatus, PeerStatus, ShardPlacement, ShardStatus, SplitStatus, reaches_majority,
 };
 pub use api::subscription::{Subscriber, Subscription, SubscriptionChange};
 pub use api::users::KnownUsers;

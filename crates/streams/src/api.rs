@@ -1,6 +1,7 @@
 //! What callers exchange with the state machine: commands, queries, replies, events, and the limits
 //! and settings that bound them.
 
+pub(crate) mod activity;
 pub mod command;
 pub mod delivery;
 pub mod error;

@@ -24,7 +24,7 @@ mod retention;
 mod run;
 mod set;
 mod set_id;
-mod story;
+pub(crate) mod story;
 mod string;
 mod trim;
 mod watch;

@@ -35,6 +35,7 @@ mod machine;
 mod queries;
 mod shard;
 
+pub use api::activity::Activity;
 pub use api::key::KeyType;
 pub use api::rules::Rules;
 pub use api::session::{Admit, NotAdmitted, Origin, SEQUENCE_FIRST};
@@ -47,6 +48,7 @@ pub use checkpoint::export::{Exporter, names_dead_letter, remove_own_dead_letter
 pub use checkpoint::fold::PageCheck;
 pub use checkpoint::load::Loader;
 pub use checkpoint::write::{CheckpointParts, Released};
+pub use commands::story::ReadStory;
 pub use data::block::{Block, Blocks, NoBlocks};
 pub use data::idempotence::id_of_fields;
 pub use data::index_page::IndexPage;

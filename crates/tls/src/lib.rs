@@ -22,5 +22,5 @@ pub use error::{CertificateFile, ChainError, CredentialsError, SigningError};
 pub use flaw::{Flaw, explain_handshake};
 pub use name::peer_name;
 pub use pem::{KeyedCertificate, without_mark};
-pub use policy::{Policy, Protocol, REFUSAL};
+pub use policy::{Policy, Protocol, REFUSAL, failed_handshakes};
 pub use stream::{PeerCertificate, Stream};

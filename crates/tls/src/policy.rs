@@ -3,6 +3,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -26,6 +27,8 @@ const LINGER_BYTES_MAX: u64 = 64 << 10;
 
 /// The text that a plain connection receives where TLS is required.
 pub const REFUSAL: &str = "this port requires TLS";
+
+static FAILED_HANDSHAKES: AtomicU64 = AtomicU64::new(0);
 
 /// The protocol of a port.
 #[derive(Clone, Copy, Debug)]
@@ -65,11 +68,14 @@ impl Policy {
     pub async fn accept(&self, socket: TcpStream, protocol: Protocol) -> io::Result<Stream> {
         let Some(credentials) = self.credentials() else { return Ok(Stream::plain(socket)) };
         let mut first = [0];
-        socket.peek(&mut first).await?;
+        // A client that leaves without a word, such as a probe of the port, has failed in nothing.
+        let has_spoken = socket.peek(&mut first).await? > 0;
+        let count_failure = || FAILED_HANDSHAKES.fetch_add(has_spoken.into(), Ordering::Relaxed);
         if first != [HANDSHAKE] {
             if !self.is_required() {
                 return Ok(Stream::plain(socket));
             }
+            count_failure();
             drop(timeout(LINGER_TIMEOUT, refuse(socket, protocol)).await);
             return Err(io::Error::other(REFUSAL));
         }
@@ -81,9 +87,17 @@ impl Policy {
         };
         // Boxed, because its state would enlarge the task of every connection, plain ones too.
         let handshake = Box::pin(TlsAcceptor::from(Arc::clone(config)).accept(socket));
-        let stream = timeout(HANDSHAKE_TIMEOUT, handshake).await??;
-        Ok(Stream::encrypted(stream.into()))
+        let ended = timeout(HANDSHAKE_TIMEOUT, handshake).await;
+        if !matches!(ended, Ok(Ok(_))) {
+            count_failure();
+        }
+        Ok(Stream::encrypted(ended??.into()))
     }
+}
+
+/// The connections that this process has refused for the lack of a good handshake.
+pub fn failed_handshakes() -> u64 {
+    FAILED_HANDSHAKES.load(Ordering::Relaxed)
 }
 
 /// Tells a client without TLS why it is refused, in its own protocol.

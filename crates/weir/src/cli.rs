@@ -94,7 +94,7 @@ pub(crate) struct Demo {
 /// Run a cluster on this machine, on loopback addresses.
 ///
 /// Writes cluster.toml and node-N.toml into DIR, unless they exist, and starts a process for each
-/// node. Prints the nodes' addresses, and `ready` when every shard accepts writes. Ctrl-C stops all
+/// node. Prints the addresses of the nodes and their console, and `ready` when every shard accepts writes. Ctrl-C stops all
 /// nodes. A node that dies stays down; start it again with `weir server --config DIR/node-N.toml`.
 #[derive(Args, Debug)]
 pub(crate) struct Dev {
@@ -111,6 +111,9 @@ pub(crate) struct Dev {
     /// Restart a node when it dies.
     #[arg(long)]
     pub(crate) restart: bool,
+    /// Fill the cluster with live traffic to look at: orders, workers, retries and dead letters.
+    #[arg(long)]
+    pub(crate) sample: bool,
     /// When the cluster is ready, print a line of JSON instead of a table.
     #[arg(long)]
     pub(crate) json: bool,

@@ -12,7 +12,6 @@ mod completions;
 mod config;
 mod demo;
 pub(crate) mod dev;
-mod entry_json;
 mod group;
 mod health;
 mod import;

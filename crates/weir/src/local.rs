@@ -6,3 +6,4 @@ pub(crate) mod http;
 pub(crate) mod ports;
 pub(crate) mod process;
 pub(crate) mod running;
+pub(crate) mod sample;

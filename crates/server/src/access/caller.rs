@@ -26,9 +26,12 @@ pub(crate) struct Caller {
     pub(crate) access: Arc<Access>,
     login: Login,
     from: String,
-    /// `grpc` or `http`.
+    /// `grpc`, `http` or [`CONSOLE`].
     port: &'static str,
 }
+
+/// The port of people in a browser, as ACL LOG names it.
+pub(crate) const CONSOLE: &str = "console";
 
 impl Caller {
     pub(crate) fn authenticate(
@@ -37,7 +40,17 @@ impl Caller {
         from: String,
         port: &'static str,
     ) -> Result<Self, Rejection> {
-        let login = match header.and_then(credentials) {
+        Self::log_in(access, header.and_then(credentials), from, port)
+    }
+
+    /// `credentials` are a user and a password.
+    pub(crate) fn log_in(
+        access: &Arc<Access>,
+        credentials: Option<(Vec<u8>, Vec<u8>)>,
+        from: String,
+        port: &'static str,
+    ) -> Result<Self, Rejection> {
+        let login = match credentials {
             None => access.anonymous().ok_or(Rejection::NoPassword)?,
             Some((name, password)) => {
                 let mut login = access.log_in(&name, Some(&password));
@@ -56,13 +69,31 @@ impl Caller {
         Ok(Self { access: Arc::clone(access), login, from, port })
     }
 
+    pub(crate) fn name(&self) -> &[u8] {
+        &self.login.name
+    }
+
+    pub(crate) fn is_person(&self) -> bool {
+        self.port == CONSOLE
+    }
+
+    /// Whether nobody can act as this user without its password.
+    pub(crate) fn needs_password(&self) -> bool {
+        self.access.log_in(&self.login.name, None).is_none()
+    }
+
+    /// Whether the user's newest rules allow every request.
+    pub(crate) fn may_do_everything(&self) -> bool {
+        self.login.user.may_do_everything() && !self.access.is_outdated(&self.login)
+    }
+
     /// Checks a request by the user's newest rules.
     pub(crate) fn check<'a>(
         &self,
         command: &'static Command,
         objects: impl IntoIterator<Item = Object<'a>>,
     ) -> Result<(), Rejection> {
-        if self.login.user.may_do_everything() && !self.access.is_outdated(&self.login) {
+        if self.may_do_everything() {
             return Ok(());
         }
         let Login { name, user, .. } =

@@ -27,7 +27,7 @@ pub(crate) struct Denied {
     pub(crate) id: u64,
     pub(crate) count: u64,
     pub(crate) reason: &'static str,
-    /// `toplevel`, `multi`, `grpc` or `http`.
+    /// `toplevel`, `multi`, `grpc`, `http` or `console`.
     pub(crate) context: &'static str,
     pub(crate) object: Vec<u8>,
     pub(crate) user: Vec<u8>,

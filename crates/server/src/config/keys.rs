@@ -91,7 +91,18 @@ pub(super) static CLUSTER_FILE: FileSpec =
 
 pub(super) static NODE_FILE: FileSpec = FileSpec {
     name: "node-N.toml",
-    sections: &[&NODE, &LISTEN, &LIMITS, &JOURNAL, &CHECKPOINT, &ARCHIVE, &READ, &SECURITY, &LOG],
+    sections: &[
+        &NODE,
+        &LISTEN,
+        &LIMITS,
+        &JOURNAL,
+        &CHECKPOINT,
+        &ARCHIVE,
+        &READ,
+        &WEB,
+        &SECURITY,
+        &LOG,
+    ],
 };
 
 pub(super) static CLUSTER: SectionSpec = SectionSpec {
@@ -358,6 +369,27 @@ pub(super) static ARCHIVE: SectionSpec = SectionSpec {
             Size(64 * KIB, 4 * GIB),
             Default("512MiB"),
             "The store's budget: beyond it, entries go to the archive. More makes a start take longer.",
+        ),
+    ],
+};
+
+pub(super) static WEB: SectionSpec = SectionSpec {
+    name: "web",
+    is_list: false,
+    doc: "The [console](console.md) and the [HTTP API](http.md), on the port `listen.http`.",
+    keys: &[
+        key(
+            "enabled",
+            Flag,
+            Default("false"),
+            "`true` serves both. They have the users of the other ports.",
+        ),
+        key(
+            "hosts",
+            Names,
+            Computed("none"),
+            "More host names under which browsers reach this node, such as that of a proxy. Needed \
+             for [users without a password](security.md#browsers).",
         ),
     ],
 };

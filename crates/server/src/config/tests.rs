@@ -81,7 +81,7 @@ fn an_unknown_key_names_the_nearest_known_one() {
     refused(
         &format!("zzzzzzzzzz = 1\n{NODE}"),
         "node-1.toml:1: zzzzzzzzzz: unknown key outside of any section; known here: node, listen, \
-         limits, journal, checkpoint, archive, read, security, log",
+         limits, journal, checkpoint, archive, read, web, security, log",
     );
     cluster_refused(
         &CLUSTER.replace("shards", "shard"),

@@ -22,11 +22,11 @@ use tonic::{Status, Streaming};
 use weir_proto::v1;
 use weir_proto::v1::append_result::Result as AppendOutcome;
 
-use super::deadline::Deadline;
-use super::error::{CallFailure, LazyStatus};
 use super::limits::{APPENDS_MAX, DETAILS_BYTES_MAX, WAITING_BYTES_MAX, WAITING_MESSAGES_MAX};
 use super::streams::StreamsService;
 use super::{convert, tonic_errors};
+use crate::service::deadline::Deadline;
+use crate::service::failure::{CallFailure, LazyStatus};
 
 /// The proposed appends of one request message.
 struct Batch {

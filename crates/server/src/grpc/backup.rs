@@ -11,15 +11,17 @@ use streams::restore::Piece;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{Instant, timeout};
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Code, Status};
+use tonic::Status;
 use topology::Meta;
 use weir_proto::v1;
 
-use super::backend::Backend;
-use super::error::CallFailure;
 use super::limits::{BACKUP_STALL, BACKUPS_MAX};
 use super::streams::Responses;
 use crate::access::audit;
+use crate::metrics;
+use crate::service::backend::Backend;
+use crate::service::failure::{CallFailure, Code};
+use crate::service::rights::Operation;
 
 /// How often a backup whose client is slow checks whether it may go on.
 const CHECK_EVERY: Duration = Duration::from_millis(250);
@@ -92,7 +94,12 @@ impl Backups {
             let action = format!("backup shard {shard} {}", audit::words(&streams, |_, _| false));
             let ended = backend.permit.audited(action.trim_end(), work).await;
             drop(place);
-            let last = ended.map(|()| v1::BackupResponse { pieces: Vec::new(), complete: true });
+            if ended.is_ok() && streams.is_empty() {
+                metrics::observe_backup(shard);
+            }
+            let last = ended
+                .map_err(Status::from)
+                .map(|()| v1::BackupResponse { pieces: Vec::new(), complete: true });
             drop(sender.send(last).await);
         });
         Ok(Box::pin(ReceiverStream::new(receiver)))
@@ -101,7 +108,7 @@ impl Backups {
 
 fn check_permission(backend: &Backend, streams: &[Bytes]) -> Result<(), CallFailure> {
     match streams {
-        [] => backend.permit.check(None, [Object::AllKeys(Permission::READ)]),
+        [] => backend.permit.check(Operation::Backup, [Object::AllKeys(Permission::READ)]),
         _ => backend.permit.check_keys(streams.iter()),
     }
 }

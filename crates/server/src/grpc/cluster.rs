@@ -5,21 +5,21 @@ use std::sync::Arc;
 
 use base::{Format, NodeId};
 use futures::{Stream, StreamExt, TryFutureExt};
-use shards::{MemberChange, NodeState, PeerStatus, ShardPlacement, ShardStatus, Shards};
+use shards::{MemberChange, PeerStatus, ShardPlacement, ShardStatus, Shards};
 use tokio_util::sync::CancellationToken;
-use tonic::{Code, Request, Response, Status};
+use tonic::{Request, Response, Status};
 use weir_proto::v1;
 use weir_proto::v1::cluster_server::Cluster;
 
-use super::auth::Permit;
-use super::backend::Backend;
 use super::backup::Backups;
-use super::error::CallFailure;
-use super::members::{Members, Progress, ReplaceError, check_reachable};
 use super::options::Options;
 use super::streams::Responses;
 use super::{diagnosis, newcomers, restore, splits, users};
 use crate::access::{Access, audit};
+use crate::service::backend::Backend;
+use crate::service::failure::{CallFailure, Code};
+use crate::service::members::{Members, Progress, ReplaceError, check_reachable};
+use crate::service::permit::Permit;
 
 pub(super) struct ClusterService {
     backend: Backend,
@@ -47,15 +47,14 @@ impl ClusterService {
         }
     }
 
-    async fn change(
-        &self,
-        permit: Permit,
-        action: String,
-        change: MemberChange,
-    ) -> Answer<v1::NodeChange> {
-        permit.audited(&action, self.members.change(change).map_err(CallFailure::from)).await?;
+    async fn change(&self, permit: Permit, change: MemberChange) -> Answer<v1::NodeChange> {
+        permit.change_nodes(&*self.members, change).await?;
         Ok(Response::new(v1::NodeChange {}))
     }
+}
+
+fn answer<T>(result: Result<T, CallFailure>) -> Answer<T> {
+    Ok(Response::new(result?))
 }
 
 #[tonic::async_trait]
@@ -114,7 +113,7 @@ impl Cluster for ClusterService {
         let rules = audit::words(&user.rules, |_, rule| acl::is_secret(rule));
         let action = format!("user set {} {rules}", user.name);
         let work = users::set(&self.access, &*self.backend.shards, user);
-        Permit::of(&request).audited(&action, work).await.map(Response::new)
+        answer(Permit::of(&request).audited(&action, work).await)
     }
 
     async fn list_users(&self, _: Request<v1::ListUsersRequest>) -> Answer<v1::ListUsersResponse> {
@@ -130,7 +129,7 @@ impl Cluster for ClusterService {
         let work = users::delete(&self.access, &*self.backend.shards, name);
         let outcome =
             |it: &v1::DeleteUserResponse| if it.deleted { audit::OK } else { "no such user" };
-        Permit::of(&request).audited_as(&action, work, outcome).await.map(Response::new)
+        answer(Permit::of(&request).audited_as(&action, work, outcome).await)
     }
 
     async fn add_node(&self, request: Request<v1::AddNodeRequest>) -> Answer<v1::NodeChange> {
@@ -153,17 +152,16 @@ impl Cluster for ClusterService {
 
     async fn remove_node(&self, request: Request<v1::RemoveNodeRequest>) -> Answer<v1::NodeChange> {
         let node = NodeId(request.get_ref().node_id);
-        self.change(Permit::of(&request), format!("node remove {node}"), MemberChange::Remove(node))
-            .await
+        self.change(Permit::of(&request), MemberChange::Remove(node)).await
     }
 
     async fn drain_node(&self, request: Request<v1::DrainNodeRequest>) -> Answer<v1::NodeChange> {
         let node = NodeId(request.get_ref().node_id);
-        let (verb, change) = match request.get_ref().undo {
-            true => ("undrain", MemberChange::Undrain(node)),
-            false => ("drain", MemberChange::Drain(node)),
+        let change = match request.get_ref().undo {
+            true => MemberChange::Undrain(node),
+            false => MemberChange::Drain(node),
         };
-        self.change(Permit::of(&request), format!("node {verb} {node}"), change).await
+        self.change(Permit::of(&request), change).await
     }
 
     async fn set_replicas(
@@ -171,12 +169,7 @@ impl Cluster for ClusterService {
         request: Request<v1::SetReplicasRequest>,
     ) -> Answer<v1::NodeChange> {
         let count = request.get_ref().replicas;
-        self.change(
-            Permit::of(&request),
-            format!("node replicas {count}"),
-            MemberChange::Replicas(count.into()),
-        )
-        .await
+        self.change(Permit::of(&request), MemberChange::Replicas(count.into())).await
     }
 
     async fn split_shard(
@@ -186,7 +179,7 @@ impl Cluster for ClusterService {
         let split = *request.get_ref();
         let action = format!("shards split {} at {}", split.shard, split.slot);
         let work = splits::split(self.node.as_deref(), split);
-        Permit::of(&request).audited(&action, work).await.map(Response::new)
+        answer(Permit::of(&request).audited(&action, work).await)
     }
 
     async fn cancel_split(
@@ -194,17 +187,16 @@ impl Cluster for ClusterService {
         request: Request<v1::CancelSplitRequest>,
     ) -> Answer<v1::CancelSplitResponse> {
         let work = splits::cancel(self.node.as_deref());
-        Permit::of(&request).audited("shards split cancel", work).await.map(Response::new)
+        answer(Permit::of(&request).audited("shards split cancel", work).await)
     }
 
     async fn backup_cluster(
         &self,
         request: Request<v1::BackupClusterRequest>,
     ) -> Answer<v1::ClusterData> {
-        Permit::of(&request)
-            .audited("backup users and settings", self.backups.cluster())
-            .await
-            .map(Response::new)
+        answer(
+            Permit::of(&request).audited("backup users and settings", self.backups.cluster()).await,
+        )
     }
 
     type BackupStream = Responses<v1::BackupResponse>;
@@ -221,7 +213,7 @@ impl Cluster for ClusterService {
         let outcome = |it: &v1::RestoreResponse| {
             if it.existing.is_empty() { audit::OK } else { "keys that exist were left out" }
         };
-        backend.permit.audited_as(&action, work, outcome).await.map(Response::new)
+        answer(backend.permit.audited_as(&action, work, outcome).await)
     }
 
     type ReplaceNodeStream = Responses<v1::ReplaceNodeProgress>;
@@ -356,14 +348,7 @@ fn member(node: v1::Node) -> shards::Member {
 }
 
 fn state_message(peer: &PeerStatus) -> v1::NodeState {
-    let state = match peer.state {
-        NodeState::Active => "active",
-        NodeState::Added | NodeState::Joining { .. } => "joining",
-        NodeState::Draining => "drained",
-        NodeState::Removing { .. } => "leaving",
-        NodeState::Leaving { .. } | NodeState::Gone => "lost",
-    };
-    v1::NodeState { node_id: peer.node.0, state: state.to_owned() }
+    v1::NodeState { node_id: peer.node.0, state: peer.state_name().to_owned() }
 }
 
 fn placement_message(placed: ShardPlacement) -> v1::Placement {

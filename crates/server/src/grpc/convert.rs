@@ -3,15 +3,15 @@
 
 use base::EntryId;
 use bytes::Bytes;
-use streams::Texts;
 use streams::command::{Add, AddId, Command, Keep, Producer, References, Trim};
 use streams::reply::Entry;
 use weir_proto::v1;
 use weir_proto::v1::append_request::Id;
 use weir_proto::v1::trim;
 
-use super::error::CallFailure;
 use super::limits::{APPEND_ROOM_BYTES, ITEMS_MAX};
+use crate::service::checks;
+use crate::service::failure::CallFailure;
 
 /// Converts an append into a command, or returns why it is invalid.
 pub(super) fn append(
@@ -28,15 +28,7 @@ pub(super) fn append(
         Some(Id::ExactId(id)) => AddId::Exact(entry_id(id)),
     };
     let fields = fields(request.fields, request.fields_text)?;
-    let bytes = fields_bytes(&fields);
-    if bytes > entry_bytes_max {
-        let message = format!("the entry has {bytes} bytes; at most {entry_bytes_max} are allowed");
-        return Err(CallFailure::invalid("ENTRY_TOO_BIG", message));
-    }
-    if fields.is_empty() {
-        return Err(CallFailure::invalid("NO_FIELDS", "an entry needs at least one field"));
-    }
-    let fields = Texts::of(fields.iter().flat_map(|it| [&it.name, &it.value]));
+    let fields = checks::fields(fields.iter().map(|it| [&it.name, &it.value]), entry_bytes_max)?;
     let trim = request.trim.map(trim).transpose()?;
     let producer = producer(request.producer, request.request_id, id)?;
     let add = Add { key, id, fields, must_exist: request.must_exist, trim, producer };

@@ -16,10 +16,10 @@ use hyper::HeaderMap;
 use hyper::body::Frame;
 use shards::Shards;
 use tokio::sync::watch;
-use tonic::{Code, Status};
+use tonic::Status;
 
-use super::error::CallFailure;
 use super::limits::MAJORITY_INTERVAL;
+use crate::service::failure::{CallFailure, Code};
 
 const REASON: &str = "CUT_OFF";
 const MESSAGE: &str = "this node has lost the majority of the nodes; continue at another one";

@@ -24,9 +24,9 @@ use weir_proto::v1::groups_server::Groups;
 use weir_proto::v1::streams_server::Streams;
 use weir_proto::v1::trim::Keep;
 
-use super::error::LazyStatus;
 use super::*;
 use crate::resp::SmallShard;
+use crate::service::failure::LazyStatus;
 
 /// The largest entry, so small that random inputs exceed it.
 const ENTRY_BYTES_MAX: usize = 64;

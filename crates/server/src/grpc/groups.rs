@@ -20,12 +20,12 @@ use tonic::{Request, Response, Status, Streaming};
 use weir_proto::v1;
 use weir_proto::v1::groups_server::Groups;
 
-use super::backend::Backend;
-use super::deadline::Deadline;
-use super::error::CallFailure;
 use super::limits::CLIENT_MESSAGE_BYTES;
 use super::streams::Responses;
 use super::tonic_errors;
+use crate::service::backend::Backend;
+use crate::service::deadline::Deadline;
+use crate::service::failure::CallFailure;
 use call::GroupCall;
 
 type Answer<T> = Result<Response<T>, Status>;

@@ -7,13 +7,13 @@ use std::sync::Arc;
 use futures::Stream;
 use shards::Shards;
 use tokio_util::sync::CancellationToken;
-use tonic::{Code, Request, Response, Status};
+use tonic::{Request, Response, Status};
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_server::{Health, HealthServer};
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
-use super::error::CallFailure;
 use super::limits::HEALTH_INTERVAL;
+use crate::service::failure::{CallFailure, Code};
 
 /// The services that a health check may name; the empty name is the whole node.
 const SERVICES: [&str; 4] = ["", "weir.v1.Streams", "weir.v1.Groups", "weir.v1.Cluster"];

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use tonic::transport::Server;
 
+pub use crate::service::limits::*;
+
 /// How many bytes a message may have in addition to the largest entry, for the tags and lengths of
 /// its fields. An entry with very many tiny fields can exceed it.
 pub const MESSAGE_ROOM_BYTES: usize = 1 << 20;
@@ -54,18 +56,6 @@ pub const CANCELLED_CALLS_MAX: usize = 1024;
 /// therefore close a connection that is used for months.
 pub const PROTOCOL_ERRORS_MAX: usize = 16 << 10;
 
-/// How long before the caller's deadline the node sends its last reply, at least. Between this and
-/// [`REPLY_TIME_MAX`] it is a fiftieth of the call's timeout.
-pub const REPLY_TIME_MIN: Duration = Duration::from_millis(2);
-
-/// How long before the caller's deadline the node sends its last reply, at most.
-pub const REPLY_TIME_MAX: Duration = Duration::from_millis(50);
-
-/// How long before the caller's deadline the node begins to withdraw a write that was not proposed,
-/// at most. Below this it is a tenth of the call's timeout. The reply gets more time than others
-/// because the caller can safely repeat such a write.
-pub const WITHDRAW_TIME_MAX: Duration = Duration::from_millis(500);
-
 /// The largest message that gRPC clients accept by default.
 pub const CLIENT_MESSAGE_BYTES: usize = 4 << 20;
 
@@ -76,21 +66,6 @@ pub const RUST_CLIENT_MESSAGE_BYTES: usize = 64 << 20;
 /// only code, reason and outcome: less than 48 bytes each, so that [`APPENDS_MAX`] of them stay
 /// below [`CLIENT_MESSAGE_BYTES`].
 pub const DETAILS_BYTES_MAX: usize = 512 << 10;
-
-/// The size at which `Range` sends a message. Large enough to make the cost of each message
-/// negligible.
-pub const PAGE_BYTES: usize = 256 << 10;
-
-/// The number of entries in the first query of a `Range`. It is small because each of them may have
-/// the greatest size.
-pub const PAGE_ENTRIES_FIRST: u64 = 16;
-
-/// The most entries in a later query of a `Range`, when the entries before were small.
-pub const PAGE_ENTRIES_MAX: u64 = 4096;
-
-/// The most deliveries, settlements or ids in a message, and the most items in a page of a list. A
-/// shard handles that many in about a millisecond.
-pub const ITEMS_MAX: u32 = 1000;
 
 /// The most bytes of entries in a response with several deliveries: well below
 /// [`CLIENT_MESSAGE_BYTES`].
@@ -112,10 +87,6 @@ pub const REASON_BYTES_MAX: usize = 1024;
 /// beside the seconds after which a silent peer counts as gone.
 pub const MAJORITY_INTERVAL: Duration = Duration::from_millis(250);
 
-/// How often a call that waits for entries reads again. The read fails on a node that does not reach
-/// the shard's leader, so the client continues at another one instead of waiting in vain.
-pub const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
-
 /// How long a client may stay silent after connecting. Then its connection is closed, so that
 /// unauthenticated clients cannot occupy all connections.
 pub const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -135,9 +106,6 @@ pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How often a health watch checks the node's readiness.
 pub const HEALTH_INTERVAL: Duration = Duration::from_millis(250);
-
-/// How long clients of an overloaded node should wait before they retry.
-pub const RETRY_AFTER: Duration = Duration::from_millis(100);
 
 /// Sets the limits of HTTP/2 connections.
 pub(super) fn apply(server: Server) -> Server {

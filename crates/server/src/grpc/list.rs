@@ -1,14 +1,12 @@
 //! `ListStreams`. A page token is the key at which the page begins.
 
-use bytes::Bytes;
 use streams::policy::Retention;
-use streams::query::Query;
-use streams::reply::{Page, Reply, StreamStatus};
+use streams::reply::StreamStatus;
 use weir_proto::v1;
 
-use super::backend::Backend;
 use super::convert;
-use super::error::CallFailure;
+use crate::service::backend::Backend;
+use crate::service::failure::CallFailure;
 
 pub(super) async fn streams(
     backend: &Backend,
@@ -21,7 +19,7 @@ pub(super) async fn streams(
         request.prefix_bytes,
     )?;
     let count = convert::page_size(request.page_size);
-    let page = stream_page(backend, prefix, request.page_token, count).await?;
+    let page = backend.streams(prefix, request.page_token, count).await?;
     Ok(v1::ListStreamsResponse {
         streams: page
             .items
@@ -31,23 +29,6 @@ pub(super) async fn streams(
             .collect(),
         next_page_token: page.next.unwrap_or_default(),
     })
-}
-
-/// The first streams of all shards that have a prefix, from the key `from` on.
-pub(super) async fn stream_page(
-    backend: &Backend,
-    prefix: Bytes,
-    from: Bytes,
-    count: u64,
-) -> Result<Page<StreamStatus>, CallFailure> {
-    let query = Query::StreamPage { prefix, from, count };
-    let page_of = |reply| match reply {
-        Reply::StreamPage(page) => Ok(page),
-        _ => Err(CallFailure::unexpected_reply("a list of streams")),
-    };
-    let pages = backend.read_all(query).await?.into_iter().map(page_of);
-    let pages = pages.collect::<Result<Vec<_>, _>>()?;
-    Ok(Page::merge(pages, count))
 }
 
 fn message(status: StreamStatus) -> v1::StreamStatus {

@@ -4,7 +4,7 @@ use base::NodeId;
 use shards::{Member, Unreached};
 use weir_proto::v1;
 
-use super::error::CallFailure;
+use crate::service::failure::CallFailure;
 
 /// Refuses a node that runs and has a wrong address. A node that does not run yet may be admitted:
 /// the meta group's leader checks it when it joins.

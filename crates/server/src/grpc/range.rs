@@ -4,43 +4,35 @@
 use std::collections::VecDeque;
 
 use base::EntryId;
-use bytes::Bytes;
 use futures::Stream;
-use streams::command::ReadLimits;
-use streams::query::{After, Query};
-use streams::reply::Reply;
 use tonic::Status;
 use weir_proto::{Message, v1};
 
 use super::convert;
-use super::error::CallFailure;
-use super::limits::{CLIENT_MESSAGE_BYTES, PAGE_BYTES, PAGE_ENTRIES_FIRST, PAGE_ENTRIES_MAX};
+use super::limits::{CLIENT_MESSAGE_BYTES, PAGE_BYTES};
 use super::streams::StreamsService;
+use crate::service::failure::CallFailure;
+use crate::service::range::Cursor;
 
-/// How many times as many entries as its last page had a call may query next.
-const PAGE_GROWTH_MAX: u64 = 16;
-
-/// The position of a `Range` or `Tail` call.
+/// A `Range` or `Tail` call.
 #[derive(Clone, Debug)]
-pub(super) struct Cursor {
-    stream: Bytes,
-    /// The ids still to read, both inclusive; `None` at the end.
-    left: Option<(EntryId, EntryId)>,
-    /// How many entries may still be read.
-    limit: u64,
-    reverse: bool,
+pub(super) struct Reading {
+    cursor: Cursor,
     /// Whether to wait for further entries at the end.
     follow: bool,
     /// The largest response that the client accepts.
     message_bytes_max: usize,
-    /// The number of entries to request in the next query.
-    query_count: u64,
     /// Entries read and not yet sent.
     page: VecDeque<v1::Entry>,
 }
 
-impl Cursor {
-    pub(super) fn new(request: v1::RangeRequest) -> Result<Self, CallFailure> {
+impl Reading {
+    fn new(cursor: Cursor, follow: bool, message_bytes_max: u64) -> Self {
+        let message_bytes_max = convert::message_bytes_max(message_bytes_max, CLIENT_MESSAGE_BYTES);
+        Self { cursor, follow, message_bytes_max, page: VecDeque::new() }
+    }
+
+    pub(super) fn range(request: v1::RangeRequest) -> Result<Self, CallFailure> {
         let start = match (request.start, request.after) {
             (start, None) => Some(start.map_or(EntryId::MIN, convert::entry_id)),
             (None, Some(after)) => convert::entry_id(after).next(),
@@ -49,43 +41,22 @@ impl Cursor {
             }
         };
         let end = request.end.map_or(EntryId::MAX, convert::entry_id);
-        Ok(Self {
-            stream: convert::key_with_text_twin(request.stream, request.stream_text)?,
-            left: start.filter(|start| *start <= end).map(|start| (start, end)),
-            limit: if request.limit == 0 { u64::MAX } else { request.limit },
-            reverse: request.reverse,
-            follow: false,
-            message_bytes_max: convert::message_bytes_max(
-                request.message_bytes_max,
-                CLIENT_MESSAGE_BYTES,
-            ),
-            query_count: PAGE_ENTRIES_FIRST,
-            page: VecDeque::new(),
-        })
+        let key = convert::key_with_text_twin(request.stream, request.stream_text)?;
+        let limit = if request.limit == 0 { u64::MAX } else { request.limit };
+        let cursor = Cursor::new(key, start, end).reversed(request.reverse).at_most(limit);
+        Ok(Self::new(cursor, false, request.message_bytes_max))
     }
 
-    /// The position of a `Tail` call, and the id after which it reads.
+    /// A `Tail` call, and the id after which it reads.
     pub(super) async fn tail(
         request: v1::TailRequest,
         service: &StreamsService,
     ) -> Result<(Self, EntryId), CallFailure> {
-        let stream = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
+        let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
         // Also shows that this node can read at all, before the call is accepted.
-        let last = last_id(&stream, service).await?;
+        let last = service.backend.last_id(&key).await?;
         let after = request.after.map_or(last, convert::entry_id);
-        let message_bytes_max = request.message_bytes_max;
-        let range = v1::RangeRequest { stream, message_bytes_max, ..v1::RangeRequest::default() };
-        let left = after.next().map(|start| (start, EntryId::MAX));
-        Ok((Self { left, follow: true, ..Self::new(range)? }, after))
-    }
-
-    /// Waits until there may be an entry to read, as `Backend::wait` does.
-    async fn wait(&self, service: &StreamsService) -> Result<(), CallFailure> {
-        let Some((start, _)) = self.left else { return Ok(()) };
-        let after = After::Id(start.previous().unwrap_or(EntryId::MIN));
-        let streams = vec![(self.stream.clone(), after)];
-        let query = Query::Read { count: 1, limits: ReadLimits::default(), streams };
-        service.backend.wait(&mut service.backend.subscribe(query)).await
+        Ok((Self::new(Cursor::after(key, after), true, request.message_bytes_max), after))
     }
 
     /// Takes entries for the next response: up to [`PAGE_BYTES`], but at least one. Fails if the
@@ -111,45 +82,13 @@ impl Cursor {
 
     /// Reads entries into `page`. Returns `false` at the end.
     async fn read_page(&mut self, service: &StreamsService) -> Result<bool, CallFailure> {
-        while let Some((start, end)) = self.left {
-            let count = self.query_count.min(self.limit);
-            if count == 0 {
-                return Ok(false);
-            }
-            let key = self.stream.clone();
-            let reverse = self.reverse;
-            let query = Query::Range { key, start, end, count: Some(count), reverse };
-            let entries = match service.backend.read(query).await? {
-                Reply::Entries(entries) => entries,
-                Reply::Nil => Vec::new(),
-                _ => return Err(CallFailure::unexpected_reply("a range")),
-            };
-            // A short page may have large entries. Only an empty page is the end.
-            let Some(last) = entries.last().map(|entry| entry.id) else { return Ok(false) };
-            self.left = self.after(last, start, end);
-            self.page = entries.into_iter().filter_map(convert::entry_message).collect();
-            self.limit -= (self.page.len() as u64).min(self.limit);
-            self.query_count = next_count(&self.page);
-            if !self.page.is_empty() {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
-
-    /// The part of `start..=end` that follows the entry `last`.
-    fn after(&self, last: EntryId, start: EntryId, end: EntryId) -> Option<(EntryId, EntryId)> {
-        let left = if self.reverse { (start, last.previous()?) } else { (last.next()?, end) };
-        (left.0 <= left.1).then_some(left)
-    }
-}
-
-/// The last id of a stream; 0-0 if it doesn't exist.
-async fn last_id(stream: &Bytes, service: &StreamsService) -> Result<EntryId, CallFailure> {
-    let keys = vec![stream.clone()];
-    match service.backend.read(Query::LastIds { keys }).await? {
-        Reply::Ids(ids) => Ok(ids.first().copied().unwrap_or(EntryId::MIN)),
-        _ => Err(CallFailure::unexpected_reply("the last id")),
+        let entries = match self.follow {
+            true => self.cursor.follow(&service.backend).await?,
+            false => self.cursor.read(&service.backend).await?,
+        };
+        let has_entries = !entries.is_empty();
+        self.page = entries.into_iter().filter_map(convert::entry_message).collect();
+        Ok(has_entries)
     }
 }
 
@@ -164,33 +103,21 @@ fn after_bytes(entry: &v1::Entry) -> usize {
     v1::TailResponse { entries: Vec::new(), after: entry.id }.encoded_len()
 }
 
-/// How many entries to query next, so that the page has about the size of two responses.
-fn next_count(page: &VecDeque<v1::Entry>) -> u64 {
-    let entries = page.len().max(1);
-    let bytes: usize = page.iter().map(entry_bytes).sum();
-    let count = (2 * PAGE_BYTES / (bytes / entries).max(1)) as u64;
-    // The next entries may be larger, so the count grows step by step.
-    count.clamp(1, PAGE_ENTRIES_MAX).min(PAGE_GROWTH_MAX * entries as u64)
-}
-
 /// The responses of a `Range` or `Tail` call.
 pub(super) fn responses(
     service: StreamsService,
-    cursor: Cursor,
+    reading: Reading,
 ) -> impl Stream<Item = Result<v1::RangeResponse, Status>> {
-    futures::stream::try_unfold((service, cursor), |(service, mut cursor)| async move {
-        if cursor.page.is_empty() {
+    futures::stream::try_unfold((service, reading), |(service, mut reading)| async move {
+        while reading.page.is_empty() {
             if service.backend.stopping.is_cancelled() {
                 return Err(Status::from(CallFailure::stopping()));
             }
-            while !cursor.read_page(&service).await? {
-                if !cursor.follow || cursor.left.is_none() {
-                    return Ok(None);
-                }
-                cursor.wait(&service).await?;
+            if !reading.read_page(&service).await? {
+                return Ok(None);
             }
         }
-        let response = cursor.next_response()?;
-        Ok(Some((response, (service, cursor))))
+        let response = reading.next_response()?;
+        Ok(Some((response, (service, reading))))
     })
 }

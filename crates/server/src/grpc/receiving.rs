@@ -15,7 +15,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::Status;
 
 use super::accept::ConnectionInfo;
-use super::error::refusal_failure;
+use crate::service::failure::refusal_failure;
 
 /// Middleware that charges the message of an `Append` to its connection.
 pub(super) async fn charge(request: Request, next: Next) -> Response {

@@ -5,9 +5,9 @@ use streams::policy::Retention;
 use weir_proto::v1;
 
 use super::convert;
-use super::deadline::Deadline;
-use super::error::CallFailure;
 use super::streams::StreamsService;
+use crate::service::deadline::Deadline;
+use crate::service::failure::CallFailure;
 
 impl StreamsService {
     pub(super) async fn trim(

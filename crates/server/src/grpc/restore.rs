@@ -8,14 +8,14 @@ use streams::command::Command;
 use streams::query::Query;
 use streams::reply::Reply;
 use streams::restore::Piece;
-use tonic::{Code, Status};
 use weir_proto::v1;
 
-use super::backend::Backend;
-use super::error::CallFailure;
 use super::limits::RESTORE_PIECES_MAX;
 use super::users;
 use crate::access::{Access, ChangeError, audit};
+use crate::service::backend::Backend;
+use crate::service::failure::{CallFailure, Code};
+use crate::service::rights::Operation;
 
 /// What a request does, for the audit log; `None` if it only continues a key.
 pub(super) fn action(request: &v1::RestoreRequest) -> Option<String> {
@@ -63,9 +63,9 @@ pub(super) async fn run(
         async { written.await.map(|reply| (reply == Reply::Count(0)).then_some(key)) }
     });
     // Other pieces may have been restored, so the client must not simply repeat the request.
-    let existing = try_join_all(writes).await.map_err(|failure| {
-        CallFailure::unknown("RESTORE_FAILED", Status::from(failure).message())
-    })?;
+    let existing = try_join_all(writes)
+        .await
+        .map_err(|failure| CallFailure::unknown("RESTORE_FAILED", failure.message()))?;
     if let Some(cluster) = cluster {
         let restored = cluster.restore(backend, access).await;
         restored.map_err(|failure| if has_pieces { failure.after_changes() } else { failure })?;
@@ -82,8 +82,8 @@ struct ClusterData {
 impl ClusterData {
     /// Refuses what the caller may not restore or this version does not know, before any change.
     fn checked(backend: &Backend, data: v1::ClusterData) -> Result<Self, CallFailure> {
-        for command in ["config|set", "acl|setuser"] {
-            backend.permit.check(Some(command), [])?;
+        for operation in [Operation::Configure, Operation::SetUser] {
+            backend.permit.check(operation, [])?;
         }
         let settings: BTreeMap<_, _> =
             data.settings.into_iter().map(|it| (it.name, it.value)).collect();

@@ -5,7 +5,7 @@ use shards::{AdminError, SplitStage, SplitStatus};
 use topology::{SLOTS_COUNT, ShardMap, SlotId};
 use weir_proto::v1;
 
-use super::error::CallFailure;
+use crate::service::failure::CallFailure;
 
 pub(super) async fn split(
     node: Option<&shards::ShardService>,

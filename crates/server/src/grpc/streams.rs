@@ -9,15 +9,18 @@ use shards::{Outcome, Pending, Shards};
 use streams::query::Query;
 use streams::reply::{GroupInfo, Reply};
 use tokio_util::sync::CancellationToken;
-use tonic::{Code, Request, Response, Status, Streaming};
+use tonic::{Request, Response, Status, Streaming};
 use weir_proto::v1;
 use weir_proto::v1::streams_server::Streams;
 
-use super::backend::Backend;
-use super::deadline::{Deadline, reply_before};
-use super::error::{CallFailure, Effect, LazyStatus, propose_failure, refusal_failure};
 use super::options::Options;
 use super::{append_many, convert, list, range};
+use crate::service::backend::Backend;
+use crate::service::deadline::{Deadline, reply_before};
+use crate::service::failure::{
+    CallFailure, Code, Effect, LazyStatus, propose_failure, refusal_failure,
+};
+use crate::service::rights::Step;
 
 /// The response stream of a call.
 pub(super) type Responses<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
@@ -48,7 +51,7 @@ impl StreamsService {
     ) -> Result<(ShardId, Pending), CallFailure> {
         let command = convert::append(request, self.entry_bytes_max)?;
         let shard = self.backend.shard_of(command.keys().next());
-        self.backend.permit.check_command(&command)?;
+        self.backend.permit.admit(Step::Write(&command))?;
         Ok((shard, self.backend.shards.write(shard, command)))
     }
 
@@ -154,8 +157,8 @@ impl Streams for StreamsService {
         request: Request<v1::RangeRequest>,
     ) -> Result<Response<Self::RangeStream>, Status> {
         let service = self.of(&request);
-        let cursor = range::Cursor::new(request.into_inner())?;
-        Ok(Response::new(Box::pin(range::responses(service, cursor))))
+        let reading = range::Reading::range(request.into_inner())?;
+        Ok(Response::new(Box::pin(range::responses(service, reading))))
     }
 
     type TailStream = Responses<v1::TailResponse>;
@@ -168,9 +171,9 @@ impl Streams for StreamsService {
             return Err(CallFailure::stopping().into());
         }
         let service = self.of(&request);
-        let (cursor, after) = range::Cursor::tail(request.into_inner(), &service).await?;
+        let (reading, after) = range::Reading::tail(request.into_inner(), &service).await?;
         let first = v1::TailResponse { entries: vec![], after: Some(convert::id_message(after)) };
-        let pages = range::responses(service, cursor).map_ok(|page| {
+        let pages = range::responses(service, reading).map_ok(|page| {
             let after = page.entries.last().and_then(|entry| entry.id);
             v1::TailResponse { entries: page.entries, after }
         });

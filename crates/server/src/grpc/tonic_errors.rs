@@ -5,11 +5,11 @@ use axum::extract::Request;
 use axum::middleware::Next;
 use axum::response::Response;
 use tokio::time::timeout_at;
-use tonic::{Code, Status};
+use tonic::Status;
 
 use super::auth::METHODS;
-use super::deadline::Deadline;
-use super::error::{CallFailure, Effect};
+use crate::service::deadline::Deadline;
+use crate::service::failure::{CallFailure, Code, Effect};
 
 /// Methods that never change data.
 const READS: &[&str] = &[
@@ -47,7 +47,7 @@ pub(super) async fn translate(request: Request, next: Next) -> Response {
     };
     // The headers have the status only if the call failed before its first response message.
     let failure = Status::from_header_map(response.headers()).and_then(|status| {
-        let is_missing = status.code() == Code::Unimplemented && status.message().is_empty();
+        let is_missing = status.code() == tonic::Code::Unimplemented && status.message().is_empty();
         if is_missing { Some(no_such_method(uri.path())) } else { translated(&status) }
     });
     let Some(failure) = failure else { return response };
@@ -64,9 +64,9 @@ pub(super) fn translated(status: &Status) -> Option<CallFailure> {
         return None;
     }
     let (code, reason) = match status.code() {
-        Code::OutOfRange => (Code::InvalidArgument, "MESSAGE_TOO_BIG"),
-        Code::Internal => (Code::InvalidArgument, "MALFORMED"),
-        Code::Unimplemented => (Code::Unimplemented, "NO_COMPRESSION"),
+        tonic::Code::OutOfRange => (Code::InvalidArgument, "MESSAGE_TOO_BIG"),
+        tonic::Code::Internal => (Code::InvalidArgument, "MALFORMED"),
+        tonic::Code::Unimplemented => (Code::Unimplemented, "NO_COMPRESSION"),
         _ => return None,
     };
     Some(CallFailure::refused(code, reason, status.message()))

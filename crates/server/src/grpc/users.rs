@@ -4,8 +4,8 @@ use base::ShardId;
 use shards::Shards;
 use weir_proto::v1;
 
-use super::error::{CallFailure, Effect, LazyStatus, propose_failure};
 use crate::access::{Access, ChangeError};
+use crate::service::failure::{CallFailure, Effect, LazyStatus, propose_failure};
 
 pub(super) async fn set(
     access: &Access,

@@ -10,11 +10,13 @@ use axum::extract::Request;
 use axum::middleware::Next;
 use axum::response::Response;
 use http_body_util::BodyExt;
-use tonic::{Code, Status};
+use tokio::time::Instant;
+use tonic::Status;
 
 use super::accept::ConnectionInfo;
-use super::error::CallFailure;
 use super::limits::WAITING_CALLS_MAX;
+use crate::metrics::{self, Port};
+use crate::service::failure::{CallFailure, Code};
 
 /// The methods whose calls last as long as their client likes.
 const METHODS: [&str; 5] = [
@@ -47,6 +49,14 @@ pub(super) async fn admit(request: Request, next: Next) -> Response {
             frame
         }))
     })
+}
+
+/// Middleware that counts each call, and times those that don't wait for their client or for entries.
+pub(super) async fn time(request: Request, next: Next) -> Response {
+    let began = (!METHODS.contains(&request.uri().path())).then(Instant::now);
+    let response = next.run(request).await;
+    metrics::observe_request(Port::Grpc, began.map(|began| began.elapsed()));
+    response
 }
 
 fn too_many() -> CallFailure {

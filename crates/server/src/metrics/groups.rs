@@ -2,8 +2,8 @@
 //! Each node asks its own replicas of the shards that it leads, so exactly one node shows a group, and
 //! no question crosses the network.
 //!
-//! Labels must be bounded, so at most [`GROUPS_MAX`] groups are shown: those with most unacknowledged
-//! or lost entries. A refresh looks at the streams of the groups shown, at streams whose groups were read through this
+//! Labels must be bounded, so at most [`GROUPS_MAX`] groups are shown: those with most unacknowledged,
+//! lost or dead entries. A refresh looks at the streams of the groups shown, at streams whose groups were read through this
 //! node, and at the next [`STREAMS_PER_REFRESH`] streams of each shard. Where a shard has more, a group that
 //! nobody reads is found some refreshes later.
 
@@ -14,9 +14,9 @@ use base::{EntryId, ShardId};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use shards::Shards;
-use streams::KeyType;
 use streams::query::Query;
 use streams::reply::{GroupStatus, Reply};
+use streams::{Activity, KeyType};
 
 use super::text::name_label;
 
@@ -43,7 +43,7 @@ struct Inner {
 type Name = (Bytes, Bytes);
 
 /// How far a group is behind.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Backlog {
     /// Entries that are not delivered.
     pub(super) lag: u64,
@@ -55,14 +55,16 @@ pub(super) struct Backlog {
     pub(super) is_blocked: bool,
     /// Entries that were removed before the group had handled them.
     pub(super) lost: u64,
+    pub(super) pending: u64,
+    pub(super) dead_letter_key: Option<Bytes>,
+    pub(super) activity: Activity,
 }
 
 /// A candidate for being shown.
 struct Found {
     name: Name,
-    /// Without `oldest_ms`, which takes another query.
+    /// Without `oldest_ms` and `activity`, which take further questions.
     backlog: Backlog,
-    pending: u64,
     last_delivered: EntryId,
 }
 
@@ -77,7 +79,12 @@ impl Groups {
     }
 
     /// Asks this node's replicas for the groups to show.
-    pub(crate) async fn refresh(&self, shards: &dyn Shards, now_ms: u64) {
+    pub(crate) async fn refresh(
+        &self,
+        shards: &dyn Shards,
+        activity_of: impl Fn(&[u8], &[u8]) -> Option<Activity>,
+        now_ms: u64,
+    ) {
         let status = shards.outline();
         let leads =
             |it: &&shards::ShardStatus| it.leader == Some(status.node) && !it.shard.is_meta();
@@ -96,7 +103,8 @@ impl Groups {
         for group in found {
             let oldest = oldest_unacknowledged(shards, &group).await;
             let oldest_ms = oldest.map_or(0, |oldest| now_ms.saturating_sub(oldest.ms));
-            shown.insert(group.name, Backlog { oldest_ms, ..group.backlog });
+            let activity = activity_of(&group.name.0, &group.name.1).unwrap_or_default();
+            shown.insert(group.name, Backlog { oldest_ms, activity, ..group.backlog });
             tokio::task::yield_now().await;
         }
         self.0.lock().shown = shown;
@@ -133,7 +141,12 @@ impl Groups {
             format!("{},{}", name_label("stream", key), name_label("group", group))
         };
         let inner = self.0.lock();
-        inner.shown.iter().map(|(name, backlog)| (labels(name), *backlog)).collect()
+        inner.shown.iter().map(|(name, backlog)| (labels(name), backlog.clone())).collect()
+    }
+
+    /// The groups shown, each with its stream and name.
+    pub(super) fn named(&self) -> Vec<(Name, Backlog)> {
+        self.0.lock().shown.clone().into_iter().collect()
     }
 }
 
@@ -141,7 +154,8 @@ impl Groups {
 /// stable.
 fn keep_farthest(found: &mut Vec<Found>) {
     let behind = |group: &Found| {
-        let unhandled = [group.backlog.lag, group.pending, group.backlog.lost];
+        let Backlog { lag, pending, lost, dead_letters, .. } = group.backlog;
+        let unhandled = [lag, pending, lost, dead_letters];
         Reverse(unhandled.into_iter().fold(0, u64::saturating_add))
     };
     found.sort_unstable_by(|a, b| (behind(a), &a.name).cmp(&(behind(b), &b.name)));
@@ -153,12 +167,13 @@ async fn groups_of(shards: &dyn Shards, key: &Bytes) -> Vec<Found> {
     let describe = |group: GroupStatus| Found {
         backlog: Backlog {
             lag: group.info.lag.or(group.info.unread).unwrap_or(0),
-            oldest_ms: 0,
             dead_letters: group.dead_letters_count,
             is_blocked: group.is_dead_letter_blocked,
             lost: group.lost_count,
+            pending: group.info.pending_count,
+            dead_letter_key: group.policy.and_then(|it| it.dead_letter).map(|it| it.key),
+            ..Backlog::default()
         },
-        pending: group.info.pending_count,
         last_delivered: group.info.last_delivered_id,
         name: (key.clone(), group.info.name),
     };
@@ -178,7 +193,7 @@ async fn groups_of(shards: &dyn Shards, key: &Bytes) -> Vec<Found> {
 /// The oldest pending entry of a group, or else the first undelivered one.
 async fn oldest_unacknowledged(shards: &dyn Shards, group: &Found) -> Option<EntryId> {
     let (key, name) = &group.name;
-    let query = match (group.pending > 0, group.backlog.lag) {
+    let query = match (group.backlog.pending > 0, group.backlog.lag) {
         (true, _) => Query::PendingSummary { key: key.clone(), group: name.clone() },
         (false, 0) => return None,
         (false, _) => {
@@ -203,8 +218,7 @@ mod tests {
     fn a_group_whose_worker_died_is_shown_among_thousands_that_nobody_reads() {
         let found = |number: usize, lag, pending| Found {
             name: (Bytes::from(format!("s{number:05}")), Bytes::from_static(b"g")),
-            backlog: Backlog { lag, ..Backlog::default() },
-            pending,
+            backlog: Backlog { lag, pending, ..Backlog::default() },
             last_delivered: EntryId::default(),
         };
         let mut all: Vec<Found> = (0..2 * GROUPS_MAX).map(|number| found(number, 2, 0)).collect();

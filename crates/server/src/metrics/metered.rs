@@ -12,6 +12,7 @@ use streams::query::Query;
 use tokio::time::Instant;
 use topology::ShardMap;
 
+use super::busiest::Busiest;
 use super::groups::Groups;
 use super::observations::observe_write;
 
@@ -19,11 +20,12 @@ use super::observations::observe_write;
 pub struct MeteredShards {
     shards: Arc<dyn Shards>,
     groups: Arc<Groups>,
+    busiest: Arc<Busiest>,
 }
 
 impl MeteredShards {
-    pub(crate) fn new(shards: Arc<dyn Shards>, groups: Arc<Groups>) -> Self {
-        Self { shards, groups }
+    pub(crate) fn new(shards: Arc<dyn Shards>, groups: Arc<Groups>, busiest: Arc<Busiest>) -> Self {
+        Self { shards, groups, busiest }
     }
 
     fn note_read(&self, read: &ReadGroup) {
@@ -76,6 +78,7 @@ impl ClusterView for MeteredShards {
 impl Shards for MeteredShards {
     fn write(&self, shard: ShardId, command: Command) -> Pending {
         match &command {
+            Command::Add(add) | Command::AddIfLast { add, .. } => self.busiest.note(&add.key),
             Command::ReadGroup(read) => self.note_read(read),
             Command::Fetch(fetch) => self.groups.note(&fetch.key),
             _ => {}

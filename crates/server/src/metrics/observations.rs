@@ -1,14 +1,17 @@
 //! Observations: one function for each, and the values they change. An observation takes a few
 //! nanoseconds and allocates nothing.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use base::{Clock, ShardId, SystemClock};
+use parking_lot::{Mutex, const_mutex};
 use shards::{Outcome, Pending, ProposeError};
 use streams::reply::Reply;
 
 /// Upper bounds in seconds: from a sync of a fast disk to the request timeout.
-pub(super) const LATENCY_BOUNDS: [f64; 16] = [
+pub(crate) const LATENCY_BOUNDS: [f64; 16] = [
     0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5,
     5.0, 10.0,
 ];
@@ -23,6 +26,37 @@ pub(super) static CONNECTIONS_ACCEPTED: AtomicU64 = AtomicU64::new(0);
 pub(super) static CONNECTIONS_REFUSED: AtomicU64 = AtomicU64::new(0);
 /// Seconds since 1970; 0 without certificates.
 pub(crate) static CERTIFICATE_EXPIRY: AtomicU64 = AtomicU64::new(0);
+
+/// By the position of their reason in [`REFUSAL_REASONS`].
+pub(super) static REFUSALS: [AtomicU64; REFUSAL_REASONS.len()] = [const { AtomicU64::new(0) }; _];
+/// By the number of their [`Port`].
+pub(super) static REQUESTS: [AtomicU64; Port::ALL.len()] = [const { AtomicU64::new(0) }; _];
+pub(super) static REQUEST_LATENCY: [Histogram; Port::ALL.len()] = [const { Histogram::new() }; _];
+/// When this node has last sent each shard to a backup, in seconds since 1970.
+pub(super) static BACKUPS: Mutex<BTreeMap<ShardId, u64>> = const_mutex(BTreeMap::new());
+
+pub(super) const REFUSAL_REASONS: [&str; 5] =
+    ["no_leader", "overloaded", "disk_full", "format", "stopping"];
+
+/// The ways in for clients.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Port {
+    Resp,
+    Grpc,
+    Http,
+}
+
+impl Port {
+    pub(super) const ALL: [Self; 3] = [Self::Resp, Self::Grpc, Self::Http];
+
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Resp => "resp",
+            Self::Grpc => "grpc",
+            Self::Http => "http",
+        }
+    }
+}
 
 /// Durations, counted by upper bound, and their sum.
 #[derive(Debug)]
@@ -70,10 +104,31 @@ fn write_done(elapsed: Duration, outcome: &Outcome) {
         Err(ProposeError::Unknown) => {
             WRITES_UNKNOWN.fetch_add(1, Ordering::Relaxed);
         }
-        Err(_) => {
-            WRITES_REFUSED.fetch_add(1, Ordering::Relaxed);
-        }
+        Err(ProposeError::NotLeader { .. } | ProposeError::Expired) => count_refusal("no_leader"),
+        Err(ProposeError::Overloaded(_)) => count_refusal("overloaded"),
+        Err(ProposeError::DiskFull(_)) => count_refusal("disk_full"),
+        Err(ProposeError::NeedsFormat { .. }) => count_refusal("format"),
+        Err(ProposeError::Stopped) => count_refusal("stopping"),
     }
+}
+
+fn count_refusal(reason: &str) {
+    let at = REFUSAL_REASONS.iter().position(|it| *it == reason).expect("all reasons are listed");
+    REFUSALS[at].fetch_add(1, Ordering::Relaxed);
+    WRITES_REFUSED.fetch_add(1, Ordering::Relaxed);
+}
+
+/// A request was answered. It has no `elapsed` time if it may wait for entries.
+pub(crate) fn observe_request(port: Port, elapsed: Option<Duration>) {
+    REQUESTS[port as usize].fetch_add(1, Ordering::Relaxed);
+    if let Some(elapsed) = elapsed {
+        REQUEST_LATENCY[port as usize].observe(elapsed);
+    }
+}
+
+/// A backup has received a whole shard from this node.
+pub(crate) fn observe_backup(shard: ShardId) {
+    BACKUPS.lock().insert(shard, SystemClock.wall_ms() / 1000);
 }
 
 pub(super) fn observe_journal_sync(elapsed: Duration) {

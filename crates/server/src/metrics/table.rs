@@ -6,11 +6,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use shards::{NodeStatus, ShardStatus};
 
+use super::facts::{Facts, resident_bytes};
 use super::groups::Backlog;
 use super::observations::{
     APPEND_LATENCY, APPENDS, CERTIFICATE_EXPIRY, CONNECTIONS, CONNECTIONS_ACCEPTED,
-    CONNECTIONS_REFUSED, Histogram, JOURNAL_SYNCS, LATENCY_BOUNDS, WRITES_REFUSED, WRITES_UNKNOWN,
+    CONNECTIONS_REFUSED, Histogram, JOURNAL_SYNCS, LATENCY_BOUNDS, Port, REQUEST_LATENCY,
+    WRITES_REFUSED, WRITES_UNKNOWN,
 };
+use super::series::{self, Series};
 use super::text::{Page, label};
 
 /// A row of the table.
@@ -32,6 +35,13 @@ pub(super) enum Source {
     /// The lag of each follower, known to the leader of a shard.
     Followers,
     Group(fn(&Backlog) -> u64),
+    GroupCounter(fn(&Backlog) -> u64),
+    Fact(fn(&Facts) -> u64),
+    FactCounter(fn(&Facts) -> u64),
+    /// With the name of their label.
+    Gauges(&'static str, fn(&Facts) -> Series),
+    Counters(&'static str, fn(&Facts) -> Series),
+    RequestLatency,
 }
 
 /// In the order of the page.
@@ -89,6 +99,53 @@ pub(super) static METRICS: &[Metric] = &[
         source: Source::Group(|group| group.lost),
     },
     Metric {
+        name: "weir_group_pending_entries",
+        help: "Entries that the group has delivered, and that are not acknowledged.",
+        source: Source::Group(|group| group.pending),
+    },
+    Metric {
+        name: "weir_group_deliveries_total",
+        help: "Entries delivered, redeliveries included in the group.",
+        source: Source::GroupCounter(|group| group.activity.deliveries),
+    },
+    Metric {
+        name: "weir_group_redeliveries_total",
+        help: "Entries delivered again in the group.",
+        source: Source::GroupCounter(|group| group.activity.redeliveries),
+    },
+    Metric {
+        name: "weir_group_acknowledgements_total",
+        help: "Entries acknowledged in the group.",
+        source: Source::GroupCounter(|group| group.activity.acknowledgements),
+    },
+    Metric {
+        name: "weir_group_dead_letters_total",
+        help: "Entries given up as dead letters in the group.",
+        source: Source::GroupCounter(|group| group.activity.dead_letters),
+    },
+    Metric {
+        name: "weir_shard_deliveries_total",
+        help: "Entries delivered, redeliveries included in all groups. Shown by the leader.",
+        source: Source::Counters("shard", |facts| series::activity(facts, |it| it.deliveries)),
+    },
+    Metric {
+        name: "weir_shard_redeliveries_total",
+        help: "Entries delivered again in all groups. Shown by the leader.",
+        source: Source::Counters("shard", |facts| series::activity(facts, |it| it.redeliveries)),
+    },
+    Metric {
+        name: "weir_shard_acknowledgements_total",
+        help: "Entries acknowledged in all groups. Shown by the leader.",
+        source: Source::Counters("shard", |facts| {
+            series::activity(facts, |it| it.acknowledgements)
+        }),
+    },
+    Metric {
+        name: "weir_shard_dead_letters_total",
+        help: "Entries given up as dead letters in all groups. Shown by the leader.",
+        source: Source::Counters("shard", |facts| series::activity(facts, |it| it.dead_letters)),
+    },
+    Metric {
         name: "weir_writes_refused_total",
         help: "Writes that certainly did not happen: no leader, overload, disk full, shutdown.",
         source: Source::Counter(&WRITES_REFUSED),
@@ -97,6 +154,31 @@ pub(super) static METRICS: &[Metric] = &[
         name: "weir_writes_unknown_total",
         help: "Writes answered -UNKNOWN: they may have happened.",
         source: Source::Counter(&WRITES_UNKNOWN),
+    },
+    Metric {
+        name: "weir_refusals_total",
+        help: "The refused writes by reason: no_leader, overloaded, disk_full, format, stopping.",
+        source: Source::Counters("reason", series::refusals),
+    },
+    Metric {
+        name: "weir_requests_total",
+        help: "Requests answered on the ports resp, grpc and http, without health checks and scrapes over HTTP.",
+        source: Source::Counters("port", series::requests),
+    },
+    Metric {
+        name: "weir_request_seconds",
+        help: "Time until the reply begins, for requests that cannot wait for entries.",
+        source: Source::RequestLatency,
+    },
+    Metric {
+        name: "weir_logins_failed_total",
+        help: "Wrong users or passwords, on any port.",
+        source: Source::FactCounter(|facts| facts.logins_failed),
+    },
+    Metric {
+        name: "weir_handshakes_failed_total",
+        help: "Connections refused because their TLS handshake failed, or was required and missing.",
+        source: Source::FactCounter(|_| tls::failed_handshakes()),
     },
     Metric {
         name: "weir_connections_count",
@@ -117,6 +199,76 @@ pub(super) static METRICS: &[Metric] = &[
         name: "weir_node_ready",
         help: "1 where this node may be sent traffic, as /readyz says.",
         source: Source::Node(|node| node.ready.into()),
+    },
+    Metric {
+        name: "weir_problems_count",
+        help: "Problems that this node sees, by the kinds of `weir status`.",
+        source: Source::Gauges("kind", series::problems),
+    },
+    Metric {
+        name: "weir_version_info",
+        help: "1, with the program's version.",
+        source: Source::Gauges("version", series::version),
+    },
+    Metric {
+        name: "weir_cluster_format",
+        help: "The cluster's format.",
+        source: Source::Node(|node| node.format.number().into()),
+    },
+    Metric {
+        name: "weir_memory_resident_bytes",
+        help: "Resident memory of the process.",
+        source: Source::Fact(|_| resident_bytes()),
+    },
+    Metric {
+        name: "weir_disk_free_bytes",
+        help: "Free space on the volume of the data directory.",
+        source: Source::Fact(|facts| facts.disk.free_bytes),
+    },
+    Metric {
+        name: "weir_disk_size_bytes",
+        help: "The size of that volume.",
+        source: Source::Fact(|facts| facts.disk.size_bytes),
+    },
+    Metric {
+        name: "weir_journal_disk_bytes",
+        help: "The size of the journal's files.",
+        source: Source::Fact(|facts| facts.disk.journal_bytes),
+    },
+    Metric {
+        name: "weir_store_disk_bytes",
+        help: "The size of the store's files, which are sled's.",
+        source: Source::Fact(|facts| facts.disk.store_bytes),
+    },
+    Metric {
+        name: "weir_backup_timestamp_seconds",
+        help: "Unix time at which this process last sent the whole shard to a backup; 0 if it never has.",
+        source: Source::Gauges("shard", series::backups),
+    },
+    Metric {
+        name: "weir_copy_received_bytes",
+        help: "What this node has received of the shards that it is copying, for moves and repairs.",
+        source: Source::Fact(|facts| facts.diagnosis.copies.iter().map(|it| it.bytes).sum()),
+    },
+    Metric {
+        name: "weir_split_copied_bytes",
+        help: "What this node has copied for the split that is under way.",
+        source: Source::Node(|node| node.split.map_or(0, |split| split.copied_bytes)),
+    },
+    Metric {
+        name: "weir_shard_replicas_wanted_count",
+        help: "Replicas that the shard has been given.",
+        source: Source::Gauges("shard", series::replicas_wanted),
+    },
+    Metric {
+        name: "weir_shard_replicas_live_count",
+        help: "Replicas of the shard that this node is connected to, its own included.",
+        source: Source::Gauges("shard", series::replicas_live),
+    },
+    Metric {
+        name: "weir_shard_elections_total",
+        help: "Elections that the shard has had: its Raft term, as a counter.",
+        source: Source::Counters("shard", series::elections),
     },
     Metric {
         name: "weir_shard_term",
@@ -204,6 +356,20 @@ pub(super) static METRICS: &[Metric] = &[
         source: Source::NodeCounter(|node| node.archive.scrubbed_bytes),
     },
     Metric {
+        name: "weir_peer_connected",
+        help: "1 while this node is connected to that one.",
+        source: Source::Gauges("node", |facts| {
+            series::peers(facts, |it| Some(it.connected.into()))
+        }),
+    },
+    Metric {
+        name: "weir_peer_clock_offset_milliseconds",
+        help: "How far that node's clock is ahead of this one's.",
+        source: Source::Gauges("node", |facts| {
+            series::peers(facts, |it| it.clock_offset_ms.map(i128::from))
+        }),
+    },
+    Metric {
         name: "weir_peers_connected_count",
         help: "Nodes that this node is connected to, itself included.",
         source: Source::Node(|node| node.peers.iter().filter(|it| it.connected).count() as u64),
@@ -214,17 +380,23 @@ impl Source {
     /// The metric's type, as Prometheus calls it.
     pub(super) fn kind(&self) -> &'static str {
         match self {
-            Self::Counter(_) | Self::NodeCounter(_) => "counter",
-            Self::Histogram(_) => "histogram",
+            Self::Counter(_)
+            | Self::NodeCounter(_)
+            | Self::GroupCounter(_)
+            | Self::FactCounter(_)
+            | Self::Counters(..) => "counter",
+            Self::Histogram(_) | Self::RequestLatency => "histogram",
             _ => "gauge",
         }
     }
 
-    pub(super) fn labels(&self) -> &'static [&'static str] {
+    pub(super) fn labels(&self) -> &[&'static str] {
         match self {
             Self::Shard(_) => &["shard"],
             Self::Followers => &["shard", "node"],
-            Self::Group(_) => &["stream", "group"],
+            Self::Group(_) | Self::GroupCounter(_) => &["stream", "group"],
+            Self::Gauges(label, _) | Self::Counters(label, _) => std::slice::from_ref(label),
+            Self::RequestLatency => &["port"],
             _ => &[],
         }
     }
@@ -235,9 +407,10 @@ impl Metric {
     pub(super) fn show(
         &self,
         page: &mut Page,
-        status: Option<&NodeStatus>,
+        facts: Option<&Facts>,
         groups: &[(String, Backlog)],
     ) {
+        let status = facts.map(|facts| &facts.status);
         let shards = status.map_or(&[][..], |status| &status.shards);
         let shard_label = |shard: &ShardStatus| label("shard", &shard.shard.to_string());
         let mut add = |labels: &str, value: u64| page.value(self, labels, value);
@@ -247,7 +420,27 @@ impl Metric {
             }
             Source::Histogram(histogram) => {
                 let (counts, sum) = histogram.read();
-                page.histogram(self, &LATENCY_BOUNDS, &counts, sum);
+                page.histogram(self, "", &LATENCY_BOUNDS, &counts, sum);
+            }
+            Source::RequestLatency => {
+                for port in Port::ALL {
+                    let (counts, sum) = REQUEST_LATENCY[port as usize].read();
+                    page.histogram(
+                        self,
+                        &label("port", port.name()),
+                        &LATENCY_BOUNDS,
+                        &counts,
+                        sum,
+                    );
+                }
+            }
+            Source::Fact(value) | Source::FactCounter(value) => {
+                facts.into_iter().for_each(|facts| add("", value(facts)));
+            }
+            Source::Gauges(name, series) | Source::Counters(name, series) => {
+                for (text, value) in facts.into_iter().flat_map(series) {
+                    page.value(self, &label(name, &text), value);
+                }
             }
             Source::Node(value) | Source::NodeCounter(value) => {
                 status.into_iter().for_each(|status| add("", value(status)));
@@ -263,7 +456,7 @@ impl Metric {
                     }
                 }
             }
-            Source::Group(value) => {
+            Source::Group(value) | Source::GroupCounter(value) => {
                 groups.iter().for_each(|(labels, group)| add(labels, value(group)));
             }
         }

@@ -67,8 +67,8 @@ fn every_metric_has_one_type_line_and_a_proper_name() {
         lag: vec![(NodeId(2), 5)],
         ..Default::default()
     };
-    let status = NodeStatus { shards: vec![shard(0), shard(1)], ..Default::default() };
-    let text = render(Some(&status), &Groups::default());
+    let status = shards::NodeStatus { shards: vec![shard(0), shard(1)], ..Default::default() };
+    let text = render(Some(&Facts { status, ..Facts::default() }), &Groups::default());
     let heads: Vec<&str> = text
         .lines()
         .filter_map(|line| line.strip_prefix("# TYPE "))
@@ -98,7 +98,7 @@ async fn an_added_entry_is_counted_and_a_lost_answer_is_not() {
 async fn every_group_is_shown_by_the_leader_of_its_shard_alone() {
     let shards = crate::resp::SmallShard::new();
     let groups = Groups::default();
-    groups.refresh(&*shards, 5_000).await;
+    groups.refresh(&*shards, |_, _| None, 5_000).await;
     assert_eq!(
         shards.reads_count(),
         5,
@@ -113,7 +113,7 @@ async fn every_group_is_shown_by_the_leader_of_its_shard_alone() {
     assert!(text.contains(&format!("{oldest}\"h\"}} 4998\n")), "an undelivered entry: {text}");
     shards.set_leader(NodeId(2));
     groups.note(&Bytes::from_static(b"s"));
-    groups.refresh(&*shards, 5_000).await;
+    groups.refresh(&*shards, |_, _| None, 5_000).await;
     assert!(!render(None, &groups).contains("weir_group_lag_entries{"), "two nodes show it");
 }
 

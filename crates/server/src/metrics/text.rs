@@ -17,23 +17,32 @@ pub(super) struct Page {
 
 impl Page {
     /// Adds a value. `labels` are made by [`label`] and joined by commas.
-    pub(super) fn value(&mut self, metric: &Metric, labels: &str, value: u64) {
+    pub(super) fn value(&mut self, metric: &Metric, labels: &str, value: impl Display) {
         self.head(metric);
         self.line(metric.name, labels, value);
     }
 
     /// Adds a histogram. `counts` has one more than `bounds`, for values above them all.
-    pub(super) fn histogram(&mut self, metric: &Metric, bounds: &[f64], counts: &[u64], sum: f64) {
+    pub(super) fn histogram(
+        &mut self,
+        metric: &Metric,
+        labels: &str,
+        bounds: &[f64],
+        counts: &[u64],
+        sum: f64,
+    ) {
         self.head(metric);
         let name = metric.name;
         let mut below = 0;
         for (index, count) in counts.iter().enumerate() {
             below += count;
             let bound = bounds.get(index).map_or_else(|| "+Inf".to_owned(), f64::to_string);
-            self.line(&format!("{name}_bucket"), &label("le", &bound), below);
+            let comma = if labels.is_empty() { "" } else { "," };
+            let labels = format!("{labels}{comma}{}", label("le", &bound));
+            self.line(&format!("{name}_bucket"), &labels, below);
         }
-        self.line(&format!("{name}_sum"), "", sum);
-        self.line(&format!("{name}_count"), "", below);
+        self.line(&format!("{name}_sum"), labels, sum);
+        self.line(&format!("{name}_count"), labels, below);
     }
 
     pub(super) fn into_text(self) -> String {

@@ -36,7 +36,7 @@ impl ClientPorts {
         listeners: ClientListeners,
         threads: &Threads,
     ) -> Result<Self, ServerFailure> {
-        let stopping = CancellationToken::new();
+        let stopping = pages.stopping.clone();
         let shards = pages.shards().expect("the caller has opened them");
         let outside: Arc<dyn Shards> =
             Arc::new(OutsideAddresses::new(Arc::clone(&shards), &config.cluster.members));

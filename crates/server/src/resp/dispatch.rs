@@ -92,6 +92,7 @@ impl PendingAnswer {
             | Query::Range { .. }
             | Query::PendingSummary { .. }
             | Query::PendingRange { .. }
+            | Query::PendingPage { .. }
             | Query::Stream { .. }
             | Query::StreamFull { .. }
             | Query::Groups { .. }

@@ -81,6 +81,27 @@ pub enum ProblemKind {
 }
 
 impl ProblemKind {
+    pub const ALL: [Self; 18] = [
+        Self::Unreachable,
+        Self::PeerCertificate,
+        Self::Address,
+        Self::Certificate,
+        Self::PasswordFile,
+        Self::DiskFull,
+        Self::DiskShort,
+        Self::Clock,
+        Self::Damage,
+        Self::ArchiveDamage,
+        Self::StatesDiffer,
+        Self::NoLeader,
+        Self::AppendsRefused,
+        Self::NotReady,
+        Self::JoinStuck,
+        Self::MoveStuck,
+        Self::SplitStuck,
+        Self::FewReplicas,
+    ];
+
     /// The name in the gRPC API and in JSON.
     pub fn name(self) -> &'static str {
         match self {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use base::{ClusterId, Format, NodeId, ShardId, SlotId};
+use streams::Activity;
 use topology::{NodeState, ShardMap, SplitStage};
 
 /// A node's view of the cluster.
@@ -35,6 +36,15 @@ pub struct NodeStatus {
     /// `None` until this node has the map from the meta group.
     pub map: Option<ShardMap>,
     pub split: Option<SplitStatus>,
+}
+
+/// A node's volume, and what its files beside the archive take of it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DiskUsage {
+    pub free_bytes: u64,
+    pub size_bytes: u64,
+    pub journal_bytes: u64,
+    pub store_bytes: u64,
 }
 
 /// How much disk space a node has left.
@@ -124,6 +134,17 @@ pub struct PeerStatus {
 }
 
 impl PeerStatus {
+    /// The node's place in the cluster, as a word for people and programs.
+    pub fn state_name(&self) -> &'static str {
+        match self.state {
+            NodeState::Active => "active",
+            NodeState::Added | NodeState::Joining { .. } => "joining",
+            NodeState::Draining => "drained",
+            NodeState::Removing { .. } => "leaving",
+            NodeState::Leaving { .. } | NodeState::Gone => "lost",
+        }
+    }
+
     /// Whether the node counts towards a majority of the nodes.
     fn counts(&self) -> bool {
         self.replaced_by.is_none() && !self.is_learner
@@ -170,6 +191,8 @@ pub struct ShardStatus {
     pub expiring_keys: u64,
     /// Keys that have expired since this node's start.
     pub expired_keys: u64,
+    /// What the groups have done since this replica loaded its state.
+    pub activity: Activity,
     /// Number of log entries that each follower is behind; only the working leader knows it.
     pub lag: Vec<(NodeId, u64)>,
     /// Hash of the state at `applied_index`: equal on every replica that has applied the same log

@@ -235,17 +235,19 @@ impl Group {
         let synced = self.raft.watch_log_progress().get().and_then(|point| point.last_log_id);
         let voted = self.raft.watch_vote_progress().get();
         let checkpoint = self.replica.checkpoint();
-        let (keys, expiring_keys, expired_keys) = match self.shard.is_meta() {
-            true => (0, 0, 0),
-            false => self
-                .replica
-                .with(|it: &mut Data| (it.keys_count(), it.expiring_count(), it.expired_count())),
+        let counts = |it: &mut Data| {
+            (it.keys_count(), it.expiring_count(), it.expired_count(), it.state().activity())
+        };
+        let (keys, expiring_keys, expired_keys, activity) = match self.shard.is_meta() {
+            true => Default::default(),
+            false => self.replica.with(counts),
         };
         let (leader, leaderless) = self.leadership.observe(&metrics);
         ShardStatus {
             keys,
             expiring_keys,
             expired_keys,
+            activity,
             shard: self.shard,
             leader,
             leaderless,

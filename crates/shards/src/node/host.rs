@@ -17,6 +17,7 @@ use crate::node::local::groups::Groups;
 use crate::node::membership::forming::Formation;
 use crate::node::replicas::mender;
 use crate::node::split::fork::answer_stage;
+use crate::node::status::figures::FiguresExchange;
 use crate::node::users::sync::UserSync;
 use crate::peers::router::Router;
 use crate::peers::router::call::{IncomingCall, Method, Responder};
@@ -44,6 +45,7 @@ pub(super) struct PeerRequests {
     pub(super) sessions: Arc<Sessions>,
     pub(super) snapshots: Arc<IncomingSnapshots>,
     pub(super) refills: Arc<Refills>,
+    pub(super) figures: Arc<FiguresExchange>,
 }
 
 impl Host for PeerRequests {
@@ -63,6 +65,7 @@ impl Host for PeerRequests {
             Method::Fork => answer_stage(&self.groups, call),
             Method::Refill => self.refill(call),
             Method::Parts => mender::serve(&self.groups, call),
+            Method::Figures => self.figures.clone().serve(call),
             Method::Vote
             | Method::PreVote
             | Method::Transfer

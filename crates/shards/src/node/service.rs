@@ -29,6 +29,7 @@ use crate::node::membership::rounds::MemberRounds;
 use crate::node::settings::SettingsSync;
 use crate::node::split::runner::Splitter;
 use crate::node::status::diagnosis::Diagnoser;
+use crate::node::status::figures::FiguresExchange;
 use crate::node::status::reader::StatusReader;
 use crate::node::tasks::Tasks;
 use crate::node::users::sync::UserSync;
@@ -36,6 +37,7 @@ use crate::requests::unavailable::Unavailable;
 
 mod build;
 mod clients;
+mod monitoring;
 mod simulation;
 
 pub use simulation::SIMULATED_PANIC;
@@ -53,6 +55,7 @@ pub struct ShardService {
     splitter: Arc<Splitter>,
     status: Arc<StatusReader>,
     diagnoser: Arc<Diagnoser>,
+    figures: Arc<FiguresExchange>,
     leader_transfers: LeaderTransfers,
     tasks: Tasks,
     /// What [`ShardService::stop`] gave up waiting for.

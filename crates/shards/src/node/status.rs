@@ -8,4 +8,5 @@
 
 mod delays;
 pub(super) mod diagnosis;
+pub(super) mod figures;
 pub(super) mod reader;

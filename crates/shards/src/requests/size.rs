@@ -121,6 +121,7 @@ pub(crate) fn query_bytes(query: &Query) -> usize {
         Query::Scan { pattern: Some(pattern), .. } | Query::Keys { pattern } => pattern.len(),
         Query::StreamPage { prefix, from, .. } => prefix.len() + from.len(),
         Query::GroupPage { from, .. } => from.len(),
+        Query::PendingPage { group, .. } => group.len(),
         Query::WouldDeliver(read) => read.group.len() + read.consumer.len(),
         Query::Scan { pattern: None, .. }
         | Query::Length { .. }

@@ -28,6 +28,25 @@ pub struct DeadLetter {
     pub key: Bytes,
 }
 
+/// What happens to an entry once it is due.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fate {
+    DeliverAgain,
+    /// It is delivered for the last time, alone in its reply. If its worker dies, the entry is then
+    /// the cause, and not merely behind the one that is.
+    DeliverLast,
+    /// It moves to the dead-letter stream.
+    GiveUp,
+}
+
+/// When a pending entry falls due, and what happens to it then.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Due {
+    /// 0 if it is due.
+    pub in_ms: u64,
+    pub fate: Fate,
+}
+
 impl Policy {
     /// The delay after the given number of deliveries.
     pub(crate) fn backoff_ms(&self, deliveries: u64) -> u64 {

@@ -44,6 +44,8 @@ pub enum Query {
     StreamPage { prefix: Bytes, from: Bytes, count: u64 },
     /// Up to `count` groups of a stream, in byte order from the name `from` on.
     GroupPage { key: Bytes, from: Bytes, count: u64 },
+    /// Up to `count` pending entries of a group, from the id `from` on, with what happens to them.
+    PendingPage { key: Bytes, group: Bytes, from: EntryId, count: u64 },
     /// GET, STRLEN and DIGEST.
     String { key: Bytes, attribute: StringAttribute },
     /// MGET.
@@ -90,6 +92,7 @@ impl Query {
             | Self::Consumers { key, .. }
             | Self::Policy { key, .. }
             | Self::GroupPage { key, .. }
+            | Self::PendingPage { key, .. }
             | Self::Type { key }
             | Self::String { key, .. }
             | Self::Lifetime { key, .. }
@@ -140,6 +143,7 @@ impl Query {
                 Feature::Strings
             }
             Self::StreamPage { .. } | Self::GroupPage { .. } => Feature::Tokens,
+            Self::PendingPage { .. } => Feature::Console,
         }
     }
 
@@ -165,6 +169,7 @@ impl Query {
             | Self::Policy { .. }
             | Self::StreamPage { .. }
             | Self::GroupPage { .. }
+            | Self::PendingPage { .. }
             | Self::KeysCount
             | Self::Scan { .. }
             | Self::Keys { .. }

@@ -11,7 +11,7 @@ use super::delivery::{Fetched, Settled};
 use super::error::Refusal;
 use super::id::StreamNumber;
 use super::key::KeyType;
-use super::policy::{Policy, Redriven, Retention};
+use super::policy::{Due, Policy, Redriven, Retention};
 use super::read::{ReadFrom, ReadGroup};
 use super::texts::Texts;
 
@@ -79,6 +79,8 @@ pub enum Reply<E> {
     StreamPage(Page<StreamStatus>),
     /// A part of the list of a stream's groups.
     GroupPage(Page<GroupStatus>),
+    /// A part of the list of a group's pending entries.
+    PendingPage(Vec<PendingStatus>),
     /// TYPE; `None` if the key doesn't exist.
     Type(Option<KeyType>),
     /// MGET: the value of each key that is a string.
@@ -143,6 +145,7 @@ impl Reply<Entry> {
             | Self::Redriven(_)
             | Self::StreamPage(_)
             | Self::GroupPage(_)
+            | Self::PendingPage(_)
             | Self::Type(_)
             | Self::Strings(_)
             | Self::NoKey
@@ -208,6 +211,19 @@ pub struct PendingEntry {
     /// `None` if XNACK released the entry.
     pub idle_ms: Option<u64>,
     pub deliveries: u64,
+}
+
+/// A pending entry, and what its group's policy will do with it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PendingStatus {
+    pub id: EntryId,
+    /// The consumer that it was last delivered to; empty if that isn't known.
+    pub consumer: Bytes,
+    /// The time since that delivery; `None` if the consumer has given the entry back.
+    pub idle_ms: Option<u64>,
+    pub deliveries: u64,
+    /// `None` if nothing happens by itself.
+    pub due: Option<Due>,
 }
 
 /// What both forms of XINFO STREAM report.

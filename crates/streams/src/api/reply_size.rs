@@ -49,6 +49,7 @@ impl<E> Reply<E> {
             | Self::Redriven(_)
             | Self::StreamPage(_)
             | Self::GroupPage(_)
+            | Self::PendingPage(_)
             | Self::Type(_)
             | Self::Strings(_)
             | Self::NoKey
@@ -83,6 +84,7 @@ impl<E> Reply<E> {
             Self::Fetched { entries, .. } => entries.len() * ITEM_BYTES,
             Self::StreamPage(page) => named_items(page.items.iter().map(|it| &it.key)),
             Self::GroupPage(page) => named_items(page.items.iter().map(|it| &it.info.name)),
+            Self::PendingPage(list) => named_items(list.iter().map(|it| &it.consumer)),
             Self::AutoClaimed { claimed, deleted, .. } => {
                 let ids = if let Claimed::Ids(ids) = claimed { ids.len() } else { 0 };
                 (ids + deleted.len()) * ITEM_BYTES
@@ -166,6 +168,7 @@ impl Reply<Entry> {
             | Self::Redriven(_)
             | Self::StreamPage(_)
             | Self::GroupPage(_)
+            | Self::PendingPage(_)
             | Self::Type(_)
             | Self::Strings(_)
             | Self::NoKey

@@ -87,6 +87,7 @@ impl State {
             | Query::Read { .. }
             | Query::PendingSummary { .. }
             | Query::PendingRange { .. }
+            | Query::PendingPage { .. }
             | Query::Stream { .. }
             | Query::StreamFull { .. }
             | Query::Groups { .. }

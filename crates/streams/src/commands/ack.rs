@@ -3,19 +3,21 @@
 use base::EntryId;
 use bytes::Bytes;
 
+use crate::api::activity::Activity;
 use crate::api::reply::Reply;
 use crate::shard::dirty;
 
 use super::context::{ApplyContext, Outcome};
 
 impl ApplyContext<'_> {
-    pub(super) fn ack(&mut self, key: &Bytes, group: &Bytes, ids: &[EntryId]) -> Outcome {
+    pub(super) fn ack(&mut self, key: &Bytes, name: &Bytes, ids: &[EntryId]) -> Outcome {
         let stream = self.state.stream_mut(key);
-        let Some(group) = stream.and_then(|stream| stream.group_mut(group)) else {
+        let Some(group) = stream.and_then(|stream| stream.group_mut(name)) else {
             return Ok(Reply::Count(0));
         };
         let acked = ids.iter().filter(|id| group.drop_pending(**id)).count();
         self.state.dirty.bytes += dirty::SETTLED_ENTRY_BYTES * acked;
+        self.count(key, name, Activity::of_acknowledgements(acked));
         Ok(Reply::Count(acked as u64))
     }
 }

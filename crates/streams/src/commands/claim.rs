@@ -7,15 +7,16 @@ use base::EntryId;
 use base::planted::{Bug, is_planted};
 use bytes::Bytes;
 
+use crate::api::activity::Activity;
 use crate::api::command::{AutoClaim, Claim, Delivered};
 use crate::api::error::{Fault, Refusal, Stop};
 use crate::api::event::Event;
 use crate::api::limits::{AUTO_CLAIM_SCAN_FACTOR, READ_ENTRIES_MAX};
+use crate::api::policy::Fate;
 use crate::api::reply::{Claimed, Reply};
 use crate::api::rules::Rules;
 use crate::data::block::Blocks;
 use crate::data::budget::BlockBudget;
-use crate::data::deadlines::Fate;
 use crate::data::group::{ConsumerNumber, Group, Pending};
 use crate::data::losses::Losses;
 use crate::data::stream::Stream;
@@ -73,10 +74,12 @@ impl ApplyContext<'_> {
             rules,
             now_ms,
             touched: 0,
+            redelivered: 0,
         };
         let result = run(&mut claimer)?;
-        let touched = claimer.touched;
+        let Claimer { touched, redelivered, .. } = claimer;
         stream.put_group(name, group);
+        self.count(key, name, Activity::of_deliveries(redelivered, redelivered));
         self.state.dirty.bytes += dirty::RECORD_BYTES + dirty::PENDING_ENTRY_BYTES * touched;
         if created {
             self.state.dirty.bytes += who.len();
@@ -99,6 +102,8 @@ struct Claimer<'a> {
     now_ms: u64,
     /// The number of pending entries changed.
     touched: usize,
+    /// Those whose delivery count it has raised, as JUSTID doesn't.
+    redelivered: usize,
 }
 
 /// The result of XAUTOCLAIM.
@@ -222,6 +227,8 @@ impl Claimer<'_> {
 
     fn take(&mut self, id: EntryId, delivered_ms: u64, deliveries: u64) {
         let consumer = self.consumer;
+        let before = self.group.pending.get(&id).map_or(0, |pending| pending.deliveries);
+        self.redelivered += usize::from(deliveries > before);
         self.group.set_pending(id, Pending::of(consumer, delivered_ms, deliveries));
         self.group.set_active(consumer, self.now_ms);
         self.touched += 1;

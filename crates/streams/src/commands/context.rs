@@ -1,6 +1,7 @@
 //! The context in which a command is applied: the state, the stored blocks, the time and the
 //! events.
 
+use crate::api::activity::Activity;
 use crate::api::error::Stop;
 use crate::api::event::Event;
 use crate::api::reply::{EntryRef, Reply};
@@ -22,6 +23,19 @@ pub(crate) struct ApplyContext<'a> {
 }
 
 impl ApplyContext<'_> {
+    /// Counts what a group has done. That is no change which a checkpoint must save.
+    pub(super) fn count(&mut self, key: &[u8], group: &[u8], activity: Activity) {
+        if activity == Activity::default() {
+            return;
+        }
+        let State { names, streams, .. } = &mut *self.state;
+        let stream = names.get(key).and_then(|number| streams.get_mut(number));
+        if let Some(group) = stream.and_then(|stream| stream.groups.get_mut(group)) {
+            group.activity += activity;
+        }
+        self.state.activity += activity;
+    }
+
     /// Whether removals from a stream are counted. A stream without upkeep has no group with a
     /// policy, so its trims need not look at its groups.
     pub(super) fn losses(&self, key: &[u8]) -> Losses {

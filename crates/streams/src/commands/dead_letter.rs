@@ -5,6 +5,7 @@ use base::EntryId;
 use base::planted::{Bug, is_planted};
 use bytes::Bytes;
 
+use crate::api::activity::Activity;
 use crate::api::command::Add;
 use crate::api::error::{Fault, Stop};
 use crate::api::limits::DELIVERIES_MAX;
@@ -95,6 +96,7 @@ impl ApplyContext<'_> {
                 moved += usize::from(group.drop_pending(entry.id));
             }
         }
+        self.count(key, name, Activity::of_dead_letters(moved));
         Ok(moved)
     }
 }

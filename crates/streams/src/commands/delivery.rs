@@ -6,6 +6,7 @@ use base::EntryId;
 use base::planted::{Bug, is_planted};
 use bytes::Bytes;
 
+use crate::api::activity::Activity;
 use crate::api::delivery::{Action, Fetch, Fetched, Settled, Token};
 use crate::api::error::{Refusal, Stop};
 use crate::api::event::Event;
@@ -58,6 +59,7 @@ impl ApplyContext<'_> {
         let mut group = self.group_of_key(key, name)?;
         let mut results = Vec::with_capacity(settlements.len());
         let mut has_released = false;
+        let mut acked = 0;
         for (token, action) in settlements {
             let Some(pending) = group.delivery(*token) else {
                 results.push(Settled::NotYours);
@@ -77,8 +79,10 @@ impl ApplyContext<'_> {
                 group = self.group_of_key(key, name)?;
             }
             has_released |= matches!(action, Action::Retry { .. } | Action::Release);
+            acked += usize::from(matches!(action, Action::Ack));
             results.push(result);
         }
+        self.count(key, name, Activity::of_acknowledgements(acked));
         if has_released {
             self.events.push(Event::Released { key: key.clone(), group: name.clone() });
         }

@@ -7,10 +7,10 @@ use crate::api::command::GroupStart;
 use crate::api::error::Refusal;
 use crate::api::event::Event;
 use crate::api::limits::{NAME_BYTES_MAX, UPKEEP_ENTRIES_MAX};
+use crate::api::policy::Fate;
 use crate::api::policy::{DeadLetter, Policy};
 use crate::api::reply::Reply;
 use crate::data::budget::BlockBudget;
-use crate::data::deadlines::Fate;
 use crate::data::losses::Losses;
 use crate::shard::dirty;
 

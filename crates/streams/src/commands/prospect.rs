@@ -9,8 +9,8 @@ use bytes::Bytes;
 use crate::api::command::{Prospect, ReadFrom, ReadGroup};
 use crate::api::error::Refusal;
 use crate::api::limits::CLAIM_DELETED_MAX;
+use crate::api::policy::Fate;
 use crate::api::rules::Rules;
-use crate::data::deadlines::Fate;
 use crate::data::group::{ConsumerNumber, Group};
 use crate::shard::view::View;
 

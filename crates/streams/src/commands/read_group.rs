@@ -5,14 +5,15 @@
 use base::EntryId;
 use bytes::Bytes;
 
+use crate::api::activity::Activity;
 use crate::api::command::{ReadFrom, ReadGroup};
 use crate::api::error::{Fault, Stop};
 use crate::api::event::Event;
+use crate::api::policy::Fate;
 use crate::api::reply::{Delivery, EntryRef, PreviousDelivery, Reply};
 use crate::api::rules::Rules;
 use crate::data::block::Blocks;
 use crate::data::budget::{BlockBudget, ReadBudget};
-use crate::data::deadlines::Fate;
 use crate::data::group::{ConsumerNumber, Group, Pending};
 use crate::data::losses::Losses;
 use crate::data::range::{RangeRead, entries_max};
@@ -101,13 +102,15 @@ impl ApplyContext<'_> {
             now_ms,
             exhausted: Vec::new(),
             has_last: false,
+            redelivered: 0,
         };
         let entries = match from {
             ReadFrom::New => reader.deliver_new(read)?,
             ReadFrom::History(after) => reader.deliver_history(read, after)?,
         };
-        let Reader { exhausted, has_last, .. } = reader;
+        let Reader { exhausted, has_last, redelivered, .. } = reader;
         stream.put_group(&read.group, group);
+        self.count(key, &read.group, Activity::of_deliveries(entries.len(), redelivered));
         if created {
             self.state.dirty.bytes += dirty::RECORD_BYTES + read.consumer.len();
             let key = key.clone();
@@ -141,6 +144,8 @@ struct Reader<'a> {
     exhausted: Vec<GivenUp>,
     /// Whether the read has delivered an entry for the last time.
     has_last: bool,
+    /// How many of its entries were delivered before.
+    redelivered: usize,
 }
 
 impl Reader<'_> {
@@ -283,6 +288,7 @@ impl Reader<'_> {
     fn redeliver(&mut self, id: EntryId, deliveries: u64, fate: Fate) {
         let pending = Pending::of(self.consumer, self.now_ms, deliveries.saturating_add(1));
         self.group.set_pending(id, pending);
+        self.redelivered += 1;
         if fate == Fate::DeliverLast {
             self.has_last = true;
             self.budget.end();

@@ -16,7 +16,7 @@ use crate::data::range::RangeRead;
 use crate::shard::dirty;
 
 use super::context::{ApplyContext, Outcome};
-use super::story::Origin;
+use super::story::ReadStory;
 
 /// The stream and the group whose dead letters to redrive; `None` is all.
 type Only<'a> = Option<&'a (Bytes, Bytes)>;
@@ -27,7 +27,7 @@ enum Found {
     Nothing,
     /// An entry without a story.
     Other,
-    DeadLetter(Origin),
+    DeadLetter(ReadStory),
 }
 
 impl ApplyContext<'_> {
@@ -78,7 +78,7 @@ impl ApplyContext<'_> {
                 continue;
             };
             if self.group_of(&origin).is_some_and(|group| group.policy.is_none()) {
-                let Origin { stream: key, group, .. } = origin;
+                let ReadStory { stream: key, group, .. } = origin;
                 return Err(Refusal::RedriveNeedsPolicy { key, group }.into());
             }
         }
@@ -94,7 +94,9 @@ impl ApplyContext<'_> {
     ) -> Result<Found, Fault> {
         let Some(dead) = self.state.stream(key) else { return Ok(Found::Nothing) };
         let Some(fields) = dead.fields(self.blocks, id)? else { return Ok(Found::Nothing) };
-        let Some(origin) = Origin::read(&fields, self.state.rules) else { return Ok(Found::Other) };
+        let Some(origin) = ReadStory::read(&fields, self.state.rules) else {
+            return Ok(Found::Other);
+        };
         if only.is_some_and(|(stream, group)| *stream != origin.stream || *group != origin.group) {
             return Ok(Found::Nothing);
         }
@@ -103,7 +105,7 @@ impl ApplyContext<'_> {
         Ok(Found::DeadLetter(origin))
     }
 
-    fn group_of(&self, origin: &Origin) -> Option<&Group> {
+    fn group_of(&self, origin: &ReadStory) -> Option<&Group> {
         self.state.stream(&origin.stream)?.groups.get(&origin.group)
     }
 
@@ -142,7 +144,7 @@ impl ApplyContext<'_> {
     }
 
     /// Whether the entry that became the dead letter `id` of `key` is still in its stream.
-    fn has_entry(&self, origin: &Origin, key: &Bytes, id: EntryId) -> Result<bool, Fault> {
+    fn has_entry(&self, origin: &ReadStory, key: &Bytes, id: EntryId) -> Result<bool, Fault> {
         let Some(stream) = self.state.stream(&origin.stream) else { return Ok(false) };
         if !self.state.rules.are_strict() {
             return stream.contains(self.blocks, origin.id);
@@ -155,7 +157,7 @@ impl ApplyContext<'_> {
         Ok(fields.is_some_and(|fields| origin.has_content_of(&fields)))
     }
 
-    fn make_due(&mut self, origin: &Origin, id: EntryId) {
+    fn make_due(&mut self, origin: &ReadStory, id: EntryId) {
         let stream = self.state.stream_mut(&origin.stream);
         if let Some(group) = stream.and_then(|stream| stream.group_mut(&origin.group)) {
             group.release_until(self.now_ms, id, 0);

@@ -4,6 +4,7 @@
 use base::EntryId;
 use bytes::Bytes;
 
+use crate::api::activity::Activity;
 use crate::api::command::References;
 use crate::api::error::Fault;
 use crate::api::event::Event;
@@ -68,6 +69,8 @@ impl ApplyContext<'_> {
                 }
             });
         }
+        let acked = done.iter().filter(|it| **it != Deleted::Missing).count();
+        self.count(key, group, Activity::of_acknowledgements(acked));
         self.note_deleted(key, ids.len(), any);
         Ok(Reply::Deleted(done))
     }

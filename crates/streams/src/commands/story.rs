@@ -54,16 +54,26 @@ fn content(fields: &Texts) -> impl Iterator<Item = &[u8]> + Clone {
     own.flat_map(|(name, value)| [name, value])
 }
 
-/// Where a dead letter came from.
-pub(super) struct Origin {
-    pub(super) stream: Bytes,
-    pub(super) id: EntryId,
-    pub(super) group: Bytes,
+/// The story that a dead letter was found to have.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReadStory {
+    pub stream: Bytes,
+    pub id: EntryId,
+    pub group: Bytes,
+    /// Empty if it isn't known.
+    pub consumer: Bytes,
+    pub deliveries: Option<u64>,
+    pub reason: Bytes,
     /// The fields before the story. There are none if the entry consisted of another story.
-    pub(super) fields: Texts,
+    pub fields: Texts,
 }
 
-impl Origin {
+impl ReadStory {
+    /// Reads the fields of an entry; `None` if it is no dead letter.
+    pub fn of(all: &Texts) -> Option<Self> {
+        Self::read(all, Rules::Strict)
+    }
+
     /// Reads the fields of a dead letter; `None` if it is none.
     pub(super) fn read(all: &Texts, rules: Rules) -> Option<Self> {
         let own = all.count().checked_sub(2 * NAMES.len())?;
@@ -77,7 +87,11 @@ impl Origin {
         let stream = values.next()?;
         let id = id_of(&values.next()?)?;
         let group = values.next()?;
-        Some(Self { stream, id, group, fields: Texts::of(all.iter().take(own)) })
+        let consumer = values.next()?;
+        let deliveries = str::from_utf8(&values.next()?).ok().and_then(|it| it.parse().ok());
+        let reason = values.next()?;
+        let fields = Texts::of(all.iter().take(own));
+        Some(Self { stream, id, group, consumer, deliveries, reason, fields })
     }
 
     /// Whether an entry with these fields is the one that became this dead letter.

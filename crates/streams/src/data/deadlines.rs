@@ -4,21 +4,10 @@
 use base::EntryId;
 use base::planted::{Bug, is_planted};
 
-use crate::api::policy::Policy;
+use crate::api::policy::{Due, Fate, Policy};
 use crate::api::rules::Rules;
 
 use super::claim_order::{ClaimOrder, ClaimPosition, DeliveryCount, Kind, Run, merge};
-
-/// What happens to an entry once it is due.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fate {
-    DeliverAgain,
-    /// It is delivered for the last time, alone in its reply. If its worker dies, the entry is then
-    /// the cause, and not merely behind the one that is.
-    DeliverLast,
-    /// It moves to the dead-letter stream.
-    GiveUp,
-}
 
 impl Fate {
     /// The fates of the entries that a read delivers again.
@@ -58,6 +47,13 @@ impl<'a> Deadlines<'a> {
         let ClaimPosition { kind, count, .. } = position;
         let is_due = self.wait_ms(kind, count).is_some() && self.due_ms(position) <= now_ms;
         self.fate(count).filter(|_| is_due)
+    }
+
+    /// When an entry in this position falls due; `None` if nothing happens to it by itself.
+    pub(crate) fn due_of(self, position: ClaimPosition, now_ms: u64) -> Option<Due> {
+        self.wait_ms(position.kind, position.count)?;
+        let in_ms = self.due_ms(position).saturating_sub(now_ms);
+        Some(Due { in_ms, fate: self.fate(position.count)? })
     }
 
     /// The entries that a read with CLAIM takes or gives up at `now_ms`, in Redis's order.

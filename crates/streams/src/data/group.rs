@@ -9,13 +9,14 @@ use base::EntryId;
 use base::planted::{Bug, is_planted};
 use bytes::Bytes;
 
+use crate::api::activity::Activity;
 use crate::api::limits::DELIVERIES_MAX;
-use crate::api::policy::Policy;
+use crate::api::policy::{Fate, Policy};
 use crate::api::rules::Rules;
 
 use super::chunks::ChunkMap;
 use super::claim_order::{ClaimOrder, ClaimPosition, DeliveryCount, Kind};
-use super::deadlines::{Deadlines, Fate};
+use super::deadlines::Deadlines;
 
 /// Pending entries in a chunk, which a checkpoint writes as a whole.
 pub(crate) const PENDING_CHUNK_ITEMS: usize = 128;
@@ -146,6 +147,8 @@ pub(crate) struct Group {
     pub(crate) listed: bool,
     /// Whether a checkpoint contains the group.
     pub(crate) stored: bool,
+    /// Since the group was loaded.
+    pub(crate) activity: Activity,
 }
 
 impl Group {

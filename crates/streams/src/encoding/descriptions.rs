@@ -1,9 +1,10 @@
 //! The descriptions of streams, groups, consumers and pending entries in replies, as bytes.
 
 use crate::api::error::Fault;
+use crate::api::policy::{Due, Fate};
 use crate::api::reply::{
     ConsumerFullInfo, ConsumerInfo, GroupFullInfo, GroupInfo, GroupStatus, IdempotenceInfo, Page,
-    PendingDetail, PendingEntry, StreamStatus, StreamSummary,
+    PendingDetail, PendingEntry, PendingStatus, StreamStatus, StreamSummary,
 };
 
 use super::policy_values::{put_policy, put_retention, read_policy, read_retention};
@@ -223,4 +224,27 @@ pub(super) fn read_page<T>(
     read: impl FnMut(&mut Reader) -> Result<T, Fault>,
 ) -> Result<Page<T>, Fault> {
     Ok(Page { items: from.list(read)?, next: from.option(Reader::bytes)? })
+}
+
+const FATES: [Fate; 3] = [Fate::DeliverAgain, Fate::DeliverLast, Fate::GiveUp];
+
+pub(super) fn put_pending_status(to: &mut impl Put, status: &PendingStatus) {
+    to.put_id(status.id);
+    to.put_bytes(&status.consumer);
+    to.put_option(status.idle_ms, Put::put_number);
+    to.put_number(status.deliveries);
+    to.put_option(status.due, |to, due| {
+        to.put_number(due.in_ms);
+        to.put_choice(&FATES, &due.fate);
+    });
+}
+
+pub(super) fn read_pending_status(from: &mut Reader) -> Result<PendingStatus, Fault> {
+    Ok(PendingStatus {
+        id: from.id()?,
+        consumer: from.bytes()?,
+        idle_ms: from.option(Reader::number)?,
+        deliveries: from.number()?,
+        due: from.option(|from| Ok(Due { in_ms: from.number()?, fate: from.choice(&FATES)? }))?,
+    })
 }

@@ -100,6 +100,11 @@ pub(super) fn put_query(to: &mut Vec<u8>, query: &Query) {
             to.put_tagged(Tag::GroupPage, &[key, from]);
             to.put_number(*count);
         }
+        Query::PendingPage { key, group, from, count } => {
+            to.put_tagged(Tag::PendingPage, &[key, group]);
+            to.put_id(*from);
+            to.put_number(*count);
+        }
         Query::Policy { key, group } => to.put_tagged(Tag::Policy, &[key, group]),
         Query::Scan { position, count, pattern, only } => {
             to.put_tag(match only {
@@ -188,6 +193,7 @@ pub(super) fn read_query(from: &mut Reader) -> Result<Query, Fault> {
         Tag::GroupPage => {
             Query::GroupPage { key: from.bytes()?, from: from.bytes()?, count: from.number()? }
         }
+        Tag::PendingPage => read_pending_page(from)?,
         Tag::Policy => Query::Policy { key: from.bytes()?, group: from.bytes()? },
         Tag::Scan => read_scan(from, None)?,
         Tag::ScanStreams => read_scan(from, Some(KeyType::Stream))?,
@@ -228,6 +234,15 @@ fn read_after(from: &mut Reader) -> Result<After, Fault> {
         3 => Ok(After::Newest),
         _ => Err(from.damaged("unknown position to read from")),
     }
+}
+
+fn read_pending_page(from: &mut Reader) -> Result<Query, Fault> {
+    Ok(Query::PendingPage {
+        key: from.bytes()?,
+        group: from.bytes()?,
+        from: from.id()?,
+        count: from.number()?,
+    })
 }
 
 fn read_scan(from: &mut Reader, only: Option<KeyType>) -> Result<Query, Fault> {

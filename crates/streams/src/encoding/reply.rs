@@ -15,9 +15,10 @@ use crate::api::reply::{
 };
 
 use super::descriptions::{
-    put_group, put_group_full, put_group_page, put_page, put_stream_status, put_summary,
-    read_consumer, read_group, read_group_full, read_group_page_with_losses, read_group_status,
-    read_page, read_pending, read_stream_status, read_summary,
+    put_group, put_group_full, put_group_page, put_page, put_pending_status, put_stream_status,
+    put_summary, read_consumer, read_group, read_group_full, read_group_page_with_losses,
+    read_group_status, read_page, read_pending, read_pending_status, read_stream_status,
+    read_summary,
 };
 use super::policy_values::{put_policy, read_policy};
 use super::primitives::{Put, Reader};
@@ -251,6 +252,10 @@ pub(crate) fn put_reply<E: EncodedEntry>(to: &mut impl Put, reply: &Reply<E>) {
         }
         Reply::StreamPage(page) => put_page(to, Tag::StreamPage, page, put_stream_status),
         Reply::GroupPage(page) => put_group_page(to, page),
+        Reply::PendingPage(list) => {
+            to.put_tag(Tag::PendingPage);
+            to.put_list(list, put_pending_status);
+        }
         Reply::NoKey => to.put_tag(Tag::NoKey),
         Reply::Watched(numbers) => {
             to.put_tag(Tag::Watched);
@@ -375,6 +380,7 @@ pub(crate) fn read_reply<E: EncodedEntry>(from: &mut Reader) -> Result<Reply<E>,
         Tag::StreamPage => Reply::StreamPage(read_page(from, read_stream_status)?),
         Tag::GroupPage => Reply::GroupPage(read_page(from, read_group_status)?),
         Tag::GroupPageWithLosses => Reply::GroupPage(read_group_page_with_losses(from)?),
+        Tag::PendingPage => Reply::PendingPage(from.list(read_pending_status)?),
         Tag::NoKey => Reply::NoKey,
         Tag::Watched => Reply::Watched(from.list(|from| from.option(Reader::number))?),
         Tag::Signed => Reply::Signed(from.signed()?),

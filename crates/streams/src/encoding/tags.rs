@@ -116,6 +116,7 @@ tags! {
         Strings = 82,
         StreamPage = 83,
         GroupPage = 84,
+        PendingPage = 85,
         Policy = 100,
     }
 }
@@ -163,6 +164,7 @@ tags! {
         GroupPage = 125,
         FetchedLast = 126,
         GroupPageWithLosses = 127,
+        PendingPage = 128,
     }
 }
 

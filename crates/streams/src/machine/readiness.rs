@@ -4,9 +4,9 @@
 use base::EntryId;
 
 use crate::api::command::ReadGroup;
+use crate::api::policy::Fate;
 use crate::api::query::{After, Query};
 use crate::commands::prospect::would_deliver;
-use crate::data::deadlines::Fate;
 use crate::data::section::Section;
 use crate::shard::listed::Listed;
 use crate::shard::state::State;
@@ -47,6 +47,7 @@ impl State {
             | Query::Range { .. }
             | Query::PendingSummary { .. }
             | Query::PendingRange { .. }
+            | Query::PendingPage { .. }
             | Query::Stream { .. }
             | Query::StreamFull { .. }
             | Query::Groups { .. }

@@ -52,6 +52,7 @@ pub(crate) fn resolve(
         Reply::Redriven(redriven) => Reply::Redriven(redriven),
         Reply::StreamPage(page) => Reply::StreamPage(page),
         Reply::GroupPage(page) => Reply::GroupPage(page),
+        Reply::PendingPage(list) => Reply::PendingPage(list),
         Reply::Ok => Reply::Ok,
         Reply::Nil => Reply::Nil,
         Reply::Count(count) => Reply::Count(count),

@@ -95,6 +95,7 @@ fn names_entries(reply: &Reply<EntryRef>) -> bool {
         | Reply::Redriven(_)
         | Reply::StreamPage(_)
         | Reply::GroupPage(_)
+        | Reply::PendingPage(_)
         | Reply::Type(_)
         | Reply::Strings(_)
         | Reply::NoKey

@@ -60,6 +60,9 @@ pub(crate) fn answer<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Quer
         Query::Policy { key, group } => info::policy(view, key, group)?,
         Query::StreamPage { prefix, from, count } => pages::streams(view, prefix, from, *count),
         Query::GroupPage { key, from, count } => pages::groups(view, key, blocks, from, *count)?,
+        Query::PendingPage { key, group, from, count } => {
+            pending::page(view, key, group, *from, *count)?
+        }
         Query::Exists { keys } => {
             Reply::Count(keys.iter().filter(|key| view.has(key)).count() as u64)
         }

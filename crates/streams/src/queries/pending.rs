@@ -1,11 +1,11 @@
-//! XPENDING. Reads no block.
+//! XPENDING, and pages of pending entries. Reads no block.
 
 use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::error::Refusal;
-use crate::api::limits::{READ_BYTES_MAX, READ_ENTRIES_MAX};
-use crate::api::reply::{EntryRef, PendingEntry, PendingSummary, Reply};
+use crate::api::limits::{PAGE_NAMES_BYTES, READ_BYTES_MAX, READ_ENTRIES_MAX};
+use crate::api::reply::{EntryRef, PendingEntry, PendingStatus, PendingSummary, Reply};
 use crate::data::group::{ConsumerNumber, Group, Owner};
 use crate::shard::view::View;
 
@@ -78,6 +78,36 @@ pub(super) fn range(
         names_bytes <= READ_BYTES_MAX
     };
     Ok(Reply::Pending(lines.take_while(fits).collect()))
+}
+
+pub(super) fn page(
+    view: View<'_>,
+    key: &Bytes,
+    name: &Bytes,
+    from: EntryId,
+    count: u64,
+) -> Result<Reply<EntryRef>, Refusal> {
+    let group = find(view, key, name)?;
+    let deadlines = group.deadlines(view.rules());
+    let now_ms = view.now_ms();
+    let mut list = Vec::new();
+    let mut names_bytes = 0;
+    for (id, pending) in group.pending.from(from) {
+        if list.len() as u64 >= count.min(READ_ENTRIES_MAX) || names_bytes >= PAGE_NAMES_BYTES {
+            break;
+        }
+        let consumer = group.last_consumer_name(pending);
+        names_bytes += consumer.len();
+        let position = deadlines.zip(pending.claim_position(*id));
+        list.push(PendingStatus {
+            id: *id,
+            consumer,
+            idle_ms: matches!(pending.owner, Owner::Consumer(_)).then(|| pending.idle_ms(now_ms)),
+            deliveries: pending.deliveries,
+            due: position.and_then(|(deadlines, position)| deadlines.due_of(position, now_ms)),
+        });
+    }
+    Ok(Reply::PendingPage(list))
 }
 
 fn find<'a>(view: View<'a>, key: &Bytes, name: &Bytes) -> Result<&'a Group, Refusal> {

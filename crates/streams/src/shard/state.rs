@@ -12,6 +12,7 @@ use super::evicted::Evicted;
 use super::folding::Folding;
 use super::listed::Listed;
 use super::restoring::Restoring;
+use crate::api::activity::Activity;
 use crate::api::command::Stamp;
 use crate::api::error::Fault;
 use crate::api::id::{BlockKey, StreamNumber};
@@ -77,6 +78,8 @@ pub struct State {
     pub(crate) awaiting_release: Vec<BlockKey>,
     /// The streams in the last checkpoint, which become evictable once the store has them.
     pub(crate) frozen: Vec<StreamNumber>,
+    /// Of all groups, since the state was loaded.
+    pub(crate) activity: Activity,
 }
 
 impl State {
@@ -88,6 +91,16 @@ impl State {
     /// The greatest stamp applied.
     pub fn clock(&self) -> Stamp {
         self.clock
+    }
+
+    /// What all groups have done since the state was loaded.
+    pub fn activity(&self) -> Activity {
+        self.activity
+    }
+
+    /// What a group has done since it was loaded; `None` if it is not in memory.
+    pub fn activity_of(&self, key: &[u8], group: &[u8]) -> Option<Activity> {
+        Some(self.streams.get(self.names.get(key)?)?.groups.get(group)?.activity)
     }
 
     /// The settings in effect.

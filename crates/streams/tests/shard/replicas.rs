@@ -129,6 +129,12 @@ impl Replicas {
             Query::KeyAt { position: self.calls << 33 },
             Query::StreamPage { prefix: Bytes::new(), from: key.clone(), count: 2 },
             Query::Type { key: key.clone() },
+            Query::PendingPage {
+                key: key.clone(),
+                group: "g".into(),
+                from: base::EntryId::MIN,
+                count: 3,
+            },
             Query::GroupPage { key, from: Bytes::new(), count: 2 },
         ] {
             let answer = self.alone.answer(&NoBlocks, stamp, &list).unwrap();

@@ -1,5 +1,6 @@
 //! Samples of every type that is encoded.
 
+mod console;
 pub(crate) mod deliveries;
 pub(crate) mod keys;
 mod moves;
@@ -251,6 +252,7 @@ pub(crate) fn queries() -> Vec<Query> {
         strings::queries(),
         deliveries::queries(),
         strict::queries(),
+        console::queries(),
     ]
     .concat()
 }
@@ -430,6 +432,7 @@ pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
     replies.extend(strings::replies());
     replies.extend(deliveries::replies(entries));
     replies.extend(strict::replies(entries));
+    replies.extend(console::replies());
     replies.extend(moves::replies());
     replies.push(Reply::Refused(Refusal::ArchiveDamaged));
     replies

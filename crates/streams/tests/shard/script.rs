@@ -581,6 +581,7 @@ pub(crate) fn shown(reply: &Reply<Entry>) -> String {
         | Reply::Settled(_)
         | Reply::Redriven(_)
         | Reply::StreamPage(_)
+        | Reply::PendingPage(_)
         | Reply::GroupPage(_) => deliveries::shown(reply),
         Reply::NoKey => "no key".to_owned(),
         Reply::Signed(number) => number.to_string(),

@@ -216,3 +216,24 @@ fn a_shard_with_the_lenient_rules_restores_no_group_that_older_programs_refuse()
     shard.state.adopt_rules(Rules::Strict);
     assert_eq!(shard.apply(Stamp::default(), &restore), Reply::Count(1));
 }
+
+#[test]
+fn each_delivery_acknowledgement_and_dead_letter_is_counted_once() {
+    let mut state = streams::State::new();
+    state.adopt_rules(Rules::Strict);
+    let read = "xreadgroup group g ann count 9 streams s >";
+    for (now_ms, line) in [
+        (1, "ensure s g 0 ackwait 100 maxdeliver 2 deadletter {s}:dead"),
+        (1, "xadd s 1-1 f v"),
+        (1, "xadd s 1-2 f v"),
+        (1, read),
+        (2, "xack s g 1-1 1-1 7-7"),
+        (200, read),
+        (400, "xautoclaim s g bob 0 0-0"),
+    ] {
+        state.apply(&streams::NoBlocks, Stamp { now_ms }, &command(line)).unwrap();
+    }
+    let counted =
+        streams::Activity { deliveries: 3, redeliveries: 1, acknowledgements: 1, dead_letters: 1 };
+    assert_eq!((state.activity(), state.activity_of(b"s", b"g")), (counted, Some(counted)));
+}

@@ -12,7 +12,9 @@ use super::certs::{self, Issuer};
 use crate::cli::setup::{self, CERTIFICATE_DAYS, ConfigCommand, Host, Init, Machines};
 use crate::command_error::CommandError;
 use crate::files::{self, Readers};
-use crate::local::files::{OFFSET_MAX, PORTS_OF_NODE, address, listen_text, member_text};
+use crate::local::files::{
+    OFFSET_MAX, PORTS_OF_NODE, WEB_SECTION, address, listen_text, member_text,
+};
 use crate::{login, out};
 
 const FIRST_PORT: u16 = 6379;
@@ -224,7 +226,7 @@ fn node_text(node: &NewNode, tls: bool) -> String {
         Some(_) => String::new(),
     };
     format!(
-        "[node]\nid = {}\ncluster = \"cluster.toml\"\ndata_dir = \"{data_dir}\"\n\n{listen}\n\
+        "[node]\nid = {}\ncluster = \"cluster.toml\"\ndata_dir = \"{data_dir}\"\n\n{listen}{WEB_SECTION}\n\
          [security]\npassword_file = \"password\"\n{security}",
         node.id
     )

@@ -12,6 +12,7 @@ use crate::local::cluster::{self, Cluster};
 use crate::local::files::{self, Plan};
 use crate::local::process::Process;
 use crate::local::running::{self, Running};
+use crate::local::sample;
 use crate::out;
 use crate::runtime::{StopSignals, block_on};
 
@@ -64,7 +65,7 @@ fn plan(args: &Dev, found: &[(PathBuf, Config)]) -> Result<Plan, CommandError> {
             nodes: args.nodes.unwrap_or(NODES_DEFAULT),
             base_port: args.base_port.unwrap_or(BASE_PORT_DEFAULT),
             shards: SHARDS_DEFAULT,
-            extra: String::new(),
+            extra: files::WEB_SECTION.to_owned(),
         };
         return plan.check().map(|()| plan);
     };
@@ -154,6 +155,10 @@ fn port_taken(
 async fn serve(args: &Dev, cluster: &mut Cluster) -> Result<(), CommandError> {
     cluster.ready(|reason| out::note(reason)).await?;
     show(args, cluster);
+    if args.sample {
+        let addresses = cluster.nodes.iter().map(|node| node.config.node.listen.grpc.to_string());
+        tokio::spawn(sample::run(addresses.collect()));
+    }
     loop {
         let (node, how) = cluster.next_end().await;
         let id = node.config.node.id;
@@ -192,7 +197,24 @@ fn show(args: &Dev, cluster: &Cluster) {
     out::print(format!(
         "\ntry: redis-cli -p {port} XADD orders '*' item 7   (any node; Ctrl-C stops)"
     ));
+    let consoles: Vec<String> = cluster.nodes.iter().filter_map(console).collect();
+    match consoles.split_first() {
+        Some((first, [])) => out::print(format!("console: {first}")),
+        Some((first, others)) => {
+            out::print(format!("console: {first}   (also {})", others.join(" ")))
+        }
+        None => out::print(format!(
+            "console: off; add `[web]` and `enabled = true` to {}/node-*.toml",
+            args.data_dir.display()
+        )),
+    }
     out::print("ready");
+}
+
+/// The URL of a node's console, if that is on.
+fn console(node: &Process) -> Option<String> {
+    let config = &node.config.node;
+    config.web.is_enabled.then(|| format!("http://{}/", config.listen.http))
 }
 
 fn nodes_json(cluster: &Cluster) -> Vec<serde_json::Value> {
@@ -206,6 +228,7 @@ fn nodes_json(cluster: &Cluster) -> Vec<serde_json::Value> {
             "grpc": listen.grpc.to_string(),
             "peer": listen.peer.to_string(),
             "http": listen.http.to_string(),
+            "console": console(node),
         })
     };
     cluster.nodes.iter().map(node).collect()

@@ -5,12 +5,13 @@ use std::io::{self, ErrorKind, Write};
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use weir_client::{Client, Entry, EntryId, Error, Range};
 
+use super::cluster;
 use super::progress::Progress;
-use super::{cluster, entry_json};
 use crate::cli;
 use crate::command_error::CommandError;
 use crate::out::word;
 use crate::runtime::block_on;
+use server::entry_json;
 
 pub(crate) fn run(args: &cli::Read) -> Result<(), CommandError> {
     let range = Range {
@@ -119,7 +120,7 @@ async fn total(client: &Client, range: &Range) -> Result<Option<u64>, Error> {
 fn line(args: &cli::Read, entry: &Entry) -> Option<Vec<u8>> {
     let mut line = match &args.field {
         Some(name) => entry.value(name)?.to_vec(),
-        None if args.json => entry_json::line(entry).into_bytes(),
+        None if args.json => entry_json::line(entry.id, &entry.fields).into_bytes(),
         None => text(entry).into_bytes(),
     };
     line.push(b'\n');

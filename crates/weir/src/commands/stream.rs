@@ -6,12 +6,12 @@ use serde_json::{Value, json};
 use weir_client::{Retention, StreamStatus, Trim};
 
 use super::cluster::with_client;
-use super::entry_json::Text;
 use super::listing::{self, Row, duration, or_dash};
 use crate::cli::stream::Command;
 use crate::cli::values::ms;
 use crate::command_error::CommandError;
 use crate::out::word;
+use server::entry_json::Text;
 
 pub(crate) fn run(command: &Command) -> Result<(), CommandError> {
     match command {

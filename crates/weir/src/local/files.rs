@@ -17,6 +17,10 @@ pub(crate) const OFFSET_MAX: u16 = 4;
 /// The keys of a node's ports, in the order of their numbers.
 const PORT_KEYS: [&str; 5] = ["resp", "resp_cluster", "grpc", "peer", "http"];
 
+/// Turns on the console and the HTTP API in a node's file.
+pub(crate) const WEB_SECTION: &str =
+    "\n[web]\nenabled = true   # the console and the HTTP API, on listen.http\n";
+
 /// The nodes and ports of a new cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Plan {

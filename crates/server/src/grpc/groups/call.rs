@@ -1,14 +1,12 @@
 //! `GroupCall`: a call about one group.
 
 use bytes::Bytes;
-use streams::error::Refusal;
-use streams::query::Query;
-use streams::reply::{GroupStatus, Reply};
+use streams::reply::GroupStatus;
 
-use crate::grpc::backend::Backend;
 use crate::grpc::convert;
-use crate::grpc::deadline::Deadline;
-use crate::grpc::error::{CallFailure, refusal_failure};
+use crate::service::backend::Backend;
+use crate::service::deadline::Deadline;
+use crate::service::failure::CallFailure;
 
 #[derive(Clone)]
 pub(super) struct GroupCall {
@@ -36,13 +34,6 @@ impl GroupCall {
 
     /// The group's policy and state. Fails if it doesn't exist.
     pub(super) async fn status(&self) -> Result<GroupStatus, CallFailure> {
-        let key = self.key.clone();
-        let group = self.group.clone();
-        let query = Query::GroupPage { key: key.clone(), from: group.clone(), count: 1 };
-        let Reply::GroupPage(mut page) = self.backend.read(query).await? else {
-            return Err(CallFailure::unexpected_reply("a group's description"));
-        };
-        let found = page.items.pop().filter(|found| found.info.name == group);
-        found.ok_or_else(|| refusal_failure(&Refusal::NoGroupForKey { key, group }))
+        self.backend.group(&self.key, &self.group).await
     }
 }

@@ -16,8 +16,8 @@ use super::call::GroupCall;
 use super::deliver::{Fetching, Recipient, Settling};
 use super::messages;
 use crate::grpc::convert::fields_bytes;
-use crate::grpc::error::CallFailure;
 use crate::grpc::limits::{RUST_CLIENT_MESSAGE_BYTES, SETTLING_MAX};
+use crate::service::failure::CallFailure;
 
 type Requests = BoxStream<'static, Result<v1::ConsumeRequest, Status>>;
 

@@ -22,8 +22,8 @@ use super::call::GroupCall;
 use super::last_delivery::LastDelivery;
 use super::messages;
 use crate::grpc::convert;
-use crate::grpc::error::CallFailure;
 use crate::grpc::limits::{DELIVERIES_BYTES_MAX, DELIVERY_GROWTH_MAX, ITEMS_MAX};
+use crate::service::failure::CallFailure;
 
 /// A fetch that is under way. Dropping it ends the wait, and releases what was delivered.
 pub(super) type Fetching = BoxFuture<'static, Result<v1::FetchResponse, CallFailure>>;

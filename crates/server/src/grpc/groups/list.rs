@@ -13,10 +13,10 @@ use streams::reply::{GroupStatus, Page, Reply};
 use weir_proto::v1;
 
 use super::messages;
-use crate::grpc::backend::Backend;
 use crate::grpc::convert;
-use crate::grpc::error::CallFailure;
-use crate::grpc::list::stream_page;
+use crate::service::backend::Backend;
+use crate::service::failure::CallFailure;
+use crate::service::rights::Operation;
 
 /// The streams whose groups are read at a time. Reads that wait together share one round trip.
 const STREAMS_AT_ONCE: usize = 128;
@@ -36,8 +36,7 @@ pub(super) async fn groups(
         return of_all_streams(backend, Position::of_token(request.page_token)?, count).await;
     }
     let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
-    let query = Query::GroupPage { key, from: request.page_token, count };
-    let page = page_of(backend.read(query).await?)?;
+    let page = backend.groups(&key, request.page_token, count).await?;
     Ok(v1::ListGroupsResponse {
         groups: page.items.into_iter().map(messages::group).collect(),
         next_page_token: page.next.unwrap_or_default(),
@@ -49,8 +48,8 @@ async fn of_all_streams(
     start: Position,
     count: u64,
 ) -> Result<v1::ListGroupsResponse, CallFailure> {
-    backend.permit.check(Some("scan"), [])?;
-    let streams = stream_page(backend, Bytes::new(), start.key.clone(), count).await?;
+    backend.permit.check(Operation::ListStreams, [])?;
+    let streams = backend.streams(Bytes::new(), start.key.clone(), count).await?;
     let with_groups = streams.items.into_iter().filter(|it| it.groups_count > 0);
     let keys = with_groups.map(|it| it.key).filter(|key| backend.permit.may_use(key));
     let mut pages = stream::iter(keys)

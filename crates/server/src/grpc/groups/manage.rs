@@ -3,13 +3,12 @@
 use base::EntryId;
 use streams::command::{Command, GroupStart};
 use streams::policy::Policy;
-use tonic::Code;
 use weir_proto::v1;
 use weir_proto::v1::update_group_request::Change;
 
 use super::call::GroupCall;
 use super::messages;
-use crate::grpc::error::CallFailure;
+use crate::service::failure::{CallFailure, Code};
 
 impl GroupCall {
     pub(super) async fn create(

@@ -4,50 +4,36 @@ use base::EntryId;
 use bytes::Bytes;
 use streams::command::GroupStart;
 use streams::delivery::{Action, Fetched, Settled, Token};
-use streams::limits::{POLICY_DELIVERIES_MAX, POLICY_MS_MAX, POLICY_STEPS_MAX};
-use streams::policy::{DeadLetter, Policy};
+use streams::limits::POLICY_MS_MAX;
+use streams::policy::Policy;
 use streams::reply::{Entry, GroupStatus};
 use weir_proto::v1;
 use weir_proto::v1::position::Position;
 
 use crate::grpc::convert;
-use crate::grpc::error::CallFailure;
 use crate::grpc::limits::{ITEMS_MAX, REASON_BYTES_MAX};
+use crate::service::checks::{StatedPolicy, at_most};
+use crate::service::failure::CallFailure;
 
 /// Without a limit, the entries of a lost response would stay pending for ever.
 const ACK_WAIT_MS_DEFAULT: u64 = 30_000;
 
-/// Fails if `value` is above `max`. The error names `what`.
-pub(super) fn at_most(what: &str, value: u64, max: u64) -> Result<(), CallFailure> {
-    if value > max {
-        let message = format!("{what} is {value}; at most {max} is allowed");
-        return Err(CallFailure::invalid("ABOVE_LIMIT", message));
-    }
-    Ok(())
-}
-
 pub(super) fn policy(policy: v1::Policy) -> Result<Box<Policy>, CallFailure> {
-    let v1::Policy {
-        backoff_ms,
-        protect,
-        dead_letter_stream: text,
-        dead_letter_stream_bytes: bytes,
-        ..
-    } = policy;
-    let wait_ms = policy.ack_wait_ms.unwrap_or(ACK_WAIT_MS_DEFAULT);
-    let deliveries_max = u64::from(policy.deliveries_max);
-    at_most("`ack_wait_ms`", wait_ms, POLICY_MS_MAX)?;
-    at_most("`deliveries_max`", deliveries_max, POLICY_DELIVERIES_MAX)?;
-    at_most("the length of `backoff_ms`", backoff_ms.len() as u64, POLICY_STEPS_MAX as u64)?;
-    at_most("`backoff_ms`", backoff_ms.iter().copied().max().unwrap_or(0), POLICY_MS_MAX)?;
-    let key = convert::name_with_bytes_twin("dead_letter_stream", "TWO_STREAMS", text, bytes)?;
-    if key.is_empty() != (deliveries_max == 0) {
-        let message = "`deliveries_max` and `dead_letter_stream` belong together";
-        return Err(CallFailure::invalid("DEAD_LETTER_INCOMPLETE", message));
-    }
-    let dead_letter = (deliveries_max > 0).then_some(DeadLetter { deliveries_max, key });
-    let ack_wait_ms = (wait_ms > 0).then_some(wait_ms);
-    Ok(Box::new(Policy { ack_wait_ms, backoff_ms, dead_letter, protect }))
+    let text = policy.dead_letter_stream;
+    let bytes = policy.dead_letter_stream_bytes;
+    let stated = StatedPolicy {
+        ack_wait_ms: policy.ack_wait_ms.unwrap_or(ACK_WAIT_MS_DEFAULT),
+        backoff_ms: policy.backoff_ms,
+        deliveries_max: policy.deliveries_max.into(),
+        dead_letter_key: convert::name_with_bytes_twin(
+            "dead_letter_stream",
+            "TWO_STREAMS",
+            text,
+            bytes,
+        )?,
+        protect: policy.protect,
+    };
+    stated.checked()
 }
 
 fn policy_message(policy: Policy) -> v1::Policy {

@@ -7,15 +7,15 @@ use streams::limits::{PAGE_NAMES_BYTES, REDRIVE_ENTRIES_MAX};
 use streams::policy::RedriveRange;
 use streams::query::Query;
 use streams::reply::{PendingEntry, Reply};
-use tonic::Code;
 use weir_proto::v1;
 
 use super::call::GroupCall;
-use super::messages::{at_most, page_range, page_token};
-use crate::grpc::backend::Answer;
+use super::messages::{page_range, page_token};
 use crate::grpc::convert;
-use crate::grpc::error::{CallFailure, Outcome};
 use crate::grpc::limits::ITEMS_MAX;
+use crate::service::backend::Answer;
+use crate::service::checks::at_most;
+use crate::service::failure::{CallFailure, Code, Outcome};
 
 impl GroupCall {
     pub(super) async fn pending(

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use shards::{PeerStatus, ShardStatus};
 
+use crate::metrics::resident_bytes;
 use crate::resp::commands::cluster;
 use crate::resp::protocol::address::host_and_port;
 use crate::resp::protocol::arguments::{Args, is_word};
@@ -166,14 +167,6 @@ fn machine_bytes() -> Option<u64> {
     let text = std::fs::read_to_string("/proc/meminfo").ok()?;
     let line = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
     line.split_whitespace().next()?.parse::<u64>().ok().map(|kib| kib * 1024)
-}
-
-/// The resident memory of the process, on Linux.
-fn resident_bytes() -> u64 {
-    const PAGE_BYTES: u64 = 4096;
-    let statm = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
-    let pages = statm.split(' ').nth(1).and_then(|pages| pages.parse::<u64>().ok());
-    pages.unwrap_or(0) * PAGE_BYTES
 }
 
 /// Every acknowledged write is on disk, and a node stops if its journal or a checkpoint fails. So

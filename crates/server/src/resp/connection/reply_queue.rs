@@ -446,6 +446,7 @@ fn changes_count(reply: &Reply<Entry>) -> usize {
         | Reply::Redriven(_)
         | Reply::StreamPage(_)
         | Reply::GroupPage(_)
+        | Reply::PendingPage(_)
         | Reply::Type(_)
         | Reply::Strings(_)
         | Reply::NoKey

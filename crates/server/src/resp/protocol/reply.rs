@@ -73,9 +73,11 @@ pub(crate) fn write(
         Reply::Watched(_) | Reply::Transaction(_) => out.simple("OK"),
         Reply::Redriven(done) => redriven(out, done),
         // No command of this port has these replies.
-        Reply::Fetched { .. } | Reply::Settled(_) | Reply::StreamPage(_) | Reply::GroupPage(_) => {
-            out.null()
-        }
+        Reply::Fetched { .. }
+        | Reply::Settled(_)
+        | Reply::StreamPage(_)
+        | Reply::GroupPage(_)
+        | Reply::PendingPage(_) => out.null(),
         Reply::Resolved(reply) => return write(out, reply, form),
         Reply::NoKey => out.null(),
         Reply::Signed(number) => out.integer(*number),

@@ -28,6 +28,7 @@ use super::settings::Settings;
 use super::slow_log::{SlowLog, SlowRequest};
 use super::statistics::Statistics;
 use crate::access::audit;
+use crate::metrics::{self, Port};
 use crate::resp::limits;
 use crate::resp::protocol::error::SyntaxError;
 use crate::resp::spec::Spec;
@@ -206,6 +207,7 @@ impl PortState {
         if let Some(counters) = self.statistics.of(spec) {
             counters.record(*took, matches!(result, RequestResult::Failed(_)));
         }
+        metrics::observe_request(Port::Resp, (!spec.flags.blocking).then_some(*took));
         let us = took.as_micros();
         let ms = took.as_millis();
         let settings = &self.settings;

@@ -189,6 +189,7 @@ pub(crate) fn lookups(name: &str, keys_count: usize, reply: &Reply<Entry>) -> (u
         | Reply::Redriven(_)
         | Reply::StreamPage(_)
         | Reply::GroupPage(_)
+        | Reply::PendingPage(_)
         | Reply::Watched(_)
         | Reply::Transaction(_)
         | Reply::Resolved(_)

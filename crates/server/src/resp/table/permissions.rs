@@ -1,8 +1,8 @@
 //! The permissions that a request needs, and the subcommands of ACL that look commands up.
 
 use acl::{Denial, Object, Permission, Request, User};
-use bytes::Bytes;
 use streams::command::Command;
+use streams::policy::Policy;
 use streams::reply::Reply;
 
 use super::{find, unsupported};
@@ -15,6 +15,7 @@ use crate::resp::shared::port::PortState;
 use crate::resp::shared::sentinel;
 use crate::resp::shared::subscriptions::ChannelKind;
 use crate::resp::spec::{Keys, Spec};
+use crate::service::rights;
 
 /// Checks whether a user may send a request.
 pub(crate) fn check(user: &User, spec: &Spec, args: Args<'_>) -> Result<(), Denial> {
@@ -30,19 +31,14 @@ pub(crate) fn check(user: &User, spec: &Spec, args: Args<'_>) -> Result<(), Deni
     let keys = spec.keys.of(args).enumerate();
     let mut objects: Vec<_> = keys.map(|(at, key)| Object::Key(key, permission(at))).collect();
     let arguments = args[1..].iter().map(|arg| &arg[..]);
-    let dead = dead_letter_key(spec, args);
+    let policy = policy(spec, args);
     match command.name {
         "publish" | "spublish" => objects.push(Object::Channel(&args[1])),
         "subscribe" => objects.extend(subscriptions(ChannelKind::Channel, arguments)),
         "ssubscribe" => objects.extend(subscriptions(ChannelKind::Sharded, arguments)),
         "psubscribe" => objects.extend(subscriptions(ChannelKind::Pattern, arguments)),
-        // The dead letters name the streams that they return to, and a client can write any.
-        "xgroup|redrive" => objects.push(Object::AllKeys(Permission::WRITE)),
-        // Dead letters are copies of the stream's entries.
-        _ if let Some(dead) = &dead => objects.extend([
-            Object::Key(&args[2], Permission::BOTH),
-            Object::Key(dead, Permission::WRITE),
-        ]),
+        "xgroup|redrive" => objects.push(rights::of_redrive(None)),
+        _ if let Some(policy) = &policy => objects.extend(rights::of_policy(&args[2], policy)),
         _ => {}
     }
     user.check(&Request { command, first_argument: args.get(1).map(|arg| &arg[..]), objects })
@@ -59,9 +55,9 @@ pub(crate) fn subscriptions<'a>(
     })
 }
 
-fn dead_letter_key(spec: &Spec, args: Args<'_>) -> Option<Bytes> {
+fn policy(spec: &Spec, args: Args<'_>) -> Option<Box<Policy>> {
     match (spec.name == "SETPOLICY").then(|| xgroup_policy::set(args))? {
-        Ok(Command::SetPolicy { policy, .. }) => Some(policy?.dead_letter?.key),
+        Ok(Command::SetPolicy { policy, .. }) => policy,
         _ => None,
     }
 }

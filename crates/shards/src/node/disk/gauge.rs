@@ -87,6 +87,12 @@ impl DiskGauge {
         self.disk.free_bytes(&self.options.data_dir).unwrap_or(u64::MAX)
     }
 
+    /// The free bytes and the size of this node's volume; 0 if the disk reports none.
+    pub(crate) fn volume(&self) -> (u64, u64) {
+        let dir = &self.options.data_dir;
+        (self.disk.free_bytes(dir).unwrap_or(0), self.disk.total_bytes(dir).unwrap_or(0))
+    }
+
     /// A node's bytes for appends, by its last report. Without one they are unlimited.
     pub(crate) fn free_for_appends(&self, node: NodeId) -> u64 {
         match node == self.options.node {

@@ -123,6 +123,11 @@ impl Storage {
         &self.archive
     }
 
+    /// The size of the store's files, without the archive's.
+    pub(crate) fn store_bytes(&self) -> Result<u64, store::Error> {
+        Ok(self.store.bytes_on_disk()?.saturating_sub(self.archive.status().bytes_on_disk))
+    }
+
     /// How far the store is with making its file small.
     pub(crate) fn shrinking(&self) -> Shrinking {
         self.shrinking.get()

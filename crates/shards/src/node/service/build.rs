@@ -26,6 +26,7 @@ use crate::node::replicas::reports;
 use crate::node::settings::SettingsSync;
 use crate::node::split::runner::Splitter;
 use crate::node::status::diagnosis::Diagnoser;
+use crate::node::status::figures::FiguresExchange;
 use crate::node::status::reader::StatusReader;
 use crate::node::supervisor::{CheckedParts, Supervisor};
 use crate::node::tasks::Tasks;
@@ -99,6 +100,10 @@ impl ShardService {
 
         let service = Self {
             leader_transfers: LeaderTransfers::new(parts),
+            figures: Arc::new(FiguresExchange::new(
+                parts.router.clone(),
+                parts.environment.driver.offload(),
+            )),
             common,
             groups,
             intake,
@@ -132,6 +137,7 @@ impl ShardService {
             sessions: Arc::default(),
             snapshots: snapshots.clone(),
             refills: refills.clone(),
+            figures: self.figures.clone(),
         }));
 
         let checked = CheckedParts {

@@ -58,9 +58,11 @@ pub(crate) enum Method {
     Probe,
     /// Asks for archived parts that the sender has lost. Only a node with an archive sends it.
     Parts,
+    /// Asks a node for its figures, for the console.
+    Figures,
 }
 
-const METHODS: [Method; 21] = [
+const METHODS: [Method; 22] = [
     Method::Vote,
     Method::PreVote,
     Method::Transfer,
@@ -82,6 +84,7 @@ const METHODS: [Method; 21] = [
     Method::Fork,
     Method::Probe,
     Method::Parts,
+    Method::Figures,
 ];
 
 impl Method {
@@ -98,7 +101,7 @@ impl Method {
     pub(super) fn lane(self) -> Lane {
         match self {
             Method::Run => Lane::Log,
-            Method::SnapshotChunk | Method::Refill | Method::Parts => Lane::Bulk,
+            Method::SnapshotChunk | Method::Refill | Method::Parts | Method::Figures => Lane::Bulk,
             Method::Vote
             | Method::PreVote
             | Method::Transfer

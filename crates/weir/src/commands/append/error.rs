@@ -3,7 +3,7 @@
 use std::io;
 
 use super::limits::ENTRY_BYTES_MAX;
-use crate::commands::entry_json::WithoutPosition;
+use server::entry_json::WithoutPosition;
 
 /// The first invalid line of the input.
 #[derive(Debug, thiserror::Error)]

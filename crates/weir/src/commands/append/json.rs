@@ -12,7 +12,7 @@ use weir_client::EntryId;
 use super::error::{Flaw, InputError, InvalidObject, Misplaced};
 use super::limits::ENTRY_BYTES_MAX;
 use super::record::{Place, Record, Records};
-use crate::commands::entry_json::{self, Parsed, WithoutPosition};
+use server::entry_json::{self, Parsed, WithoutPosition};
 
 /// JSON input in one of the three forms.
 pub(super) struct Json<R> {
@@ -82,7 +82,7 @@ impl<R: BufRead> Json<R> {
     }
 
     /// Reads an object. The error names its line and column in the input.
-    fn object(&mut self) -> Result<Parsed, InputError> {
+    fn object(&mut self) -> Result<Parsed<EntryId>, InputError> {
         let line = self.input.line;
         let column = self.input.column;
         self.parse_object().map_err(|(what, within)| {
@@ -96,7 +96,7 @@ impl<R: BufRead> Json<R> {
         })
     }
 
-    fn parse_object(&mut self) -> Result<Parsed, (InvalidObject, Offset)> {
+    fn parse_object(&mut self) -> Result<Parsed<EntryId>, (InvalidObject, Offset)> {
         let invalid = |error: serde_json::Error| {
             let within = Offset::of_error(&error);
             (InvalidObject::Json(WithoutPosition(error)), within)

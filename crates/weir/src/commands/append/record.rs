@@ -3,7 +3,7 @@
 use weir_client::EntryId;
 
 use super::error::InputError;
-use crate::commands::entry_json::Fields;
+use server::entry_json::Fields;
 
 /// The place of an entry in the input, for error messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 use weir_client::{GroupStatus, PendingEntry, Policy};
 
 use crate::cli::values::ms;
-use crate::commands::entry_json::Text;
 use crate::commands::listing::{Row, duration, or_dash};
 use crate::out::word;
+use server::entry_json::Text;
 
 /// The delivery count of a rejected entry that no dead-letter stream took.
 const REJECTED: u64 = i64::MAX.unsigned_abs();

@@ -226,7 +226,7 @@ impl<R: Roster> Replacement<R> {
 }
 
 /// Refuses addresses like `0.0.0.0`.
-pub(super) fn check_reachable(id: NodeId, member: &Member) -> Result<(), ReplaceError> {
+pub(crate) fn check_reachable(id: NodeId, member: &Member) -> Result<(), ReplaceError> {
     let Member { peer, resp, resp_cluster, grpc } = member;
     match [peer, resp, resp_cluster, grpc].into_iter().find(|it| names_nobody(it)) {
         Some(address) => Err(ReplaceError::Unreachable(id, address.clone())),

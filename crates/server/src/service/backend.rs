@@ -1,4 +1,4 @@
-//! `Backend`: the shards as the services use them. Every refusal and missing reply becomes a
+//! `Backend`: the shards for one caller and operation. Every refusal and missing reply becomes a
 //! [`CallFailure`].
 
 use std::sync::Arc;
@@ -13,45 +13,41 @@ use streams::query::Query;
 use streams::reply::{Entry, Reply};
 use tokio_util::sync::CancellationToken;
 
-use super::auth::Permit;
 use super::deadline::{Deadline, reply_before};
-use super::error::{CallFailure, Effect, LazyStatus, propose_failure, refusal_failure};
+use super::failure::{CallFailure, Effect, LazyStatus, propose_failure, refusal_failure};
 use super::limits::RECHECK_INTERVAL;
+use super::permit::Permit;
+use super::rights::Step;
 
 /// A reply that is no refusal, or the error of the call.
-pub(super) type Answer = Result<Reply<Entry>, CallFailure>;
+pub(crate) type Answer = Result<Reply<Entry>, CallFailure>;
 
 #[derive(Clone)]
-pub(super) struct Backend {
-    pub(super) shards: Arc<dyn Shards>,
+pub(crate) struct Backend {
+    pub(crate) shards: Arc<dyn Shards>,
     /// Cancelled when the node begins to stop.
-    pub(super) stopping: CancellationToken,
-    pub(super) permit: Permit,
+    pub(crate) stopping: CancellationToken,
+    pub(crate) permit: Permit,
 }
 
 impl Backend {
-    pub(super) fn new(shards: Arc<dyn Shards>, stopping: CancellationToken) -> Self {
+    pub(crate) fn new(shards: Arc<dyn Shards>, stopping: CancellationToken) -> Self {
         Self { shards, stopping, permit: Permit::default() }
     }
 
-    /// The backend of one call, which checks the caller's permissions.
-    pub(super) fn of<T>(&self, request: &tonic::Request<T>) -> Self {
-        Self { permit: Permit::of(request), ..self.clone() }
-    }
-
     /// Runs a query on the shard of its first key.
-    pub(super) async fn read(&self, query: Query) -> Answer {
+    pub(crate) async fn read(&self, query: Query) -> Answer {
         let shard = self.shard_of(query.keys().next());
         self.read_at(shard, query).await
     }
 
     /// As [`Backend::read`]; `None` if the key is no stream.
-    pub(super) async fn read_if_stream(
+    pub(crate) async fn read_if_stream(
         &self,
         query: Query,
     ) -> Result<Option<Reply<Entry>>, CallFailure> {
         let shard = self.shard_of(query.keys().next());
-        self.permit.check_keys(query.keys())?;
+        self.permit.admit(Step::Read(&query))?;
         match self.shards.read(shard, query).await {
             Ok(Reply::Refused(Refusal::NoKey | Refusal::WrongType)) => Ok(None),
             outcome => self.answer(shard, Effect::Read, outcome).map(Some),
@@ -59,7 +55,7 @@ impl Backend {
     }
 
     /// Runs a query on every shard, and again if a split has added one meanwhile.
-    pub(super) async fn read_all(&self, query: Query) -> Result<Vec<Reply<Entry>>, CallFailure> {
+    pub(crate) async fn read_all(&self, query: Query) -> Result<Vec<Reply<Entry>>, CallFailure> {
         loop {
             let map = self.shards.map();
             let replies =
@@ -70,33 +66,38 @@ impl Backend {
         }
     }
 
-    pub(super) async fn read_at(&self, shard: ShardId, query: Query) -> Answer {
-        self.permit.check_keys(query.keys())?;
+    pub(crate) async fn read_at(&self, shard: ShardId, query: Query) -> Answer {
+        self.permit.admit(Step::Read(&query))?;
         self.answer(shard, Effect::Read, self.shards.read(shard, query).await)
     }
 
     /// Proposes a command to the shard of its first key, at once. The future waits for the reply until
     /// shortly before the caller's deadline.
-    pub(super) fn write(
+    pub(crate) fn write(
         &self,
         command: Command,
         deadline: Option<Deadline>,
     ) -> impl Future<Output = Answer> + Send + use<> {
         let shard = self.shard_of(command.keys().next());
-        let pending = match self.permit.check_command(&command) {
-            Ok(()) => Ok(self.shards.write(shard, command)),
-            Err(denied) => Err(denied),
-        };
+        let admitted = self.permit.admit(Step::Write(&command));
+        let proposed = admitted.map(|audit_line| (audit_line, self.shards.write(shard, command)));
         let backend = self.clone();
         async move {
-            let outcome = reply_before(pending?, deadline).await;
-            let answer = backend.answer(shard, Effect::Write, outcome);
-            answer.map_err(|failure| failure.at_deadline(deadline))
+            let (audit_line, pending) = proposed?;
+            let answer = async {
+                let outcome = reply_before(pending, deadline).await;
+                let answer = backend.answer(shard, Effect::Write, outcome);
+                answer.map_err(|failure| failure.at_deadline(deadline))
+            };
+            match audit_line {
+                Some(line) => backend.permit.audited(&line, answer).await,
+                None => answer.await,
+            }
         }
     }
 
     /// [`Backend::write`] for a command that returns a count.
-    pub(super) async fn count(
+    pub(crate) async fn count(
         &self,
         command: Command,
         deadline: Option<Deadline>,
@@ -108,13 +109,13 @@ impl Backend {
     }
 
     /// Subscribes to a wake-up for a read of one stream.
-    pub(super) fn subscribe(&self, query: Query) -> Subscription {
+    pub(crate) fn subscribe(&self, query: Query) -> Subscription {
         let shard = self.shard_of(query.keys().next());
         self.shards.notify_when(shard, query)
     }
 
     /// Waits for a wake-up, for [`RECHECK_INTERVAL`] at most. Fails when the node stops.
-    pub(super) async fn wait(&self, subscription: &mut Subscription) -> Result<(), CallFailure> {
+    pub(crate) async fn wait(&self, subscription: &mut Subscription) -> Result<(), CallFailure> {
         tokio::select! {
             biased;
             () = self.stopping.cancelled() => Err(CallFailure::stopping()),
@@ -123,7 +124,7 @@ impl Backend {
         }
     }
 
-    pub(super) fn shard_of(&self, key: Option<&Bytes>) -> ShardId {
+    pub(crate) fn shard_of(&self, key: Option<&Bytes>) -> ShardId {
         self.shards.shard_of(key.map_or(&[], |key| key))
     }
 

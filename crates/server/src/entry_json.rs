@@ -1,4 +1,4 @@
-//! The JSON form of an entry, for `weir read --json` and `weir append --json`.
+//! The JSON form of an entry, for the HTTP API, `weir read --json` and `weir append --json`.
 //!
 //! ```text
 //! {"id": "1526919030474-0", "fields": {"name": "value", "photo": {"base64": "/9j/4A=="}}}
@@ -13,7 +13,8 @@
 //! third form is accepted but never written: in an object without an object or list named `fields`,
 //! every member is a field, `id` too.
 
-use std::fmt;
+use std::fmt::{self, Display};
+use std::str::FromStr;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -21,21 +22,30 @@ use bytes::Bytes;
 use serde::de::{Deserialize, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use serde_json::value::RawValue;
-use weir_client::{Entry, EntryId};
+use streams::Texts;
+use streams::reply::Entry;
 
 /// Names and values in the order of the entry.
-pub(super) type Fields = Vec<(Bytes, Bytes)>;
+pub type Fields = Vec<(Bytes, Bytes)>;
 
 /// Writes an entry as a line without its line end.
-pub(super) fn line(entry: &Entry) -> String {
-    serde_json::to_string(&Line(entry)).expect("strings and lists of strings are valid JSON")
+pub fn line(id: impl Display, fields: &[(Bytes, Bytes)]) -> String {
+    serde_json::to_string(&Line { id: id.to_string(), fields })
+        .expect("strings and lists of strings are valid JSON")
+}
+
+/// As [`line`], for an entry of a reply.
+pub(crate) fn line_of(entry: &Entry) -> String {
+    let mut texts = entry.fields.iter().flat_map(Texts::slices);
+    let fields: Fields = std::iter::from_fn(|| texts.next().zip(texts.next())).collect();
+    line(entry.id, &fields)
 }
 
 /// Parses the JSON form of an entry. Errors have their line and column in `text`.
-pub(super) fn parse(text: &str) -> Result<Parsed, serde_json::Error> {
+pub fn parse<I: FromStr<Err: Display>>(text: &str) -> Result<Parsed<I>, serde_json::Error> {
     let members: Members<'_> = serde_json::from_str(text)?;
     if members.has_fields() {
-        return serde_json::from_str::<FullEntry>(text).map(|entry| Parsed {
+        return serde_json::from_str::<FullEntry<I>>(text).map(|entry| Parsed {
             id: entry.id.map(|Id(id)| id),
             fields: entry.fields.0,
             is_plain: false,
@@ -45,12 +55,17 @@ pub(super) fn parse(text: &str) -> Result<Parsed, serde_json::Error> {
     Ok(Parsed { id: None, fields, is_plain: true })
 }
 
+/// Parses the fields alone: an object, or a list of pairs.
+pub(crate) fn parse_fields(text: &str) -> Result<Fields, serde_json::Error> {
+    serde_json::from_str(text).map(|ParsedFields(fields)| fields)
+}
+
 /// An error in a part of the input. Its text leaves out the position within that part, so that the
 /// caller can add the position within the whole.
 #[derive(Debug, thiserror::Error)]
-pub(super) struct WithoutPosition(#[source] pub(super) serde_json::Error);
+pub struct WithoutPosition(#[source] pub serde_json::Error);
 
-impl fmt::Display for WithoutPosition {
+impl Display for WithoutPosition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // serde_json offers its message only with the position.
         let text = self.0.to_string();
@@ -61,20 +76,23 @@ impl fmt::Display for WithoutPosition {
 
 /// A parsed entry.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Parsed {
-    pub(super) id: Option<EntryId>,
-    pub(super) fields: Fields,
+pub struct Parsed<I> {
+    pub id: Option<I>,
+    pub fields: Fields,
     /// The entry has the third form, so `id` is a field and not its id.
-    pub(super) is_plain: bool,
+    pub is_plain: bool,
 }
 
-struct Line<'a>(&'a Entry);
+struct Line<'a> {
+    id: String,
+    fields: &'a [(Bytes, Bytes)],
+}
 
 impl Serialize for Line<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(Some(2))?;
-        map.serialize_entry("id", &self.0.id.to_string())?;
-        map.serialize_entry("fields", &WrittenFields(&self.0.fields))?;
+        map.serialize_entry("id", &self.id)?;
+        map.serialize_entry("fields", &WrittenFields(self.fields))?;
         map.end()
     }
 }
@@ -103,7 +121,8 @@ fn names(fields: &[(Bytes, Bytes)]) -> Option<Vec<&str>> {
     (sorted.len() == names.len()).then_some(names)
 }
 
-pub(super) struct Text<'a>(pub(super) &'a Bytes);
+/// A name or a value: a string, or `{"base64": "..."}`.
+pub struct Text<'a>(pub &'a Bytes);
 
 impl Serialize for Text<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -128,15 +147,15 @@ impl Members<'_> {
 }
 
 #[derive(serde::Deserialize)]
-#[serde(deny_unknown_fields)]
-struct FullEntry {
-    id: Option<Id>,
+#[serde(deny_unknown_fields, bound = "I: FromStr<Err: Display>")]
+struct FullEntry<I> {
+    id: Option<Id<I>>,
     fields: ParsedFields,
 }
 
-struct Id(EntryId);
+struct Id<I>(I);
 
-impl<'de> Deserialize<'de> for Id {
+impl<'de, I: FromStr<Err: Display>> Deserialize<'de> for Id<I> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         String::deserialize(deserializer)?.parse().map(Self).map_err(D::Error::custom)
     }
@@ -245,35 +264,34 @@ impl<'de> Visitor<'de> for BlobVisitor {
 mod tests {
     use super::*;
 
-    fn entry(fields: &[(&[u8], &[u8])]) -> Entry {
-        let copied = |bytes: &[u8]| Bytes::copy_from_slice(bytes);
-        let fields = fields.iter().map(|(name, value)| (copied(name), copied(value))).collect();
-        Entry { id: EntryId::new(15, 3), fields }
+    fn parse(text: &str) -> Result<Parsed<u64>, serde_json::Error> {
+        super::parse(text)
     }
 
     #[track_caller]
     fn check(fields: &[(&[u8], &[u8])], expected: &str) {
-        let entry = entry(fields);
-        let line = line(&entry);
+        let copied = |bytes: &[u8]| Bytes::copy_from_slice(bytes);
+        let fields: Fields =
+            fields.iter().map(|(name, value)| (copied(name), copied(value))).collect();
+        let line = line(15, &fields);
         assert_eq!(line, expected);
-        let parsed = parse(&line).unwrap();
-        assert_eq!(parsed, Parsed { id: Some(entry.id), fields: entry.fields, is_plain: false });
+        assert_eq!(parse(&line).unwrap(), Parsed { id: Some(15), fields, is_plain: false });
     }
 
     #[test]
     fn a_written_entry_parses_to_the_same_bytes_in_the_same_order() {
         check(
             &[(b"b", b"1"), (b"a", b"\xc3\xa4\n\"")],
-            r#"{"id":"15-3","fields":{"b":"1","a":"ä\n\""}}"#,
+            r#"{"id":"15","fields":{"b":"1","a":"ä\n\""}}"#,
         );
-        check(&[(b"n", b"\xff\x00")], r#"{"id":"15-3","fields":{"n":{"base64":"/wA="}}}"#);
-        check(&[(b"", b"")], r#"{"id":"15-3","fields":{"":""}}"#);
+        check(&[(b"n", b"\xff\x00")], r#"{"id":"15","fields":{"n":{"base64":"/wA="}}}"#);
+        check(&[(b"", b"")], r#"{"id":"15","fields":{"":""}}"#);
     }
 
     #[test]
     fn repeated_and_binary_names_are_kept() {
-        check(&[(b"n", b"1"), (b"n", b"2")], r#"{"id":"15-3","fields":[["n","1"],["n","2"]]}"#);
-        check(&[(b"\xff", b"1")], r#"{"id":"15-3","fields":[[{"base64":"/w=="},"1"]]}"#);
+        check(&[(b"n", b"1"), (b"n", b"2")], r#"{"id":"15","fields":[["n","1"],["n","2"]]}"#);
+        check(&[(b"\xff", b"1")], r#"{"id":"15","fields":[[{"base64":"/w=="},"1"]]}"#);
     }
 
     #[test]
@@ -328,7 +346,7 @@ mod tests {
             (r#"{"fields": {"a": {"base64": "!"}}}"#, "Invalid"),
             (r#"{"fields": {"a": {"hex": "00"}}}"#, "base64"),
             (r#"{"fields": {}, "field": 1}"#, "unknown field"),
-            (r#"{"fields": {}, "id": "x"}"#, "not an entry id"),
+            (r#"{"fields": {}, "id": "x"}"#, "invalid digit"),
         ] {
             let error = parse(line).unwrap_err().to_string();
             assert!(error.contains(word), "{line}: {error}");

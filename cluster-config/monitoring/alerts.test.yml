@@ -1,0 +1,218 @@
+# For `promtool test rules`. Each alert is silent at first, and fires once its condition has held.
+rule_files: [alerts.yml]
+tests:
+  - input_series:
+      - {series: 'up{job="weir",instance="a"}', values: '1 0x20'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirNodeDown, eval_time: 1m}
+      - alertname: WeirNodeDown
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: "critical", job: "weir", instance: "a"}
+            exp_annotations:
+              summary: 'a does not answer.'
+              runbook: docs/recovery.md#a-node-is-down
+  - input_series:
+      - {series: 'weir_node_ready{job="weir",instance="a"}', values: '1 0x20'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirNodeNotReady, eval_time: 1m}
+      - alertname: WeirNodeNotReady
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: "warning", job: "weir", instance: "a"}
+            exp_annotations:
+              summary: 'a runs, but is not ready.'
+              runbook: docs/recovery.md#a-node-is-down
+  - input_series:
+      - {series: 'weir_shard_leader{job="weir",instance="a",shard="0"}', values: '1 0x20'}
+      - {series: 'weir_shard_leader{job="weir",instance="a",shard="1"}', values: '0x21'}
+      - {series: 'weir_shard_leader{job="weir",instance="b",shard="1"}', values: '2x21'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirShardWithoutLeader, eval_time: 1m}
+      - alertname: WeirShardWithoutLeader
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: "critical", job: "weir", shard: "0"}
+            exp_annotations:
+              summary: 'Shard 0 has no leader.'
+              runbook: docs/recovery.md#a-node-is-down
+  - input_series:
+      - {series: 'weir_shard_replicas_wanted_count{job="weir",instance="a",shard="0"}', values: '3x21'}
+      - {series: 'weir_shard_replicas_live_count{job="weir",instance="a",shard="0"}', values: '3 2x20'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirReplicaMissing, eval_time: 1m}
+      - alertname: WeirReplicaMissing
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: "warning", job: "weir", shard: "0"}
+            exp_annotations:
+              summary: 'Shard 0 lacks a replica.'
+              runbook: docs/recovery.md#replace-a-lost-node
+  - input_series:
+      - {series: 'weir_shard_elections_total{job="weir",instance="a",shard="0"}', values: '1+1x21'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirFrequentElections, eval_time: 1m}
+      - alertname: WeirFrequentElections
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: "warning", job: "weir", shard: "0"}
+            exp_annotations:
+              summary: 'Shard 0 keeps changing its leader.'
+              runbook: docs/recovery.md#writes-are-slow-or-refused
+  - input_series:
+      - {series: 'weir_refusals_total{job="weir",instance="a",reason="overloaded"}', values: '0+9x21'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirWritesRefused, eval_time: 1m}
+      - alertname: WeirWritesRefused
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: "warning", job: "weir", instance: "a", reason: "overloaded"}
+            exp_annotations:
+              summary: 'a refuses writes: overloaded.'
+              runbook: docs/recovery.md#writes-are-slow-or-refused
+  - input_series:
+      - {series: 'weir_writes_unknown_total{job="weir",instance="a"}', values: '0x15 1x5'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirWritesUnknown, eval_time: 1m}
+      - alertname: WeirWritesUnknown
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: "warning", job: "weir", instance: "a"}
+            exp_annotations:
+              summary: 'Clients of a do not know whether writes have happened.'
+              runbook: docs/recovery.md#writes-are-slow-or-refused
+  - input_series:
+      - {series: 'weir_journal_sync_seconds_bucket{job="weir",instance="a",le="0.25"}', values: '0+1x21'}
+      - {series: 'weir_journal_sync_seconds_bucket{job="weir",instance="a",le="1"}', values: '0+9x21'}
+      - {series: 'weir_journal_sync_seconds_bucket{job="weir",instance="a",le="+Inf"}', values: '0+9x21'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirSlowSyncs, eval_time: 1m}
+      - alertname: WeirSlowSyncs
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: "warning", job: "weir", instance: "a"}
+            exp_annotations:
+              summary: 'The disk of a syncs slowly.'
+              runbook: docs/recovery.md#writes-are-slow-or-refused
+  - input_series:
+      - {series: 'weir_disk_free_bytes{job="weir",instance="a"}', values: '16 14x20'}
+      - {series: 'weir_disk_size_bytes{job="weir",instance="a"}', values: '100x21'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirDiskFilling, eval_time: 1m}
+      - alertname: WeirDiskFilling
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: "warning", job: "weir", instance: "a"}
+            exp_annotations:
+              summary: 'a has less than 15 % of its disk left.'
+              runbook: docs/recovery.md#free-disk-space
+  - input_series:
+      - {series: 'weir_problems_count{job="weir",instance="a",kind="disk_full"}', values: '0 1x20'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirDiskFull, eval_time: 1m}
+      - alertname: WeirDiskFull
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: "critical", job: "weir", kind: "disk_full"}
+            exp_annotations:
+              summary: 'A disk is full: disk_full.'
+              runbook: docs/recovery.md#free-disk-space
+  - input_series:
+      - {series: 'weir_archive_damaged_files_total{job="weir",instance="a"}', values: '0x15 1x5'}
+      - {series: 'weir_archive_lost_blocks{job="weir",instance="a"}', values: '0x21'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirArchiveDamaged, eval_time: 1m}
+      - alertname: WeirArchiveDamaged
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: "critical", job: "weir", instance: "a"}
+            exp_annotations:
+              summary: 'The archive of a has a damaged file.'
+              runbook: docs/recovery.md#a-file-of-the-archive-is-damaged
+  - input_series:
+      - {series: 'weir_problems_count{job="weir",instance="a",kind="clock"}', values: '0 1x20'}
+      - {series: 'weir_problems_count{job="weir",instance="a",kind="unreachable"}', values: '1x21'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirProblem, eval_time: 1m}
+      - alertname: WeirProblem
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: "warning", job: "weir", instance: "a", kind: "clock"}
+            exp_annotations:
+              summary: 'a sees a problem: clock.'
+              runbook: docs/recovery.md#recovery
+  - input_series:
+      - {series: 'weir_certificate_expiry_timestamp_seconds{job="weir",instance="a"}', values: '2592100x21'}
+      - {series: 'weir_certificate_expiry_timestamp_seconds{job="weir",instance="plain"}', values: '0x21'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirCertificateExpiring, eval_time: 1m}
+      - alertname: WeirCertificateExpiring
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: "warning", job: "weir", instance: "a"}
+            exp_annotations:
+              summary: 'A certificate of a expires within 30 days.'
+              runbook: docs/recovery.md#a-certificate-expires
+  - input_series:
+      - {series: 'weir_backup_timestamp_seconds{job="weir",instance="a",shard="0"}', values: '60x10 0x1700'}
+      - {series: 'weir_backup_timestamp_seconds{job="weir",instance="a",shard="1"}', values: '0x1710'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirBackupOld, eval_time: 1m}
+      - alertname: WeirBackupOld
+        eval_time: 27h
+        exp_alerts:
+          - exp_labels: {severity: "warning", job: "weir", shard: "0"}
+            exp_annotations:
+              summary: 'The last backup of shard 0 is more than a day old.'
+              runbook: docs/recovery.md#the-last-backup-is-old
+  - input_series:
+      - {series: 'weir_group_oldest_unacknowledged_milliseconds{job="weir",instance="a",stream="s",group="g"}', values: '0+60000x21'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirGroupStuck, eval_time: 1m}
+      - alertname: WeirGroupStuck
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: "warning", job: "weir", stream: "s", group: "g"}
+            exp_annotations:
+              summary: 'Group g of s has an entry that waits for more than 15 minutes.'
+              runbook: docs/recovery.md#a-group-is-stuck
+  - input_series:
+      - {series: 'weir_group_dead_letter_entries{job="weir",instance="a",stream="s",group="g"}', values: '0 2x20'}
+      - {series: 'weir_group_dead_letter_blocked{job="weir",instance="a",stream="s",group="g"}', values: '0x21'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirDeadLetters, eval_time: 1m}
+      - alertname: WeirDeadLetters
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: "warning", job: "weir", stream: "s", group: "g"}
+            exp_annotations:
+              summary: 'Group g of s has given up entries.'
+              runbook: docs/recovery.md#a-group-is-stuck
+  - input_series:
+      - {series: 'weir_group_lost_entries{job="weir",instance="a",stream="s",group="g"}', values: '0x15 5x5'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirEntriesLost, eval_time: 1m}
+      - alertname: WeirEntriesLost
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: "critical", job: "weir", instance: "a", stream: "s", group: "g"}
+            exp_annotations:
+              summary: 'Entries of s were removed before group g had handled them.'
+              runbook: docs/recovery.md#a-group-is-stuck

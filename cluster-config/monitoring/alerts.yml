@@ -1,0 +1,120 @@
+# Alert rules for Prometheus. They expect the nodes in a job named `weir`. Each `expr` is one line that ends with its
+# threshold, and `runbook` is its place in the manual.
+groups:
+  - name: weir
+    rules:
+      - alert: WeirNodeDown
+        expr: up{job="weir"} == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer."
+          runbook: docs/recovery.md#a-node-is-down
+      - alert: WeirNodeNotReady
+        expr: weir_node_ready == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} runs, but is not ready."
+          runbook: docs/recovery.md#a-node-is-down
+      - alert: WeirShardWithoutLeader
+        expr: max by (job, shard) (weir_shard_leader) == 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "Shard {{ $labels.shard }} has no leader."
+          runbook: docs/recovery.md#a-node-is-down
+      - alert: WeirReplicaMissing
+        expr: min by (job, shard) (weir_shard_replicas_wanted_count - weir_shard_replicas_live_count) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Shard {{ $labels.shard }} lacks a replica."
+          runbook: docs/recovery.md#replace-a-lost-node
+      - alert: WeirFrequentElections
+        expr: max by (job, shard) (increase(weir_shard_elections_total[10m])) > 5
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Shard {{ $labels.shard }} keeps changing its leader."
+          runbook: docs/recovery.md#writes-are-slow-or-refused
+      - alert: WeirWritesRefused
+        expr: rate(weir_refusals_total[5m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} refuses writes: {{ $labels.reason }}."
+          runbook: docs/recovery.md#writes-are-slow-or-refused
+      - alert: WeirWritesUnknown
+        expr: increase(weir_writes_unknown_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Clients of {{ $labels.instance }} do not know whether writes have happened."
+          runbook: docs/recovery.md#writes-are-slow-or-refused
+      - alert: WeirSlowSyncs
+        expr: histogram_quantile(0.99, rate(weir_journal_sync_seconds_bucket[5m])) > 0.25
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} syncs slowly."
+          runbook: docs/recovery.md#writes-are-slow-or-refused
+      - alert: WeirDiskFilling
+        expr: weir_disk_free_bytes / weir_disk_size_bytes < 0.15
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has less than 15 % of its disk left."
+          runbook: docs/recovery.md#free-disk-space
+      - alert: WeirDiskFull
+        expr: max by (job, kind) (weir_problems_count{kind=~"disk_full|appends_refused"}) > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "A disk is full: {{ $labels.kind }}."
+          runbook: docs/recovery.md#free-disk-space
+      - alert: WeirArchiveDamaged
+        expr: increase(weir_archive_damaged_files_total[1h]) + weir_archive_lost_blocks > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The archive of {{ $labels.instance }} has a damaged file."
+          runbook: docs/recovery.md#a-file-of-the-archive-is-damaged
+      - alert: WeirProblem
+        expr: weir_problems_count{kind!~"unreachable|no_leader|disk_full|appends_refused|archive_damage"} > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} sees a problem: {{ $labels.kind }}."
+          runbook: docs/recovery.md#recovery
+      - alert: WeirCertificateExpiring
+        expr: ((weir_certificate_expiry_timestamp_seconds > 0) - time()) / 86400 < 30
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} expires within 30 days."
+          runbook: docs/recovery.md#a-certificate-expires
+      - alert: WeirBackupOld
+        expr: (time() - (max by (job, shard) (max_over_time(weir_backup_timestamp_seconds[14d])) > 0)) / 3600 > 26
+        labels: {severity: warning}
+        annotations:
+          summary: "The last backup of shard {{ $labels.shard }} is more than a day old."
+          runbook: docs/recovery.md#the-last-backup-is-old
+      - alert: WeirGroupStuck
+        expr: max by (job, stream, group) (weir_group_oldest_unacknowledged_milliseconds) / 60000 > 15
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Group {{ $labels.group }} of {{ $labels.stream }} has an entry that waits for more than 15 minutes."
+          runbook: docs/recovery.md#a-group-is-stuck
+      - alert: WeirDeadLetters
+        expr: max by (job, stream, group) (weir_group_dead_letter_entries + weir_group_dead_letter_blocked) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Group {{ $labels.group }} of {{ $labels.stream }} has given up entries."
+          runbook: docs/recovery.md#a-group-is-stuck
+      - alert: WeirEntriesLost
+        expr: delta(weir_group_lost_entries[10m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Entries of {{ $labels.stream }} were removed before group {{ $labels.group }} had handled them."
+          runbook: docs/recovery.md#a-group-is-stuck

@@ -1,0 +1,41 @@
+//! The API's responses. No I/O.
+
+use axum::http::{HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use serde_json::{Value, json};
+
+use crate::http::site::status_of;
+use crate::service::failure::{CallFailure, Code};
+
+pub(super) fn json(status: StatusCode, mut text: String) -> Response {
+    if !text.ends_with('\n') {
+        text.push('\n');
+    }
+    (status, [(header::CONTENT_TYPE, "application/json")], text).into_response()
+}
+
+/// The member `error` of a response: the reason, the message, the outcome and further metadata.
+pub(super) fn error(failure: &CallFailure) -> Value {
+    let mut error = json!(failure.metadata());
+    error["reason"] = failure.reason().into();
+    error["message"] = failure.message().into();
+    error
+}
+
+pub(super) fn failure(failure: &CallFailure) -> Response {
+    failure_with(failure, json!({}))
+}
+
+/// A failure's response whose object has further members.
+pub(super) fn failure_with(failure: &CallFailure, mut members: Value) -> Response {
+    members["error"] = error(failure);
+    let mut response = json(status_of(failure), members.to_string());
+    let headers = response.headers_mut();
+    if let Some(delay) = failure.retry_delay() {
+        headers.insert(header::RETRY_AFTER, delay.as_secs().max(1).into());
+    }
+    if failure.code() == Code::Unauthenticated {
+        headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"weir\""));
+    }
+    response
+}

@@ -1,0 +1,147 @@
+//! The fields of an entry: a line for lists, and all of them with JSON indented and binary as hex.
+
+use std::fmt::Write;
+
+use maud::{Markup, html};
+use serde::de::IgnoredAny;
+use streams::Texts;
+
+use super::{names, units};
+
+const PREVIEW_FIELDS_MAX: usize = 8;
+
+/// A page shows this much of an entry. An export has all.
+const FIELDS_MAX: usize = 200;
+const VALUE_BYTES_MAX: usize = 64 << 10;
+const HEX_BYTES_MAX: usize = 4 << 10;
+
+const HEX_LINE_BYTES: usize = 16;
+
+/// Deeper JSON is indented no further: the spaces would outgrow the value.
+const DEPTH_MAX: usize = 16;
+
+/// The names with their values.
+pub(crate) fn pairs(fields: &Texts) -> impl Iterator<Item = (&[u8], &[u8])> {
+    let mut texts = fields.iter();
+    std::iter::from_fn(move || texts.next().zip(texts.next()))
+}
+
+pub(crate) fn preview(fields: &Texts) -> Markup {
+    let more = (fields.count() / 2).saturating_sub(PREVIEW_FIELDS_MAX);
+    html! {
+        div.preview {
+            @for (name, value) in pairs(fields).take(PREVIEW_FIELDS_MAX) {
+                span { bdi.label { (names::short(name)) } " " bdi { (names::short(value)) } } " "
+            }
+            @if more > 0 { span.label { "and " (more) " more" } }
+        }
+    }
+}
+
+pub(crate) fn all(fields: &Texts) -> Markup {
+    let more = (fields.count() / 2).saturating_sub(FIELDS_MAX);
+    html! {
+        dl.fields {
+            @for (name, value) in pairs(fields).take(FIELDS_MAX) {
+                @let (text, shown_bytes) = readable(value);
+                dt { (names::shown(name)) }
+                dd {
+                    pre { (text) }
+                    @if shown_bytes < value.len() {
+                        p.muted { "The first part of " (units::size(value.len() as u64)) ". The export has all." }
+                    }
+                }
+            }
+        }
+        @if more > 0 { p.muted { "The export has " (more) " more fields." } }
+    }
+}
+
+/// A value as text, and how many of its bytes that shows.
+fn readable(value: &[u8]) -> (String, usize) {
+    let is_binary =
+        |text: &&str| text.contains(|it: char| it.is_control() && !it.is_ascii_whitespace());
+    match str::from_utf8(value).ok().filter(|text| !is_binary(text)) {
+        Some(text) if text.len() <= VALUE_BYTES_MAX && is_json(text) => {
+            (indented(text), text.len())
+        }
+        Some(text) => {
+            let end = text.floor_char_boundary(VALUE_BYTES_MAX);
+            (text[..end].to_owned(), end)
+        }
+        None => {
+            let end = value.len().min(HEX_BYTES_MAX);
+            (hex(&value[..end]), end)
+        }
+    }
+}
+
+fn is_json(text: &str) -> bool {
+    text.trim_start().starts_with(['{', '[']) && serde_json::from_str::<IgnoredAny>(text).is_ok()
+}
+
+/// Changes only the white space of valid JSON, so that numbers keep their digits.
+fn indented(json: &str) -> String {
+    let mut out = String::new();
+    let mut depth = 0;
+    let mut is_in_string = false;
+    let mut is_escaped = false;
+    let mut last = ' ';
+    for char in json.chars() {
+        if is_in_string {
+            is_in_string = is_escaped || char != '"';
+            is_escaped = !is_escaped && char == '\\';
+        } else if char.is_ascii_whitespace() {
+            continue;
+        } else {
+            let has_opened = matches!(last, '{' | '[');
+            let closes = matches!(char, '}' | ']');
+            depth = depth + usize::from(has_opened) - usize::from(closes);
+            if has_opened != closes || last == ',' {
+                out.push('\n');
+                out.push_str(&"  ".repeat(depth.min(DEPTH_MAX)));
+            } else if last == ':' {
+                out.push(' ');
+            }
+            is_in_string = char == '"';
+        }
+        out.push(char);
+        last = char;
+    }
+    out
+}
+
+fn hex(bytes: &[u8]) -> String {
+    let mut out = String::new();
+    for (at, line) in bytes.chunks(HEX_LINE_BYTES).enumerate() {
+        let digits: Vec<String> = line.iter().map(|byte| format!("{byte:02x}")).collect();
+        let letter = |byte: &u8| if byte.is_ascii_graphic() { char::from(*byte) } else { '.' };
+        let letters: String = line.iter().map(letter).collect();
+        writeln!(out, "{:04x}  {:47}  {letters}", at * HEX_LINE_BYTES, digits.join(" "))
+            .expect("a string grows");
+    }
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn json_is_indented_with_its_numbers_and_strings_untouched() {
+        let json = br#"{"n":18446744073709551617, "s":"a,\"{\\","e":[ ],"l":[1.10,{}]}"#;
+        let expected = "{\n  \"n\": 18446744073709551617,\n  \"s\": \"a,\\\"{\\\\\",\n  \"e\": [],\n  \
+                        \"l\": [\n    1.10,\n    {}\n  ]\n}";
+        assert_eq!(readable(json).0, expected);
+        assert_eq!(readable(b"{no json").0, "{no json");
+    }
+
+    #[test]
+    fn binary_is_hex_and_markup_stays_text() {
+        assert_eq!(readable(b"A\xff\0").0, format!("0000  {:47}  A..\n", "41 ff 00"));
+        let fields = Texts::of(["<script>", "<img src=x>"]);
+        for shown in [all(&fields), preview(&fields)].map(Markup::into_string) {
+            assert!(!shown.contains("<script") && !shown.contains("<img"), "{shown}");
+        }
+    }
+}

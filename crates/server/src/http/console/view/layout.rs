@@ -1,0 +1,136 @@
+//! The frame around every page.
+
+use axum::http::StatusCode;
+use maud::{DOCTYPE, Markup, html};
+
+use super::link::Link;
+use super::{names, parts, units};
+
+/// The entries of the navigation: their pages and their names.
+const SECTIONS: [(&str, &str); 5] = [
+    ("", "Overview"),
+    ("streams", "Streams"),
+    ("dead-letters", "Dead letters"),
+    ("cluster", "Cluster"),
+    ("users", "Users"),
+];
+
+pub(crate) struct Page {
+    pub(crate) title: String,
+    /// The page of the navigation that it belongs to.
+    section: &'static str,
+    /// The stream or other page that it is a part of.
+    parent: Option<(Link, String)>,
+    /// Whether the script fetches it again each second.
+    is_live: bool,
+    pub(crate) status: StatusCode,
+    /// Elements with ids, if the page is live.
+    body: Markup,
+}
+
+/// What is the same on all pages of one visit.
+pub(crate) struct Frame<'a> {
+    pub(crate) cluster: &'a str,
+    pub(crate) node: base::NodeId,
+    pub(crate) visitor: Visitor<'a>,
+    pub(crate) problems_count: usize,
+    /// What the last change has done.
+    pub(crate) done: Option<String>,
+}
+
+pub(crate) enum Visitor<'a> {
+    /// Sees the login alone.
+    Stranger,
+    /// Is `default` without a password.
+    Anonymous {
+        may_log_in: bool,
+    },
+    User {
+        name: &'a [u8],
+        has_session: bool,
+    },
+}
+
+impl Page {
+    pub(crate) fn new(section: &'static str, title: impl Into<String>, body: Markup) -> Self {
+        Self {
+            title: title.into(),
+            section,
+            parent: None,
+            is_live: false,
+            status: StatusCode::OK,
+            body,
+        }
+    }
+
+    pub(crate) fn live(self, is_live: bool) -> Self {
+        Self { is_live, ..self }
+    }
+
+    pub(crate) fn below(self, link: Link, name: &[u8]) -> Self {
+        Self { parent: Some((link, names::short(name))), ..self }
+    }
+
+    pub(crate) fn in_frame(&self, frame: &Frame<'_>) -> Markup {
+        html! {
+            (DOCTYPE)
+            html lang="en" {
+                head {
+                    meta charset="utf-8";
+                    meta name="viewport" content="width=device-width, initial-scale=1";
+                    title { (self.title) " · Weir" }
+                    link rel="icon" href="./icon.svg";
+                    link rel="stylesheet" href="./console.css";
+                    script type="module" src="./console.js" {}
+                }
+                body {
+                    a.skip href="#main" { "Skip to the content" }
+                    (self.header(frame))
+                    main #main data-live[self.is_live] {
+                        div.title #title {
+                            @if let Some((link, name)) = &self.parent {
+                                a href=(link) { bdi { (name) } } span aria-hidden="true" { "/" }
+                            }
+                            h1 { bdi { (self.title) } }
+                        }
+                        p.notice.bad #stale role="status" hidden {
+                            "This node does not answer, so this page is out of date. Every node has a console."
+                        }
+                        @if let Some(done) = &frame.done { p.notice.good #done role="status" { (done) } }
+                        (self.body)
+                    }
+                }
+            }
+        }
+    }
+
+    fn header(&self, frame: &Frame<'_>) -> Markup {
+        let is_known = !matches!(frame.visitor, Visitor::Stranger);
+        html! {
+            header {
+                a.brand href="./" { img src="./icon.svg" alt="" width="22" height="22"; "Weir" }
+                @if is_known {
+                    nav aria-label="Pages" {
+                        @for (page, name) in SECTIONS {
+                            a href=(Link::to(page)) aria-current=[(page == self.section).then_some("page")] { (name) }
+                        }
+                    }
+                    div.who #who {
+                        @if frame.problems_count > 0 {
+                            a.tag.bad href="./" { (units::counted(frame.problems_count as u64, "problem", "problems")) }
+                        }
+                        span.muted { (frame.cluster) " · node " (frame.node) }
+                        @match frame.visitor {
+                            Visitor::Anonymous { may_log_in: true } => { a href="./login" { "Log in" } }
+                            Visitor::User { name, has_session } => {
+                                (names::shown(name))
+                                @if has_session { (parts::button(&Link::to("logout"), "Log out")) }
+                            }
+                            Visitor::Stranger | Visitor::Anonymous { may_log_in: false } => {}
+                        }
+                    }
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! URLs of the console. All are relative, and all pages have the same depth, so they work below any
+//! path of a proxy.
+
+use std::fmt::{self, Display};
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+
+use super::names;
+
+const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b':');
+
+#[derive(Clone, Debug)]
+pub(crate) struct Link {
+    pub(super) page: String,
+    pub(super) params: Vec<(String, String)>,
+}
+
+impl Link {
+    /// The overview has the empty name.
+    pub(crate) fn to(page: &str) -> Self {
+        Self { page: format!("./{page}"), params: Vec::new() }
+    }
+
+    pub(crate) fn stream(key: &[u8]) -> Self {
+        Self::to("stream").name("key", key)
+    }
+
+    pub(crate) fn group(key: &[u8], group: &[u8]) -> Self {
+        Self::to("group").name("key", key).name("group", group)
+    }
+
+    pub(crate) fn entry(key: &[u8], id: impl Display) -> Self {
+        Self::to("entry").name("key", key).with("id", id)
+    }
+
+    pub(crate) fn dead_letters(key: &[u8]) -> Self {
+        Self::to("dead-letters").name("key", key)
+    }
+
+    /// The target of a form that changes something about a stream.
+    pub(crate) fn change(action: &str, key: &[u8]) -> Self {
+        Self::to("change").with("action", action).name("key", key)
+    }
+
+    pub(crate) fn with(mut self, param: &str, value: impl Display) -> Self {
+        self.params.push((param.to_owned(), value.to_string()));
+        self
+    }
+
+    pub(crate) fn with_some(self, param: &str, value: Option<impl Display>) -> Self {
+        value.into_iter().fold(self, |link, value| link.with(param, value))
+    }
+
+    pub(crate) fn name(self, param: &str, name: &[u8]) -> Self {
+        self.with(param, names::text(name))
+    }
+}
+
+impl Display for Link {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.page)?;
+        for (at, (param, value)) in self.params.iter().enumerate() {
+            let [param, value] = [param, value].map(|text| utf8_percent_encode(text, ENCODED));
+            write!(f, "{}{param}={value}", if at == 0 { '?' } else { '&' })?;
+        }
+        Ok(())
+    }
+}

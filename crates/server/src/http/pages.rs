@@ -1,0 +1,130 @@
+//! `Pages`: the sources of all that the HTTP port serves. Most exist only once the node has opened its
+//! data.
+
+use std::sync::{Arc, OnceLock};
+
+use base::Clock;
+use shards::problem::Diagnosis;
+use shards::{ClusterView, NodeStatus, ShardService, Shards};
+use tokio_util::sync::CancellationToken;
+
+use super::console::Console;
+use super::site::{Settings, Site};
+use crate::access::Access;
+use crate::access::denials::FAILED_LOGIN;
+use crate::config::Config;
+use crate::metrics::figures::Figures;
+use crate::metrics::{Busiest, Facts, Groups, MeteredShards};
+
+#[derive(Clone)]
+pub(crate) struct Pages {
+    opened: Arc<OnceLock<Opened>>,
+    pub(super) groups: Arc<Groups>,
+    busiest: Arc<Busiest>,
+    pub(crate) access: Arc<Access>,
+    /// Cancelled when the ports for clients close.
+    pub(crate) stopping: CancellationToken,
+    /// Whether `/metrics` needs no password as long as the cluster has no users. Monitoring that
+    /// was set up with only a password file relies on this.
+    pub(super) is_trusted: bool,
+    /// `None` if the console and the API are off.
+    pub(super) web: Option<Settings>,
+    clock: Arc<dyn Clock>,
+}
+
+struct Opened {
+    node: Arc<ShardService>,
+    /// The same, wrapped for metrics.
+    shards: Arc<dyn Shards>,
+    console: Option<Arc<Console>>,
+}
+
+impl Pages {
+    pub(crate) fn new(config: &Config, clock: Arc<dyn Clock>) -> Self {
+        let security = &config.node.security;
+        let is_trusted = (security.insecure || config.node.listen.http.ip().is_loopback())
+            && !security.clients.policy.is_required();
+        Self {
+            opened: Arc::default(),
+            groups: Arc::default(),
+            busiest: Arc::default(),
+            access: Arc::new(Access::new(security.password.clone(), Arc::clone(&clock))),
+            stopping: CancellationToken::new(),
+            is_trusted,
+            web: config.node.web.is_enabled.then(|| Settings::of(config)),
+            clock,
+        }
+    }
+
+    /// Sets the node once it has opened its data.
+    pub(crate) fn open(&self, node: &Arc<ShardService>) {
+        let metered = MeteredShards::new(node.clone(), self.groups.clone(), self.busiest.clone());
+        let shards: Arc<dyn Shards> = Arc::new(metered);
+        // Also where the console is off: that of another node may be on.
+        let figures = self.figures_source(node);
+        let for_peers = figures.clone();
+        node.serve_figures(move || for_peers().map(|it| it.encode()));
+        let site = |settings| {
+            Site::new(
+                settings,
+                node.clone(),
+                shards.clone(),
+                self.access.clone(),
+                self.clock.clone(),
+                self.stopping.clone(),
+            )
+        };
+        let console =
+            self.web.clone().map(|it| Arc::new(Console::new(site(it), Arc::new(figures))));
+        drop(self.opened.set(Opened { node: node.clone(), shards, console }));
+    }
+
+    /// The node keeps this function, so it must not keep the node.
+    fn figures_source(
+        &self,
+        node: &Arc<ShardService>,
+    ) -> impl Fn() -> Option<Figures> + Clone + Send + Sync + use<> {
+        let node = Arc::downgrade(node);
+        let Self { groups, busiest, clock, .. } = self.clone();
+        move || {
+            Some(Figures::of(&Facts::of(&*node.upgrade()?), &groups, &busiest, clock.monotonic()))
+        }
+    }
+
+    /// The shards, wrapped for metrics; `None` while the node opens its data.
+    pub(crate) fn shards(&self) -> Option<Arc<dyn Shards>> {
+        self.opened.get().map(|it| it.shards.clone())
+    }
+
+    pub(super) fn console(&self) -> Option<&Arc<Console>> {
+        self.opened.get()?.console.as_ref()
+    }
+
+    pub(super) async fn status(&self) -> Option<NodeStatus> {
+        self.ask(|node| node.outline()).await
+    }
+
+    pub(super) async fn diagnosis(&self) -> Option<Diagnosis> {
+        self.ask(|node| node.diagnosis()).await
+    }
+
+    pub(super) async fn facts(&self) -> Option<Facts> {
+        let logins_failed = self.access.denials.total(FAILED_LOGIN.0);
+        Some(Facts { logins_failed, ..self.ask(Facts::of).await? })
+    }
+
+    /// `None` while the node opens its data. It asks on another thread, because the node blocks while
+    /// a shard loads a snapshot, and `/healthz` must still answer.
+    async fn ask<T: Send + 'static>(&self, question: fn(&ShardService) -> T) -> Option<T> {
+        let node = self.opened.get()?.node.clone();
+        tokio::task::spawn_blocking(move || question(&node)).await.ok()
+    }
+
+    /// Reads the backlogs of groups anew, and ends what nobody looks at any more.
+    pub(super) async fn refresh(&self) {
+        let Some(Opened { node, shards, .. }) = self.opened.get() else { return };
+        self.busiest.rest(self.clock.monotonic());
+        let activity_of = |key: &[u8], group: &[u8]| node.activity_of(key, group);
+        self.groups.refresh(&**shards, activity_of, self.clock.wall_ms()).await;
+    }
+}

@@ -1,0 +1,65 @@
+//! The values of the metrics whose labels come from a node's facts. No I/O.
+
+use std::sync::atomic::Ordering;
+
+use shards::problem::ProblemKind;
+use shards::{PeerStatus, ShardPlacement};
+use streams::Activity;
+
+use super::facts::Facts;
+use super::observations::{BACKUPS, Port, REFUSAL_REASONS, REFUSALS, REQUESTS};
+
+/// The values of a metric, each with the value of its one label.
+pub(super) type Series = Vec<(String, i128)>;
+
+pub(super) fn version(_: &Facts) -> Series {
+    vec![(env!("CARGO_PKG_VERSION").to_owned(), 1)]
+}
+
+pub(super) fn refusals(_: &Facts) -> Series {
+    let counts = REFUSALS.iter().map(|count| count.load(Ordering::Relaxed).into());
+    REFUSAL_REASONS.map(str::to_owned).into_iter().zip(counts).collect()
+}
+
+pub(super) fn requests(_: &Facts) -> Series {
+    let count = |port: Port| REQUESTS[port as usize].load(Ordering::Relaxed).into();
+    Port::ALL.map(|port| (port.name().to_owned(), count(port))).into()
+}
+
+/// Kinds without a problem have 0, so that a query always has a result.
+pub(super) fn problems(facts: &Facts) -> Series {
+    let count = |kind| facts.diagnosis.problems.iter().filter(|it| it.kind == kind).count();
+    ProblemKind::ALL.map(|kind| (kind.name().to_owned(), count(kind) as i128)).into()
+}
+
+pub(super) fn peers(facts: &Facts, value: fn(&PeerStatus) -> Option<i128>) -> Series {
+    let peers = facts.status.peers.iter().filter(|peer| peer.node != facts.status.node);
+    peers.filter_map(|peer| Some((peer.node.to_string(), value(peer)?))).collect()
+}
+
+pub(super) fn activity(facts: &Facts, value: fn(Activity) -> u64) -> Series {
+    facts.led().map(|it| (it.shard.to_string(), value(it.activity).into())).collect()
+}
+
+pub(super) fn elections(facts: &Facts) -> Series {
+    facts.status.shards.iter().map(|it| (it.shard.to_string(), it.term.into())).collect()
+}
+
+pub(super) fn replicas_wanted(facts: &Facts) -> Series {
+    data_shards(facts, |it| it.moving_to.as_ref().unwrap_or(&it.voters).len() as i128)
+}
+
+pub(super) fn replicas_live(facts: &Facts) -> Series {
+    let is_live = |node| facts.status.peers.iter().any(|peer| peer.node == node && peer.connected);
+    data_shards(facts, |it| it.voters.iter().filter(|voter| is_live(**voter)).count() as i128)
+}
+
+pub(super) fn backups(facts: &Facts) -> Series {
+    let backups = BACKUPS.lock();
+    data_shards(facts, |it| backups.get(&it.shard).copied().unwrap_or(0).into())
+}
+
+fn data_shards(facts: &Facts, value: impl Fn(&ShardPlacement) -> i128) -> Series {
+    let shards = facts.status.all_shards().into_iter().filter(|it| !it.shard.is_meta());
+    shards.map(|it| (it.shard.to_string(), value(&it))).collect()
+}

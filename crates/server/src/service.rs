@@ -1,0 +1,15 @@
+//! The cluster as every port but RESP uses it, without any protocol: requests with their permissions,
+//! their audit lines and their failures. gRPC, the HTTP API and the console translate to and from it.
+//! RESP has Redis's own errors, and shares only the [`rights`].
+
+pub(crate) mod append;
+pub(crate) mod backend;
+pub(crate) mod checks;
+pub(crate) mod deadline;
+pub(crate) mod failure;
+pub(crate) mod limits;
+pub(crate) mod members;
+pub(crate) mod permit;
+mod queries;
+pub(crate) mod range;
+pub(crate) mod rights;

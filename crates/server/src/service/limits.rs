@@ -1,0 +1,37 @@
+//! The limits and timeouts that gRPC and HTTP share, with their reasons.
+
+use std::time::Duration;
+
+/// How long before the caller's deadline the node sends its last reply, at least. Between this and
+/// [`REPLY_TIME_MAX`] it is a fiftieth of the call's timeout.
+pub const REPLY_TIME_MIN: Duration = Duration::from_millis(2);
+
+/// How long before the caller's deadline the node sends its last reply, at most.
+pub const REPLY_TIME_MAX: Duration = Duration::from_millis(50);
+
+/// How long before the caller's deadline the node begins to withdraw a write that was not proposed,
+/// at most. Below this it is a tenth of the call's timeout. The reply gets more time than others
+/// because the caller can safely repeat such a write.
+pub const WITHDRAW_TIME_MAX: Duration = Duration::from_millis(500);
+
+/// The size at which `Range` sends a message. Large enough to make the cost of each message
+/// negligible.
+pub const PAGE_BYTES: usize = 256 << 10;
+
+/// The number of entries in the first query of a `Range`. It is small because each of them may have
+/// the greatest size.
+pub const PAGE_ENTRIES_FIRST: u64 = 16;
+
+/// The most entries in a later query of a `Range`, when the entries before were small.
+pub const PAGE_ENTRIES_MAX: u64 = 4096;
+
+/// The most deliveries, settlements or ids in a message, and the most items in a page of a list. A
+/// shard handles that many in about a millisecond.
+pub const ITEMS_MAX: u32 = 1000;
+
+/// How long clients of an overloaded node should wait before they retry.
+pub const RETRY_AFTER: Duration = Duration::from_millis(100);
+
+/// How often a call that waits for entries reads again. The read fails on a node that does not reach
+/// the shard's leader, so the client continues at another one instead of waiting in vain.
+pub const RECHECK_INTERVAL: Duration = Duration::from_secs(10);

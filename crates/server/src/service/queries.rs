@@ -1,0 +1,106 @@
+//! Queries with replies of their own types.
+
+use base::EntryId;
+use bytes::Bytes;
+use streams::error::Refusal;
+use streams::query::Query;
+use streams::reply::{ConsumerInfo, GroupStatus, Page, PendingStatus, Reply, StreamStatus};
+
+use super::backend::Backend;
+use super::failure::{CallFailure, refusal_failure};
+
+impl Backend {
+    /// The first streams of all shards that have a prefix, from the key `from` on. The caller may not
+    /// be allowed to see them all.
+    pub(crate) async fn streams(
+        &self,
+        prefix: Bytes,
+        from: Bytes,
+        count: u64,
+    ) -> Result<Page<StreamStatus>, CallFailure> {
+        let query = Query::StreamPage { prefix, from, count };
+        let page_of = |reply| match reply {
+            Reply::StreamPage(page) => Ok(page),
+            _ => Err(CallFailure::unexpected_reply("a list of streams")),
+        };
+        let pages = self.read_all(query).await?.into_iter().map(page_of);
+        let pages = pages.collect::<Result<Vec<_>, _>>()?;
+        Ok(Page::merge(pages, count))
+    }
+
+    /// One stream, as a list has it. Fails if it doesn't exist.
+    pub(crate) async fn stream(&self, key: &Bytes) -> Result<StreamStatus, CallFailure> {
+        self.permit.check_keys([key].into_iter())?;
+        let query = Query::StreamPage { prefix: key.clone(), from: key.clone(), count: 1 };
+        let Reply::StreamPage(mut page) = self.read_at(self.shard_of(Some(key)), query).await?
+        else {
+            return Err(CallFailure::unexpected_reply("a list of streams"));
+        };
+        page.items.pop().filter(|it| it.key == key).ok_or_else(|| refusal_failure(&Refusal::NoKey))
+    }
+
+    pub(crate) async fn length(&self, key: &Bytes) -> Result<u64, CallFailure> {
+        match self.read(Query::Length { key: key.clone() }).await? {
+            Reply::Count(length) => Ok(length),
+            _ => Err(CallFailure::unexpected_reply("a length")),
+        }
+    }
+
+    /// The last id of a stream; 0-0 if it doesn't exist.
+    pub(crate) async fn last_id(&self, key: &Bytes) -> Result<EntryId, CallFailure> {
+        match self.read(Query::LastIds { keys: vec![key.clone()] }).await? {
+            Reply::Ids(ids) => Ok(ids.first().copied().unwrap_or(EntryId::MIN)),
+            _ => Err(CallFailure::unexpected_reply("the last id")),
+        }
+    }
+
+    /// The first groups of a stream, from the name `from` on.
+    pub(crate) async fn groups(
+        &self,
+        key: &Bytes,
+        from: Bytes,
+        count: u64,
+    ) -> Result<Page<GroupStatus>, CallFailure> {
+        match self.read(Query::GroupPage { key: key.clone(), from, count }).await? {
+            Reply::GroupPage(page) => Ok(page),
+            _ => Err(CallFailure::unexpected_reply("a list of groups")),
+        }
+    }
+
+    /// A group's policy and state. Fails if it doesn't exist.
+    pub(crate) async fn group(
+        &self,
+        key: &Bytes,
+        group: &Bytes,
+    ) -> Result<GroupStatus, CallFailure> {
+        let mut page = self.groups(key, group.clone(), 1).await?;
+        let missing = Refusal::NoGroupForKey { key: key.clone(), group: group.clone() };
+        page.items.pop().filter(|it| it.info.name == group).ok_or_else(|| refusal_failure(&missing))
+    }
+
+    pub(crate) async fn consumers(
+        &self,
+        key: &Bytes,
+        group: &Bytes,
+    ) -> Result<Vec<ConsumerInfo>, CallFailure> {
+        match self.read(Query::Consumers { key: key.clone(), group: group.clone() }).await? {
+            Reply::Consumers(consumers) => Ok(consumers),
+            _ => Err(CallFailure::unexpected_reply("a list of consumers")),
+        }
+    }
+
+    /// The first pending entries of a group, from the id `from` on.
+    pub(crate) async fn pending(
+        &self,
+        key: &Bytes,
+        group: &Bytes,
+        from: EntryId,
+        count: u64,
+    ) -> Result<Vec<PendingStatus>, CallFailure> {
+        let query = Query::PendingPage { key: key.clone(), group: group.clone(), from, count };
+        match self.read(query).await? {
+            Reply::PendingPage(entries) => Ok(entries),
+            _ => Err(CallFailure::unexpected_reply("a list of pending entries")),
+        }
+    }
+}

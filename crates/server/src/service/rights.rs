@@ -1,0 +1,290 @@
+//! The permissions that a request needs, and its line in the audit log. Each operation has the rules
+//! of the Redis command that does the same. No I/O.
+
+use acl::{Object, Permission};
+use base::EntryId;
+use bytes::Bytes;
+use shards::MemberChange;
+use streams::command::{Command, Keep};
+use streams::policy::{Policy, Retention};
+use streams::query::Query;
+
+use crate::access::audit;
+
+/// What a caller asks for. It may take several steps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Operation {
+    Append,
+    Range,
+    RangeBack,
+    Follow,
+    Describe,
+    ListStreams,
+    SetRetention,
+    Trim,
+    DeleteEntries,
+    DeleteStream,
+    Deliver,
+    Acknowledge,
+    ListPending,
+    Requeue,
+    Redrive,
+    CreateGroup,
+    SetPolicy,
+    ListGroups,
+    SeekGroup,
+    DeleteGroup,
+    ListConsumers,
+    DeleteConsumer,
+    ChangeNodes,
+    Backup,
+    Restore,
+    FinishUpgrade,
+    SetUser,
+    ListUsers,
+    DeleteUser,
+    Configure,
+    Monitor,
+}
+
+/// One step of an operation.
+#[derive(Clone, Copy)]
+pub(crate) enum Step<'a> {
+    Read(&'a Query),
+    Write(&'a Command),
+    ChangeNodes(&'a MemberChange),
+}
+
+/// What a step demands of its caller.
+pub(crate) struct Demands<'a> {
+    /// The caller must be allowed each operation with its objects.
+    pub(crate) rights: Vec<(Operation, Vec<Object<'a>>)>,
+    /// For a step that destroys or rearranges something.
+    pub(crate) audit: Option<String>,
+}
+
+impl Operation {
+    /// The command whose permission the operation needs.
+    pub(crate) fn command(self) -> &'static acl::Command {
+        acl::Command::named(self.command_name()).expect("operations name known commands")
+    }
+
+    fn command_name(self) -> &'static str {
+        match self {
+            Self::Append => "xadd",
+            Self::Range => "xrange",
+            Self::RangeBack => "xrevrange",
+            Self::Follow => "xread",
+            Self::Describe => "xinfo|stream",
+            Self::ListStreams => "scan",
+            Self::SetRetention => "xcfgset",
+            Self::Trim => "xtrim",
+            Self::DeleteEntries => "xdel",
+            Self::DeleteStream => "del",
+            Self::Deliver => "xreadgroup",
+            Self::Acknowledge => "xack",
+            Self::ListPending => "xpending",
+            Self::Requeue => "xnack",
+            Self::Redrive => "xgroup|redrive",
+            Self::CreateGroup => "xgroup|create",
+            Self::SetPolicy => "xgroup|setpolicy",
+            Self::ListGroups => "xinfo|groups",
+            Self::SeekGroup => "xgroup|setid",
+            Self::DeleteGroup => "xgroup|destroy",
+            Self::ListConsumers => "xinfo|consumers",
+            Self::DeleteConsumer => "xgroup|delconsumer",
+            Self::ChangeNodes => "weir|node",
+            Self::Backup => "weir|backup",
+            Self::Restore => "weir|restore",
+            Self::FinishUpgrade => "weir|upgrade",
+            Self::SetUser => "acl|setuser",
+            Self::ListUsers => "acl|list",
+            Self::DeleteUser => "acl|deluser",
+            Self::Configure => "config|set",
+            Self::Monitor => "info",
+        }
+    }
+
+    /// A key, as this operation uses it.
+    pub(crate) fn key(self, key: &[u8]) -> Object<'_> {
+        Object::Key(key, self.command().keys)
+    }
+}
+
+pub(crate) fn demands(operation: Operation, step: Step<'_>) -> Demands<'_> {
+    let used = |key| operation.key(Bytes::as_ref(key));
+    match step {
+        Step::Read(query) => Demands::of(operation, query.keys().map(used)),
+        Step::Write(command) => {
+            of_command(Demands::of(operation, command.keys().map(used)), command)
+        }
+        Step::ChangeNodes(change) => Demands::of(operation, []).audited(of_change(change)),
+    }
+}
+
+/// Adds what a command affects beyond its keys, and its audit line.
+fn of_command<'a>(keys: Demands<'a>, command: &'a Command) -> Demands<'a> {
+    Demands { audit: audit_line(command), ..beyond_keys(keys, command) }
+}
+
+#[deny(clippy::wildcard_enum_match_arm)]
+fn beyond_keys<'a>(keys: Demands<'a>, command: &'a Command) -> Demands<'a> {
+    match command {
+        Command::Settle { key, .. } => keys.and(Operation::Acknowledge, [written(key)]),
+        // A group's creator may choose its timing. Dead letters and protection affect streams.
+        Command::GroupEnsure { policy, .. } if policy.dead_letter.is_none() && !policy.protect => {
+            keys
+        }
+        Command::GroupEnsure { key, policy, .. }
+        | Command::SetPolicy { key, policy: Some(policy), .. } => {
+            keys.and(Operation::SetPolicy, of_policy(key, policy))
+        }
+        // Its policy may name any stream.
+        Command::Restore { piece, .. } if streams::names_dead_letter(piece) => {
+            keys.and(Operation::Restore, [Object::AllKeys(Permission::BOTH)])
+        }
+        Command::RedriveRange(range) => {
+            keys.and(Operation::Redrive, [of_redrive(range.origin.as_ref().map(|(key, _)| key))])
+        }
+        Command::Redrive { .. } => keys.and(Operation::Redrive, [of_redrive(None)]),
+        // These affect only their keys, or no operation proposes them.
+        Command::SetPolicy { policy: None, .. }
+        | Command::SetRetention { .. }
+        | Command::Trim { .. }
+        | Command::Delete { .. }
+        | Command::GroupSetId { .. }
+        | Command::GroupDestroy { .. }
+        | Command::ConsumerDelete { .. }
+        | Command::Ack { .. }
+        | Command::NackFor { .. }
+        | Command::Remove { .. }
+        | Command::GroupCreate { .. }
+        | Command::Add(_)
+        | Command::AddIfLast { .. }
+        | Command::Configure { .. }
+        | Command::DeleteWith { .. }
+        | Command::AckDelete { .. }
+        | Command::SetId { .. }
+        | Command::ConsumerCreate { .. }
+        | Command::ReadGroup(_)
+        | Command::Nack(_)
+        | Command::Restore { .. }
+        | Command::Fetch(_)
+        | Command::Claim(_)
+        | Command::AutoClaim(_)
+        | Command::String(_)
+        | Command::Expire { .. }
+        | Command::Persist { .. }
+        | Command::Rename { .. }
+        | Command::Copy { .. }
+        | Command::Flush
+        | Command::ExpireDue
+        | Command::GroupDue { .. }
+        | Command::Retain { .. }
+        | Command::Watch { .. }
+        | Command::Set(_)
+        | Command::Split { .. }
+        | Command::Transaction(_)
+        | Command::Void
+        | Command::Misplaced => keys,
+    }
+}
+
+fn audit_line(command: &Command) -> Option<String> {
+    Some(match command {
+        Command::SetPolicy { key, group, policy } => {
+            line("group policy", [key, group], &format!("{policy:?}"))
+        }
+        Command::Redrive { key, ids, .. } => line("redrive", [key], &listed(ids)),
+        Command::Remove { keys } => line("stream delete", keys, ""),
+        Command::Delete { key, ids } => line("entries delete", [key], &listed(ids)),
+        Command::Trim { key, trim } => line("stream trim", [key], &kept(trim.keep)),
+        Command::SetRetention { key, changes, .. } => {
+            line("stream retention", [key], &limits(*changes))
+        }
+        Command::GroupSetId { key, group, start, .. } => {
+            line("group seek", [key, group], &format!("{start:?}"))
+        }
+        Command::GroupDestroy { key, group } => line("group delete", [key, group], ""),
+        Command::ConsumerDelete { key, group, consumer } => {
+            line("consumer delete", [key, group, consumer], "")
+        }
+        Command::Ack { key, group, ids } => line("acknowledge", [key, group], &listed(ids)),
+        Command::NackFor { nack, .. } => {
+            line("requeue", [&nack.key, &nack.group], &listed(&nack.ids))
+        }
+        _ => return None,
+    })
+}
+
+impl<'a> Demands<'a> {
+    fn of(operation: Operation, objects: impl IntoIterator<Item = Object<'a>>) -> Self {
+        Self { rights: Vec::new(), audit: None }.and(operation, objects)
+    }
+
+    fn and(mut self, operation: Operation, objects: impl IntoIterator<Item = Object<'a>>) -> Self {
+        self.rights.push((operation, objects.into_iter().collect()));
+        self
+    }
+
+    fn audited(self, line: String) -> Self {
+        Self { audit: Some(line), ..self }
+    }
+}
+
+/// The keys that a policy for a group of the stream `key` affects.
+pub(crate) fn of_policy<'a>(
+    key: &'a Bytes,
+    policy: &'a Policy,
+) -> impl Iterator<Item = Object<'a>> {
+    // Dead letters are copies of the stream's entries.
+    let copies = move |dead| [written(dead), Object::Key(key, Permission::BOTH)];
+    policy.dead_letter.iter().flat_map(move |dead| copies(&dead.key)).chain([written(key)])
+}
+
+/// What a redrive affects beyond its dead-letter stream. Dead letters name the streams that they
+/// return to, and a client can write any: only a redrive for one `origin` is confined to that.
+pub(crate) fn of_redrive(origin: Option<&Bytes>) -> Object<'_> {
+    origin.map_or(Object::AllKeys(Permission::WRITE), written)
+}
+
+fn written(key: &Bytes) -> Object<'_> {
+    Object::Key(key, Permission::WRITE)
+}
+
+fn line<'a>(verb: &str, names: impl IntoIterator<Item = &'a Bytes>, details: &str) -> String {
+    let names = audit::words(&Vec::from_iter(names), |_, _| false);
+    let space = if details.is_empty() { "" } else { " " };
+    format!("{verb} {names}{space}{details}")
+}
+
+fn listed(ids: &[EntryId]) -> String {
+    match ids {
+        [] => String::new(),
+        [id] => id.to_string(),
+        [first, .., last] => format!("{} ids, {first} to {last}", ids.len()),
+    }
+}
+
+fn kept(keep: Keep) -> String {
+    match keep {
+        Keep::Newest(count) => format!("to {count} entries"),
+        Keep::From(id) => format!("before {id}"),
+    }
+}
+
+fn limits(Retention { age_ms, bytes, entries }: Retention) -> String {
+    let all = [("ms", age_ms), ("bytes", bytes), ("entries", entries)].into_iter();
+    let set = all.filter_map(|(unit, limit)| Some(format!("{unit}={}", limit?)));
+    set.collect::<Vec<_>>().join(" ")
+}
+
+fn of_change(change: &MemberChange) -> String {
+    match change {
+        MemberChange::Remove(node) => format!("node remove {node}"),
+        MemberChange::Drain(node) => format!("node drain {node}"),
+        MemberChange::Undrain(node) => format!("node undrain {node}"),
+        MemberChange::Replicas(count) => format!("node replicas {count}"),
+        other => format!("node {other:?}"),
+    }
+}
