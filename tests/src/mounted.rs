@@ -5,8 +5,11 @@ use std::io;
 use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
+
+use crate::wait;
 
 /// Size of an image with enough room for any campaign. It is sparse, so only written blocks take space.
 pub const ROOMY_BYTES: u64 = 2 << 30;
@@ -15,6 +18,9 @@ pub const ROOMY_BYTES: u64 = 2 << 30;
 const SHUTDOWN: libc::c_ulong = 0x8004_587d;
 /// Flag for a shutdown that writes back neither data nor the file system's log.
 const WITHOUT_LOG_FLUSH: u32 = 2;
+
+/// Longer than the tests that make mount namespaces.
+const RELEASE_WAIT: Duration = Duration::from_secs(120);
 
 /// The reason why this machine allows no power cuts.
 pub struct Skipped(pub String);
@@ -52,7 +58,8 @@ impl Mounted {
     }
 
     fn mount(&self) -> Result<()> {
-        command("mount", &["-o".as_ref(), "loop".as_ref(), self.image.as_ref(), self.dir.as_ref()])
+        let arguments = ["-o".as_ref(), "loop".as_ref(), self.image.as_ref(), self.dir.as_ref()];
+        command("mount", &arguments).map(drop)
     }
 
     /// Cuts the power: nothing reaches the image any more.
@@ -77,15 +84,17 @@ impl Mounted {
     /// A process still has files open there, or the image can't be mounted.
     pub fn mount_again(&self) -> Result<()> {
         // The files of a killed process may stay open for a moment.
-        let mut result = Ok(());
-        for _ in 0..100 {
-            result = command("umount", &[self.dir.as_ref()]);
-            if result.is_ok() {
-                return self.mount();
-            }
-            std::thread::sleep(std::time::Duration::from_millis(100));
-        }
-        result
+        wait::until("the image to be unmounted", RELEASE_WAIT, || {
+            command("umount", &[self.dir.as_ref()])
+        })?;
+        // A mount namespace that another process has made meanwhile has a copy of the mount. As long as that
+        // exists, `mount` would reuse its loop device, and with it the file system that was shut down.
+        wait::until("the loop device to be released", RELEASE_WAIT, || {
+            let devices = command("losetup", &["--associated".as_ref(), self.image.as_ref()])?;
+            ensure!(devices.is_empty(), devices);
+            Ok(())
+        })?;
+        self.mount()
     }
 }
 
@@ -96,10 +105,43 @@ impl Drop for Mounted {
     }
 }
 
-fn command(name: &str, arguments: &[&Path]) -> Result<()> {
+/// Returns what the program has printed.
+fn command(name: &str, arguments: &[&Path]) -> Result<String> {
     let output = Command::new(name).args(arguments).output().with_context(|| name.to_owned())?;
     if !output.status.success() {
         bail!("{name}: {}", String::from_utf8_lossy(&output.stderr).trim());
     }
-    Ok(())
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{BufRead, BufReader};
+    use std::process::Stdio;
+
+    use super::*;
+
+    #[test]
+    fn a_mount_namespace_of_another_process_does_not_bring_back_what_was_shut_down() {
+        let dir = tempfile::tempdir().unwrap();
+        let image = dir.path().join("image");
+        let mounted = match Mounted::make("ext4", 16 << 20, &image, &dir.path().join("mount")) {
+            Ok(Ok(mounted)) => mounted,
+            Ok(Err(Skipped(why))) => return crate::skips::skip(&format!("power cuts: {why}")),
+            Err(error) => panic!("{error:#}"),
+        };
+        let mut other = Command::new("unshare")
+            .args(["--mount", "sh", "-c", "echo made && sleep 1"])
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let made = BufReader::new(other.stdout.take().unwrap()).lines().next();
+        assert!(made.is_some(), "no mount namespace was made");
+
+        mounted.cut().unwrap();
+        mounted.mount_again().unwrap();
+
+        fs::write(mounted.dir().join("file"), "text").unwrap();
+        other.wait().unwrap();
+    }
 }

@@ -90,10 +90,9 @@ impl Namespaces {
     /// # Errors
     /// `ss` failed.
     pub fn ports_to_gate(&self, from: usize, to: usize) -> anyhow::Result<Vec<String>> {
-        let namespace = self.namespace(from);
         let gate = self.gate(to);
         let list = ["ss", "-Htn", "state", "established", "dst", &gate];
-        let found = run("ip", &[&["netns", "exec", &namespace], &list[..]].concat())?;
+        let found = self.output_inside(from, &list)?;
         // Columns: receive queue, send queue, local address, peer address.
         let port =
             |line: &str| Some(line.split_whitespace().nth(2)?.rsplit_once(':')?.1.to_owned());
@@ -133,8 +132,12 @@ impl Namespaces {
     }
 
     fn inside(&self, index: usize, words: &[&str]) -> anyhow::Result<()> {
-        let namespace = self.namespace(index);
-        run("ip", &[&["netns", "exec", &namespace], words].concat()).map(drop)
+        self.output_inside(index, words).map(drop)
+    }
+
+    fn output_inside(&self, index: usize, words: &[&str]) -> anyhow::Result<String> {
+        let wrapper = self.wrapper(index);
+        run(&wrapper[0], &[&[wrapper[1].as_str()], words].concat())
     }
 
     fn address(&self, last: usize) -> String {
