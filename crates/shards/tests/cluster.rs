@@ -403,6 +403,8 @@ async fn a_read_that_waits_for_the_disk_delays_only_the_later_reads_of_its_calle
     for node in cluster.nodes.values() {
         assert_eq!(length(node, 0).await, Ok(Reply::Count(1003)));
     }
+    // The leader answers for a follower that lags. The cold read gets what that follower has applied.
+    cluster.agree().await;
 
     gate.open();
     for caller in callers {
