@@ -20,8 +20,9 @@ const WITH_MAIN_MAX: usize = 2;
 /// The name of the threads for blocking calls: reads of old entries, snapshots and DNS lookups.
 pub(crate) const BLOCKING: &str = "blocking";
 
-/// Their nice value is higher by this much. There may be many more of them than cores, and new
-/// entries must not wait for old ones. On a busy core they still get a third of another thread's time.
+/// The blocking threads' nice value is higher by this much. They may far outnumber the cores, and
+/// appends must not wait for reads of old entries. On a busy core, such a thread still gets a third
+/// as much time as an ordinary one.
 const BLOCKING_NICENESS: i32 = 5;
 
 /// The runtime for one thread.

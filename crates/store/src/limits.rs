@@ -108,7 +108,7 @@ pub(crate) const COPY_WAITS_MAX: u32 = 600;
 
 /// Disk space that a copy needs for each live byte: 1.3 for long values, and a margin for the
 /// checkpoints that it follows.
-pub(crate) const ROOM_PER_LIVE: u64 = 2;
+pub const ROOM_PER_LIVE: u64 = 2;
 
 /// With this much disk space for each stored byte, the parts can be moved to other files, and the
 /// rest still be copied.

@@ -15,9 +15,6 @@ use crate::series::Series;
 /// case other parts alone exceed it.
 const NEW_PART_MIN: u64 = 16;
 
-/// A copy of the store begins only with room for twice what it keeps.
-const BUDGETS_FOR_COPY: u64 = 2;
-
 impl Archive {
     /// Does a bounded piece of moving, and returns whether there was one.
     pub(super) fn move_some(&self, writing: &mut Writing, shard: ShardId) -> Result<bool, Error> {
@@ -80,7 +77,7 @@ impl Archive {
             return 0;
         }
         let percent = (totals.bytes_on_disk * 100).div_ceil(totals.live_bytes).min(100);
-        let needed = backlog / 100 * percent + BUDGETS_FOR_COPY * budget;
+        let needed = backlog / 100 * percent + store::limits::ROOM_PER_LIVE * budget;
         needed.saturating_sub(self.shared.files.free_bytes())
     }
 

@@ -112,7 +112,7 @@ impl Archive {
             unreadable: Mutex::default(),
             awaiting_switch: Mutex::default(),
             is_disk_short: AtomicBool::new(false),
-            are_shards_whole: AtomicBool::new(false),
+            may_delete_strays: AtomicBool::new(false),
             counters: Counters::default(),
             writing: Mutex::default(),
         }

@@ -49,7 +49,7 @@ pub struct Archive {
     pub(super) awaiting_switch: Mutex<BTreeSet<ShardId>>,
     pub(super) is_disk_short: AtomicBool,
     /// Whether the node has found every shard whole.
-    pub(super) are_shards_whole: AtomicBool,
+    pub(super) may_delete_strays: AtomicBool,
     pub(super) counters: Counters,
     pub(super) writing: Mutex<Writing>,
 }

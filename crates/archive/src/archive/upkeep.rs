@@ -21,7 +21,7 @@ pub struct Status {
     pub parts_bytes: u64,
     /// What the store has beyond its budget, while parts wait to be moved.
     pub to_move_bytes: u64,
-    /// They wait until this much more disk space is free.
+    /// The free disk space that is lacking for that move, which waits until there is enough.
     pub lacking_bytes: u64,
     /// Files that no checkpoint lists, and that are kept until all shards are whole.
     pub strays_count: u64,
@@ -73,10 +73,10 @@ impl Archive {
         self.is_disk_short.store(is_short, Ordering::Relaxed);
     }
 
-    /// Reports that every shard of the node is whole or forgotten, so that files which none lists are
-    /// of no use.
-    pub fn note_shards_whole(&self) {
-        self.are_shards_whole.store(true, Ordering::Relaxed);
+    /// Allows deleting the files that no checkpoint lists. Every shard of the node must be whole or
+    /// forgotten.
+    pub fn allow_deleting_strays(&self) {
+        self.may_delete_strays.store(true, Ordering::Relaxed);
     }
 
     /// Never waits for the disk.
@@ -125,7 +125,7 @@ impl Archive {
         let inventory = &self.shared.inventory;
         writing.missing.retain(|file| inventory.facts(*file).is_some());
         // A store that lists a missing file may have lost the checkpoint that lists its successor.
-        if self.are_shards_whole.load(Ordering::Relaxed) && writing.missing.is_empty() {
+        if self.may_delete_strays.load(Ordering::Relaxed) && writing.missing.is_empty() {
             self.give_up_strays(writing, |_| true);
         }
         for _ in 0..DELETIONS_MAX {

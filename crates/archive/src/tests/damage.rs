@@ -154,7 +154,7 @@ fn strays_stay_while_a_listed_file_is_missing() {
     let stray = Path::new(DIR).join("1-0000000000000001");
     machine.disk.rename(&machine.files()[0], &stray).unwrap();
     let archive = machine.open();
-    archive.note_shards_whole();
+    archive.allow_deleting_strays();
     machine.run_for(&archive, 5);
     assert!(machine.disk.exists(&stray));
     mend(&machine, &archive, &parts);

@@ -162,7 +162,7 @@ impl Trial {
         self.machine.disk.crash();
         self.machine.below.clear_damage();
         self.archive = self.machine.open();
-        self.archive.note_shards_whole();
+        self.archive.allow_deleting_strays();
     }
 
     fn check(&self) {

@@ -139,9 +139,9 @@ impl<'a> Answerer<'a> {
         Ok(false)
     }
 
-    /// Answers the first queries in their order, up to [`ANSWER_BYTES`] of replies. The cold ones
-    /// among them are fetched for at the same time. It adds to `replies`, those that the first have
-    /// already.
+    /// Answers the first queries in their order, up to [`ANSWER_BYTES`] of replies. What the cold
+    /// ones need is fetched together. `replies` has those that are answered already, and gets the
+    /// others.
     pub(crate) async fn some_fetching(
         self,
         queries: &[Query],

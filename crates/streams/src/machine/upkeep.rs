@@ -54,7 +54,7 @@ pub struct UpkeepPosition {
 pub struct PartlySearched {
     /// What is due in the other streams.
     pub commands: Vec<Command>,
-    /// The first that it has met.
+    /// Why the first of them could not be read.
     pub fault: Fault,
 }
 

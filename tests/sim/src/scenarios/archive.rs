@@ -36,6 +36,16 @@ impl Cluster {
         writes
     }
 
+    /// Fills the archives, and crashes one follower. Returns the writes and that node.
+    async fn archived_with_follower_down(&mut self) -> (Writes, NodeId) {
+        let writes = self.archived_and_down().await;
+        self.start_all().await;
+        self.ready().await;
+        let follower = self.other(self.leader(SHARD));
+        self.crash(follower);
+        (writes, follower)
+    }
+
     fn remove_archive(&self, node: NodeId) -> Vec<Original> {
         let disk = &self.machines[&node].disk;
         archive::files(disk).iter().filter_map(|file| Harm::Remove.apply(disk, file)).collect()
@@ -116,12 +126,8 @@ fn blocks_that_all_nodes_have_lost_are_refused_and_named_until_a_file_is_put_bac
 #[test]
 fn a_node_whose_log_needs_a_lost_block_ends_once_and_gets_all_lost_blocks_at_its_next_start() {
     scenario_with(all_archived, async |cluster| {
-        let writes = cluster.archived_and_down().await;
-        cluster.start_all().await;
-        cluster.ready().await;
+        let (writes, node) = cluster.archived_with_follower_down().await;
         let leader = cluster.leader(SHARD);
-        let node = cluster.other(leader);
-        cluster.crash(node);
         cluster.remove_archive(node);
         for stream in 0..KEYS {
             cluster.trim_first_entry(leader, &writes, stream).await;
@@ -147,12 +153,8 @@ fn a_node_whose_log_needs_a_lost_block_ends_once_and_gets_all_lost_blocks_at_its
 #[test]
 fn a_replica_is_not_replaced_from_peers_that_have_lost_the_same_block() {
     scenario_with(all_archived, async |cluster| {
-        let writes = cluster.archived_and_down().await;
-        cluster.start_all().await;
-        cluster.ready().await;
+        let (writes, node) = cluster.archived_with_follower_down().await;
         let leader = cluster.leader(SHARD);
-        let node = cluster.other(leader);
-        cluster.crash(node);
         let own_files = cluster.remove_archive(node);
         cluster.trim_first_entry(leader, &writes, 0).await;
         sleep(Duration::from_secs(40)).await;

@@ -256,7 +256,7 @@ impl ReplicaKeeper {
         if storage.had_damage_notes() {
             self.data_dir.forget_damage()?;
         }
-        storage.archive().note_shards_whole();
+        storage.archive().allow_deleting_strays();
         let store_dir = self.options.data_dir.join(guard::STORE_DIR);
         self.stores.remove_set_aside(&store_dir).map_err(store::Error::from)?;
         Ok(())

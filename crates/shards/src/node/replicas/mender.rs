@@ -41,8 +41,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) enum Mending {
     /// Its group can start.
     Done,
-    /// No peer supplies the part now. The replica is kept: a copy would replace it before it fails at
-    /// the same part, and the rest of it may be what the peers need.
+    /// No peer supplies the part now, so the replica is kept. A peer's checkpoint would lack the same
+    /// part, and this replica may have other parts that the peers have lost.
     Waits,
     /// Only a whole checkpoint of one of these peers helps.
     CopyFrom(Vec<NodeId>),
@@ -119,24 +119,35 @@ impl Mender<'_> {
         storage.offload().run(move || archive.examine_missing(shard)).await?;
         // Only the state knows which pages of an index are the right ones.
         let replica = shards.load_stopped(shard).await?;
-        let mended = self.mend(storage, &replica).await;
-        let moved_on = self.moved_on(storage, &replica, peers, &needed).await;
+        let mending = self.mend_loaded(storage, &replica, peers, &needed).await;
         replica.close()?;
-        mended?;
-        let moved_on = moved_on?;
+        mending
+    }
+
+    /// Mends a replica that doesn't run, and finds out whether it now has the `needed` parts.
+    async fn mend_loaded(
+        &self,
+        storage: &Storage,
+        replica: &Arc<Replica>,
+        peers: Vec<NodeId>,
+        needed: &[Bytes],
+    ) -> Result<Mending, Broken> {
+        self.mend(storage, replica).await?;
+        let shard = replica.shard();
         let archive = storage.archive().clone();
+        let keys = needed.to_vec();
         let finish = move || {
             if let Some(root) = archive.root(shard)?.filter(|_| archive.wants_switch(shard)) {
                 let number = CheckpointNumber(root.number.0 + 1);
                 archive.switch(shard, Switch { number, meta: root.meta, ..Switch::default() })?;
             }
-            Ok(match first_unreadable(&*archive, shard, &needed)? {
-                None => Mending::Done,
-                Some(_) if moved_on.is_empty() => Mending::Waits,
-                Some(_) => Mending::CopyFrom(moved_on),
-            })
+            Ok::<_, Broken>(first_unreadable(&*archive, shard, &keys)?)
         };
-        storage.offload().run(finish).await
+        if storage.offload().run(finish).await?.is_none() {
+            return Ok(Mending::Done);
+        }
+        let moved_on = self.moved_on(storage, replica, peers, needed).await?;
+        Ok(if moved_on.is_empty() { Mending::Waits } else { Mending::CopyFrom(moved_on) })
     }
 
     /// The peers whose checkpoints have removed or changed one of these parts, and have lost none.

@@ -160,7 +160,7 @@ impl Refill<'_> {
         let writer = storage.offload().bulk().run(begin).await?;
         if self.shards.damaged() == [shard] {
             // A shard from a split had files in another shard's name. Its copy needs their space.
-            storage.archive().note_shards_whole();
+            storage.archive().allow_deleting_strays();
         }
         storage.free_forgotten(shard);
         let meter = self.snapshots.copies.begin(shard, peer);

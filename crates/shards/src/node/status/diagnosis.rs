@@ -285,11 +285,14 @@ fn archive_damage(status: &NodeStatus) -> Option<Problem> {
 
 fn archive_backlog(status: &NodeStatus) -> Option<Problem> {
     let lacking_mib = status.archive.lacking_bytes.div_ceil(1 << 20);
+    if lacking_mib == 0 {
+        return None;
+    }
     let cause = format!(
         "its history stays in the store, which makes starts slow: moving it to the archive needs \
          {lacking_mib} MiB more of free disk space"
     );
-    (lacking_mib > 0).then(|| ProblemKind::DiskShort.at(status.node, cause, FREE_SPACE))
+    Some(ProblemKind::DiskShort.at(status.node, cause, FREE_SPACE))
 }
 
 fn clocks(status: &NodeStatus) -> Vec<Problem> {
