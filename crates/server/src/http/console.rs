@@ -24,7 +24,7 @@ use maud::html;
 use shards::ClusterView;
 use tokio::time::timeout;
 
-use super::params::Params;
+use super::params::{self, Params};
 use super::site::{Site, status_of};
 use crate::metrics::figures::ProblemFigures;
 use crate::service::failure::{CallFailure, Code};
@@ -35,6 +35,7 @@ use sessions::Sessions;
 use view::layout::{Frame, Page, Visitor};
 use view::link::Link;
 use view::parts;
+use view::routes::{Action, Endpoint, View};
 use visit::Visit;
 
 /// The files that pages refer to, with their types.
@@ -43,10 +44,6 @@ const ASSETS: [(&str, &str, &str); 3] = [
     ("console.js", "text/javascript; charset=utf-8", include_str!("console/assets/console.js")),
     ("icon.svg", "image/svg+xml", include_str!("console/assets/icon.svg")),
 ];
-
-/// The pages to which a login may lead.
-const VIEWS: [&str; 8] =
-    ["", "streams", "stream", "entry", "group", "dead-letters", "cluster", "users"];
 
 /// A page that takes longer shows the cluster's problems instead. A failover takes less.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(4);
@@ -94,21 +91,26 @@ impl Console {
         }
         let login = Login { site, sessions, headers: &head.headers, from };
         let mut params = Params::of_query(head.uri.query());
-        match (is_post, name) {
-            (true, "login") => {
+        let endpoint = Endpoint::of_word(name);
+        match (is_post, endpoint) {
+            (true, Some(Endpoint::Login)) => {
                 return Ok(self.log_in(
                     &login,
                     params.and(&site.receive_at_most(LOGIN_BYTES_MAX, body).await?.bytes),
                 ));
             }
-            (true, "logout") => {
-                return Ok(
-                    ([(header::SET_COOKIE, login.log_out())], go_to(&Link::to(""))).into_response()
-                );
+            (true, Some(Endpoint::Logout)) => {
+                return Ok((
+                    [(header::SET_COOKIE, login.log_out())],
+                    go_to(&Link::to(View::Overview)),
+                )
+                    .into_response());
             }
             _ => {}
         }
-        let Some((caller, has_session)) = login.caller().filter(|_| name != "login") else {
+        let Some((caller, has_session)) =
+            login.caller().filter(|_| endpoint != Some(Endpoint::Login))
+        else {
             return Ok(self.to_stranger(&login::form(
                 name,
                 head.uri.query().unwrap_or_default(),
@@ -120,9 +122,9 @@ impl Console {
         params = received.iter().fold(params, |params, it| params.and(&it.bytes));
         let visit = Visit { site, history, client, params, now_ms: site.clock.wall_ms() };
 
-        let next = match (&head.method, name) {
-            (&Method::POST, "change") => change(&visit).await,
-            (&Method::GET, "export") => match export::download(&visit).await {
+        let next = match (&head.method, endpoint) {
+            (&Method::POST, Some(Endpoint::Change)) => change(&visit).await,
+            (&Method::GET, Some(Endpoint::Export)) => match export::download(&visit).await {
                 Ok(download) => return Ok(download),
                 Err(failure) => Err(failure),
             },
@@ -150,10 +152,10 @@ impl Console {
     }
 
     fn log_in(&self, login: &Login<'_>, form: Params) -> Response {
-        let page = form.get("page").filter(|page| VIEWS.contains(page)).unwrap_or_default();
+        let page = form.get("page").and_then(View::of_word).unwrap_or(View::Overview);
         let query = form.get("query").unwrap_or_default();
         let Some(cookie) = login.log_in(&form) else {
-            return self.to_stranger(&login::form(page, query, true));
+            return self.to_stranger(&login::form(page.word(), query, true));
         };
         let link = Params::of_query(Some(query))
             .iter()
@@ -178,12 +180,22 @@ impl Console {
 }
 
 async fn show(visit: &Visit<'_>, name: &str) -> Result<Page, CallFailure> {
+    let view = View::of_word(name).ok_or_else(no_such_page)?;
+    let page = Box::pin(async {
+        match view {
+            View::Overview => Ok(pages::overview::show(visit).await),
+            View::Cluster => Ok(pages::cluster::show(visit).await),
+            View::Streams => pages::streams::show(visit).await,
+            View::Stream => pages::stream::show(visit).await,
+            View::Entry => pages::entry::show(visit).await,
+            View::Group => pages::group::show(visit).await,
+            View::DeadLetters => pages::dead_letters::show(visit).await,
+            View::Users => pages::users::show(visit),
+        }
+    });
     // These two ask no shard, so they open without a majority.
-    match name {
-        "" => return Ok(pages::overview::show(visit).await),
-        "cluster" => return Ok(pages::cluster::show(visit).await),
-        _ if !VIEWS.contains(&name) => return Err(no_such_page()),
-        _ => {}
+    if matches!(view, View::Overview | View::Cluster) {
+        return page.await;
     }
     let unavailable = |why: String| CallFailure::refused(Code::Unavailable, "NO_LEADER", why);
     if let Some(missing) = visit.site.node.missing() {
@@ -193,26 +205,18 @@ async fn show(visit: &Visit<'_>, name: &str) -> Result<Page, CallFailure> {
     }
     let page = async {
         visit.site.wait_for_users().await;
-        match name {
-            "streams" => pages::streams::show(visit).await,
-            "stream" => pages::stream::show(visit).await,
-            "entry" => pages::entry::show(visit).await,
-            "group" => pages::group::show(visit).await,
-            "dead-letters" => pages::dead_letters::show(visit).await,
-            _ => pages::users::show(visit),
-        }
+        page.await
     };
     let late =
         |_| unavailable(format!("no shard has answered within {} s", PAGE_TIMEOUT.as_secs()));
-    timeout(PAGE_TIMEOUT, Box::pin(page)).await.map_err(late)?
+    timeout(PAGE_TIMEOUT, page).await.map_err(late)?
 }
 
 async fn change(visit: &Visit<'_>) -> Result<Next, CallFailure> {
     visit.site.wait_for_users().await;
-    match visit.params.get("action").unwrap_or_default() {
-        action @ ("redrive-all" | "discard-all") => bulk::step(visit, action).await,
-        action => changes::make(visit, action).await,
-    }
+    let word = visit.params.get("action").unwrap_or_default();
+    let unknown = || params::invalid("action", word, "one of the console's");
+    changes::make(visit, Action::of_word(word).ok_or_else(unknown)?).await
 }
 
 fn no_such_page() -> CallFailure {
@@ -227,7 +231,7 @@ fn failed(failure: &CallFailure, problems: &[ProblemFigures]) -> Page {
         @if status.is_server_error() { (parts::problems(problems)) }
         div.actions #back { button type="button" data-back { "Go back" } }
     };
-    let mut page = Page::new("-", status.canonical_reason().unwrap_or("Failed"), body);
+    let mut page = Page::apart(status.canonical_reason().unwrap_or("Failed"), body);
     page.status = status;
     page
 }

@@ -2,12 +2,14 @@
 
 use base::EntryId;
 use bytes::Bytes;
+use streams::Texts;
 use streams::error::Refusal;
 use streams::query::Query;
 use streams::reply::{ConsumerInfo, GroupStatus, Page, PendingStatus, Reply, StreamStatus};
 
 use super::backend::Backend;
 use super::failure::{CallFailure, refusal_failure};
+use super::range::Cursor;
 
 impl Backend {
     /// The first streams of all shards that have a prefix, from the key `from` on. The caller may not
@@ -37,6 +39,16 @@ impl Backend {
             return Err(CallFailure::unexpected_reply("a list of streams"));
         };
         page.items.pop().filter(|it| it.key == key).ok_or_else(|| refusal_failure(&Refusal::NoKey))
+    }
+
+    /// The fields of an entry, if it exists.
+    pub(crate) async fn entry(
+        &self,
+        key: &Bytes,
+        id: EntryId,
+    ) -> Result<Option<Texts>, CallFailure> {
+        let mut entries = Cursor::new(key.clone(), Some(id), id).read(self).await?;
+        Ok(entries.pop().and_then(|entry| entry.fields))
     }
 
     pub(crate) async fn length(&self, key: &Bytes) -> Result<u64, CallFailure> {

@@ -10,16 +10,17 @@ use super::changes::{Next, confirmation, counts};
 use super::scan::scan;
 use super::view::layout::Page;
 use super::view::link::Link;
+use super::view::routes::{Action, Done, View};
 use super::view::{names, parts, units};
 use super::visit::Visit;
 use crate::service::failure::CallFailure;
 use crate::service::range::Cursor;
 use crate::service::rights::Operation;
 
-pub(super) async fn step(visit: &Visit<'_>, action: &str) -> Result<Next, CallFailure> {
+pub(super) async fn step(visit: &Visit<'_>, action: Action) -> Result<Next, CallFailure> {
     let (operation, verb, done) = match action {
-        "redrive-all" => (Operation::Redrive, "Redrive", "redriven"),
-        _ => (Operation::DeleteEntries, "Delete", "removed"),
+        Action::RedriveAll => (Operation::Redrive, "Redrive", Done::Redriven),
+        _ => (Operation::DeleteEntries, "Delete", Done::Removed),
     };
     let params = &visit.params;
     let key = visit.name("key")?;
@@ -65,7 +66,7 @@ pub(super) async fn step(visit: &Visit<'_>, action: &str) -> Result<Next, CallFa
     let sum =
         |param, more: u64| params.number(param).ok().flatten().unwrap_or(0).saturating_add(more);
     let [count, kept, seen] = [sum("count", count), sum("kept", kept), sum("seen", scanned.count)];
-    let result = back.with("done", done).with("count", count).with("kept", kept);
+    let result = back.with("done", done.word()).with("count", count).with("kept", kept);
     let Some(next) = scanned.next else { return Ok(Next::GoTo(result)) };
     let state = visit
         .filtered(Link::change(action, &key))
@@ -76,9 +77,9 @@ pub(super) async fn step(visit: &Visit<'_>, action: &str) -> Result<Next, CallFa
         form.card.narrow #step method="post" action="./change" {
             (parts::hidden(&state.with("count", count).with("kept", kept).with("seen", seen)))
             progress value=(seen) max=(total.max(seen)) aria-label="Progress" {}
-            p { (units::count(count)) " " (done) ", " (units::count(seen)) " of " (units::count(total)) " looked at." }
+            p { (units::count(count)) " " (done.word()) ", " (units::count(seen)) " of " (units::count(total)) " looked at." }
             div.actions { button.primary { "Continue" } a.button href=(result) { "Stop" } }
         }
     };
-    Ok(Next::Show(Page::new("dead-letters", format!("{verb} all matches"), body)))
+    Ok(Next::Show(Page::new(View::DeadLetters, format!("{verb} all matches"), body)))
 }

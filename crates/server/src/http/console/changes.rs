@@ -12,12 +12,12 @@ use streams::command::{Add, Command, GroupStart, Keep, Nack, NackMode, Reference
 use streams::policy::{Policy, Retention};
 use streams::reply::{Deleted, Entry, Reply};
 
-use super::pages::entry;
 use super::view::layout::Page;
 use super::view::link::Link;
+use super::view::routes::{Action, Done, Endpoint, View};
 use super::view::{names, parts, sentences, units};
 use super::visit::Visit;
-use crate::http::params::{self, Params};
+use crate::http::params::Params;
 use crate::service::append::{self, Entries};
 use crate::service::checks::{self, StatedPolicy};
 use crate::service::failure::CallFailure;
@@ -38,19 +38,19 @@ struct Change {
     question: Option<String>,
     /// The page to show afterwards, and the word for [`done`].
     back: Link,
-    done: &'static str,
+    done: Done,
 }
 
-pub(super) async fn make(visit: &Visit<'_>, action: &str) -> Result<Next, CallFailure> {
+pub(super) async fn make(visit: &Visit<'_>, action: Action) -> Result<Next, CallFailure> {
     let change = match action {
-        "drain" | "undrain" => return drain(visit, action == "drain").await,
-        "append" | "resend" => return append(visit, action == "resend").await,
-        "create" => create(visit)?,
-        "retention" | "trim" | "delete" => of_stream(visit, action)?,
-        "remove" | "discard" | "redrive" => of_entries(visit, action)?,
-        "policy" | "seek" | "dismiss" => of_group(visit, action)?,
-        "requeue" | "acknowledge" => of_pending(visit, action == "requeue")?,
-        _ => return Err(params::invalid("action", action, "one of the console's")),
+        Action::Drain | Action::Undrain => return drain(visit, action == Action::Drain).await,
+        Action::Append | Action::Resend => return append(visit, action == Action::Resend).await,
+        Action::CreateStream | Action::CreateGroup => create(visit)?,
+        Action::SetRetention | Action::Trim | Action::DeleteStream => of_stream(visit, action)?,
+        Action::DeleteEntries | Action::Discard | Action::Redrive => of_entries(visit, action)?,
+        Action::SetPolicy | Action::Seek | Action::DeleteConsumer => of_group(visit, action)?,
+        Action::Requeue | Action::Acknowledge => of_pending(visit, action == Action::Requeue)?,
+        Action::RedriveAll | Action::DiscardAll => return super::bulk::step(visit, action).await,
     };
     let Change { operation, command, question, back, done } = change;
     let backend = visit.client.doing(operation)?;
@@ -63,7 +63,7 @@ pub(super) async fn make(visit: &Visit<'_>, action: &str) -> Result<Next, CallFa
         _ => failure,
     });
     let (count, kept) = counts(&reply?);
-    Ok(Next::GoTo(back.with("done", done).with("count", count).with("kept", kept)))
+    Ok(Next::GoTo(back.with("done", done.word()).with("count", count).with("kept", kept)))
 }
 
 /// How many things a command has changed, and how many dead letters it has had to leave.
@@ -81,27 +81,29 @@ pub(super) fn done(params: &Params) -> Option<String> {
     let [count, kept] =
         ["count", "kept"].map(|name| params.number(name).ok().flatten().unwrap_or(0));
     let entries = units::entries(count);
-    Some(match params.get("done")? {
-        "appended" => format!("Appended {entries}."),
-        "removed" => format!("Removed {entries}."),
-        "requeued" => format!("Requeued {entries}."),
-        "acknowledged" => format!("Acknowledged {entries}."),
-        "redriven" if kept == 0 => format!("Redrove {entries}."),
-        "redriven" => format!(
+    Some(match Done::of_word(params.get("done")?)? {
+        Done::Appended => format!("Appended {entries}."),
+        Done::Removed => format!("Removed {entries}."),
+        Done::Requeued => format!("Requeued {entries}."),
+        Done::Acknowledged => format!("Acknowledged {entries}."),
+        Done::Redriven if kept == 0 => format!("Redrove {entries}."),
+        Done::Redriven => format!(
             "Redrove {entries}. Left {}, whose entry or group no longer exists.",
             units::count(kept)
         ),
-        "created" => "Created.".to_owned(),
-        "saved" => "Saved.".to_owned(),
-        "deleted" => "Deleted.".to_owned(),
-        _ => return None,
+        Done::Created => "Created.".to_owned(),
+        Done::Saved => "Saved.".to_owned(),
+        Done::Deleted => "Deleted.".to_owned(),
+        Done::Dismissed => "Removed the consumer.".to_owned(),
     })
 }
 
 /// The page that asks, and then repeats the form; `None` if the form is that repetition.
 pub(super) fn confirmation(visit: &Visit<'_>, question: &str, back: &Link) -> Option<Page> {
-    let repeated =
-        visit.params.iter().fold(Link::to("change"), |link, (name, value)| link.with(name, value));
+    let repeated = visit
+        .params
+        .iter()
+        .fold(Link::endpoint(Endpoint::Change), |link, (name, value)| link.with(name, value));
     let body = html! {
         form.card.narrow method="post" action="./change" {
             p { (question) }
@@ -109,7 +111,7 @@ pub(super) fn confirmation(visit: &Visit<'_>, question: &str, back: &Link) -> Op
             div.actions { button.danger { "Confirm" } a.button href=(back) { "Cancel" } }
         }
     };
-    let mut page = Page::new("-", "Are you sure?", body);
+    let mut page = Page::apart("Are you sure?", body);
     // A script that posts a form must not take the question for a success.
     page.status = StatusCode::ACCEPTED;
     (!visit.params.has("confirmed")).then_some(page)
@@ -118,7 +120,7 @@ pub(super) fn confirmation(visit: &Visit<'_>, question: &str, back: &Link) -> Op
 async fn drain(visit: &Visit<'_>, drains: bool) -> Result<Next, CallFailure> {
     let node = NodeId(visit.params.number("node")?.unwrap_or(0));
     let backend = visit.client.doing(Operation::ChangeNodes)?;
-    let back = Link::to("cluster");
+    let back = Link::to(View::Cluster);
     let question = format!(
         "Drain node {node}? It gives up its leaderships, and its shards where other nodes can take them."
     );
@@ -127,7 +129,7 @@ async fn drain(visit: &Visit<'_>, drains: bool) -> Result<Next, CallFailure> {
     }
     let change = if drains { MemberChange::Drain(node) } else { MemberChange::Undrain(node) };
     backend.permit.change_nodes(&NodeMembers(visit.site.node.clone()), change).await?;
-    Ok(Next::GoTo(back.with("done", "saved")))
+    Ok(Next::GoTo(back.with("done", Done::Saved.word())))
 }
 
 async fn append(visit: &Visit<'_>, is_copy: bool) -> Result<Next, CallFailure> {
@@ -140,7 +142,7 @@ async fn append(visit: &Visit<'_>, is_copy: bool) -> Result<Next, CallFailure> {
         if let Some(page) = confirmation(visit, &question, &Link::entry(&key, id)) {
             return Ok(Next::Show(page));
         }
-        Vec::from_iter(entry::read(visit, &key, id).await?)
+        Vec::from_iter(visit.client.doing(Operation::Range)?.entry(&key, id).await?)
     } else {
         let json = visit.params.get("fields").unwrap_or_default();
         Entries::of_json(json.as_bytes(), visit.site.settings.entry_bytes_max)?.all
@@ -148,7 +150,7 @@ async fn append(visit: &Visit<'_>, is_copy: bool) -> Result<Next, CallFailure> {
     let is_list = entries.len() > 1;
     let ids = try_join_all(append::propose(&backend, &key, entries, None)).await;
     let ids = ids.map_err(|failure| if is_list { failure.after_changes() } else { failure })?;
-    Ok(Next::GoTo(Link::stream(&key).with("done", "appended").with("count", ids.len())))
+    Ok(Next::GoTo(Link::stream(&key).with("done", Done::Appended.word()).with("count", ids.len())))
 }
 
 fn create(visit: &Visit<'_>) -> Result<Change, CallFailure> {
@@ -180,20 +182,20 @@ fn create(visit: &Visit<'_>) -> Result<Change, CallFailure> {
             (Operation::Append, Command::AddIfLast { last_id: EntryId::MIN, add })
         }
     };
-    Ok(Change { operation, command, question: None, back, done: "created" })
+    Ok(Change { operation, command, question: None, back, done: Done::Created })
 }
 
 fn exact(keep: Keep) -> Trim {
     Trim { keep, approximate: false, limit: None, references: References::Keep }
 }
 
-fn of_stream(visit: &Visit<'_>, action: &str) -> Result<Change, CallFailure> {
+fn of_stream(visit: &Visit<'_>, action: Action) -> Result<Change, CallFailure> {
     let key = visit.name("key")?;
     let name = names::short(&key);
     let back = Link::stream(&key);
     let length = visit.params.number("length")?;
     Ok(match action {
-        "retention" => {
+        Action::SetRetention => {
             let age_ms =
                 visit.params.get("age").map(|it| units::parse_ms("age", it)).transpose()?;
             let bytes =
@@ -210,9 +212,15 @@ fn of_stream(visit: &Visit<'_>, action: &str) -> Result<Change, CallFailure> {
             let changes = Retention { age_ms, bytes, entries };
             let command = Command::SetRetention { key, changes, duration_ms: None, ids_max: None };
             let question = (kept != Retention::default()).then_some(question);
-            Change { operation: Operation::SetRetention, command, question, back, done: "saved" }
+            Change {
+                operation: Operation::SetRetention,
+                command,
+                question,
+                back,
+                done: Done::Saved,
+            }
         }
-        "trim" => {
+        Action::Trim => {
             let (keep, which) = match (length, visit.place("before")?) {
                 (Some(count), None) => {
                     (Keep::Newest(count), format!("but the newest {}", units::count(count)))
@@ -228,7 +236,7 @@ fn of_stream(visit: &Visit<'_>, action: &str) -> Result<Change, CallFailure> {
                 command: Command::Trim { key, trim: exact(keep) },
                 question,
                 back,
-                done: "removed",
+                done: Done::Removed,
             }
         }
         _ => Change {
@@ -237,8 +245,8 @@ fn of_stream(visit: &Visit<'_>, action: &str) -> Result<Change, CallFailure> {
             question: Some(format!(
                 "Delete {name}, with all its entries and groups? Only a backup brings it back."
             )),
-            back: Link::to("streams"),
-            done: "deleted",
+            back: Link::to(View::Streams),
+            done: Done::Deleted,
         },
     })
 }
@@ -257,22 +265,22 @@ fn selected(visit: &Visit<'_>) -> Result<Vec<EntryId>, CallFailure> {
     Ok(ids)
 }
 
-fn of_entries(visit: &Visit<'_>, action: &str) -> Result<Change, CallFailure> {
+fn of_entries(visit: &Visit<'_>, action: Action) -> Result<Change, CallFailure> {
     let key = visit.name("key")?;
     let ids = selected(visit)?;
-    let back = if action == "remove" {
+    let back = if action == Action::DeleteEntries {
         Link::stream(&key)
     } else {
         visit.filtered(Link::dead_letters(&key))
     };
-    if action == "redrive" {
+    if action == Action::Redrive {
         let command = Command::Redrive { key, ids, add_missing: visit.params.has("add_missing") };
         return Ok(Change {
             operation: Operation::Redrive,
             command,
             question: None,
             back,
-            done: "redriven",
+            done: Done::Redriven,
         });
     }
     let question = Some(format!(
@@ -285,17 +293,17 @@ fn of_entries(visit: &Visit<'_>, action: &str) -> Result<Change, CallFailure> {
         command: Command::Delete { key, ids },
         question,
         back,
-        done: "removed",
+        done: Done::Removed,
     })
 }
 
-fn of_group(visit: &Visit<'_>, action: &str) -> Result<Change, CallFailure> {
+fn of_group(visit: &Visit<'_>, action: Action) -> Result<Change, CallFailure> {
     let key = visit.name("key")?;
     let group = visit.name("group")?;
     let name = names::short(&group);
     let back = Link::group(&key, &group);
     Ok(match action {
-        "policy" => {
+        Action::SetPolicy => {
             let policy = Some(policy(visit)?).filter(|it| **it != Policy::default());
             let question = policy.is_none().then(|| {
                 format!("Remove the policy of {name}? Nothing is then delivered again by itself.")
@@ -305,10 +313,10 @@ fn of_group(visit: &Visit<'_>, action: &str) -> Result<Change, CallFailure> {
                 command: Command::SetPolicy { key, group, policy },
                 question,
                 back,
-                done: "saved",
+                done: Done::Saved,
             }
         }
-        "seek" => {
+        Action::Seek => {
             let (start, place) = match visit.params.get("to").unwrap_or_default().trim() {
                 "start" => (GroupStart::After(EntryId::MIN), "the first entry".to_owned()),
                 "end" => (GroupStart::Last, "the next new entry".to_owned()),
@@ -326,7 +334,7 @@ fn of_group(visit: &Visit<'_>, action: &str) -> Result<Change, CallFailure> {
                 command,
                 question: Some(question),
                 back,
-                done: "saved",
+                done: Done::Saved,
             }
         }
         _ => {
@@ -341,7 +349,7 @@ fn of_group(visit: &Visit<'_>, action: &str) -> Result<Change, CallFailure> {
                 command,
                 question: Some(question),
                 back,
-                done: "deleted",
+                done: Done::Deleted,
             }
         }
     })
@@ -374,7 +382,7 @@ fn of_pending(visit: &Visit<'_>, is_requeue: bool) -> Result<Change, CallFailure
             command,
             question: None,
             back,
-            done: "requeued",
+            done: Done::Requeued,
         });
     }
     let question = format!(
@@ -388,6 +396,6 @@ fn of_pending(visit: &Visit<'_>, is_requeue: bool) -> Result<Change, CallFailure
         command,
         question: Some(question),
         back,
-        done: "acknowledged",
+        done: Done::Acknowledged,
     })
 }

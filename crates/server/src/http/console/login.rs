@@ -8,6 +8,7 @@ use maud::html;
 use super::sessions::Sessions;
 use super::view::layout::Page;
 use super::view::link::Link;
+use super::view::routes::Endpoint;
 use crate::access::caller::{CONSOLE, Caller};
 use crate::http::guard;
 use crate::http::params::Params;
@@ -79,7 +80,7 @@ impl Login<'_> {
 /// The form. `page` and `query` are those of the view to show afterwards.
 pub(super) fn form(page: &str, query: &str, has_failed: bool) -> Page {
     let body = html! {
-        form.card.narrow method="post" action=(Link::to("login").with("page", page).with("query", query)) {
+        form.card.narrow method="post" action=(Link::endpoint(Endpoint::Login).with("page", page).with("query", query)) {
             @if has_failed { p.notice.bad role="alert" { "Wrong user or password." } }
             label { span.label { "User" } input name="user" placeholder="default" autocomplete="username" autocapitalize="off"; }
             label { span.label { "Password" } input type="password" name="password" autocomplete="current-password"; }
@@ -87,7 +88,7 @@ pub(super) fn form(page: &str, query: &str, has_failed: bool) -> Page {
             p.muted { "With the user and the password of your Redis clients." }
         }
     };
-    let mut page = Page::new("-", "Log in", body);
+    let mut page = Page::apart("Log in", body);
     page.status = StatusCode::UNAUTHORIZED;
     page
 }

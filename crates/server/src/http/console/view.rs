@@ -7,5 +7,6 @@ pub(super) mod layout;
 pub(super) mod link;
 pub(super) mod names;
 pub(super) mod parts;
+pub(super) mod routes;
 pub(super) mod sentences;
 pub(super) mod units;

@@ -12,6 +12,9 @@ use crate::http::params::{self, Params};
 use crate::http::site::{Client, Site};
 use crate::service::failure::{CallFailure, Code};
 
+/// 128 bits.
+const ONCE_DIGITS: usize = 32;
+
 pub(super) struct Visit<'a> {
     pub(super) site: &'a Site,
     pub(super) history: &'a History,
@@ -60,6 +63,11 @@ impl Visit<'_> {
         let (host, port) = self.site.settings.resp.rsplit_once(':').unwrap_or_default();
         format!("redis-cli -h {} -p {port}", host.trim_matches(['[', ']']))
     }
+}
+
+/// The target of a form that must append only once, even if the browser sends it twice.
+pub(super) fn once(link: Link) -> Link {
+    link.with("once", base::random_hex(ONCE_DIGITS))
 }
 
 /// A part of a page, or a line in its place if the caller may not see it or the cluster lacks its format.

@@ -7,6 +7,7 @@ use shards::{NodeState, NodeStatus, PeerStatus, ShardPlacement, SplitStage};
 use crate::http::console::history::Nodes;
 use crate::http::console::view::layout::Page;
 use crate::http::console::view::link::Link;
+use crate::http::console::view::routes::{Action, View};
 use crate::http::console::view::{parts, units};
 use crate::http::console::visit::Visit;
 use crate::metrics::figures::Figures;
@@ -31,11 +32,11 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Page {
         (parts::card("nodes", "Nodes", parts::table(&node_heads, node_rows)))
         (parts::card("shards", "Shards", parts::table(&["Shard", "Slots~", "#Keys~", "Replicas", "Under way"], shard_rows)))
     };
-    Page::new("cluster", "Cluster", body).live(true)
+    Page::new(View::Cluster, "Cluster", body).live(true)
 }
 
 fn node(visit: &Visit<'_>, peer: &PeerStatus, figures: Option<&Figures>) -> Markup {
-    let change = |action| Link::to("change").with("action", action).with("node", peer.node);
+    let change = |action| Link::action(action).with("node", peer.node);
     let is_behind = figures.is_some_and(|it| !it.is_ready);
     let measured = figures.filter(|_| visit.client.may(Operation::Monitor, []));
     html! {
@@ -70,8 +71,8 @@ fn node(visit: &Visit<'_>, peer: &PeerStatus, figures: Option<&Figures>) -> Mark
             }
             td.number {
                 @if visit.client.may(Operation::ChangeNodes, []) {
-                    @if peer.state == NodeState::Active { (parts::button(&change("drain"), "Drain")) }
-                    @if peer.state == NodeState::Draining { (parts::button(&change("undrain"), "Undrain")) }
+                    @if peer.state == NodeState::Active { (parts::button(&change(Action::Drain), "Drain")) }
+                    @if peer.state == NodeState::Draining { (parts::button(&change(Action::Undrain), "Undrain")) }
                 }
             }
         }

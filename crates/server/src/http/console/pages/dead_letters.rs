@@ -12,6 +12,7 @@ use super::entry::may_redrive;
 use crate::http::console::scan::{Scanned, scan};
 use crate::http::console::view::layout::Page;
 use crate::http::console::view::link::Link;
+use crate::http::console::view::routes::{Action, View};
 use crate::http::console::view::{fields, names, parts, sentences, units};
 use crate::http::console::visit::Visit;
 use crate::service::backend::Backend;
@@ -19,7 +20,7 @@ use crate::service::failure::CallFailure;
 use crate::service::range::Cursor;
 use crate::service::rights::Operation;
 
-const SECTION: &str = "dead-letters";
+const SECTION: View = View::DeadLetters;
 const PAGE_LETTERS: usize = 50;
 
 /// The reasons are those of this many newest dead letters, and the most frequent of them.
@@ -130,21 +131,21 @@ fn letters(visit: &Visit<'_>, key: &Bytes, scanned: &Scanned, last: EntryId) -> 
                         p.muted { span.tag.bad { bdi { (names::short(&story.reason)) } } " " (sentences::story(story)) }
                     }
                 }
-                td.number { @if may_redrive { button formaction=(to("redrive").with("only", id)) { "Redrive" } } }
+                td.number { @if may_redrive { button formaction=(to(Action::Redrive).with("only", id)) { "Redrive" } } }
             }
         }
     };
     html! {
-        form method="post" action=(to("redrive")) {
+        form method="post" action=(to(Action::Redrive)) {
             div.pager {
                 span.muted { (units::counted(scanned.found.len() as u64, "match", "matches")) " in " (units::entries(scanned.count)) @if scanned.next.is_some() { " so far" } }
                 @if may_redrive {
                     button { "Redrive selected" }
-                    button formaction=(to("redrive-all").with("until", last)) { "Redrive all matches" }
+                    button formaction=(to(Action::RedriveAll).with("until", last)) { "Redrive all matches" }
                 }
                 @if may_delete {
-                    button formaction=(to("discard")) { "Delete selected" }
-                    button formaction=(to("discard-all").with("until", last)) { "Delete all matches" }
+                    button formaction=(to(Action::Discard)) { "Delete selected" }
+                    button formaction=(to(Action::DiscardAll).with("until", last)) { "Delete all matches" }
                 }
                 @if let Some(next) = scanned.next { a.button href=(visit.filtered(Link::dead_letters(key)).with("from", next)) { "Continue" } }
             }

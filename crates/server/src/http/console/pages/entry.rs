@@ -10,6 +10,7 @@ use streams::{ReadStory, Texts};
 use crate::http::console::scan::scan;
 use crate::http::console::view::layout::Page;
 use crate::http::console::view::link::Link;
+use crate::http::console::view::routes::{Action, View};
 use crate::http::console::view::{fields, names, parts, sentences, units};
 use crate::http::console::visit::{Visit, or_reason};
 use crate::service::failure::CallFailure;
@@ -23,7 +24,7 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
     let key = visit.name("key")?;
     let id = visit.selected()?[0];
     let may = |operation| visit.client.may_use(operation, &key);
-    let found = read(visit, &key, id).await;
+    let found = async { visit.client.doing(Operation::Range)?.entry(&key, id).await }.await;
     let fields = found.clone().ok().flatten();
     let story = fields.as_ref().and_then(ReadStory::of);
     let shown = found.map(|found| match (&story, found) {
@@ -44,11 +45,11 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
         }
         @if fields.is_some() {
             div.actions {
-                @if story.is_some() && may_redrive(visit, &key) { (parts::button(&to("redrive"), "Redrive")) }
-                @if story.is_none() && may(Operation::Append) { (parts::button(&to("resend"), "Send again")) }
-                a.button href=(Link::to("export").name("key", &key).with("from", id).with("until", id)) { "Export" }
+                @if story.is_some() && may_redrive(visit, &key) { (parts::button(&to(Action::Redrive), "Redrive")) }
+                @if story.is_none() && may(Operation::Append) { (parts::button(&to(Action::Resend), "Send again")) }
+                a.button href=(Link::export(&key).with("from", id).with("until", id)) { "Export" }
                 @if may(Operation::DeleteEntries) {
-                    (parts::button(&to(if story.is_some() { "discard" } else { "remove" }), "Delete"))
+                    (parts::button(&to(if story.is_some() { Action::Discard } else { Action::DeleteEntries }), "Delete"))
                 }
                 span.muted { (units::time(id.ms)) }
             }
@@ -60,26 +61,15 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
     };
     Ok(match story {
         Some(_) => {
-            Page::new("dead-letters", id.to_string(), body).below(Link::dead_letters(&key), &key)
+            Page::new(View::DeadLetters, id.to_string(), body).below(Link::dead_letters(&key), &key)
         }
-        None => Page::new("streams", id.to_string(), body).below(Link::stream(&key), &key),
+        None => Page::new(View::Streams, id.to_string(), body).below(Link::stream(&key), &key),
     })
 }
 
 pub(crate) fn may_redrive(visit: &Visit<'_>, key: &[u8]) -> bool {
     let objects: [Object<'_>; 2] = [Operation::Redrive.key(key), rights::of_redrive(None)];
     visit.client.may(Operation::Redrive, objects)
-}
-
-/// The fields of an entry, if it exists.
-pub(crate) async fn read(
-    visit: &Visit<'_>,
-    key: &Bytes,
-    id: EntryId,
-) -> Result<Option<Texts>, CallFailure> {
-    let backend = visit.client.doing(Operation::Range)?;
-    let mut entries = Cursor::new(key.clone(), Some(id), id).read(&backend).await?;
-    Ok(entries.pop().and_then(|entry| entry.fields))
 }
 
 async fn fates(visit: &Visit<'_>, key: &Bytes, id: EntryId) -> Result<Markup, CallFailure> {

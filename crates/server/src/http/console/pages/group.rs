@@ -12,6 +12,7 @@ use crate::http::console::history::Aged;
 use crate::http::console::view::chart::chart;
 use crate::http::console::view::layout::Page;
 use crate::http::console::view::link::Link;
+use crate::http::console::view::routes::{Action, View};
 use crate::http::console::view::{names, parts, sentences, units};
 use crate::http::console::visit::{Visit, or_reason};
 use crate::service::failure::CallFailure;
@@ -62,7 +63,7 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
         }
         (parts::card("pending", "Pending entries", or_reason(pending)?))
     };
-    Ok(Page::new("streams", names::short(&status.info.name), body)
+    Ok(Page::new(View::Streams, names::short(&status.info.name), body)
         .below(Link::stream(key), key)
         .live(true))
 }
@@ -92,7 +93,7 @@ impl Subject<'_> {
         self.visit.client.may_use(operation, &self.key)
     }
 
-    fn to(&self, action: &str) -> Link {
+    fn to(&self, action: Action) -> Link {
         Link::change(action, &self.key).name("group", &self.status.info.name)
     }
 
@@ -104,7 +105,7 @@ impl Subject<'_> {
         let example = format!("{{{}}}:dead", names::short(&self.key));
         html! {
             @if self.may(Operation::SetPolicy) {
-                (parts::action("Edit the policy", &self.to("policy"), "Save", html! {
+                (parts::action("Edit the policy", &self.to(Action::SetPolicy), "Save", html! {
                     (parts::input("Ack wait", "ack_wait", policy.ack_wait_ms.map(units::exact_span).as_deref(), "none, or 30s"))
                     (parts::input("Back-off", "backoff", Some(&backoff.join(", ")), "none, or 1s, 10s, 1m"))
                     (parts::input("Deliveries at most", "deliveries_max", dead.map(|it| it.deliveries_max.to_string()).as_deref(), "no limit"))
@@ -114,7 +115,7 @@ impl Subject<'_> {
                 }))
             }
             @if self.may(Operation::SeekGroup) {
-                (parts::action("Seek", &self.to("seek"), "Seek", parts::input("Go on from", "to", None, "start, end, id, UTC time, or 1h ago")))
+                (parts::action("Seek", &self.to(Action::Seek), "Seek", parts::input("Go on from", "to", None, "start, end, id, UTC time, or 1h ago")))
             }
         }
     }
@@ -137,7 +138,7 @@ impl Subject<'_> {
                     td.number { (units::count(it.pending_count)) }
                     td.number { (units::span(it.idle_ms)) " ago" }
                     td.number {
-                        @if self.may(Operation::DeleteConsumer) { (parts::button(&self.to("dismiss").name("consumer", &it.name), "Remove")) }
+                        @if self.may(Operation::DeleteConsumer) { (parts::button(&self.to(Action::DeleteConsumer).name("consumer", &it.name), "Remove")) }
                     }
                 }
             }
@@ -168,10 +169,10 @@ impl Subject<'_> {
             }
         };
         Ok(html! {
-            form method="post" action=(self.to("acknowledge")) {
+            form method="post" action=(self.to(Action::Acknowledge)) {
                 div.pager {
                     @if !all.is_empty() && status.policy.is_some() && self.may(Operation::Requeue) {
-                        button formaction=(self.to("requeue")) { "Requeue selected" }
+                        button formaction=(self.to(Action::Requeue)) { "Requeue selected" }
                     }
                     @if !all.is_empty() && self.may(Operation::Acknowledge) { button { "Acknowledge selected" } }
                     @if from.is_some() { a.button href=(first) { "First page" } }

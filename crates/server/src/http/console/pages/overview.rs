@@ -10,6 +10,7 @@ use crate::http::console::history::{Aged, Nodes, Rates};
 use crate::http::console::view::chart::chart;
 use crate::http::console::view::layout::Page;
 use crate::http::console::view::link::Link;
+use crate::http::console::view::routes::View;
 use crate::http::console::view::{names, parts, units};
 use crate::http::console::visit::Visit;
 use crate::metrics::figures::ProblemFigures;
@@ -53,7 +54,7 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Page {
             (parts::card("behind", "Groups that lag most", lagging(visit, &nodes)))
         }
     };
-    Page::new("", "Overview", body).live(true)
+    Page::new(View::Overview, "Overview", body).live(true)
 }
 
 /// What this node sees, and what the others say of themselves.

@@ -8,8 +8,9 @@ use streams::policy::Retention;
 use crate::http::console::scan::{Scanned, scan};
 use crate::http::console::view::layout::Page;
 use crate::http::console::view::link::Link;
+use crate::http::console::view::routes::{Action, View};
 use crate::http::console::view::{fields, names, parts, sentences, units};
-use crate::http::console::visit::{Visit, or_reason};
+use crate::http::console::visit::{Visit, once, or_reason};
 use crate::service::failure::CallFailure;
 use crate::service::range::Cursor;
 use crate::service::rights::Operation;
@@ -52,8 +53,8 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
         (parts::search(&Link::stream(&key), inputs))
         (parts::card("entries", "Entries", or_reason(entries)?))
     };
-    let page = Page::new("streams", names::short(&key), body);
-    Ok(page.below(Link::to("streams"), b"Streams").live(visit.params.has("live")))
+    let page = Page::new(View::Streams, names::short(&key), body);
+    Ok(page.below(Link::to(View::Streams), b"Streams").live(visit.params.has("live")))
 }
 
 fn actions(visit: &Visit<'_>, key: &Bytes, retention: Option<Retention>) -> Markup {
@@ -61,7 +62,7 @@ fn actions(visit: &Visit<'_>, key: &Bytes, retention: Option<Retention>) -> Mark
     let to = |action| Link::change(action, key);
     html! {
         @if may(Operation::Append) {
-            (parts::action("Append", &to("append"), "Append", html! {
+            (parts::action("Append", &once(to(Action::Append)), "Append", html! {
                 label {
                     span.label { "Fields as JSON" }
                     textarea name="fields" rows="4" spellcheck="false" placeholder=r#"{"item": 7}"# {}
@@ -69,30 +70,30 @@ fn actions(visit: &Visit<'_>, key: &Bytes, retention: Option<Retention>) -> Mark
             }))
         }
         @if may(Operation::CreateGroup) {
-            (parts::action("New group", &to("create"), "Create", html! {
+            (parts::action("New group", &to(Action::CreateGroup), "Create", html! {
                 (parts::input("Name", "group", None, "billing"))
                 (parts::checkbox("Only entries from now on", "end", false))
             }))
         }
         @if let Some(it) = retention.filter(|_| may(Operation::SetRetention)) {
-            (parts::action("Retention", &to("retention"), "Set", html! {
+            (parts::action("Retention", &to(Action::SetRetention), "Set", html! {
                 (parts::input("Age", "age", it.age_ms.map(units::exact_span).as_deref(), "no limit, or 7d"))
                 (parts::input("Size", "size", it.bytes.map(units::exact_size).as_deref(), "no limit, or 10 GiB"))
                 (parts::input("Entries", "length", it.entries.map(|it| it.to_string()).as_deref(), "no limit"))
             }))
         }
         @if may(Operation::Trim) {
-            (parts::action("Trim", &to("trim"), "Trim", html! {
+            (parts::action("Trim", &to(Action::Trim), "Trim", html! {
                 (parts::input("Keep this many newest entries", "length", None, "1000"))
                 (parts::input("Or remove those before", "before", None, "id, UTC time, or 7d ago"))
             }))
         }
         @if may(Operation::Range) {
-            a.button href=(visit.filtered(Link::to("export").name("key", key))) {
+            a.button href=(visit.filtered(Link::export(key))) {
                 @if visit.params.has("q") { "Export the matches" } @else { "Export" }
             }
         }
-        @if may(Operation::DeleteStream) { (parts::button(&to("delete"), "Delete")) }
+        @if may(Operation::DeleteStream) { (parts::button(&to(Action::DeleteStream), "Delete")) }
     }
 }
 

@@ -5,6 +5,7 @@ use streams::reply::StreamStatus;
 
 use crate::http::console::view::layout::Page;
 use crate::http::console::view::link::Link;
+use crate::http::console::view::routes::{Action, View};
 use crate::http::console::view::{names, parts, sentences, units};
 use crate::http::console::visit::Visit;
 use crate::service::failure::CallFailure;
@@ -19,16 +20,16 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
         [prefix, visit.params.get("from")].map(|it| names::bytes(it.unwrap_or_default()));
     let mut page = backend.streams(prefix_bytes, from, PAGE_STREAMS).await?;
     page.items.retain(|it| backend.permit.sees(&it.key));
-    let first = Link::to("streams").with_some("prefix", prefix);
+    let first = Link::to(View::Streams).with_some("prefix", prefix);
     let new = html! {
         (parts::input("Name", "key", None, "orders"))
         (parts::input("Its first consumer group, if any", "group", None, "billing"))
     };
     let body = html! {
         @if visit.client.may(Operation::Append, []) || visit.client.may(Operation::CreateGroup, []) {
-            div.actions #actions { (parts::action("New stream", &Link::to("change").with("action", "create"), "Create", new)) }
+            div.actions #actions { (parts::action("New stream", &Link::action(Action::CreateStream), "Create", new)) }
         }
-        (parts::search(&Link::to("streams"), parts::input("Name begins with", "prefix", prefix, "orders")))
+        (parts::search(&Link::to(View::Streams), parts::input("Name begins with", "prefix", prefix, "orders")))
         section.card #list aria-label="Streams" {
             @if !page.items.is_empty() {
                 (list(&page.items, visit.now_ms))
@@ -43,7 +44,7 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
             }
         }
     };
-    Ok(Page::new("streams", "Streams", body).live(true))
+    Ok(Page::new(View::Streams, "Streams", body).live(true))
 }
 
 fn list(streams: &[StreamStatus], now_ms: u64) -> Markup {

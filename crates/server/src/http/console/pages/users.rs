@@ -3,6 +3,7 @@
 use maud::html;
 
 use crate::http::console::view::layout::Page;
+use crate::http::console::view::routes::View;
 use crate::http::console::view::{names, parts};
 use crate::http::console::visit::Visit;
 use crate::service::failure::CallFailure;
@@ -31,7 +32,7 @@ pub(crate) fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
         section.card aria-label="Users" { (parts::table(&["User", "Login", "Rights"], rows)) }
         (parts::empty("Users are those of Redis's ACL. This adds one who can look, and change nothing:", Some(command)))
     };
-    Ok(Page::new("users", "Users", body))
+    Ok(Page::new(View::Users, "Users", body))
 }
 
 /// The rules of a user, without its flags and the hashes of its passwords.

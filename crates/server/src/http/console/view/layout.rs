@@ -4,21 +4,22 @@ use axum::http::StatusCode;
 use maud::{DOCTYPE, Markup, html};
 
 use super::link::Link;
+use super::routes::{Endpoint, View};
 use super::{names, parts, units};
 
 /// The entries of the navigation: their pages and their names.
-const SECTIONS: [(&str, &str); 5] = [
-    ("", "Overview"),
-    ("streams", "Streams"),
-    ("dead-letters", "Dead letters"),
-    ("cluster", "Cluster"),
-    ("users", "Users"),
+const SECTIONS: [(View, &str); 5] = [
+    (View::Overview, "Overview"),
+    (View::Streams, "Streams"),
+    (View::DeadLetters, "Dead letters"),
+    (View::Cluster, "Cluster"),
+    (View::Users, "Users"),
 ];
 
 pub(crate) struct Page {
     pub(crate) title: String,
     /// The page of the navigation that it belongs to.
-    section: &'static str,
+    section: Option<View>,
     /// The stream or other page that it is a part of.
     parent: Option<(Link, String)>,
     /// Whether the script fetches it again each second.
@@ -52,10 +53,15 @@ pub(crate) enum Visitor<'a> {
 }
 
 impl Page {
-    pub(crate) fn new(section: &'static str, title: impl Into<String>, body: Markup) -> Self {
+    pub(crate) fn new(section: View, title: impl Into<String>, body: Markup) -> Self {
+        Self { section: Some(section), ..Self::apart(title, body) }
+    }
+
+    /// A page that belongs to no entry of the navigation.
+    pub(crate) fn apart(title: impl Into<String>, body: Markup) -> Self {
         Self {
             title: title.into(),
-            section,
+            section: None,
             parent: None,
             is_live: false,
             status: StatusCode::OK,
@@ -112,7 +118,7 @@ impl Page {
                 @if is_known {
                     nav aria-label="Pages" {
                         @for (page, name) in SECTIONS {
-                            a href=(Link::to(page)) aria-current=[(page == self.section).then_some("page")] { (name) }
+                            a href=(Link::to(page)) aria-current=[(Some(page) == self.section).then_some("page")] { (name) }
                         }
                     }
                     div.who #who {
@@ -124,7 +130,7 @@ impl Page {
                             Visitor::Anonymous { may_log_in: true } => { a href="./login" { "Log in" } }
                             Visitor::User { name, has_session } => {
                                 (names::shown(name))
-                                @if has_session { (parts::button(&Link::to("logout"), "Log out")) }
+                                @if has_session { (parts::button(&Link::endpoint(Endpoint::Logout), "Log out")) }
                             }
                             Visitor::Stranger | Visitor::Anonymous { may_log_in: false } => {}
                         }

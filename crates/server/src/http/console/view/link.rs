@@ -6,6 +6,7 @@ use std::fmt::{self, Display};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::names;
+use super::routes::{Action, Endpoint, View};
 
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b':');
 
@@ -16,30 +17,46 @@ pub(crate) struct Link {
 }
 
 impl Link {
-    /// The overview has the empty name.
-    pub(crate) fn to(page: &str) -> Self {
-        Self { page: format!("./{page}"), params: Vec::new() }
+    pub(crate) fn to(view: View) -> Self {
+        Self::of_path(view.word())
+    }
+
+    pub(crate) fn endpoint(endpoint: Endpoint) -> Self {
+        Self::of_path(endpoint.word())
+    }
+
+    fn of_path(path: &str) -> Self {
+        Self { page: format!("./{path}"), params: Vec::new() }
     }
 
     pub(crate) fn stream(key: &[u8]) -> Self {
-        Self::to("stream").name("key", key)
+        Self::to(View::Stream).name("key", key)
     }
 
     pub(crate) fn group(key: &[u8], group: &[u8]) -> Self {
-        Self::to("group").name("key", key).name("group", group)
+        Self::to(View::Group).name("key", key).name("group", group)
     }
 
     pub(crate) fn entry(key: &[u8], id: impl Display) -> Self {
-        Self::to("entry").name("key", key).with("id", id)
+        Self::to(View::Entry).name("key", key).with("id", id)
     }
 
     pub(crate) fn dead_letters(key: &[u8]) -> Self {
-        Self::to("dead-letters").name("key", key)
+        Self::to(View::DeadLetters).name("key", key)
+    }
+
+    pub(crate) fn export(key: &[u8]) -> Self {
+        Self::endpoint(Endpoint::Export).name("key", key)
+    }
+
+    /// The target of a form.
+    pub(crate) fn action(action: Action) -> Self {
+        Self::endpoint(Endpoint::Change).with("action", action.word())
     }
 
     /// The target of a form that changes something about a stream.
-    pub(crate) fn change(action: &str, key: &[u8]) -> Self {
-        Self::to("change").with("action", action).name("key", key)
+    pub(crate) fn change(action: Action, key: &[u8]) -> Self {
+        Self::action(action).name("key", key)
     }
 
     pub(crate) fn with(mut self, param: &str, value: impl Display) -> Self {

@@ -1,0 +1,97 @@
+//! What a URL of the console can name, and the word for each.
+
+/// Declares an enum whose variants each have a word in URLs.
+macro_rules! worded {
+    ($(#[$doc:meta])* $name:ident { $($(#[$note:meta])* $variant:ident = $word:literal,)* }) => {
+        $(#[$doc])*
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub(crate) enum $name {
+            $($(#[$note])* $variant,)*
+        }
+
+        impl $name {
+            pub(crate) fn word(self) -> &'static str {
+                match self {
+                    $(Self::$variant => $word,)*
+                }
+            }
+
+            pub(crate) fn of_word(word: &str) -> Option<Self> {
+                match word {
+                    $($word => Some(Self::$variant),)*
+                    _ => None,
+                }
+            }
+        }
+    };
+}
+
+worded! {
+    /// A path that shows a page, and changes nothing.
+    View {
+        Overview = "",
+        Streams = "streams",
+        Stream = "stream",
+        Entry = "entry",
+        Group = "group",
+        DeadLetters = "dead-letters",
+        Cluster = "cluster",
+        Users = "users",
+    }
+}
+
+worded! {
+    /// A path that is no view.
+    Endpoint {
+        Login = "login",
+        Logout = "logout",
+        /// Takes the forms, each with its [`Action`].
+        Change = "change",
+        Export = "export",
+    }
+}
+
+worded! {
+    /// What a form asks for.
+    Action {
+        /// With its first group, if the form names one.
+        CreateStream = "create",
+        SetRetention = "retention",
+        Trim = "trim",
+        DeleteStream = "delete",
+        Append = "append",
+        /// Appends a copy of an entry.
+        Resend = "resend",
+        DeleteEntries = "remove",
+        Redrive = "redrive",
+        RedriveAll = "redrive-all",
+        /// Deletes dead letters.
+        Discard = "discard",
+        DiscardAll = "discard-all",
+        CreateGroup = "create-group",
+        SetPolicy = "policy",
+        Seek = "seek",
+        DeleteConsumer = "dismiss",
+        Requeue = "requeue",
+        Acknowledge = "acknowledge",
+        Drain = "drain",
+        Undrain = "undrain",
+    }
+}
+
+worded! {
+    /// What the change that has led to a page has done.
+    Done {
+        Appended = "appended",
+        Removed = "removed",
+        Requeued = "requeued",
+        Acknowledged = "acknowledged",
+        Redriven = "redriven",
+        Created = "created",
+        Saved = "saved",
+        /// A stream.
+        Deleted = "deleted",
+        /// A consumer.
+        Dismissed = "dismissed",
+    }
+}
