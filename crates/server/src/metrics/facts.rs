@@ -31,10 +31,25 @@ impl Facts {
     }
 }
 
-/// The resident memory of the process, on Linux.
+/// The resident memory of the process, on Linux; elsewhere 0.
 pub(crate) fn resident_bytes() -> u64 {
-    const PAGE_BYTES: u64 = 4096;
-    let statm = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
-    let pages = statm.split(' ').nth(1).and_then(|pages| pages.parse::<u64>().ok());
-    pages.unwrap_or(0) * PAGE_BYTES
+    // Not `statm`: it counts pages, whose size differs between machines.
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    resident_kib(&status).unwrap_or(0) << 10
+}
+
+fn resident_kib(status: &str) -> Option<u64> {
+    let value = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+    value.strip_suffix("kB")?.trim().parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn resident_memory_does_not_depend_on_the_size_of_pages() {
+        assert_eq!(resident_kib("VmHWM:\t    9000 kB\nVmRSS:\t    1664 kB\n"), Some(1664));
+        assert_eq!(resident_kib(""), None);
+    }
 }

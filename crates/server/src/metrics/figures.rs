@@ -126,12 +126,19 @@ impl ShardFigures {
 impl GroupFigures {
     fn of(((key, group), backlog): ((Bytes, Bytes), Backlog)) -> Option<Self> {
         let Backlog { lag, pending, oldest_ms, dead_letters, dead_letter_key, .. } = backlog;
-        let names = [key, group, dead_letter_key.unwrap_or_default()];
-        if names.iter().any(|name| name.len() > NAME_BYTES_MAX) {
+        let dead_letter_key = dead_letter_key.unwrap_or_default();
+        if [&key, &group, &dead_letter_key].iter().any(|name| name.len() > NAME_BYTES_MAX) {
             return None;
         }
-        let [key, group, dead_letter_key] = names.map(Vec::from);
-        Some(Self { key, group, lag, pending, oldest_ms, dead_letters, dead_letter_key })
+        Some(Self {
+            key: key.into(),
+            group: group.into(),
+            lag,
+            pending,
+            oldest_ms,
+            dead_letters,
+            dead_letter_key: dead_letter_key.into(),
+        })
     }
 
     /// Entries that the group has yet to read or to acknowledge.
@@ -147,6 +154,7 @@ impl ProblemFigures {
     }
 }
 
+/// The groups that are farthest behind, and of the others those with most dead letters.
 fn notable(groups: &Groups) -> Vec<GroupFigures> {
     let mut all: Vec<_> = groups.named().into_iter().filter_map(GroupFigures::of).collect();
     all.sort_by_key(|it| Reverse(it.unhandled()));

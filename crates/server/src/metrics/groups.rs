@@ -3,9 +3,9 @@
 //! no question crosses the network.
 //!
 //! Labels must be bounded, so at most [`GROUPS_MAX`] groups are shown: those with most unacknowledged,
-//! lost or dead entries. A refresh looks at the streams of the groups shown, at streams whose groups were read through this
-//! node, and at the next [`STREAMS_PER_REFRESH`] streams of each shard. Where a shard has more, a group that
-//! nobody reads is found some refreshes later.
+//! lost or dead entries. A refresh looks at the streams of the groups shown, at streams whose groups
+//! were read through this node, and at the next [`STREAMS_PER_REFRESH`] streams of each shard. Where a
+//! shard has more, a group that nobody reads is found some refreshes later.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

@@ -27,16 +27,38 @@ pub(super) static CONNECTIONS_REFUSED: AtomicU64 = AtomicU64::new(0);
 /// Seconds since 1970; 0 without certificates.
 pub(crate) static CERTIFICATE_EXPIRY: AtomicU64 = AtomicU64::new(0);
 
-/// By the position of their reason in [`REFUSAL_REASONS`].
-pub(super) static REFUSALS: [AtomicU64; REFUSAL_REASONS.len()] = [const { AtomicU64::new(0) }; _];
+/// By the number of their [`Refusal`].
+pub(super) static REFUSALS: [AtomicU64; Refusal::ALL.len()] = [const { AtomicU64::new(0) }; _];
 /// By the number of their [`Port`].
 pub(super) static REQUESTS: [AtomicU64; Port::ALL.len()] = [const { AtomicU64::new(0) }; _];
 pub(super) static REQUEST_LATENCY: [Histogram; Port::ALL.len()] = [const { Histogram::new() }; _];
 /// When this node has last sent each shard to a backup, in seconds since 1970.
 pub(super) static BACKUPS: Mutex<BTreeMap<ShardId, u64>> = const_mutex(BTreeMap::new());
 
-pub(super) const REFUSAL_REASONS: [&str; 5] =
-    ["no_leader", "overloaded", "disk_full", "format", "stopping"];
+/// Why a write certainly did not happen.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Refusal {
+    NoLeader,
+    Overloaded,
+    DiskFull,
+    Format,
+    Stopping,
+}
+
+impl Refusal {
+    pub(super) const ALL: [Self; 5] =
+        [Self::NoLeader, Self::Overloaded, Self::DiskFull, Self::Format, Self::Stopping];
+
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::NoLeader => "no_leader",
+            Self::Overloaded => "overloaded",
+            Self::DiskFull => "disk_full",
+            Self::Format => "format",
+            Self::Stopping => "stopping",
+        }
+    }
+}
 
 /// The ways in for clients.
 #[derive(Clone, Copy, Debug)]
@@ -104,17 +126,18 @@ fn write_done(elapsed: Duration, outcome: &Outcome) {
         Err(ProposeError::Unknown) => {
             WRITES_UNKNOWN.fetch_add(1, Ordering::Relaxed);
         }
-        Err(ProposeError::NotLeader { .. } | ProposeError::Expired) => count_refusal("no_leader"),
-        Err(ProposeError::Overloaded(_)) => count_refusal("overloaded"),
-        Err(ProposeError::DiskFull(_)) => count_refusal("disk_full"),
-        Err(ProposeError::NeedsFormat { .. }) => count_refusal("format"),
-        Err(ProposeError::Stopped) => count_refusal("stopping"),
+        Err(ProposeError::NotLeader { .. } | ProposeError::Expired) => {
+            count_refusal(Refusal::NoLeader)
+        }
+        Err(ProposeError::Overloaded(_)) => count_refusal(Refusal::Overloaded),
+        Err(ProposeError::DiskFull(_)) => count_refusal(Refusal::DiskFull),
+        Err(ProposeError::NeedsFormat { .. }) => count_refusal(Refusal::Format),
+        Err(ProposeError::Stopped) => count_refusal(Refusal::Stopping),
     }
 }
 
-fn count_refusal(reason: &str) {
-    let at = REFUSAL_REASONS.iter().position(|it| *it == reason).expect("all reasons are listed");
-    REFUSALS[at].fetch_add(1, Ordering::Relaxed);
+fn count_refusal(reason: Refusal) {
+    REFUSALS[reason as usize].fetch_add(1, Ordering::Relaxed);
     WRITES_REFUSED.fetch_add(1, Ordering::Relaxed);
 }
 

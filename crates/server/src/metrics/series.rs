@@ -7,7 +7,7 @@ use shards::{PeerStatus, ShardPlacement};
 use streams::Activity;
 
 use super::facts::Facts;
-use super::observations::{BACKUPS, Port, REFUSAL_REASONS, REFUSALS, REQUESTS};
+use super::observations::{BACKUPS, Port, REFUSALS, REQUESTS, Refusal};
 
 /// The values of a metric, each with the value of its one label.
 pub(super) type Series = Vec<(String, i128)>;
@@ -17,8 +17,8 @@ pub(super) fn version(_: &Facts) -> Series {
 }
 
 pub(super) fn refusals(_: &Facts) -> Series {
-    let counts = REFUSALS.iter().map(|count| count.load(Ordering::Relaxed).into());
-    REFUSAL_REASONS.map(str::to_owned).into_iter().zip(counts).collect()
+    let count = |reason: Refusal| REFUSALS[reason as usize].load(Ordering::Relaxed).into();
+    Refusal::ALL.map(|reason| (reason.name().to_owned(), count(reason))).into()
 }
 
 pub(super) fn requests(_: &Facts) -> Series {

@@ -105,44 +105,44 @@ pub(super) static METRICS: &[Metric] = &[
     },
     Metric {
         name: "weir_group_deliveries_total",
-        help: "Entries delivered, redeliveries included in the group.",
+        help: "Entries that the group has delivered, redeliveries included.",
         source: Source::GroupCounter(|group| group.activity.deliveries),
     },
     Metric {
         name: "weir_group_redeliveries_total",
-        help: "Entries delivered again in the group.",
+        help: "Entries that the group has delivered again.",
         source: Source::GroupCounter(|group| group.activity.redeliveries),
     },
     Metric {
         name: "weir_group_acknowledgements_total",
-        help: "Entries acknowledged in the group.",
+        help: "Entries that the group's consumers have acknowledged.",
         source: Source::GroupCounter(|group| group.activity.acknowledgements),
     },
     Metric {
         name: "weir_group_dead_letters_total",
-        help: "Entries given up as dead letters in the group.",
+        help: "Entries that the group has given up as dead letters.",
         source: Source::GroupCounter(|group| group.activity.dead_letters),
     },
     Metric {
         name: "weir_shard_deliveries_total",
-        help: "Entries delivered, redeliveries included in all groups. Shown by the leader.",
+        help: "Deliveries of all the shard's groups, redeliveries included. Shown by the leader.",
         source: Source::Counters("shard", |facts| series::activity(facts, |it| it.deliveries)),
     },
     Metric {
         name: "weir_shard_redeliveries_total",
-        help: "Entries delivered again in all groups. Shown by the leader.",
+        help: "Redeliveries of all the shard's groups. Shown by the leader.",
         source: Source::Counters("shard", |facts| series::activity(facts, |it| it.redeliveries)),
     },
     Metric {
         name: "weir_shard_acknowledgements_total",
-        help: "Entries acknowledged in all groups. Shown by the leader.",
+        help: "Acknowledged entries of all the shard's groups. Shown by the leader.",
         source: Source::Counters("shard", |facts| {
             series::activity(facts, |it| it.acknowledgements)
         }),
     },
     Metric {
         name: "weir_shard_dead_letters_total",
-        help: "Entries given up as dead letters in all groups. Shown by the leader.",
+        help: "Dead letters of all the shard's groups. Shown by the leader.",
         source: Source::Counters("shard", |facts| series::activity(facts, |it| it.dead_letters)),
     },
     Metric {
@@ -157,12 +157,12 @@ pub(super) static METRICS: &[Metric] = &[
     },
     Metric {
         name: "weir_refusals_total",
-        help: "The refused writes by reason: no_leader, overloaded, disk_full, format, stopping.",
+        help: "Refused writes by reason: no_leader, overloaded, disk_full, format, stopping.",
         source: Source::Counters("reason", series::refusals),
     },
     Metric {
         name: "weir_requests_total",
-        help: "Requests answered on the ports resp, grpc and http, without health checks and scrapes over HTTP.",
+        help: "Requests answered over resp, grpc and http, without HTTP's probes and scrapes.",
         source: Source::Counters("port", series::requests),
     },
     Metric {
@@ -227,7 +227,7 @@ pub(super) static METRICS: &[Metric] = &[
     },
     Metric {
         name: "weir_disk_size_bytes",
-        help: "The size of that volume.",
+        help: "The size of the volume of the data directory.",
         source: Source::Fact(|facts| facts.disk.size_bytes),
     },
     Metric {
@@ -242,12 +242,12 @@ pub(super) static METRICS: &[Metric] = &[
     },
     Metric {
         name: "weir_backup_timestamp_seconds",
-        help: "Unix time at which this process last sent the whole shard to a backup; 0 if it never has.",
+        help: "Unix time at which this process last sent the whole shard to a backup, or 0.",
         source: Source::Gauges("shard", series::backups),
     },
     Metric {
         name: "weir_copy_received_bytes",
-        help: "What this node has received of the shards that it is copying, for moves and repairs.",
+        help: "What has arrived of the shards that this node is copying, for moves and repairs.",
         source: Source::Fact(|facts| facts.diagnosis.copies.iter().map(|it| it.bytes).sum()),
     },
     Metric {
@@ -386,7 +386,13 @@ impl Source {
             | Self::FactCounter(_)
             | Self::Counters(..) => "counter",
             Self::Histogram(_) | Self::RequestLatency => "histogram",
-            _ => "gauge",
+            Self::Gauge(_)
+            | Self::Node(_)
+            | Self::Shard(_)
+            | Self::Followers
+            | Self::Group(_)
+            | Self::Fact(_)
+            | Self::Gauges(..) => "gauge",
         }
     }
 
@@ -397,7 +403,13 @@ impl Source {
             Self::Group(_) | Self::GroupCounter(_) => &["stream", "group"],
             Self::Gauges(label, _) | Self::Counters(label, _) => std::slice::from_ref(label),
             Self::RequestLatency => &["port"],
-            _ => &[],
+            Self::Counter(_)
+            | Self::Gauge(_)
+            | Self::Histogram(_)
+            | Self::Node(_)
+            | Self::NodeCounter(_)
+            | Self::Fact(_)
+            | Self::FactCounter(_) => &[],
         }
     }
 }
@@ -425,13 +437,8 @@ impl Metric {
             Source::RequestLatency => {
                 for port in Port::ALL {
                     let (counts, sum) = REQUEST_LATENCY[port as usize].read();
-                    page.histogram(
-                        self,
-                        &label("port", port.name()),
-                        &LATENCY_BOUNDS,
-                        &counts,
-                        sum,
-                    );
+                    let port = label("port", port.name());
+                    page.histogram(self, &port, &LATENCY_BOUNDS, &counts, sum);
                 }
             }
             Source::Fact(value) | Source::FactCounter(value) => {
