@@ -2,12 +2,53 @@
 
 mod api;
 mod console;
+mod described;
+mod events;
 mod monitoring;
+mod port;
 mod schema;
 
-use std::process::Command;
+use std::io::{BufRead, BufReader, Lines};
+use std::process::{Child, ChildStdout, Command, Stdio};
+
+use tests::cluster::{Cluster, Options};
+
+use described::Api;
 
 const ENABLED: &str = "\n[web]\nenabled = true\n";
+
+/// A node with the API turned on, and further lines in its configuration.
+fn one_node(lines: &str) -> (Cluster, Api) {
+    let cluster = Cluster::start(&Options::one_node().with([ENABLED, lines].concat())).unwrap();
+    let api = Api::at(cluster.nodes[0].http());
+    (cluster, api)
+}
+
+/// A program that is killed when this is dropped.
+struct Running {
+    child: Child,
+    output: Lines<BufReader<ChildStdout>>,
+}
+
+impl Running {
+    fn start(command: &mut Command) -> Self {
+        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+        let output = BufReader::new(child.stdout.take().unwrap()).lines();
+        Self { child, output }
+    }
+
+    /// The next line that it prints; `None` at its end.
+    fn line(&mut self) -> Option<String> {
+        self.output.next().map(Result::unwrap)
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        drop(self.child.kill());
+        drop(self.child.wait());
+    }
+}
 
 fn curl_command(args: &[&str]) -> Command {
     let mut command = Command::new("curl");

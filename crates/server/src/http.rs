@@ -5,22 +5,27 @@
 //! long replay from a dead process.
 
 mod api;
+mod bodies;
+mod connection;
 mod console;
 mod guard;
+mod limits;
 mod listener;
 mod monitoring;
 mod pages;
 mod params;
 mod site;
 
+use std::convert::Infallible;
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use axum::Router;
-use axum::extract::{ConnectInfo, Request, State};
+use axum::extract::{Request, State};
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use axum::{Extension, Router};
 use tls::Policy;
 use tokio::net::TcpListener;
 use tokio::runtime::Builder;
@@ -29,7 +34,10 @@ use tokio::time::Instant;
 
 use crate::failure::ServerFailure;
 use crate::metrics::{self, Port};
-use listener::{Listener, Peer};
+use crate::service::failure::{CallFailure, Code};
+use connection::{Admission, Peer};
+use console::Console;
+use listener::Listener;
 pub(crate) use pages::Pages;
 
 /// How often the lag of consumer groups is read. The metrics are at most this old.
@@ -85,12 +93,11 @@ async fn serve(
     pages: Pages,
     stopped: oneshot::Receiver<()>,
 ) -> std::io::Result<()> {
-    let listener = Listener::new(TcpListener::from_std(listener)?, tls);
-    let service = router(pages.clone()).into_make_service_with_connect_info::<Peer>();
-    let served = axum::serve(listener, service).into_future();
+    let listener = TcpListener::from_std(listener)?;
+    let listener = Listener::new(listener, tls, router(pages.clone()), pages.connections_max);
     tokio::select! {
-        served = served => served,
-        () = watch_groups(pages) => Ok(()),
+        never = listener.run() => match never {},
+        never = watch_groups(pages) => match never {},
         _ = stopped => Ok(()),
     }
 }
@@ -107,19 +114,23 @@ fn router(pages: Pages) -> Router {
 /// Serves the API and the console.
 async fn web(
     State(pages): State<Pages>,
-    ConnectInfo(Peer(from)): ConnectInfo<Peer>,
+    Extension(peer): Extension<Peer>,
     request: Request,
 ) -> Response {
     if pages.web.is_none() {
         return (StatusCode::NOT_FOUND, TURNED_OFF).into_response();
     }
     let began = Instant::now();
+    // Before `admit`, so that a stopping node either refuses the request or waits for it.
+    let _running = pages.begin_request();
     let is_api = request.uri().path().starts_with(api::PREFIX);
-    let mut response = match pages.console() {
-        None if is_api => api::opening(),
-        None => monitoring::OPENING.into_response(),
-        Some(console) if is_api => api::serve(console.site(), from, request).await,
-        Some(console) => console.serve(from, request).await,
+    let mut response = match admit(&pages, peer) {
+        Ok(console) if is_api => api::serve(console.site(), peer.address, request).await,
+        Ok(console) => console.serve(peer.address, request).await,
+        Err(failure) if is_api => api::refuse(&request.into_parts().0, &failure),
+        Err(failure) => {
+            (site::status_of(&failure), format!("{}\n", failure.message())).into_response()
+        }
     };
     metrics::observe_request(Port::Http, Some(began.elapsed()));
     let headers = response.headers_mut();
@@ -130,7 +141,23 @@ async fn web(
     response
 }
 
-async fn watch_groups(pages: Pages) {
+/// Fails if the node is too full for this client, or doesn't serve clients at the moment.
+fn admit(pages: &Pages, peer: Peer) -> Result<&Arc<Console>, CallFailure> {
+    if peer.admission == Admission::Spare {
+        let message = "this node has too many HTTP connections; retry later, or raise \
+                       limits.connections_max and the limit of open files";
+        return Err(CallFailure::refused(Code::ResourceExhausted, "TOO_MANY_CONNECTIONS", message));
+    }
+    if pages.stopping.is_cancelled() {
+        return Err(CallFailure::stopping());
+    }
+    pages.console().ok_or_else(|| {
+        let message = "the node is opening its data directory; retry, or try another node";
+        CallFailure::refused(Code::Unavailable, "OPENING", message)
+    })
+}
+
+async fn watch_groups(pages: Pages) -> Infallible {
     loop {
         tokio::time::sleep(GROUPS_INTERVAL).await;
         pages.refresh().await;

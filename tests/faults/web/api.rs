@@ -1,156 +1,142 @@
-//! The HTTP API. Every reply is checked against the description that the node serves.
+//! Appending and reading over HTTP, with curl.
 
-use std::io::{BufRead, BufReader};
-use std::process::Stdio;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
 
-use serde_json::{Value, json};
+use serde_json::json;
 use tests::cluster::{Cluster, Options, READY_WAIT};
 use tests::wait;
 
-use super::{ENABLED, curl, curl_command, schema};
+use super::described::{Api, ENTRIES};
+use super::{ENABLED, Running, one_node};
 
-const ENTRIES: &str = "/v1/streams/a%2Fb/entries";
-
-/// Returns the status code and the reply, which must be as the description says.
-fn ask(address: &str, path: &str, args: &[&str]) -> (u16, Value) {
-    let parsed = |text: String| serde_json::from_str::<Value>(&text).expect(&text);
-    let document = parsed(curl(&[&format!("http://{address}/v1/openapi.json")]).1);
-    let (code, reply) = curl(&[args, &[&format!("http://{address}{path}")]].concat());
-    let reply = parsed(reply);
-    let path = path.split('?').next().unwrap().replace("a%2Fb", "{name}");
-    let responses =
-        &document["paths"][&path][if args.contains(&"-d") { "post" } else { "get" }]["responses"];
-    let response = schema::resolved(
-        &document,
-        responses.get(code.to_string()).unwrap_or(&responses["default"]),
-    );
-    let schema = &response["content"]["application/json"]["schema"];
-    assert!(schema::fits(&document, schema, &reply), "{path}: {reply}");
-    assert!(!schema::fits(&document, schema, &json!({ "other": 1 })), "{path} is not described");
-    (code, reply)
-}
-
-#[track_caller]
-fn assert_refused(answer: (u16, Value), code: u16, reason: &str) {
-    let error = &answer.1["error"];
-    assert_eq!(
-        (answer.0, &error["reason"], &error["outcome"]),
-        (code, &json!(reason), &json!("NONE")),
-        "{error}"
-    );
-}
+const ENTRY: &str = r#"{"f": "v"}"#;
+const ONCE: [&str; 2] = ["-H", "Idempotency-Key: 7"];
 
 #[test]
-fn nothing_is_opened_until_the_setting_says_so() {
-    let cluster = Cluster::start(&Options::one_node()).unwrap();
-    let url = |path| format!("http://{}{path}", cluster.nodes[0].http());
-    for path in ["/", "/streams", "/v1/status", ENTRIES] {
-        let (code, text) = curl(&[&url(path)]);
-        assert!(code == 404 && text.contains("[web]\nenabled = true"), "{path}: {text}");
-    }
-    assert_eq!(curl(&["-d", r#"{"f": 1}"#, &url(ENTRIES)]).0, 404);
-    assert_eq!(cluster.client(0).text("DBSIZE"), ":0");
-}
-
-#[test]
-fn entries_are_appended_once_and_read_back_unchanged_and_slips_are_named() {
-    let cluster = Cluster::start(&Options::one_shard().with(ENABLED)).unwrap();
-    let [first, second] = [0, 1].map(|index| cluster.nodes[index].http());
+fn entries_are_read_back_unchanged_and_page_by_page() {
+    let (_cluster, api) = one_node("");
     let list =
         r#"[{"n": 18446744073709551617}, {"b": {"base64": "/w=="}}, [["x", "1"], ["x", "2"]]]"#;
-    let once = ["-H", "Idempotency-Key: 7", "-d", list];
-    let (code, appended) = ask(&first, ENTRIES, &once);
-    assert_eq!((code, appended.clone()), ask(&second, ENTRIES, &once));
-    let last = ask(&first, ENTRIES, &["-d", r#"{"f": "v"}"#]).1;
-    let ids = &appended["ids"];
+    let ids = &api.append(list, &[]).ok()["ids"];
+    let last = api.append(ENTRY, &[]).ok();
+
     let all = json!([
         { "id": ids[0], "fields": { "n": "18446744073709551617" } },
         { "id": ids[1], "fields": { "b": { "base64": "/w==" } } },
         { "id": ids[2], "fields": [["x", "1"], ["x", "2"]] },
         { "id": last["id"], "fields": { "f": "v" } },
     ]);
-    assert_eq!(ask(&second, ENTRIES, &[]), (200, json!({ "entries": all })));
-    let page = format!("{ENTRIES}?after={}&limit=1", ids[0].as_str().unwrap());
-    assert_eq!(ask(&second, &page, &[]).1["entries"], json!([all[1]]));
-
-    let large = cluster.dir().join("large");
-    std::fs::write(&large, json!({ "f": "x".repeat(4 << 20) }).to_string()).unwrap();
-    assert_refused(
-        ask(&first, ENTRIES, &["-d", &format!("@{}", large.display())]),
-        413,
-        "ENTRY_TOO_BIG",
-    );
-    assert_refused(ask(&first, ENTRIES, &["-d", r#"[{"f": 1}, {}]"#]), 400, "NO_FIELDS");
-    assert_refused(ask(&first, ENTRIES, &["-d", "f=1"]), 400, "MALFORMED");
-    assert_refused(ask(&first, &format!("{ENTRIES}?count=1"), &[]), 400, "BAD_PARAMETER");
-    assert_refused(ask(&first, ENTRIES, &["-H", "Host: other.test"]), 403, "UNKNOWN_HOST");
-    assert_refused(
-        ask(&first, ENTRIES, &["-H", "Origin: http://other.test", "-d", r#"{"f": 1}"#]),
-        403,
-        "FOREIGN_ORIGIN",
-    );
-    assert_eq!(cluster.client(0).text("XLEN a/b"), ":4");
-
-    cluster
-        .client(0)
-        .ask_all(
-            ["ACL SETUSER ann on >a %R~a/* +@read", "ACL SETUSER default resetpass >d"]
-                .map(str::to_owned),
-        )
-        .unwrap();
-    assert_refused(ask(&first, "/v1/status", &[]), 401, "UNAUTHENTICATED");
-    assert_refused(
-        ask(&first, ENTRIES, &["-u", "ann:a", "-d", r#"{"f": 1}"#]),
-        403,
-        "NO_PERMISSION",
-    );
-    assert_eq!(ask(&first, ENTRIES, &["-u", "ann:a", "-H", "Host: other.test"]).0, 200);
+    assert_eq!(api.get(ENTRIES, &[]).ok()["entries"], all);
+    let second = format!("{ENTRIES}?after={}&limit=1", ids[0].as_str().unwrap());
+    assert_eq!(api.get(&second, &[]).ok()["entries"], json!([all[1]]));
 }
 
 #[test]
-fn events_resume_at_another_node_and_without_a_majority_status_and_console_say_why() {
-    let mut cluster = Cluster::start(&Options::one_shard().with(ENABLED)).unwrap();
-    let [first, second] = [0, 1].map(|index| cluster.nodes[index].http());
-    let mut client = cluster.client(1);
-    // Returns the ids and the data, up to the first data that comes after `line` was sent.
-    let mut follow = |address: &str, header: &str, line: &str| {
-        let url = format!("http://{address}/v1/streams/s/events?after=1");
-        let mut curl = curl_command(&["--no-buffer", "-H", header, &url])
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let lines = BufReader::new(curl.stdout.take().unwrap()).lines().map(Result::unwrap);
-        let mut lines = lines.filter(|it| it.starts_with("id") || it.starts_with("data"));
-        let mut seen = Vec::from_iter(lines.next());
-        client.ask(line);
-        seen.extend(lines.take(2));
-        curl.kill().and_then(|()| curl.wait()).unwrap();
-        seen
-    };
-    let data = |id| format!(r#"data: {{"id":"{id}","fields":{{"f":"v"}}}}"#);
-    assert_eq!(
-        follow(&first, "Accept: */*", "XADD s 2-0 f v"),
-        ["id: 1-0", "id: 2-0", &data("2-0")]
-    );
-    cluster.nodes[0].kill();
-    cluster.nodes[1].wait_ready(READY_WAIT).unwrap();
-    wait::until_true("a leader", READY_WAIT, || {
-        curl(&[&format!("http://{second}{ENTRIES}")]).0 == 200
-    })
-    .unwrap();
-    assert_eq!(
-        follow(&second, "Last-Event-ID: 2-0", "XADD s 3-0 f v"),
-        ["id: 2-0", "id: 3-0", &data("3-0")]
-    );
-
-    cluster.nodes[2].kill();
-    let names_both = || {
-        ask(&second, "/v1/status", &[]).1["problems"].to_string().matches("unreachable").count()
-            == 2
-    };
-    wait::until_true("both dead nodes among the problems", READY_WAIT, names_both).unwrap();
-    for (page, status) in [("", 200), ("streams", 503)] {
-        let (code, text) = curl(&[&format!("http://{second}/{page}")]);
-        assert!(code == status && text.contains("waits for 1 of the nodes 1, 3"), "{code}: {text}");
+fn a_request_that_is_repeated_at_other_nodes_appends_once() {
+    let cluster = Cluster::start(&Options::one_shard().with(ENABLED)).unwrap();
+    let mut replies = Vec::new();
+    for node in &cluster.nodes {
+        let api = Api::at(node.http());
+        let append = || {
+            let reply = api.append(r#"[{"f": 1}, {"f": 2}]"#, &ONCE);
+            anyhow::ensure!(reply.status == 200, "{reply:?}");
+            Ok(reply)
+        };
+        replies.push(wait::until("an append", READY_WAIT, append).unwrap());
     }
+    assert!(replies.iter().all(|reply| *reply == replies[0]), "{replies:?}");
+    assert_eq!(cluster.client(0).text("XLEN a/b"), ":2");
+}
+
+#[test]
+fn a_list_of_another_length_is_not_taken_for_a_repetition() {
+    let (cluster, api) = one_node("");
+    api.append(r#"[{"f": 1}]"#, &ONCE).ok();
+    api.append(r#"[{"f": 2}, {"f": 3}]"#, &ONCE).ok();
+    assert_eq!(cluster.client(0).text("XLEN a/b"), ":3");
+}
+
+#[test]
+fn a_slip_is_refused_with_its_reason_and_appends_nothing() {
+    let (cluster, api) = one_node("");
+    let large = cluster.dir().join("large");
+    fs::write(&large, json!({ "f": "x".repeat(4 << 20) }).to_string()).unwrap();
+    api.append(&format!("@{}", large.display()), &[]).assert_refused(413, "ENTRY_TOO_BIG");
+    api.append(r#"[{"f": 1}, {}]"#, &[]).assert_refused(400, "NO_FIELDS");
+    api.append("f=1", &[]).assert_refused(400, "MALFORMED");
+    api.append(ENTRY, &["-H", "Content-Encoding: gzip"]).assert_refused(400, "MALFORMED");
+    for header in ["Idempotency-Key;".to_owned(), format!("Idempotency-Key: {}", "k".repeat(256))] {
+        api.append(ENTRY, &["-H", &header]).assert_refused(400, "BAD_PARAMETER");
+    }
+    for query in ["count=1", "limit=0", "limit=1001", "after=$", "after=1&after=2"] {
+        api.get(&format!("{ENTRIES}?{query}"), &[]).assert_refused(400, "BAD_PARAMETER");
+    }
+    assert_eq!(cluster.client(0).text("DBSIZE"), ":0");
+}
+
+#[test]
+fn a_key_of_another_type_is_a_conflict_in_every_request() {
+    let (cluster, api) = one_node("");
+    assert_eq!(cluster.client(0).text("SET a/b text"), "+OK");
+    api.append(ENTRY, &[]).assert_refused(409, "WRONG_TYPE");
+    api.get(ENTRIES, &[]).assert_refused(409, "WRONG_TYPE");
+    api.get("/v1/streams/a%2Fb/events", &[]).assert_refused(409, "WRONG_TYPE");
+}
+
+#[test]
+fn other_sites_neither_read_nor_append() {
+    let (cluster, api) = one_node("");
+    api.get(ENTRIES, &["-H", "Host: other.test"]).assert_refused(403, "UNKNOWN_HOST");
+    api.append(ENTRY, &["-H", "Origin: http://other.test"]).assert_refused(403, "FOREIGN_ORIGIN");
+    assert_eq!(cluster.client(0).text("DBSIZE"), ":0");
+}
+
+#[test]
+fn users_log_in_under_any_host_name_and_keep_to_their_rights() {
+    let (cluster, api) = one_node("");
+    let users = ["ACL SETUSER ann on >a %R~a/* +@read", "ACL SETUSER default resetpass >d"];
+    cluster.client(0).ask_all(users.map(str::to_owned)).unwrap();
+    let needs_login = || api.get("/v1/status", &[]).status == 401;
+    wait::until_true("the new password", READY_WAIT, needs_login).unwrap();
+
+    api.get(ENTRIES, &[]).assert_refused(401, "UNAUTHENTICATED");
+    api.get(ENTRIES, &["-u", "ann:wrong"]).assert_refused(401, "UNAUTHENTICATED");
+    api.get(ENTRIES, &["-u", "ann:a", "-H", "Host: other.test"]).ok();
+    api.append(ENTRY, &["-u", "ann:a"]).assert_refused(403, "NO_PERMISSION");
+    api.append(ENTRY, &["-H", "Authorization: Bearer d"]).ok();
+}
+
+#[test]
+fn the_examples_of_the_manual_print_what_it_shows() {
+    const SHOWN_ADDRESS: &str = "127.0.0.1:6383";
+    const SHOWN_ID: &str = "1798437020302-0";
+    let (cluster, api) = one_node("");
+    let manual = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/http.md");
+    let manual = fs::read_to_string(manual).unwrap();
+    let examples = examples(&manual);
+    assert_eq!(examples.len(), 3);
+
+    for (script, shown) in examples {
+        let script = script.replace(SHOWN_ADDRESS, &cluster.nodes[0].http());
+        let mut shell = Command::new("sh");
+        shell
+            .args(["-c", &format!("exec {} --max-time 60", script.trim_end())])
+            .env("no_proxy", "*");
+        let mut running = Running::start(&mut shell);
+        let printed: Vec<String> = shown.lines().map(|_| running.line().unwrap()).collect();
+
+        let page = api.get("/v1/streams/orders/entries", &[]).ok();
+        let id = page["entries"][0]["id"].as_str().unwrap();
+        assert_eq!(printed.join("\n"), shown.trim_end().replace(SHOWN_ID, id), "{script}");
+    }
+}
+
+/// Each block of shell code, with the block that follows it.
+fn examples(manual: &str) -> Vec<(&str, &str)> {
+    let fenced = manual.split("```").skip(1).step_by(2);
+    let blocks: Vec<(&str, &str)> = fenced.filter_map(|block| block.split_once('\n')).collect();
+    let pairs = blocks.windows(2).filter(|pair| pair[0].0 == "sh");
+    pairs.map(|pair| (pair[0].1, pair[1].1)).collect()
 }

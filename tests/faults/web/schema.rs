@@ -2,43 +2,66 @@
 
 use serde_json::Value;
 
-/// `document` is the whole description, into which references point.
-pub(super) fn fits(document: &Value, schema: &Value, value: &Value) -> bool {
-    let schema = resolved(document, schema);
-    let fits = |schema: &Value, value: &Value| fits(document, schema, value);
-    let member_fits = |name: &String, member| match (
-        &schema["properties"][name],
-        &schema["additionalProperties"],
-    ) {
-        (Value::Null, Value::Bool(false)) => false,
-        (Value::Null, other) | (other, _) => fits(other, member),
-    };
-    let has = |name: &Value| value.get(name.as_str().unwrap()).is_some();
-    let kinds = schema["type"]
-        .as_array()
-        .cloned()
-        .or_else(|| schema.get("type").map(|it| vec![it.clone()]));
-    kinds.is_none_or(|kinds| kinds.iter().any(|kind| kind == kind_of(value)))
-        && schema["oneOf"]
-            .as_array()
-            .is_none_or(|all| all.iter().filter(|it| fits(it, value)).count() == 1)
-        && schema["enum"].as_array().is_none_or(|all| all.contains(value))
-        && schema["required"].as_array().is_none_or(|names| names.iter().all(has))
-        && value.as_array().is_none_or(|items| items.iter().all(|it| fits(&schema["items"], it)))
-        && value.as_object().is_none_or(|all| all.iter().all(|(name, it)| member_fits(name, it)))
+/// An OpenAPI document.
+pub(super) struct Description(pub(super) Value);
+
+impl Description {
+    /// The schema of a response; `null`, which everything fits, if there is none.
+    pub(super) fn of_response(&self, method: &str, path: &str, status: u16) -> &Value {
+        let responses = &self.0["paths"][path][method]["responses"];
+        let response = responses.get(status.to_string()).unwrap_or(&responses["default"]);
+        &self.resolved(response)["content"]["application/json"]["schema"]
+    }
+
+    pub(super) fn fits(&self, schema: &Value, value: &Value) -> bool {
+        let schema = self.resolved(schema);
+        let is_listed = schema["enum"].as_array().is_none_or(|listed| listed.contains(value));
+        has_type(schema, value)
+            && is_listed
+            && self.fits_one_choice(schema, value)
+            && self.parts_fit(schema, value)
+    }
+
+    fn fits_one_choice(&self, schema: &Value, value: &Value) -> bool {
+        let Some(choices) = schema["oneOf"].as_array() else { return true };
+        choices.iter().filter(|choice| self.fits(choice, value)).count() == 1
+    }
+
+    fn parts_fit(&self, schema: &Value, value: &Value) -> bool {
+        if let Some(items) = value.as_array() {
+            return items.iter().all(|item| self.fits(&schema["items"], item));
+        }
+        let Some(members) = value.as_object() else { return true };
+        let mut required = schema["required"].as_array().into_iter().flatten();
+        required.all(|name| members.contains_key(name.as_str().unwrap()))
+            && members.iter().all(|(name, member)| self.member_fits(schema, name, member))
+    }
+
+    fn member_fits(&self, schema: &Value, name: &str, member: &Value) -> bool {
+        let own = schema["properties"].get(name).unwrap_or(&schema["additionalProperties"]);
+        *own != Value::Bool(false) && self.fits(own, member)
+    }
+
+    fn resolved<'a>(&'a self, part: &'a Value) -> &'a Value {
+        match part["$ref"].as_str() {
+            Some(reference) => self.0.pointer(reference.trim_start_matches('#')).unwrap(),
+            None => part,
+        }
+    }
 }
 
-pub(super) fn resolved<'a>(document: &'a Value, part: &'a Value) -> &'a Value {
-    part["$ref"].as_str().map_or(part, |it| document.pointer(&it[1..]).unwrap())
-}
-
-fn kind_of(value: &Value) -> &'static str {
-    match value {
+fn has_type(schema: &Value, value: &Value) -> bool {
+    let actual = match value {
         Value::Null => "null",
         Value::Bool(_) => "boolean",
         Value::Number(_) => "integer",
         Value::String(_) => "string",
         Value::Array(_) => "array",
         Value::Object(_) => "object",
+    };
+    match &schema["type"] {
+        Value::Null => true,
+        Value::Array(allowed) => allowed.iter().any(|name| name == actual),
+        allowed => allowed == actual,
     }
 }

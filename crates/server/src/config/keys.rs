@@ -307,7 +307,7 @@ pub(super) static LIMITS: SectionSpec = SectionSpec {
             "connections_max",
             Number(1, 1_000_000),
             DefaultNumber(10_000),
-            "Connections of Redis clients (`CONFIG GET maxclients`), and as many of gRPC clients.",
+            "Connections of Redis clients (`CONFIG GET maxclients`), and as many each over gRPC and HTTP.",
         ),
         key(
             "output_bytes_max",

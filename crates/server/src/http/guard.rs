@@ -24,34 +24,37 @@ pub(super) const HEADERS: [(&str, &str); 4] = [
 pub(super) fn check_origin(headers: &HeaderMap, hosts: &[String]) -> Result<(), CallFailure> {
     let is_own = match (text(headers, "sec-fetch-site"), text(headers, header::ORIGIN.as_str())) {
         (Some(site), _) => matches!(site, "same-origin" | "none"),
-        (None, Some(origin)) => origin.split_once("://").is_some_and(|(_, authority)| {
-            let is_asked = |host: &str| host.eq_ignore_ascii_case(authority);
-            // A proxy may have replaced `Host`. Another port of the same host is another origin.
-            text(headers, header::HOST.as_str()).is_some_and(is_asked)
-                || hosts.iter().any(|it| is_asked(it))
-        }),
+        (None, Some(origin)) => is_own_origin(origin, headers, hosts),
         (None, None) => true,
     };
-    let message = "the request comes from a page of another site. Behind a proxy, pass on the header \
-                   Host, or add the proxy's name to web.hosts";
-    is_own
-        .then_some(())
-        .ok_or_else(|| CallFailure::refused(Code::PermissionDenied, "FOREIGN_ORIGIN", message))
+    if is_own {
+        return Ok(());
+    }
+    let message = "the request comes from a page of another site. Behind a proxy, pass on the \
+                   header Host, or add the proxy's name to web.hosts";
+    Err(CallFailure::refused(Code::PermissionDenied, "FOREIGN_ORIGIN", message))
+}
+
+/// Another port of the same host is another origin. `hosts` count, too, since a proxy may have replaced
+/// the header `Host`.
+fn is_own_origin(origin: &str, headers: &HeaderMap, hosts: &[String]) -> bool {
+    let Some((_, authority)) = origin.split_once("://") else { return false };
+    let asked = text(headers, header::HOST.as_str());
+    let mut own = hosts.iter().map(String::as_str).chain(asked);
+    own.any(|host| host.eq_ignore_ascii_case(authority))
 }
 
 /// Refuses a name that the node doesn't know as its own. Another site can point its name at the node,
 /// and its pages then count as the node's (DNS rebinding). That can't be done with an IP address.
-pub(super) fn check_host<'a>(
-    headers: &HeaderMap,
-    mut known: impl Iterator<Item = &'a String>,
-) -> Result<(), CallFailure> {
+pub(super) fn check_host(headers: &HeaderMap, known: &[String]) -> Result<(), CallFailure> {
     let name = name_of(text(headers, header::HOST.as_str()).unwrap_or("localhost"));
     let is_it = |other: &str| name_of(other).eq_ignore_ascii_case(name);
-    if name.parse::<IpAddr>().is_ok() || is_it("localhost") || known.any(|it| is_it(it)) {
+    if name.parse::<IpAddr>().is_ok() || is_it("localhost") || known.iter().any(|it| is_it(it)) {
         return Ok(());
     }
     let message = format!(
-        "without a password, this node does not answer under the name {name:.100}: add it to web.hosts"
+        "without a password, this node does not answer under the name {name:.100}: add it to \
+         web.hosts"
     );
     Err(CallFailure::refused(Code::PermissionDenied, "UNKNOWN_HOST", message))
 }
@@ -99,7 +102,7 @@ mod tests {
     #[test]
     fn without_a_password_only_addresses_and_known_names_are_answered() {
         let known = ["node-1:6379".to_owned()];
-        let is_answered = |host| check_host(&headers(&[("host", host)]), known.iter()).is_ok();
+        let is_answered = |host| check_host(&headers(&[("host", host)]), &known).is_ok();
         for host in ["localhost:1", "LOCALHOST", "127.0.0.1:6383", "[::1]:6383", "Node-1:6383"] {
             assert!(is_answered(host), "{host}");
         }

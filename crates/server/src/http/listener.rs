@@ -1,70 +1,88 @@
-//! Accepts the connections of the HTTP port, with or without TLS.
+//! Accepts the connections of the HTTP port, with or without TLS, and limits their number. Clients of
+//! the API and the console never keep a health check or a scrape out.
 
-use std::net::SocketAddr;
-use std::time::Duration;
+use std::collections::VecDeque;
+use std::convert::Infallible;
+use std::io;
+use std::sync::Arc;
 
-use axum::extract::connect_info::Connected;
-use axum::serve::IncomingStream;
+use axum::Router;
 use tls::{Policy, Protocol};
-use tokio::net::TcpListener;
-use tokio::task::JoinSet;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
 
+use super::connection::{self, Admission, Peer};
+use super::limits::{OPEN_TIMEOUT, SPARE_CONNECTIONS_MAX};
 use crate::descriptors::{ConnectionKind, leaves_reserve};
 
-/// How long a client of a port with a certificate may take for its first byte and the handshake.
-const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// A listener that closes new connections when the process runs out of file descriptors.
 pub(super) struct Listener {
     listener: TcpListener,
     tls: Policy,
-    handshakes: JoinSet<std::io::Result<(tls::Stream, SocketAddr)>>,
+    router: Router,
+    /// One permit for each regular connection.
+    places: Arc<Semaphore>,
+    /// The tasks of the spare connections, oldest first.
+    spares: VecDeque<JoinHandle<()>>,
 }
 
 impl Listener {
-    pub(super) fn new(listener: TcpListener, tls: Policy) -> Self {
-        Self { listener, tls, handshakes: JoinSet::new() }
+    pub(super) fn new(
+        listener: TcpListener,
+        tls: Policy,
+        router: Router,
+        connections_max: usize,
+    ) -> Self {
+        let places = Arc::new(Semaphore::new(connections_max));
+        Self { listener, tls, router, places, spares: VecDeque::new() }
     }
-}
 
-impl axum::serve::Listener for Listener {
-    type Io = tls::Stream;
-    type Addr = SocketAddr;
-
-    async fn accept(&mut self) -> (tls::Stream, SocketAddr) {
+    pub(super) async fn run(mut self) -> Infallible {
         loop {
-            let (socket, from) = tokio::select! {
-                // axum pauses after an error before it retries.
-                accepted = axum::serve::Listener::accept(&mut self.listener) => accepted,
-                Some(ended) = self.handshakes.join_next() => match ended {
-                    Ok(Ok(opened)) => return opened,
-                    _ => continue,
-                },
-            };
-            if leaves_reserve(&socket, ConnectionKind::Monitoring) {
-                // Events are small, and must not wait for each other.
-                drop(socket.set_nodelay(true));
-                let tls = self.tls.clone();
-                self.handshakes.spawn(async move {
-                    let opened =
-                        tokio::time::timeout(OPEN_TIMEOUT, tls.accept(socket, Protocol::Http));
-                    Ok((opened.await??, from))
+            // axum pauses after an error before it retries.
+            let (socket, address) = axum::serve::Listener::accept(&mut self.listener).await;
+            let place = self.places.clone().try_acquire_owned().ok();
+            if place.is_some() && leaves_reserve(&socket, ConnectionKind::Client) {
+                let serving = self.serve(socket, Peer { address, admission: Admission::Regular });
+                tokio::spawn(async move {
+                    serving.await;
+                    drop(place);
                 });
+            } else if leaves_reserve(&socket, ConnectionKind::Monitoring) {
+                self.make_room_for_spare();
+                let serving = self.serve(socket, Peer { address, admission: Admission::Spare });
+                self.spares.push_back(tokio::spawn(serving));
             }
         }
     }
 
-    fn local_addr(&self) -> std::io::Result<SocketAddr> {
-        self.listener.local_addr()
+    /// Closes the oldest spare connection if all are taken. A health check is done in a moment, so
+    /// that one most likely belongs to a silent client.
+    fn make_room_for_spare(&mut self) {
+        self.spares.retain(|task| !task.is_finished());
+        if self.spares.len() >= SPARE_CONNECTIONS_MAX
+            && let Some(oldest) = self.spares.pop_front()
+        {
+            oldest.abort();
+        }
+    }
+
+    fn serve(&self, socket: TcpStream, peer: Peer) -> impl Future<Output = ()> + use<> {
+        let tls = self.tls.clone();
+        let router = self.router.clone();
+        async move {
+            if let Ok(Ok(stream)) = timeout(OPEN_TIMEOUT, open(socket, &tls)).await {
+                connection::serve(stream, peer, router).await;
+            }
+        }
     }
 }
 
-/// The address of a request's client.
-#[derive(Clone)]
-pub(super) struct Peer(pub(super) SocketAddr);
-
-impl Connected<IncomingStream<'_, Listener>> for Peer {
-    fn connect_info(stream: IncomingStream<'_, Listener>) -> Self {
-        Self(*stream.remote_addr())
-    }
+/// Waits for the client's first byte, and for the handshake if it begins one.
+async fn open(socket: TcpStream, tls: &Policy) -> io::Result<tls::Stream> {
+    // Events are small, and must not wait for each other.
+    socket.set_nodelay(true)?;
+    socket.peek(&mut [0]).await?;
+    tls.accept(socket, Protocol::Http).await
 }

@@ -2,19 +2,20 @@
 
 use std::net::SocketAddr;
 
-use axum::extract::{ConnectInfo, State};
+use axum::Extension;
+use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use shards::NodeStatus;
 use shards::problem::{Diagnosis, Problem, ProblemKind};
 
-use super::listener::Peer;
+use super::connection::Peer;
 use super::pages::Pages;
 use crate::access::caller::{Caller, Rejection};
 use crate::metrics;
 use crate::service::rights::Operation;
 
-pub(super) const OPENING: (StatusCode, &str) =
+const OPENING: (StatusCode, &str) =
     (StatusCode::SERVICE_UNAVAILABLE, "opening the data directory\n");
 
 pub(super) async fn ready(State(pages): State<Pages>) -> Response {
@@ -98,10 +99,10 @@ fn rejection(pages: &Pages, from: SocketAddr, headers: &HeaderMap) -> Option<Res
 
 pub(super) async fn show_metrics(
     State(pages): State<Pages>,
-    ConnectInfo(Peer(from)): ConnectInfo<Peer>,
+    Extension(peer): Extension<Peer>,
     headers: HeaderMap,
 ) -> Response {
-    if let Some(rejection) = rejection(&pages, from, &headers) {
+    if let Some(rejection) = rejection(&pages, peer.address, &headers) {
         return rejection;
     }
     let text = metrics::render(pages.facts().await.as_ref(), &pages.groups);

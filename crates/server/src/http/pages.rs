@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use base::Clock;
 use shards::problem::Diagnosis;
 use shards::{ClusterView, NodeStatus, ShardService, Shards};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::console::Console;
@@ -24,6 +25,9 @@ pub(crate) struct Pages {
     pub(crate) access: Arc<Access>,
     /// Cancelled when the ports for clients close.
     pub(crate) stopping: CancellationToken,
+    /// Has a receiver for each running request of the API and the console.
+    running: watch::Sender<()>,
+    pub(super) connections_max: usize,
     /// Whether `/metrics` needs no password as long as the cluster has no users. Monitoring that
     /// was set up with only a password file relies on this.
     pub(super) is_trusted: bool,
@@ -50,6 +54,8 @@ impl Pages {
             busiest: Arc::default(),
             access: Arc::new(Access::new(security.password.clone(), Arc::clone(&clock))),
             stopping: CancellationToken::new(),
+            running: watch::Sender::default(),
+            connections_max: config.node.limits.connections_max,
             is_trusted,
             web: config.node.web.is_enabled.then(|| Settings::of(config)),
             clock,
@@ -64,18 +70,17 @@ impl Pages {
         let figures = self.figures_source(node);
         let for_peers = figures.clone();
         node.serve_figures(move || for_peers().map(|it| it.encode()));
-        let site = |settings| {
-            Site::new(
+        let console = self.web.clone().map(|settings| {
+            let site = Site::new(
                 settings,
                 node.clone(),
                 shards.clone(),
                 self.access.clone(),
                 self.clock.clone(),
                 self.stopping.clone(),
-            )
-        };
-        let console =
-            self.web.clone().map(|it| Arc::new(Console::new(site(it), Arc::new(figures))));
+            );
+            Arc::new(Console::new(site, Arc::new(figures)))
+        });
         drop(self.opened.set(Opened { node: node.clone(), shards, console }));
     }
 
@@ -87,8 +92,20 @@ impl Pages {
         let node = Arc::downgrade(node);
         let Self { groups, busiest, clock, .. } = self.clone();
         move || {
-            Some(Figures::of(&Facts::of(&*node.upgrade()?), &groups, &busiest, clock.monotonic()))
+            let node = node.upgrade()?;
+            Some(Figures::of(&Facts::of(&node), &groups, &busiest, clock.monotonic()))
         }
+    }
+
+    /// The request counts as running until the result is dropped.
+    pub(super) fn begin_request(&self) -> watch::Receiver<()> {
+        self.running.subscribe()
+    }
+
+    /// Waits until the node stops, and the API and the console have answered their running requests.
+    pub(crate) async fn drained(self) {
+        self.stopping.cancelled().await;
+        self.running.closed().await;
     }
 
     /// The shards, wrapped for metrics; `None` while the node opens its data.

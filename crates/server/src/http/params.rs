@@ -53,9 +53,12 @@ impl Params {
 
 /// Parses `MS-SEQ`, or `MS` for `MS-0`. An error names `what`.
 pub(super) fn id(what: &str, text: &str) -> Result<EntryId, CallFailure> {
-    let (ms, seq) = text.trim().split_once('-').unwrap_or((text.trim(), "0"));
-    let parsed = ms.parse().ok().zip(seq.parse().ok()).map(|(ms, seq)| EntryId::new(ms, seq));
-    parsed.ok_or_else(|| invalid(what, text, "an id such as 1526919030474-0"))
+    let trimmed = text.trim();
+    let (ms, seq) = trimmed.split_once('-').unwrap_or((trimmed, "0"));
+    match (ms.parse(), seq.parse()) {
+        (Ok(ms), Ok(seq)) => Ok(EntryId::new(ms, seq)),
+        _ => Err(invalid(what, text, "an id such as 1526919030474-0")),
+    }
 }
 
 /// The failure for a parameter whose text is not what was `expected`.

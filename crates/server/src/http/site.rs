@@ -1,41 +1,27 @@
 //! `Site`: what the API and the console share. It admits callers, and keeps the limits of the port.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use acl::Object;
 use axum::body::Body;
 use axum::http::{HeaderMap, StatusCode};
 use base::{Clock, NodeId};
-use bytes::{Bytes, BytesMut};
-use http_body_util::BodyExt;
 use shards::problem::Diagnosis;
 use shards::{ClusterView, NodeStatus, ShardService, Shards};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
+use super::bodies::{Bodies, Received, TOO_BIG};
 use super::guard;
+use super::limits::{BODIES_SHARE, BODY_ROOM_BYTES, SHORT_REQUESTS_SHARE};
 use crate::access::caller::Caller;
 use crate::access::{Access, CURRENT_WITHIN};
 use crate::config::Config;
 use crate::service::backend::Backend;
 use crate::service::failure::{CallFailure, Code};
-use crate::service::limits::RETRY_AFTER;
 use crate::service::permit::Permit;
 use crate::service::rights::Operation;
-
-/// A body may exceed the largest entry by this much, as a request over RESP may.
-const BODY_ROOM_BYTES: usize = 16 << 20;
-
-/// The bodies of all requests may take this part of the node's memory, and at least that of one.
-const BODIES_PART: u64 = 8;
-
-/// A client that sends nothing of its body for this long has given up.
-const BODY_STALL: Duration = Duration::from_secs(30);
-
-/// The reason of a body that is too large, which has a status code of its own.
-const TOO_BIG: &str = "MESSAGE_TOO_BIG";
 
 /// What the configuration says of the API and the console.
 #[derive(Clone, Debug)]
@@ -46,7 +32,8 @@ pub(super) struct Settings {
     pub(super) resp: String,
     pub(super) entry_bytes_max: usize,
     hosts: Vec<String>,
-    connections_max: usize,
+    /// The most responses that have no end in sight.
+    places_count: usize,
     bodies_bytes: usize,
 }
 
@@ -58,8 +45,7 @@ pub(super) struct Site {
     backend: Backend,
     /// One permit for each response that has no end in sight.
     places: Arc<Semaphore>,
-    /// One permit for each byte of bodies.
-    bodies: Arc<Semaphore>,
+    bodies: Bodies,
 }
 
 /// A caller whom the site has admitted.
@@ -67,12 +53,6 @@ pub(super) struct Site {
 pub(super) struct Client {
     pub(super) caller: Arc<Caller>,
     backend: Backend,
-}
-
-/// A request's body. It counts against the limit for all bodies until it is dropped.
-pub(super) struct Received {
-    pub(super) bytes: Bytes,
-    _permits: Option<OwnedSemaphorePermit>,
 }
 
 impl Settings {
@@ -86,8 +66,8 @@ impl Settings {
             resp: advertised.outside.resp.unwrap_or(advertised.resp),
             entry_bytes_max: size(limits.entry_bytes_max),
             hosts: [&config.node.web.hosts[..], &[advertised.grpc]].concat(),
-            connections_max: limits.connections_max,
-            bodies_bytes: size(limits.memory / BODIES_PART),
+            places_count: limits.connections_max - limits.connections_max / SHORT_REQUESTS_SHARE,
+            bodies_bytes: size(limits.memory / BODIES_SHARE),
         }
     }
 
@@ -106,8 +86,8 @@ impl Site {
         stopping: CancellationToken,
     ) -> Self {
         Self {
-            places: Arc::new(Semaphore::new(settings.connections_max)),
-            bodies: Arc::new(Semaphore::new(settings.bodies_bytes.max(settings.body_bytes_max()))),
+            places: Arc::new(Semaphore::new(settings.places_count)),
+            bodies: Bodies::new(settings.bodies_bytes.max(settings.body_bytes_max())),
             backend: Backend::new(shards, stopping),
             settings,
             node,
@@ -121,7 +101,7 @@ impl Site {
     }
 
     pub(super) fn check_host(&self, headers: &HeaderMap) -> Result<(), CallFailure> {
-        guard::check_host(headers, self.settings.hosts.iter())
+        guard::check_host(headers, &self.settings.hosts)
     }
 
     pub(super) fn admit(&self, caller: Caller, headers: &HeaderMap) -> Result<Client, CallFailure> {
@@ -148,9 +128,11 @@ impl Site {
     /// A place for a response that lasts as long as its client likes.
     pub(super) fn take_place(&self) -> Result<OwnedSemaphorePermit, CallFailure> {
         self.places.clone().try_acquire_owned().map_err(|_| {
-            let count = self.settings.connections_max;
-            let message =
-                format!("this node has {count} followers and exports: limits.connections_max");
+            let count = self.settings.places_count;
+            let message = format!(
+                "this node serves {count} followers and exports already; try another node, or \
+                 raise limits.connections_max"
+            );
             CallFailure::refused(Code::ResourceExhausted, "TOO_MANY_CALLS", message)
         })
     }
@@ -163,31 +145,9 @@ impl Site {
     pub(super) async fn receive_at_most(
         &self,
         bytes_max: usize,
-        mut body: Body,
+        body: Body,
     ) -> Result<Received, CallFailure> {
-        let broken = || CallFailure::invalid("MALFORMED", "the body of the request is incomplete");
-        let mut bytes = BytesMut::new();
-        let mut held: Option<OwnedSemaphorePermit> = None;
-        while let Some(frame) = timeout(BODY_STALL, body.frame()).await.map_err(|_| broken())? {
-            let Ok(data) = frame.map_err(|_| broken())?.into_data() else { continue };
-            if bytes.len() + data.len() > bytes_max {
-                return Err(CallFailure::invalid(
-                    TOO_BIG,
-                    format!("a body may have {bytes_max} bytes"),
-                ));
-            }
-            let permits = self
-                .bodies
-                .clone()
-                .try_acquire_many_owned(data.len().try_into().unwrap_or(u32::MAX));
-            let permits = permits.map_err(|_| overloaded())?;
-            match &mut held {
-                Some(held) => held.merge(permits),
-                None => held = Some(permits),
-            }
-            bytes.extend_from_slice(&data);
-        }
-        Ok(Received { bytes: bytes.freeze(), _permits: held })
+        self.bodies.receive(bytes_max, body).await
     }
 }
 
@@ -209,11 +169,6 @@ impl Client {
     pub(super) fn may_use(&self, operation: Operation, key: &[u8]) -> bool {
         self.may(operation, [operation.key(key)])
     }
-}
-
-fn overloaded() -> CallFailure {
-    let message = "this node is receiving too many large requests; retry later";
-    CallFailure::refused(Code::ResourceExhausted, "OVERLOADED", message).retry_after(RETRY_AFTER)
 }
 
 /// The status code that stands for a failure.

@@ -1,9 +1,10 @@
 //! `ClientPorts`: the RESP and gRPC servers of a node. They open and close together and use the
-//! same shards.
+//! same shards. The HTTP port has a life of its own, but their close waits for its requests, too.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use shards::Shards;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
@@ -79,6 +80,7 @@ impl ClientPorts {
                 Ok(())
             }));
         }
+        tasks.push(tokio::spawn(pages.clone().drained().map(Ok)));
         Ok(Self { stopping, tasks, resp })
     }
 

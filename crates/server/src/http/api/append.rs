@@ -1,13 +1,15 @@
-//! `POST /v1/streams/{name}/entries`.
+//! `POST /v1/streams/{name}/entries`: appends an entry, or a list of them.
 
 use axum::body::Body;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::Response;
+use base::EntryId;
 use bytes::Bytes;
 use futures::future::join_all;
 use serde_json::json;
 
 use super::response;
+use crate::http::guard;
 use crate::http::site::{Client, Site};
 use crate::service::append::{self, Entries};
 use crate::service::failure::{CallFailure, Outcome};
@@ -15,6 +17,9 @@ use crate::service::rights::Operation;
 
 /// A stream keeps request ids in memory.
 const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
+
+/// What became of one entry.
+type Answer = Result<EntryId, CallFailure>;
 
 pub(super) async fn run(
     site: &Site,
@@ -24,32 +29,91 @@ pub(super) async fn run(
     body: Body,
 ) -> Result<Response, CallFailure> {
     let backend = client.doing(Operation::Append)?;
+    // Before the body, so that a user without the right occupies no memory.
     backend.permit.check_keys([&key].into_iter())?;
-    let producer = producer(headers)?;
+    check_encoding(headers)?;
+    let idempotency_key = idempotency_key(headers)?;
+
     let body = site.receive(body).await?;
     let Entries { all, is_list } = Entries::of_json(&body.bytes, site.settings.entry_bytes_max)?;
+    let producer = idempotency_key.map(|it| producer(it, all.len()));
     let answers = join_all(append::propose(&backend, &key, all, producer.as_ref())).await;
-
-    let ids: Vec<_> = answers.iter().map(|it| it.as_ref().ok().map(ToString::to_string)).collect();
-    let Some(failure) = answers.iter().find_map(|it| it.as_ref().err()) else {
-        let result = if is_list { json!({ "ids": ids }) } else { json!({ "id": ids[0] }) };
-        return Ok(response::json(StatusCode::OK, result.to_string()));
-    };
-    if answers.iter().all(|it| it.as_ref().is_err_and(|it| it.outcome() == Outcome::None))
-        || !is_list
-    {
-        return Err(failure.clone());
+    if is_list {
+        return Ok(respond_to_list(&answers));
     }
-    Ok(response::failure_with(&failure.clone().after_changes(), json!({ "ids": ids })))
+    let id = answers[0].clone()?;
+    Ok(response::json(StatusCode::OK, json!({ "id": id.to_string() }).to_string()))
 }
 
-/// The producer that stands for the request's `Idempotency-Key`. Each key is a producer of its own, so
-/// that no other request can crowd its entries out of a producer's ids.
-fn producer(headers: &HeaderMap) -> Result<Option<Bytes>, CallFailure> {
-    let Some(key) = headers.get("idempotency-key").map(|it| it.as_bytes()) else { return Ok(None) };
+fn check_encoding(headers: &HeaderMap) -> Result<(), CallFailure> {
+    match guard::text(headers, header::CONTENT_ENCODING.as_str()) {
+        None | Some("" | "identity") => Ok(()),
+        Some(other) => {
+            let message =
+                format!("`Content-Encoding` is \"{other:.100}\"; send the body uncompressed");
+            Err(CallFailure::invalid("MALFORMED", message))
+        }
+    }
+}
+
+fn idempotency_key(headers: &HeaderMap) -> Result<Option<&[u8]>, CallFailure> {
+    let Some(key) = headers.get("idempotency-key") else { return Ok(None) };
     if !(1..=IDEMPOTENCY_KEY_BYTES_MAX).contains(&key.len()) {
         let message = format!("`Idempotency-Key` must have 1 to {IDEMPOTENCY_KEY_BYTES_MAX} bytes");
         return Err(CallFailure::invalid("BAD_PARAMETER", message));
     }
-    Ok(Some([b"http:", key].concat().into()))
+    Ok(Some(key.as_bytes()))
+}
+
+/// Each `Idempotency-Key` is a producer of its own, so that no other request can crowd its entries out
+/// of a producer's ids. Those ids are positions in the list, so the length is part of the name: the rest
+/// of a list, sent again, must not be taken for its beginning.
+fn producer(idempotency_key: &[u8], entries_count: usize) -> Bytes {
+    let prefix = format!("http:{entries_count}:");
+    [prefix.as_bytes(), idempotency_key].concat().into()
+}
+
+fn respond_to_list(answers: &[Answer]) -> Response {
+    let id_of = |answer: &Answer| answer.as_ref().ok().map(EntryId::to_string);
+    let ids: Vec<Option<String>> = answers.iter().map(id_of).collect();
+    let Some(failure) = answers.iter().find_map(|answer| answer.as_ref().err()) else {
+        return response::json(StatusCode::OK, json!({ "ids": ids }).to_string());
+    };
+    let is_refused = |answer: &Answer| matches!(answer, Err(it) if it.outcome() == Outcome::None);
+    if answers.iter().all(is_refused) {
+        return response::failure(failure);
+    }
+    // Not the failure's own status: 429 and 503 invite a retry, which would double entries.
+    let error = response::error(&failure.clone().after_changes());
+    response::json(StatusCode::GATEWAY_TIMEOUT, json!({ "error": error, "ids": ids }).to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use http_body_util::BodyExt;
+    use serde_json::Value;
+
+    use super::*;
+
+    /// The status code, the outcome and the ids.
+    async fn response_to(answers: &[Answer]) -> Value {
+        let (head, body) = respond_to_list(answers).into_parts();
+        let body = body.collect().await.unwrap().to_bytes();
+        let reply: Value = serde_json::from_slice(&body).unwrap();
+        json!([head.status.as_u16(), reply["error"]["outcome"], reply["ids"]])
+    }
+
+    #[tokio::test]
+    async fn a_list_invites_a_retry_only_if_none_of_it_was_appended() {
+        let appended = || Ok(EntryId::new(1, 0));
+        let refused = || Err(CallFailure::stopping());
+        let unknown = || Err(CallFailure::unknown("UNKNOWN", ""));
+        for (answers, expected) in [
+            ([refused(), refused()], json!([503, "NONE", null])),
+            ([appended(), refused()], json!([504, "UNKNOWN", ["1-0", null]])),
+            ([refused(), unknown()], json!([504, "UNKNOWN", [null, null]])),
+        ] {
+            assert_eq!(response_to(&answers).await, expected);
+        }
+    }
 }

@@ -23,13 +23,8 @@ pub(super) fn error(failure: &CallFailure) -> Value {
 }
 
 pub(super) fn failure(failure: &CallFailure) -> Response {
-    failure_with(failure, json!({}))
-}
-
-/// A failure's response whose object has further members.
-pub(super) fn failure_with(failure: &CallFailure, mut members: Value) -> Response {
-    members["error"] = error(failure);
-    let mut response = json(status_of(failure), members.to_string());
+    let body = json!({ "error": error(failure) });
+    let mut response = json(status_of(failure), body.to_string());
     let headers = response.headers_mut();
     if let Some(delay) = failure.retry_delay() {
         headers.insert(header::RETRY_AFTER, delay.as_secs().max(1).into());

@@ -1,0 +1,119 @@
+//! Following a stream as server-sent events, with curl.
+
+use anyhow::{Context, ensure};
+use serde_json::{Value, json};
+use tests::cluster::{Cluster, Options, READY_WAIT};
+use tests::wait;
+
+use super::{ENABLED, Running, curl_command, one_node};
+
+/// A client of the events of the stream `s`.
+struct Follower {
+    curl: Running,
+    /// The id after which the node says that it begins.
+    after: String,
+}
+
+impl Follower {
+    /// Tries until the node serves it. `options` are curl's.
+    fn start(address: &str, query: &str, options: &[&str]) -> Self {
+        let url = format!("http://{address}/v1/streams/s/events{query}");
+        let connect = || {
+            let mut curl = Running::start(curl_command(options).args(["--no-buffer", &url]));
+            let first = curl.line().context("no response")?;
+            ensure!(first.starts_with("retry: "), first);
+            let after = curl.line().context("no id")?.replace("id: ", "");
+            Ok(Self { curl, after })
+        };
+        wait::until("events", READY_WAIT, connect).unwrap()
+    }
+
+    /// The line before the next data, which has its id or its event's name, and the data.
+    fn event(&mut self) -> Option<(String, Value)> {
+        let mut before = String::new();
+        loop {
+            let line = self.curl.line()?;
+            match line.strip_prefix("data: ") {
+                Some(data) => return Some((before, serde_json::from_str(data).expect(data))),
+                None => before = line,
+            }
+        }
+    }
+
+    #[track_caller]
+    fn assert_entry(&mut self, id: &str, value: &str) {
+        let entry = json!({ "id": id, "fields": { "f": value } });
+        assert_eq!(self.event(), Some((format!("id: {id}"), entry)));
+    }
+
+    #[track_caller]
+    fn assert_ends_with(&mut self, reason: &str) {
+        let (name, error) = self.event().unwrap();
+        assert_eq!(name, "event: failure", "{error}");
+        assert_eq!(error["reason"], reason);
+        assert_eq!(self.event(), None);
+    }
+}
+
+fn send(cluster: &Cluster, index: usize, lines: &[&str]) {
+    cluster.client(index).ask_all(lines.iter().map(|line| line.to_string())).unwrap();
+}
+
+#[test]
+fn without_a_position_only_new_entries_come() {
+    let (cluster, _) = one_node("");
+    send(&cluster, 0, &["XADD s 1-0 f old"]);
+    let mut follower = Follower::start(&cluster.nodes[0].http(), "", &[]);
+    assert_eq!(follower.after, "1-0");
+    send(&cluster, 0, &["XADD s 2-0 f new"]);
+    follower.assert_entry("2-0", "new");
+}
+
+#[test]
+fn a_position_that_was_trimmed_away_continues_with_the_oldest_entry() {
+    let (cluster, _) = one_node("");
+    send(&cluster, 0, &["XADD s 1-0 f a", "XADD s 2-0 f b", "XADD s MAXLEN 1 3-0 f c"]);
+    let mut follower = Follower::start(&cluster.nodes[0].http(), "", &["-H", "Last-Event-ID: 1-0"]);
+    follower.assert_entry("3-0", "c");
+}
+
+#[test]
+fn line_ends_in_a_field_forge_no_event() {
+    let (cluster, _) = one_node("");
+    let forged = "\n\nid: 9-0\rdata: {}\r\n\r\n";
+    cluster.client(0).call(&["XADD", "s", "1-0", "f", forged]).unwrap();
+    Follower::start(&cluster.nodes[0].http(), "?after=0", &[]).assert_entry("1-0", forged);
+}
+
+#[test]
+fn a_user_who_loses_the_right_gets_no_further_entry() {
+    let (cluster, api) = one_node("");
+    send(&cluster, 0, &["ACL SETUSER ann on >a ~* +@read"]);
+    let mut follower = Follower::start(&cluster.nodes[0].http(), "", &["-u", "ann:a"]);
+    send(&cluster, 0, &["ACL SETUSER ann -@read"]);
+    let is_denied = || api.get("/v1/streams/s/entries", &["-u", "ann:a"]).status == 403;
+    wait::until_true("the new rules", READY_WAIT, is_denied).unwrap();
+    send(&cluster, 0, &["XADD s 1-0 f secret"]);
+    follower.assert_ends_with("NO_PERMISSION");
+}
+
+#[test]
+fn a_follower_that_has_gone_frees_its_place() {
+    let (cluster, _) = one_node("[limits]\nconnections_max = 3\n");
+    for _ in 0..5 {
+        drop(Follower::start(&cluster.nodes[0].http(), "", &[]));
+    }
+}
+
+#[test]
+fn events_resume_at_another_node() {
+    let mut cluster = Cluster::start(&Options::one_shard().with(ENABLED)).unwrap();
+    let mut first = Follower::start(&cluster.nodes[0].http(), "?after=1", &[]);
+    send(&cluster, 1, &["XADD s 2-0 f seen"]);
+    first.assert_entry("2-0", "seen");
+    send(&cluster, 1, &["XADD s 3-0 f missed"]);
+    cluster.nodes[0].kill();
+
+    let resumed = ["-H", "Last-Event-ID: 2-0"];
+    Follower::start(&cluster.nodes[1].http(), "?after=1", &resumed).assert_entry("3-0", "missed");
+}
