@@ -89,6 +89,9 @@ fn line_ends_in_a_field_forge_no_event() {
 fn a_user_who_loses_the_right_gets_no_further_entry() {
     let (cluster, api) = one_node("");
     send(&cluster, 0, &["ACL SETUSER ann on >a ~* +@read"]);
+    // A node that knows no users yet would take Ann for `default`.
+    let knows_users = || api.get("/v1/status", &["-u", "ann:wrong"]).status == 401;
+    wait::until_true("the new user", READY_WAIT, knows_users).unwrap();
     let mut follower = Follower::start(&cluster.nodes[0].http(), "", &["-u", "ann:a"]);
     send(&cluster, 0, &["ACL SETUSER ann -@read"]);
     let is_denied = || api.get("/v1/streams/s/entries", &["-u", "ann:a"]).status == 403;

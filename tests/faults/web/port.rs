@@ -56,7 +56,7 @@ fn a_port_that_is_full_of_slow_clients_refuses_others_and_is_still_monitored() {
 
 #[test]
 fn a_stopping_node_answers_running_appends_and_refuses_new_ones() {
-    let (mut cluster, api) = one_node("[limits]\nrequest_timeout = \"60s\"\n");
+    let (mut cluster, api) = one_node("[limits]\nrequest_timeout_ms = 60000\n");
     let body = r#"{"f": 1}"#;
     let head = format!(
         "POST {ENTRIES} HTTP/1.1\r\nConnection: close\r\nExpect: 100-continue\r\n\

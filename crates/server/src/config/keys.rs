@@ -239,7 +239,7 @@ pub(super) static LISTEN: SectionSpec = SectionSpec {
             "http",
             ListenAddress,
             Default("127.0.0.1:6383"),
-            "`/metrics`, `/healthz` and `/readyz`.",
+            "`/metrics`, `/healthz` and `/readyz`; with `web.enabled` the console and the API.",
         ),
         key(
             "outside_resp",
@@ -307,7 +307,8 @@ pub(super) static LIMITS: SectionSpec = SectionSpec {
             "connections_max",
             Number(1, 1_000_000),
             DefaultNumber(10_000),
-            "Connections of Redis clients (`CONFIG GET maxclients`), and as many each over gRPC and HTTP.",
+            "Connections of Redis clients (`CONFIG GET maxclients`), and as many each over gRPC \
+             and HTTP.",
         ),
         key(
             "output_bytes_max",
