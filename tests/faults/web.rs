@@ -4,6 +4,7 @@ mod api;
 mod console;
 mod described;
 mod events;
+mod forms;
 mod monitoring;
 mod port;
 mod schema;

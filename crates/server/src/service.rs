@@ -3,6 +3,7 @@
 //! RESP has Redis's own errors, and shares only the [`rights`].
 
 pub(crate) mod append;
+mod audit_line;
 pub(crate) mod backend;
 pub(crate) mod checks;
 pub(crate) mod deadline;

@@ -2,6 +2,7 @@
 
 use base::EntryId;
 use bytes::Bytes;
+use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 use streams::Texts;
 use streams::command::{Add, Command, Producer};
@@ -24,33 +25,40 @@ pub(crate) struct Entries {
 impl Entries {
     /// Parses an object of fields, or a list of them. Fails unless all are valid.
     pub(crate) fn of_json(json: &[u8], entry_bytes_max: usize) -> Result<Self, CallFailure> {
-        let malformed = |why: String| CallFailure::invalid("MALFORMED", why);
-        let text =
-            str::from_utf8(json).map_err(|_| malformed("the JSON is not UTF-8".to_owned()))?;
+        let text = str::from_utf8(json).map_err(|_| malformed("the JSON is not UTF-8"))?;
         let text = text.trim_start_matches('\u{feff}');
-        let no_json =
-            |error| malformed(format!("expected JSON such as {{\"item\": \"7\"}}: {error}"));
         let is_list = text.trim_start().starts_with('[');
-        let objects: Vec<&RawValue> = match is_list {
-            true => serde_json::from_str(text).map_err(no_json)?,
-            false => vec![serde_json::from_str(text).map_err(no_json)?],
-        };
-        checks::at_most("the number of entries", objects.len() as u64, ITEMS_MAX.into())?;
-        let entry = |(at, object): (usize, &RawValue)| {
-            let place = if is_list { format!("entry {at}: ") } else { String::new() };
-            let fields = entry_json::parse_fields(object.get());
-            let fields =
-                fields.map_err(|error| malformed(format!("{place}{}", WithoutPosition(error))))?;
-            let checked =
-                checks::fields(fields.iter().map(|(name, value)| [name, value]), entry_bytes_max);
-            checked
-                .map_err(|it| CallFailure::invalid(it.reason(), format!("{place}{}", it.message())))
-        };
-        Ok(Self {
-            all: objects.into_iter().enumerate().map(entry).collect::<Result<_, _>>()?,
-            is_list,
-        })
+        if !is_list {
+            let object = serde_json::from_str(text).map_err(no_json)?;
+            return Ok(Self { all: vec![fields(object, entry_bytes_max)?], is_list });
+        }
+        // Counting takes no memory, whereas the list of a body `[0,0,..]` is eight times its size.
+        let counted: Vec<IgnoredAny> = serde_json::from_str(text).map_err(no_json)?;
+        checks::at_most("the number of entries", counted.len() as u64, ITEMS_MAX.into())?;
+        let objects: Vec<&RawValue> = serde_json::from_str(text).map_err(no_json)?;
+        let mut all = Vec::new();
+        for (at, object) in objects.into_iter().enumerate() {
+            let placed = |failure: CallFailure| {
+                CallFailure::invalid(failure.reason(), format!("entry {at}: {}", failure.message()))
+            };
+            all.push(fields(object, entry_bytes_max).map_err(placed)?);
+        }
+        Ok(Self { all, is_list })
     }
+}
+
+fn fields(object: &RawValue, entry_bytes_max: usize) -> Result<Texts, CallFailure> {
+    let parsed = entry_json::parse_fields(object.get());
+    let pairs = parsed.map_err(|error| malformed(WithoutPosition(error).to_string()))?;
+    checks::fields(pairs.iter().map(|(name, value)| [name, value]), entry_bytes_max)
+}
+
+fn no_json(error: serde_json::Error) -> CallFailure {
+    malformed(format!("expected JSON such as {{\"item\": \"7\"}}: {error}"))
+}
+
+fn malformed(why: impl Into<String>) -> CallFailure {
+    CallFailure::invalid("MALFORMED", why)
 }
 
 /// Proposes entries in their order, each by itself. With a `producer`, their positions are their

@@ -8,9 +8,10 @@ use bytes::Bytes;
 use shards::MemberChange;
 use streams::policy::Policy;
 
+use super::audit_line;
 use super::failure::{CallFailure, Code};
 use super::members::Members;
-use super::rights::{self, Operation, Step};
+use super::rights::{self, Demands, Operation, Step};
 use crate::access::audit;
 use crate::access::caller::Caller;
 
@@ -26,22 +27,36 @@ impl Permit {
         Ok(permit)
     }
 
+    /// Checks a step ahead of its time. A denial is audited as that of the step itself.
+    pub(crate) fn foresee(
+        caller: Arc<Caller>,
+        operation: Operation,
+        step: Step<'_>,
+    ) -> Result<(), CallFailure> {
+        Self(Some((caller, operation))).admit(step).map(drop)
+    }
+
     /// Checks a step. Returns its line for the audit log, if it gets one.
     pub(crate) fn admit(&self, step: Step<'_>) -> Result<Option<String>, CallFailure> {
         let Some((caller, operation)) = &self.0 else { return Ok(None) };
         // Programs trim and acknowledge too often for a log.
         let is_audited = caller.is_person() || matches!(step, Step::ChangeNodes(_));
-        if caller.may_do_everything() && !is_audited {
-            return self.check(*operation, []).map(|()| None);
-        }
-        let demands = rights::demands(*operation, step);
-        let line = demands.audit.filter(|_| is_audited);
-        let checked =
-            demands.rights.into_iter().try_for_each(|(it, objects)| self.check(it, objects));
+        let line = if is_audited { audit_line::of(*operation, step) } else { None };
+        let checked = match caller.may_do_everything() {
+            true => self.check(*operation, []),
+            false => self.check_all(rights::demands(*operation, step)),
+        };
         if let (Err(_), Some(line)) = (&checked, &line) {
             self.audit(line, audit::DENIED);
         }
         checked.map(|()| line)
+    }
+
+    fn check_all(&self, demands: Demands<'_>) -> Result<(), CallFailure> {
+        demands
+            .rights
+            .into_iter()
+            .try_for_each(|(operation, objects)| self.check(operation, objects))
     }
 
     /// Checks a right that is no step's.

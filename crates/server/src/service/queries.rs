@@ -4,6 +4,7 @@ use base::EntryId;
 use bytes::Bytes;
 use streams::Texts;
 use streams::error::Refusal;
+use streams::policy::Policy;
 use streams::query::Query;
 use streams::reply::{ConsumerInfo, GroupStatus, Page, PendingStatus, Reply, StreamStatus};
 
@@ -51,6 +52,14 @@ impl Backend {
         Ok(entries.pop().and_then(|entry| entry.fields))
     }
 
+    /// Whether a stream or a string has this key.
+    pub(crate) async fn exists(&self, key: &Bytes) -> Result<bool, CallFailure> {
+        match self.read(Query::Exists { keys: vec![key.clone()] }).await? {
+            Reply::Count(count) => Ok(count > 0),
+            _ => Err(CallFailure::unexpected_reply("a count of keys")),
+        }
+    }
+
     pub(crate) async fn length(&self, key: &Bytes) -> Result<u64, CallFailure> {
         match self.read(Query::Length { key: key.clone() }).await? {
             Reply::Count(length) => Ok(length),
@@ -88,6 +97,17 @@ impl Backend {
         let mut page = self.groups(key, group.clone(), 1).await?;
         let missing = Refusal::NoGroupForKey { key: key.clone(), group: group.clone() };
         page.items.pop().filter(|it| it.info.name == group).ok_or_else(|| refusal_failure(&missing))
+    }
+
+    pub(crate) async fn policy(
+        &self,
+        key: &Bytes,
+        group: &Bytes,
+    ) -> Result<Option<Box<Policy>>, CallFailure> {
+        match self.read(Query::Policy { key: key.clone(), group: group.clone() }).await? {
+            Reply::Policy(policy) => Ok(policy),
+            _ => Err(CallFailure::unexpected_reply("a policy")),
+        }
     }
 
     pub(crate) async fn consumers(

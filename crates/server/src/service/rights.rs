@@ -1,15 +1,12 @@
-//! The permissions that a request needs, and its line in the audit log. Each operation has the rules
-//! of the Redis command that does the same. No I/O.
+//! The permissions that a request needs. Each operation has the rules of the Redis command that
+//! does the same. No I/O.
 
 use acl::{Object, Permission};
-use base::EntryId;
 use bytes::Bytes;
 use shards::MemberChange;
-use streams::command::{Command, Keep};
-use streams::policy::{Policy, Retention};
+use streams::command::Command;
+use streams::policy::Policy;
 use streams::query::Query;
-
-use crate::access::audit;
 
 /// What a caller asks for. It may take several steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,8 +56,6 @@ pub(crate) enum Step<'a> {
 pub(crate) struct Demands<'a> {
     /// The caller must be allowed each operation with its objects.
     pub(crate) rights: Vec<(Operation, Vec<Object<'a>>)>,
-    /// For a step that destroys or rearranges something.
-    pub(crate) audit: Option<String>,
 }
 
 impl Operation {
@@ -116,17 +111,13 @@ pub(crate) fn demands(operation: Operation, step: Step<'_>) -> Demands<'_> {
     match step {
         Step::Read(query) => Demands::of(operation, query.keys().map(used)),
         Step::Write(command) => {
-            of_command(Demands::of(operation, command.keys().map(used)), command)
+            beyond_keys(Demands::of(operation, command.keys().map(used)), command)
         }
-        Step::ChangeNodes(change) => Demands::of(operation, []).audited(of_change(change)),
+        Step::ChangeNodes(_) => Demands::of(operation, []),
     }
 }
 
-/// Adds what a command affects beyond its keys, and its audit line.
-fn of_command<'a>(keys: Demands<'a>, command: &'a Command) -> Demands<'a> {
-    Demands { audit: audit_line(command), ..beyond_keys(keys, command) }
-}
-
+/// Adds what a command affects beyond its keys.
 #[deny(clippy::wildcard_enum_match_arm)]
 fn beyond_keys<'a>(keys: Demands<'a>, command: &'a Command) -> Demands<'a> {
     match command {
@@ -190,45 +181,14 @@ fn beyond_keys<'a>(keys: Demands<'a>, command: &'a Command) -> Demands<'a> {
     }
 }
 
-fn audit_line(command: &Command) -> Option<String> {
-    Some(match command {
-        Command::SetPolicy { key, group, policy } => {
-            line("group policy", [key, group], &format!("{policy:?}"))
-        }
-        Command::Redrive { key, ids, .. } => line("redrive", [key], &listed(ids)),
-        Command::Remove { keys } => line("stream delete", keys, ""),
-        Command::Delete { key, ids } => line("entries delete", [key], &listed(ids)),
-        Command::Trim { key, trim } => line("stream trim", [key], &kept(trim.keep)),
-        Command::SetRetention { key, changes, .. } => {
-            line("stream retention", [key], &limits(*changes))
-        }
-        Command::GroupSetId { key, group, start, .. } => {
-            line("group seek", [key, group], &format!("{start:?}"))
-        }
-        Command::GroupDestroy { key, group } => line("group delete", [key, group], ""),
-        Command::ConsumerDelete { key, group, consumer } => {
-            line("consumer delete", [key, group, consumer], "")
-        }
-        Command::Ack { key, group, ids } => line("acknowledge", [key, group], &listed(ids)),
-        Command::NackFor { nack, .. } => {
-            line("requeue", [&nack.key, &nack.group], &listed(&nack.ids))
-        }
-        _ => return None,
-    })
-}
-
 impl<'a> Demands<'a> {
     fn of(operation: Operation, objects: impl IntoIterator<Item = Object<'a>>) -> Self {
-        Self { rights: Vec::new(), audit: None }.and(operation, objects)
+        Self { rights: Vec::new() }.and(operation, objects)
     }
 
     fn and(mut self, operation: Operation, objects: impl IntoIterator<Item = Object<'a>>) -> Self {
         self.rights.push((operation, objects.into_iter().collect()));
         self
-    }
-
-    fn audited(self, line: String) -> Self {
-        Self { audit: Some(line), ..self }
     }
 }
 
@@ -250,41 +210,4 @@ pub(crate) fn of_redrive(origin: Option<&Bytes>) -> Object<'_> {
 
 fn written(key: &Bytes) -> Object<'_> {
     Object::Key(key, Permission::WRITE)
-}
-
-fn line<'a>(verb: &str, names: impl IntoIterator<Item = &'a Bytes>, details: &str) -> String {
-    let names = audit::words(&Vec::from_iter(names), |_, _| false);
-    let space = if details.is_empty() { "" } else { " " };
-    format!("{verb} {names}{space}{details}")
-}
-
-fn listed(ids: &[EntryId]) -> String {
-    match ids {
-        [] => String::new(),
-        [id] => id.to_string(),
-        [first, .., last] => format!("{} ids, {first} to {last}", ids.len()),
-    }
-}
-
-fn kept(keep: Keep) -> String {
-    match keep {
-        Keep::Newest(count) => format!("to {count} entries"),
-        Keep::From(id) => format!("before {id}"),
-    }
-}
-
-fn limits(Retention { age_ms, bytes, entries }: Retention) -> String {
-    let all = [("ms", age_ms), ("bytes", bytes), ("entries", entries)].into_iter();
-    let set = all.filter_map(|(unit, limit)| Some(format!("{unit}={}", limit?)));
-    set.collect::<Vec<_>>().join(" ")
-}
-
-fn of_change(change: &MemberChange) -> String {
-    match change {
-        MemberChange::Remove(node) => format!("node remove {node}"),
-        MemberChange::Drain(node) => format!("node drain {node}"),
-        MemberChange::Undrain(node) => format!("node undrain {node}"),
-        MemberChange::Replicas(count) => format!("node replicas {count}"),
-        other => format!("node {other:?}"),
-    }
 }

@@ -51,8 +51,15 @@ pub(super) struct History {
 
 #[derive(Default)]
 struct Cluster {
-    last: Option<(Duration, Arc<Nodes>)>,
+    last: Option<Sample>,
     rates: Timed<Rates>,
+}
+
+struct Sample {
+    nodes: Arc<Nodes>,
+    began: Duration,
+    /// Much later than `began` if a node hangs.
+    ended: Duration,
 }
 
 /// The values of the last [`WINDOW`], with their times.
@@ -66,21 +73,26 @@ impl History {
 
     pub(super) async fn sample(&self, site: &Site) -> (Arc<Nodes>, Aged<Rates>) {
         let mut cluster = self.cluster.lock().await;
-        let now = site.clock.monotonic();
-        if let Some((at, nodes)) = cluster.last.clone().filter(|(at, _)| now - *at < FRESH) {
-            return (nodes, cluster.rates.aged(at));
+        let began = site.clock.monotonic();
+        if let Some(nodes) = cluster.fresh(began) {
+            return (nodes, cluster.aged_rates());
         }
+        let nodes = Arc::new(self.ask_nodes(site).await);
+        cluster.add(Sample { nodes: nodes.clone(), began, ended: site.clock.monotonic() });
+        (nodes, cluster.aged_rates())
+    }
+
+    async fn ask_nodes(&self, site: &Site) -> Nodes {
         let own = self.own.clone();
-        let (own, peers) =
-            tokio::join!(tokio::task::spawn_blocking(move || own()), site.node.figures_of_peers());
-        let peers = peers.into_iter().filter_map(|(node, it)| Some((node, Figures::decode(&it)?)));
-        let nodes: Arc<Nodes> =
-            Arc::new(peers.chain(own.ok().flatten().map(|it| (site.settings.node, it))).collect());
-        match cluster.last.replace((now, nodes.clone())).filter(|(at, _)| now - *at < GAP_MAX) {
-            Some((at, before)) => cluster.rates.add(now, Rates::between(&before, &nodes, now - at)),
-            None => cluster.rates = Timed::default(),
+        let own = tokio::task::spawn_blocking(move || own());
+        let mut nodes = Nodes::new();
+        for (node, encoded) in site.node.figures_of_peers().await {
+            nodes.extend(Figures::decode(&encoded).map(|figures| (node, figures)));
         }
-        (nodes, cluster.rates.aged(now))
+        if let Ok(Some(figures)) = own.await {
+            nodes.insert(site.settings.node, figures);
+        }
+        nodes
     }
 
     /// Records a group's lag, and returns those of the last minute.
@@ -100,6 +112,30 @@ impl History {
     }
 }
 
+impl Cluster {
+    /// Counts from the end of a sample. Otherwise all who have waited for a slow one would take
+    /// their own, one after the other.
+    fn fresh(&self, now: Duration) -> Option<Arc<Nodes>> {
+        let last = self.last.as_ref()?;
+        (now - last.ended < FRESH).then(|| last.nodes.clone())
+    }
+
+    fn add(&mut self, sample: Sample) {
+        match self.last.take().filter(|before| sample.began - before.began < GAP_MAX) {
+            Some(before) => {
+                let time = sample.began - before.began;
+                self.rates.add(sample.began, Rates::between(&before.nodes, &sample.nodes, time));
+            }
+            None => self.rates = Timed::default(),
+        }
+        self.last = Some(sample);
+    }
+
+    fn aged_rates(&self) -> Aged<Rates> {
+        self.last.as_ref().map_or_else(Vec::new, |last| self.rates.aged(last.began))
+    }
+}
+
 impl<T: Copy> Timed<T> {
     fn add(&mut self, now: Duration, value: T) {
         self.0.retain(|(at, _)| now - *at <= WINDOW);
@@ -114,36 +150,37 @@ impl<T: Copy> Timed<T> {
 impl Rates {
     /// Counts only nodes, and leaders of shards, that both samples have: counters are each node's own.
     fn between(before: &Nodes, after: &Nodes, time: Duration) -> Self {
-        let pairs = || after.iter().filter_map(|(node, after)| Some((before.get(node)?, after)));
-        let per_second = |count: u64| count as f64 / time.as_secs_f64();
-        let of_shards = |count: fn(&ShardFigures) -> u64| {
-            let of_node = |(before, after): (&Figures, &Figures)| -> u64 {
-                let earlier = |shard| before.shards.iter().find(|it| it.shard == shard).map(count);
-                after
-                    .shards
-                    .iter()
-                    .filter_map(|it| Some(count(it).saturating_sub(earlier(it.shard)?)))
-                    .sum()
-            };
-            per_second(pairs().map(of_node).sum())
-        };
-        let mut buckets = [0; LATENCY_BOUNDS.len() + 1];
-        for (before, after) in pairs() {
-            let added = before.append_latency.iter().zip(&after.append_latency);
-            buckets
-                .iter_mut()
-                .zip(added)
-                .for_each(|(sum, (old, new))| *sum += new.saturating_sub(*old));
+        let mut appends = 0;
+        let mut deliveries = 0;
+        let mut acknowledgements = 0;
+        let mut latencies = [0; LATENCY_BOUNDS.len() + 1];
+        for (node, new) in after {
+            let Some(old) = before.get(node) else { continue };
+            appends += new.appends.saturating_sub(old.appends);
+            deliveries += growth(old, new, |shard| shard.deliveries);
+            acknowledgements += growth(old, new, |shard| shard.acknowledgements);
+            let buckets = old.append_latency.iter().zip(&new.append_latency);
+            for (sum, (old, new)) in latencies.iter_mut().zip(buckets) {
+                *sum += new.saturating_sub(*old);
+            }
         }
+        let per_second = |count: u64| count as f64 / time.as_secs_f64();
         Self {
-            appends: per_second(
-                pairs().map(|(before, after)| after.appends.saturating_sub(before.appends)).sum(),
-            ),
-            deliveries: of_shards(|it| it.deliveries),
-            acknowledgements: of_shards(|it| it.acknowledgements),
-            latency_ms: 1000.0 * percentile_99(&buckets),
+            appends: per_second(appends),
+            deliveries: per_second(deliveries),
+            acknowledgements: per_second(acknowledgements),
+            latency_ms: 1000.0 * percentile_99(&latencies),
         }
     }
+}
+
+/// How much a counter has grown in the shards that a node leads in both samples.
+fn growth(before: &Figures, after: &Figures, counter: fn(&ShardFigures) -> u64) -> u64 {
+    let of_shard = |new: &ShardFigures| {
+        let old = before.shards.iter().find(|old| old.shard == new.shard)?;
+        Some(counter(new).saturating_sub(counter(old)))
+    };
+    after.shards.iter().filter_map(of_shard).sum()
 }
 
 /// In seconds. As in Prometheus, the values of a bucket count as spread evenly over it.
@@ -172,6 +209,15 @@ mod tests {
             NodeId(id),
             Figures { appends, append_latency: vec![0, appends], shards, ..Figures::default() },
         )
+    }
+
+    #[test]
+    fn those_who_have_waited_for_a_slow_sample_share_it() {
+        let mut cluster = Cluster::default();
+        let ended = 2 * FRESH;
+        cluster.add(Sample { nodes: Arc::default(), began: Duration::ZERO, ended });
+        assert!(cluster.fresh(ended).is_some());
+        assert!(cluster.fresh(ended + FRESH).is_none());
     }
 
     #[test]

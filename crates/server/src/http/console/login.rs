@@ -5,10 +5,10 @@ use std::net::SocketAddr;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use maud::html;
 
-use super::sessions::Sessions;
+use super::sessions::{Credentials, Sessions};
 use super::view::layout::Page;
 use super::view::link::Link;
-use super::view::routes::Endpoint;
+use super::view::routes::{Endpoint, View};
 use crate::access::caller::{CONSOLE, Caller};
 use crate::http::guard;
 use crate::http::params::Params;
@@ -22,29 +22,36 @@ pub(super) struct Login<'a> {
     pub(super) from: SocketAddr,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum KnownBy {
+    Session,
+    /// By the header `Authorization`, or because `default` needs no password.
+    Request,
+}
+
 impl Login<'_> {
-    /// The caller by its session, or else by the header `Authorization` or as `default`. Also returns
-    /// whether it has a session.
-    pub(super) fn caller(&self) -> Option<(Caller, bool)> {
+    /// The caller by its session, or else by the header `Authorization` or as `default`.
+    pub(super) fn caller(&self) -> Option<(Caller, KnownBy)> {
         let Self { site, sessions, headers, from } = self;
         let token = self.token().unwrap_or_default();
         if let Some(credentials) = sessions.find(token, site.clock.monotonic()) {
             match Caller::log_in(&site.access, Some(credentials), from.to_string(), CONSOLE) {
-                Ok(caller) => return Some((caller, true)),
+                Ok(caller) => return Some((caller, KnownBy::Session)),
                 Err(_) => sessions.end(token),
             }
         }
         let header = headers.get(header::AUTHORIZATION).map(HeaderValue::as_bytes);
-        Some((Caller::authenticate(&site.access, header, from.to_string(), CONSOLE).ok()?, false))
+        let caller = Caller::authenticate(&site.access, header, from.to_string(), CONSOLE).ok()?;
+        Some((caller, KnownBy::Request))
     }
 
     /// Checks the form, and returns the header `Set-Cookie` for a new session.
     pub(super) fn log_in(&self, form: &Params) -> Option<String> {
         let Self { site, sessions, from, .. } = self;
         let name = form.get("user").map_or(acl::DEFAULT, str::trim);
-        let credentials = (name.into(), form.get("password").unwrap_or_default().into());
-        Caller::log_in(&site.access, Some(Clone::clone(&credentials)), from.to_string(), CONSOLE)
-            .ok()?;
+        let password = form.get("password").unwrap_or_default();
+        let credentials: Credentials = (name.into(), password.into());
+        Caller::log_in(&site.access, Some(credentials.clone()), from.to_string(), CONSOLE).ok()?;
         self.log_out();
         Some(self.cookie(&sessions.begin(credentials, site.clock.monotonic())))
     }
@@ -77,13 +84,21 @@ impl Login<'_> {
     }
 }
 
-/// The form. `page` and `query` are those of the view to show afterwards.
-pub(super) fn form(page: &str, query: &str, has_failed: bool) -> Page {
+/// The form. `view` and `query` name the page to show afterwards. `notice` says what has failed.
+pub(super) fn form(view: View, query: &str, notice: Option<&str>) -> Page {
+    let target = Link::endpoint(Endpoint::Login).with("page", view.word()).with("query", query);
     let body = html! {
-        form.card.narrow method="post" action=(Link::endpoint(Endpoint::Login).with("page", page).with("query", query)) {
-            @if has_failed { p.notice.bad role="alert" { "Wrong user or password." } }
-            label { span.label { "User" } input name="user" placeholder="default" autocomplete="username" autocapitalize="off"; }
-            label { span.label { "Password" } input type="password" name="password" autocomplete="current-password"; }
+        form.card.narrow method="post" action=(target) {
+            @if let Some(notice) = notice { p.notice.bad role="alert" { (notice) } }
+            label {
+                span.label { "User" }
+                input name="user" placeholder="default" autocomplete="username"
+                    autocapitalize="off";
+            }
+            label {
+                span.label { "Password" }
+                input type="password" name="password" autocomplete="current-password";
+            }
             div { button.primary { "Log in" } }
             p.muted { "With the user and the password of your Redis clients." }
         }

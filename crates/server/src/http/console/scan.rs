@@ -80,17 +80,15 @@ pub(super) async fn scan(
             return Ok(scanned);
         }
         for entry in entries {
-            if scanned.found.len() >= found_max
-                || scanned.count >= ENTRIES_MAX
-                || bytes >= BYTES_MAX
-            {
+            let is_spent = scanned.count >= ENTRIES_MAX || bytes >= BYTES_MAX;
+            if is_spent || scanned.found.len() >= found_max {
                 return Ok(Scanned { next: Some(entry.id), ..scanned });
             }
             scanned.count += 1;
             bytes += entry_bytes(&entry);
-            scanned
-                .found
-                .extend(entry.fields.filter(&mut matches).map(|fields| (entry.id, fields)));
+            if let Some(fields) = entry.fields.filter(&mut matches) {
+                scanned.found.push((entry.id, fields));
+            }
         }
     }
 }

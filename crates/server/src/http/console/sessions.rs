@@ -61,7 +61,8 @@ mod tests {
     fn sessions_are_bounded_in_number_and_in_time() {
         let sessions = Sessions::default();
         let begin = |at| sessions.begin(Credentials::default(), Duration::from_secs(at));
-        let [used, unused] = [0, 1].map(begin);
+        let used = begin(0);
+        let unused = begin(1);
         assert!(sessions.find(&used, Duration::from_secs(3)).is_some());
         (1..SESSIONS_MAX).for_each(|_| drop(begin(2)));
         assert!(sessions.find(&unused, Duration::from_secs(4)).is_none());

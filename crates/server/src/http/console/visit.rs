@@ -13,7 +13,7 @@ use crate::http::site::{Client, Site};
 use crate::service::failure::{CallFailure, Code};
 
 /// 128 bits.
-const ONCE_DIGITS: usize = 32;
+const FORM_ID_DIGITS: usize = 32;
 
 pub(super) struct Visit<'a> {
     pub(super) site: &'a Site,
@@ -38,11 +38,8 @@ impl Visit<'_> {
     /// The one entry whose button was pressed, or else those that are selected.
     pub(super) fn selected(&self) -> Result<Vec<EntryId>, CallFailure> {
         let param = if self.params.has("only") { "only" } else { "id" };
-        let ids = self
-            .params
-            .all(param)
-            .map(|text| params::id(param, text))
-            .collect::<Result<Vec<_>, _>>()?;
+        let parsed = self.params.all(param).map(|text| params::id(param, text));
+        let ids: Vec<EntryId> = parsed.collect::<Result<_, _>>()?;
         match ids.is_empty() {
             true => Err(CallFailure::invalid("BAD_PARAMETER", "select at least one entry")),
             false => Ok(ids),
@@ -67,7 +64,11 @@ impl Visit<'_> {
 
 /// The target of a form that must append only once, even if the browser sends it twice.
 pub(super) fn once(link: Link) -> Link {
-    link.with("once", base::random_hex(ONCE_DIGITS))
+    link.with("once", new_form_id())
+}
+
+pub(super) fn new_form_id() -> String {
+    base::random_hex(FORM_ID_DIGITS)
 }
 
 /// A part of a page, or a line in its place if the caller may not see it or the cluster lacks its format.

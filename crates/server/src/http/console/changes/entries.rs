@@ -1,0 +1,111 @@
+//! The changes of single entries and dead letters.
+
+use bytes::Bytes;
+use futures::future::join_all;
+use streams::Texts;
+use streams::command::Command;
+use streams::limits::REDRIVE_ENTRIES_MAX;
+
+use super::change::{Change, Next};
+use super::form;
+use super::outcome::{self, Tally};
+use super::question::Question;
+use crate::http::console::view::link::Link;
+use crate::http::console::view::routes::Done;
+use crate::http::console::view::{names, units};
+use crate::http::console::visit::{self, Visit};
+use crate::service::append::{self, Entries};
+use crate::service::backend::Backend;
+use crate::service::failure::{CallFailure, Code, Outcome};
+use crate::service::limits::ITEMS_MAX;
+use crate::service::rights::Operation;
+
+pub(super) async fn append(visit: &Visit<'_>) -> Result<Next, CallFailure> {
+    let key = visit.name("key")?;
+    let backend = appender(visit, &key)?;
+    let json = visit.params.get("fields").unwrap_or_default();
+    let entries = Entries::of_json(json.as_bytes(), visit.site.settings.entry_bytes_max)?;
+    append_all(&backend, &key, entries.all, producer(visit, json)).await
+}
+
+pub(super) async fn resend(visit: &Visit<'_>) -> Result<Next, CallFailure> {
+    let key = visit.name("key")?;
+    let id = form::selected(visit, 1)?[0];
+    let backend = appender(visit, &key)?;
+    let Some(fields) = visit.client.doing(Operation::Range)?.entry(&key, id).await? else {
+        let message = format!("the stream no longer has entry {id}");
+        return Err(CallFailure::refused(Code::NotFound, "ENTRY_NOT_FOUND", message));
+    };
+    let name = names::short(&key);
+    let text = format!("Append a copy of entry {id} to {name}? Every group gets it.");
+    let question = Question::new(text).pinning("once", visit::new_form_id());
+    if let Some(page) = question.page(visit, &Link::entry(&key, id)) {
+        return Ok(Next::Show(page));
+    }
+    append_all(&backend, &key, vec![fields], producer(visit, &id.to_string())).await
+}
+
+fn appender(visit: &Visit<'_>, key: &Bytes) -> Result<Backend, CallFailure> {
+    let backend = visit.client.doing(Operation::Append)?;
+    backend.permit.check_keys([key].into_iter())?;
+    Ok(backend)
+}
+
+/// The producer that stands for a form with this content. A double click then appends once, while
+/// a form that was edited after a step back appends again.
+fn producer(visit: &Visit<'_>, content: &str) -> Option<Bytes> {
+    let mut digest = sha1_smol::Sha1::from(visit.params.get("once")?);
+    digest.update(content.as_bytes());
+    Some(format!("console:{}", digest.digest()).into())
+}
+
+async fn append_all(
+    backend: &Backend,
+    key: &Bytes,
+    entries: Vec<Texts>,
+    producer: Option<Bytes>,
+) -> Result<Next, CallFailure> {
+    let answers = join_all(append::propose(backend, key, entries, producer.as_ref())).await;
+    let failures: Vec<_> = answers.iter().filter_map(|answer| answer.as_ref().err()).collect();
+    let Some(&failure) = failures.first() else {
+        let tally = Tally::changed(answers.len() as u64);
+        return Ok(Next::GoTo(outcome::link(Link::stream(key), Done::Appended, tally)));
+    };
+    let refused_count = failures.iter().filter(|it| it.outcome() == Outcome::None).count();
+    match refused_count == answers.len() {
+        true => Err(failure.clone()),
+        false => Err(failure.clone().after_changes()),
+    }
+}
+
+pub(super) fn delete(visit: &Visit<'_>) -> Result<Change, CallFailure> {
+    let key = visit.name("key")?;
+    let ids = form::selected(visit, ITEMS_MAX.into())?;
+    let entries = units::entries(ids.len() as u64);
+    let question = format!("Delete {entries} of {} for good?", names::short(&key));
+    Ok(Change {
+        operation: Operation::DeleteEntries,
+        question: Some(Question::new(question)),
+        back: Link::stream(&key),
+        command: Command::Delete { key, ids },
+        done: Done::Removed,
+    })
+}
+
+pub(super) fn discard(visit: &Visit<'_>) -> Result<Change, CallFailure> {
+    let back = visit.filtered(Link::dead_letters(&visit.name("key")?));
+    Ok(Change { back, ..delete(visit)? })
+}
+
+pub(super) fn redrive(visit: &Visit<'_>) -> Result<Change, CallFailure> {
+    let key = visit.name("key")?;
+    let ids = form::selected(visit, REDRIVE_ENTRIES_MAX)?;
+    let add_missing = form::is_checked(visit, "add_missing");
+    Ok(Change {
+        operation: Operation::Redrive,
+        question: None,
+        back: visit.filtered(Link::dead_letters(&key)),
+        command: Command::Redrive { key, ids, add_missing },
+        done: Done::Redriven,
+    })
+}

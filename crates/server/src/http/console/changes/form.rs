@@ -1,0 +1,29 @@
+//! Reads the fields that several forms have. A missing field is an error, never a default.
+
+use base::EntryId;
+use bytes::Bytes;
+
+use crate::http::console::view::names;
+use crate::http::console::visit::Visit;
+use crate::service::checks;
+use crate::service::failure::CallFailure;
+
+pub(super) fn missing(param: &str) -> CallFailure {
+    CallFailure::invalid("BAD_PARAMETER", format!("`{param}` is missing"))
+}
+
+pub(super) fn is_checked(visit: &Visit<'_>, param: &'static str) -> bool {
+    visit.params.get(param) == Some("1")
+}
+
+/// A name that somebody has typed, without the spaces that a phone adds.
+pub(super) fn new_name(visit: &Visit<'_>, param: &'static str) -> Option<Bytes> {
+    let text = visit.params.get(param)?.trim();
+    (!text.is_empty()).then(|| names::bytes(text))
+}
+
+pub(super) fn selected(visit: &Visit<'_>, count_max: u64) -> Result<Vec<EntryId>, CallFailure> {
+    let ids = visit.selected()?;
+    checks::at_most("the number of ids", ids.len() as u64, count_max)?;
+    Ok(ids)
+}

@@ -1,0 +1,124 @@
+//! The words for a step in the audit log. No I/O.
+
+use base::EntryId;
+use bytes::Bytes;
+use shards::MemberChange;
+use streams::command::{Command, GroupStart, Keep};
+use streams::policy::{Policy, Retention};
+
+use super::rights::{Operation, Step};
+use crate::access::audit;
+
+/// `None` for a step that neither destroys nor rearranges anything.
+pub(super) fn of(operation: Operation, step: Step<'_>) -> Option<String> {
+    match step {
+        Step::Read(_) => None,
+        Step::Write(command) => of_command(operation, command),
+        Step::ChangeNodes(change) => Some(of_change(change)),
+    }
+}
+
+fn of_command(operation: Operation, command: &Command) -> Option<String> {
+    Some(match command {
+        Command::Add(_) | Command::AddIfLast { .. } | Command::GroupCreate { .. } => return None,
+        Command::Remove { keys } => line("stream delete", keys, ""),
+        Command::Trim { key, trim } => line("stream trim", [key], &kept(trim.keep)),
+        Command::SetRetention { key, changes, .. } => {
+            line("stream retention", [key], &limits(*changes))
+        }
+        Command::Delete { key, ids } => line("entries delete", [key], &listed(ids)),
+        Command::Redrive { key, ids, add_missing } => {
+            let option = if *add_missing { ", adding missing entries" } else { "" };
+            line("redrive", [key], &(listed(ids) + option))
+        }
+        Command::SetPolicy { key, group, policy } => {
+            line("group policy", [key, group], &policy.as_deref().map_or("none".to_owned(), rules))
+        }
+        Command::GroupSetId { key, group, start, .. } => {
+            line("group seek", [key, group], &position(*start))
+        }
+        Command::ConsumerDelete { key, group, consumer } => {
+            line("consumer delete", [key, group, consumer], "")
+        }
+        Command::Ack { key, group, ids } => line("acknowledge", [key, group], &listed(ids)),
+        Command::NackFor { nack, .. } => {
+            line("requeue", [&nack.key, &nack.group], &listed(&nack.ids))
+        }
+        // A command that has no words yet must not escape the log.
+        other => line(operation.command().name, other.keys(), ""),
+    })
+}
+
+fn of_change(change: &MemberChange) -> String {
+    match change {
+        MemberChange::Add { node, .. } => format!("node add {node}"),
+        MemberChange::SkipTo(node) => format!("node skip to {node}"),
+        MemberChange::Joined(node) => format!("node joined {node}"),
+        MemberChange::Drain(node) => format!("node drain {node}"),
+        MemberChange::Undrain(node) => format!("node undrain {node}"),
+        MemberChange::Remove(node) => format!("node remove {node}"),
+        MemberChange::Gone(node) => format!("node gone {node}"),
+        MemberChange::Replicas(count) => format!("node replicas {count}"),
+        MemberChange::Move { shard, .. } => format!("shard move {shard}"),
+        MemberChange::Moved { shard, .. } => format!("shard moved {shard}"),
+    }
+}
+
+fn line<'a>(verb: &str, names: impl IntoIterator<Item = &'a Bytes>, details: &str) -> String {
+    let names = audit::words(&Vec::from_iter(names), |_, _| false);
+    let space = if details.is_empty() { "" } else { " " };
+    format!("{verb} {names}{space}{details}")
+}
+
+fn listed(ids: &[EntryId]) -> String {
+    match ids {
+        [] => String::new(),
+        [id] => id.to_string(),
+        [first, .., last] => format!("{} ids, {first} to {last}", ids.len()),
+    }
+}
+
+fn kept(keep: Keep) -> String {
+    match keep {
+        Keep::Newest(count) => format!("to {count} entries"),
+        Keep::From(id) => format!("before {id}"),
+    }
+}
+
+fn position(start: GroupStart) -> String {
+    match start {
+        GroupStart::Last => "to the end".to_owned(),
+        GroupStart::After(id) => format!("after {id}"),
+    }
+}
+
+fn limits(Retention { age_ms, bytes, entries }: Retention) -> String {
+    let mut words = Vec::new();
+    for (unit, limit) in [("ms", age_ms), ("bytes", bytes), ("entries", entries)] {
+        match limit {
+            None => {}
+            Some(0) => words.push(format!("{unit}=unlimited")),
+            Some(limit) => words.push(format!("{unit}={limit}")),
+        }
+    }
+    words.join(" ")
+}
+
+fn rules(policy: &Policy) -> String {
+    let mut words = Vec::new();
+    if let Some(ms) = policy.ack_wait_ms {
+        words.push(format!("ack_wait_ms={ms}"));
+    }
+    if !policy.backoff_ms.is_empty() {
+        let steps: Vec<String> = policy.backoff_ms.iter().map(u64::to_string).collect();
+        words.push(format!("backoff_ms={}", steps.join(",")));
+    }
+    if let Some(dead) = &policy.dead_letter {
+        words.push(format!("deliveries_max={}", dead.deliveries_max));
+        words.push(format!("dead_letter_stream={}", String::from_utf8_lossy(&dead.key)));
+    }
+    if policy.protect {
+        words.push("protect".to_owned());
+    }
+    words.join(" ")
+}

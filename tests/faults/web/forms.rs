@@ -1,0 +1,128 @@
+//! The console's forms, as a browser sends them after a slip, twice, or too late.
+
+use tests::client::Client;
+use tests::cluster::{Cluster, Options, READY_WAIT};
+use tests::wait;
+
+use super::{ENABLED, curl};
+
+/// One node. The group `g` of the stream `s` has got 1-0, and given up 2-0.
+struct Console {
+    cluster: Cluster,
+    client: Client,
+}
+
+impl Console {
+    fn start() -> Self {
+        let cluster = Cluster::start(&Options::one_node().with(ENABLED)).unwrap();
+        let mut client = cluster.client(0);
+        let lines = [
+            "XADD s 1-0 n 1",
+            "XADD s 2-0 n 2",
+            "XGROUP CREATE s g 0",
+            "XGROUP SETPOLICY s g MAXDELIVER 3 DEADLETTER {s}:dead PROTECT",
+            "XREADGROUP GROUP g ann STREAMS s >",
+            "XNACK s g FATAL IDS 1 2-0",
+            "ACL SETUSER viewer on >v ~* +@read",
+        ];
+        client.ask_all(lines.map(str::to_owned)).unwrap();
+        Self { cluster, client }
+    }
+
+    /// The status code and the page, after a redirect if there is one.
+    fn post_as(&self, login: &str, form: &str) -> (u16, String) {
+        let url = format!("http://{}/change", self.cluster.nodes[0].http());
+        curl(&["--location", "--user", login, "--data", form, &url])
+    }
+
+    #[track_caller]
+    fn assert_says(&self, form: &str, code: u16, words: &str) -> String {
+        let (found, page) = self.post_as("default:", form);
+        assert!(found == code && page.contains(words), "{form}: {found} {page}");
+        page
+    }
+
+    fn wait_audited(&self, action: &str, result: &str) {
+        let line = format!("action=\"{action}\" result=\"{result}\"");
+        let node = &self.cluster.nodes[0];
+        let is_logged = || {
+            anyhow::ensure!(node.log_text().contains(&line), node.log_end());
+            Ok(())
+        };
+        wait::until(&line, READY_WAIT, is_logged).unwrap();
+    }
+}
+
+/// The form that a question's button sends. Its values must need no escaping.
+fn confirmed(page: &str) -> String {
+    let inputs = page.split("<input type=\"hidden\" name=\"").skip(1);
+    let field = |input: &str| {
+        let texts: Vec<&str> = input.split('"').collect();
+        format!("{}={}", texts[0], texts[2])
+    };
+    inputs.map(field).collect::<Vec<_>>().join("&")
+}
+
+#[test]
+fn a_slip_is_named_and_changes_nothing() {
+    let mut console = Console::start();
+    console.client.ask("XGROUP CREATE empty g 0 MKSTREAM");
+    let crowded = "action=delete".to_owned() + &"&a".repeat(2000);
+    for (form, code, words) in [
+        ("action=discard-all&key={s}:dead&confirmed=1", 400, "`until` is missing"),
+        ("action=discard-all&key=s&until=9-0&confirmed=1", 200, "no such entry to remove"),
+        ("action=drain&confirmed=1", 400, "`node` is missing"),
+        ("action=retention&key=s&length=0", 400, "empty for no limit"),
+        ("action=retention&key=s&age=6m", 202, "older than 6 min"),
+        ("action=trim&key=s&before=2200-01-01", 202, "in the future"),
+        ("action=delete&key=s&confirmed=0", 202, "Are you sure?"),
+        ("action=delete&key=gone&confirmed=1", 200, "already gone"),
+        ("action=create&key=empty", 409, "exists already"),
+        ("action=create&key=s+&group=other", 409, "exists already"),
+        ("action=create-group&key=s&group=", 400, "needs a name"),
+        ("action=create-group&key=gone&group=g", 404, "does not exist"),
+        ("action=resend&key=s&id=9-0&confirmed=1", 404, "no longer has entry 9-0"),
+        ("action=requeue&key=s&group=g&id=9-0", 200, "was still pending"),
+        ("action=policy&key=s&group=g&ack_wait=1s", 202, "Retention then removes"),
+        (&crowded, 400, "at most 1100"),
+    ] {
+        console.assert_says(form, code, words);
+    }
+    let (code, page) = console.post_as("viewer:wrong", "action=delete&key=s&confirmed=1");
+    assert!(code == 401 && page.contains("nothing was changed"), "{page}");
+    assert_eq!(console.client.text("XLEN s"), ":2");
+    assert_eq!(console.client.text("XLEN {s}:dead"), ":1");
+    assert_eq!(console.client.text("DBSIZE"), ":3");
+}
+
+#[test]
+fn a_form_that_is_sent_twice_appends_once() {
+    let mut console = Console::start();
+    let question = console.assert_says("action=resend&key=s&id=1-0", 202, "Append a copy");
+    let resend = confirmed(&question);
+    let append = r#"action=append&key=s&once=7&fields={"n":3}"#;
+    let edited = r#"action=append&key=s&once=7&fields={"n":4}"#;
+    for form in [&resend, &resend, append, append, edited] {
+        console.assert_says(form, 200, "Appended 1 entry");
+    }
+    assert_eq!(console.client.text("XLEN s"), ":5");
+}
+
+#[test]
+fn what_is_confirmed_is_what_was_asked_and_is_audited_in_plain_words() {
+    let console = Console::start();
+    let question = console.assert_says("action=trim&key=s&before=1h", 202, "Are you sure?");
+    let id = question.split("of s before ").nth(1).unwrap().split(' ').next().unwrap();
+    console.assert_says(&confirmed(&question), 200, "Removed 2 entries");
+    console.wait_audited(&format!("stream trim s before {id}"), "OK");
+
+    console.assert_says("action=seek&key=s&group=g&to=end&confirmed=1", 200, "Saved.");
+    console.wait_audited("group seek s g to the end", "OK");
+    console.assert_says("action=policy&key=s&group=g&backoff=1s,2s&protect=1", 200, "Saved.");
+    console.wait_audited("group policy s g backoff_ms=1000,2000 protect", "OK");
+    let discard = "action=discard-all&key={s}:dead&until=9999999999999-0&confirmed=1";
+    console.assert_says(discard, 200, "Removed 1 entry");
+
+    assert_eq!(console.post_as("viewer:v", "action=delete&key=s").0, 403);
+    console.wait_audited("stream delete s", "denied");
+}
