@@ -190,7 +190,7 @@ fn switch(cluster: &mut Cluster, index: usize, program: &Path, writers: &Writers
     writers.wait_more(200, READY_WAIT).unwrap();
 }
 
-fn restart_as(cluster: &mut Cluster, index: usize, program: &Path) {
+pub(crate) fn restart_as(cluster: &mut Cluster, index: usize, program: &Path) {
     let node = &mut cluster.nodes[index];
     node.stop().unwrap();
     node.set_program(program.to_owned());
@@ -199,7 +199,7 @@ fn restart_as(cluster: &mut Cluster, index: usize, program: &Path) {
 }
 
 /// Runs `weir upgrade finish` for all nodes. Returns whether it succeeded, and its output.
-fn finish(cluster: &Cluster) -> (bool, String) {
+pub(crate) fn finish(cluster: &Cluster) -> (bool, String) {
     let nodes = cluster.nodes.iter().flat_map(|node| ["--node".to_owned(), node.grpc()]);
     let args: Vec<String> =
         ["upgrade", "finish"].map(str::to_owned).into_iter().chain(nodes).collect();

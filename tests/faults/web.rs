@@ -8,6 +8,7 @@ mod forms;
 mod monitoring;
 mod port;
 mod schema;
+mod upgrade;
 
 use std::io::{BufRead, BufReader, Lines};
 use std::process::{Child, ChildStdout, Command, Stdio};
