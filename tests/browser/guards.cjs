@@ -3,117 +3,204 @@
 const assert = require("node:assert/strict");
 const { readFileSync } = require("node:fs");
 const http = require("node:http");
-const { browse, checkAccessibility } = require("./browser.cjs");
+const { browse, checkAccessibility, follow, navigate, press, see, whileStill } = require("./browser.cjs");
+
+/** @typedef {import("playwright-core").Page} Page */
 
 const [address, password] = process.argv.slice(2);
+
+/** The name of a stream, and of the field of its entry. */
 const HOSTILE = '"><script>alert(1)</script>';
 
+const PREFIX = "/tools/weir";
+const DELETE_ORDERS = "change?action=delete&key=orders&confirmed=1";
+
 /**
- * Serves the console below /tools/weir/, and a page of another site that posts to it.
+ * Serves the console below the prefix, and elsewhere a page of another site that posts to it.
  * @type {import("node:http").RequestListener}
  */
 function proxy(request, response) {
-  const path = request.url?.match(/^\/tools\/weir(\/.*)/)?.[1];
-  if (!path) {
-    const action = `http://${address}/change?action=delete&key=orders&confirmed=1`;
-    response.setHeader("content-type", "text/html").end(`<form method="post" action="${action}"><button>Win</button></form>`);
+  const { url = "", method, headers } = request;
+  if (!url.startsWith(`${PREFIX}/`)) {
+    response.setHeader("content-type", "text/html");
+    response.end(`<form method="post" action="http://${address}/${DELETE_ORDERS}"><button>Win</button></form>`);
     return;
   }
-  const forwarded = http.request(`http://${address}${path}`, { method: request.method, headers: request.headers }, (reply) => {
-    reply.pipe(response.writeHead(reply.statusCode ?? 502, reply.headers));
-  });
+  const forwarded = http.request(`http://${address}${url.slice(PREFIX.length)}`, { method, headers });
+  forwarded.on("response", (reply) => reply.pipe(response.writeHead(reply.statusCode ?? 502, reply.headers)));
+  forwarded.on("error", (error) => response.destroy(error));
   request.pipe(forwarded);
 }
 
 const server = http.createServer(proxy).listen(0, "127.0.0.1").unref();
 
-browse({}, async (page) => {
-  const { port } = /** @type {import("node:net").AddressInfo} */ (server.address());
-  const base = `http://127.0.0.1:${port}/tools/weir/`;
-  /** @type {(name: string) => Promise<void>} */
-  const follow = (name) => page.getByRole("link", { name, exact: true }).first().click();
-  /** @type {(name: string) => Promise<void>} */
-  const press = (name) => page.getByRole("button", { name, exact: true }).first().click();
-  /** @type {(text: string) => Promise<void>} */
-  const sees = (text) => page.getByText(text).first().waitFor();
-  /** @type {(url: string, user: string, secret: string) => Promise<void>} */
-  const logIn = async (url, user, secret) => {
-    await page.context().clearCookies();
-    await page.goto(url);
-    await page.getByLabel("User").fill(user);
-    await page.getByLabel("Password").fill(secret);
-    await press("Log in");
-  };
-  /** @type {(title: string, inputs: Record<string, string>, button: string) => Promise<void>} */
-  const submit = async (title, inputs, button) => {
-    await page.locator("summary", { hasText: title }).click();
-    for (const [label, text] of Object.entries(inputs)) {
-      await page.locator("details[open]").getByLabel(label).fill(text);
-    }
-    await page.locator("details[open]").getByRole("button", { name: button }).click();
-  };
+/** @returns {number} */
+function proxyPort() {
+  return /** @type {import("node:net").AddressInfo} */ (server.address()).port;
+}
 
-  await logIn(`${base}streams`, "default", "wrong");
-  await sees("Wrong user or password");
+/**
+ * @param {string} view
+ * @returns {string} its URL behind the proxy
+ */
+function proxied(view) {
+  return `http://127.0.0.1:${proxyPort()}${PREFIX}/${view}`;
+}
+
+/**
+ * @param {Page} page
+ * @param {string} url
+ * @param {string} user
+ * @param {string} secret
+ */
+async function logIn(page, url, user, secret) {
+  await page.context().clearCookies();
+  await page.goto(url);
+  await page.getByLabel("User", { exact: true }).fill(user);
+  await page.getByLabel("Password").fill(secret);
+  await press(page, "Log in");
+}
+
+/**
+ * Opens a folded form, fills in its inputs by their labels, and sends it.
+ * @param {Page} page
+ * @param {string} title
+ * @param {Record<string, string>} inputs
+ */
+async function submit(page, title, inputs) {
+  await whileStill(page, () => page.locator("summary", { hasText: title }).click());
+  const form = page.locator("details[open] form");
+  for (const [label, text] of Object.entries(inputs)) {
+    await form.getByLabel(label).fill(text);
+  }
+  await navigate(form.getByRole("button"));
+}
+
+/** @param {Page} page */
+async function onlyTheRightPasswordLogsIn(page) {
+  await logIn(page, proxied("streams"), "default", "wrong");
+  await see(page, "Wrong user or password");
   await checkAccessibility(page);
-  await logIn(`${base}streams`, "default", password);
-  await follow(HOSTILE);
+  await logIn(page, proxied("streams"), "default", password);
+}
+
+/** @param {Page} page */
+async function namesStayText(page) {
+  await follow(page, HOSTILE);
   assert.equal(await page.locator("h1").innerText(), HOSTILE);
-  await page.locator("#entries td.id a").click();
+  await see(page, `XGROUP CREATE '${HOSTILE}' workers 0`);
+  await navigate(page.locator("#entries td.id a"));
   assert.equal(await page.locator("#fields dt").first().innerText(), HOSTILE);
-  await sees('"n": 18446744073709551617');
+  await see(page, '"n": 18446744073709551617');
   assert.equal(await page.locator("script").count(), 1);
+}
 
-  await page.goto(`${base}streams`);
-  await submit("New stream", { Name: "made" }, "Create");
-  await submit("Append", { Fields: '[{"n": 1}, {"n": 2}, {"n": 3}]' }, "Append");
-  await sees("Appended 3 entries");
-  await submit("Retention", { Age: "7" }, "Set");
-  await sees("a time with its unit");
-  await page.goto(`${base}stream?key=made`);
-  await submit("Trim", { "Keep this many": "2" }, "Trim");
-  await press("Confirm");
-  await sees("Removed 1 entry");
-  const [download] = await Promise.all([page.waitForEvent("download"), follow("Export")]);
-  assert.match(readFileSync(await download.path(), "utf8"), /^{"id":"[\d-]+","fields":{"n":"2"}}\n.*"3"}}\n$/);
-  await press("Delete");
-  await press("Confirm");
-  await sees("Deleted.");
+/** @param {Page} page */
+async function escapeClosesAForm(page) {
+  await page.goto(proxied("stream?key=orders"));
+  await page.locator("summary", { hasText: "Trim" }).press("Enter");
+  await page.getByLabel("Keep this many").press("Escape");
+  await page.locator("details:not([open]) > summary:focus").waitFor();
+}
 
-  await page.goto(`${base}group?key=orders&group=billing`);
-  await sees("ann got it");
-  await page.getByLabel("Select 1-0", { exact: true }).check();
-  await press("Requeue selected");
-  await sees("It is back in the queue; the next consumer that reads gets it.");
-  await submit("Edit the policy", { "Back-off": "1s, 1m" }, "Save");
-  await sees("back-off 1s, 1m");
-  await page.goto(`${base}dead-letters?key={orders}:dead`);
-  await press("Redrive all matches");
-  await press("Confirm");
-  await sees("Redrove 599 entries.");
-  await follow("Users");
-  await sees("+@read");
+/** @param {Page} page */
+async function aStreamIsMadeAndFilled(page) {
+  await page.goto(proxied("streams"));
+  await submit(page, "New stream", { Name: "made" });
+  await submit(page, "Append", { Fields: '[{"n": 1}, {"n": 2}, {"n": 3}]' });
+  await see(page, "Appended 3 entries");
+  await page.locator("#figures div", { hasText: /Oldest entry.*(just now|ago)/ }).waitFor();
+  await submit(page, "Retention", { Age: "7" });
+  await see(page, "a time with its unit");
+}
+
+/** @param {Page} page */
+async function itIsTrimmedExportedAndDeleted(page) {
+  await page.goto(proxied("stream?key=made"));
+  await submit(page, "Trim", { "Keep this many": "2" });
+  await press(page, "Confirm");
+  await see(page, "Removed 1 entry");
+
+  const link = page.getByRole("link", { name: "Export" });
+  const [download] = await Promise.all([page.waitForEvent("download"), link.click()]);
+  const lines = readFileSync(await download.path(), "utf8");
+  assert.match(lines, /^{"id":"[\d-]+","fields":{"n":"2"}}\n.*"3"}}\n$/);
+
+  await press(page, "Delete");
+  await press(page, "Confirm");
+  await see(page, "Deleted.");
+}
+
+/** @param {Page} page */
+async function aGroupIsSteered(page) {
+  await page.goto(proxied("group?key=orders&group=billing"));
+  await see(page, "ann got it");
+  await whileStill(page, () => page.getByLabel("Select 1-0", { exact: true }).check());
+  await press(page, "Requeue selected");
+  await see(page, "It is back in the queue; the next consumer that reads gets it.");
+  await submit(page, "Edit the policy", { "Back-off": "1s, 1m" });
+  await see(page, "back-off 1s, 1m");
+}
+
+/** @param {Page} page */
+async function allDeadLettersAreRedriven(page) {
+  await page.goto(proxied("dead-letters?key={orders}:dead"));
+  await press(page, "Redrive all matches");
+  await press(page, "Confirm");
+  await see(page, "Redrove 599 entries.");
+}
+
+/** @param {Page} page */
+async function usersAreListed(page) {
+  await follow(page, "Users");
+  await see(page.getByRole("table"), "+@read");
   await checkAccessibility(page);
+}
 
-  await logIn(`http://${address}/stream?key=orders`, "default", password);
+/** @param {Page} page */
+async function otherSitesChangeNothing(page) {
+  await logIn(page, `http://${address}/stream?key=orders`, "default", password);
   for (const host of ["127.0.0.1", "other.test"]) {
-    await page.goto(`http://${host}:${port}/`);
-    await press("Win");
-    await sees("a page of another site");
+    await page.goto(`http://${host}:${proxyPort()}/`);
+    await press(page, "Win");
+    await see(page, "a page of another site");
   }
+}
 
-  await logIn(`${base}stream?key=orders`, "viewer", "v");
-  await sees("secret-payload");
+/** @param {Page} page */
+async function aViewerChangesNothing(page) {
+  await logIn(page, proxied("stream?key=orders"), "viewer", "v");
+  await see(page, "secret-payload");
   assert.deepEqual(await page.locator("main summary, main form[method=post]").allInnerTexts(), []);
-  const forged = await page.request.post(`${base}change?action=delete&key=orders&confirmed=1`);
+  const forged = await page.request.post(proxied(DELETE_ORDERS));
   assert.equal(forged.status(), 403);
+}
 
-  await logIn(`${base}stream?key=orders`, "figures", "f");
-  await sees("billing");
-  for (const view of ["stream?key=orders", "stream?key=orders&order=oldest", "entry?key=orders&id=1-0", "export?key=orders"]) {
-    const text = await (await page.request.get(base + view)).text();
-    assert.ok(text.includes("has no permissions") && !text.includes("secret-payload"), view);
+/** @param {Page} page */
+async function aUserForFiguresSeesNoPayload(page) {
+  await logIn(page, proxied("stream?key=orders"), "figures", "f");
+  await see(page, "billing");
+  const views = ["stream?key=orders", "stream?key=orders&order=oldest", "entry?key=orders&id=1-0", "export?key=orders"];
+  for (const view of views) {
+    const response = await page.request.get(proxied(view));
+    const text = await response.text();
+    assert.match(text, /has no permissions/, view);
+    assert.doesNotMatch(text, /secret-payload/, view);
   }
-  await press("Log out");
+  await press(page, "Log out");
   await page.getByLabel("Password").waitFor();
-});
+}
+
+browse({}, [
+  onlyTheRightPasswordLogsIn,
+  namesStayText,
+  escapeClosesAForm,
+  aStreamIsMadeAndFilled,
+  itIsTrimmedExportedAndDeleted,
+  aGroupIsSteered,
+  allDeadLettersAreRedriven,
+  usersAreListed,
+  otherSitesChangeNothing,
+  aViewerChangesNothing,
+  aUserForFiguresSeesNoPayload,
+]);

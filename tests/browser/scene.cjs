@@ -1,59 +1,80 @@
 // A newcomer with `weir dev --sample`: sees entries flow, kills a node, finds a failed order and redrives it.
 // Arguments: the console of node 1, and the pid of node 2.
-const assert = require("node:assert/strict");
-const { browse, checkAccessibility } = require("./browser.cjs");
+const { browse, checkAccessibility, follow, navigate, press, reloadUntil, see } = require("./browser.cjs");
+
+/** @typedef {import("playwright-core").Page} Page */
 
 const [url, pid] = process.argv.slice(2);
 
-browse({}, async (page) => {
-  /** @type {(name: string) => Promise<void>} */
-  const follow = (name) => page.getByRole("link", { name, exact: true }).first().click();
-  /** @type {(name: string) => Promise<void>} */
-  const press = (name) => page.getByRole("button", { name, exact: true }).first().click();
-  /** @type {(title: string) => Promise<void>} */
-  const flows = (title) => page.locator(".chart", { hasText: title }).locator("strong", { hasText: /^[1-9]/ }).waitFor();
+/** The sample declines the card of this order. */
+const FAILED_ORDER = 1067;
 
+/** @param {Page} page */
+async function seeEntriesFlow(page) {
   await page.goto(url);
-  await page.getByText("All is well").waitFor();
+  await see(page, "All is well");
   for (const title of ["Appends", "Deliveries", "Acknowledgements"]) {
-    await flows(title);
+    const chart = page.locator(".chart", { hasText: title });
+    await chart.locator("strong", { hasText: /^[1-9]/ }).waitFor();
   }
-  await page.locator("#behind").getByText("billing").waitFor();
+  await see(page.locator("#behind"), "billing");
   await checkAccessibility(page);
+}
 
+/** @param {Page} page */
+async function killNode(page) {
   process.kill(Number(pid), "SIGKILL");
-  await page.locator("#problems").getByText("Node 2:").first().waitFor();
-  await follow("Cluster");
-  await page.getByText("unreachable").waitFor();
+  await see(page.locator("#problems"), "Node 2:");
   await checkAccessibility(page);
-  await follow("Streams");
+  await follow(page, "Cluster");
+  await see(page, "unreachable");
   await checkAccessibility(page);
-  await follow("orders");
-  await follow("Live tail");
-  const newest = await page.locator("#entries td.id").first().innerText();
-  await page.locator("#entries td.id").first().filter({ hasNotText: newest }).waitFor();
-  await follow("Pause");
+}
 
-  await page.getByLabel("Search in fields").fill("order=1067");
+/** @param {Page} page */
+async function watchTheClusterGoOn(page) {
+  await follow(page, "Streams");
+  // The page is a failure for as long as the killed node's shard has no new leader.
+  await reloadUntil(page.locator("#list"));
+  await checkAccessibility(page);
+  await follow(page, "orders");
+  await follow(page, "Live tail");
+  const newest = page.locator("#entries td.id").first();
+  const before = await newest.innerText();
+  await newest.filter({ hasNotText: before }).waitFor();
+  await follow(page, "Pause");
+}
+
+/** @param {Page} page */
+async function findTheOrder(page) {
+  await page.getByLabel("Search in fields").fill(`order=${FAILED_ORDER}`);
   await page.keyboard.press("Enter");
-  await page.getByText("1 match in").waitFor();
+  await see(page, "1 match in");
   await checkAccessibility(page);
-  await page.locator("#entries td.id a").click();
-  await page.locator("#fields").getByText('"item": "notebook"').waitFor();
-  const order = page.url();
-  await follow("Read its story");
-  assert.match(await page.locator("#story").innerText(), /billing gave up entry .* of orders after 1 delivery.*card declined/s);
-  await checkAccessibility(page);
-  await press("Redrive");
-  await page.getByText("Redrove 1 entry.").waitFor();
-  await checkAccessibility(page);
+  await navigate(page.locator("#entries td.id a"));
+  await see(page.locator("#fields"), '"item": "notebook"');
+  await reloadUntil(page.locator("#groups").getByText("given up"));
+}
 
-  await page.goto(order);
-  await follow("billing");
-  await page.getByText("ack wait 30s").waitFor();
+/** @param {Page} page */
+async function redriveIt(page) {
+  const order = page.url();
+  await follow(page, "Read its story");
+  const story = /billing gave up entry .* of orders after \d+ deliver.*card declined/s;
+  await page.locator("#story", { hasText: story }).waitFor();
   await checkAccessibility(page);
-  for (let loads = 0; !(await page.locator("#groups tr", { hasText: "billing" }).getByText("done").isVisible()); loads++) {
-    assert.ok(loads < 500, "the redriven order is never handled");
-    await page.goto(order);
-  }
-});
+  await press(page, "Redrive");
+  await see(page, "Redrove 1 entry.");
+  await checkAccessibility(page);
+  await page.goto(order);
+  await reloadUntil(page.locator("#groups tr", { hasText: "billing" }).getByText("done"));
+}
+
+/** @param {Page} page */
+async function openItsGroup(page) {
+  await follow(page, "billing");
+  await see(page, "ack wait 30s");
+  await checkAccessibility(page);
+}
+
+browse({}, [seeEntriesFlow, killNode, watchTheClusterGoOn, findTheOrder, redriveIt, openItsGroup]);

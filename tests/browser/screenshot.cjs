@@ -3,9 +3,14 @@ const { browse } = require("./browser.cjs");
 
 const [url, path] = process.argv.slice(2);
 
-browse({ viewport: { width: 1180, height: 620 }, deviceScaleFactor: 1.5 }, async (page) => {
+/** The charts take a minute to fill. */
+const FILL_TIMEOUT_MS = 180_000;
+
+/** @param {import("playwright-core").Page} page */
+async function saveOverview(page) {
   await page.goto(url);
-  // The oldest point is at the left edge.
-  await page.waitForSelector(".chart polyline[points^='0.'], .chart polyline[points^='1.'], .chart polyline[points^='2.']", { timeout: 180000 });
+  await page.getByText("last 60 s").first().waitFor({ timeout: FILL_TIMEOUT_MS });
   await page.screenshot({ path });
-});
+}
+
+browse({ viewport: { width: 1180, height: 590 }, deviceScaleFactor: 1.5 }, [saveOverview]);

@@ -2,19 +2,39 @@
 //! orders fail, one worker is slow, and one never finishes.
 
 use std::collections::BTreeSet;
+use std::f64::consts::TAU;
 use std::future::{pending, ready};
 use std::time::Duration;
 
 use futures::future::join_all;
-use tokio::time::{interval, sleep};
-use weir_client::{Append, Client, Entry, Error, Policy, Position, Retention, Verdict};
+use tokio::time::{MissedTickBehavior, interval, sleep};
+use weir_client::{
+    Append, Client, ConsumerGroup, Entry, Error, Policy, Position, Retention, Verdict,
+};
 
 use crate::out;
 
 const TICK: Duration = Duration::from_millis(100);
 
 /// Orders that exist at once, so that some have failed by the time somebody looks.
-const FIRST_ORDERS: u64 = 300;
+const FIRST_ORDERS: usize = 300;
+const FIRST_NUMBER: u64 = 1000;
+
+const ORDERS: Wave = Wave { mean: 3.2, period_ticks: 440.0 };
+const CLICKS: Wave = Wave { mean: 12.0, period_ticks: 195.0 };
+
+/// One order in so many is rejected at once, fails at every delivery, or has an email that hangs.
+const DECLINED_EVERY: u64 = 97;
+const RETRIED_EVERY: u64 = 151;
+const HANGING_EVERY: u64 = 400;
+
+const DELIVERIES_MAX: u32 = 3;
+
+/// What a worker takes for an entry. Shipping falls behind at the crest of the wave of orders.
+const SHIPPING_TIME: Duration = Duration::from_millis(110);
+const ANALYTICS_TIME: Duration = Duration::from_millis(5);
+const MAILING_TIME: Duration = Duration::from_millis(40);
+const HANGING_TIME: Duration = Duration::from_secs(600);
 
 /// The sample may run for days.
 const KEPT_ENTRIES: u64 = 100_000;
@@ -22,6 +42,22 @@ const KEPT_ENTRIES: u64 = 100_000;
 const CUSTOMERS: [&str; 7] = ["ada", "ben", "cleo", "dara", "emil", "faye", "gus"];
 const ITEMS: [&str; 5] = ["teapot", "lamp", "notebook", "kettle", "blanket"];
 const PAGES: [&str; 4] = ["/", "/search", "/cart", "/checkout"];
+
+/// A number of entries for each tick that rises and falls, so that charts have a shape.
+struct Wave {
+    mean: f64,
+    period_ticks: f64,
+}
+
+impl Wave {
+    /// How far the crest is above the mean, as a share of it.
+    const SWING: f64 = 0.6;
+
+    fn count_at(&self, tick: u32) -> usize {
+        let phase = TAU * f64::from(tick) / self.period_ticks;
+        (self.mean * (1.0 + Self::SWING * phase.sin())).round() as usize
+    }
+}
 
 /// Runs until the program ends. A failure ends only the sample.
 pub(crate) async fn run(addresses: Vec<String>) {
@@ -32,93 +68,106 @@ pub(crate) async fn run(addresses: Vec<String>) {
 
 async fn shop(addresses: Vec<String>) -> Result<(), Error> {
     let client = Client::connect(addresses)?;
-    let seconds = Duration::from_secs;
-    let retried = |dead| {
-        Policy::default()
-            .ack_wait(seconds(30))
-            .backoff([seconds(2), seconds(5)])
-            .dead_letter(3, dead)
-    };
-    let billing = client.group("orders", "billing");
-    let shipping = client.group("orders", "shipping");
-    let analytics = client.group("clicks", "analytics");
-    let mailer = client.group("emails", "mailer");
-    let policies =
-        [retried("{orders}:dead"), Policy::default(), Policy::default(), retried("{emails}:dead")];
-    for (group, policy) in [&billing, &shipping, &analytics, &mailer].into_iter().zip(policies) {
-        // A policy that somebody has edited in an earlier run stays.
-        if group.status().await.is_err() {
-            group.create(policy, Position::Start).await?;
-        }
-    }
+    let billing = group(&client, "orders", "billing", retried("{orders}:dead")).await?;
+    let shipping = group(&client, "orders", "shipping", Policy::default()).await?;
+    let analytics = group(&client, "clicks", "analytics", Policy::default()).await?;
+    let mailer = group(&client, "emails", "mailer", retried("{emails}:dead")).await?;
     for stream in ["orders", "clicks", "emails"] {
-        client
-            .set_retention(
-                stream,
-                Retention { entries: Some(KEPT_ENTRIES), ..Retention::default() },
-            )
-            .await?;
+        let retention = Retention { entries: Some(KEPT_ENTRIES), ..Retention::default() };
+        client.set_retention(stream, retention).await?;
     }
-    let after = |ms| async move {
-        sleep(Duration::from_millis(ms)).await;
-        Verdict::Ack
-    };
+
+    let billing = billing.worker().name("billing-1").concurrency(8);
+    let shipping = shipping.worker().name("shipping-1").concurrency(4);
+    let analytics = analytics.worker().name("analytics-1").concurrency(64);
+    let mailer = mailer.worker().name("mailer-1").concurrency(32);
     let mut failed = BTreeSet::new();
     let bill = move |entry: Entry, deliveries| ready(bill(&entry, deliveries, &mut failed));
-    let mail = |entry: Entry, _| after(if number(&entry) % 400 == 7 { 600_000 } else { 40 });
+    let never = pending::<()>;
     tokio::try_join!(
         produce(&client),
-        billing.worker().name("billing-1").concurrency(8).run(bill, pending::<()>()),
-        shipping.worker().name("shipping-1").concurrency(4).run(|_, _| after(110), pending::<()>()),
-        analytics
-            .worker()
-            .name("analytics-1")
-            .concurrency(64)
-            .run(|_, _| after(5), pending::<()>()),
-        mailer.worker().name("mailer-1").concurrency(32).run(mail, pending::<()>()),
+        billing.run(bill, never()),
+        shipping.run(|_, _| work(SHIPPING_TIME), never()),
+        analytics.run(|_, _| work(ANALYTICS_TIME), never()),
+        mailer.run(|entry: Entry, _| work(mailing_time(&entry)), never()),
     )?;
     Ok(())
 }
 
+/// Creates a group, unless it exists: a policy that somebody has edited in an earlier run stays.
+async fn group(
+    client: &Client,
+    stream: &'static str,
+    name: &'static str,
+    policy: Policy,
+) -> Result<ConsumerGroup, Error> {
+    let group = client.group(stream, name);
+    if group.status().await.is_err() {
+        group.create(policy, Position::Start).await?;
+    }
+    Ok(group)
+}
+
+fn retried(dead_letter_stream: &'static str) -> Policy {
+    Policy::default()
+        .ack_wait(Duration::from_secs(30))
+        .backoff([Duration::from_secs(2), Duration::from_secs(5)])
+        .dead_letter(DELIVERIES_MAX, dead_letter_stream)
+}
+
+async fn work(time: Duration) -> Verdict {
+    sleep(time).await;
+    Verdict::Ack
+}
+
+/// A few emails hang, so that there are pending entries to look at.
+fn mailing_time(email: &Entry) -> Duration {
+    let hangs = order_number(email) % HANGING_EVERY == 1;
+    if hangs { HANGING_TIME } else { MAILING_TIME }
+}
+
 /// Fails some orders, but none that comes back by a redrive. `failed` has those that were given up.
 fn bill(entry: &Entry, deliveries: u64, failed: &mut BTreeSet<u64>) -> Verdict {
-    let order = number(entry);
-    match (order % 97, order % 151) {
-        _ if failed.remove(&order) => Verdict::Ack,
-        (0, _) => {
+    let order = order_number(entry);
+    if failed.remove(&order) {
+        Verdict::Ack
+    } else if order.is_multiple_of(DECLINED_EVERY) {
+        failed.insert(order);
+        Verdict::DeadLetter("card declined".to_owned())
+    } else if order.is_multiple_of(RETRIED_EVERY) {
+        if deliveries >= u64::from(DELIVERIES_MAX) {
             failed.insert(order);
-            Verdict::DeadLetter("card declined".to_owned())
         }
-        (_, 0) => {
-            failed.extend((deliveries >= 3).then_some(order));
-            Verdict::Retry
-        }
-        _ => Verdict::Ack,
+        Verdict::Retry
+    } else {
+        Verdict::Ack
     }
 }
 
-fn number(entry: &Entry) -> u64 {
-    entry.value("order").and_then(|it| str::from_utf8(it).ok()?.parse().ok()).unwrap_or(1)
+/// An entry that somebody else has appended may have none. It gets one that no worker fails.
+fn order_number(entry: &Entry) -> u64 {
+    let text = entry.value("order").and_then(|it| str::from_utf8(it).ok());
+    text.and_then(|it| it.parse().ok()).unwrap_or(FIRST_NUMBER)
 }
 
 async fn produce(client: &Client) -> Result<(), Error> {
-    let first = 1000 + client.describe("orders").await?.entries_added;
-    let mut numbers = first..;
+    let mut numbers = FIRST_NUMBER + client.describe("orders").await?.entries_added..;
     let mut ticks = interval(TICK);
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     for tick in 0u32.. {
         ticks.tick().await;
-        let wave = |period: f64| 1.0 + 0.6 * (f64::from(tick) / period).sin();
-        let count =
-            if tick == 0 { FIRST_ORDERS as usize } else { (3.2 * wave(70.0)).round() as usize };
+        let orders_count = if tick == 0 { FIRST_ORDERS } else { ORDERS.count_at(tick) };
         let mut appends = Vec::new();
-        for number in numbers.by_ref().take(count) {
+        for number in numbers.by_ref().take(orders_count) {
             appends.push(order(number));
-            appends.extend((number % 2 == 1).then(|| email(number)));
+            if number % 2 == 1 {
+                appends.push(email(number));
+            }
         }
-        let clicks = (0..(12.0 * wave(31.0)) as u64).map(|at| click(u64::from(tick) + at));
+        let clicks = (u64::from(tick)..).map(click);
+        appends.extend(clicks.take(CLICKS.count_at(tick)));
         // While a majority is down the shop loses its customers, and then goes on.
-        join_all(appends.into_iter().chain(clicks).map(|it| client.append(it))).await;
+        join_all(appends.into_iter().map(|it| client.append(it))).await;
     }
     Ok(())
 }

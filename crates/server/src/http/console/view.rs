@@ -3,10 +3,12 @@
 
 pub(super) mod chart;
 pub(super) mod fields;
+pub(super) mod form;
 pub(super) mod layout;
 pub(super) mod link;
 pub(super) mod names;
 pub(super) mod parts;
 pub(super) mod routes;
 pub(super) mod sentences;
+pub(super) mod table;
 pub(super) mod units;

@@ -1,69 +1,121 @@
-// Keeps a live page fresh while somebody looks at it, and sends the steps of a change of many entries.
-// Every page works without it.
+// Keeps a live page fresh while somebody looks at it, closes folded forms, and sends the steps of a change of many
+// entries. Every page works without it.
 
-const PAUSE_MS = 1000;
-const TIMEOUT_MS = 8000;
+const REFRESH_PAUSE_MS = 1000;
+const REFRESH_TIMEOUT_MS = 8000;
+
+/** Between two steps of a change. It lets the progress be seen, and stopped. */
+const STEP_PAUSE_MS = 100;
 
 /** Whether a mouse button or a finger is down. Replacing its target would lose the click. */
 let isPressed = false;
 
 /**
- * Whether replacing a part of the page would take something from its reader.
+ * Whether somebody has begun to fill in a form in this part of the page.
+ * @param {Element} part
+ * @returns {boolean}
+ */
+function isBeingFilledIn(part) {
+  return part.querySelector("details[open], input:focus, td input:checked") !== null;
+}
+
+/**
+ * Whether replacing this part of the page would take something from its reader.
  * @param {Element} part
  * @returns {boolean}
  */
 function isInUse(part) {
   const selection = getSelection();
-  return (
-    part.matches(".search") ||
-    part.querySelector(":focus-visible, details[open], td input:checked") !== null ||
-    (selection !== null && !selection.isCollapsed && selection.containsNode(part, true))
-  );
+  const isSelected = selection !== null && !selection.isCollapsed && selection.containsNode(part, true);
+  return isSelected || isBeingFilledIn(part) || part.querySelector(":focus-visible") !== null;
 }
 
 /**
- * Replaces the parts of the page that differ from those of a newer one.
- * @param {Document} fresh
- * @returns {void}
+ * Replaces a part of the page, unless it is the same or in use.
+ * @param {Element} part
+ * @param {Element} fresh
+ * @returns {Element} the one of the two that is in the page afterwards
  */
-function adopt(fresh) {
-  /** @type {(page: Document) => Element[]} */
-  const partsOf = (page) => [...page.querySelectorAll("#who, main > *")];
-  const old = partsOf(document);
-  const next = partsOf(fresh);
-  const main = document.querySelector("main");
-  if (old.map((part) => part.id).join() !== next.map((part) => part.id).join()) {
-    // Such as a failure in place of the page. What somebody has begun to fill in stays.
-    if (main && !main.querySelector("details[open], input:focus")) {
-      main.replaceChildren(...fresh.querySelectorAll("main > *"));
-    }
-    return;
+function update(part, fresh) {
+  if (isInUse(part) || part.isEqualNode(fresh)) {
+    return part;
   }
-  old.forEach((part, at) => {
-    if (!isInUse(part) && !part.isEqualNode(next[at])) {
-      part.replaceWith(next[at]);
-    }
-  });
+  part.replaceWith(fresh);
+  return fresh;
 }
 
-/** @returns {Promise<void>} */
-async function refresh() {
-  try {
-    if (!document.hidden) {
-      const response = await fetch(location.href, { signal: AbortSignal.timeout(TIMEOUT_MS) });
-      // Scripts in a parsed document never run, and the node has escaped all that users wrote.
-      const fresh = new DOMParser().parseFromString(await response.text(), "text/html");
-      if (!fresh.querySelector("main")) {
-        throw new Error("a proxy has answered in place of the node");
-      }
-      if (!isPressed) {
-        adopt(fresh);
-      }
+/**
+ * Gives `main` the parts of a newer one. They are paired by their ids; a problem or a failure adds and removes some.
+ * @param {Element} main
+ * @param {Element} freshMain
+ * @returns {void}
+ */
+function adopt(main, freshMain) {
+  const unpaired = new Map([...main.children].map((part) => [part.id, part]));
+  /** @type {Element | undefined} */
+  let previous;
+  for (const fresh of [...freshMain.children]) {
+    const part = unpaired.get(fresh.id);
+    unpaired.delete(fresh.id);
+    if (part) {
+      previous = update(part, fresh);
+    } else {
+      main.insertBefore(fresh, previous ? previous.nextSibling : main.firstChild);
+      previous = fresh;
     }
-  } catch {
-    document.getElementById("stale")?.removeAttribute("hidden");
   }
-  setTimeout(refresh, PAUSE_MS);
+  for (const part of unpaired.values()) {
+    if (!isBeingFilledIn(part)) {
+      part.remove();
+    }
+  }
+}
+
+/**
+ * Fetches the page again and shows it.
+ * @param {Element} main
+ * @returns {Promise<void>}
+ */
+async function refresh(main) {
+  const response = await fetch(location.href, { signal: AbortSignal.timeout(REFRESH_TIMEOUT_MS) });
+  // Scripts in a parsed document never run, and the node has escaped all that users wrote.
+  const page = new DOMParser().parseFromString(await response.text(), "text/html");
+  const freshMain = page.querySelector("main#main");
+  if (!freshMain) {
+    throw new Error("a proxy has answered in place of the node");
+  }
+  if (isPressed) {
+    return;
+  }
+  const who = document.getElementById("who");
+  const freshWho = page.getElementById("who");
+  if (who && freshWho) {
+    update(who, freshWho);
+  }
+  document.title = page.title;
+  adopt(main, freshMain);
+}
+
+/**
+ * @param {Element} main
+ * @returns {Promise<void>}
+ */
+async function keepFresh(main) {
+  while (true) {
+    await new Promise((resume) => setTimeout(resume, REFRESH_PAUSE_MS));
+    try {
+      if (!document.hidden) {
+        await refresh(main);
+      }
+    } catch {
+      document.getElementById("stale")?.removeAttribute("hidden");
+    }
+  }
+}
+
+/** @returns {HTMLDetailsElement | null} */
+function openForm() {
+  return document.querySelector("details[open]");
 }
 
 for (const kind of ["pointerdown", "pointerup", "pointercancel"]) {
@@ -71,17 +123,34 @@ for (const kind of ["pointerdown", "pointerup", "pointercancel"]) {
     isPressed = kind === "pointerdown";
   });
 }
+
 addEventListener("click", ({ target }) => {
-  if (target instanceof Element && target.matches("[data-back]")) {
+  if (!(target instanceof Element)) {
+    return;
+  }
+  if (target.matches("[data-back]")) {
     history.back();
   }
+  if (!target.closest("details")) {
+    openForm()?.removeAttribute("open");
+  }
 });
-if (document.querySelector("main[data-live]")) {
-  setTimeout(refresh, PAUSE_MS);
+
+addEventListener("keydown", ({ key }) => {
+  const form = openForm();
+  if (key === "Escape" && form) {
+    form.open = false;
+    form.querySelector("summary")?.focus();
+  }
+});
+
+const live = document.querySelector("main[data-live]");
+if (live) {
+  keepFresh(live);
 }
+
 const step = document.getElementById("step");
 if (step instanceof HTMLFormElement) {
-  // The pause lets the progress be seen, and stopped.
-  const timer = setTimeout(() => step.requestSubmit(), 100);
+  const timer = setTimeout(() => step.requestSubmit(), STEP_PAUSE_MS);
   step.addEventListener("pointerdown", () => clearTimeout(timer));
 }

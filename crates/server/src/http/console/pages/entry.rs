@@ -7,137 +7,218 @@ use maud::{Markup, html};
 use streams::reply::GroupStatus;
 use streams::{ReadStory, Texts};
 
+use super::group::lag;
 use crate::http::console::scan::scan;
 use crate::http::console::view::layout::Page;
 use crate::http::console::view::link::Link;
 use crate::http::console::view::routes::{Action, View};
-use crate::http::console::view::{fields, names, parts, sentences, units};
+use crate::http::console::view::table::{Column, table};
+use crate::http::console::view::{fields, form, names, parts, sentences, units};
 use crate::http::console::visit::{Visit, or_reason};
 use crate::service::failure::CallFailure;
 use crate::service::range::Cursor;
 use crate::service::rights::{self, Operation};
 
-/// Each may take a search of its dead letters.
+/// The groups that the page asks. Each may take a search of its dead letters.
 const GROUPS_MAX: u64 = 10;
+
+/// A longer reason is shown in part.
+const REASON_BYTES_MAX: usize = 4 << 10;
+
+const GROUP_COLUMNS: [Column; 2] = [Column::text("Group"), Column::text("The entry")];
+
+/// The entry that the page is about. It need not exist.
+struct Subject<'a> {
+    visit: &'a Visit<'a>,
+    key: Bytes,
+    id: EntryId,
+}
 
 pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
     let key = visit.name("key")?;
     let id = visit.selected()?[0];
-    let may = |operation| visit.client.may_use(operation, &key);
-    let found = async { visit.client.doing(Operation::Range)?.entry(&key, id).await }.await;
-    let fields = found.clone().ok().flatten();
-    let story = fields.as_ref().and_then(ReadStory::of);
-    let shown = found.map(|found| match (&story, found) {
-        (Some(story), _) => fields::all(&story.fields),
-        (None, Some(fields)) => fields::all(&fields),
-        (None, None) => parts::empty(
-            "The stream has no such entry. It may have been trimmed, deleted or redriven.",
-            None,
-        ),
-    });
-    let to = |action| Link::change(action, &key).with("id", id);
-    let body = html! {
-        @if let Some(story) = &story {
-            (parts::card("story", "Story", html! {
-                p { (sentences::story(story)) " That was " (units::age(id, visit.now_ms)) "." }
-                p { "Reason: " span.tag.bad { bdi { (names::text(&story.reason[..story.reason.len().min(4096)])) } } }
-            }))
+    let found = read(visit, &key, id).await;
+    let subject = Subject { visit, key, id };
+    match found {
+        Ok(Some(entry)) => match ReadStory::of(&entry) {
+            Some(story) => Ok(subject.dead_letter_page(&story)),
+            None => subject.page(subject.actions(), fields::all(&entry)).await,
+        },
+        Ok(None) => {
+            let text =
+                "The stream has no such entry. It may have been trimmed, deleted or redriven.";
+            subject.page(Markup::default(), parts::empty(text, None)).await
         }
-        @if fields.is_some() {
-            div.actions {
-                @if story.is_some() && may_redrive(visit, &key) { (parts::button(&to(Action::Redrive), "Redrive")) }
-                @if story.is_none() && may(Operation::Append) { (parts::button(&to(Action::Resend), "Send again")) }
-                a.button href=(Link::export(&key).with("from", id).with("until", id)) { "Export" }
-                @if may(Operation::DeleteEntries) {
-                    (parts::button(&to(if story.is_some() { Action::Discard } else { Action::DeleteEntries }), "Delete"))
-                }
-                span.muted { (units::time(id.ms)) }
-            }
-        }
-        (parts::card("fields", "Fields", or_reason(shown)?))
-        @if story.is_none() {
-            (parts::card("groups", "In each group", or_reason(fates(visit, &key, id).await)?))
-        }
-    };
-    Ok(match story {
-        Some(_) => {
-            Page::new(View::DeadLetters, id.to_string(), body).below(Link::dead_letters(&key), &key)
-        }
-        None => Page::new(View::Streams, id.to_string(), body).below(Link::stream(&key), &key),
-    })
+        Err(failure) => subject.page(Markup::default(), or_reason(Err(failure))?).await,
+    }
 }
 
-pub(crate) fn may_redrive(visit: &Visit<'_>, key: &[u8]) -> bool {
+pub(super) fn may_redrive(visit: &Visit<'_>, key: &[u8]) -> bool {
     let objects: [Object<'_>; 2] = [Operation::Redrive.key(key), rights::of_redrive(None)];
     visit.client.may(Operation::Redrive, objects)
 }
 
-async fn fates(visit: &Visit<'_>, key: &Bytes, id: EntryId) -> Result<Markup, CallFailure> {
-    let page =
-        visit.client.doing(Operation::ListGroups)?.groups(key, Bytes::new(), GROUPS_MAX).await?;
-    if page.items.is_empty() {
-        return Ok(parts::empty("The stream has no consumer group.", None));
-    }
-    let rows = html! {
-        @for group in &page.items {
-            tr {
-                td { a href=(Link::group(key, &group.info.name).with("from", id)) { (names::shown(&group.info.name)) } }
-                td { (fate(visit, key, id, group).await?) }
-            }
-        }
-    };
-    Ok(html! {
-        (parts::table(&["Group", "The entry"], rows))
-        @if page.next.is_some() { p.muted { "The stream has more groups." } }
-    })
+/// The fields of an entry, if it exists.
+async fn read(visit: &Visit<'_>, key: &Bytes, id: EntryId) -> Result<Option<Texts>, CallFailure> {
+    visit.client.doing(Operation::Range)?.entry(key, id).await
 }
 
-async fn fate(
-    visit: &Visit<'_>,
-    key: &Bytes,
-    id: EntryId,
-    group: &GroupStatus,
-) -> Result<Markup, CallFailure> {
-    let info = &group.info;
-    let pending =
-        visit.client.doing(Operation::ListPending)?.pending(key, &info.name, id, 1).await?;
-    if let Some(entry) = pending.first().filter(|it| it.id == id) {
-        return Ok(html! { span.tag.warn { "pending" } " " (sentences::waiting(entry, group)) });
+impl Subject<'_> {
+    fn may(&self, operation: Operation) -> bool {
+        self.visit.client.may_use(operation, &self.key)
     }
-    if id > info.last_delivered_id {
-        return Ok(html! {
-            span.tag { "not delivered" } " The group is " (units::entries(info.lag.or(info.unread).unwrap_or(0))) " behind"
-            @if info.consumers_count == 0 { ", and no consumer has ever read" } "."
-        });
+
+    fn to(&self, action: Action) -> Link {
+        Link::change(action, &self.key).with("id", self.id)
     }
-    let done =
-        html! { span.tag.good { "done" } " It was acknowledged, or the group has passed over it." };
-    let dead_letter = group.policy.as_ref().and_then(|it| it.dead_letter.as_ref());
-    let Some(dead) = dead_letter.map(|it| &it.key).filter(|_| group.dead_letters_count > 0) else {
-        return Ok(done);
-    };
-    let unknown = html! {
-        "It is not pending: acknowledged, or "
-        a href=(Link::dead_letters(dead).with("q", format!("weir-id={id}"))) { "a dead letter" } "."
-    };
-    if !visit.client.may_use(Operation::RangeBack, dead) {
-        return Ok(unknown);
+
+    async fn page(&self, actions: Markup, fields: Markup) -> Result<Page, CallFailure> {
+        let groups = or_reason(self.groups().await)?;
+        let body = html! {
+            div.actions #actions { (actions) }
+            (parts::card("groups", "In each group", groups))
+            (self.fields_card(fields))
+        };
+        let page = Page::new(View::Streams, self.id.to_string(), body);
+        Ok(page.below(Link::stream(&self.key), &self.key))
     }
-    let is_it = |it: &Texts| {
-        ReadStory::of(it).is_some_and(|it| (&it.stream, it.id, &it.group) == (key, id, &info.name))
-    };
-    let scanned = scan(
-        &visit.client.doing(Operation::RangeBack)?,
-        Cursor::back_from(dead.clone(), None),
-        1,
-        is_it,
-    )
-    .await?;
-    Ok(match (scanned.found.first(), scanned.next) {
-        (Some((letter, _)), _) => html! {
-            span.tag.bad { "given up" } " " a href=(Link::entry(dead, letter)) { "Read its story" } "."
-        },
-        (None, Some(_)) => unknown,
-        (None, None) => done,
-    })
+
+    fn dead_letter_page(&self, story: &ReadStory) -> Page {
+        let body = html! {
+            div.actions #actions { (self.dead_letter_actions()) }
+            (parts::card("story", "Story", self.story(story)))
+            (self.fields_card(fields::all(&story.fields)))
+        };
+        let page = Page::new(View::DeadLetters, self.id.to_string(), body);
+        page.below(Link::dead_letters(&self.key), &self.key)
+    }
+
+    fn actions(&self) -> Markup {
+        let resend = self.to(Action::Resend);
+        html! {
+            @if self.may(Operation::Append) { (form::button(&resend, "Send again")) }
+            (self.export_and_delete(Action::DeleteEntries))
+        }
+    }
+
+    fn dead_letter_actions(&self) -> Markup {
+        let redrive = self.to(Action::Redrive);
+        html! {
+            @if may_redrive(self.visit, &self.key) { (form::button(&redrive, "Redrive")) }
+            (self.export_and_delete(Action::Discard))
+        }
+    }
+
+    fn export_and_delete(&self, deletion: Action) -> Markup {
+        let export = Link::export(&self.key).with("from", self.id).with("until", self.id);
+        html! {
+            (parts::link_button(&export, "Export"))
+            @if self.may(Operation::DeleteEntries) { (form::delete_button(&self.to(deletion))) }
+        }
+    }
+
+    fn story(&self, story: &ReadStory) -> Markup {
+        let age = units::age(self.id, self.visit.now_ms);
+        let reason = names::cut(&story.reason, REASON_BYTES_MAX);
+        html! {
+            p {
+                (sentences::story(story))
+                @if !age.is_empty() { " That was " (age) "." }
+            }
+            p { "Reason: " span.tag.bad { bdi { (reason) } } }
+            p.muted { "A redrive hands the entry to that group again, and deletes this letter." }
+        }
+    }
+
+    fn fields_card(&self, fields: Markup) -> Markup {
+        let time = units::time(self.id.ms);
+        let body = html! {
+            @if !time.is_empty() { div.tools { span.muted { (time) " UTC" } } }
+            (fields)
+        };
+        parts::card("fields", "Fields", body)
+    }
+
+    async fn groups(&self) -> Result<Markup, CallFailure> {
+        let backend = self.visit.client.doing(Operation::ListGroups)?;
+        let page = backend.groups(&self.key, Bytes::new(), GROUPS_MAX).await?;
+        if page.items.is_empty() {
+            return Ok(parts::empty("The stream has no consumer group.", None));
+        }
+        let mut rows = Vec::new();
+        for group in &page.items {
+            let name = &group.info.name;
+            let link = Link::group(&self.key, name).with("from", self.id);
+            let fate = self.fate_in(group).await?;
+            rows.push(html! {
+                td { (parts::named_link(&link, name)) }
+                td { (fate) }
+            });
+        }
+        Ok(html! {
+            (table(&GROUP_COLUMNS, rows))
+            @if page.next.is_some() { p.muted { "The stream has more groups." } }
+        })
+    }
+
+    /// Says whether the entry is pending in a group, not delivered yet, given up or done.
+    async fn fate_in(&self, group: &GroupStatus) -> Result<Markup, CallFailure> {
+        let backend = self.visit.client.doing(Operation::ListPending)?;
+        let pending = backend.pending(&self.key, &group.info.name, self.id, 1).await?;
+        if let Some(entry) = pending.first().filter(|it| it.id == self.id) {
+            return Ok(
+                html! { span.tag.warn { "pending" } " " (sentences::waiting(entry, group)) },
+            );
+        }
+        if self.id > group.info.last_delivered_id {
+            return Ok(not_delivered(group));
+        }
+        let dead_letter = group.policy.as_ref().and_then(|it| it.dead_letter.as_ref());
+        match dead_letter.filter(|_| group.dead_letters_count > 0) {
+            Some(dead_letter) => self.given_up_or_done(&group.info.name, &dead_letter.key).await,
+            None => Ok(done()),
+        }
+    }
+
+    /// Searches a group's dead letters for the entry.
+    async fn given_up_or_done(
+        &self,
+        group: &Bytes,
+        dead_letter_key: &Bytes,
+    ) -> Result<Markup, CallFailure> {
+        let search = Link::dead_letters(dead_letter_key).with("q", format!("weir-id={}", self.id));
+        let unknown = html! {
+            "It is not pending: acknowledged, or " a href=(search) { "a dead letter" } "."
+        };
+        if !self.visit.client.may_use(Operation::RangeBack, dead_letter_key) {
+            return Ok(unknown);
+        }
+        let is_its_story =
+            |it: ReadStory| it.stream == self.key && it.id == self.id && it.group == group;
+        let backend = self.visit.client.doing(Operation::RangeBack)?;
+        let cursor = Cursor::back_from(dead_letter_key.clone(), None);
+        let is_its_letter = |letter: &Texts| ReadStory::of(letter).is_some_and(is_its_story);
+        let scanned = scan(&backend, cursor, 1, is_its_letter).await?;
+        Ok(match (scanned.found.first(), scanned.next) {
+            (Some((letter, _)), _) => given_up(&Link::entry(dead_letter_key, letter)),
+            (None, Some(_)) => unknown,
+            (None, None) => done(),
+        })
+    }
+}
+
+fn not_delivered(group: &GroupStatus) -> Markup {
+    html! {
+        span.tag { "not delivered" } " The group is " (units::entries(lag(group))) " behind"
+        @if group.info.consumers_count == 0 { ", and has no consumer" }
+        "."
+    }
+}
+
+fn given_up(letter: &Link) -> Markup {
+    html! { span.tag.bad { "given up" } " " a href=(letter) { "Read its story" } "." }
+}
+
+fn done() -> Markup {
+    html! { span.tag.good { "done" } " It was acknowledged, or the group has passed over it." }
 }

@@ -1,18 +1,21 @@
 //! One consumer group: its lag, its consumers, and why each of its pending entries waits.
 
+use std::cmp::{Ordering, Reverse};
 use std::time::Duration;
 
 use base::EntryId;
 use bytes::Bytes;
 use maud::{Markup, html};
 use streams::limits::DELIVERIES_MAX;
-use streams::reply::GroupStatus;
+use streams::reply::{ConsumerInfo, GroupStatus, PendingStatus};
 
 use crate::http::console::history::Aged;
 use crate::http::console::view::chart::chart;
+use crate::http::console::view::form::{self, Input};
 use crate::http::console::view::layout::Page;
 use crate::http::console::view::link::Link;
 use crate::http::console::view::routes::{Action, View};
+use crate::http::console::view::table::{Column, table};
 use crate::http::console::view::{names, parts, sentences, units};
 use crate::http::console::visit::{Visit, or_reason};
 use crate::service::failure::CallFailure;
@@ -24,67 +27,72 @@ const CONSUMERS_MAX: usize = 50;
 /// A shorter trend is mostly noise.
 const TREND_MIN: Duration = Duration::from_secs(3);
 
+const CONSUMER_COLUMNS: [Column; 4] = [
+    Column::text("Consumer"),
+    Column::number("Pending"),
+    Column::number("Last seen"),
+    Column::action(),
+];
+
+const PENDING_COLUMNS: [Column; 4] = [
+    Column::text("Entry"),
+    Column::text("Owner").wide(),
+    Column::number("Deliveries").wide(),
+    Column::text("Why it waits, and what comes next"),
+];
+
 /// The group that the page is about.
 struct Subject<'a> {
     visit: &'a Visit<'a>,
     key: Bytes,
+    name: Bytes,
     status: GroupStatus,
 }
 
 pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
     let key = visit.name("key")?;
-    let status =
-        visit.client.doing(Operation::ListGroups)?.group(&key, &visit.name("group")?).await?;
-    let subject = Subject { visit, key, status };
-    let (consumers, pending) = tokio::join!(subject.consumers(), subject.pending());
-    let Subject { key, status, .. } = &subject;
-    let lag = status.info.lag.or(status.info.unread).unwrap_or(0);
-    let trend = visit.history.trend(key, &status.info.name, lag, visit.site.clock.monotonic());
-    let points: Aged<f64> = trend.iter().map(|(age, lag)| (*age, *lag as f64)).collect();
-    let dead_letter = status.policy.as_ref().and_then(|it| it.dead_letter.as_ref());
+    let name = visit.name("group")?;
+    let status = visit.client.doing(Operation::ListGroups)?.group(&key, &name).await?;
+    let group = Subject { visit, key, name, status };
+    let (consumers, pending) = tokio::join!(group.consumers(), group.pending());
     let body = html! {
-        (parts::figures(&[
-            ("Lag", units::count(lag)),
-            ("Pending", units::count(status.info.pending_count)),
-            ("Dead letters", units::count(status.dead_letters_count)),
-            ("Removed before it was handled", units::count(status.lost_count)),
-        ]))
-        div.actions #actions {
-            (subject.actions())
-            @if let Some(dead) = dead_letter { a.button href=(Link::dead_letters(&dead.key)) { "Dead letters" } }
-            span.muted { (sentences::policy(status.policy.as_ref())) }
-        }
+        (group.actions())
+        p.muted #policy { "Policy: " (sentences::policy(group.status.policy.as_ref())) }
+        (group.figures())
         div.columns #lists {
-            (parts::card("trend", "Lag", html! {
-                (chart("Lag", &points, |lag| units::count(lag as u64)))
-                p { (outlook(&trend)) }
-            }))
+            (parts::card("trend", "Trend of the lag", group.trend()))
             (parts::card("consumers", "Consumers", or_reason(consumers)?))
         }
         (parts::card("pending", "Pending entries", or_reason(pending)?))
     };
-    Ok(Page::new(View::Streams, names::short(&status.info.name), body)
-        .below(Link::stream(key), key)
-        .live(true))
+    let page = Page::new(View::Streams, names::short(&group.name), body);
+    Ok(page.below(Link::stream(&group.key), &group.key).live(true))
+}
+
+/// The entries that a group has yet to read.
+pub(super) fn lag(group: &GroupStatus) -> u64 {
+    group.info.lag.or(group.info.unread).unwrap_or(0)
 }
 
 /// When the group will have caught up, by its trend.
 fn outlook(trend: &Aged<u64>) -> String {
-    let (Some((time, before)), Some((_, lag))) = (trend.first(), trend.last()) else {
+    let (Some(&(elapsed, before)), Some(&(_, lag))) = (trend.first(), trend.last()) else {
         return String::new();
     };
-    let per_second = (*lag as f64 - *before as f64) / time.as_secs_f64();
-    match *lag {
-        0 => "The group has read every entry.".to_owned(),
-        _ if *time < TREND_MIN => "Measuring the trend…".to_owned(),
-        _ if lag < before => {
-            format!(
-                "At this pace it catches up in {}.",
-                units::span((*lag as f64 / -per_second * 1000.0) as u64)
-            )
+    if lag == 0 {
+        return "The group has read every entry.".to_owned();
+    }
+    if elapsed < TREND_MIN {
+        return "Measuring the trend…".to_owned();
+    }
+    let per_second = lag.abs_diff(before) as f64 / elapsed.as_secs_f64();
+    match lag.cmp(&before) {
+        Ordering::Less => {
+            let left_ms = lag as f64 / per_second * 1000.0;
+            format!("At this pace it catches up in {}.", units::span(left_ms as u64))
         }
-        _ if lag == before => "It is not catching up.".to_owned(),
-        _ => format!("It is falling behind, by {per_second:.1} entries a second."),
+        Ordering::Equal => "It is not catching up.".to_owned(),
+        Ordering::Greater => format!("It is falling behind, by {per_second:.1} entries a second."),
     }
 }
 
@@ -94,97 +102,156 @@ impl Subject<'_> {
     }
 
     fn to(&self, action: Action) -> Link {
-        Link::change(action, &self.key).name("group", &self.status.info.name)
+        Link::change(action, &self.key).name("group", &self.name)
+    }
+
+    fn figures(&self) -> Markup {
+        parts::figures(&[
+            ("Lag", units::count(lag(&self.status))),
+            ("Pending", units::count(self.status.info.pending_count)),
+            ("Dead letters", units::count(self.status.dead_letters_count)),
+            ("Removed unhandled", units::count(self.status.lost_count)),
+        ])
+    }
+
+    fn trend(&self) -> Markup {
+        let now = self.visit.site.clock.monotonic();
+        let trend = self.visit.history.trend(&self.key, &self.name, lag(&self.status), now);
+        let points: Aged<f64> = trend.iter().map(|(age, lag)| (*age, *lag as f64)).collect();
+        html! {
+            (chart("Lag", &points, |lag| units::count(lag as u64)))
+            p { (outlook(&trend)) }
+        }
     }
 
     fn actions(&self) -> Markup {
-        let policy = self.status.policy.clone().unwrap_or_default();
-        let backoff: Vec<String> =
-            policy.backoff_ms.iter().map(|ms| units::exact_span(*ms)).collect();
-        let dead = policy.dead_letter.as_ref();
-        let example = format!("{{{}}}:dead", names::short(&self.key));
+        let dead_letter = self.status.policy.as_ref().and_then(|it| it.dead_letter.as_ref());
+        let dead_letters = dead_letter.map(|it| Link::dead_letters(&it.key));
         html! {
-            @if self.may(Operation::SetPolicy) {
-                (parts::action("Edit the policy", &self.to(Action::SetPolicy), "Save", html! {
-                    (parts::input("Ack wait", "ack_wait", policy.ack_wait_ms.map(units::exact_span).as_deref(), "none, or 30s"))
-                    (parts::input("Back-off", "backoff", Some(&backoff.join(", ")), "none, or 1s, 10s, 1m"))
-                    (parts::input("Deliveries at most", "deliveries_max", dead.map(|it| it.deliveries_max.to_string()).as_deref(), "no limit"))
-                    (parts::input("Dead-letter stream", "dead_letter_stream", dead.map(|it| names::text(&it.key)).as_deref(), &example))
-                    (parts::checkbox("Retention keeps what the group has not handled", "protect", policy.protect))
-                    p.muted { "With all of this empty, the group has no policy." }
-                }))
-            }
-            @if self.may(Operation::SeekGroup) {
-                (parts::action("Seek", &self.to(Action::Seek), "Seek", parts::input("Go on from", "to", None, "start, end, id, UTC time, or 1h ago")))
+            div.actions #actions {
+                @if self.may(Operation::SetPolicy) { (self.policy_form()) }
+                @if self.may(Operation::SeekGroup) { (self.seek_form()) }
+                @if let Some(link) = dead_letters { (parts::link_button(&link, "Dead letters")) }
             }
         }
+    }
+
+    fn policy_form(&self) -> Markup {
+        let policy = self.status.policy.clone().unwrap_or_default();
+        let ack_wait = policy.ack_wait_ms.map(units::exact_span);
+        let backoff = Some(units::exact_spans(&policy.backoff_ms));
+        let deliveries_max = policy.dead_letter.as_ref().map(|it| it.deliveries_max);
+        let dead_letter_key = policy.dead_letter.as_ref().map(|it| names::text(&it.key));
+        let key_example = format!("{{{}}}:dead", names::short(&self.key));
+        let protection = "Retention keeps what the group has not handled";
+        let inputs = html! {
+            (Input::new("Ack wait", "ack_wait").value(ack_wait).example("none, or 30s"))
+            (Input::new("Back-off", "backoff").value(backoff).example("none, or 1s, 10s, 1m"))
+            (Input::new("Deliveries at most", "deliveries_max")
+                .value(deliveries_max)
+                .example("no limit"))
+            (Input::new("Dead-letter stream", "dead_letter_stream")
+                .value(dead_letter_key)
+                .example(key_example))
+            (form::checkbox(protection, "protect", policy.protect))
+            small.muted { "With all of this empty, the group has no policy." }
+        };
+        form::folded("Edit the policy", &self.to(Action::SetPolicy), "Save", inputs)
+    }
+
+    fn seek_form(&self) -> Markup {
+        let input = Input::new("Go on from", "to").example("start, end, id, UTC time, or 1h ago");
+        form::folded("Seek", &self.to(Action::Seek), "Seek", input.required())
     }
 
     async fn consumers(&self) -> Result<Markup, CallFailure> {
         let backend = self.visit.client.doing(Operation::ListConsumers)?;
-        let mut all = backend.consumers(&self.key, &self.status.info.name).await?;
+        let mut all = backend.consumers(&self.key, &self.name).await?;
         if all.is_empty() {
-            let command = format!(
-                "{} XREADGROUP GROUP GROUP_NAME ann COUNT 1 STREAMS STREAM_NAME '>'",
-                self.visit.redis_cli()
-            );
-            return Ok(parts::empty("No worker has read yet. Try:", Some(command)));
+            return Ok(parts::empty("No worker reads from this group.", self.read_command()));
         }
-        all.sort_by_key(|it| std::cmp::Reverse(it.pending_count));
-        let rows = html! {
-            @for it in all.iter().take(CONSUMERS_MAX) {
-                tr {
-                    td { (names::shown(&it.name)) }
-                    td.number { (units::count(it.pending_count)) }
-                    td.number { (units::span(it.idle_ms)) " ago" }
-                    td.number {
-                        @if self.may(Operation::DeleteConsumer) { (parts::button(&self.to(Action::DeleteConsumer).name("consumer", &it.name), "Remove")) }
-                    }
-                }
-            }
-        };
+        all.sort_by_key(|it| Reverse(it.pending_count));
+        let rows = all.iter().take(CONSUMERS_MAX).map(|it| self.consumer_row(it));
+        let left_out = all.len().saturating_sub(CONSUMERS_MAX);
         Ok(html! {
-            (parts::table(&["Consumer", "#Pending", "#Last seen", "#Action"], rows))
-            @if all.len() > CONSUMERS_MAX { p.muted { (all.len() - CONSUMERS_MAX) " more have no more pending entries than these." } }
+            (table(&CONSUMER_COLUMNS, rows))
+            @if left_out > 0 {
+                p.muted { "And " (left_out) " more. These have the most pending entries." }
+            }
         })
     }
 
+    /// A command that reads one entry as a new consumer.
+    fn read_command(&self) -> Option<String> {
+        let redis_cli = self.visit.redis_cli();
+        let key = names::shell_word(&self.key)?;
+        let group = names::shell_word(&self.name)?;
+        Some(format!("{redis_cli} XREADGROUP GROUP {group} ann COUNT 1 STREAMS {key} '>'"))
+    }
+
+    fn consumer_row(&self, consumer: &ConsumerInfo) -> Markup {
+        let remove = self.to(Action::DeleteConsumer).name("consumer", &consumer.name);
+        html! {
+            td { (names::shown(&consumer.name)) }
+            td.number { (units::count(consumer.pending_count)) }
+            td.number { (units::ago(consumer.idle_ms)) }
+            td.number {
+                @if self.may(Operation::DeleteConsumer) { (form::button(&remove, "Remove")) }
+            }
+        }
+    }
+
     async fn pending(&self) -> Result<Markup, CallFailure> {
-        let Self { visit, key, status } = self;
-        let from = visit.place("from")?;
-        let backend = visit.client.doing(Operation::ListPending)?;
+        let backend = self.visit.client.doing(Operation::ListPending)?;
+        let from = self.visit.place("from")?;
         // One more shows whether another page follows.
-        let all = backend
-            .pending(key, &status.info.name, from.unwrap_or(EntryId::MIN), PAGE_ENTRIES as u64 + 1)
-            .await?;
-        let first = Link::group(key, &status.info.name);
-        let rows = html! {
-            @for it in all.iter().take(PAGE_ENTRIES) {
-                tr {
-                    td.id { (parts::selector(it.id)) a.name href=(Link::entry(key, it.id)) { (it.id) } }
-                    td.wide { @if it.idle_ms.is_some() { (names::shown(&it.consumer)) } }
-                    td.number.wide { @if it.deliveries < DELIVERIES_MAX { (it.deliveries) } }
-                    td { (sentences::waiting(it, status)) }
-                }
+        let count = PAGE_ENTRIES as u64 + 1;
+        let start = from.unwrap_or(EntryId::MIN);
+        let all = backend.pending(&self.key, &self.name, start, count).await?;
+
+        let list = match (all.is_empty(), from) {
+            (true, None) => parts::empty("Nothing waits for an acknowledgement.", None),
+            (true, Some(id)) => parts::empty(&format!("Nothing is pending from {id} on."), None),
+            (false, _) => {
+                let rows = all.iter().take(PAGE_ENTRIES).map(|it| self.pending_row(it));
+                table(&PENDING_COLUMNS, rows)
             }
         };
+        let first = Link::group(&self.key, &self.name);
+        let next = all.get(PAGE_ENTRIES).map(|it| first.clone().with("from", it.id));
         Ok(html! {
             form method="post" action=(self.to(Action::Acknowledge)) {
-                div.pager {
-                    @if !all.is_empty() && status.policy.is_some() && self.may(Operation::Requeue) {
-                        button formaction=(self.to(Action::Requeue)) { "Requeue selected" }
-                    }
-                    @if !all.is_empty() && self.may(Operation::Acknowledge) { button { "Acknowledge selected" } }
-                    @if from.is_some() { a.button href=(first) { "First page" } }
-                    @if let Some(next) = all.get(PAGE_ENTRIES) { a.button href=(first.clone().with("from", next.id)) { "Next page" } }
+                div.tools {
+                    @if !all.is_empty() { (self.selection_buttons()) }
+                    @if from.is_some() { (parts::link_button(&first, "First page")) }
+                    @if let Some(next) = next { (parts::link_button(&next, "Next page")) }
                 }
-                @if all.is_empty() {
-                    (parts::empty("Nothing waits for an acknowledgement.", None))
-                } @else {
-                    (parts::table(&["Entry", "Owner~", "#Deliveries~", "Why it waits, and what comes next"], rows))
-                }
+                (list)
             }
         })
+    }
+
+    fn selection_buttons(&self) -> Markup {
+        // Without a policy, nothing would deliver a requeued entry.
+        let may_requeue = self.status.policy.is_some() && self.may(Operation::Requeue);
+        html! {
+            @if may_requeue { button formaction=(self.to(Action::Requeue)) { "Requeue selected" } }
+            @if self.may(Operation::Acknowledge) { button { "Acknowledge selected" } }
+        }
+    }
+
+    fn pending_row(&self, entry: &PendingStatus) -> Markup {
+        let has_owner = entry.idle_ms.is_some();
+        let is_rejected = entry.deliveries >= DELIVERIES_MAX;
+        html! {
+            td.id {
+                (form::selector(entry.id))
+                a.name href=(Link::entry(&self.key, entry.id)) { (entry.id) }
+            }
+            td.wide { @if has_owner { (names::shown(&entry.consumer)) } }
+            td.number.wide { @if !is_rejected { (entry.deliveries) } }
+            td { bdi { (sentences::waiting(entry, &self.status)) } }
+        }
     }
 }
 

@@ -3,7 +3,9 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use base::Feature;
 use maud::{Markup, html};
+use shards::NodeStatus;
 use shards::problem::Diagnosis;
 
 use crate::http::console::history::{Aged, Nodes, Rates};
@@ -11,47 +13,37 @@ use crate::http::console::view::chart::chart;
 use crate::http::console::view::layout::Page;
 use crate::http::console::view::link::Link;
 use crate::http::console::view::routes::View;
-use crate::http::console::view::{names, parts, units};
+use crate::http::console::view::table::{Column, table};
+use crate::http::console::view::{parts, units};
 use crate::http::console::visit::Visit;
-use crate::metrics::figures::ProblemFigures;
+use crate::metrics::figures::{GroupFigures, ProblemFigures};
 use crate::service::rights::Operation;
 
+/// The rows of each list.
 const LISTED_MAX: usize = 8;
 
+const STREAM_COLUMNS: [Column; 3] =
+    [Column::text("Stream"), Column::text("Share"), Column::number("Appends/s")];
+
+const GROUP_COLUMNS: [Column; 5] = [
+    Column::text("Group"),
+    Column::number("Lag"),
+    Column::number("Pending"),
+    Column::number("Oldest").wide(),
+    Column::number("Dead"),
+];
+
 pub(crate) async fn show(visit: &Visit<'_>) -> Page {
-    let ((status, diagnosis), (nodes, rates)) =
-        tokio::join!(visit.site.survey(), visit.history.sample(visit.site));
-    let problems = problems(&diagnosis, &nodes);
-    let silent =
-        status.peers.iter().filter(|it| it.connected && !nodes.contains_key(&it.node)).count();
+    let (survey, sample) = tokio::join!(visit.site.survey(), visit.history.sample(visit.site));
+    let (status, diagnosis) = survey;
+    let (nodes, rates) = sample;
     let body = html! {
-        @if let Some(missing) = status.waits_for() {
-            p.notice.bad #majority {
-                strong { "No majority. " }
-                "This node waits for " (missing) ". Until then it can neither read nor write."
-            }
-        }
-        @if !problems.is_empty() {
-            (parts::problems(&problems))
-        } @else if status.ready {
-            p.notice.good #problems {
-                strong { "All is well. " }
-                (units::counted(status.peers.len() as u64, "node", "nodes")) ", "
-                (units::counted(status.map.map_or(0, |map| map.len().into()), "shard", "shards")) "."
-            }
-        } @else {
-            p.notice #problems { "This node is starting, catching up or stopping." }
-        }
-        @if silent > 0 {
-            p.notice #silent {
-                "The figures lack " (units::counted(silent as u64, "node", "nodes")) "."
-                @if !status.format.has(base::Feature::Console) { " Run `weir upgrade finish` to get those of all." }
-            }
-        }
+        (health(&status, &problems(&diagnosis, &nodes)))
+        (lacking_figures(&status, &nodes))
         @if visit.client.may(Operation::Monitor, []) { (charts(&rates)) }
         div.columns #lists {
-            (parts::card("busiest", "Busiest streams", busiest(visit, &nodes)))
-            (parts::card("behind", "Groups that lag most", lagging(visit, &nodes)))
+            (parts::card("busiest", "Busiest streams", busiest(visit, &status, &nodes)))
+            (parts::card("behind", "Groups that lag most", lagging(visit, &status, &nodes)))
         }
     };
     Page::new(View::Overview, "Overview", body).live(true)
@@ -59,34 +51,72 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Page {
 
 /// What this node sees, and what the others say of themselves.
 fn problems(diagnosis: &Diagnosis, nodes: &Nodes) -> Vec<ProblemFigures> {
-    let others = nodes.iter().filter(|(node, _)| **node != diagnosis.node);
-    let told =
-        others.flat_map(|(node, it)| it.problems.iter().filter(|it| it.node == Some(node.0)));
-    let mut all: Vec<ProblemFigures> = diagnosis.problems.iter().map(ProblemFigures::of).collect();
-    let is_new = |told: &&ProblemFigures| {
-        !all.iter().any(|it| (&it.kind, it.node) == (&told.kind, told.node))
+    let seen: Vec<_> = diagnosis.problems.iter().map(ProblemFigures::of).collect();
+    let is_seen = |problem: &ProblemFigures| {
+        seen.iter().any(|it| it.kind == problem.kind && it.node == problem.node)
     };
-    let new: Vec<_> = told.filter(is_new).cloned().collect();
-    all.extend(new);
+    let mut all = seen.clone();
+    for (node, figures) in nodes.iter().filter(|(node, _)| **node != diagnosis.node) {
+        let own = figures.problems.iter().filter(|it| it.node == Some(node.0));
+        all.extend(own.filter(|it| !is_seen(it)).cloned());
+    }
     all
 }
 
-fn charts(rates: &Aged<Rates>) -> Markup {
-    let of = |value: fn(&Rates) -> f64| -> Aged<f64> {
-        rates.iter().map(|(age, it)| (*age, value(it))).collect()
-    };
-    let rate = |value: f64| format!("{}/s", units::count(value.round() as u64));
+fn health(status: &NodeStatus, problems: &[ProblemFigures]) -> Markup {
+    let nodes = units::counted(status.peers.len() as u64, "node", "nodes");
+    let shards_count = status.map.as_ref().map_or(0, |map| map.len().into());
+    let shards = units::counted(shards_count, "shard", "shards");
     html! {
-        section.charts #charts aria-label="The whole cluster" {
-            (chart("Appends", &of(|it| it.appends), rate))
-            (chart("Deliveries", &of(|it| it.deliveries), rate))
-            (chart("Acknowledgements", &of(|it| it.acknowledgements), rate))
-            (chart("Append latency, p99", &of(|it| it.latency_ms), |ms| format!("{ms:.1} ms")))
+        @if let Some(missing) = status.waits_for() {
+            p.notice.bad #majority {
+                strong { "No majority. " }
+                "This node waits for " (missing) ". Until then it can neither read nor write."
+            }
+        }
+        @if !problems.is_empty() {
+            (parts::problems(problems))
+        } @else if status.ready {
+            p.notice.good #problems { strong { "All is well. " } (nodes) ", " (shards) "." }
+        } @else {
+            p.notice #problems { "This node is starting, catching up or stopping." }
         }
     }
 }
 
-fn busiest(visit: &Visit<'_>, nodes: &Nodes) -> Markup {
+/// A notice if nodes are connected but have sent no figures.
+fn lacking_figures(status: &NodeStatus, nodes: &Nodes) -> Markup {
+    let connected = status.peers.iter().filter(|it| it.connected);
+    let silent_count = connected.filter(|it| !nodes.contains_key(&it.node)).count() as u64;
+    html! {
+        @if silent_count > 0 {
+            p.notice #silent {
+                "The figures lack " (units::counted(silent_count, "node", "nodes")) "."
+                @if !status.format.has(Feature::Console) {
+                    " Run " code { "weir upgrade finish" } " to get those of all."
+                }
+            }
+        }
+    }
+}
+
+fn charts(rates: &Aged<Rates>) -> Markup {
+    let points = |value: fn(&Rates) -> f64| -> Aged<f64> {
+        rates.iter().map(|(age, it)| (*age, value(it))).collect()
+    };
+    let per_second = |rate: f64| format!("{}/s", units::count(rate.round() as u64));
+    let milliseconds = |ms: f64| format!("{ms:.1} ms");
+    html! {
+        section.charts #charts aria-label="The whole cluster" {
+            (chart("Appends", &points(|it| it.appends), per_second))
+            (chart("Deliveries", &points(|it| it.deliveries), per_second))
+            (chart("Acknowledgements", &points(|it| it.acknowledgements), per_second))
+            (chart("Append latency, p99", &points(|it| it.latency_ms), milliseconds))
+        }
+    }
+}
+
+fn busiest(visit: &Visit<'_>, status: &NodeStatus, nodes: &Nodes) -> Markup {
     if !visit.client.may(Operation::Monitor, []) {
         return parts::empty("Rates and charts need the permission for INFO.", None);
     }
@@ -97,50 +127,55 @@ fn busiest(visit: &Visit<'_>, nodes: &Nodes) -> Markup {
     let mut rates = Vec::from_iter(rates);
     rates.retain(|(key, _)| visit.client.may_use(Operation::ListStreams, key));
     rates.sort_by_key(|(_, rate)| Reverse(*rate));
-    let Some((_, most)) = rates.first() else {
+    let Some(&(_, highest)) = rates.first() else {
         let command = format!("{} -r 600 -i 0.1 XADD orders '*' item 7", visit.redis_cli());
-        return parts::empty("Nothing was appended in the last seconds. Try:", Some(command));
+        return empty_list(status, "Nothing was appended in the last seconds. Try:", command);
     };
-    let rows = html! {
-        @for (key, rate) in rates.iter().take(LISTED_MAX) {
-            tr {
-                td { a href=(Link::stream(key)) { (names::shown(key)) } }
-                td { progress value=(rate) max=(most) aria-hidden="true" {} }
-                td.number { (units::count(*rate)) }
-            }
-        }
-    };
-    parts::table(&["Stream", "Share", "#Appends/s"], rows)
+    let rows = rates.iter().take(LISTED_MAX).map(|(key, rate)| stream_row(key, *rate, highest));
+    table(&STREAM_COLUMNS, rows)
 }
 
-fn lagging(visit: &Visit<'_>, nodes: &Nodes) -> Markup {
+fn stream_row(key: &[u8], rate: u64, highest: u64) -> Markup {
+    html! {
+        td { (parts::named_link(&Link::stream(key), key)) }
+        td.share { progress value=(rate) max=(highest) aria-hidden="true" {} }
+        td.number { (units::count(rate)) }
+    }
+}
+
+fn lagging(visit: &Visit<'_>, status: &NodeStatus, nodes: &Nodes) -> Markup {
     let mut groups: Vec<_> = nodes.values().flat_map(|it| &it.groups).collect();
     groups.retain(|it| visit.client.may_use(Operation::ListGroups, &it.key));
     groups.sort_by_key(|it| Reverse(it.unhandled()));
     if groups.is_empty() {
         let command = format!("{} XGROUP CREATE orders billing 0 MKSTREAM", visit.redis_cli());
-        return parts::empty(
-            "No consumer group was found. A new one shows up within 5 s:",
-            Some(command),
-        );
+        let text = "No consumer group was found. A new one shows up within 5 s:";
+        return empty_list(status, text, command);
     }
-    let rows = html! {
-        @for it in groups.iter().take(LISTED_MAX) {
-            tr {
-                td {
-                    a href=(Link::group(&it.key, &it.group)) { (names::shown(&it.group)) }
-                    span.muted { " of " (names::shown(&it.key)) }
-                }
-                td.number { (units::count(it.lag)) }
-                td.number { (units::count(it.pending)) }
-                td.number.wide { @if it.unhandled() > 0 { (units::span(it.oldest_ms)) } }
-                td.number {
-                    @if it.dead_letters > 0 {
-                        a.tag.bad href=(Link::dead_letters(&it.dead_letter_key)) { (units::count(it.dead_letters)) }
-                    }
-                }
+    table(&GROUP_COLUMNS, groups.into_iter().take(LISTED_MAX).map(group_row))
+}
+
+fn group_row(group: &GroupFigures) -> Markup {
+    let dead_letters = Link::dead_letters(&group.dead_letter_key);
+    html! {
+        td { (parts::group_of_stream(&group.key, &group.group)) }
+        td.number { (units::count(group.lag)) }
+        td.number { (units::count(group.pending)) }
+        td.number.wide {
+            @if group.unhandled() > 0 { (units::span(group.oldest_ms)) }
+        }
+        td.number {
+            @if group.dead_letters > 0 {
+                a.tag.bad href=(dead_letters) { (units::count(group.dead_letters)) }
             }
         }
-    };
-    parts::table(&["Group", "#Lag", "#Pending", "#Oldest~", "#Dead"], rows)
+    }
+}
+
+/// Without a majority, an empty list says nothing about the data, and no command could fill it.
+fn empty_list(status: &NodeStatus, text: &str, command: String) -> Markup {
+    match status.waits_for() {
+        Some(_) => parts::empty("Unknown until a majority is back.", None),
+        None => parts::empty(text, Some(command)),
+    }
 }

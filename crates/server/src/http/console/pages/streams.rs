@@ -1,11 +1,16 @@
 //! The list of streams.
 
+use base::EntryId;
+use futures::{StreamExt, stream};
 use maud::{Markup, html};
 use streams::reply::StreamStatus;
 
+use super::stream::oldest_id;
+use crate::http::console::view::form::{self, Input};
 use crate::http::console::view::layout::Page;
 use crate::http::console::view::link::Link;
 use crate::http::console::view::routes::{Action, View};
+use crate::http::console::view::table::{Column, table};
 use crate::http::console::view::{names, parts, sentences, units};
 use crate::http::console::visit::Visit;
 use crate::service::failure::CallFailure;
@@ -13,52 +18,85 @@ use crate::service::rights::Operation;
 
 const PAGE_STREAMS: u64 = 50;
 
+/// The oldest entries that are read at once. Each may be large.
+const READS_MAX: usize = 8;
+
+const COLUMNS: [Column; 7] = [
+    Column::text("Stream"),
+    Column::number("Length"),
+    Column::number("Size"),
+    Column::number("Groups").wide(),
+    Column::number("Oldest entry").wide(),
+    Column::number("Last append").wide(),
+    Column::text("Retention").wide(),
+];
+
 pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
     let backend = visit.client.doing(Operation::ListStreams)?;
     let prefix = visit.params.get("prefix");
-    let [prefix_bytes, from] =
-        [prefix, visit.params.get("from")].map(|it| names::bytes(it.unwrap_or_default()));
+    let prefix_bytes = names::bytes(prefix.unwrap_or_default());
+    let from = names::bytes(visit.params.get("from").unwrap_or_default());
     let mut page = backend.streams(prefix_bytes, from, PAGE_STREAMS).await?;
     page.items.retain(|it| backend.permit.sees(&it.key));
-    let first = Link::to(View::Streams).with_some("prefix", prefix);
-    let new = html! {
-        (parts::input("Name", "key", None, "orders"))
-        (parts::input("Its first consumer group, if any", "group", None, "billing"))
+
+    let list = if !page.items.is_empty() {
+        list(visit, &page.items).await
+    } else if prefix.is_some() || page.next.is_some() || visit.params.has("from") {
+        parts::empty("No stream was found.", None)
+    } else {
+        let command = format!("{} XADD orders '*' item 7", visit.redis_cli());
+        parts::empty("There is no stream yet. The first entry creates one:", Some(command))
     };
+    let search = Input::new("Name begins with", "prefix").value(prefix).example("orders");
     let body = html! {
-        @if visit.client.may(Operation::Append, []) || visit.client.may(Operation::CreateGroup, []) {
-            div.actions #actions { (parts::action("New stream", &Link::action(Action::CreateStream), "Create", new)) }
-        }
-        (parts::search(&Link::to(View::Streams), parts::input("Name begins with", "prefix", prefix, "orders")))
-        section.card #list aria-label="Streams" {
-            @if !page.items.is_empty() {
-                (list(&page.items, visit.now_ms))
-            } @else if prefix.is_some() || page.next.is_some() {
-                (parts::empty("None here.", None))
-            } @else {
-                (parts::empty("There is no stream yet. The first entry creates one:", Some(format!("{} XADD orders '*' item 7", visit.redis_cli()))))
-            }
-            div.pager {
-                @if visit.params.has("from") { a.button href=(first) { "First page" } }
-                @if let Some(next) = &page.next { a.button href=(first.clone().name("from", next)) { "Next page" } }
-            }
-        }
+        div.actions #actions { (new_stream(visit)) }
+        (form::search(&Link::to(View::Streams), search))
+        section.card #list aria-label="Streams" { (list) }
+        (pager(visit, page.next.as_deref()))
     };
     Ok(Page::new(View::Streams, "Streams", body).live(true))
 }
 
-fn list(streams: &[StreamStatus], now_ms: u64) -> Markup {
-    let rows = html! {
-        @for it in streams {
-            tr {
-                td { a href=(Link::stream(&it.key)) { (names::shown(&it.key)) } }
-                td.number { (units::count(it.length)) }
-                td.number { (units::size(it.bytes)) }
-                td.number.wide { (units::count(it.groups_count)) }
-                td.number.wide { (units::age(it.last_id, now_ms)) }
-                td.wide { (sentences::retention(it.retention)) }
-            }
-        }
+fn new_stream(visit: &Visit<'_>) -> Markup {
+    let may = |operation| visit.client.may(operation, []);
+    if !may(Operation::Append) && !may(Operation::CreateGroup) {
+        return Markup::default();
+    }
+    let inputs = html! {
+        (Input::new("Name", "key").example("orders").required())
+        (Input::new("Its first consumer group, if any", "group").example("billing"))
     };
-    parts::table(&["Stream", "#Length", "#Size", "#Groups~", "#Last append~", "Keeps~"], rows)
+    form::folded("New stream", &Link::action(Action::CreateStream), "Create", inputs)
+}
+
+async fn list(visit: &Visit<'_>, streams: &[StreamStatus]) -> Markup {
+    let reads: Vec<_> = streams.iter().map(|it| oldest_id(visit, it)).collect();
+    let oldest_ids: Vec<_> = stream::iter(reads).buffered(READS_MAX).collect().await;
+    let rows = streams.iter().zip(oldest_ids).map(|(it, oldest)| row(it, oldest, visit.now_ms));
+    table(&COLUMNS, rows)
+}
+
+fn row(stream: &StreamStatus, oldest: Option<EntryId>, now_ms: u64) -> Markup {
+    html! {
+        td { (parts::named_link(&Link::stream(&stream.key), &stream.key)) }
+        td.number { (units::count(stream.length)) }
+        td.number { (units::size(stream.bytes)) }
+        td.number.wide { (units::count(stream.groups_count)) }
+        td.number.wide {
+            @if let Some(id) = oldest { (units::age(id, now_ms)) }
+        }
+        td.number.wide { (units::age(stream.last_id, now_ms)) }
+        td.wide { (sentences::retention(stream.retention)) }
+    }
+}
+
+fn pager(visit: &Visit<'_>, next: Option<&[u8]>) -> Markup {
+    let first = Link::to(View::Streams).with_some("prefix", visit.params.get("prefix"));
+    let next = next.map(|key| first.clone().name("from", key));
+    html! {
+        div.actions #pages {
+            @if visit.params.has("from") { (parts::link_button(&first, "First page")) }
+            @if let Some(next) = next { (parts::link_button(&next, "Next page")) }
+        }
+    }
 }

@@ -17,6 +17,9 @@ const HEX_BYTES_MAX: usize = 4 << 10;
 
 const HEX_LINE_BYTES: usize = 16;
 
+/// Each byte takes two digits and a space.
+const HEX_COLUMNS: usize = 3 * HEX_LINE_BYTES;
+
 /// Deeper JSON is indented no further: the spaces would outgrow the value.
 const DEPTH_MAX: usize = 16;
 
@@ -43,17 +46,22 @@ pub(crate) fn all(fields: &Texts) -> Markup {
     html! {
         dl.fields {
             @for (name, value) in pairs(fields).take(FIELDS_MAX) {
-                @let (text, shown_bytes) = readable(value);
                 dt { (names::shown(name)) }
-                dd {
-                    pre { (text) }
-                    @if shown_bytes < value.len() {
-                        p.muted { "The first part of " (units::size(value.len() as u64)) ". The export has all." }
-                    }
-                }
+                dd { (value_box(value)) }
             }
         }
         @if more > 0 { p.muted { "The export has " (more) " more fields." } }
+    }
+}
+
+fn value_box(value: &[u8]) -> Markup {
+    let (text, shown_bytes) = readable(value);
+    let size = units::size(value.len() as u64);
+    html! {
+        pre { (text) }
+        @if shown_bytes < value.len() {
+            p.muted { "The first part of " (size) ". The export has all." }
+        }
     }
 }
 
@@ -114,11 +122,11 @@ fn indented(json: &str) -> String {
 fn hex(bytes: &[u8]) -> String {
     let mut out = String::new();
     for (at, line) in bytes.chunks(HEX_LINE_BYTES).enumerate() {
-        let digits: Vec<String> = line.iter().map(|byte| format!("{byte:02x}")).collect();
+        let offset = at * HEX_LINE_BYTES;
+        let digits: String = line.iter().map(|byte| format!("{byte:02x} ")).collect();
         let letter = |byte: &u8| if byte.is_ascii_graphic() { char::from(*byte) } else { '.' };
         let letters: String = line.iter().map(letter).collect();
-        writeln!(out, "{:04x}  {:47}  {letters}", at * HEX_LINE_BYTES, digits.join(" "))
-            .expect("a string grows");
+        writeln!(out, "{offset:04x}  {digits:HEX_COLUMNS$} {letters}").expect("a string grows");
     }
     out
 }
@@ -130,8 +138,15 @@ mod tests {
     #[test]
     fn json_is_indented_with_its_numbers_and_strings_untouched() {
         let json = br#"{"n":18446744073709551617, "s":"a,\"{\\","e":[ ],"l":[1.10,{}]}"#;
-        let expected = "{\n  \"n\": 18446744073709551617,\n  \"s\": \"a,\\\"{\\\\\",\n  \"e\": [],\n  \
-                        \"l\": [\n    1.10,\n    {}\n  ]\n}";
+        let expected = r#"{
+  "n": 18446744073709551617,
+  "s": "a,\"{\\",
+  "e": [],
+  "l": [
+    1.10,
+    {}
+  ]
+}"#;
         assert_eq!(readable(json).0, expected);
         assert_eq!(readable(b"{no json").0, "{no json");
     }

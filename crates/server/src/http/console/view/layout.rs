@@ -5,7 +5,7 @@ use maud::{DOCTYPE, Markup, html};
 
 use super::link::Link;
 use super::routes::{Endpoint, View};
-use super::{names, parts, units};
+use super::{form, names, units};
 
 /// The entries of the navigation: their pages and their names.
 const SECTIONS: [(View, &str); 5] = [
@@ -92,51 +92,83 @@ impl Page {
                 body {
                     a.skip href="#main" { "Skip to the content" }
                     (self.header(frame))
-                    main #main data-live[self.is_live] {
-                        div.title #title {
-                            @if let Some((link, name)) = &self.parent {
-                                a href=(link) { bdi { (name) } } span aria-hidden="true" { "/" }
-                            }
-                            h1 { bdi { (self.title) } }
-                        }
-                        p.notice.bad #stale role="status" hidden {
-                            "This node does not answer, so this page is out of date. Every node has a console."
-                        }
-                        @if let Some(done) = &frame.done { p.notice.good #done role="status" { (done) } }
-                        (self.body)
-                    }
+                    (self.main(frame))
                 }
             }
         }
     }
 
     fn header(&self, frame: &Frame<'_>) -> Markup {
-        let is_known = !matches!(frame.visitor, Visitor::Stranger);
+        let is_stranger = matches!(frame.visitor, Visitor::Stranger);
         html! {
             header {
                 a.brand href="./" { img src="./icon.svg" alt="" width="22" height="22"; "Weir" }
-                @if is_known {
-                    nav aria-label="Pages" {
-                        @for (page, name) in SECTIONS {
-                            a href=(Link::to(page)) aria-current=[(Some(page) == self.section).then_some("page")] { (name) }
-                        }
-                    }
-                    div.who #who {
-                        @if frame.problems_count > 0 {
-                            a.tag.bad href="./" { (units::counted(frame.problems_count as u64, "problem", "problems")) }
-                        }
-                        span.muted { (frame.cluster) " · node " (frame.node) }
-                        @match frame.visitor {
-                            Visitor::Anonymous { may_log_in: true } => { a href="./login" { "Log in" } }
-                            Visitor::User { name, has_session } => {
-                                (names::shown(name))
-                                @if has_session { (parts::button(&Link::endpoint(Endpoint::Logout), "Log out")) }
-                            }
-                            Visitor::Stranger | Visitor::Anonymous { may_log_in: false } => {}
-                        }
-                    }
+                @if !is_stranger {
+                    (self.navigation())
+                    (frame.corner())
                 }
             }
+        }
+    }
+
+    fn navigation(&self) -> Markup {
+        let current = |view| (self.section == Some(view)).then_some("page");
+        html! {
+            nav aria-label="Pages" {
+                @for (view, name) in SECTIONS {
+                    a href=(Link::to(view)) aria-current=[current(view)] { (name) }
+                }
+            }
+        }
+    }
+
+    fn main(&self, frame: &Frame<'_>) -> Markup {
+        html! {
+            main #main data-live[self.is_live] {
+                div.title #title {
+                    @if let Some((link, name)) = &self.parent {
+                        a href=(link) { bdi { (name) } }
+                        span aria-hidden="true" { "/" }
+                    }
+                    h1 { bdi { (self.title) } }
+                }
+                // The script shows this when it gets no answer.
+                p.notice.bad #stale role="status" hidden {
+                    "This node does not answer, so this page is out of date. "
+                    "Every node has a console."
+                }
+                @if let Some(done) = &frame.done { p.notice.good #done role="status" { (done) } }
+                (self.body)
+            }
+        }
+    }
+}
+
+impl Frame<'_> {
+    /// The right end of the header: the number of problems, the node, and who is looking.
+    fn corner(&self) -> Markup {
+        let problems = units::counted(self.problems_count as u64, "problem", "problems");
+        html! {
+            div.who #who {
+                @if self.problems_count > 0 { a.tag.bad href="./" { (problems) } }
+                span.muted { (self.cluster) " · node " (self.node) }
+                (self.visitor.name_or_login())
+            }
+        }
+    }
+}
+
+impl Visitor<'_> {
+    fn name_or_login(&self) -> Markup {
+        match *self {
+            Self::Stranger | Self::Anonymous { may_log_in: false } => Markup::default(),
+            Self::Anonymous { may_log_in: true } => html! {
+                a href=(Link::endpoint(Endpoint::Login)) { "Log in" }
+            },
+            Self::User { name, has_session } => html! {
+                (names::shown(name))
+                @if has_session { (form::button(&Link::endpoint(Endpoint::Logout), "Log out")) }
+            },
         }
     }
 }

@@ -65,7 +65,10 @@ impl Link {
     }
 
     pub(crate) fn with_some(self, param: &str, value: Option<impl Display>) -> Self {
-        value.into_iter().fold(self, |link, value| link.with(param, value))
+        match value {
+            Some(value) => self.with(param, value),
+            None => self,
+        }
     }
 
     pub(crate) fn name(self, param: &str, name: &[u8]) -> Self {
@@ -77,8 +80,10 @@ impl Display for Link {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.page)?;
         for (at, (param, value)) in self.params.iter().enumerate() {
-            let [param, value] = [param, value].map(|text| utf8_percent_encode(text, ENCODED));
-            write!(f, "{}{param}={value}", if at == 0 { '?' } else { '&' })?;
+            let separator = if at == 0 { '?' } else { '&' };
+            let param = utf8_percent_encode(param, ENCODED);
+            let value = utf8_percent_encode(value, ENCODED);
+            write!(f, "{separator}{param}={value}")?;
         }
         Ok(())
     }

@@ -49,8 +49,33 @@ pub(crate) fn bytes(text: &str) -> Bytes {
 
 /// The beginning of a name, as text.
 pub(crate) fn short(name: &[u8]) -> String {
-    let cut = if name.len() > SHOWN_BYTES_MAX { "…" } else { "" };
-    text(&name[..name.len().min(SHOWN_BYTES_MAX)]) + cut
+    cut(name, SHOWN_BYTES_MAX)
+}
+
+/// At most so many bytes of a name, as text. It ends before a character that doesn't fit whole.
+pub(crate) fn cut(name: &[u8], bytes_max: usize) -> String {
+    if name.len() <= bytes_max {
+        return text(name);
+    }
+    let mut beginning = &name[..bytes_max];
+    if let Some(last) = beginning.utf8_chunks().last() {
+        beginning = &beginning[..bytes_max - last.invalid().len()];
+    }
+    text(beginning) + "…"
+}
+
+/// A name as one word of a shell's command; `None` if it is too long to show, or has a byte that
+/// can't be copied from a page or that shells read differently.
+pub(crate) fn shell_word(name: &[u8]) -> Option<String> {
+    let word = short(name);
+    if word.as_bytes() != name {
+        return None;
+    }
+    let is_plain = |char: char| char.is_ascii_alphanumeric() || "-_.:/".contains(char);
+    match !word.is_empty() && word.chars().all(is_plain) {
+        true => Some(word),
+        false => Some(format!("'{}'", word.replace('\'', r#"'"'"'"#))),
+    }
 }
 
 pub(crate) fn shown(name: &[u8]) -> Markup {
@@ -59,8 +84,11 @@ pub(crate) fn shown(name: &[u8]) -> Markup {
 
 /// Control characters, those without a width, and those that reorder the text around them.
 fn is_hidden(char: char) -> bool {
-    char.is_control()
-        || matches!(char, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}')
+    match char {
+        '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' => true,
+        '\u{2060}'..='\u{2069}' | '\u{feff}' => true,
+        _ => char.is_control(),
+    }
 }
 
 #[cfg(test)]
@@ -81,5 +109,22 @@ mod tests {
         }
         assert_eq!(text("größe\u{202e}".as_bytes()), r"größe\xe2\x80\xae");
         assert_eq!(bytes(r"C:\dir\x"), r"C:\dir\x");
+    }
+
+    #[test]
+    fn a_long_name_is_cut_between_characters() {
+        assert_eq!(cut("größe".as_bytes(), 3), "gr…");
+        assert_eq!(cut("größe".as_bytes(), 4), "grö…");
+    }
+
+    #[test]
+    fn a_name_in_a_command_is_one_word_or_left_out() {
+        let word = |name: &str| shell_word(name.as_bytes());
+        assert_eq!(word("shop:orders").unwrap(), "shop:orders");
+        assert_eq!(word("").unwrap(), "''");
+        assert_eq!(word("{a} $(b) 'c").unwrap(), r#"'{a} $(b) '"'"'c'"#);
+        assert_eq!(word("line\nbreak"), None);
+        assert_eq!(word(&"x".repeat(SHOWN_BYTES_MAX + 1)), None);
+        assert_eq!(shell_word(b"\xff"), None);
     }
 }

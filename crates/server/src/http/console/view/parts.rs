@@ -3,88 +3,67 @@
 use maud::{Markup, html};
 
 use super::link::Link;
+use super::names;
 use crate::metrics::figures::ProblemFigures;
 use crate::service::failure::{CallFailure, Outcome};
 
 /// A titled box. The script replaces those of a live page one by one, by their ids.
 pub(crate) fn card(id: &str, title: &str, body: Markup) -> Markup {
-    html! { section.card id=(id) { h2 { (title) } (body) } }
-}
-
-/// A head that begins with `#` is that of numbers. One that ends with `~` is left out on phones.
-pub(crate) fn table(heads: &[&str], rows: Markup) -> Markup {
     html! {
-        table {
-            thead { tr {
-                @for head in heads {
-                    th.number[head.starts_with('#')].wide[head.ends_with('~')] scope="col" {
-                        (head.trim_matches(['#', '~']))
-                    }
-                }
-            } }
-            tbody { (rows) }
+        section.card id=(id) {
+            h2 { (title) }
+            (body)
         }
     }
 }
 
+/// A row of labelled values.
 pub(crate) fn figures(all: &[(&str, String)]) -> Markup {
     html! {
         dl.figures #figures {
-            @for (label, value) in all { div { dt.label { (label) } dd { (value) } } }
+            @for (label, value) in all {
+                div {
+                    dt.label { (label) }
+                    dd { @if value.is_empty() { "–" } @else { (value) } }
+                }
+            }
         }
     }
 }
 
 /// Says that there is nothing, and what to type to change that.
 pub(crate) fn empty(text: &str, command: Option<String>) -> Markup {
-    html! { div.empty { p { (text) } @if let Some(command) = command { pre { (command) } } } }
-}
-
-/// A form that is folded away, and changes something.
-pub(crate) fn action(title: &str, target: &Link, button: &str, inputs: Markup) -> Markup {
     html! {
-        details.action {
-            summary { (title) }
-            form method="post" action=(target) { (inputs) div { button.primary { (button) } } }
+        div.empty {
+            p { (text) }
+            @if let Some(command) = command { pre { (command) } }
         }
     }
 }
 
-/// A form that changes something, and has only its button.
-pub(crate) fn button(target: &Link, text: &str) -> Markup {
-    html! { form.inline method="post" action=(target) { button { (text) } } }
+/// A link that looks like a button.
+pub(crate) fn link_button(target: &Link, text: &str) -> Markup {
+    html! { a.button href=(target) { (text) } }
 }
 
-/// A form that leads to `target` with its inputs as further parameters.
-pub(crate) fn search(target: &Link, inputs: Markup) -> Markup {
+/// A link whose text is the name of a stream or group.
+pub(crate) fn named_link(target: &Link, name: &[u8]) -> Markup {
+    html! { a href=(target) { (names::shown(name)) } }
+}
+
+/// `billing of orders`, with a link to the group.
+pub(crate) fn group_of_stream(key: &[u8], group: &[u8]) -> Markup {
     html! {
-        form.search #search role="search" action=(target.page) {
-            (hidden(target)) (inputs) button { "Show" }
-        }
+        (named_link(&Link::group(key, group), group))
+        span.muted { " of " (names::shown(key)) }
     }
 }
 
 /// The parameters of a link as inputs of a form.
 pub(crate) fn hidden(link: &Link) -> Markup {
-    html! { @for (name, value) in &link.params { input type="hidden" name=(name) value=(value); } }
-}
-
-pub(crate) fn input(label: &str, name: &str, value: Option<&str>, example: &str) -> Markup {
     html! {
-        label {
-            span.label { (label) }
-            input name=(name) value=[value] placeholder=(example) autocomplete="off" autocapitalize="off" spellcheck="false";
-        }
+        @for (name, value) in &link.params { input type="hidden" name=(name) value=(value); }
     }
-}
-
-pub(crate) fn checkbox(label: &str, name: &str, is_checked: bool) -> Markup {
-    html! { label.check { input type="checkbox" name=(name) value="1" checked[is_checked]; (label) } }
-}
-
-/// The box that selects a row.
-pub(crate) fn selector(id: base::EntryId) -> Markup {
-    html! { input type="checkbox" name="id" value=(id) aria-label={ "Select " (id) }; }
 }
 
 pub(crate) fn failure(failure: &CallFailure) -> Markup {
@@ -100,16 +79,30 @@ pub(crate) fn failure(failure: &CallFailure) -> Markup {
 
 pub(crate) fn problems(problems: &[ProblemFigures]) -> Markup {
     html! {
-        section #problems aria-label="Problems" {
-            @for problem in problems {
-                div.notice.bad {
-                    p {
-                        strong { (problem.node.map_or("Cluster".to_owned(), |node| format!("Node {node}"))) ": " }
-                        (problem.cause) "."
-                    }
-                    p { "Next: " (problem.next_step) "." }
-                }
-            }
+        section.problems #problems aria-label="Problems" {
+            @for it in problems { (problem(it)) }
+        }
+    }
+}
+
+fn problem(problem: &ProblemFigures) -> Markup {
+    let subject = match problem.node {
+        Some(node) => format!("Node {node}"),
+        None => "Cluster".to_owned(),
+    };
+    html! {
+        div.problem {
+            p { strong { (subject) ": " } (with_code(&problem.cause)) "." }
+            p.muted { "Next: " (with_code(&problem.next_step)) "." }
+        }
+    }
+}
+
+/// Shows what stands between backticks as code.
+fn with_code(text: &str) -> Markup {
+    html! {
+        @for (at, piece) in text.split('`').enumerate() {
+            @if at % 2 == 1 { code { (piece) } } @else { (piece) }
         }
     }
 }

@@ -52,13 +52,15 @@ fn next(entry: &PendingStatus, group: &GroupStatus) -> String {
     }
 }
 
+/// Who gave up a dead letter, and after how many deliveries.
 pub(crate) fn story(story: &ReadStory) -> Markup {
     let ReadStory { stream, id, group, consumer, deliveries, .. } = story;
+    let deliveries = deliveries.map(deliveries_text);
     html! {
         a href=(Link::group(stream, group)) { (names::shown(group)) }
         " gave up entry " a.name href=(Link::entry(stream, id)) { (id) }
         " of " (names::shown(stream))
-        @if let Some(count) = deliveries { " after " (units::counted(*count, "delivery", "deliveries")) }
+        @if let Some(deliveries) = deliveries { " after " (deliveries) }
         "."
         @if !consumer.is_empty() { " " (names::shown(consumer)) " had it last." }
     }
@@ -66,33 +68,42 @@ pub(crate) fn story(story: &ReadStory) -> Markup {
 
 pub(crate) fn policy(policy: Option<&Policy>) -> String {
     let Some(Policy { ack_wait_ms, backoff_ms, dead_letter, protect }) = policy else {
-        return "no policy: as in Redis, nothing is delivered again by itself".to_owned();
+        return "none; as in Redis, nothing is delivered again by itself".to_owned();
     };
-    let steps: Vec<String> = backoff_ms.iter().map(|ms| units::exact_span(*ms)).collect();
-    let parts =
-        [
-            Some(ack_wait_ms.map_or("no ack wait".to_owned(), |ms| {
-                format!("ack wait {}", units::exact_span(ms))
-            })),
-            (!steps.is_empty()).then(|| format!("back-off {}", steps.join(", "))),
-            dead_letter.as_ref().map(|it| {
-                format!("at most {}", units::counted(it.deliveries_max, "delivery", "deliveries"))
-            }),
-            protect.then(|| "protected from retention".to_owned()),
-        ];
-    parts.into_iter().flatten().collect::<Vec<_>>().join(" · ")
+    let mut rules = vec![match ack_wait_ms {
+        Some(ms) => format!("ack wait {}", units::exact_span(*ms)),
+        None => "no ack wait".to_owned(),
+    }];
+    if !backoff_ms.is_empty() {
+        rules.push(format!("back-off {}", units::exact_spans(backoff_ms)));
+    }
+    if let Some(dead_letter) = dead_letter {
+        rules.push(format!("at most {}", deliveries_text(dead_letter.deliveries_max)));
+    }
+    if *protect {
+        rules.push("protected from retention".to_owned());
+    }
+    rules.join(" · ")
 }
 
-pub(crate) fn retention(Retention { age_ms, bytes, entries }: Retention) -> String {
-    let limits =
-        [age_ms.map(units::exact_span), bytes.map(units::exact_size), entries.map(units::entries)];
-    let limits: Vec<String> = limits.into_iter().flatten().collect();
+/// What a stream keeps.
+pub(crate) fn retention(retention: Retention) -> String {
+    let mut limits = Vec::new();
+    limits.extend(retention.age_ms.map(units::exact_span));
+    limits.extend(retention.bytes.map(units::exact_size));
+    limits.extend(retention.entries.map(units::entries));
     if limits.is_empty() { "everything".to_owned() } else { limits.join(", ") }
+}
+
+fn deliveries_text(count: u64) -> String {
+    units::counted(count, "delivery", "deliveries")
 }
 
 #[cfg(test)]
 mod tests {
-    use streams::command::{Command, GroupStart, Stamp};
+    use base::EntryId;
+    use bytes::Bytes;
+    use streams::command::{Add, Command, GroupStart, Stamp};
     use streams::delivery::Fetch;
     use streams::policy::DeadLetter;
     use streams::query::Query;
@@ -101,54 +112,46 @@ mod tests {
 
     use super::*;
 
-    /// The sentences of one entry at these times. Ann fetches at each time that is marked.
-    fn told(policy: Policy, steps: &[(u64, bool)]) -> Vec<String> {
-        let [key, group, consumer] = ["s", "g", "ann"].map(bytes::Bytes::from);
+    const KEY: Bytes = Bytes::from_static(b"s");
+    const GROUP: Bytes = Bytes::from_static(b"g");
+
+    fn at(seconds: u64) -> Stamp {
+        Stamp { now_ms: seconds * 1000 }
+    }
+
+    /// A stream with one entry, and a group that has not read it.
+    fn group_with(policy: Policy) -> State {
         let mut state = State::new();
         state.adopt_rules(Rules::Strict);
         let start = GroupStart::Last;
-        let create = Command::GroupEnsure {
-            key: key.clone(),
-            group: group.clone(),
-            start,
-            policy: policy.into(),
-        };
-        let add = streams::command::Add {
-            key: key.clone(),
-            fields: Texts::of(["f", "v"]),
-            ..Default::default()
-        };
-        for command in [create, Command::Add(add)] {
-            state.apply(&NoBlocks, Stamp { now_ms: 1 }, &command).unwrap();
-        }
-        let pending = Query::PendingPage {
-            key: key.clone(),
-            group: group.clone(),
-            from: base::EntryId::MIN,
-            count: 1,
-        };
-        let groups = Query::GroupPage { key: key.clone(), from: group.clone(), count: 1 };
-        let fetch = Command::Fetch(Fetch {
-            key,
-            group,
-            consumer,
+        let create = Command::GroupEnsure { key: KEY, group: GROUP, start, policy: policy.into() };
+        let add = Add { key: KEY, fields: Texts::of(["f", "v"]), ..Add::default() };
+        state.apply(&NoBlocks, at(1), &create).unwrap();
+        state.apply(&NoBlocks, at(1), &Command::Add(add)).unwrap();
+        state
+    }
+
+    fn ann_fetches(state: &mut State, stamp: Stamp) {
+        let fetch = Fetch {
+            key: KEY,
+            group: GROUP,
+            consumer: "ann".into(),
             entries_max: 1,
             bytes_max: 999,
             defers_last: false,
-        });
-        let step = |(seconds, fetches): &(u64, bool)| {
-            let stamp = Stamp { now_ms: seconds * 1000 };
-            if *fetches {
-                state.apply(&NoBlocks, stamp, &fetch).unwrap();
-            }
-            match [&pending, &groups].map(|query| state.answer(&NoBlocks, stamp, query).unwrap()) {
-                [Reply::PendingPage(entries), Reply::GroupPage(groups)] => {
-                    waiting(&entries[0], &groups.items[0])
-                }
-                other => panic!("{other:?}"),
-            }
         };
-        steps.iter().map(step).collect()
+        state.apply(&NoBlocks, stamp, &Command::Fetch(fetch)).unwrap();
+    }
+
+    #[track_caller]
+    fn assert_says(state: &State, stamp: Stamp, words: &str) {
+        let answer = |query| state.answer(&NoBlocks, stamp, &query).unwrap();
+        let pending = Query::PendingPage { key: KEY, group: GROUP, from: EntryId::MIN, count: 1 };
+        let groups = Query::GroupPage { key: KEY, from: GROUP, count: 1 };
+        let Reply::PendingPage(entries) = answer(pending) else { panic!("no pending entries") };
+        let Reply::GroupPage(groups) = answer(groups) else { panic!("no groups") };
+        let sentence = waiting(&entries[0], &groups.items[0]);
+        assert!(sentence.contains(words), "{sentence}");
     }
 
     #[test]
@@ -160,17 +163,20 @@ mod tests {
             dead_letter,
             protect: false,
         };
-        let sentences = told(policy, &[(1, true), (20, false), (20, true), (31, false)]);
-        let ends = [
-            "in 15 s it is delivered for the last time.",
-            "ann got it 19 s ago and has not acknowledged it; the next consumer that reads gets its last delivery.",
-            "that was its last delivery, so in 10 s it becomes a dead letter.",
-            "it is about to become a dead letter.",
-        ];
-        sentences
-            .iter()
-            .zip(ends)
-            .for_each(|(sentence, end)| assert!(sentence.ends_with(end), "{sentence}"));
-        assert!(told(Policy::default(), &[(1, true)])[0].contains("the policy has no ack wait"));
+        let mut state = group_with(policy);
+        ann_fetches(&mut state, at(1));
+        assert_says(&state, at(1), "in 15 s it is delivered for the last time.");
+        assert_says(&state, at(20), "ann got it 19 s ago and has not acknowledged it;");
+        assert_says(&state, at(20), "the next consumer that reads gets its last delivery.");
+        ann_fetches(&mut state, at(20));
+        assert_says(&state, at(20), "its last delivery, so in 10 s it becomes a dead letter.");
+        assert_says(&state, at(31), "it is about to become a dead letter.");
+    }
+
+    #[test]
+    fn the_sentence_names_what_the_policy_lacks() {
+        let mut state = group_with(Policy::default());
+        ann_fetches(&mut state, at(1));
+        assert_says(&state, at(1), "the policy has no ack wait");
     }
 }

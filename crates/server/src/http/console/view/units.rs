@@ -11,6 +11,20 @@ use crate::service::failure::CallFailure;
 /// Ids from 2001 to 2286 count as times. Others were chosen by their producers.
 const TIMES_MS: std::ops::Range<u64> = 1_000_000_000_000..10_000_000_000_000;
 
+const SECOND_MS: u64 = 1000;
+const MINUTE_MS: u64 = 60 * SECOND_MS;
+const HOUR_MS: u64 = 60 * MINUTE_MS;
+const DAY_MS: u64 = 24 * HOUR_MS;
+
+/// The units of exact sizes, the largest first.
+const SIZE_UNITS: [(u64, &str); 5] = [
+    (1 << 30, "GiB"),
+    (1_000_000_000, "GB"),
+    (1 << 20, "MiB"),
+    (1_000_000, "MB"),
+    (1 << 10, "KiB"),
+];
+
 /// With all its digits.
 pub(crate) fn count(number: u64) -> String {
     let digits = number.to_string();
@@ -31,82 +45,99 @@ pub(crate) fn size(bytes: u64) -> String {
     ByteSize(bytes).to_string()
 }
 
-/// A rough length of time.
+/// A rough length of time. Minutes, hours and days begin at two: "1 h" could be nearly twice that.
 pub(crate) fn span(ms: u64) -> String {
     match ms {
-        ..1000 => format!("{ms} ms"),
-        1000..120_000 => format!("{} s", ms / 1000),
-        120_000..7_200_000 => format!("{} min", ms / 60_000),
-        7_200_000..172_800_000 => format!("{} h", ms / 3_600_000),
-        172_800_000.. => format!("{} days", count(ms / 86_400_000)),
+        _ if ms < SECOND_MS => format!("{ms} ms"),
+        _ if ms < 2 * MINUTE_MS => format!("{} s", ms / SECOND_MS),
+        _ if ms < 2 * HOUR_MS => format!("{} min", ms / MINUTE_MS),
+        _ if ms < 2 * DAY_MS => format!("{} h", ms / HOUR_MS),
+        _ => format!("{} days", count(ms / DAY_MS)),
     }
 }
 
 /// `2026-01-31 12:00:00`, in UTC; empty if the number is no time.
 pub(crate) fn time(ms: u64) -> String {
-    let at = TIMES_MS.contains(&ms).then(|| UNIX_EPOCH + Duration::from_millis(ms));
-    let text = at.map(|at| humantime::format_rfc3339_seconds(at).to_string()).unwrap_or_default();
-    text.replace('T', " ").replace('Z', "")
+    if !TIMES_MS.contains(&ms) {
+        return String::new();
+    }
+    let rfc3339 = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(ms));
+    rfc3339.to_string().replace('T', " ").replace('Z', "")
 }
 
-/// `5 s ago`; empty if the id is no time.
+/// `5 s ago`.
+pub(crate) fn ago(ms: u64) -> String {
+    if ms < SECOND_MS { "just now".to_owned() } else { format!("{} ago", span(ms)) }
+}
+
+/// How long ago an id was made; empty if it is no time.
 pub(crate) fn age(id: EntryId, now_ms: u64) -> String {
-    match now_ms.saturating_sub(id.ms) {
-        _ if !TIMES_MS.contains(&id.ms) => String::new(),
-        ..1000 => "just now".to_owned(),
-        ms => format!("{} ago", span(ms)),
-    }
+    if TIMES_MS.contains(&id.ms) { ago(now_ms.saturating_sub(id.ms)) } else { String::new() }
 }
 
 /// An exact length of time, which [`parse_ms`] reads back.
 pub(crate) fn exact_span(ms: u64) -> String {
-    match ms.is_multiple_of(86_400_000) && ms > 0 {
-        true => format!("{}d", ms / 86_400_000),
+    // `humantime` would write 45 days as a month, days, hours, minutes and seconds.
+    match ms > 0 && ms.is_multiple_of(DAY_MS) {
+        true => format!("{}d", ms / DAY_MS),
         false => humantime::format_duration(Duration::from_millis(ms)).to_string(),
     }
 }
 
-/// An exact size, which [`parse_bytes`] reads back.
-pub(crate) fn exact_size(bytes: u64) -> String {
-    let units = [
-        (1 << 30, "GiB"),
-        (1_000_000_000, "GB"),
-        (1 << 20, "MiB"),
-        (1_000_000, "MB"),
-        (1 << 10, "KiB"),
-    ];
-    let (unit, name) =
-        units.into_iter().find(|(unit, _)| bytes.is_multiple_of(*unit)).unwrap_or((1, "B"));
-    format!("{} {name}", bytes / unit)
+/// `1s, 10s, 1m`.
+pub(crate) fn exact_spans(all_ms: &[u64]) -> String {
+    let spans: Vec<String> = all_ms.iter().copied().map(exact_span).collect();
+    spans.join(", ")
 }
 
+/// An exact size, which [`parse_bytes`] reads back.
+pub(crate) fn exact_size(bytes: u64) -> String {
+    match SIZE_UNITS.into_iter().find(|(unit, _)| bytes.is_multiple_of(*unit)) {
+        Some((unit, name)) => format!("{} {name}", bytes / unit),
+        None => format!("{bytes} B"),
+    }
+}
+
+/// Less than a millisecond is refused: it would become 0, which means "no limit".
 pub(crate) fn parse_ms(what: &str, text: &str) -> Result<u64, CallFailure> {
-    let parsed = humantime::parse_duration(text.trim()).ok();
-    let ms = parsed.and_then(|it| u64::try_from(it.as_millis()).ok());
-    ms.ok_or_else(|| invalid(what, text, "a time with its unit, such as 500ms, 30s, 5m or 7d"))
+    let unreadable = || invalid(what, text, "a time with its unit, such as 500ms, 30s, 5m or 7d");
+    let duration = humantime::parse_duration(text.trim()).map_err(|_| unreadable())?;
+    if duration.as_millis() == 0 && !duration.is_zero() {
+        return Err(invalid(what, text, "at least 1ms"));
+    }
+    u64::try_from(duration.as_millis()).map_err(|_| unreadable())
 }
 
 /// A bare number is refused: meant as megabytes, it would remove nearly everything.
 pub(crate) fn parse_bytes(what: &str, text: &str) -> Result<u64, CallFailure> {
-    let parsed =
-        text.trim().parse::<ByteSize>().ok().filter(|_| text.contains(char::is_alphabetic));
-    parsed
-        .map(|it| it.0)
-        .ok_or_else(|| invalid(what, text, "a size with its unit, such as 500 MiB"))
+    let has_unit = text.contains(char::is_alphabetic);
+    match text.trim().parse() {
+        Ok(ByteSize(bytes)) if has_unit => Ok(bytes),
+        _ => Err(invalid(what, text, "a size with its unit, such as 500 MiB")),
+    }
 }
 
 /// An id, a date or a time in UTC, or a length of time before now.
 pub(crate) fn parse_place(what: &str, text: &str, now_ms: u64) -> Result<EntryId, CallFailure> {
     let text = text.trim();
-    let completed = [" 00:00:00", ":00", ""].map(|rest| format!("{text}{rest}"));
-    let date = completed.iter().find_map(|it| humantime::parse_rfc3339_weak(it).ok());
-    let date_ms =
-        date.and_then(|at| u64::try_from(at.duration_since(UNIX_EPOCH).ok()?.as_millis()).ok());
-    let ago_ms = || Some(now_ms.saturating_sub(parse_ms(what, text.trim_end_matches("ago")).ok()?));
-    let id = date_ms.map(|ms| EntryId::new(ms, 0)).or_else(|| params::id(what, text).ok());
-    id.or_else(|| ago_ms().map(|ms| EntryId::new(ms, 0))).ok_or_else(|| {
-        invalid(what, text, "an id, a time in UTC such as 2026-01-31 12:00, or 15m ago")
-    })
+    if let Some(ms) = parse_date_ms(text) {
+        return Ok(EntryId::new(ms, 0));
+    }
+    if let Ok(id) = params::id(what, text) {
+        return Ok(id);
+    }
+    let expected = "an id, a time in UTC such as 2026-01-31 12:00, or 15m ago";
+    let ago_ms = parse_ms(what, text.trim_end_matches("ago"));
+    let ago_ms = ago_ms.map_err(|_| invalid(what, text, expected))?;
+    Ok(EntryId::new(now_ms.saturating_sub(ago_ms), 0))
+}
+
+/// A date in UTC. Its seconds, or its whole time, may be left out.
+fn parse_date_ms(text: &str) -> Option<u64> {
+    let parse_with = |rest| humantime::parse_rfc3339_weak(&format!("{text}{rest}")).ok();
+    let date = ["", ":00", " 00:00:00"].into_iter().find_map(parse_with)?;
+    let since_epoch = date.duration_since(UNIX_EPOCH).ok()?;
+    u64::try_from(since_epoch.as_millis()).ok()
 }
 
 #[cfg(test)]
@@ -121,6 +152,12 @@ mod tests {
             assert_eq!(parse_bytes("", &exact_size(number)), Ok(number));
         }
         assert!(parse_ms("", "30").is_err() && parse_bytes("", "500").is_err());
+    }
+
+    #[test]
+    fn a_tiny_time_does_not_become_no_limit() {
+        assert!(parse_ms("age", "500us").unwrap_err().message().contains("at least 1ms"));
+        assert_eq!(parse_ms("age", "0s"), Ok(0));
     }
 
     #[test]
