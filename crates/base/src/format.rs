@@ -49,6 +49,18 @@ pub enum Feature {
     Archive,
     /// Nodes ask each other for their figures, and for what happens next to pending entries.
     Console,
+    /// Entries wait beside their stream until they are due.
+    Schedules,
+    /// Groups deliver in the order of a key, limit their pending entries, spread retries and pause.
+    Controls,
+    /// A consumer extends its lease on the entries that it still owns.
+    Leases,
+    /// Several entries are appended to a stream, all or none.
+    AtomicAppends,
+    /// Streams take their retention and their idle time from the prefix of their key.
+    Defaults,
+    /// Scripts are programs in the log.
+    Scripts,
 }
 
 impl Feature {
@@ -70,6 +82,12 @@ impl Feature {
             | Self::ShortenedLocks => const { Format::supported(8) },
             Self::Archive => const { Format::supported(9) },
             Self::Console => const { Format::supported(10) },
+            Self::Schedules
+            | Self::Controls
+            | Self::Leases
+            | Self::AtomicAppends
+            | Self::Defaults
+            | Self::Scripts => const { Format::supported(11) },
         }
     }
 }
@@ -79,7 +97,7 @@ impl Format {
     pub const FIRST: Self = Self(1);
 
     /// The newest format that this program supports.
-    pub const NEWEST: Self = Self(10);
+    pub const NEWEST: Self = Self(11);
 
     /// A format up to [`Format::NEWEST`]. In a `const` block, a higher number fails the build: no
     /// cluster would ever reach its features.

@@ -57,6 +57,10 @@ bugs! {
     SplitForgetsPending "split-forgets-pending" "the new shard of a split lacks the pending entries"
     ArchiveNotSynced "archive-not-synced" "a checkpoint lists a file of the archive that is not synced"
     FileDeletedEarly "file-deleted-early" "a file of the archive is deleted while a durable checkpoint or a pin needs it"
+    ScheduledEarly "scheduled-early" "a scheduled entry is appended before it is due"
+    ScheduledTwice "scheduled-twice" "a scheduled entry that was appended stays scheduled"
+    KeyNotBlocked "key-not-blocked" "an entry that is given back no longer blocks its key"
+    AppendTorn "append-torn" "an atomic append whose condition fails adds all entries but the first"
 }
 
 #[cfg(feature = "planted")]

@@ -3,6 +3,8 @@
 
 pub(crate) mod activity;
 pub mod command;
+pub mod controls;
+pub mod defaults;
 pub mod delivery;
 pub mod error;
 pub mod event;
@@ -12,6 +14,7 @@ pub mod limits;
 pub mod policy;
 pub mod query;
 pub mod reply;
+pub mod schedule;
 pub mod split;
 pub mod string;
 

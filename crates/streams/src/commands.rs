@@ -3,14 +3,18 @@
 
 mod ack;
 mod add;
+mod add_all;
 mod claim;
 mod configure;
 pub(crate) mod context;
+mod controls;
 mod copy;
 mod dead_letter;
+mod defaults;
 mod delete;
 mod delivery;
 mod expire;
+mod extend;
 mod groups;
 mod keys;
 mod nack;
@@ -22,6 +26,7 @@ mod references;
 mod restore;
 mod retention;
 mod run;
+mod schedule;
 mod set;
 mod set_id;
 pub(crate) mod story;

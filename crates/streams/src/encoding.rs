@@ -8,6 +8,8 @@
 mod arguments;
 pub(crate) mod batch;
 mod command;
+mod controls;
+mod defaults;
 mod descriptions;
 mod policy_values;
 pub(crate) mod primitives;
@@ -16,6 +18,7 @@ mod reads;
 mod refusal;
 pub(crate) mod reply;
 pub(crate) mod restore;
+mod schedule;
 pub(crate) mod split;
 mod strings;
 mod tags;

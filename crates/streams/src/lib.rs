@@ -42,7 +42,8 @@ pub use api::session::{Admit, NotAdmitted, Origin, SEQUENCE_FIRST};
 pub use api::settings::ShardSettings;
 pub use api::texts::Texts;
 pub use api::{
-    command, delivery, error, event, glob, id, limits, policy, query, reply, restore, split, string,
+    command, controls, defaults, delivery, error, event, glob, id, limits, policy, query, reply,
+    restore, schedule, split, string,
 };
 pub use checkpoint::export::{Exporter, names_dead_letter, remove_own_dead_letter};
 pub use checkpoint::fold::PageCheck;

@@ -2,9 +2,11 @@
 
 pub(crate) mod answer;
 pub(crate) mod found;
+mod holds;
 pub(crate) mod info;
 mod keys;
 mod lag;
 mod pages;
 mod pending;
+mod scheduled;
 mod string;

@@ -93,6 +93,8 @@ impl PendingAnswer {
             | Query::PendingSummary { .. }
             | Query::PendingRange { .. }
             | Query::PendingPage { .. }
+            | Query::Holds { .. }
+            | Query::Scheduled { .. }
             | Query::Stream { .. }
             | Query::StreamFull { .. }
             | Query::Groups { .. }
@@ -163,6 +165,13 @@ impl PendingAnswer {
             | Command::SetPolicy { .. }
             | Command::Redrive { .. }
             | Command::RedriveRange(_)
+            | Command::AddAll(_)
+            | Command::Schedule(_)
+            | Command::Unschedule { .. }
+            | Command::ScheduleDue { .. }
+            | Command::Pause { .. }
+            | Command::Extend { .. }
+            | Command::SetPolicyKeepingControls { .. }
             | Command::Restore { .. }
             | Command::GroupEnsure { .. }
             | Command::Fetch(_)
@@ -179,6 +188,7 @@ impl PendingAnswer {
             | Command::Retain { .. }
             | Command::Watch { .. }
             | Command::Set(_)
+            | Command::SetDefaults(_)
             | Command::Split { .. }
             | Command::Transaction(_)
             | Command::Void

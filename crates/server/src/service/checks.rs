@@ -55,6 +55,12 @@ impl StatedPolicy {
         }
         let dead_letter = (deliveries_max > 0).then_some(DeadLetter { deliveries_max, key });
         let ack_wait_ms = (ack_wait_ms > 0).then_some(ack_wait_ms);
-        Ok(Box::new(Policy { ack_wait_ms, backoff_ms, dead_letter, protect }))
+        Ok(Box::new(Policy {
+            ack_wait_ms,
+            backoff_ms,
+            dead_letter,
+            protect,
+            controls: Default::default(),
+        }))
     }
 }

@@ -127,6 +127,7 @@ fn beyond_keys<'a>(keys: Demands<'a>, command: &'a Command) -> Demands<'a> {
             keys
         }
         Command::GroupEnsure { key, policy, .. }
+        | Command::SetPolicyKeepingControls { key, policy, .. }
         | Command::SetPolicy { key, policy: Some(policy), .. } => {
             keys.and(Operation::SetPolicy, of_policy(key, policy))
         }
@@ -152,6 +153,13 @@ fn beyond_keys<'a>(keys: Demands<'a>, command: &'a Command) -> Demands<'a> {
         | Command::GroupCreate { .. }
         | Command::Add(_)
         | Command::AddIfLast { .. }
+        | Command::AddAll(_)
+        | Command::Schedule(_)
+        | Command::Unschedule { .. }
+        | Command::ScheduleDue { .. }
+        | Command::Pause { .. }
+        | Command::Extend { .. }
+        | Command::SetDefaults(_)
         | Command::Configure { .. }
         | Command::DeleteWith { .. }
         | Command::AckDelete { .. }

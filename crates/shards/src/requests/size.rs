@@ -3,7 +3,7 @@
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use bytes::Bytes;
-use streams::command::{Add, Command, Step};
+use streams::command::{Add, AddAll, Command, Producer, Step};
 use streams::delivery::{Action, Fetch, Token};
 use streams::policy::{Policy, RedriveRange};
 use streams::query::Query;
@@ -15,11 +15,19 @@ const ID: usize = 16;
 const SLICE: usize = size_of::<Bytes>();
 
 /// The approximate size of a command in memory.
+#[expect(clippy::too_many_lines, reason = "a table with one arm for each command")]
 pub(crate) fn command_bytes(command: &Command) -> usize {
     let each = |part: &Bytes| part.len() + SLICE;
     let sum = |parts: &[Bytes]| parts.iter().map(each).sum::<usize>();
     let bytes = match command {
         Command::Add(add) | Command::AddIfLast { add, .. } => add_bytes(add),
+        Command::AddAll(add) => add_all_bytes(add),
+        Command::Schedule(schedule) => schedule.bytes(),
+        Command::Unschedule { key, name } => key.len() + name.len(),
+        Command::SetDefaults(defaults) => defaults.bytes(),
+        Command::Extend { key, group, consumer, ids } => {
+            key.len() + group.len() + consumer.len() + ids.len() * ID
+        }
         Command::Delete { key, ids }
         | Command::DeleteWith { key, ids, .. }
         | Command::Redrive { key, ids, .. } => key.len() + ids.len() * ID,
@@ -49,11 +57,13 @@ pub(crate) fn command_bytes(command: &Command) -> usize {
         | Command::SetId { key, .. }
         | Command::Configure { key, .. }
         | Command::SetRetention { key, .. }
+        | Command::ScheduleDue { key }
         | Command::Retain { key, .. } => key.len(),
         Command::SetPolicy { key, group, policy } => {
             key.len() + group.len() + policy.as_deref().map_or(0, policy_bytes)
         }
-        Command::GroupEnsure { key, group, policy, .. } => {
+        Command::GroupEnsure { key, group, policy, .. }
+        | Command::SetPolicyKeepingControls { key, group, policy } => {
             key.len() + group.len() + policy_bytes(policy)
         }
         Command::Settle { key, group, settlements } => {
@@ -63,6 +73,7 @@ pub(crate) fn command_bytes(command: &Command) -> usize {
         Command::RedriveRange(range) => range_bytes(range),
         Command::GroupCreate { key, group, .. }
         | Command::GroupSetId { key, group, .. }
+        | Command::Pause { key, group, .. }
         | Command::GroupDestroy { key, group } => key.len() + group.len(),
         Command::ConsumerCreate { key, group, consumer }
         | Command::Fetch(Fetch { key, group, consumer, .. })
@@ -82,14 +93,24 @@ pub(crate) fn command_bytes(command: &Command) -> usize {
 }
 
 fn add_bytes(add: &Add) -> usize {
-    let once = add.producer.as_ref().map_or(0, |once| once.name.len() + once.id.len());
     // A node with an older program makes a slice of each name and value.
     let slices = add.fields.count() * SLICE;
-    add.key.len() + add.fields.encoded_bytes() + slices + once
+    add.key.len() + add.fields.encoded_bytes() + slices + producer_bytes(add.producer.as_ref())
+}
+
+fn add_all_bytes(add: &AddAll) -> usize {
+    let entries = add.entries.iter().map(|fields| size_of_val(fields) + fields.encoded_bytes());
+    add.key.len() + entries.sum::<usize>() + producer_bytes(add.producer.as_ref())
+}
+
+fn producer_bytes(producer: Option<&Producer>) -> usize {
+    producer.map_or(0, |it| it.name.len() + it.id.len())
 }
 
 fn policy_bytes(policy: &Policy) -> usize {
-    policy.dead_letter.as_ref().map_or(0, |it| it.key.len()) + size_of_val(&policy.backoff_ms[..])
+    let dead_letter = policy.dead_letter.as_ref().map_or(0, |it| it.key.len());
+    let order_by = policy.controls.order_by.as_ref().map_or(0, Bytes::len);
+    dead_letter + order_by + size_of_val(&policy.backoff_ms[..])
 }
 
 fn settlement_bytes(settlement: &(Token, Action)) -> usize {
@@ -121,9 +142,10 @@ pub(crate) fn query_bytes(query: &Query) -> usize {
         Query::Scan { pattern: Some(pattern), .. } | Query::Keys { pattern } => pattern.len(),
         Query::StreamPage { prefix, from, .. } => prefix.len() + from.len(),
         Query::GroupPage { from, .. } => from.len(),
-        Query::PendingPage { group, .. } => group.len(),
+        Query::PendingPage { group, .. } | Query::Holds { group, .. } => group.len(),
         Query::WouldDeliver(read) => read.group.len() + read.consumer.len(),
         Query::Scan { pattern: None, .. }
+        | Query::Scheduled { .. }
         | Query::Length { .. }
         | Query::Range { .. }
         | Query::Read { .. }

@@ -3,10 +3,13 @@
 use base::EntryId;
 use bytes::Bytes;
 
+use super::controls::Pause;
+use super::defaults::Defaults;
 use super::delivery::{Action, Fetch, Token};
 use super::policy::{Policy, RedriveRange, Retention};
 use super::query::Query;
 use super::restore::Piece;
+use super::schedule::Schedule;
 use super::settings::ShardSettings;
 use super::split::SplitStep;
 use super::string::StringCommand;
@@ -28,6 +31,12 @@ pub enum Command {
     Add(Add),
     /// XADD with IFLAST: refused unless this is the stream's last id.
     AddIfLast { last_id: EntryId, add: Add },
+    /// XADDALL. The reply has the ids of the entries.
+    AddAll(AddAll),
+    /// XSCHEDULE.
+    Schedule(Schedule),
+    /// XUNSCHEDULE. The reply is 1, or 0 if no entry is scheduled under the name.
+    Unschedule { key: Bytes, name: Bytes },
     /// XCFGSET: how long and how many producers' ids the stream remembers; at least one is given.
     Configure { key: Bytes, duration_ms: Option<u64>, ids_max: Option<u64> },
     /// XCFGSET with KEEP-MS, KEEP-BYTES or KEEP-LEN, where 0 removes a limit; and what
@@ -74,6 +83,14 @@ pub enum Command {
     NackFor { nack: Nack, delay_ms: u64 },
     /// XGROUP SETPOLICY; `None` removes the policy.
     SetPolicy { key: Bytes, group: Bytes, policy: Option<Box<Policy>> },
+    /// As [`Command::SetPolicy`], but the group keeps its controls: for a caller that doesn't know
+    /// them. Those in `policy` are ignored.
+    SetPolicyKeepingControls { key: Bytes, group: Bytes, policy: Box<Policy> },
+    /// XGROUP PAUSE and XGROUP RESUME.
+    Pause { key: Bytes, group: Bytes, pause: Pause },
+    /// XEXTEND: ACKWAIT starts anew for those of the entries that the consumer still owns. The reply
+    /// has their ids.
+    Extend { key: Bytes, group: Bytes, consumer: Bytes, ids: Vec<EntryId> },
     /// Dead letters with these ids become pending again, for the groups that gave them up.
     Redrive { key: Bytes, ids: Vec<EntryId>, add_missing: bool },
     /// As [`Command::Redrive`], for a range of ids.
@@ -114,10 +131,14 @@ pub enum Command {
     GroupDue { key: Bytes, group: Bytes, ids: Vec<EntryId> },
     /// The leader's tick for a stream with this retention: removes what it allows below an id.
     Retain { key: Bytes, retention: Retention, from: EntryId },
+    /// The leader's tick for a stream with scheduled entries: appends the first that are due.
+    ScheduleDue { key: Bytes },
     /// WATCH: returns a number for each key, which the key keeps until it changes.
     Watch { keys: Vec<Bytes> },
     /// Takes over the cluster's settings, unless this shard has newer ones.
     Set(ShardSettings),
+    /// Takes over the cluster's defaults, unless this shard has newer ones.
+    SetDefaults(Defaults),
     /// A step of the split with this number.
     Split { number: u64, step: SplitStep },
     /// The commands between MULTI and EXEC: all of them or none.
@@ -141,6 +162,18 @@ pub struct Add {
     pub trim: Option<Trim>,
     /// Only with [`AddId::Auto`].
     pub producer: Option<Producer>,
+}
+
+/// XADDALL: entries that are appended to one stream with consecutive ids, all or none.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AddAll {
+    pub key: Bytes,
+    /// IFLAST: refused unless this is the stream's last id.
+    pub last_id: Option<EntryId>,
+    /// One request id for all entries.
+    pub producer: Option<Producer>,
+    /// The fields of each entry, as in [`Add`]. There is at least one entry.
+    pub entries: Vec<Texts>,
 }
 
 /// IDMP: the producer of an entry and the producer's id for it. A second entry with the same id is

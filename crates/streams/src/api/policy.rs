@@ -1,8 +1,10 @@
 //! The policy of a consumer group: when pending entries are delivered again, and when the group
 //! gives them up. A group without a policy behaves as in Redis.
 
-use base::EntryId;
+use base::{EntryId, Feature};
 use bytes::Bytes;
+
+use super::controls::Controls;
 
 /// What XGROUP SETPOLICY sets.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -17,6 +19,8 @@ pub struct Policy {
     pub dead_letter: Option<DeadLetter>,
     /// PROTECT: retention keeps the entries that the group has yet to read or to acknowledge.
     pub protect: bool,
+    /// ORDERBY, MAXPENDING and JITTER.
+    pub controls: Controls,
 }
 
 /// What happens to entries that a group gives up.
@@ -48,6 +52,11 @@ pub struct Due {
 }
 
 impl Policy {
+    /// What a command with this policy needs, if it needs `otherwise` for a policy without controls.
+    pub(crate) fn feature(&self, otherwise: Feature) -> Feature {
+        if self.controls.is_set() { Feature::Controls } else { otherwise }
+    }
+
     /// The delay after the given number of deliveries.
     pub(crate) fn backoff_ms(&self, deliveries: u64) -> u64 {
         let step = usize::try_from(deliveries.max(1) - 1).unwrap_or(usize::MAX);

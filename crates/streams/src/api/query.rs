@@ -52,6 +52,10 @@ pub enum Query {
     Strings { keys: Vec<Bytes> },
     /// EXISTS: how many of these keys exist. A key that is named twice counts twice.
     Exists { keys: Vec<Bytes> },
+    /// What holds a group back, with `keys_max` of its blocking keys at most.
+    Holds { key: Bytes, group: Bytes, keys_max: u64 },
+    /// XSCHEDULED: at most `count` scheduled entries, behind a position or from the first on.
+    Scheduled { key: Bytes, after: Option<EntryId>, count: u64 },
     /// TYPE.
     Type { key: Bytes },
     /// DBSIZE, for this shard.
@@ -93,6 +97,8 @@ impl Query {
             | Self::Policy { key, .. }
             | Self::GroupPage { key, .. }
             | Self::PendingPage { key, .. }
+            | Self::Holds { key, .. }
+            | Self::Scheduled { key, .. }
             | Self::Type { key }
             | Self::String { key, .. }
             | Self::Lifetime { key, .. }
@@ -144,6 +150,8 @@ impl Query {
             }
             Self::StreamPage { .. } | Self::GroupPage { .. } => Feature::Tokens,
             Self::PendingPage { .. } => Feature::Console,
+            Self::Holds { .. } => Feature::Controls,
+            Self::Scheduled { .. } => Feature::Schedules,
         }
     }
 
@@ -170,6 +178,8 @@ impl Query {
             | Self::StreamPage { .. }
             | Self::GroupPage { .. }
             | Self::PendingPage { .. }
+            | Self::Holds { .. }
+            | Self::Scheduled { .. }
             | Self::KeysCount
             | Self::Scan { .. }
             | Self::Keys { .. }

@@ -7,12 +7,14 @@
 use base::EntryId;
 use bytes::Bytes;
 
+use super::controls::Holds;
 use super::delivery::{Fetched, Settled};
 use super::error::Refusal;
 use super::id::StreamNumber;
 use super::key::KeyType;
 use super::policy::{Due, Policy, Redriven, Retention};
 use super::read::{ReadFrom, ReadGroup};
+use super::schedule::ScheduledPage;
 use super::texts::Texts;
 
 /// An entry, named by its stream and id.
@@ -81,6 +83,10 @@ pub enum Reply<E> {
     GroupPage(Page<GroupStatus>),
     /// A part of the list of a group's pending entries.
     PendingPage(Vec<PendingStatus>),
+    /// What holds a group back.
+    Holds(Holds),
+    /// XSCHEDULED.
+    Scheduled(ScheduledPage),
     /// TYPE; `None` if the key doesn't exist.
     Type(Option<KeyType>),
     /// MGET: the value of each key that is a string.
@@ -146,6 +152,8 @@ impl Reply<Entry> {
             | Self::StreamPage(_)
             | Self::GroupPage(_)
             | Self::PendingPage(_)
+            | Self::Holds(_)
+            | Self::Scheduled(_)
             | Self::Type(_)
             | Self::Strings(_)
             | Self::NoKey

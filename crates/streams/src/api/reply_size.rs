@@ -50,6 +50,8 @@ impl<E> Reply<E> {
             | Self::StreamPage(_)
             | Self::GroupPage(_)
             | Self::PendingPage(_)
+            | Self::Holds(_)
+            | Self::Scheduled(_)
             | Self::Type(_)
             | Self::Strings(_)
             | Self::NoKey
@@ -85,6 +87,8 @@ impl<E> Reply<E> {
             Self::StreamPage(page) => named_items(page.items.iter().map(|it| &it.key)),
             Self::GroupPage(page) => named_items(page.items.iter().map(|it| &it.info.name)),
             Self::PendingPage(list) => named_items(list.iter().map(|it| &it.consumer)),
+            Self::Holds(holds) => named_items(holds.blocking.iter().map(|it| &it.value)),
+            Self::Scheduled(page) => page.entries.len() * ITEM_BYTES + page.text_bytes(),
             Self::AutoClaimed { claimed, deleted, .. } => {
                 let ids = if let Claimed::Ids(ids) = claimed { ids.len() } else { 0 };
                 (ids + deleted.len()) * ITEM_BYTES
@@ -105,7 +109,8 @@ impl<E> Reply<E> {
             Self::StreamFull(info) => info.groups.iter().map(group_bytes).sum(),
             Self::Policy(Some(policy)) => {
                 let dead_letter = policy.dead_letter.as_ref().map_or(0, |dead| dead.key.len());
-                ITEM_BYTES * (1 + policy.backoff_ms.len()) + dead_letter
+                let order_by = policy.controls.order_by.as_ref().map_or(0, Bytes::len);
+                ITEM_BYTES * (1 + policy.backoff_ms.len()) + dead_letter + order_by
             }
             Self::Text(text) => text.len(),
             Self::Strings(values) => {
@@ -169,6 +174,8 @@ impl Reply<Entry> {
             | Self::StreamPage(_)
             | Self::GroupPage(_)
             | Self::PendingPage(_)
+            | Self::Holds(_)
+            | Self::Scheduled(_)
             | Self::Type(_)
             | Self::Strings(_)
             | Self::NoKey

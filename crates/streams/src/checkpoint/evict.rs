@@ -88,6 +88,8 @@ impl State {
             | Query::PendingSummary { .. }
             | Query::PendingRange { .. }
             | Query::PendingPage { .. }
+            | Query::Holds { .. }
+            | Query::Scheduled { .. }
             | Query::Stream { .. }
             | Query::StreamFull { .. }
             | Query::Groups { .. }

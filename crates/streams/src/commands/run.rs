@@ -9,12 +9,17 @@ use super::context::{ApplyContext, Outcome};
 
 impl ApplyContext<'_> {
     /// Applies a command. Transactions and splits do nothing here: the caller applies their steps.
+    #[expect(clippy::too_many_lines, reason = "a table with one arm for each command")]
     pub(crate) fn run(&mut self, command: &Command) -> Outcome {
         self.check_names(command)?;
         self.load_named(command)?;
         match command {
             Command::Add(add) => self.add(add),
             Command::AddIfLast { last_id, add } => self.add_if_last(*last_id, add),
+            Command::AddAll(add) => self.add_all(add),
+            Command::Schedule(schedule) => self.schedule(schedule),
+            Command::Unschedule { key, name } => self.unschedule(key, name),
+            Command::ScheduleDue { key } => self.schedule_due(key),
             Command::SetRetention { key, changes, duration_ms, ids_max } => {
                 self.set_retention(key, *changes, *duration_ms, *ids_max)
             }
@@ -50,6 +55,11 @@ impl ApplyContext<'_> {
             Command::SetPolicy { key, group, policy } => {
                 self.set_policy(key, group, policy.as_deref())
             }
+            Command::SetPolicyKeepingControls { key, group, policy } => {
+                self.set_policy_keeping_controls(key, group, policy)
+            }
+            Command::Pause { key, group, pause } => self.pause(key, group, *pause),
+            Command::Extend { key, group, consumer, ids } => self.extend(key, group, consumer, ids),
             Command::Redrive { key, ids, add_missing } => self.redrive(key, ids, *add_missing),
             Command::GroupDue { key, group, ids } => self.group_due(key, group, ids),
             Command::Retain { key, retention, from } => self.retain(key, *retention, *from),
@@ -72,6 +82,7 @@ impl ApplyContext<'_> {
             Command::ExpireDue => self.expire_due(),
             Command::Watch { keys } => self.watch(keys),
             Command::Set(settings) => self.set(*settings),
+            Command::SetDefaults(defaults) => self.set_defaults(defaults),
             Command::Transaction(_) | Command::Split { .. } | Command::Void => Ok(Reply::Nil),
             Command::Misplaced => Err(Refusal::Misplaced.into()),
         }

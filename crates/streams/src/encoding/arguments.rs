@@ -1,12 +1,13 @@
 //! The arguments of commands as bytes.
 
 use crate::api::command::{
-    Add, AddId, Claim, Delivered, ExpireCondition, ExpireTime, Keep, Nack, NackMode, Producer,
-    References, Trim,
+    Add, AddAll, AddId, Claim, Delivered, ExpireCondition, ExpireTime, Keep, Nack, NackMode,
+    Producer, References, Trim,
 };
 use crate::api::delivery::{Action, Token};
 use crate::api::error::Fault;
 use crate::api::settings::ShardSettings;
+use crate::api::texts::Texts;
 
 use super::primitives::{Put, Reader};
 use super::tags::CommandTag as Tag;
@@ -49,13 +50,38 @@ pub(super) fn read_add(from: &mut Reader) -> Result<Add, Fault> {
         3 => AddId::Exact(from.id()?),
         _ => return Err(from.damaged("unknown form of id")),
     };
+    let fields = read_fields(from)?;
+    let must_exist = from.bool()?;
+    let trim = from.option(read_trim)?;
+    Ok(Add { key, id, fields, must_exist, trim, producer })
+}
+
+/// The names and values of a new entry.
+pub(super) fn read_fields(from: &mut Reader) -> Result<Texts, Fault> {
     let fields = from.texts()?;
     if fields.count() == 0 || fields.count() % 2 != 0 {
         return Err(from.damaged("fields that are not pairs"));
     }
-    let must_exist = from.bool()?;
-    let trim = from.option(read_trim)?;
-    Ok(Add { key, id, fields, must_exist, trim, producer })
+    Ok(fields)
+}
+
+pub(super) fn put_add_all(to: &mut Vec<u8>, add: &AddAll) {
+    to.put_tagged(Tag::AddAll, &[&add.key]);
+    to.put_option(add.last_id, Put::put_id);
+    to.put_option(add.producer.as_ref(), |to, producer| {
+        to.put_bytes(&producer.name);
+        to.put_bytes(&producer.id);
+    });
+    to.put_list(&add.entries, Put::put_texts);
+}
+
+pub(super) fn read_add_all(from: &mut Reader) -> Result<AddAll, Fault> {
+    Ok(AddAll {
+        key: from.bytes()?,
+        last_id: from.option(Reader::id)?,
+        producer: from.option(|from| Ok(Producer { name: from.bytes()?, id: from.bytes()? }))?,
+        entries: from.list(read_fields)?,
+    })
 }
 
 pub(super) fn put_references(to: &mut Vec<u8>, references: References) {

@@ -9,10 +9,12 @@ use crate::api::error::Fault;
 use crate::api::policy::RedriveRange;
 
 use super::arguments::{
-    condition_tag, put_add, put_claim, put_nack, put_references, put_settlement, put_time,
-    put_trim, read_add, read_claim, read_condition, read_nack, read_references, read_settings,
-    read_settlement, read_time, read_trim,
+    condition_tag, put_add, put_add_all, put_claim, put_nack, put_references, put_settlement,
+    put_time, put_trim, read_add, read_add_all, read_claim, read_condition, read_nack,
+    read_references, read_settings, read_settlement, read_time, read_trim,
 };
+use super::controls::{put_pause, read_pause};
+use super::defaults::{put_defaults, read_defaults};
 use super::policy_values::{put_policy, put_retention, read_policy, read_retention};
 use super::primitives::{Put, Reader};
 use super::query::{put_query, read_query};
@@ -21,6 +23,7 @@ use super::reads::{
     read_limited_group_read, read_start,
 };
 use super::restore::{put_piece, read_restore};
+use super::schedule::{put_schedule, read_schedule};
 use super::split::{put_split, read_split};
 use super::strings;
 use super::tags::CommandTag as Tag;
@@ -234,6 +237,29 @@ pub(super) fn put_command(to: &mut Vec<u8>, command: &Command) {
             to.put_tag(Tag::Restore);
             put_piece(to, *attempt, piece);
         }
+        Command::AddAll(add) => put_add_all(to, add),
+        Command::Schedule(schedule) => {
+            to.put_tag(Tag::Schedule);
+            put_schedule(to, schedule);
+        }
+        Command::Unschedule { key, name } => to.put_tagged(Tag::Unschedule, &[key, name]),
+        Command::ScheduleDue { key } => to.put_tagged(Tag::ScheduleDue, &[key]),
+        Command::SetPolicyKeepingControls { key, group, policy } => {
+            to.put_tagged(Tag::SetPolicyKeepingControls, &[key, group]);
+            put_policy(to, policy);
+        }
+        Command::Pause { key, group, pause } => {
+            to.put_tagged(Tag::Pause, &[key, group]);
+            put_pause(to, *pause);
+        }
+        Command::Extend { key, group, consumer, ids } => {
+            to.put_tagged(Tag::Extend, &[key, group, consumer]);
+            to.put_list(ids, |to, id| to.put_id(*id));
+        }
+        Command::SetDefaults(defaults) => {
+            to.put_tag(Tag::SetDefaults);
+            put_defaults(to, defaults);
+        }
     }
 }
 
@@ -389,6 +415,25 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
             start: read_start(from)?,
             policy: Box::new(read_policy(from)?),
         },
+        Tag::AddAll => Command::AddAll(read_add_all(from)?),
+        Tag::Schedule => Command::Schedule(read_schedule(from)?),
+        Tag::Unschedule => Command::Unschedule { key: from.bytes()?, name: from.bytes()? },
+        Tag::ScheduleDue => Command::ScheduleDue { key: from.bytes()? },
+        Tag::SetPolicyKeepingControls => Command::SetPolicyKeepingControls {
+            key: from.bytes()?,
+            group: from.bytes()?,
+            policy: Box::new(read_policy(from)?),
+        },
+        Tag::Pause => {
+            Command::Pause { key: from.bytes()?, group: from.bytes()?, pause: read_pause(from)? }
+        }
+        Tag::Extend => Command::Extend {
+            key: from.bytes()?,
+            group: from.bytes()?,
+            consumer: from.bytes()?,
+            ids: from.list(Reader::id)?,
+        },
+        Tag::SetDefaults => Command::SetDefaults(read_defaults(from)?),
     })
 }
 

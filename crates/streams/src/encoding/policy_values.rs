@@ -1,10 +1,16 @@
 //! A group's policy and a stream's retention as bytes, in commands, replies and checkpoints alike.
 
+use crate::api::controls::Controls;
 use crate::api::error::Fault;
 use crate::api::limits::POLICY_STEPS_MAX;
 use crate::api::policy::{DeadLetter, Policy, Retention};
 
+use super::controls::{put_controls, read_controls};
 use super::primitives::{Put, Reader};
+
+/// The flags in a policy's last byte. Before controls, that byte was the truth value of PROTECT.
+const PROTECTS: u8 = 1;
+const CONTROLS_FOLLOW: u8 = 2;
 
 pub(crate) fn put_policy(to: &mut impl Put, policy: &Policy) {
     to.put_option(policy.ack_wait_ms, Put::put_number);
@@ -13,21 +19,30 @@ pub(crate) fn put_policy(to: &mut impl Put, policy: &Policy) {
         to.put_number(dead_letter.deliveries_max);
         to.put_bytes(&dead_letter.key);
     });
-    to.put_bool(policy.protect);
+    let protects = if policy.protect { PROTECTS } else { 0 };
+    if policy.controls.is_set() {
+        to.put_u8(protects | CONTROLS_FOLLOW);
+        put_controls(to, &policy.controls);
+    } else {
+        to.put_u8(protects);
+    }
 }
 
 pub(crate) fn read_policy(from: &mut Reader) -> Result<Policy, Fault> {
-    let policy = Policy {
-        ack_wait_ms: from.option(Reader::number)?,
-        backoff_ms: from.list(Reader::number)?,
-        dead_letter: from
-            .option(|from| Ok(DeadLetter { deliveries_max: from.number()?, key: from.bytes()? }))?,
-        protect: from.bool()?,
-    };
-    match policy.backoff_ms.len() > POLICY_STEPS_MAX {
-        true => Err(from.damaged("steps of a policy")),
-        false => Ok(policy),
+    let ack_wait_ms = from.option(Reader::number)?;
+    let backoff_ms = from.list(Reader::number)?;
+    if backoff_ms.len() > POLICY_STEPS_MAX {
+        return Err(from.damaged("steps of a policy"));
     }
+    let dead_letter =
+        from.option(|from| Ok(DeadLetter { deliveries_max: from.number()?, key: from.bytes()? }))?;
+    let flags = from.u8()?;
+    let controls = match flags & !PROTECTS {
+        0 => Controls::default(),
+        CONTROLS_FOLLOW => read_controls(from)?,
+        _ => return Err(from.damaged("flags of a policy")),
+    };
+    Ok(Policy { ack_wait_ms, backoff_ms, dead_letter, protect: flags & PROTECTS != 0, controls })
 }
 
 pub(crate) fn put_retention(to: &mut impl Put, retention: Retention) {

@@ -105,6 +105,15 @@ pub(super) fn put_query(to: &mut Vec<u8>, query: &Query) {
             to.put_id(*from);
             to.put_number(*count);
         }
+        Query::Holds { key, group, keys_max } => {
+            to.put_tagged(Tag::Holds, &[key, group]);
+            to.put_number(*keys_max);
+        }
+        Query::Scheduled { key, after, count } => {
+            to.put_tagged(Tag::Scheduled, &[key]);
+            to.put_option(*after, Put::put_id);
+            to.put_number(*count);
+        }
         Query::Policy { key, group } => to.put_tagged(Tag::Policy, &[key, group]),
         Query::Scan { position, count, pattern, only } => {
             to.put_tag(match only {
@@ -138,6 +147,7 @@ pub(super) fn put_query(to: &mut Vec<u8>, query: &Query) {
     }
 }
 
+#[expect(clippy::too_many_lines, reason = "a table with one arm for each query")]
 pub(super) fn read_query(from: &mut Reader) -> Result<Query, Fault> {
     Ok(match Tag::read(from)? {
         Tag::Length => Query::Length { key: from.bytes()? },
@@ -194,6 +204,14 @@ pub(super) fn read_query(from: &mut Reader) -> Result<Query, Fault> {
             Query::GroupPage { key: from.bytes()?, from: from.bytes()?, count: from.number()? }
         }
         Tag::PendingPage => read_pending_page(from)?,
+        Tag::Holds => {
+            Query::Holds { key: from.bytes()?, group: from.bytes()?, keys_max: from.number()? }
+        }
+        Tag::Scheduled => Query::Scheduled {
+            key: from.bytes()?,
+            after: from.option(Reader::id)?,
+            count: from.number()?,
+        },
         Tag::Policy => Query::Policy { key: from.bytes()?, group: from.bytes()? },
         Tag::Scan => read_scan(from, None)?,
         Tag::ScanStreams => read_scan(from, Some(KeyType::Stream))?,

@@ -14,6 +14,7 @@ use crate::api::reply::{
     StreamFullInfo, StreamInfo,
 };
 
+use super::controls::{put_holds, read_holds};
 use super::descriptions::{
     put_group, put_group_full, put_group_page, put_page, put_pending_status, put_stream_status,
     put_summary, read_consumer, read_group, read_group_full, read_group_page_with_losses,
@@ -23,6 +24,7 @@ use super::descriptions::{
 use super::policy_values::{put_policy, read_policy};
 use super::primitives::{Put, Reader};
 use super::refusal::{put_refusal, read_refusal};
+use super::schedule::{put_scheduled_page, read_scheduled_page};
 use super::tags::ReplyTag as Tag;
 
 const VERSION: u8 = 1;
@@ -256,6 +258,14 @@ pub(crate) fn put_reply<E: EncodedEntry>(to: &mut impl Put, reply: &Reply<E>) {
             to.put_tag(Tag::PendingPage);
             to.put_list(list, put_pending_status);
         }
+        Reply::Holds(holds) => {
+            to.put_tag(Tag::Holds);
+            put_holds(to, holds);
+        }
+        Reply::Scheduled(page) => {
+            to.put_tag(Tag::Scheduled);
+            put_scheduled_page(to, page);
+        }
         Reply::NoKey => to.put_tag(Tag::NoKey),
         Reply::Watched(numbers) => {
             to.put_tag(Tag::Watched);
@@ -381,6 +391,8 @@ pub(crate) fn read_reply<E: EncodedEntry>(from: &mut Reader) -> Result<Reply<E>,
         Tag::GroupPage => Reply::GroupPage(read_page(from, read_group_status)?),
         Tag::GroupPageWithLosses => Reply::GroupPage(read_group_page_with_losses(from)?),
         Tag::PendingPage => Reply::PendingPage(from.list(read_pending_status)?),
+        Tag::Holds => Reply::Holds(read_holds(from)?),
+        Tag::Scheduled => Reply::Scheduled(read_scheduled_page(from)?),
         Tag::NoKey => Reply::NoKey,
         Tag::Watched => Reply::Watched(from.list(|from| from.option(Reader::number))?),
         Tag::Signed => Reply::Signed(from.signed()?),

@@ -83,6 +83,14 @@ tags! {
         Restore = 126,
         ReadGroupDeferring = 127,
         FetchDeferring = 128,
+        AddAll = 140,
+        Schedule = 141,
+        Unschedule = 142,
+        ScheduleDue = 143,
+        SetPolicyKeepingControls = 144,
+        Pause = 145,
+        Extend = 146,
+        SetDefaults = 147,
     }
 }
 
@@ -118,6 +126,8 @@ tags! {
         GroupPage = 84,
         PendingPage = 85,
         Policy = 100,
+        Holds = 140,
+        Scheduled = 141,
     }
 }
 
@@ -165,6 +175,8 @@ tags! {
         FetchedLast = 126,
         GroupPageWithLosses = 127,
         PendingPage = 128,
+        Holds = 140,
+        Scheduled = 141,
     }
 }
 

@@ -48,6 +48,8 @@ impl State {
             | Query::PendingSummary { .. }
             | Query::PendingRange { .. }
             | Query::PendingPage { .. }
+            | Query::Holds { .. }
+            | Query::Scheduled { .. }
             | Query::Stream { .. }
             | Query::StreamFull { .. }
             | Query::Groups { .. }

@@ -53,6 +53,8 @@ pub(crate) fn resolve(
         Reply::StreamPage(page) => Reply::StreamPage(page),
         Reply::GroupPage(page) => Reply::GroupPage(page),
         Reply::PendingPage(list) => Reply::PendingPage(list),
+        Reply::Holds(holds) => Reply::Holds(holds),
+        Reply::Scheduled(page) => Reply::Scheduled(page),
         Reply::Ok => Reply::Ok,
         Reply::Nil => Reply::Nil,
         Reply::Count(count) => Reply::Count(count),

@@ -96,6 +96,8 @@ fn names_entries(reply: &Reply<EntryRef>) -> bool {
         | Reply::StreamPage(_)
         | Reply::GroupPage(_)
         | Reply::PendingPage(_)
+        | Reply::Holds(_)
+        | Reply::Scheduled(_)
         | Reply::Type(_)
         | Reply::Strings(_)
         | Reply::NoKey

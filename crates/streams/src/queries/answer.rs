@@ -17,7 +17,7 @@ use crate::shard::listed::Listed;
 use crate::shard::view::View;
 
 use super::found::Found;
-use super::{info, keys, pages, pending, string};
+use super::{holds, info, keys, pages, pending, scheduled, string};
 
 /// Answers a query from a view of the state. `E` is the form of the entries of XRANGE and XREAD.
 pub(crate) fn answer<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Query) -> Outcome {
@@ -62,6 +62,12 @@ pub(crate) fn answer<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Quer
         Query::GroupPage { key, from, count } => pages::groups(view, key, blocks, from, *count)?,
         Query::PendingPage { key, group, from, count } => {
             pending::page(view, key, group, *from, *count)?
+        }
+        Query::Holds { key, group, keys_max } => {
+            holds::of_group(view, blocks, key, group, *keys_max)?
+        }
+        Query::Scheduled { key, after, count } => {
+            scheduled::page(view, blocks, key, *after, *count)?
         }
         Query::Exists { keys } => {
             Reply::Count(keys.iter().filter(|key| view.has(key)).count() as u64)

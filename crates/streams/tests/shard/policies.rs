@@ -62,6 +62,7 @@ impl Test {
             backoff_ms: BACKOFF_MS.to_vec(),
             dead_letter: Some(DeadLetter { deliveries_max: DELIVERIES_MAX, key: b("{s}:dead") }),
             protect: false,
+            controls: Default::default(),
         };
         let start = GroupStart::Last;
         let entries_read = None;

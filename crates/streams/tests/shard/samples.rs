@@ -6,6 +6,7 @@ pub(crate) mod keys;
 mod moves;
 pub(crate) mod paged;
 pub(crate) mod policies;
+mod queues;
 pub(crate) mod strict;
 pub(crate) mod strings;
 
@@ -58,6 +59,7 @@ pub(crate) fn commands() -> Vec<Command> {
         deliveries::commands(),
         strict::commands(),
         moves::commands(),
+        queues::commands(),
     ]
     .concat()
 }
@@ -253,6 +255,7 @@ pub(crate) fn queries() -> Vec<Query> {
         deliveries::queries(),
         strict::queries(),
         console::queries(),
+        queues::queries(),
     ]
     .concat()
 }
@@ -435,6 +438,7 @@ pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
     replies.extend(console::replies());
     replies.extend(moves::replies());
     replies.push(Reply::Refused(Refusal::ArchiveDamaged));
+    replies.extend(queues::replies());
     replies
 }
 

@@ -582,6 +582,8 @@ pub(crate) fn shown(reply: &Reply<Entry>) -> String {
         | Reply::Redriven(_)
         | Reply::StreamPage(_)
         | Reply::PendingPage(_)
+        | Reply::Holds(_)
+        | Reply::Scheduled(_)
         | Reply::GroupPage(_) => deliveries::shown(reply),
         Reply::NoKey => "no key".to_owned(),
         Reply::Signed(number) => number.to_string(),

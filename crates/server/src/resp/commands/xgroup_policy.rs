@@ -170,6 +170,7 @@ mod tests {
             backoff_ms: vec![0, 100, 5_000],
             dead_letter,
             protect: true,
+            controls: Default::default(),
         };
         for options in [
             "ACKWAIT 30000 BACKOFF 0,100,5000 MAXDELIVER 5 DEADLETTER {s}:dead PROTECT",

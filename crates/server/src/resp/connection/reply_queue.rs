@@ -447,6 +447,8 @@ fn changes_count(reply: &Reply<Entry>) -> usize {
         | Reply::StreamPage(_)
         | Reply::GroupPage(_)
         | Reply::PendingPage(_)
+        | Reply::Holds(_)
+        | Reply::Scheduled(_)
         | Reply::Type(_)
         | Reply::Strings(_)
         | Reply::NoKey

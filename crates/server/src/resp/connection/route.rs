@@ -113,6 +113,13 @@ pub(super) fn check_command(command: Command, port: &PortState) -> Result<Comman
         | Command::SetPolicy { .. }
         | Command::Redrive { .. }
         | Command::RedriveRange(_)
+        | Command::AddAll(_)
+        | Command::Schedule(_)
+        | Command::Unschedule { .. }
+        | Command::ScheduleDue { .. }
+        | Command::Pause { .. }
+        | Command::Extend { .. }
+        | Command::SetPolicyKeepingControls { .. }
         | Command::Restore { .. }
         | Command::GroupEnsure { .. }
         | Command::Fetch(_)
@@ -128,6 +135,7 @@ pub(super) fn check_command(command: Command, port: &PortState) -> Result<Comman
         | Command::Retain { .. }
         | Command::Watch { .. }
         | Command::Set(_)
+        | Command::SetDefaults(_)
         | Command::Split { .. }
         | Command::Transaction(_)
         | Command::Void

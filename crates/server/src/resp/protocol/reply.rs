@@ -77,7 +77,9 @@ pub(crate) fn write(
         | Reply::Settled(_)
         | Reply::StreamPage(_)
         | Reply::GroupPage(_)
-        | Reply::PendingPage(_) => out.null(),
+        | Reply::PendingPage(_)
+        | Reply::Holds(_)
+        | Reply::Scheduled(_) => out.null(),
         Reply::Resolved(reply) => return write(out, reply, form),
         Reply::NoKey => out.null(),
         Reply::Signed(number) => out.integer(*number),
@@ -166,7 +168,7 @@ fn entries(out: &mut Writer<'_>, found: &[Entry]) {
 }
 
 fn policy(out: &mut Writer<'_>, policy: &Policy) {
-    let Policy { ack_wait_ms, backoff_ms, dead_letter, protect } = policy;
+    let Policy { ack_wait_ms, backoff_ms, dead_letter, protect, controls: _ } = policy;
     out.map(5);
     number_or_null(out, "ack-wait", *ack_wait_ms);
     out.bulk("backoff");

@@ -190,6 +190,8 @@ pub(crate) fn lookups(name: &str, keys_count: usize, reply: &Reply<Entry>) -> (u
         | Reply::StreamPage(_)
         | Reply::GroupPage(_)
         | Reply::PendingPage(_)
+        | Reply::Holds(_)
+        | Reply::Scheduled(_)
         | Reply::Watched(_)
         | Reply::Transaction(_)
         | Reply::Resolved(_)

@@ -8,8 +8,9 @@ use bytes::Bytes;
 use crate::api::delivery::Fetch;
 use crate::api::policy::RedriveRange;
 use crate::api::restore::Piece;
+use crate::api::schedule::Schedule;
 
-use super::{Command, ReadFrom, Step};
+use super::{AddAll, Command, ReadFrom, Step};
 
 impl Command {
     /// Every key that the command names, in its order.
@@ -39,6 +40,13 @@ impl Command {
             | Self::Fetch(Fetch { key, .. })
             | Self::Settle { key, .. }
             | Self::Restore { piece: Piece { key, .. }, .. }
+            | Self::AddAll(AddAll { key, .. })
+            | Self::Schedule(Schedule { key, .. })
+            | Self::Unschedule { key, .. }
+            | Self::ScheduleDue { key }
+            | Self::SetPolicyKeepingControls { key, .. }
+            | Self::Pause { key, .. }
+            | Self::Extend { key, .. }
             | Self::GroupDue { key, .. }
             | Self::Retain { key, .. } => (Some(key), &[], &[]),
             Self::Nack(nack) | Self::NackFor { nack, .. } => (Some(&nack.key), &[], &[]),
@@ -60,6 +68,7 @@ impl Command {
             Self::Flush
             | Self::ExpireDue
             | Self::Set(_)
+            | Self::SetDefaults(_)
             | Self::Split { .. }
             | Self::Void
             | Self::Misplaced => (None, &[], &[]),
@@ -102,16 +111,23 @@ impl Command {
             Self::AddIfLast { .. }
             | Self::SetRetention { .. }
             | Self::NackFor { .. }
-            | Self::SetPolicy { .. }
+            | Self::SetPolicy { policy: None, .. }
             | Self::Redrive { .. }
             | Self::GroupDue { .. }
             | Self::Retain { .. } => Feature::Policies,
+            Self::SetPolicy { policy: Some(policy), .. } => policy.feature(Feature::Policies),
+            Self::GroupEnsure { policy, .. } => policy.feature(Feature::Tokens),
             Self::String(command) => command.feature(),
-            Self::RedriveRange(_) | Self::GroupEnsure { .. } | Self::Settle { .. } => {
-                Feature::Tokens
-            }
+            Self::RedriveRange(_) | Self::Settle { .. } => Feature::Tokens,
             Self::Restore { .. } => Feature::Restore,
             Self::Split { .. } => Feature::Splits,
+            Self::Schedule(_) | Self::Unschedule { .. } | Self::ScheduleDue { .. } => {
+                Feature::Schedules
+            }
+            Self::SetPolicyKeepingControls { .. } | Self::Pause { .. } => Feature::Controls,
+            Self::Extend { .. } => Feature::Leases,
+            Self::AddAll(_) => Feature::AtomicAppends,
+            Self::SetDefaults(_) => Feature::Defaults,
             Self::Transaction(transaction) => {
                 let features = transaction.steps.iter().map(Step::feature);
                 features.max_by_key(|feature| feature.since()).unwrap_or(Feature::Streams)
@@ -134,8 +150,12 @@ impl Command {
             | Self::Restore { .. }
             | Self::GroupEnsure { .. }
             | Self::Copy { .. }
+            | Self::AddAll(_)
+            | Self::Schedule(_)
+            | Self::ScheduleDue { .. }
             | Self::GroupDue { .. } => true,
             Self::Configure { .. }
+            | Self::Unschedule { .. }
             | Self::SetRetention { .. }
             | Self::Trim { .. }
             | Self::DeleteWith { .. }
@@ -150,6 +170,9 @@ impl Command {
             | Self::Nack(_)
             | Self::NackFor { .. }
             | Self::SetPolicy { .. }
+            | Self::SetPolicyKeepingControls { .. }
+            | Self::Pause { .. }
+            | Self::Extend { .. }
             | Self::Fetch(_)
             | Self::Settle { .. }
             | Self::Claim(_)
@@ -163,6 +186,7 @@ impl Command {
             | Self::Retain { .. }
             | Self::Watch { .. }
             | Self::Set(_)
+            | Self::SetDefaults(_)
             | Self::Split { .. }
             | Self::Void
             | Self::Misplaced => false,
@@ -180,6 +204,10 @@ impl Command {
             | Self::Transaction(_) => true,
             Self::Add(_)
             | Self::AddIfLast { .. }
+            | Self::AddAll(_)
+            | Self::Schedule(_)
+            | Self::Unschedule { .. }
+            | Self::ScheduleDue { .. }
             | Self::Configure { .. }
             | Self::SetRetention { .. }
             | Self::Trim { .. }
@@ -196,6 +224,9 @@ impl Command {
             | Self::Nack(_)
             | Self::NackFor { .. }
             | Self::SetPolicy { .. }
+            | Self::SetPolicyKeepingControls { .. }
+            | Self::Pause { .. }
+            | Self::Extend { .. }
             | Self::Redrive { .. }
             | Self::RedriveRange(_)
             | Self::Restore { .. }
@@ -212,6 +243,7 @@ impl Command {
             | Self::Retain { .. }
             | Self::Watch { .. }
             | Self::Set(_)
+            | Self::SetDefaults(_)
             | Self::Split { .. }
             | Self::Void
             | Self::Misplaced => false,
@@ -232,6 +264,10 @@ impl Command {
             | Self::Transaction(_) => false,
             Self::Add(_)
             | Self::AddIfLast { .. }
+            | Self::AddAll(_)
+            | Self::Schedule(_)
+            | Self::Unschedule { .. }
+            | Self::ScheduleDue { .. }
             | Self::Configure { .. }
             | Self::SetRetention { .. }
             | Self::Trim { .. }
@@ -249,6 +285,9 @@ impl Command {
             | Self::Nack(_)
             | Self::NackFor { .. }
             | Self::SetPolicy { .. }
+            | Self::SetPolicyKeepingControls { .. }
+            | Self::Pause { .. }
+            | Self::Extend { .. }
             | Self::Redrive { .. }
             | Self::RedriveRange(_)
             | Self::GroupEnsure { .. }
@@ -261,6 +300,7 @@ impl Command {
             | Self::GroupDue { .. }
             | Self::Retain { .. }
             | Self::Set(_)
+            | Self::SetDefaults(_)
             | Self::Split { .. }
             | Self::Void
             | Self::Misplaced => true,
@@ -275,6 +315,11 @@ impl Command {
                 let dead_letter = policy.as_ref().and_then(|policy| policy.dead_letter.as_ref());
                 [dead_letter.map(|dead_letter| &dead_letter.key), None]
             }
+            Self::SetPolicyKeepingControls { policy, .. } => {
+                [policy.dead_letter.as_ref().map(|dead_letter| &dead_letter.key), None]
+            }
+            Self::AddAll(add) => [Some(&add.key), None],
+            Self::Schedule(schedule) => [Some(&schedule.key), None],
             Self::Restore { piece, .. } => [Some(&piece.key), None],
             Self::Fetch(fetch) => [Some(&fetch.consumer), None],
             Self::GroupCreate { key, group, .. } | Self::GroupEnsure { key, group, .. } => {
@@ -288,6 +333,10 @@ impl Command {
             // These check each of their keys when they come to it.
             Self::String(_) | Self::Transaction(_) => [None, None],
             Self::Configure { .. }
+            | Self::Unschedule { .. }
+            | Self::ScheduleDue { .. }
+            | Self::Pause { .. }
+            | Self::Extend { .. }
             | Self::SetRetention { .. }
             | Self::Trim { .. }
             | Self::DeleteWith { .. }
@@ -312,6 +361,7 @@ impl Command {
             | Self::Retain { .. }
             | Self::Watch { .. }
             | Self::Set(_)
+            | Self::SetDefaults(_)
             | Self::Split { .. }
             | Self::Void
             | Self::Misplaced => [None, None],

@@ -15,6 +15,7 @@ fn policy() -> Policy {
         backoff_ms: vec![0, 1_000],
         dead_letter: Some(DeadLetter { deliveries_max: 5, key: b("{orders}:dead") }),
         protect: true,
+        controls: Default::default(),
     }
 }
 

@@ -24,6 +24,7 @@ impl Words {
                 DeadLetter { deliveries_max, key: self.bytes() }
             }),
             protect: self.take("protect"),
+            controls: Default::default(),
         }))
     }
 

@@ -67,7 +67,7 @@ pub(crate) fn story(story: &ReadStory) -> Markup {
 }
 
 pub(crate) fn policy(policy: Option<&Policy>) -> String {
-    let Some(Policy { ack_wait_ms, backoff_ms, dead_letter, protect }) = policy else {
+    let Some(Policy { ack_wait_ms, backoff_ms, dead_letter, protect, controls: _ }) = policy else {
         return "none; as in Redis, nothing is delivered again by itself".to_owned();
     };
     let mut rules = vec![match ack_wait_ms {
@@ -162,6 +162,7 @@ mod tests {
             backoff_ms: vec![5000],
             dead_letter,
             protect: false,
+            controls: Default::default(),
         };
         let mut state = group_with(policy);
         ann_fetches(&mut state, at(1));

@@ -1,0 +1,54 @@
+//! What holds back the deliveries of a group: order by key, a limit of pending entries, and a pause.
+
+use base::EntryId;
+use bytes::Bytes;
+
+/// The options of a policy that need [`base::Feature::Controls`]. The default has none.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Controls {
+    /// ORDERBY: of the entries with the same value in this field, one at a time is pending.
+    pub order_by: Option<Bytes>,
+    /// MAXPENDING: with this many pending entries, only those that are due are delivered.
+    pub pending_max: Option<u64>,
+    /// JITTER: the share by which a delay of BACKOFF is spread; 0 is none, 100 the most.
+    pub jitter_percent: u8,
+}
+
+/// For how long a group delivers nothing.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Pause {
+    /// XGROUP RESUME, or a group that runs.
+    #[default]
+    None,
+    /// From now on, for this many milliseconds.
+    ForMs(u64),
+    UntilResumed,
+}
+
+/// What holds a group back at the moment.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Holds {
+    /// What is left of its pause.
+    pub pause: Pause,
+    /// The entries that the group has read past, and that wait behind an entry of their key.
+    pub blocked_count: u64,
+    /// The keys behind which most entries wait, the worst first.
+    pub blocking: Vec<BlockingKey>,
+}
+
+/// A value of the field of ORDERBY, behind whose pending entry others wait.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BlockingKey {
+    /// The value, or the beginning of a long one.
+    pub value: Bytes,
+    /// The entry that must be acknowledged or given up first.
+    pub pending: EntryId,
+    pub blocked_count: u64,
+}
+
+impl Controls {
+    /// Whether any option is set.
+    pub fn is_set(&self) -> bool {
+        *self != Self::default()
+    }
+}

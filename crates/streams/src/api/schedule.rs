@@ -1,0 +1,79 @@
+//! Scheduled entries: each waits beside its stream, and is appended when it is due.
+
+use base::EntryId;
+use bytes::Bytes;
+
+use super::texts::Texts;
+
+/// XSCHEDULE. The reply is the entry's name, as a text. A missing stream is created.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Schedule {
+    pub key: Bytes,
+    pub when: When,
+    pub naming: Naming,
+    /// Non-empty and of even length: name, value, name, value.
+    pub fields: Texts,
+}
+
+/// When an entry is due, by the shard's clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum When {
+    /// IN: after this many milliseconds.
+    InMs(u64),
+    /// AT: at this Unix time in milliseconds.
+    AtMs(u64),
+}
+
+/// The name by which a scheduled entry is cancelled.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Naming {
+    /// The shard makes one.
+    Made,
+    /// NAME: an entry that is scheduled under this name stays, and the new one is dropped.
+    Given(Bytes),
+    /// NAME with REPLACE: the new entry takes the place of one with this name.
+    Replacing(Bytes),
+}
+
+/// An entry that is not due yet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Scheduled {
+    /// Orders the scheduled entries of a stream: `ms` is the due time, `seq` orders equal times.
+    pub position: EntryId,
+    pub name: Bytes,
+    pub fields: Texts,
+}
+
+/// A part of the scheduled entries of a stream, in the order in which they are due.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ScheduledPage {
+    pub entries: Vec<Scheduled>,
+    /// The position after which the list goes on; `None` at its end.
+    pub next: Option<EntryId>,
+    /// The number of all scheduled entries of the stream.
+    pub total: u64,
+}
+
+impl Schedule {
+    /// The size of its key, its name and its fields.
+    pub fn bytes(&self) -> usize {
+        self.key.len() + self.naming.name().map_or(0, Bytes::len) + self.fields.encoded_bytes()
+    }
+}
+
+impl Naming {
+    /// The name that the client has chosen.
+    pub fn name(&self) -> Option<&Bytes> {
+        match self {
+            Self::Made => None,
+            Self::Given(name) | Self::Replacing(name) => Some(name),
+        }
+    }
+}
+
+impl ScheduledPage {
+    /// The size of the names and the fields.
+    pub(crate) fn text_bytes(&self) -> usize {
+        self.entries.iter().map(|it| it.name.len() + it.fields.encoded_bytes()).sum()
+    }
+}

@@ -1,0 +1,65 @@
+//! The controls of a group, its pause and what holds it back, as bytes.
+
+use crate::api::controls::{BlockingKey, Controls, Holds, Pause};
+use crate::api::error::Fault;
+
+use super::primitives::{Put, Reader};
+
+const RUNNING: u8 = 1;
+const FOR_MS: u8 = 2;
+const UNTIL_RESUMED: u8 = 3;
+
+pub(super) fn put_controls(to: &mut impl Put, controls: &Controls) {
+    to.put_option(controls.order_by.as_ref(), |to, field| to.put_bytes(field));
+    to.put_option(controls.pending_max, Put::put_number);
+    to.put_u8(controls.jitter_percent);
+}
+
+pub(super) fn read_controls(from: &mut Reader) -> Result<Controls, Fault> {
+    let controls = Controls {
+        order_by: from.option(Reader::bytes)?,
+        pending_max: from.option(Reader::number)?,
+        jitter_percent: from.u8()?,
+    };
+    match controls.is_set() && controls.jitter_percent <= 100 {
+        true => Ok(controls),
+        false => Err(from.damaged("controls of a policy")),
+    }
+}
+
+pub(super) fn put_pause(to: &mut impl Put, pause: Pause) {
+    match pause {
+        Pause::None => to.put_u8(RUNNING),
+        Pause::ForMs(ms) => {
+            to.put_u8(FOR_MS);
+            to.put_number(ms);
+        }
+        Pause::UntilResumed => to.put_u8(UNTIL_RESUMED),
+    }
+}
+
+pub(super) fn read_pause(from: &mut Reader) -> Result<Pause, Fault> {
+    match from.u8()? {
+        RUNNING => Ok(Pause::None),
+        FOR_MS => Ok(Pause::ForMs(from.number()?)),
+        UNTIL_RESUMED => Ok(Pause::UntilResumed),
+        _ => Err(from.damaged("unknown form of a pause")),
+    }
+}
+
+pub(super) fn put_holds(to: &mut impl Put, holds: &Holds) {
+    put_pause(to, holds.pause);
+    to.put_number(holds.blocked_count);
+    to.put_list(&holds.blocking, |to, key| {
+        to.put_bytes(&key.value);
+        to.put_id(key.pending);
+        to.put_number(key.blocked_count);
+    });
+}
+
+pub(super) fn read_holds(from: &mut Reader) -> Result<Holds, Fault> {
+    let key = |from: &mut Reader| {
+        Ok(BlockingKey { value: from.bytes()?, pending: from.id()?, blocked_count: from.number()? })
+    };
+    Ok(Holds { pause: read_pause(from)?, blocked_count: from.number()?, blocking: from.list(key)? })
+}

@@ -1,0 +1,65 @@
+//! Samples of scheduled entries, controls of groups, atomic appends and defaults.
+
+use base::EntryId;
+use streams::Texts;
+use streams::command::{AddAll, Command, Producer};
+use streams::controls::{BlockingKey, Controls, Holds, Pause};
+use streams::defaults::{Defaults, PrefixDefaults};
+use streams::policy::{Policy, Retention};
+use streams::query::Query;
+use streams::reply::Reply;
+use streams::schedule::{Naming, Schedule, Scheduled, ScheduledPage, When};
+
+use super::b;
+
+const ID: EntryId = EntryId::new(5, 1);
+
+fn fields() -> Texts {
+    Texts::of(["item", "7"])
+}
+
+pub(crate) fn commands() -> Vec<Command> {
+    let schedule =
+        |when, naming| Command::Schedule(Schedule { key: b("s"), when, naming, fields: fields() });
+    let pause = |pause| Command::Pause { key: b("s"), group: b("g"), pause };
+    let controls = Controls { order_by: Some(b("user")), pending_max: Some(9), jitter_percent: 20 };
+    let policy = Box::new(Policy { protect: true, controls, ..Policy::default() });
+    let retention = Retention { entries: Some(100), ..Retention::default() };
+    let chats = PrefixDefaults { prefix: b("chat:"), retention, idle_ms: Some(60_000) };
+    vec![
+        Command::AddAll(AddAll {
+            key: b("s"),
+            last_id: Some(ID),
+            producer: Some(Producer { name: b("p"), id: b("1") }),
+            entries: vec![fields(), fields()],
+        }),
+        schedule(When::InMs(300), Naming::Made),
+        schedule(When::AtMs(9000), Naming::Given(b("n"))),
+        schedule(When::InMs(0), Naming::Replacing(b("n"))),
+        Command::Unschedule { key: b("s"), name: b("n") },
+        Command::ScheduleDue { key: b("s") },
+        Command::SetPolicy { key: b("s"), group: b("g"), policy: Some(policy) },
+        Command::SetPolicyKeepingControls { key: b("s"), group: b("g"), policy: Box::default() },
+        pause(Pause::None),
+        pause(Pause::ForMs(300)),
+        pause(Pause::UntilResumed),
+        Command::Extend { key: b("s"), group: b("g"), consumer: b("ann"), ids: vec![ID] },
+        Command::SetDefaults(Defaults { revision: 3, prefixes: vec![chats] }),
+    ]
+}
+
+pub(crate) fn queries() -> Vec<Query> {
+    vec![
+        Query::Holds { key: b("s"), group: b("g"), keys_max: 10 },
+        Query::Scheduled { key: b("s"), after: Some(ID), count: 50 },
+    ]
+}
+
+pub(crate) fn replies<E>() -> Vec<Reply<E>> {
+    let blocking = vec![BlockingKey { value: b("ann"), pending: ID, blocked_count: 4 }];
+    let entries = vec![Scheduled { position: ID, name: b("n"), fields: fields() }];
+    vec![
+        Reply::Holds(Holds { pause: Pause::ForMs(300), blocked_count: 6, blocking }),
+        Reply::Scheduled(ScheduledPage { entries, next: Some(ID), total: 2 }),
+    ]
+}
