@@ -16,18 +16,25 @@ impl ApplyContext<'_> {
     /// Adds an entry only behind the given last id; that of a missing stream is 0-0. An entry that
     /// its producer added before gets its id again, whatever came after it.
     pub(super) fn add_if_last(&mut self, expected: EntryId, add: &Add) -> Outcome {
-        let settings = self.state.settings;
-        let now_ms = self.now_ms;
-        let stream = self.state.stream(&add.key);
-        let last_id = stream.map_or(EntryId::MIN, |stream| stream.last_id);
+        let last_id = self.last_id(&add.key);
         if last_id == expected {
             return self.add(add);
         }
-        let stream = self.state.stream_mut(&add.key);
-        match stream.and_then(|stream| stream.find_duplicate(add, &settings, now_ms)) {
+        match self.added_before(add) {
             Some(id) => Ok(Reply::Added(id)),
             None => Err(Refusal::LastIdDiffers(last_id).into()),
         }
+    }
+
+    /// 0-0 for a missing stream.
+    pub(super) fn last_id(&self, key: &[u8]) -> EntryId {
+        self.state.stream(key).map_or(EntryId::MIN, |stream| stream.last_id)
+    }
+
+    /// The id that the entry got when its producer added it before.
+    pub(super) fn added_before(&mut self, add: &Add) -> Option<EntryId> {
+        let settings = self.state.settings;
+        self.state.stream_mut(&add.key)?.find_duplicate(add, &settings, self.now_ms)
     }
 
     pub(super) fn add(&mut self, add: &Add) -> Outcome {
@@ -94,7 +101,7 @@ impl Stream {
     }
 }
 
-fn next_id(last: EntryId, now_ms: u64, wanted: AddId) -> Result<EntryId, Refusal> {
+pub(super) fn next_id(last: EntryId, now_ms: u64, wanted: AddId) -> Result<EntryId, Refusal> {
     let after_last = last.next().ok_or(Refusal::IdsExhausted)?;
     let id = match wanted {
         AddId::Auto if now_ms > last.ms => EntryId::new(now_ms, 0),

@@ -1,18 +1,39 @@
-//! XEXTEND.
+//! XEXTEND. Unlike a claim, it never takes an entry from another consumer. Reads no block.
 
 use base::EntryId;
 use bytes::Bytes;
 
+use crate::api::reply::Reply;
+use crate::data::group::{Owner, Pending};
+use crate::shard::dirty;
+
 use super::context::{ApplyContext, Outcome};
 
 impl ApplyContext<'_> {
+    /// Counts no delivery, and leaves tokens valid.
     pub(super) fn extend(
         &mut self,
-        _key: &Bytes,
-        _group: &Bytes,
-        _consumer: &Bytes,
-        _ids: &[EntryId],
+        key: &Bytes,
+        name: &Bytes,
+        consumer: &Bytes,
+        ids: &[EntryId],
     ) -> Outcome {
-        Err(crate::api::error::Refusal::NoKey.into()) // SKELETON
+        let now_ms = self.now_ms;
+        let group = self.group_of_key(key, name)?;
+        let Some(consumer) = group.consumer_number(consumer) else {
+            return Ok(Reply::Ids(Vec::new()));
+        };
+        group.see(consumer, now_ms);
+        let mut extended = Vec::new();
+        for id in ids {
+            if let Some(pending) = group.pending.get(id).copied()
+                && pending.owner == Owner::Consumer(consumer)
+            {
+                group.set_pending(*id, Pending { delivered_ms: now_ms, ..pending });
+                extended.push(*id);
+            }
+        }
+        self.state.dirty.bytes += dirty::SETTLED_ENTRY_BYTES * extended.len();
+        Ok(Reply::Ids(extended))
     }
 }

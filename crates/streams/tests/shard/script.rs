@@ -2,6 +2,7 @@
 //! the state machine, not the parsing of arguments.
 
 mod deliveries;
+mod events;
 mod policies;
 
 use std::collections::VecDeque;
@@ -151,6 +152,8 @@ impl Words {
             },
             "fetch" | "settle" | "ensure" | "redrive" => self.delivery_command(name, key),
             "incr" => Command::String(streams::string::StringCommand::Increment { key, by: 1 }),
+            "xaddall" => self.add_all(key),
+            "xextend" => self.extend(key),
             "xretain" => self.retention(key),
             "xredrive" => {
                 let add_missing = self.take("addmissing");
