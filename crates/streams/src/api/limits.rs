@@ -98,6 +98,25 @@ pub const POLICY_STEPS_MAX: usize = 32;
 /// The longest ACKWAIT, step of BACKOFF or DELAY: 30 days.
 pub const POLICY_MS_MAX: u64 = 30 * 86_400_000;
 
+/// The longest name of the field of ORDERBY. Every description of the group's policy has it.
+pub const ORDER_FIELD_BYTES_MAX: usize = 1024;
+
+/// With this many blocked entries a group reads no further: each takes some 70 bytes of memory.
+pub const ORDER_BLOCKED_MAX: u64 = 1 << 20;
+
+/// The most entries that one read looks at in a group with ORDERBY, beside those that it delivers: a
+/// few milliseconds of work. The streams of one read share them.
+pub const ORDER_SCAN_MAX: u64 = 10_000;
+
+/// The greatest JITTER: a delay is at most doubled.
+pub const JITTER_PERCENT_MAX: u8 = 100;
+
+/// The most blocking keys that XGROUP HOLDS lists: the value of each is read from a block.
+pub const HOLDS_KEYS_MAX: u64 = 1000;
+
+/// The most bytes of a value that XGROUP HOLDS shows, so that its reply fits a message.
+pub const HOLDS_VALUE_BYTES_MAX: usize = 256;
+
 /// The most entries of deleted consumers that one command gives back, and the most pending entries
 /// that one tick examines: some 2 ms of work.
 pub const UPKEEP_ENTRIES_MAX: usize = 1000;
