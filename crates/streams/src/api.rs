@@ -15,6 +15,7 @@ pub mod policy;
 pub mod query;
 pub mod reply;
 pub mod schedule;
+pub mod scripting;
 pub mod split;
 pub mod string;
 

@@ -19,6 +19,7 @@ mod refusal;
 pub(crate) mod reply;
 pub(crate) mod restore;
 mod schedule;
+mod scripting;
 pub(crate) mod split;
 mod strings;
 mod tags;

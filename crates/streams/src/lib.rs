@@ -43,7 +43,7 @@ pub use api::settings::ShardSettings;
 pub use api::texts::Texts;
 pub use api::{
     command, controls, defaults, delivery, error, event, glob, id, limits, policy, query, reply,
-    restore, schedule, split, string,
+    restore, schedule, scripting, split, string,
 };
 pub use checkpoint::export::{Exporter, names_dead_letter, remove_own_dead_letter};
 pub use checkpoint::fold::PageCheck;

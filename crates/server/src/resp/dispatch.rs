@@ -190,6 +190,7 @@ impl PendingAnswer {
             | Command::Set(_)
             | Command::SetDefaults(_)
             | Command::Split { .. }
+            | Command::Script(_)
             | Command::Transaction(_)
             | Command::Void
             | Command::Misplaced => {

@@ -6,4 +6,5 @@ pub(crate) mod arguments;
 pub(crate) mod error;
 pub(crate) mod lock_script;
 pub(crate) mod reply;
+pub(crate) mod script_reply;
 pub(crate) mod setting_error;

@@ -222,6 +222,7 @@ impl From<Rejection> for CallFailure {
 
 /// The error for a refusal by the state machine.
 #[deny(clippy::wildcard_enum_match_arm)]
+#[expect(clippy::too_many_lines, reason = "a table with one arm for each refusal")]
 pub(crate) fn refusal_failure(refusal: &Refusal) -> CallFailure {
     match refusal {
         Refusal::IdNotAbove => {
@@ -283,6 +284,7 @@ pub(crate) fn refusal_failure(refusal: &Refusal) -> CallFailure {
         Refusal::WrongType | Refusal::String(_) => {
             failed("WRONG_TYPE", "the key is a string, not a stream")
         }
+        Refusal::Script(_) => failed("SCRIPT", "the script was refused"),
         Refusal::Stale => {
             CallFailure::unknown("STALE", "the write may have happened; its reply is lost")
         }

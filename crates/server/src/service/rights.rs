@@ -183,6 +183,7 @@ fn beyond_keys<'a>(keys: Demands<'a>, command: &'a Command) -> Demands<'a> {
         | Command::Watch { .. }
         | Command::Set(_)
         | Command::Split { .. }
+        | Command::Script(_)
         | Command::Transaction(_)
         | Command::Void
         | Command::Misplaced => keys,

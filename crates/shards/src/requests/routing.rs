@@ -6,7 +6,7 @@ use base::ShardId;
 use bytes::Bytes;
 use futures::future::join_all;
 use parking_lot::{RwLock, RwLockReadGuard};
-use streams::command::Command;
+use streams::command::{Command, Step};
 use streams::error::Refusal;
 use streams::reply::Reply;
 use tokio::sync::{oneshot, watch};
@@ -92,7 +92,7 @@ impl Table {
             }
             // A step without keys, such as DBSIZE, was allowed while there was one shard.
             Request::Write { command: Command::Transaction(transaction), .. }
-                if transaction.steps.iter().any(|step| step.keys().is_empty()) =>
+                if transaction.steps.iter().any(Step::concerns_all_keys) =>
             {
                 return request.answer(Ok(Reply::Refused(Refusal::Misplaced)));
             }

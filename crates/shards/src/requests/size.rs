@@ -49,6 +49,7 @@ pub(crate) fn command_bytes(command: &Command) -> usize {
             command.keys().into_iter().chain(command.values()).map(each).sum()
         }
         Command::Remove { keys } | Command::Watch { keys } => sum(keys),
+        Command::Script(script) => script.program.len() + sum(&script.keys) + sum(&script.args),
         Command::Transaction(transaction) => {
             let watched = transaction.watched.iter().map(|(key, _)| key.len() + ID);
             watched.sum::<usize>() + transaction.steps.iter().map(step_bytes).sum::<usize>()

@@ -10,6 +10,7 @@ use super::policy::{Policy, RedriveRange, Retention};
 use super::query::Query;
 use super::restore::Piece;
 use super::schedule::Schedule;
+use super::scripting::Script;
 use super::settings::ShardSettings;
 use super::split::SplitStep;
 use super::string::StringCommand;
@@ -143,6 +144,8 @@ pub enum Command {
     Split { number: u64, step: SplitStep },
     /// The commands between MULTI and EXEC: all of them or none.
     Transaction(Transaction),
+    /// EVAL and its relatives.
+    Script(Script),
     /// Takes the place of a command whose deadline passed before it was applied. That command is
     /// never applied.
     Void,
@@ -330,6 +333,12 @@ impl Transaction {
 }
 
 impl Step {
+    /// Whether the step concerns every key of its shard, as DBSIZE does. A script without keys
+    /// concerns none.
+    pub fn concerns_all_keys(&self) -> bool {
+        self.keys().is_empty() && !matches!(self, Self::Command(Command::Script(_)))
+    }
+
     /// Every key that the step names, in its order.
     pub fn keys(&self) -> Vec<&Bytes> {
         match self {

@@ -4,6 +4,7 @@ use base::EntryId;
 use bytes::Bytes;
 
 use super::id::{BlockKey, PageKey, StreamNumber};
+use super::scripting::ScriptRefusal;
 
 /// Why a command or query was refused. A refusal is deterministic: every replica gives the same
 /// one, and the command has changed nothing. The RESP server words the error message.
@@ -69,6 +70,8 @@ pub enum Refusal {
     WrongType,
     /// A command on strings can't be applied.
     String(StringRefusal),
+    /// A script, or one of its calls, can't be run.
+    Script(ScriptRefusal),
     /// The shard doesn't own the keys: the node that routed the request has an outdated shard map.
     Misplaced,
     /// The shard was split, and the request's gateway doesn't know that yet. The gateway sends the

@@ -15,6 +15,7 @@ use super::key::KeyType;
 use super::policy::{Due, Policy, Redriven, Retention};
 use super::read::{ReadFrom, ReadGroup};
 use super::schedule::ScheduledPage;
+use super::scripting::Item;
 use super::texts::Texts;
 
 /// An entry, named by its stream and id.
@@ -99,6 +100,8 @@ pub enum Reply<E> {
     Watched(Vec<Option<u64>>),
     /// EXEC: the reply to each step.
     Transaction(Vec<Reply<E>>),
+    /// EVAL: the items of the one value that the script returned, or of the error that ended it.
+    Script(Vec<Item>),
     /// A reply that already contains its entries. Ranges are read that way at once. Other replies
     /// are resolved early if a split, or a later step of their transaction, may remove the entries.
     Resolved(Box<Reply<Entry>>),
@@ -153,6 +156,7 @@ impl Reply<Entry> {
             | Self::GroupPage(_)
             | Self::PendingPage(_)
             | Self::Holds(_)
+            | Self::Script(_)
             | Self::Scheduled(_)
             | Self::Type(_)
             | Self::Strings(_)

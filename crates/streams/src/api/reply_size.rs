@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::error::Refusal;
 use super::reply::{Claimed, Entry, EntryRef, GroupFullInfo, Reply};
+use super::scripting::ScriptRefusal;
 use super::texts::Texts;
 
 /// An item of a list without its name; also the reply itself.
@@ -51,6 +52,7 @@ impl<E> Reply<E> {
             | Self::GroupPage(_)
             | Self::PendingPage(_)
             | Self::Holds(_)
+            | Self::Script(_)
             | Self::Scheduled(_)
             | Self::Type(_)
             | Self::Strings(_)
@@ -112,6 +114,7 @@ impl<E> Reply<E> {
                 let order_by = policy.controls.order_by.as_ref().map_or(0, Bytes::len);
                 ITEM_BYTES * (1 + policy.backoff_ms.len()) + dead_letter + order_by
             }
+            Self::Script(items) => items.iter().map(|item| ITEM_BYTES + item.text_bytes()).sum(),
             Self::Text(text) => text.len(),
             Self::Strings(values) => {
                 values.len() * ITEM_BYTES + values.iter().flatten().map(Bytes::len).sum::<usize>()
@@ -175,6 +178,7 @@ impl Reply<Entry> {
             | Self::GroupPage(_)
             | Self::PendingPage(_)
             | Self::Holds(_)
+            | Self::Script(_)
             | Self::Scheduled(_)
             | Self::Type(_)
             | Self::Strings(_)
@@ -223,6 +227,7 @@ fn refusal_bytes(refusal: &Refusal) -> usize {
         Refusal::NoGroupForRead { key, group }
         | Refusal::NoGroup { key, group }
         | Refusal::NoGroupForKey { key, group } => key.len() + group.len(),
+        Refusal::Script(ScriptRefusal::UndeclaredKey(key)) => key.len(),
         // Its names are not counted, and replicas of all versions must agree on a size.
         Refusal::RedriveNeedsPolicy { .. } => 0,
         Refusal::IdNotAbove
@@ -249,6 +254,7 @@ fn refusal_bytes(refusal: &Refusal) -> usize {
         | Refusal::NoPolicy
         | Refusal::IdsAreNoTimes
         | Refusal::WrongType
+        | Refusal::Script(_)
         | Refusal::String(_)
         | Refusal::Misplaced
         | Refusal::ShardSplit => 0,

@@ -8,7 +8,8 @@ use crate::api::reply::Reply;
 use super::context::{ApplyContext, Outcome};
 
 impl ApplyContext<'_> {
-    /// Applies a command. Transactions and splits do nothing here: the caller applies their steps.
+    /// Applies a command. Transactions, scripts and splits do nothing here: the caller applies their
+    /// steps.
     #[expect(clippy::too_many_lines, reason = "a table with one arm for each command")]
     pub(crate) fn run(&mut self, command: &Command) -> Outcome {
         self.check_names(command)?;
@@ -83,7 +84,10 @@ impl ApplyContext<'_> {
             Command::Watch { keys } => self.watch(keys),
             Command::Set(settings) => self.set(*settings),
             Command::SetDefaults(defaults) => self.set_defaults(defaults),
-            Command::Transaction(_) | Command::Split { .. } | Command::Void => Ok(Reply::Nil),
+            Command::Transaction(_)
+            | Command::Script(_)
+            | Command::Split { .. }
+            | Command::Void => Ok(Reply::Nil),
             Command::Misplaced => Err(Refusal::Misplaced.into()),
         }
     }

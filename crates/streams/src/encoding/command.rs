@@ -24,6 +24,7 @@ use super::reads::{
 };
 use super::restore::{put_piece, read_restore};
 use super::schedule::{put_schedule, read_schedule};
+use super::scripting::{put_script, read_script};
 use super::split::{put_split, read_split};
 use super::strings;
 use super::tags::CommandTag as Tag;
@@ -104,6 +105,10 @@ pub(super) fn put_command(to: &mut Vec<u8>, command: &Command) {
         Command::String(command) => {
             to.put_tag(Tag::String);
             strings::put_command(to, command);
+        }
+        Command::Script(script) => {
+            to.put_tag(Tag::Script);
+            put_script(to, script);
         }
         Command::Void => to.put_tag(Tag::Void),
         Command::Misplaced => to.put_tag(Tag::Misplaced),
@@ -337,6 +342,7 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
         Tag::ReadGroupDeferring => Command::ReadGroup(read_deferring_group_read(from)?),
         Tag::Transaction => Command::Transaction(read_transaction(from)?),
         Tag::String => Command::String(strings::read_command(from)?),
+        Tag::Script => Command::Script(read_script(from)?),
         Tag::Split => read_split(from)?,
         Tag::Restore => read_restore(from)?,
         Tag::Expire => Command::Expire {

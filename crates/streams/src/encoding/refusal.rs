@@ -4,6 +4,7 @@
 use crate::api::error::{Fault, Refusal, StringRefusal};
 
 use super::primitives::{Put, Reader};
+use super::scripting::{put_script_refusal, read_script_refusal};
 use super::tags::{RefusalTag as Tag, StringRefusalTag};
 
 pub(super) fn put_refusal(to: &mut impl Put, refusal: &Refusal) {
@@ -41,6 +42,10 @@ pub(super) fn put_refusal(to: &mut impl Put, refusal: &Refusal) {
         Refusal::RedriveNeedsPolicy { key, group } => (Tag::RedriveNeedsPolicy, Some((key, group))),
         Refusal::NotRestorable => (Tag::NotRestorable, None),
         Refusal::WrongType => (Tag::WrongType, None),
+        Refusal::Script(refusal) => {
+            to.put_tag(Tag::Script);
+            return put_script_refusal(to, refusal);
+        }
         Refusal::String(refusal) => {
             to.put_tag(Tag::String);
             return to.put_tag(string_tag(*refusal));
@@ -80,6 +85,7 @@ pub(super) fn read_refusal(from: &mut Reader) -> Result<Refusal, Fault> {
         Tag::ArchiveDamaged => Refusal::ArchiveDamaged,
         Tag::WrongType => Refusal::WrongType,
         Tag::String => Refusal::String(read_string_refusal(from)?),
+        Tag::Script => Refusal::Script(read_script_refusal(from)?),
         Tag::LastIdDiffers => Refusal::LastIdDiffers(from.id()?),
         Tag::DeadLetterIsSource => Refusal::DeadLetterIsSource,
         Tag::DeadLetterElsewhere => Refusal::DeadLetterElsewhere,

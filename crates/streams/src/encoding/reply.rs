@@ -25,6 +25,7 @@ use super::policy_values::{put_policy, read_policy};
 use super::primitives::{Put, Reader};
 use super::refusal::{put_refusal, read_refusal};
 use super::schedule::{put_scheduled_page, read_scheduled_page};
+use super::scripting::{put_items, read_items};
 use super::tags::ReplyTag as Tag;
 
 const VERSION: u8 = 1;
@@ -266,6 +267,10 @@ pub(crate) fn put_reply<E: EncodedEntry>(to: &mut impl Put, reply: &Reply<E>) {
             to.put_tag(Tag::Scheduled);
             put_scheduled_page(to, page);
         }
+        Reply::Script(items) => {
+            to.put_tag(Tag::Script);
+            put_items(to, items);
+        }
         Reply::NoKey => to.put_tag(Tag::NoKey),
         Reply::Watched(numbers) => {
             to.put_tag(Tag::Watched);
@@ -393,6 +398,7 @@ pub(crate) fn read_reply<E: EncodedEntry>(from: &mut Reader) -> Result<Reply<E>,
         Tag::PendingPage => Reply::PendingPage(from.list(read_pending_status)?),
         Tag::Holds => Reply::Holds(read_holds(from)?),
         Tag::Scheduled => Reply::Scheduled(read_scheduled_page(from)?),
+        Tag::Script => Reply::Script(read_items(from)?),
         Tag::NoKey => Reply::NoKey,
         Tag::Watched => Reply::Watched(from.list(|from| from.option(Reader::number))?),
         Tag::Signed => Reply::Signed(from.signed()?),

@@ -91,6 +91,7 @@ tags! {
         Pause = 145,
         Extend = 146,
         SetDefaults = 147,
+        Script = 170,
     }
 }
 
@@ -177,6 +178,7 @@ tags! {
         PendingPage = 128,
         Holds = 140,
         Scheduled = 141,
+        Script = 170,
     }
 }
 
@@ -213,6 +215,7 @@ tags! {
         IdsAreNoTimes = 104,
         RedriveNeedsPolicy = 105,
         NotRestorable = 126,
+        Script = 170,
     }
 }
 

@@ -55,6 +55,7 @@ pub(crate) fn resolve(
         Reply::PendingPage(list) => Reply::PendingPage(list),
         Reply::Holds(holds) => Reply::Holds(holds),
         Reply::Scheduled(page) => Reply::Scheduled(page),
+        Reply::Script(items) => Reply::Script(items),
         Reply::Ok => Reply::Ok,
         Reply::Nil => Reply::Nil,
         Reply::Count(count) => Reply::Count(count),

@@ -97,6 +97,7 @@ fn names_entries(reply: &Reply<EntryRef>) -> bool {
         | Reply::GroupPage(_)
         | Reply::PendingPage(_)
         | Reply::Holds(_)
+        | Reply::Script(_)
         | Reply::Scheduled(_)
         | Reply::Type(_)
         | Reply::Strings(_)

@@ -7,6 +7,7 @@ mod moves;
 pub(crate) mod paged;
 pub(crate) mod policies;
 mod queues;
+mod scripting;
 pub(crate) mod strict;
 pub(crate) mod strings;
 
@@ -60,6 +61,7 @@ pub(crate) fn commands() -> Vec<Command> {
         strict::commands(),
         moves::commands(),
         queues::commands(),
+        scripting::commands(),
     ]
     .concat()
 }
@@ -439,6 +441,7 @@ pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
     replies.extend(moves::replies());
     replies.push(Reply::Refused(Refusal::ArchiveDamaged));
     replies.extend(queues::replies());
+    replies.extend(scripting::replies());
     replies
 }
 

@@ -588,6 +588,7 @@ pub(crate) fn shown(reply: &Reply<Entry>) -> String {
         | Reply::Holds(_)
         | Reply::Scheduled(_)
         | Reply::GroupPage(_) => deliveries::shown(reply),
+        Reply::Script(items) => format!("{items:?}"),
         Reply::NoKey => "no key".to_owned(),
         Reply::Signed(number) => number.to_string(),
         Reply::Text(found) => text(found),

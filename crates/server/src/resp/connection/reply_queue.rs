@@ -448,6 +448,7 @@ fn changes_count(reply: &Reply<Entry>) -> usize {
         | Reply::GroupPage(_)
         | Reply::PendingPage(_)
         | Reply::Holds(_)
+        | Reply::Script(_)
         | Reply::Scheduled(_)
         | Reply::Type(_)
         | Reply::Strings(_)

@@ -91,7 +91,7 @@ pub(super) fn check_command(command: Command, port: &PortState) -> Result<Comman
             }
             common_placement(command.keys(), None, |key| placement_of(port, key))?;
         }
-        Command::Rename { .. } | Command::Copy { .. } => {
+        Command::Rename { .. } | Command::Copy { .. } | Command::Script(_) => {
             common_placement(command.keys(), None, |key| placement_of(port, key))?;
         }
         Command::Configure { .. }

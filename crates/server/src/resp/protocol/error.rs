@@ -7,6 +7,7 @@ use std::fmt;
 use shards::ProposeError;
 use streams::error::{Refusal, StringRefusal};
 
+use super::script_reply::script_refusal_text;
 use super::setting_error::SettingError;
 
 /// Longest part of an argument that an error echoes, as in Redis.
@@ -452,6 +453,7 @@ pub(crate) fn refusal_text(refusal: &Refusal) -> Cow<'static, str> {
         }
         Refusal::WrongType => "WRONGTYPE Operation against a key holding the wrong kind of value",
         Refusal::String(refusal) => string_refusal_text(*refusal),
+        Refusal::Script(refusal) => return script_refusal_text(refusal),
         Refusal::Stale => "UNKNOWN the write may have happened: its reply is no longer stored",
         Refusal::TooManyKept => "BUSY too many replies to this node are unconfirmed; retry later",
         Refusal::Misplaced | Refusal::ShardSplit => {

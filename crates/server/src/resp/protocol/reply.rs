@@ -12,6 +12,7 @@ use streams::reply::{
 };
 
 use crate::resp::protocol::error::refusal_text;
+use crate::resp::protocol::script_reply;
 
 mod info;
 
@@ -81,6 +82,7 @@ pub(crate) fn write(
         | Reply::Holds(_)
         | Reply::Scheduled(_) => out.null(),
         Reply::Resolved(reply) => return write(out, reply, form),
+        Reply::Script(items) => return script_reply::write(out, items),
         Reply::NoKey => out.null(),
         Reply::Signed(number) => out.integer(*number),
         Reply::Text(text) => out.bulk(text),

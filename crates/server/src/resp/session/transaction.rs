@@ -193,13 +193,13 @@ pub(crate) fn plan(
     let is_single = steps.len() == 1 && watched.is_empty();
     let keys = watched.iter().map(|(key, _)| key).chain(steps.iter().flat_map(Step::keys));
     let placement = common_placement(keys, None, placement_of);
-    let has_keyless = steps.iter().any(|step| step.keys().is_empty());
+    let has_keyless = steps.iter().any(Step::concerns_all_keys);
     if is_single && (has_keyless || placement.is_err()) {
         return Ok(steps.pop().map_or(ExecPlan::Empty, ExecPlan::Single));
     }
     match placement? {
         _ if has_keyless && !has_one_shard => Err(SyntaxError::NotAlone),
-        None if !has_keyless => Ok(ExecPlan::Empty),
+        None if steps.is_empty() => Ok(ExecPlan::Empty),
         _ => Ok(ExecPlan::Atomic(Transaction { watched, steps })),
     }
 }

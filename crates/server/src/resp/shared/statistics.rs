@@ -191,6 +191,7 @@ pub(crate) fn lookups(name: &str, keys_count: usize, reply: &Reply<Entry>) -> (u
         | Reply::GroupPage(_)
         | Reply::PendingPage(_)
         | Reply::Holds(_)
+        | Reply::Script(_)
         | Reply::Scheduled(_)
         | Reply::Watched(_)
         | Reply::Transaction(_)

@@ -9,6 +9,7 @@ use crate::api::delivery::Fetch;
 use crate::api::policy::RedriveRange;
 use crate::api::restore::Piece;
 use crate::api::schedule::Schedule;
+use crate::api::scripting::Effect;
 
 use super::{AddAll, Command, ReadFrom, Step};
 
@@ -56,6 +57,7 @@ impl Command {
                 (Some(key), std::slice::from_ref(to), &[])
             }
             Self::Remove { keys } | Self::Watch { keys } => (None, keys, &[]),
+            Self::Script(script) => (None, &script.keys, &[]),
             Self::Transaction(transaction) => {
                 nested = transaction.keys();
                 (None, &[], &[])
@@ -128,6 +130,7 @@ impl Command {
             Self::Extend { .. } => Feature::Leases,
             Self::AddAll(_) => Feature::AtomicAppends,
             Self::SetDefaults(_) => Feature::Defaults,
+            Self::Script(_) => Feature::Scripts,
             Self::Transaction(transaction) => {
                 let features = transaction.steps.iter().map(Step::feature);
                 features.max_by_key(|feature| feature.since()).unwrap_or(Feature::Streams)
@@ -140,6 +143,7 @@ impl Command {
     pub fn needs_disk_space(&self) -> bool {
         match self {
             Self::String(command) => command.needs_disk_space(),
+            Self::Script(script) => script.effect == Effect::Grows,
             Self::Transaction(transaction) => transaction.steps.iter().any(Step::needs_disk_space),
             Self::Add(_)
             | Self::AddIfLast { .. }
@@ -201,6 +205,7 @@ impl Command {
             | Self::Fetch(_)
             | Self::Claim(_)
             | Self::AutoClaim(_)
+            | Self::Script(_)
             | Self::Transaction(_) => true,
             Self::Add(_)
             | Self::AddIfLast { .. }
@@ -261,6 +266,7 @@ impl Command {
             | Self::Rename { .. }
             | Self::Copy { .. }
             | Self::Watch { .. }
+            | Self::Script(_)
             | Self::Transaction(_) => false,
             Self::Add(_)
             | Self::AddIfLast { .. }
@@ -331,7 +337,7 @@ impl Command {
             Self::Claim(claim) => [Some(&claim.consumer), None],
             Self::AutoClaim(claim) => [Some(&claim.consumer), None],
             // These check each of their keys when they come to it.
-            Self::String(_) | Self::Transaction(_) => [None, None],
+            Self::String(_) | Self::Script(_) | Self::Transaction(_) => [None, None],
             Self::Configure { .. }
             | Self::Unschedule { .. }
             | Self::ScheduleDue { .. }

@@ -1,0 +1,65 @@
+//! Scripts as commands, and their replies. The language is in the crate `script`.
+
+use bytes::Bytes;
+
+/// EVAL and its relatives: a program that calls commands on its declared keys, with nothing in
+/// between. The client's node fixes everything here that depends on its configuration.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Script {
+    /// The encoded program.
+    pub program: Bytes,
+    /// `KEYS`: the only keys that its calls may name. All belong to this shard.
+    pub keys: Vec<Bytes>,
+    /// `ARGV`.
+    pub args: Vec<Bytes>,
+    /// The most that any of its calls may do.
+    pub effect: Effect,
+    /// The size limit of the entries that it adds.
+    pub entry_bytes_max: u64,
+}
+
+/// What a call does to a shard. Each effect includes the ones before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Effect {
+    Reads,
+    /// Changes that are allowed while disk space is low.
+    Changes,
+    /// Changes that need disk space.
+    Grows,
+}
+
+/// A part of the value that a script returned. A list is followed by its elements, so that no code
+/// recurses through a reply.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Item {
+    Nil,
+    Integer(i64),
+    Text(Bytes),
+    Status(Bytes),
+    Error(Bytes),
+    /// A list with this many elements.
+    List(u32),
+}
+
+impl Item {
+    /// The length of the item's text; 0 if it has none.
+    pub(crate) fn text_bytes(&self) -> usize {
+        match self {
+            Self::Text(text) | Self::Status(text) | Self::Error(text) => text.len(),
+            Self::Nil | Self::Integer(_) | Self::List(_) => 0,
+        }
+    }
+}
+
+/// Why a script, or one of its calls, was refused.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ScriptRefusal {
+    /// The call names a key that the script has not declared.
+    UndeclaredKey(Bytes),
+    /// The call would exceed the script's [`Effect`].
+    ReadOnly,
+    /// The scripts of the command have used up their budget.
+    OverBudget,
+    /// The program doesn't decode.
+    Undecodable,
+}
