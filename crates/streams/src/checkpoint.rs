@@ -9,6 +9,7 @@ mod hash;
 pub(crate) mod import;
 mod index_values;
 pub(crate) mod load;
+mod order_values;
 mod values;
 pub(crate) mod write;
 

@@ -2,7 +2,7 @@
 
 pub(crate) mod answer;
 pub(crate) mod found;
-mod holds;
+pub(crate) mod holds;
 pub(crate) mod info;
 mod keys;
 mod lag;

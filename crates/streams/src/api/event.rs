@@ -25,9 +25,10 @@ pub enum Event {
     ConsumerCreated { key: Bytes, group: Bytes },
     /// XGROUP DELCONSUMER.
     ConsumerDeleted { key: Bytes, group: Bytes },
-    /// XGROUP SETPOLICY.
+    /// XGROUP SETPOLICY, PAUSE or RESUME.
     PolicySet { key: Bytes, group: Bytes },
-    /// XNACK released pending entries, or they were given back for a deleted consumer.
+    /// A group may have more to deliver: pending entries were given back, or have stopped holding
+    /// others back, or its pause is over.
     Released { key: Bytes, group: Bytes },
     /// A string got a new value.
     StringSet { key: Bytes },

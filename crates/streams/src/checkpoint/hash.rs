@@ -21,6 +21,7 @@ use crate::shard::slots::Ownership;
 use crate::shard::state::State;
 use crate::shard::stub::Stub;
 
+use super::order_values::put_key;
 use super::values::{Header, put_header, put_progress};
 
 impl State {
@@ -293,6 +294,10 @@ impl Hasher {
             to.put_raw(b"lost");
             to.put_number(group.lost_count);
         }
+        if let Some(until_ms) = group.paused_until_ms {
+            to.put_raw(b"paused");
+            to.put_number(until_ms);
+        }
         for number in &group.leaving {
             to.put_raw(b"leaving");
             to.put_number(number.0);
@@ -326,6 +331,12 @@ impl Hasher {
             }
             to.put_number(pending.delivered_ms);
             to.put_number(pending.deliveries);
+            self.drain();
+        }
+        for (id, key) in group.order.iter().flat_map(|order| order.keys.iter()) {
+            self.buffer.put_raw(b"key");
+            self.buffer.put_id(*id);
+            put_key(&mut self.buffer, *key);
             self.drain();
         }
     }

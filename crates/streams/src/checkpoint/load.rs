@@ -20,6 +20,7 @@ use crate::shard::stub::Stub;
 use crate::shard::stubs::Stubs;
 
 use super::index_values;
+use super::order_values;
 use super::values::{self, Counters, Header};
 
 impl State {
@@ -144,16 +145,13 @@ impl Loader {
                 }
             }
             PartKey::PendingChunk(number, group, chunk) => {
-                let items = values::read_pending_chunk(value)?;
-                if !self.group(number, group)?.pending.load(chunk, items) {
-                    return Err(damaged("pending chunk out of order"));
-                }
+                load_pending(self.group(number, group)?, chunk, value)?;
             }
             PartKey::ConsumerChunk(number, group, chunk) => {
-                let items = values::read_consumer_chunk(value)?;
-                if !self.group(number, group)?.load_consumers(chunk, items) {
-                    return Err(damaged("consumer chunk out of order"));
-                }
+                load_consumers(self.group(number, group)?, chunk, value)?;
+            }
+            PartKey::KeyChunk(number, group, chunk) => {
+                load_keys(self.group(number, group)?, chunk, value)?;
             }
         }
         Ok(())
@@ -274,10 +272,25 @@ impl Loader {
     }
 }
 
+fn load_pending(group: &mut Group, chunk: u64, value: &Bytes) -> Result<(), Fault> {
+    let is_in_order = group.pending.load(chunk, values::read_pending_chunk(value)?);
+    if is_in_order { Ok(()) } else { Err(damaged("pending chunk out of order")) }
+}
+
+fn load_consumers(group: &mut Group, chunk: u64, value: &Bytes) -> Result<(), Fault> {
+    let is_in_order = group.load_consumers(chunk, values::read_consumer_chunk(value)?);
+    if is_in_order { Ok(()) } else { Err(damaged("consumer chunk out of order")) }
+}
+
+fn load_keys(group: &mut Group, chunk: u64, value: &Bytes) -> Result<(), Fault> {
+    let is_in_order = group.order_mut().keys.load(chunk, order_values::read_key_chunk(value)?);
+    if is_in_order { Ok(()) } else { Err(damaged("key chunk out of order")) }
+}
+
 /// Fails if the parts of a stream contradict each other.
 fn checked(mut stream: Stream) -> Result<Stream, Fault> {
     if !stream.groups.values_mut().all(Group::link) {
-        return Err(damaged("pending entries without their consumer"));
+        return Err(damaged("pending entries without their consumer, or keys without their order"));
     }
     let tail_live = stream.tail.as_ref().map_or(0, |tail| tail.live);
     if stream.index.totals().live + u64::from(tail_live) != stream.length {

@@ -17,9 +17,10 @@
 //! producer chunk  1 | count | (number | added ms | producer | its id | entry id) ...
 //! open block      1 | number | listpack bytes | deletions? | the block as if sealed
 //!   retention     age ms? | bytes? | entries?
-//! group           1 to 4 | name | last id | entries read? | next consumer number | in 1: its consumers
-//!                 | from 3 on: policy? | count | number of a deleted consumer ... | in 4: lost entries
-//!   policy        ack wait ms? | count | step ms ... | dead letter? | protect
+//! group           1 to 5 | name | last id | entries read? | next consumer number | in 1: its consumers
+//!                 | from 3 on: policy? | count | number of a deleted consumer ...
+//!                 | from 4 on: lost entries | in 5: the end of its pause, ms
+//!   policy        ack wait ms? | count | step ms ... | dead letter? | flags u8 | controls, if flagged
 //!   dead letter   greatest number of deliveries | key
 //! consumer chunk  1 | count | consumer ...
 //!   consumer      number | name | seen ms | active ms?
@@ -64,6 +65,8 @@ use crate::shard::session::Session;
 use crate::shard::slots::Ownership;
 use crate::shard::state::State;
 
+use super::order_values::{put_id_after, read_id_after};
+
 const VERSION: u8 = 1;
 /// The version of a header with settings.
 const VERSION_SETTINGS: u8 = 2;
@@ -86,6 +89,8 @@ const VERSION_CHUNKED: u8 = 2;
 const VERSION_POLICY: u8 = 3;
 /// The version of a group that has lost entries. It has the fields for a policy, too.
 const VERSION_LOSSES: u8 = 4;
+/// The version of a group with a pause. It has the fields of version 4.
+const VERSION_PAUSE: u8 = 5;
 /// The version of a pending chunk in which an entry has a flag.
 const VERSION_FLAGS: u8 = 2;
 
@@ -328,7 +333,9 @@ pub(crate) fn read_tail(value: &Bytes) -> Result<Tail, Fault> {
 }
 
 pub(crate) fn put_group(name: &Bytes, group: &Group) -> Bytes {
-    let version = if group.lost_count > 0 {
+    let version = if group.paused_until_ms.is_some() {
+        VERSION_PAUSE
+    } else if group.lost_count > 0 {
         VERSION_LOSSES
     } else if group.policy.is_some() || !group.leaving.is_empty() {
         VERSION_POLICY
@@ -348,11 +355,14 @@ pub(crate) fn put_group(name: &Bytes, group: &Group) -> Bytes {
     if version >= VERSION_LOSSES {
         to.put_number(group.lost_count);
     }
+    if let Some(until_ms) = group.paused_until_ms {
+        to.put_number(until_ms);
+    }
     Bytes::from(to)
 }
 
 pub(crate) fn read_group(number: GroupNumber, value: &Bytes) -> Result<(Bytes, Group), Fault> {
-    let version = version_of(value, VERSION_LOSSES);
+    let version = version_of(value, VERSION_PAUSE);
     Reader::decode(value, "group", version, |from| {
         let name = Bytes::copy_from_slice(&from.bytes()?);
         let mut group = Group {
@@ -370,9 +380,11 @@ pub(crate) fn read_group(number: GroupNumber, value: &Bytes) -> Result<(Bytes, G
         }
         if version >= VERSION_LOSSES {
             group.lost_count = from.number()?;
-            if group.lost_count == 0 {
-                return Err(from.damaged("a group with losses has none"));
-            }
+        }
+        if version >= VERSION_PAUSE {
+            group.paused_until_ms = Some(from.number()?);
+        } else if version == VERSION_LOSSES && group.lost_count == 0 {
+            return Err(from.damaged("a group with losses has none"));
         }
         if version < VERSION_CHUNKED {
             // Group and consumers count as changed, so the next checkpoint writes both in the new
@@ -434,9 +446,7 @@ pub(crate) fn put_pending_chunk(chunk: &[(EntryId, Pending)]) -> Bytes {
     let mut to = vec![version];
     let mut previous = EntryId::MIN;
     to.put_list(chunk, |to, (id, pending)| {
-        let ms = id.ms - previous.ms;
-        to.put_number(ms);
-        to.put_number(if ms == 0 { id.seq - previous.seq } else { id.seq });
+        put_id_after(to, previous, *id);
         if version >= VERSION_FLAGS {
             to.put_u8(flags_of(pending));
         }
@@ -459,12 +469,7 @@ pub(crate) fn read_pending_chunk(value: &Bytes) -> Result<Vec<(EntryId, Pending)
     Reader::decode(value, "pending chunk", version, |from| {
         let mut previous = EntryId::MIN;
         let items = from.list(|from| {
-            let ms = from.number()?;
-            let seq = from.number()?;
-            let base = if ms == 0 { previous.seq } else { 0 };
-            let id = previous.ms.checked_add(ms).zip(base.checked_add(seq));
-            let (ms, seq) = id.ok_or_else(|| from.damaged("id"))?;
-            previous = EntryId { ms, seq };
+            previous = read_id_after(from, previous)?;
             let flags = if version >= VERSION_FLAGS { from.u8()? } else { 0 };
             if flags > DELETED + RELEASED {
                 return Err(from.damaged("flags of a pending entry"));

@@ -16,6 +16,7 @@ use crate::shard::dirty::Dirty;
 use crate::shard::state::State;
 
 use super::index_values;
+use super::order_values;
 use super::values::{self, Header};
 
 /// Everything that changed since the last checkpoint.
@@ -265,6 +266,14 @@ impl Stream {
             parts.put.push((key(chunk), values::put_consumer_chunk(items)));
         }
         parts.removed.extend(changes.removed.into_iter().map(key));
+        if let Some(order) = &mut group.order {
+            let key = |chunk| PartKey::KeyChunk(stream, number, chunk).encode();
+            let changes = order.keys.take_changes();
+            for (chunk, items) in changes.put {
+                parts.put.push((key(chunk), order_values::put_key_chunk(items)));
+            }
+            parts.removed.extend(changes.removed.into_iter().map(key));
+        }
         if is_planted(Bug::CheckpointWithoutPending) {
             return;
         }

@@ -16,6 +16,9 @@ impl ApplyContext<'_> {
             return Ok(Reply::Count(0));
         };
         let acked = ids.iter().filter(|id| group.drop_pending(**id)).count();
+        if acked > 0 && group.waits_for_pending() {
+            self.wake_readers(key, name);
+        }
         self.state.dirty.bytes += dirty::SETTLED_ENTRY_BYTES * acked;
         self.count(key, name, Activity::of_acknowledgements(acked));
         Ok(Reply::Count(acked as u64))

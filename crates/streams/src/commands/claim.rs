@@ -1,5 +1,5 @@
 //! XCLAIM and XAUTOCLAIM: pending entries change their owner. XCLAIM names its entries, and
-//! overrides the group's policy; XAUTOCLAIM follows it.
+//! overrides the group's policy and its pause; XAUTOCLAIM follows both.
 
 use std::collections::BTreeSet;
 
@@ -78,7 +78,12 @@ impl ApplyContext<'_> {
         };
         let result = run(&mut claimer)?;
         let Claimer { touched, redelivered, .. } = claimer;
+        // The claim may have dropped an entry that is gone, or have moved the group.
+        let is_awaited = group.waits_for_pending();
         stream.put_group(name, group);
+        if is_awaited {
+            self.wake_readers(key, name);
+        }
         self.count(key, name, Activity::of_deliveries(redelivered, redelivered));
         self.state.dirty.bytes += dirty::RECORD_BYTES + dirty::PENDING_ENTRY_BYTES * touched;
         if created {
@@ -119,8 +124,7 @@ struct Found {
 impl Claimer<'_> {
     fn claim(&mut self, claim: &Claim) -> Result<Vec<EntryId>, Fault> {
         if let Some(last_id) = claim.last_id.filter(|id| *id > self.group.last_id) {
-            self.group.last_id = last_id;
-            self.group.changed = true;
+            self.group.move_to(last_id);
         }
         let now = self.now_ms;
         // A time before 0 or in the future counts as now, as in Redis.
@@ -172,6 +176,9 @@ impl Claimer<'_> {
 
     fn auto_claim(&mut self, claim: &AutoClaim) -> Result<Found, Fault> {
         let mut found = Found::default();
+        if self.group.is_paused(self.now_ms) {
+            return Ok(found);
+        }
         let mut count = claim.count.clamp(1, READ_ENTRIES_MAX);
         let mut scans = scans_max(claim);
         let mut budget = BlockBudget::default();

@@ -37,7 +37,7 @@ impl ApplyContext<'_> {
     }
 
     /// Whether removals from a stream are counted. A stream without upkeep has no group with a
-    /// policy, so its trims need not look at its groups.
+    /// policy or with blocked entries, so its trims need not look at its groups.
     pub(super) fn losses(&self, key: &[u8]) -> Losses {
         let has_upkeep = self.state.names.get(key).is_some_and(|it| self.state.upkeep.contains(it));
         if has_upkeep { Losses::under(self.state.rules) } else { Losses::Ignored }

@@ -18,6 +18,9 @@ use super::context::{ApplyContext, Outcome};
 /// The approximate size of a pending entry, a consumer or a group, without its name.
 const ITEM_BYTES: u64 = 400;
 
+/// The approximate size of a blocked entry.
+const BLOCKED_BYTES: u64 = 70;
+
 impl ApplyContext<'_> {
     pub(super) fn copy(&mut self, key: &Bytes, to: &Bytes, replace: bool) -> Outcome {
         let Some(stream) = self.state.stream(key) else { return Ok(Reply::Count(0)) };
@@ -50,6 +53,7 @@ fn other_bytes(stream: &Stream) -> u64 {
     for (name, group) in &stream.groups {
         let names: usize = group.consumers.iter().map(|(_, consumer)| consumer.name.len()).sum();
         let count = 1 + group.pending.len() + group.consumers.len();
+        bytes += group.blocked_count() * BLOCKED_BYTES;
         bytes += (name.len() + names) as u64 + count as u64 * ITEM_BYTES;
     }
     bytes
@@ -77,6 +81,9 @@ impl Stream {
         for group in self.groups.values_mut() {
             group.pending = group.pending.copy();
             group.consumers = group.consumers.copy();
+            if let Some(order) = &mut group.order {
+                order.keys = order.keys.copy();
+            }
             group.changed = true;
             group.listed = true;
             group.stored = false;
@@ -89,6 +96,6 @@ impl Stream {
 
     pub(super) fn remove_policies_and_retention(&mut self) {
         self.retention = Retention::default();
-        self.groups.values_mut().for_each(|group| group.policy = None);
+        self.groups.values_mut().for_each(|group| group.set_policy(None));
     }
 }

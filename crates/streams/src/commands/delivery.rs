@@ -9,7 +9,6 @@ use bytes::Bytes;
 use crate::api::activity::Activity;
 use crate::api::delivery::{Action, Fetch, Fetched, Settled, Token};
 use crate::api::error::{Refusal, Stop};
-use crate::api::event::Event;
 use crate::api::limits::DELIVERIES_MAX;
 use crate::api::read::ReadFrom;
 use crate::api::reply::{EntryRef, Reply};
@@ -82,10 +81,10 @@ impl ApplyContext<'_> {
             acked += usize::from(matches!(action, Action::Ack));
             results.push(result);
         }
-        self.count(key, name, Activity::of_acknowledgements(acked));
-        if has_released {
-            self.events.push(Event::Released { key: key.clone(), group: name.clone() });
+        if has_released || acked > 0 && group.waits_for_pending() {
+            self.wake_readers(key, name);
         }
+        self.count(key, name, Activity::of_acknowledgements(acked));
         self.state.dirty.bytes += dirty::SETTLED_ENTRY_BYTES * settlements.len();
         Ok(Reply::Settled(results))
     }
@@ -122,7 +121,7 @@ impl Group {
             self.release(id, deliveries);
             return Settled::Parked;
         };
-        let delay_ms = delay_ms.unwrap_or_else(|| policy.backoff_ms(deliveries));
+        let delay_ms = delay_ms.unwrap_or_else(|| policy.delay_ms(id, deliveries));
         self.release_until(now_ms.saturating_add(delay_ms), id, deliveries);
         Settled::Done
     }

@@ -52,9 +52,8 @@ impl ApplyContext<'_> {
         let last_id = start_id(stream, start);
         let added = stream.entries_added;
         let group = stream.group_mut(name).ok_or_else(|| Refusal::no_group_for_key(key, name))?;
-        group.last_id = last_id;
+        group.move_to(last_id);
         group.entries_read = entries_read.map(|read| read.min(added));
-        group.changed = true;
         self.events.push(Event::GroupMoved { key: key.clone(), group: name.clone() });
         Ok(Reply::Ok)
     }
@@ -94,7 +93,7 @@ impl ApplyContext<'_> {
             self.events.push(Event::ConsumerDeleted { key: key.clone(), group: name.clone() });
         }
         if given_back > 0 {
-            self.events.push(Event::Released { key: key.clone(), group: name.clone() });
+            self.wake_readers(key, name);
         }
         self.state.update_upkeep(key);
         Ok(Reply::Count(dropped.unwrap_or(0)))

@@ -5,7 +5,6 @@ use bytes::Bytes;
 
 use crate::api::command::{Nack, NackMode};
 use crate::api::error::{Fault, Refusal};
-use crate::api::event::Event;
 use crate::api::limits::DELIVERIES_MAX;
 use crate::api::reply::Reply;
 use crate::shard::dirty;
@@ -49,7 +48,7 @@ impl ApplyContext<'_> {
                 None => group.release(*id, deliveries),
                 Some(policy) => {
                     let step_ms = match nack.mode {
-                        NackMode::Fail => policy.backoff_ms(deliveries),
+                        NackMode::Fail => policy.delay_ms(*id, deliveries),
                         NackMode::Silent | NackMode::Fatal => 0,
                     };
                     let due_ms = now_ms.saturating_add(delay_ms.unwrap_or(step_ms));
@@ -71,9 +70,7 @@ impl ApplyContext<'_> {
         stream.put_group(&nack.group, group);
         self.give_up(&nack.key, &nack.group, &given_up)?;
         if released > 0 {
-            let key = nack.key.clone();
-            let group = nack.group.clone();
-            self.events.push(Event::Released { key, group });
+            self.wake_readers(&nack.key, &nack.group);
             self.state.dirty.bytes += dirty::PENDING_ENTRY_BYTES * nack.ids.len();
         }
         Ok(Reply::Count(released))

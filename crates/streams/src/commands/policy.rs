@@ -4,9 +4,10 @@ use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::command::GroupStart;
+use crate::api::controls::{Controls, Pause};
 use crate::api::error::Refusal;
 use crate::api::event::Event;
-use crate::api::limits::{NAME_BYTES_MAX, UPKEEP_ENTRIES_MAX};
+use crate::api::limits::{NAME_BYTES_MAX, ORDER_FIELD_BYTES_MAX, UPKEEP_ENTRIES_MAX};
 use crate::api::policy::Fate;
 use crate::api::policy::{DeadLetter, Policy};
 use crate::api::reply::Reply;
@@ -30,9 +31,13 @@ impl ApplyContext<'_> {
         if let Some(policy) = policy {
             policy.check(key)?;
         }
-        group.policy = policy.map(|policy| policy.compact().into());
-        group.changed = true;
-        self.state.dirty.bytes += dirty::RECORD_BYTES;
+        let field_before = group.order_field().cloned();
+        group.set_policy(policy.map(|policy| policy.compact().into()));
+        let reordered = match group.order_field() == field_before.as_ref() {
+            true => 0,
+            false => group.pending.len() + group.blocked_count() as usize,
+        };
+        self.state.dirty.bytes += dirty::RECORD_BYTES + dirty::ORDERED_ENTRY_BYTES * reordered;
         self.state.update_upkeep(key);
         self.events.push(Event::PolicySet { key: key.clone(), group: name.clone() });
         Ok(Reply::Ok)
@@ -47,7 +52,7 @@ impl ApplyContext<'_> {
     ) -> Outcome {
         policy.check(key)?;
         let group = self.state.stream(key).and_then(|stream| stream.groups.get(name));
-        if group.is_some_and(|group| group.policy.as_deref() == Some(policy)) {
+        if group.and_then(|group| group.policy.as_ref()).is_some_and(|own| own.meets(policy)) {
             return Ok(Reply::Count(0));
         }
         self.group_create(key, name, start, true, None)?;
@@ -57,16 +62,21 @@ impl ApplyContext<'_> {
 
     /// Does what is due in a group, for up to [`UPKEEP_ENTRIES_MAX`] entries: gives back those of
     /// deleted consumers and, among `ids`, gives up those that were delivered too often and forgets
-    /// those that the stream no longer has. Returns the number of entries changed.
+    /// those that the stream no longer has. Also reads unknown keys, and removes a pause whose time
+    /// is over. Returns the number of changes.
     pub(super) fn group_due(&mut self, key: &Bytes, name: &Bytes, ids: &[EntryId]) -> Outcome {
         let Self { now_ms, blocks, .. } = *self;
         let rules = self.state.rules;
         let Some(stream) = self.state.stream_mut(key) else { return Ok(Reply::Count(0)) };
         let Some(mut group) = stream.take_group(name) else { return Ok(Reply::Count(0)) };
         let mut done = group.give_back(now_ms, UPKEEP_ENTRIES_MAX);
-        let given_back = done > 0;
-        let mut given_up = Vec::new();
         let mut budget = BlockBudget::default();
+        if group.is_pause_over(now_ms) {
+            group.set_pause(Pause::None, now_ms);
+            done += 1;
+        }
+        let wakes = done > 0 || group.waits_for_pending();
+        let mut given_up = Vec::new();
         for id in ids {
             let Some(pending) = group.pending.get(id).copied() else { continue };
             let position = pending.claim_position(*id).zip(group.deadlines(rules));
@@ -81,20 +91,26 @@ impl ApplyContext<'_> {
                 given_up.push(GivenUp { id: *id, deliveries: pending.deliveries, reason });
             }
         }
+        let keys_max = UPKEEP_ENTRIES_MAX as u64;
+        done += group.read_unknown_keys(stream, blocks, &mut budget, keys_max)? as usize;
         stream.put_group(name, group);
         done += self.give_up(key, name, &given_up)?;
         self.state.dirty.bytes += dirty::PENDING_ENTRY_BYTES * done;
         self.state.update_upkeep(key);
-        if given_back {
-            self.events.push(Event::Released { key: key.clone(), group: name.clone() });
+        if wakes && done > 0 {
+            self.wake_readers(key, name);
         }
         Ok(Reply::Count(done as u64))
     }
 }
 
 impl Policy {
-    /// Checks the dead-letter stream for a group of the stream `key`.
+    /// Checks the field of ORDERBY, and the dead-letter stream for a group of the stream `key`.
     pub(super) fn check(&self, key: &Bytes) -> Result<(), Refusal> {
+        let field = self.controls.order_by.as_ref();
+        if field.is_some_and(|field| field.len() > ORDER_FIELD_BYTES_MAX) {
+            return Err(Refusal::NameTooLong);
+        }
         match self.dead_letter.as_ref().map(|dead| &dead.key) {
             Some(dead) if dead.len() > NAME_BYTES_MAX => Err(Refusal::NameTooLong),
             Some(dead) if dead == key => Err(Refusal::DeadLetterIsSource),
@@ -111,6 +127,8 @@ impl Policy {
             deliveries_max: dead.deliveries_max,
             key: Bytes::copy_from_slice(&dead.key),
         };
-        Self { dead_letter: self.dead_letter.as_ref().map(compact), ..self.clone() }
+        let order_by = self.controls.order_by.as_deref().map(Bytes::copy_from_slice);
+        let controls = Controls { order_by, ..self.controls };
+        Self { dead_letter: self.dead_letter.as_ref().map(compact), controls, ..self.clone() }
     }
 }

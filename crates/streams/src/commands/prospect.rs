@@ -12,6 +12,7 @@ use crate::api::limits::CLAIM_DELETED_MAX;
 use crate::api::policy::Fate;
 use crate::api::rules::Rules;
 use crate::data::group::{ConsumerNumber, Group};
+use crate::data::stream::Stream;
 use crate::shard::view::View;
 
 /// The most pending entries that a claim of `entries_max` entries examines.
@@ -49,7 +50,7 @@ pub(super) fn redeliveries(
 /// Whether a pending entry is ahead of its group, which was moved back. The group comes to it as a
 /// new entry, so it isn't delivered again before that.
 pub(super) fn is_ahead(group: &Group, rules: Rules, id: EntryId) -> bool {
-    id > group.last_id && group.strict_deadlines(rules).is_some()
+    id > group.last_id && (group.strict_deadlines(rules).is_some() || group.waits_for_pending())
 }
 
 /// A consumer's pending entries after an id.
@@ -78,7 +79,7 @@ pub(super) fn stream_with_last(view: View<'_>, read: &ReadGroup) -> Option<usize
 
 /// The fate of the first pending entry that a read delivers, in a group that gives entries up.
 fn first_fate(view: View<'_>, group: &Group, read: &ReadGroup, from: ReadFrom) -> Option<Fate> {
-    group.dead_letter_key()?;
+    group.dead_letter_key().filter(|_| !group.is_paused(view.now_ms()))?;
     let rules = view.rules();
     match from {
         ReadFrom::New => {
@@ -122,7 +123,7 @@ pub(crate) fn prospect(view: View<'_>, read: &ReadGroup) -> Result<Prospect, Ref
     })
 }
 
-/// Whether the read would deliver an entry or create its consumer.
+/// Whether the read would deliver or block an entry, or create its consumer.
 pub(crate) fn would_deliver(view: View<'_>, read: &ReadGroup) -> Result<bool, Refusal> {
     check_groups(view, read)?;
     let claimable = claimable_ms(view, read).is_some_and(|at_ms| at_ms <= view.now_ms());
@@ -132,7 +133,11 @@ pub(crate) fn would_deliver(view: View<'_>, read: &ReadGroup) -> Result<bool, Re
             let Some(group) = stream.groups.get(&read.group) else { return false };
             let Some(consumer) = group.consumer(&read.consumer) else { return true };
             match from {
-                ReadFrom::New => stream.length > 0 && stream.last_live_id() > group.last_id,
+                _ if group.is_paused(view.now_ms()) => false,
+                ReadFrom::New => {
+                    let has_unread = stream.length > 0 && stream.last_live_id() > group.last_id;
+                    group.new_count(has_unread.into()) > 0
+                }
                 ReadFrom::History(after) => {
                     let later = (Bound::Excluded(*after), Bound::Unbounded);
                     consumer.pending.range(later).next().is_some()
@@ -149,16 +154,27 @@ pub(crate) fn claimable_ms(view: View<'_>, read: &ReadGroup) -> Option<u64> {
     let first = |(key, _): &(Bytes, ReadFrom)| {
         let stream = view.stream(key)?;
         let group = stream.groups.get(&read.group)?;
-        let Some(idle_ms) = read.claim_idle_ms else {
-            let deadlines = group.deadlines(view.rules()).filter(|_| !read.no_ack)?;
-            return deadlines.next_ms(Fate::delivered(read.defers_last));
-        };
-        if let Some(deadlines) = group.claim_deadlines(view.rules()) {
-            return deadlines.next_claim_ms(idle_ms, read.defers_last);
-        }
-        let mut order = group.claim_order.iter().take(scans_max(0));
-        let first = order.find(|position| position.id <= stream.last_id)?;
-        Some(first.claimable_ms(idle_ms))
+        let at_ms = next_redelivery_ms(view.rules(), stream, group, read)?;
+        Some(at_ms.max(group.paused_until_ms.unwrap_or(0)))
     };
     new.filter_map(first).min()
+}
+
+/// [`claimable_ms`] for one stream, whether or not its group is paused.
+fn next_redelivery_ms(
+    rules: Rules,
+    stream: &Stream,
+    group: &Group,
+    read: &ReadGroup,
+) -> Option<u64> {
+    let Some(idle_ms) = read.claim_idle_ms else {
+        let deadlines = group.deadlines(rules).filter(|_| !read.no_ack)?;
+        return deadlines.next_ms(Fate::delivered(read.defers_last));
+    };
+    if let Some(deadlines) = group.claim_deadlines(rules) {
+        return deadlines.next_claim_ms(idle_ms, read.defers_last);
+    }
+    let mut order = group.claim_order.iter().take(scans_max(0));
+    let first = order.find(|position| position.id <= stream.last_id)?;
+    Some(first.claimable_ms(idle_ms))
 }

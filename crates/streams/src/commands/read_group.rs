@@ -1,6 +1,8 @@
 //! XREADGROUP: delivers new entries, or the consumer's own pending ones. Before new entries come
 //! pending ones that another consumer let lie: with CLAIM those that have been pending for long, in
-//! a group with a policy those that are due.
+//! a group with a policy those that are due. A paused group delivers nothing.
+
+mod ordered;
 
 use base::EntryId;
 use bytes::Bytes;
@@ -103,13 +105,21 @@ impl ApplyContext<'_> {
             exhausted: Vec::new(),
             has_last: false,
             redelivered: 0,
+            ordered: 0,
         };
         let entries = match from {
+            _ if reader.group.is_paused(now_ms) => Vec::new(),
             ReadFrom::New => reader.deliver_new(read)?,
             ReadFrom::History(after) => reader.deliver_history(read, after)?,
         };
-        let Reader { exhausted, has_last, redelivered, .. } = reader;
+        let Reader { exhausted, has_last, redelivered, ordered, .. } = reader;
+        // The read may have dropped a pending entry that is gone.
+        let is_awaited = group.waits_for_pending();
         stream.put_group(&read.group, group);
+        if is_awaited {
+            self.wake_readers(key, &read.group);
+        }
+        self.state.dirty.bytes += dirty::ORDERED_ENTRY_BYTES * ordered;
         self.count(key, &read.group, Activity::of_deliveries(entries.len(), redelivered));
         if created {
             self.state.dirty.bytes += dirty::RECORD_BYTES + read.consumer.len();
@@ -146,18 +156,34 @@ struct Reader<'a> {
     has_last: bool,
     /// How many of its entries were delivered before.
     redelivered: usize,
+    /// How many keys it has read for the group's order.
+    ordered: usize,
 }
 
 impl Reader<'_> {
     fn deliver_new(&mut self, read: &ReadGroup) -> Result<Vec<Delivered>, Fault> {
-        let streams = read.streams.len();
-        let mut delivered = self.deliver_again(read, entries_max(read.count, streams))?;
-        let Some(mut range) = RangeRead::after(self.group.last_id, read.count, streams) else {
-            return Ok(delivered);
+        let entries_max = entries_max(read.count, self.streams);
+        let mut delivered = self.deliver_again(read, entries_max)?;
+        let new_max = (entries_max - delivered.len() as u64).min(self.group.room());
+        let ids = match self.group.is_ordered() {
+            true => self.deliver_in_order(read, new_max)?,
+            false => self.deliver_next(read, new_max)?,
         };
-        range.entries_max -= delivered.len() as u64;
-        let ids = range.ids(self.stream, self.blocks, self.budget)?;
-        let Some(last) = ids.last() else { return Ok(delivered) };
+        if !read.no_ack && !ids.is_empty() {
+            self.group.set_active(self.consumer, self.now_ms);
+        }
+        let previous = read.claim_idle_ms.map(|_| PreviousDelivery::default());
+        delivered.extend(ids.into_iter().map(|id| (id, previous)));
+        Ok(delivered)
+    }
+
+    /// Delivers the entries that follow the group's position.
+    fn deliver_next(&mut self, read: &ReadGroup, entries_max: u64) -> Result<Vec<EntryId>, Fault> {
+        let Some(range) = RangeRead::after(self.group.last_id, read.count, self.streams) else {
+            return Ok(Vec::new());
+        };
+        let ids = RangeRead { entries_max, ..range }.ids(self.stream, self.blocks, self.budget)?;
+        let Some(last) = ids.last() else { return Ok(ids) };
         self.group.entries_read = entries_read_after(self.stream, self.group, &ids);
         self.group.last_id = *last;
         self.group.changed = true;
@@ -167,11 +193,8 @@ impl Reader<'_> {
                 // anew.
                 self.group.set_pending(*id, Pending::of(self.consumer, self.now_ms, 1));
             }
-            self.group.set_active(self.consumer, self.now_ms);
         }
-        let previous = read.claim_idle_ms.map(|_| PreviousDelivery::default());
-        delivered.extend(ids.into_iter().map(|id| (id, previous)));
-        Ok(delivered)
+        Ok(ids)
     }
 
     /// Claims pending entries of any consumer for this one.
@@ -199,6 +222,10 @@ impl Reader<'_> {
                 continue;
             }
             if is_ahead(self.group, self.rules, id) {
+                // A group that waits for its pending entries might never come to this one.
+                if self.group.waits_for_pending() {
+                    self.group.drop_pending(id);
+                }
                 continue;
             }
             let idle_ms = before.idle_ms(self.now_ms);

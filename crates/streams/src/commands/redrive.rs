@@ -1,17 +1,18 @@
 //! XGROUP REDRIVE: dead letters become pending again, with delivery count 0, for the groups that
-//! gave them up, and leave the dead-letter stream.
+//! gave them up, and leave the dead-letter stream. In a group with ORDERBY they become blocked
+//! instead, and are delivered when their keys are free.
 
 use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::command::Add;
 use crate::api::error::{Fault, Refusal, Stop};
-use crate::api::event::Event;
 use crate::api::limits::REDRIVE_ENTRIES_MAX;
 use crate::api::policy::{RedriveRange, Redriven};
 use crate::api::reply::{Deleted, Reply};
 use crate::data::budget::ReadBudget;
 use crate::data::group::Group;
+use crate::data::order::{Key, Stage};
 use crate::data::range::RangeRead;
 use crate::shard::dirty;
 
@@ -121,7 +122,9 @@ impl ApplyContext<'_> {
             Found::Other => return Ok(Deleted::Kept),
             Found::DeadLetter(origin) => origin,
         };
-        let Some(group) = self.group_of(&origin) else { return Ok(Deleted::Kept) };
+        let Some(group) = self.group_of(&origin).filter(|group| group.may_block()) else {
+            return Ok(Deleted::Kept);
+        };
         let last_delivered = group.last_id;
         if self.has_entry(&origin, key, id)? {
             self.make_due(&origin, origin.id);
@@ -160,11 +163,14 @@ impl ApplyContext<'_> {
     fn make_due(&mut self, origin: &ReadStory, id: EntryId) {
         let stream = self.state.stream_mut(&origin.stream);
         if let Some(group) = stream.and_then(|stream| stream.group_mut(&origin.group)) {
-            group.release_until(self.now_ms, id, 0);
+            let is_passed = id <= group.last_id;
+            if group.order_field().is_none() || !is_passed || group.pending.get(&id).is_some() {
+                group.release_until(self.now_ms, id, 0);
+            } else if !group.is_unfinished(id) {
+                group.order_mut().insert(id, Key::Unknown, Stage::Blocked);
+            }
         }
         self.state.dirty.bytes += dirty::PENDING_ENTRY_BYTES;
-        let key = origin.stream.clone();
-        let group = origin.group.clone();
-        self.events.push(Event::Released { key, group });
+        self.wake_readers(&origin.stream, &origin.group);
     }
 }

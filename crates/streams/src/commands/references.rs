@@ -1,5 +1,5 @@
 //! XDELEX and XACKDEL, and what deleting an entry means to the groups that refer to it. A group
-//! refers to an entry that it has yet to read, or that is pending in it.
+//! refers to an entry that it has yet to read, or that is blocked or pending in it.
 
 use base::EntryId;
 use bytes::Bytes;
@@ -30,9 +30,11 @@ impl ApplyContext<'_> {
             return Ok(Reply::Deleted(vec![Deleted::Missing; ids.len()]));
         };
         let mut done = Vec::with_capacity(ids.len());
+        let waiting = stream.groups_waiting_for(ids, references);
         for id in ids {
             done.push(stream.delete_with(blocks, *id, references, losses)?);
         }
+        waiting.iter().for_each(|name| self.wake_readers(key, name));
         self.note_deleted(key, ids.len(), done.contains(&Deleted::Done));
         Ok(Reply::Deleted(done))
     }
@@ -48,9 +50,10 @@ impl ApplyContext<'_> {
         let losses = self.losses(key);
         let missing = || Ok(Reply::Deleted(vec![Deleted::Missing; ids.len()]));
         let Some(stream) = self.state.stream_mut(key) else { return missing() };
-        if !stream.groups.contains_key(group) {
+        let Some(waits) = stream.groups.get(group).map(Group::waits_for_pending) else {
             return missing();
-        }
+        };
+        let waiting = stream.groups_waiting_for(ids, references);
         let mut done = Vec::with_capacity(ids.len());
         let mut any = false;
         for id in ids {
@@ -72,6 +75,10 @@ impl ApplyContext<'_> {
         let acked = done.iter().filter(|it| **it != Deleted::Missing).count();
         self.count(key, group, Activity::of_acknowledgements(acked));
         self.note_deleted(key, ids.len(), any);
+        if acked > 0 {
+            let own = waits.then_some(group);
+            waiting.iter().chain(own).for_each(|name| self.wake_readers(key, name));
+        }
         Ok(Reply::Deleted(done))
     }
 
@@ -106,22 +113,34 @@ impl Stream {
         Ok(if existed { Deleted::Done } else { Deleted::Missing })
     }
 
+    /// The groups that may deliver more once a deletion has removed its references. They need an
+    /// event of their own: a deletion of entries that are gone already has none.
+    fn groups_waiting_for(&self, ids: &[EntryId], references: References) -> Vec<Bytes> {
+        if references != References::Delete {
+            return Vec::new();
+        }
+        let waits = |group: &Group| {
+            group.waits_for_pending() && ids.iter().any(|id| group.pending.get(id).is_some())
+        };
+        let waiting = self.groups.iter().filter(|(_, group)| waits(group));
+        waiting.map(|(name, _)| name.clone()).collect()
+    }
+
     fn is_pending(&self, id: EntryId) -> bool {
         self.groups.values().any(|group| group.pending.get(&id).is_some())
     }
 
     /// Whether a group refers to an entry.
     pub(super) fn is_referenced(&self, id: EntryId) -> bool {
-        let refers = |group: &Group| group.last_id < id || group.pending.get(&id).is_some();
+        let refers = |group: &Group| group.last_id < id || group.is_unfinished(id);
         self.groups.values().any(refers)
     }
 
     /// The first id that a group may refer to, and the last id that every group has read.
     pub(super) fn referenced_from(&self) -> (EntryId, EntryId) {
         let read = self.groups.values().map(|group| group.last_id).min().unwrap_or(EntryId::MAX);
-        let first = |group: &Group| group.pending.first().map(|(id, _)| *id);
-        let pending = self.groups.values().filter_map(first).min();
-        (pending.unwrap_or(EntryId::MAX).min(read.next().unwrap_or(EntryId::MAX)), read)
+        let unfinished = self.groups.values().filter_map(Group::first_unfinished).min();
+        (unfinished.unwrap_or(EntryId::MAX).min(read.next().unwrap_or(EntryId::MAX)), read)
     }
 
     /// The ids from `first` to `last` that are pending in any group, without duplicates.

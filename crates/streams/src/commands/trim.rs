@@ -219,7 +219,10 @@ impl Stream {
             true
         })?;
         if let (Some(first), Some(last)) = (removed.first(), removed.last()) {
-            self.lose_unread(blocks, *first..=*last, losses)?;
+            // ACKED keeps the blocked entries between these two, and removes none that is unread.
+            if trim.references != References::Acked {
+                self.lose_unread(blocks, *first..=*last, losses)?;
+            }
             self.delete_positions(blocks, span, cut, left)?;
         }
         if trim.references == References::Delete {

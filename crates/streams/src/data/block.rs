@@ -192,6 +192,13 @@ impl RawEntry<'_> {
         Texts::of_encoded(self.texts_count, encoded)
     }
 
+    /// The value of its first field with this name.
+    pub(crate) fn value(&self, name: &[u8]) -> Option<&[u8]> {
+        let mut texts = each_text(self.texts);
+        let mut fields = std::iter::from_fn(|| texts.next().zip(texts.next()));
+        fields.find(|(own, _)| *own == name).map(|(_, value)| value)
+    }
+
     /// Its size in a RESP2 reply.
     pub(crate) fn resp_bytes(&self) -> u64 {
         let lengths = each_text(self.texts).map(|text| text.len() as u64);

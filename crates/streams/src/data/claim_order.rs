@@ -9,6 +9,8 @@
 //! The entries of each line, a *run*, have the same [`DeliveryCount`]. All of them wait for equally
 //! long under a policy, so a run is sorted by deadline, too: deadlines need no index of their own,
 //! and a new policy changes nothing here. Readers merge the runs, of which there are few.
+//!
+//! With JITTER, each run of delivered entries is divided by their [lanes](super::jitter).
 
 use std::collections::BTreeSet;
 use std::collections::btree_set::Range;
@@ -17,6 +19,8 @@ use std::iter::Peekable;
 use base::EntryId;
 
 use crate::api::limits::{DELIVERIES_MAX, POLICY_DELIVERIES_MAX};
+
+use super::jitter;
 
 /// How often an entry was delivered, as far as a policy can tell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -79,35 +83,70 @@ impl ClaimPosition {
 
 /// The positions of all pending entries.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct ClaimOrder(BTreeSet<ClaimPosition>);
+pub(crate) struct ClaimOrder {
+    /// Has all released entries, whose turns include their jitter. Without JITTER it is the only lane.
+    first_lane: Lane,
+    further_lanes: Vec<Lane>,
+}
+
+type Lane = BTreeSet<ClaimPosition>;
 
 impl ClaimOrder {
     pub(crate) fn insert(&mut self, position: ClaimPosition) {
-        self.0.insert(position);
+        self.lane_of(position).insert(position);
     }
 
     pub(crate) fn remove(&mut self, position: ClaimPosition) {
-        self.0.remove(&position);
+        self.lane_of(position).remove(&position);
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.0.len()
+        self.lanes().map(Lane::len).sum()
     }
 
-    /// The runs of both kinds, each in ascending order. None is empty.
+    /// Divides the positions among this many lanes, unless they are.
+    pub(super) fn set_lanes(&mut self, count: usize) {
+        if self.lanes().count() == count {
+            return;
+        }
+        let divided = Self { first_lane: Lane::new(), further_lanes: vec![Lane::new(); count - 1] };
+        let before = std::mem::replace(self, divided);
+        before.lanes().flatten().for_each(|position| self.insert(*position));
+    }
+
+    fn lanes(&self) -> impl Iterator<Item = &Lane> {
+        std::iter::once(&self.first_lane).chain(&self.further_lanes)
+    }
+
+    fn lane_of(&mut self, position: ClaimPosition) -> &mut Lane {
+        if self.further_lanes.is_empty() || position.kind == Kind::Released {
+            return &mut self.first_lane;
+        }
+        match jitter::lane(position.id, position.count).checked_sub(1) {
+            Some(further) => &mut self.further_lanes[further as usize],
+            None => &mut self.first_lane,
+        }
+    }
+
+    /// The runs of both kinds, each in ascending order. None is empty, and the released ones come
+    /// first.
     pub(crate) fn runs(&self) -> impl Iterator<Item = Run<'_>> {
+        self.lanes().flat_map(Self::runs_of)
+    }
+
+    fn runs_of(lane: &Lane) -> impl Iterator<Item = Run<'_>> {
         let mut from = Some((Kind::Released, DeliveryCount::MIN));
         std::iter::from_fn(move || {
             let (kind, count) = from?;
             let first = ClaimPosition { kind, count, at: 0, id: EntryId::MIN };
-            let ClaimPosition { kind, count, .. } = *self.0.range(first..).next()?;
+            let ClaimPosition { kind, count, .. } = *lane.range(first..).next()?;
             from = match (kind, count) {
                 (Kind::Released, DeliveryCount::MAX) => Some((Kind::Delivered, DeliveryCount::MIN)),
                 (Kind::Delivered, DeliveryCount::MAX) => None,
                 _ => Some((kind, DeliveryCount(count.0 + 1))),
             };
             let end = |at, id| ClaimPosition { kind, count, at, id };
-            let positions = self.0.range(end(0, EntryId::MIN)..=end(u64::MAX, EntryId::MAX));
+            let positions = lane.range(end(0, EntryId::MIN)..=end(u64::MAX, EntryId::MAX));
             Some(Run { kind, count, positions })
         })
     }

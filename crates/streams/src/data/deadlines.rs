@@ -31,7 +31,7 @@ impl<'a> Deadlines<'a> {
         fates: &'static [Fate],
         now_ms: u64,
     ) -> impl Iterator<Item = (EntryId, Fate)> + use<'a> {
-        let all = merge(self.runs(fates), move |position| self.due_ms(position));
+        let all = merge(self.runs(fates), move |position| (self.due_ms(position), position));
         let due = all.take_while(move |position| self.due_ms(*position) <= now_ms);
         due.filter_map(move |position| Some((position.id, self.fate(position.count)?)))
     }
@@ -44,14 +44,13 @@ impl<'a> Deadlines<'a> {
 
     /// What happens to an entry in this position at `now_ms`; `None` if it isn't due.
     pub(crate) fn fate_at(self, position: ClaimPosition, now_ms: u64) -> Option<Fate> {
-        let ClaimPosition { kind, count, .. } = position;
-        let is_due = self.wait_ms(kind, count).is_some() && self.due_ms(position) <= now_ms;
-        self.fate(count).filter(|_| is_due)
+        let is_due = self.falls_due(position.kind) && self.due_ms(position) <= now_ms;
+        self.fate(position.count).filter(|_| is_due)
     }
 
     /// When an entry in this position falls due; `None` if nothing happens to it by itself.
     pub(crate) fn due_of(self, position: ClaimPosition, now_ms: u64) -> Option<Due> {
-        self.wait_ms(position.kind, position.count)?;
+        self.wait_ms(position)?;
         let in_ms = self.due_ms(position).saturating_sub(now_ms);
         Some(Due { in_ms, fate: self.fate(position.count)? })
     }
@@ -95,7 +94,7 @@ impl<'a> Deadlines<'a> {
             Kind::Released if self.fate(position.count) == Some(Fate::GiveUp) => None,
             Kind::Released => Some(position.at),
             Kind::Delivered => {
-                Some(position.at.saturating_add(min_idle_ms.max(self.backoff_ms(position.count))))
+                Some(position.at.saturating_add(min_idle_ms.max(self.delay_ms(position))))
             }
         }
     }
@@ -109,7 +108,7 @@ impl<'a> Deadlines<'a> {
     fn runs(self, fates: &'static [Fate]) -> impl Iterator<Item = Run<'a>> + use<'a> {
         self.order.runs().filter(move |run| {
             self.fate(run.count).is_some_and(|fate| fates.contains(&fate))
-                && self.wait_ms(run.kind, run.count).is_some()
+                && self.falls_due(run.kind)
         })
     }
 
@@ -130,13 +129,19 @@ impl<'a> Deadlines<'a> {
         self.rules.are_strict() && self.fate(count) == Some(Fate::GiveUp)
     }
 
-    fn backoff_ms(self, count: DeliveryCount) -> u64 {
-        if self.skips_delay(count) { 0 } else { self.policy.backoff_ms(count.deliveries()) }
+    fn delay_ms(self, position: ClaimPosition) -> u64 {
+        let ClaimPosition { count, id, .. } = position;
+        if self.skips_delay(count) { 0 } else { self.policy.delay_ms(id, count.deliveries()) }
+    }
+
+    /// Whether entries of this kind have a deadline.
+    fn falls_due(self, kind: Kind) -> bool {
+        kind == Kind::Released || self.policy.ack_wait_ms.is_some()
     }
 
     /// How long after the time in its position an entry falls due; `None` is never.
-    fn wait_ms(self, kind: Kind, count: DeliveryCount) -> Option<u64> {
-        match kind {
+    fn wait_ms(self, position: ClaimPosition) -> Option<u64> {
+        match position.kind {
             // The turn of a released entry is its deadline.
             Kind::Released => Some(0),
             Kind::Delivered if is_planted(Bug::DueEarly) => {
@@ -145,7 +150,7 @@ impl<'a> Deadlines<'a> {
             Kind::Delivered => self
                 .policy
                 .ack_wait_ms
-                .map(|wait_ms| wait_ms.saturating_add(self.backoff_ms(count))),
+                .map(|wait_ms| wait_ms.saturating_add(self.delay_ms(position))),
         }
     }
 
@@ -153,7 +158,7 @@ impl<'a> Deadlines<'a> {
         if position.kind == Kind::Released && self.skips_delay(position.count) {
             return 0;
         }
-        let wait_ms = self.wait_ms(position.kind, position.count);
+        let wait_ms = self.wait_ms(position);
         position.at.saturating_add(wait_ms.unwrap_or(u64::MAX))
     }
 }

@@ -17,6 +17,7 @@ use crate::api::rules::Rules;
 use super::chunks::ChunkMap;
 use super::claim_order::{ClaimOrder, ClaimPosition, DeliveryCount, Kind};
 use super::deadlines::Deadlines;
+use super::order::Order;
 
 /// Pending entries in a chunk, which a checkpoint writes as a whole.
 pub(crate) const PENDING_CHUNK_ITEMS: usize = 128;
@@ -136,7 +137,12 @@ pub(crate) struct Group {
     pub(crate) consumers: ChunkMap<ConsumerNumber, Consumer, CONSUMER_CHUNK_ITEMS>,
     pub(crate) names: BTreeMap<Bytes, ConsumerNumber>,
     pub(crate) consumer_next: u64,
+    /// [`Group::set_policy`] changes it, together with what is derived from it.
     pub(crate) policy: Option<Arc<Policy>>,
+    /// The keys of pending and blocked entries. `None` is the same as an empty order.
+    pub(crate) order: Option<Box<Order>>,
+    /// The time at which the group's pause ends, or has ended.
+    pub(crate) paused_until_ms: Option<u64>,
     /// Entries that were removed before the group had handled them: see [`super::losses`].
     pub(crate) lost_count: u64,
     /// Deleted consumers that still have entries to give back. They have no name any more.
@@ -195,6 +201,8 @@ impl Group {
             if before.owner != pending.owner {
                 self.forget_owned(before.owner, id);
             }
+        } else {
+            self.order_pending(id);
         }
         if let Some(position) = pending.claim_position(id) {
             self.claim_order.insert(position);
@@ -211,6 +219,7 @@ impl Group {
         let Some(pending) = self.pending.remove(&id) else { return false };
         self.leave_claim_order(id, &pending);
         self.forget_owned(pending.owner, id);
+        self.free_key(id);
         true
     }
 
@@ -242,6 +251,9 @@ impl Group {
         let owner = Owner::Released { turn: due_ms };
         let delivered_ms = before.map_or(0, |number| number.0 + 1);
         self.set_pending(id, Pending::new(owner, delivered_ms, deliveries));
+        if is_planted(Bug::KeyNotBlocked) {
+            self.free_key(id);
+        }
     }
 
     /// The number of released entries.
@@ -343,9 +355,15 @@ impl Group {
         items.iter().all(&mut name) && self.consumers.load(chunk, items)
     }
 
-    /// Derives the claim order and the consumers' ids from the pending entries of a checkpoint.
-    /// Returns `false` if the consumer of an entry is missing.
+    /// Derives what a checkpoint leaves out. Returns `false` if its parts contradict each other.
     pub(crate) fn link(&mut self) -> bool {
+        self.claim_order.set_lanes(self.lanes_count());
+        self.link_pending() && self.link_order()
+    }
+
+    /// Derives the claim order and the consumers' ids from the pending entries. Returns `false` if
+    /// the consumer of an entry is missing.
+    fn link_pending(&mut self) -> bool {
         let Self { pending, claim_order, consumers, .. } = self;
         pending.iter().all(|(id, pending)| {
             if let Some(position) = pending.claim_position(*id) {

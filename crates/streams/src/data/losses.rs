@@ -1,7 +1,8 @@
 //! Counts the entries that were trimmed or deleted before a group with a policy had handled them.
 //!
-//! An entry that the group has yet to read is counted when it is removed. A pending one is counted
-//! when it leaves the pending list, because until then its worker may still acknowledge it.
+//! An entry that the group has yet to read, or that is blocked, is counted when it is removed. A
+//! pending one is counted when it leaves the pending list, because until then its worker may still
+//! acknowledge it.
 
 use std::ops::RangeInclusive;
 
@@ -14,6 +15,7 @@ use crate::api::rules::Rules;
 use super::block::Blocks;
 use super::group::Group;
 use super::index_page::{Folded, PageSummary};
+use super::order::Stage;
 use super::section::Span;
 use super::stream::Stream;
 
@@ -38,6 +40,14 @@ impl Group {
             self.add_lost(1);
         }
         was_pending
+    }
+
+    /// Removes blocked entries that the stream no longer has.
+    pub(crate) fn lose_blocked(&mut self, ids: &[EntryId]) {
+        ids.iter().for_each(|id| self.order_mut().remove(*id, Stage::Blocked));
+        if self.policy.is_some() {
+            self.add_lost(ids.len() as u64);
+        }
     }
 
     fn add_lost(&mut self, count: u64) {
@@ -66,6 +76,7 @@ impl Stream {
             }
         }
         self.add_lost(counts);
+        self.lose_blocked(&ids);
         Ok(())
     }
 
@@ -88,7 +99,20 @@ impl Stream {
             counts.push((name.clone(), live.into()));
         }
         self.add_lost(counts);
+        self.lose_blocked(&(first..=last));
         true
+    }
+
+    /// Removes the blocked entries in a range of ids from all groups.
+    fn lose_blocked(&mut self, ids: &RangeInclusive<EntryId>) {
+        let blocking = self.groups.iter().filter(|(_, group)| group.blocked_count() > 0);
+        let lost = blocking.map(|(name, group)| (name.clone(), group.blocked_within(ids)));
+        let lost: Vec<_> = lost.filter(|(_, ids)| !ids.is_empty()).collect();
+        for (name, ids) in lost {
+            if let Some(group) = self.group_mut(&name) {
+                group.lose_blocked(&ids);
+            }
+        }
     }
 
     /// Adds to the lost entries of the groups with these names.

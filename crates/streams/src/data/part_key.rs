@@ -9,6 +9,7 @@
 //! "s" stream 4 group 1                    its name and position
 //! "s" stream 4 group 2 chunk u64          a chunk of its pending entries
 //! "s" stream 4 group 3 chunk u64          a chunk of its consumers
+//! "s" stream 4 group 4 chunk u64          a chunk of the keys of its pending and blocked entries
 //! "s" stream 5 block u64                  a sealed block
 //! "s" stream 6 chunk u64                  a chunk of its producers' ids
 //! "s" stream 7 page u64                   a page of its block index
@@ -50,6 +51,7 @@ const PROGRESS: u8 = 255;
 const GROUP_META: u8 = 1;
 const GROUP_PENDING: u8 = 2;
 const GROUP_CONSUMERS: u8 = 3;
+const GROUP_KEYS: u8 = 4;
 
 /// A part, as its key names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,6 +64,7 @@ pub(crate) enum PartKey {
     Group(StreamNumber, GroupNumber),
     PendingChunk(StreamNumber, GroupNumber, u64),
     ConsumerChunk(StreamNumber, GroupNumber, u64),
+    KeyChunk(StreamNumber, GroupNumber, u64),
     Block(BlockKey),
     Expiry(StreamNumber),
     Watch(StreamNumber),
@@ -102,6 +105,9 @@ impl PartKey {
             Self::ConsumerChunk(stream, group, chunk) => {
                 put_chunk(&mut key, stream, group, GROUP_CONSUMERS, chunk);
             }
+            Self::KeyChunk(stream, group, chunk) => {
+                put_chunk(&mut key, stream, group, GROUP_KEYS, chunk);
+            }
             Self::Expiry(stream) => put(&mut key, stream, EXPIRY, &[]),
             Self::Watch(stream) => put(&mut key, stream, WATCH, &[]),
             Self::Block(block) => put(&mut key, block.stream, BLOCK, &[block.block.0]),
@@ -124,6 +130,7 @@ impl PartKey {
             | Self::Group(stream, _)
             | Self::PendingChunk(stream, ..)
             | Self::ConsumerChunk(stream, ..)
+            | Self::KeyChunk(stream, ..)
             | Self::Expiry(stream)
             | Self::Watch(stream)
             | Self::ProducerChunk(stream, _)
@@ -163,6 +170,7 @@ impl PartKey {
                     GROUP_META => Self::Group(stream, group),
                     GROUP_PENDING => Self::PendingChunk(stream, group, number(from)?),
                     GROUP_CONSUMERS => Self::ConsumerChunk(stream, group, number(from)?),
+                    GROUP_KEYS => Self::KeyChunk(stream, group, number(from)?),
                     _ => return Err(()),
                 }
             }

@@ -122,8 +122,8 @@ impl Stream {
             return EntryId::MAX;
         }
         let needed_from = |group: &Group| {
-            let pending = group.pending.first().map_or(EntryId::MAX, |(id, _)| *id);
-            pending.min(group.last_id.next().unwrap_or(EntryId::MAX))
+            let unfinished = group.first_unfinished().unwrap_or(EntryId::MAX);
+            unfinished.min(group.last_id.next().unwrap_or(EntryId::MAX))
         };
         let protects = |group: &&Group| group.policy.as_ref().is_some_and(|it| it.protect);
         self.groups.values().filter(protects).map(needed_from).min().unwrap_or(EntryId::MAX)
@@ -131,7 +131,12 @@ impl Stream {
 
     /// Whether the leader has to look after the stream as time passes.
     pub(crate) fn needs_upkeep(&self) -> bool {
-        let needs = |group: &Group| group.policy.is_some() || !group.leaving.is_empty();
+        let needs = |group: &Group| {
+            group.policy.is_some()
+                || !group.leaving.is_empty()
+                || group.paused_until_ms.is_some()
+                || group.blocked_count() > 0
+        };
         self.retention.is_set() || self.groups.values().any(needs)
     }
 }

@@ -16,6 +16,7 @@ use crate::data::range::RangeRead;
 use crate::data::section::Section;
 use crate::data::stream::Stream;
 use crate::data::walk::Walk;
+use crate::queries::holds::worst_keys;
 use crate::queries::info::NODES_BLOCKS_PAGED_MAX;
 use crate::shard::listed::Listed;
 use crate::shard::state::State;
@@ -94,6 +95,13 @@ impl<'a> Forecast<'a> {
                 self.add_unknown_lags(stream);
             }
             Query::Groups { .. } | Query::GroupPage { .. } => self.add_unknown_lags(stream),
+            Query::Holds { group, keys_max, .. } => {
+                let group = stream.groups.get(group).into_iter();
+                for key in group.flat_map(|group| worst_keys(group, *keys_max)) {
+                    let id = key.first_blocked;
+                    self.add_range(stream, RangeRead::range(id, id, false, 1));
+                }
+            }
             _ => {}
         }
     }

@@ -18,9 +18,9 @@ pub enum Undelivered {
     Gone,
     /// The stream is evicted, so only a read can tell.
     Unknown,
-    /// The number of entries never delivered to the group, which may be too high, and of
-    /// pending ones that its policy delivers again. Those that are due for their last delivery count
-    /// as `last` only.
+    /// The number of entries never delivered to the group that its controls may let through, which
+    /// may be too high, and of pending ones that its policy delivers again. Those that are due for
+    /// their last delivery count as `last` only.
     Entries { new: u64, due: u64, last: u64 },
 }
 
@@ -79,11 +79,13 @@ impl State {
         !self.names.contains_key(key) && self.evicted.get(key).is_some()
     }
 
-    /// The time at which the policy of a group delivers the next pending entry again.
+    /// The time at which the policy of a group delivers the next pending entry again, or at which
+    /// its pause ends.
     pub fn next_due_ms(&self, key: &[u8], group: &[u8]) -> Option<u64> {
-        // A stream with a policy is never evicted.
-        let deadlines = self.loaded(key)?.groups.get(group)?.deadlines(self.rules)?;
-        deadlines.next_ms(&[Fate::DeliverAgain, Fate::DeliverLast])
+        // A stream with a policy or a pause is never evicted.
+        let group = self.loaded(key)?.groups.get(group)?;
+        let next_ms = || group.deadlines(self.rules)?.next_ms(Fate::delivered(false));
+        group.paused_until_ms.or_else(next_ms)
     }
 
     /// The entries of a stream that the readers of a group would get at `now_ms`, up to `max` of
@@ -96,6 +98,9 @@ impl State {
             None => return Undelivered::Gone,
         };
         let Some(group) = stream.groups.get(group) else { return Undelivered::Gone };
+        if group.is_paused(now_ms) {
+            return Undelivered::Entries { new: 0, due: 0, last: 0 };
+        }
         let count_due = |fates| {
             group.deadlines(self.rules).map_or(0, |deadlines| {
                 let due = deadlines.due(fates, now_ms);
@@ -119,6 +124,6 @@ impl State {
                 _ => section.live(),
             };
         }
-        Undelivered::Entries { new: entries.min(max), due, last }
+        Undelivered::Entries { new: group.new_count(entries).min(max), due, last }
     }
 }

@@ -161,16 +161,19 @@ impl Search<'_> {
         Ok(aged.end().next().filter(|_| is_overdue))
     }
 
-    /// Finds the entries that groups give up, and groups with entries of deleted consumers.
+    /// Finds the entries that groups give up, and groups with entries of deleted consumers, with
+    /// unknown keys, or with a pause that is over.
     fn find_given_up(&mut self, stream: &Stream) -> Result<(), Fault> {
         for (name, group) in &stream.groups {
             if self.is_full() {
                 break;
             }
             let ids = self.given_up_in(stream, group)?;
-            if !group.leaving.is_empty() {
+            if group.has_unknown_keys() {
+                self.work += UPKEEP_ENTRIES_MAX;
+            } else if !group.leaving.is_empty() {
                 self.work += GIVEN_UP_MAX;
-            } else if ids.is_empty() {
+            } else if ids.is_empty() && !group.is_pause_over(self.view.now_ms()) {
                 continue;
             }
             self.propose(stream, name, ids);
@@ -181,7 +184,8 @@ impl Search<'_> {
     fn given_up_in(&mut self, stream: &Stream, group: &Group) -> Result<Vec<EntryId>, Fault> {
         let mut ids = Vec::new();
         let Some(deadlines) = group.deadlines(self.view.rules()) else { return Ok(ids) };
-        if group.pending.len() == 0 || self.view.is_dead_letter_blocked(group) {
+        let is_paused = group.is_paused(self.view.now_ms());
+        if group.pending.len() == 0 || is_paused || self.view.is_dead_letter_blocked(group) {
             return Ok(ids);
         }
         for (id, _) in deadlines.due(&[Fate::GiveUp], self.view.now_ms()).take(GIVEN_UP_MAX) {

@@ -176,7 +176,8 @@ pub(super) fn group_info(
     name: &Bytes,
     group: &Group,
 ) -> GroupInfo {
-    let lag = stream.lag(group);
+    let with_blocked = |ahead: u64| ahead.saturating_add(group.blocked_count());
+    let lag = stream.lag(group).map(with_blocked);
     GroupInfo {
         name: name.clone(),
         consumers_count: group.names.len() as u64,
@@ -184,7 +185,7 @@ pub(super) fn group_info(
         last_delivered_id: group.last_id,
         entries_read: group.entries_read,
         lag,
-        unread: if lag.is_none() { unread.of(group) } else { None },
+        unread: if lag.is_none() { unread.of(group).map(with_blocked) } else { None },
         nacked_count: Some(group.released_count()),
     }
 }

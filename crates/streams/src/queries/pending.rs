@@ -3,8 +3,10 @@
 use base::EntryId;
 use bytes::Bytes;
 
+use crate::api::controls::Pause;
 use crate::api::error::Refusal;
 use crate::api::limits::{PAGE_NAMES_BYTES, READ_BYTES_MAX, READ_ENTRIES_MAX};
+use crate::api::policy::Due;
 use crate::api::reply::{EntryRef, PendingEntry, PendingStatus, PendingSummary, Reply};
 use crate::data::group::{ConsumerNumber, Group, Owner};
 use crate::shard::view::View;
@@ -99,15 +101,25 @@ pub(super) fn page(
         let consumer = group.last_consumer_name(pending);
         names_bytes += consumer.len();
         let position = deadlines.zip(pending.claim_position(*id));
+        let due = position.and_then(|(deadlines, position)| deadlines.due_of(position, now_ms));
         list.push(PendingStatus {
             id: *id,
             consumer,
             idle_ms: matches!(pending.owner, Owner::Consumer(_)).then(|| pending.idle_ms(now_ms)),
             deliveries: pending.deliveries,
-            due: position.and_then(|(deadlines, position)| deadlines.due_of(position, now_ms)),
+            due: due.and_then(|due| after_pause(due, group.pause(now_ms))),
         });
     }
     Ok(Reply::PendingPage(list))
+}
+
+/// Nothing falls due before a pause ends.
+fn after_pause(due: Due, pause: Pause) -> Option<Due> {
+    match pause {
+        Pause::None => Some(due),
+        Pause::ForMs(left_ms) => Some(Due { in_ms: due.in_ms.max(left_ms), ..due }),
+        Pause::UntilResumed => None,
+    }
 }
 
 fn find<'a>(view: View<'a>, key: &Bytes, name: &Bytes) -> Result<&'a Group, Refusal> {

@@ -17,6 +17,9 @@ pub(crate) const PRODUCER_ID_BYTES: usize = 32;
 /// A pending entry that is added or changed.
 pub(crate) const PENDING_ENTRY_BYTES: usize = 48;
 
+/// The key of a pending or blocked entry, in a group with ORDERBY.
+pub(crate) const ORDERED_ENTRY_BYTES: usize = 12;
+
 /// A pending entry that is acknowledged, settled or dropped with its consumer.
 pub(crate) const SETTLED_ENTRY_BYTES: usize = 16;
 

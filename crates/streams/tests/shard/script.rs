@@ -1,6 +1,7 @@
 //! Script lines to commands and queries, and replies to lines. The syntax is lenient: scripts test
 //! the state machine, not the parsing of arguments.
 
+mod controls;
 mod deliveries;
 mod events;
 mod policies;
@@ -126,6 +127,7 @@ impl Words {
             "xlen" | "xrange" | "xrevrange" | "xread" | "xpending" | "xinfo" | "exists"
             | "type" | "dbsize" | "would" | "scan" | "keys" | "keyat" | "object" | "pttl"
             | "ttl" | "pexpiretime" | "expiretime" | "xpolicy" => Request::Query(self.query(&name)),
+            "xholds" => Request::Query(self.holds()),
             _ => Request::Command(self.command(&name)),
         }
     }
@@ -298,7 +300,7 @@ impl Words {
             "setpolicy" => Command::SetPolicy { key, group, policy: self.policy() },
             "createconsumer" => Command::ConsumerCreate { key, group, consumer: self.bytes() },
             "delconsumer" => Command::ConsumerDelete { key, group, consumer: self.bytes() },
-            _ => panic!("no such subcommand: {what}"),
+            _ => self.control_command(&what, key, group),
         }
     }
 
@@ -569,6 +571,7 @@ pub(crate) fn shown(reply: &Reply<Entry>) -> String {
         Reply::StreamFull(info) => full(info),
         Reply::Groups(groups) => list(groups, group),
         Reply::Consumers(consumers) => list(consumers, consumer),
+        Reply::Holds(holds) => controls::shown_holds(holds),
         Reply::Policy(policy) => policies::shown(policy.as_deref()),
         Reply::Type(found) => {
             found.map_or("none".to_owned(), |it| format!("{it:?}").to_lowercase())
@@ -585,7 +588,6 @@ pub(crate) fn shown(reply: &Reply<Entry>) -> String {
         | Reply::Redriven(_)
         | Reply::StreamPage(_)
         | Reply::PendingPage(_)
-        | Reply::Holds(_)
         | Reply::Scheduled(_)
         | Reply::GroupPage(_) => deliveries::shown(reply),
         Reply::Script(items) => format!("{items:?}"),

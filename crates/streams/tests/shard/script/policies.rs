@@ -4,10 +4,11 @@ use bytes::Bytes;
 use streams::command::Command;
 use streams::policy::{DeadLetter, Policy, Retention};
 
-use super::{Words, list, or_nil, text};
+use super::{Words, controls, list, or_nil, text};
 
 impl Words {
-    /// `ackwait 100 backoff 5,10 maxdeliver 3 deadletter key protect`, in this order.
+    /// `ackwait 100 backoff 5,10 maxdeliver 3 deadletter key protect`, then the controls, in this
+    /// order.
     pub(super) fn policy(&mut self) -> Option<Box<Policy>> {
         if self.is_empty() {
             return None;
@@ -24,7 +25,7 @@ impl Words {
                 DeadLetter { deliveries_max, key: self.bytes() }
             }),
             protect: self.take("protect"),
-            controls: Default::default(),
+            controls: self.controls(),
         }))
     }
 
@@ -45,10 +46,11 @@ pub(super) fn shown(policy: Option<&Policy>) -> String {
     let dead_letter =
         dead_letter.map(|dead| format!("{} after {}", text(&dead.key), dead.deliveries_max));
     format!(
-        "ack wait {} backoff {} dead letter {} protect {}",
+        "ack wait {} backoff {} dead letter {} protect {}{}",
         or_nil(policy.ack_wait_ms),
         list(&policy.backoff_ms, u64::to_string),
         or_nil(dead_letter),
-        policy.protect
+        policy.protect,
+        controls::shown(&policy.controls)
     )
 }

@@ -1,0 +1,77 @@
+//! The chunks of a group's order in a checkpoint. Numbers are LEB128 unless noted otherwise.
+//!
+//! ```text
+//! key chunk   1 | count | (ms − previous | seq (− previous where ms is the same) | key) ...
+//!   key       0: unknown; 1: missing; 2 | hash u64 LE
+//! ```
+//! An entry that no pending chunk of the group has is blocked.
+
+use base::EntryId;
+use bytes::Bytes;
+
+use crate::api::error::Fault;
+use crate::data::order::Key;
+use crate::encoding::primitives::{Put, Reader};
+
+const VERSION: u8 = 1;
+
+const UNKNOWN: u8 = 0;
+const MISSING: u8 = 1;
+const HASH: u8 = 2;
+
+pub(super) fn put_key_chunk(chunk: &[(EntryId, Key)]) -> Bytes {
+    let mut to = vec![VERSION];
+    let mut previous = EntryId::MIN;
+    to.put_list(chunk, |to, (id, key)| {
+        put_id_after(to, previous, *id);
+        put_key(to, *key);
+        previous = *id;
+    });
+    Bytes::from(to)
+}
+
+pub(super) fn read_key_chunk(value: &Bytes) -> Result<Vec<(EntryId, Key)>, Fault> {
+    Reader::decode(value, "key chunk", VERSION, |from| {
+        let mut previous = EntryId::MIN;
+        from.list(|from| {
+            previous = read_id_after(from, previous)?;
+            Ok((previous, read_key(from)?))
+        })
+    })
+}
+
+pub(super) fn put_key(to: &mut Vec<u8>, key: Key) {
+    match key {
+        Key::Unknown => to.put_u8(UNKNOWN),
+        Key::Missing => to.put_u8(MISSING),
+        Key::Hash(hash) => {
+            to.put_u8(HASH);
+            to.put_u64_le(hash);
+        }
+    }
+}
+
+fn read_key(from: &mut Reader) -> Result<Key, Fault> {
+    match from.u8()? {
+        UNKNOWN => Ok(Key::Unknown),
+        MISSING => Ok(Key::Missing),
+        HASH => Ok(Key::Hash(from.u64_le()?)),
+        _ => Err(from.damaged("unknown form of a key")),
+    }
+}
+
+/// An id of an ascending list, as its distance from the one before.
+pub(super) fn put_id_after(to: &mut Vec<u8>, previous: EntryId, id: EntryId) {
+    let ms = id.ms - previous.ms;
+    to.put_number(ms);
+    to.put_number(if ms == 0 { id.seq - previous.seq } else { id.seq });
+}
+
+pub(super) fn read_id_after(from: &mut Reader, previous: EntryId) -> Result<EntryId, Fault> {
+    let ms = from.number()?;
+    let seq = from.number()?;
+    let base = if ms == 0 { previous.seq } else { 0 };
+    let id = previous.ms.checked_add(ms).zip(base.checked_add(seq));
+    let (ms, seq) = id.ok_or_else(|| from.damaged("id"))?;
+    Ok(EntryId { ms, seq })
+}

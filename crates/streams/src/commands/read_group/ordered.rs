@@ -1,0 +1,140 @@
+//! The new entries of a read in a group with ORDERBY: first the blocked ones whose keys are free by
+//! now, then those ahead of the group. An entry ahead whose key is taken becomes blocked.
+
+use base::EntryId;
+
+use crate::api::command::ReadGroup;
+use crate::api::error::Fault;
+use crate::api::limits::ORDER_SCAN_MAX;
+use crate::data::block::RawEntry;
+use crate::data::budget::BlockBudget;
+use crate::data::group::Pending;
+use crate::data::order::{Key, Stage};
+
+use super::super::claim::admits_entry;
+use super::{Reader, entries_read_after};
+
+/// How far one read of one stream has come.
+struct Progress {
+    no_ack: bool,
+    delivered: Vec<EntryId>,
+    entries_max: u64,
+    /// How many more entries the read may look at without delivering them.
+    scans_left: u64,
+    blocks: BlockBudget,
+}
+
+impl Reader<'_> {
+    /// Delivers up to `entries_max` entries for the first time, at most one of each key unless the
+    /// read has NOACK.
+    pub(super) fn deliver_in_order(
+        &mut self,
+        read: &ReadGroup,
+        entries_max: u64,
+    ) -> Result<Vec<EntryId>, Fault> {
+        let mut blocks = BlockBudget::of_streams(self.streams);
+        let scans_max = (ORDER_SCAN_MAX / self.streams as u64).max(1);
+        let scans =
+            self.group.read_unknown_keys(self.stream, self.blocks, &mut blocks, scans_max)?;
+        self.ordered += scans as usize;
+        let mut progress = Progress {
+            no_ack: read.no_ack,
+            delivered: Vec::new(),
+            entries_max,
+            scans_left: scans_max - scans,
+            blocks,
+        };
+        if !self.group.has_unknown_keys() {
+            self.deliver_ready(&mut progress)?;
+            if self.group.order_mut().ready_count() == 0 {
+                self.read_ahead(&mut progress)?;
+            }
+        }
+        self.budget.charge_blocks(progress.blocks.bytes);
+        Ok(progress.delivered)
+    }
+
+    fn may_go_on(&self, progress: &Progress) -> bool {
+        let has_enough = progress.delivered.len() as u64 >= progress.entries_max;
+        !has_enough && progress.scans_left > 0 && !self.budget.is_spent()
+    }
+
+    /// Delivers blocked entries whose keys are free, the oldest first.
+    fn deliver_ready(&mut self, progress: &mut Progress) -> Result<(), Fault> {
+        while self.may_go_on(progress)
+            && let Some(id) = self.group.order_mut().first_ready()
+            && admits_entry(self.stream, self.blocks, id, &mut progress.blocks)?
+        {
+            // Under the lenient rules a removal leaves its blocked entries in the order.
+            if !self.stream.still_contains(self.blocks, id)? {
+                self.group.lose_blocked(&[id]);
+                progress.scans_left -= 1;
+                continue;
+            }
+            if !self.admit(id, 0)? {
+                break;
+            }
+            match progress.no_ack {
+                true => self.group.order_mut().remove(id, Stage::Blocked),
+                false => self.group.set_pending(id, Pending::of(self.consumer, self.now_ms, 1)),
+            }
+            progress.delivered.push(id);
+        }
+        Ok(())
+    }
+
+    /// Moves the group on, and delivers or blocks each entry that it passes.
+    fn read_ahead(&mut self, progress: &mut Progress) -> Result<(), Fault> {
+        let Self { stream, blocks, .. } = *self;
+        let Some(start) = self.group.last_id.next() else { return Ok(()) };
+        let mut passed = Vec::new();
+        let mut walk = stream.walk_from(start);
+        while self.may_read_ahead(progress)
+            && let Some(span) = walk.next_span_within(blocks, start, EntryId::MAX)?
+            && progress.blocks.admit(&span)
+        {
+            stream.visit(blocks, &span, false, |entry| {
+                if entry.id >= start && self.pass(entry, progress) {
+                    passed.push(entry.id);
+                }
+                self.may_read_ahead(progress)
+            })?;
+        }
+        let Some(last) = passed.last() else { return Ok(()) };
+        self.group.entries_read = entries_read_after(stream, self.group, &passed);
+        self.group.last_id = *last;
+        self.group.changed = true;
+        self.ordered += passed.len();
+        Ok(())
+    }
+
+    fn may_read_ahead(&self, progress: &Progress) -> bool {
+        self.may_go_on(progress) && self.group.may_block()
+    }
+
+    /// Delivers or blocks the next entry. Returns `false` if the reply has no room for it, which
+    /// spends the read's budget.
+    fn pass(&mut self, entry: &RawEntry<'_>, progress: &mut Progress) -> bool {
+        let id = entry.id;
+        let key = Key::of(self.group.order_field().and_then(|field| entry.value(field)));
+        if self.group.order_mut().is_taken(key) {
+            // The entry may be pending already, if the group was moved back. It starts anew.
+            self.group.drop_pending(id);
+            self.group.order_mut().insert(id, key, Stage::Blocked);
+            progress.scans_left -= 1;
+            return true;
+        }
+        if !self.budget.admit(|| entry.resp_bytes()) {
+            return false;
+        }
+        self.budget.charge_texts(entry.texts_count as u64);
+        if !progress.no_ack {
+            self.group.set_pending(id, Pending::of(self.consumer, self.now_ms, 1));
+        }
+        if !progress.no_ack || self.group.pending.get(&id).is_some() {
+            self.group.order_mut().insert(id, key, Stage::Pending);
+        }
+        progress.delivered.push(id);
+        true
+    }
+}

@@ -1,0 +1,82 @@
+//! What the controls and the pause of a group let it deliver. Reads no block, so the leader can ask
+//! before it wakes a reader or proposes a read.
+
+use std::sync::Arc;
+
+use crate::api::controls::Pause;
+use crate::api::policy::Policy;
+
+use super::group::Group;
+
+/// The end of a pause that only XGROUP RESUME ends.
+const NEVER_MS: u64 = u64::MAX;
+
+impl Group {
+    /// Replaces the policy. The cost is proportional to the pending and blocked entries if ORDERBY
+    /// changes, or if JITTER comes or goes.
+    pub(crate) fn set_policy(&mut self, policy: Option<Arc<Policy>>) {
+        let field_before = self.order_field().cloned();
+        self.policy = policy;
+        self.changed = true;
+        self.claim_order.set_lanes(self.lanes_count());
+        if self.order_field() != field_before.as_ref() {
+            self.reorder();
+        }
+    }
+
+    /// The lanes that the claim order needs for the policy.
+    pub(super) fn lanes_count(&self) -> usize {
+        self.policy.as_deref().map_or(1, Policy::lanes_count)
+    }
+
+    /// Whether a new entry can have to wait for a pending one: ORDERBY or MAXPENDING.
+    pub(crate) fn waits_for_pending(&self) -> bool {
+        self.order_field().is_some() || self.pending_max().is_some()
+    }
+
+    /// How many further entries MAXPENDING allows.
+    pub(crate) fn room(&self) -> u64 {
+        self.pending_max().map_or(u64::MAX, |max| max.saturating_sub(self.pending.len() as u64))
+    }
+
+    /// How many entries reads can deliver for the first time, at most, if `unread` ones lie ahead of
+    /// the group. Unless this is 0, the next read of a group that runs makes progress: it delivers or
+    /// blocks an entry, or reads a key.
+    pub(crate) fn new_count(&self, unread: u64) -> u64 {
+        let ready = self.order.as_ref().map_or(0, |order| order.ready_count());
+        let ahead = if self.may_block() { unread } else { 0 };
+        let count = ready + ahead + u64::from(self.has_unknown_keys());
+        count.min(self.room())
+    }
+
+    pub(crate) fn is_paused(&self, now_ms: u64) -> bool {
+        self.paused_until_ms.is_some_and(|until_ms| now_ms < until_ms)
+    }
+
+    /// Whether the group still has a pause whose time is over. The leader's upkeep removes it.
+    pub(crate) fn is_pause_over(&self, now_ms: u64) -> bool {
+        self.paused_until_ms.is_some() && !self.is_paused(now_ms)
+    }
+
+    /// What is left of the pause.
+    pub(crate) fn pause(&self, now_ms: u64) -> Pause {
+        match self.paused_until_ms {
+            Some(NEVER_MS) => Pause::UntilResumed,
+            Some(until_ms) if now_ms < until_ms => Pause::ForMs(until_ms - now_ms),
+            Some(_) | None => Pause::None,
+        }
+    }
+
+    pub(crate) fn set_pause(&mut self, pause: Pause, now_ms: u64) {
+        self.paused_until_ms = match pause {
+            Pause::None => None,
+            Pause::ForMs(ms) => Some(now_ms.saturating_add(ms)),
+            Pause::UntilResumed => Some(NEVER_MS),
+        };
+        self.changed = true;
+    }
+
+    fn pending_max(&self) -> Option<u64> {
+        self.policy.as_ref()?.controls.pending_max
+    }
+}

@@ -1,0 +1,179 @@
+//! Keeps the [`Order`] of a group in step with its policy, its position and its pending entries.
+//!
+//! * No entry of the order lies ahead of the group.
+//! * With ORDERBY, the order has every other pending entry, unless that lacks the field.
+//! * Without ORDERBY, it has only blocked entries that an earlier policy left. All are ready.
+
+use std::ops::RangeInclusive;
+
+use base::EntryId;
+use bytes::Bytes;
+
+use crate::api::error::Fault;
+use crate::api::limits::ORDER_BLOCKED_MAX;
+
+use super::block::Blocks;
+use super::budget::BlockBudget;
+use super::group::Group;
+use super::order::{Key, Order, Stage};
+use super::stream::Stream;
+
+impl Group {
+    /// The field of ORDERBY.
+    pub(crate) fn order_field(&self) -> Option<&Bytes> {
+        self.policy.as_ref()?.controls.order_by.as_ref()
+    }
+
+    /// Whether reads go through the order: the group has ORDERBY, or entries that it left blocked.
+    pub(crate) fn is_ordered(&self) -> bool {
+        self.order_field().is_some() || self.blocked_count() > 0
+    }
+
+    /// The order, which is created when it is first needed.
+    pub(crate) fn order_mut(&mut self) -> &mut Order {
+        self.order.get_or_insert_default()
+    }
+
+    /// The entries that the group has read past without delivering them.
+    pub(crate) fn blocked_count(&self) -> u64 {
+        self.order.as_ref().map_or(0, |order| order.blocked_count())
+    }
+
+    /// Whether the group may block one more entry.
+    pub(crate) fn may_block(&self) -> bool {
+        self.blocked_count() < ORDER_BLOCKED_MAX
+    }
+
+    /// Whether any key has yet to be read. Until then the group can't tell which keys are free.
+    pub(crate) fn has_unknown_keys(&self) -> bool {
+        self.order.as_ref().is_some_and(|order| order.first_unknown().is_some())
+    }
+
+    /// Whether an entry is pending or blocked.
+    pub(crate) fn is_unfinished(&self, id: EntryId) -> bool {
+        self.pending.get(&id).is_some()
+            || self.order.as_ref().is_some_and(|order| order.keys.get(&id).is_some())
+    }
+
+    /// The first entry that is pending or blocked.
+    pub(crate) fn first_unfinished(&self) -> Option<EntryId> {
+        let pending = self.pending.first().map(|(id, _)| *id);
+        let ordered = self.order.as_ref().and_then(|order| order.keys.first());
+        pending.into_iter().chain(ordered.map(|(id, _)| *id)).min()
+    }
+
+    /// The blocked entries in a range of ids.
+    pub(crate) fn blocked_within(&self, ids: &RangeInclusive<EntryId>) -> Vec<EntryId> {
+        let Some(order) = &self.order else { return Vec::new() };
+        let from_start = order.keys.from(*ids.start()).map(|(id, _)| *id);
+        let within = from_start.take_while(|id| id <= ids.end());
+        within.filter(|id| self.stage_of(*id) == Stage::Blocked).collect()
+    }
+
+    /// Sets the group's position. Entries that are then ahead of it leave the order, because the
+    /// group comes to them again. Pending ones that it passes join the order.
+    pub(crate) fn move_to(&mut self, last_id: EntryId) {
+        let before = std::mem::replace(&mut self.last_id, last_id);
+        self.changed = true;
+        while let Some(id) = self.last_in_order().filter(|id| *id > last_id) {
+            let stage = self.stage_of(id);
+            self.order_mut().remove(id, stage);
+        }
+        if let Some(first_passed) = before.next() {
+            self.order_pending_from(first_passed);
+        }
+    }
+
+    /// Notes that an entry has joined the pending list.
+    pub(super) fn order_pending(&mut self, id: EntryId) {
+        if !self.is_ordered() || id > self.last_id {
+            return;
+        }
+        if !self.order_mut().unblock(id) && self.order_field().is_some() {
+            self.order_mut().insert(id, Key::Unknown, Stage::Pending);
+        }
+    }
+
+    /// Notes that an entry has left the pending list, which frees its key.
+    pub(super) fn free_key(&mut self, id: EntryId) {
+        if let Some(order) = &mut self.order {
+            order.remove(id, Stage::Pending);
+        }
+    }
+
+    /// Forgets all keys, after ORDERBY was set, changed or removed. Blocked entries stay.
+    pub(super) fn reorder(&mut self) {
+        let key = if self.order_field().is_some() { Key::Unknown } else { Key::Missing };
+        if let Some(mut order) = self.order.take() {
+            order.reset(key, |id| self.stage_of(id));
+            self.order = Some(order);
+        }
+        self.order_pending_from(EntryId::MIN);
+    }
+
+    /// Reads up to `entries_max` unknown keys from the stream. Returns their number.
+    pub(crate) fn read_unknown_keys(
+        &mut self,
+        stream: &Stream,
+        blocks: &dyn Blocks,
+        budget: &mut BlockBudget,
+        entries_max: u64,
+    ) -> Result<u64, Fault> {
+        let Some(field) = self.order_field().cloned() else { return Ok(0) };
+        let mut count = 0;
+        while count < entries_max
+            && let Some(id) = self.order_mut().first_unknown()
+        {
+            let key = match stream.locate(blocks, id)? {
+                Some(span) if !budget.admit(&span) => break,
+                Some(span) => stream.find_in(blocks, &span, id, |it| Key::of(it.value(&field)))?,
+                None => None,
+            };
+            let stage = self.stage_of(id);
+            self.order_mut().remove(id, stage);
+            self.order_mut().insert(id, key.unwrap_or(Key::Missing), stage);
+            count += 1;
+        }
+        Ok(count)
+    }
+
+    /// Derives the queues from the keys of a checkpoint. Returns `false` if a key contradicts the
+    /// group.
+    pub(super) fn link_order(&mut self) -> bool {
+        let Some(order) = &self.order else { return true };
+        let keys: Vec<(EntryId, Key)> = order.keys.iter().map(|(id, key)| (*id, *key)).collect();
+        for (id, key) in keys {
+            let stage = self.stage_of(id);
+            let fits = match key {
+                Key::Missing => stage == Stage::Blocked,
+                Key::Unknown | Key::Hash(_) => self.order_field().is_some(),
+            };
+            if !fits || id > self.last_id {
+                return false;
+            }
+            self.order_mut().derive(id, key, stage);
+        }
+        true
+    }
+
+    /// Adds the pending entries from an id up to the group's position to the order, which must have
+    /// none of them.
+    fn order_pending_from(&mut self, first: EntryId) {
+        if self.order_field().is_none() {
+            return;
+        }
+        let order = self.order.get_or_insert_default();
+        for (id, _) in self.pending.from(first).take_while(|(id, _)| **id <= self.last_id) {
+            order.insert(*id, Key::Unknown, Stage::Pending);
+        }
+    }
+
+    fn last_in_order(&self) -> Option<EntryId> {
+        self.order.as_ref()?.keys.last().map(|(id, _)| *id)
+    }
+
+    /// The stage of an entry that the order has.
+    fn stage_of(&self, id: EntryId) -> Stage {
+        if self.pending.get(&id).is_some() { Stage::Pending } else { Stage::Blocked }
+    }
+}
