@@ -34,6 +34,7 @@ const ORDERS: &[(&str, &[&str])] = &[
             "node/replicas",
             "node/users",
             "node/settings",
+            "node/defaults",
             "node/backup",
             "node/membership",
             "node/split",

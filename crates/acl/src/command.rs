@@ -24,7 +24,7 @@ const TABLE: &[(&str, Permission, &str)] = &[
          acl|users bgsave config|get config|resetstat config|rewrite config|set debug|help \
          debug|sleep latency|doctor latency|histogram latency|history latency|latest \
          latency|reset module|list monitor save shutdown slowlog|get slowlog|len slowlog|reset \
-         weir|node weir|upgrade"),
+         weir|node weir|upgrade xdefaults|del xdefaults|list xdefaults|set"),
     ("admin slow dangerous", Permission::READ, "weir|backup"),
     ("admin slow dangerous", Permission::WRITE, "weir|restore"),
     ("admin slow dangerous connection", Permission::ANY,
@@ -74,7 +74,7 @@ const TABLE: &[(&str, Permission, &str)] = &[
         "function|help function|list script|exists script|flush script|help script|load"),
     ("slow scripting", Permission::BOTH, "eval evalsha"),
     ("slow transaction", Permission::ANY, "exec"),
-    ("stream slow", Permission::ANY, "xgroup|help xinfo|help"),
+    ("stream slow", Permission::ANY, "xdefaults|help xgroup|help xinfo|help"),
     ("write slow scripting", Permission::ANY, "function|flush"),
     ("write stream fast", Permission::WRITE,
         "xack xackdel xadd xautoclaim xcfgset xclaim xdel xdelex xnack xsetid"),

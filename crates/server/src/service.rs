@@ -7,6 +7,7 @@ mod audit_line;
 pub(crate) mod backend;
 pub(crate) mod checks;
 pub(crate) mod deadline;
+mod defaults;
 pub(crate) mod failure;
 pub(crate) mod limits;
 pub(crate) mod members;

@@ -3,6 +3,7 @@
 
 pub(crate) mod answer;
 pub(crate) mod bus;
+pub mod defaults;
 pub(crate) mod format;
 pub(crate) mod limits;
 pub(crate) mod node_error;

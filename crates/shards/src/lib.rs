@@ -41,7 +41,7 @@ pub use api::status::{
 };
 pub use api::subscription::{Subscriber, Subscription, SubscriptionChange};
 pub use api::users::KnownUsers;
-pub use api::{problem, settings};
+pub use api::{defaults, problem, settings};
 pub use archive::{Options as ArchiveOptions, Status as ArchiveStatus};
 pub use node::backup::{BackupError, ShardBackup};
 pub use node::environment::{DiskTime, Driver, Environment};

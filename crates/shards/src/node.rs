@@ -15,6 +15,7 @@
 //! replicas     copying and deleting replicas
 //! users        keeping the users the same on all nodes
 //! settings     the cluster's settings and format
+//! defaults     the defaults by key prefix
 //! backup       reading a shard for a backup
 //! membership   forming the cluster; adding, replacing and removing nodes; moving shards
 //! split        splitting a shard
@@ -26,6 +27,7 @@
 
 pub(crate) mod backup;
 mod common;
+mod defaults;
 mod disk;
 pub(crate) mod environment;
 mod fatal;

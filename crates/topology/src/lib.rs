@@ -4,12 +4,16 @@
 //! Pure, as `streams` is: no clock, no socket, no thread and no map whose order differs between
 //! nodes.
 
+mod defaults;
 mod map;
 pub mod meta;
 mod plan;
 mod users;
 
 pub use base::{SLOTS_COUNT, SlotId, slot_of};
+pub use defaults::{
+    ClusterDefaults, DEFAULTS_PREFIX_BYTES_MAX, DEFAULTS_PREFIXES_MAX, PrefixLimits,
+};
 pub use map::{SHARDS_MAX, ShardMap};
 pub use meta::members::{MemberChange, Nodes, Placement};
 pub use meta::refusal::NoMajority;

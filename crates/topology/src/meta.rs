@@ -9,6 +9,7 @@ use base::planted::{Bug, is_planted};
 use base::sum::crc32c;
 use base::{NodeId, ShardId};
 
+use crate::defaults::{ClusterDefaults, PrefixLimits};
 use crate::map::ShardMap;
 use crate::users::{UserChanges, Users};
 
@@ -94,6 +95,7 @@ pub struct Meta {
     nodes: BTreeMap<NodeId, Node>,
     settings: ClusterSettings,
     users: Arc<Users>,
+    defaults: ClusterDefaults,
     /// Empty before format 5: every node then has a replica of every shard.
     placements: BTreeMap<ShardId, Placement>,
     /// The number of the last split that has begun.
@@ -134,6 +136,8 @@ pub enum MetaCommand {
     Configure { values: BTreeMap<String, u64> },
     /// Changes users, if their revision is still `based_on`.
     ChangeUsers { based_on: u64, changes: UserChanges },
+    /// Sets the defaults of a prefix, or deletes them, if their revision is still `based_on`.
+    ChangeDefaults { based_on: u64, prefix: Vec<u8>, limits: Option<PrefixLimits> },
     /// Changes the nodes, or where the replicas are.
     Members(MemberChange),
     /// Records a step of a shard's split.
@@ -191,6 +195,11 @@ impl Meta {
         &self.users
     }
 
+    /// The defaults by key prefix.
+    pub fn defaults(&self) -> &ClusterDefaults {
+        &self.defaults
+    }
+
     /// The running replacements: the lost node and its successor.
     pub fn replacements(&self) -> impl Iterator<Item = (NodeId, NodeId)> + '_ {
         self.nodes.iter().filter_map(|(lost, node)| match node.state {
@@ -207,6 +216,9 @@ impl Meta {
             MetaCommand::Replaced { lost } => self.replaced(lost),
             MetaCommand::Configure { values } => self.settings.change(values),
             MetaCommand::ChangeUsers { based_on, changes } => self.change_users(based_on, changes),
+            MetaCommand::ChangeDefaults { based_on, prefix, limits } => {
+                self.change_defaults(based_on, prefix, limits)
+            }
             MetaCommand::Members(change) => reply_of(self.change_members(change)),
             MetaCommand::Split { number, change } => reply_of(self.change_split(number, change)),
         };
@@ -225,6 +237,25 @@ impl Meta {
             return Refusal::UsersFull.into();
         };
         self.users = Arc::new(users);
+        MetaReply::Done
+    }
+
+    fn change_defaults(
+        &mut self,
+        based_on: u64,
+        prefix: Vec<u8>,
+        limits: Option<PrefixLimits>,
+    ) -> MetaReply {
+        if self.defaults.by_prefix.get(&prefix) == limits.as_ref() {
+            return MetaReply::Done;
+        }
+        if based_on != self.defaults.revision {
+            return MetaReply::Outdated;
+        }
+        if !self.defaults.has_room_for(&prefix) {
+            return Refusal::DefaultsFull.into();
+        }
+        self.defaults.change(prefix, limits);
         MetaReply::Done
     }
 

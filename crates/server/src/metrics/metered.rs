@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use base::{Format, NodeId, ShardId};
+use shards::defaults::{DefaultsChange, PendingDefaults};
 use shards::problem::Diagnosis;
 use shards::settings::Settings;
 use shards::{Bus, ClusterView, NodeStatus, Pending, ReplicaCount, Shards, Subscription};
 use streams::command::{Command, ReadGroup};
+use streams::defaults::PrefixDefaults;
 use streams::query::Query;
 use tokio::time::Instant;
 use topology::ShardMap;
@@ -112,6 +114,14 @@ impl Shards for MeteredShards {
 
     fn configure(&self, values: BTreeMap<String, u64>) -> Pending {
         self.shards.configure(values)
+    }
+
+    fn defaults(&self) -> PendingDefaults<Vec<PrefixDefaults>> {
+        self.shards.defaults()
+    }
+
+    fn change_defaults(&self, change: DefaultsChange) -> PendingDefaults<bool> {
+        self.shards.change_defaults(change)
     }
 
     fn bus(&self) -> Option<&Bus> {

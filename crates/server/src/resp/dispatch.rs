@@ -186,6 +186,7 @@ impl PendingAnswer {
             | Command::ExpireDue
             | Command::GroupDue { .. }
             | Command::Retain { .. }
+            | Command::RemoveIdle { .. }
             | Command::Watch { .. }
             | Command::Set(_)
             | Command::SetDefaults(_)

@@ -3,6 +3,7 @@
 use base::EntryId;
 use bytes::Bytes;
 use shards::MemberChange;
+use shards::defaults::DefaultsChange;
 use streams::command::{Command, GroupStart, Keep};
 use streams::policy::{Policy, Retention};
 
@@ -15,6 +16,7 @@ pub(super) fn of(operation: Operation, step: Step<'_>) -> Option<String> {
         Step::Read(_) => None,
         Step::Write(command) => of_command(operation, command),
         Step::ChangeNodes(change) => Some(of_change(change)),
+        Step::ChangeDefaults(change) => Some(of_defaults(change)),
     }
 }
 
@@ -61,6 +63,17 @@ fn of_change(change: &MemberChange) -> String {
         MemberChange::Replicas(count) => format!("node replicas {count}"),
         MemberChange::Move { shard, .. } => format!("shard move {shard}"),
         MemberChange::Moved { shard, .. } => format!("shard moved {shard}"),
+    }
+}
+
+fn of_defaults(change: &DefaultsChange) -> String {
+    match change {
+        DefaultsChange::Set(defaults) => {
+            let idle = defaults.idle_ms.map(|ms| format!(" idle_ms={ms}")).unwrap_or_default();
+            let details = limits(defaults.retention) + &idle;
+            line("defaults set", [&defaults.prefix], details.trim_start())
+        }
+        DefaultsChange::Delete(prefix) => line("defaults delete", [prefix], ""),
     }
 }
 

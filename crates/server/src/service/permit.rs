@@ -40,7 +40,8 @@ impl Permit {
     pub(crate) fn admit(&self, step: Step<'_>) -> Result<Option<String>, CallFailure> {
         let Some((caller, operation)) = &self.0 else { return Ok(None) };
         // Programs trim and acknowledge too often for a log.
-        let is_audited = caller.is_person() || matches!(step, Step::ChangeNodes(_));
+        let is_administration = matches!(step, Step::ChangeNodes(_) | Step::ChangeDefaults(_));
+        let is_audited = caller.is_person() || is_administration;
         let line = if is_audited { audit_line::of(*operation, step) } else { None };
         let checked = match caller.may_do_everything() {
             true => self.check(*operation, []),

@@ -4,6 +4,7 @@
 use acl::{Object, Permission};
 use bytes::Bytes;
 use shards::MemberChange;
+use shards::defaults::DefaultsChange;
 use streams::command::Command;
 use streams::policy::Policy;
 use streams::query::Query;
@@ -41,6 +42,12 @@ pub(crate) enum Operation {
     ListUsers,
     DeleteUser,
     Configure,
+    #[expect(dead_code, reason = "the ports do not use it yet")]
+    SetDefaults,
+    #[expect(dead_code, reason = "the ports do not use it yet")]
+    DeleteDefaults,
+    #[expect(dead_code, reason = "the ports do not use it yet")]
+    ListDefaults,
     Monitor,
 }
 
@@ -50,6 +57,7 @@ pub(crate) enum Step<'a> {
     Read(&'a Query),
     Write(&'a Command),
     ChangeNodes(&'a MemberChange),
+    ChangeDefaults(&'a DefaultsChange),
 }
 
 /// What a step demands of its caller.
@@ -96,6 +104,9 @@ impl Operation {
             Self::ListUsers => "acl|list",
             Self::DeleteUser => "acl|deluser",
             Self::Configure => "config|set",
+            Self::SetDefaults => "xdefaults|set",
+            Self::DeleteDefaults => "xdefaults|del",
+            Self::ListDefaults => "xdefaults|list",
             Self::Monitor => "info",
         }
     }
@@ -113,7 +124,7 @@ pub(crate) fn demands(operation: Operation, step: Step<'_>) -> Demands<'_> {
         Step::Write(command) => {
             beyond_keys(Demands::of(operation, command.keys().map(used)), command)
         }
-        Step::ChangeNodes(_) => Demands::of(operation, []),
+        Step::ChangeNodes(_) | Step::ChangeDefaults(_) => Demands::of(operation, []),
     }
 }
 
@@ -180,6 +191,7 @@ fn beyond_keys<'a>(keys: Demands<'a>, command: &'a Command) -> Demands<'a> {
         | Command::ExpireDue
         | Command::GroupDue { .. }
         | Command::Retain { .. }
+        | Command::RemoveIdle { .. }
         | Command::Watch { .. }
         | Command::Set(_)
         | Command::Split { .. }

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use base::{Clock, ClusterId, Format, ManualClock, NodeId, ShardId};
 use shards::Bus;
+use shards::defaults::{self, DefaultsChange, DefaultsError, PendingDefaults};
 use shards::problem::Diagnosis;
 use shards::settings::Settings;
 use shards::{
@@ -13,6 +14,7 @@ use shards::{
     SubscriptionChange,
 };
 use streams::command::{Command, Stamp};
+use streams::defaults::PrefixDefaults;
 use streams::query::Query;
 use streams::reply::{EntryRef, Reply};
 use streams::{NoBlocks, State};
@@ -162,6 +164,18 @@ impl InProcessShards {
         Pending::ready(self.answer(shard, &request))
     }
 
+    fn apply_defaults(&self, change: &DefaultsChange) -> Result<bool, DefaultsError> {
+        let mut meta = self.meta.lock().unwrap();
+        let had_defaults = meta.defaults().by_prefix.contains_key(&change.prefix()[..]);
+        let command = change.command(meta.defaults())?;
+        meta.apply(command);
+        let set = Request::Write(Command::SetDefaults(defaults::of(meta.defaults())));
+        for shard in 0..SHARDS_COUNT {
+            self.answer(ShardId(shard), &set)?;
+        }
+        Ok(had_defaults)
+    }
+
     fn answer(&self, shard: ShardId, request: &Request) -> Outcome {
         if let Some(error) = &*self.failing.lock().unwrap() {
             return Err(error.clone());
@@ -277,6 +291,15 @@ impl Shards for InProcessShards {
         let answers =
             self.shards().into_iter().map(|shard| self.call(shard, Request::Write(set.clone())));
         answers.last().unwrap()
+    }
+
+    fn defaults(&self) -> PendingDefaults<Vec<PrefixDefaults>> {
+        let listed = defaults::of(self.meta.lock().unwrap().defaults());
+        Box::pin(std::future::ready(Ok(listed.prefixes)))
+    }
+
+    fn change_defaults(&self, change: DefaultsChange) -> PendingDefaults<bool> {
+        Box::pin(std::future::ready(self.apply_defaults(&change)))
     }
 
     fn bus(&self) -> Option<&Bus> {

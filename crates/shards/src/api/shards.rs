@@ -6,12 +6,14 @@ use std::pin::Pin;
 
 use base::{Format, NodeId, ShardId};
 use streams::command::Command;
+use streams::defaults::PrefixDefaults;
 use streams::query::Query;
 use tokio::time::Instant;
 use topology::ShardMap;
 
 use crate::api::answer::Pending;
 use crate::api::bus::Bus;
+use crate::api::defaults::{DefaultsChange, PendingDefaults};
 use crate::api::problem::Diagnosis;
 use crate::api::settings::Settings;
 use crate::api::status::NodeStatus;
@@ -87,6 +89,14 @@ pub trait Shards: ClusterView {
     /// Changes settings of the whole cluster, by the names in [`crate::api::settings`]. The reply
     /// comes when every shard applies them.
     fn configure(&self, values: BTreeMap<String, u64>) -> Pending;
+
+    /// The defaults of all prefixes, sorted by prefix, with every change that was acknowledged before
+    /// this call.
+    fn defaults(&self) -> PendingDefaults<Vec<PrefixDefaults>>;
+
+    /// Changes the defaults of one prefix, even if the result is dropped. That comes when every shard
+    /// applies them, and says whether the prefix had defaults before.
+    fn change_defaults(&self, change: DefaultsChange) -> PendingDefaults<bool>;
 
     /// The bus on which clients publish to all nodes and listen; `None` where it isn't supported.
     fn bus(&self) -> Option<&Bus>;

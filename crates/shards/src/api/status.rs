@@ -191,6 +191,9 @@ pub struct ShardStatus {
     pub expiring_keys: u64,
     /// Keys that have expired since this node's start.
     pub expired_keys: u64,
+    /// Streams that were deleted for IDLE-MS since this replica loaded its state. They count as
+    /// expired, too.
+    pub idle_deleted_count: u64,
     /// What the groups have done since this replica loaded its state.
     pub activity: Activity,
     /// Number of log entries that each follower is behind; only the working leader knows it.

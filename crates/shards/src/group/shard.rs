@@ -242,11 +242,16 @@ impl Group {
             true => Default::default(),
             false => self.replica.with(counts),
         };
+        let idle_deleted_count = match self.shard.is_meta() {
+            true => 0,
+            false => self.replica.with(|it: &mut Data| it.state().idle_deleted_count()),
+        };
         let (leader, leaderless) = self.leadership.observe(&metrics);
         ShardStatus {
             keys,
             expiring_keys,
             expired_keys,
+            idle_deleted_count,
             activity,
             shard: self.shard,
             leader,

@@ -17,6 +17,7 @@ use crate::api::reach::Unreached;
 use crate::api::users::KnownUsers;
 use crate::node::backup::{BackupError, ShardBackup};
 use crate::node::common::CommonParts;
+use crate::node::defaults::DefaultsSync;
 use crate::node::fatal::FatalCause;
 use crate::node::leadership::transfers::LeaderTransfers;
 use crate::node::local::groups::Groups;
@@ -49,6 +50,7 @@ pub struct ShardService {
     intake: Arc<Intake>,
     users: Arc<UserSync>,
     settings: Arc<SettingsSync>,
+    defaults: Arc<DefaultsSync>,
     formation: Arc<Formation>,
     admission: Arc<Admission>,
     members: Arc<MemberRounds>,

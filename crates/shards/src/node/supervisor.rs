@@ -13,6 +13,7 @@ use crate::group::leadership::LeaseWarnings;
 use crate::group::refills::Refills;
 use crate::group::snapshot_receive::IncomingSnapshots;
 use crate::node::common::CommonParts;
+use crate::node::defaults::DefaultsSync;
 use crate::node::disk::gauge::DiskGauge;
 use crate::node::fatal::FatalCause;
 use crate::node::leadership::stalls::Stalls;
@@ -54,6 +55,7 @@ pub(super) struct Supervisor {
 pub(super) struct CheckedParts {
     pub(super) addresses: Arc<AddressBook>,
     pub(super) settings: Arc<SettingsSync>,
+    pub(super) defaults: Arc<DefaultsSync>,
     pub(super) status: Arc<StatusReader>,
     pub(super) diagnoser: Arc<Diagnoser>,
     pub(super) refills: Arc<Refills>,
@@ -101,7 +103,9 @@ impl Supervisor {
         shards.rebuild_panicked().await?;
         diagnoser.observe(shards);
         self.check_leaderships(shards, &members).await;
-        self.checked.settings.follow()
+        self.checked.settings.follow()?;
+        self.checked.defaults.follow();
+        Ok(())
     }
 
     /// Updates what this node's frames tell about its disk.

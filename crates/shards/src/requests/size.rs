@@ -59,6 +59,7 @@ pub(crate) fn command_bytes(command: &Command) -> usize {
         | Command::Configure { key, .. }
         | Command::SetRetention { key, .. }
         | Command::ScheduleDue { key }
+        | Command::RemoveIdle { key }
         | Command::Retain { key, .. } => key.len(),
         Command::SetPolicy { key, group, policy } => {
             key.len() + group.len() + policy.as_deref().map_or(0, policy_bytes)

@@ -140,6 +140,8 @@ pub enum Command {
     Set(ShardSettings),
     /// Takes over the cluster's defaults, unless this shard has newer ones.
     SetDefaults(Defaults),
+    /// The leader's proposal for a stream with IDLE-MS: deletes it, if it is still idle.
+    RemoveIdle { key: Bytes },
     /// A step of the split with this number.
     Split { number: u64, step: SplitStep },
     /// The commands between MULTI and EXEC: all of them or none.

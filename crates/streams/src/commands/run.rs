@@ -84,6 +84,7 @@ impl ApplyContext<'_> {
             Command::Watch { keys } => self.watch(keys),
             Command::Set(settings) => self.set(*settings),
             Command::SetDefaults(defaults) => self.set_defaults(defaults),
+            Command::RemoveIdle { key } => self.remove_idle(key),
             Command::Transaction(_)
             | Command::Script(_)
             | Command::Split { .. }

@@ -261,6 +261,7 @@ pub(super) fn put_command(to: &mut Vec<u8>, command: &Command) {
             to.put_tagged(Tag::Extend, &[key, group, consumer]);
             to.put_list(ids, |to, id| to.put_id(*id));
         }
+        Command::RemoveIdle { key } => to.put_tagged(Tag::RemoveIdle, &[key]),
         Command::SetDefaults(defaults) => {
             to.put_tag(Tag::SetDefaults);
             put_defaults(to, defaults);
@@ -439,6 +440,7 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
             consumer: from.bytes()?,
             ids: from.list(Reader::id)?,
         },
+        Tag::RemoveIdle => Command::RemoveIdle { key: from.bytes()? },
         Tag::SetDefaults => Command::SetDefaults(read_defaults(from)?),
     })
 }

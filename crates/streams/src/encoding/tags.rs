@@ -91,6 +91,7 @@ tags! {
         Pause = 145,
         Extend = 146,
         SetDefaults = 147,
+        RemoveIdle = 160,
         Script = 170,
     }
 }

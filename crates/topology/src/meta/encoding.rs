@@ -2,12 +2,13 @@
 //! fails with [`Malformed`].
 //!
 //! ```text
-//! state    1 to 4, shards at forming u16, next node u64, count u32, nodes by id: id u64, node, addresses
+//! state    1 to 5, shards at forming u16, next node u64, count u32, nodes by id: id u64, node, addresses
 //!          from 2 on: revision u64, count u32, settings by name: text, u64
 //!          from 3 on: users, count u32, placements by shard: shard u16, revision u64, voters,
 //!          wanted and holders as ids, term u64, index u64
-//!          in 4: splits begun u64, count u32, each: cut u16; the split under way: 0 none
+//!          from 4 on: splits begun u64, count u32, each: cut u16; the split under way: 0 none
 //!          | 1 copying | 2 cancelling | 3 finishing, each with shard u16, new u16, cut u16
+//!          in 5: defaults
 //! node     1 active | 2 joining, replaces u64 | 3 leaving, replaced by u64 | 4 gone | 5 added
 //!          | 6 draining | 7 removing, successor u64 or 0
 //! ids      count u32, each: id u64
@@ -22,6 +23,7 @@
 //!                  14 moved, shard u16, revision u64, term u64, index u64
 //!                  15 split, number u64: 1 begin, shard u16, cut u16 | 2 cancel | 3 cut | 4 ended
 //!                  16 skip to, id u64
+//!                  17 defaults, based on u64, prefix as text, 0 | 1 and limits
 //! reply    1, tag: 1 done · 2 node, id u64 · 3 refused, text · 4 configured, revision u64
 //!                  5 outdated
 //! ```
@@ -32,13 +34,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use base::{Fields, NodeId, ShardId, SlotId};
+use base::{Fields, NodeId, ShardId};
 
 use super::members::{MemberChange, Nodes, Placement};
-use super::splits::{Split, SplitChange, SplitStage};
 use super::{Addresses, ClusterSettings, Malformed, Meta, MetaCommand, MetaReply, Node, NodeState};
 use crate::map::ShardMap;
 use crate::users::{StoredUser, Users};
+
+mod defaults;
+mod splits;
 
 const VERSION: u8 = 1;
 /// The version of a state that has settings.
@@ -47,6 +51,8 @@ const VERSION_SETTINGS: u8 = 2;
 const VERSION_USERS: u8 = 3;
 /// The version of a state in which a split has begun.
 const VERSION_SPLITS: u8 = 4;
+/// The version of a state whose defaults were ever changed.
+const VERSION_DEFAULTS: u8 = 5;
 
 /// Appends fields to a buffer that begins with the version.
 struct Writer(Vec<u8>);
@@ -132,38 +138,6 @@ impl Writer {
         self.count(nodes.len());
         for node in nodes {
             self.u64(node.0);
-        }
-    }
-
-    fn splits(&mut self, meta: &Meta) {
-        self.u64(meta.splits_begun);
-        let cuts: Vec<SlotId> = meta.map.iter().flat_map(ShardMap::cuts).collect();
-        self.count(cuts.len());
-        for cut in cuts {
-            self.u16(cut.0);
-        }
-        let Some(Split { shard, new, cut, stage, .. }) = meta.split else { return self.u8(0) };
-        self.u8(match stage {
-            SplitStage::Copying => 1,
-            SplitStage::Cancelling => 2,
-            SplitStage::Finishing => 3,
-        });
-        for number in [shard.0, new.0, cut.0] {
-            self.u16(number);
-        }
-    }
-
-    fn split_change(&mut self, number: u64, change: SplitChange) {
-        self.tagged(15, number);
-        match change {
-            SplitChange::Begin { shard, cut } => {
-                self.u8(1);
-                self.u16(shard.0);
-                self.u16(cut.0);
-            }
-            SplitChange::Cancel => self.u8(2),
-            SplitChange::Cut => self.u8(3),
-            SplitChange::Ended => self.u8(4),
         }
     }
 
@@ -309,40 +283,6 @@ fn read_member_change(tag: u8, from: &mut Reader<'_>) -> Result<MemberChange, Ma
     })
 }
 
-fn read_splits(from: &mut Reader<'_>, meta: &mut Meta) -> Result<(), Malformed> {
-    meta.splits_begun = from.u64()?;
-    for _ in 0..from.u32()? {
-        let cut = SlotId(from.u16()?);
-        let map = meta.map.as_ref().and_then(|map| map.split(cut)).ok_or(from.end_error())?;
-        meta.map = Some(map);
-    }
-    if meta.splits_begun == 0 {
-        return Err(from.end_error());
-    }
-    let stage = match from.u8()? {
-        0 => return Ok(()),
-        1 => SplitStage::Copying,
-        2 => SplitStage::Cancelling,
-        3 => SplitStage::Finishing,
-        _ => return Err(from.end_error()),
-    };
-    let shard = ShardId(from.u16()?);
-    let new = ShardId(from.u16()?);
-    let cut = SlotId(from.u16()?);
-    meta.split = Some(Split { number: meta.splits_begun, shard, new, cut, stage });
-    Ok(())
-}
-
-fn read_split_change(from: &mut Reader<'_>) -> Result<SplitChange, Malformed> {
-    Ok(match from.u8()? {
-        1 => SplitChange::Begin { shard: ShardId(from.u16()?), cut: SlotId(from.u16()?) },
-        2 => SplitChange::Cancel,
-        3 => SplitChange::Cut,
-        4 => SplitChange::Ended,
-        _ => return Err(from.end_error()),
-    })
-}
-
 fn read_node_state(from: &mut Reader<'_>) -> Result<NodeState, Malformed> {
     match from.u8()? {
         1 => Ok(NodeState::Active),
@@ -360,7 +300,9 @@ impl Meta {
     /// Encodes the state.
     pub fn encode(&self) -> Vec<u8> {
         let ClusterSettings { revision, values } = &self.settings;
-        let version = if self.splits_begun > 0 {
+        let version = if self.defaults.revision > 0 {
+            VERSION_DEFAULTS
+        } else if self.splits_begun > 0 {
             VERSION_SPLITS
         } else if self.users.revision > 0 || !self.placements.is_empty() {
             VERSION_USERS
@@ -398,6 +340,9 @@ impl Meta {
         if version >= VERSION_SPLITS {
             out.splits(self);
         }
+        if version >= VERSION_DEFAULTS {
+            out.defaults(&self.defaults);
+        }
         out.0
     }
 
@@ -407,7 +352,7 @@ impl Meta {
     /// The bytes are anything else.
     pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         let mut from = Fields::new(bytes, Malformed("the state"));
-        let version @ VERSION..=VERSION_SPLITS = from.u8()? else { return Err(from.end_error()) };
+        let version @ VERSION..=VERSION_DEFAULTS = from.u8()? else { return Err(from.end_error()) };
         let shards = from.u16()?;
         let node_next = from.u64()?;
         let mut meta = Self { map: ShardMap::new(shards), node_next, ..Self::default() };
@@ -430,7 +375,13 @@ impl Meta {
                 read_all(&mut from, |from| Ok((ShardId(from.u16()?), read_placement(from)?)))?;
         }
         if version >= VERSION_SPLITS {
-            read_splits(&mut from, &mut meta)?;
+            splits::read_splits(&mut from, &mut meta)?;
+        }
+        if version >= VERSION_DEFAULTS {
+            meta.defaults = defaults::read_defaults(&mut from)?;
+        }
+        if meta.splits_begun == 0 && (version == VERSION_SPLITS || meta.split.is_some()) {
+            return Err(from.end_error());
         }
         finish(&from)?;
         // The first released version, started by mistake, saves a state without placements.
@@ -468,6 +419,11 @@ impl MetaCommand {
             }
             Self::Members(change) => out.member_change(change),
             Self::Split { number, change } => out.split_change(*number, *change),
+            Self::ChangeDefaults { based_on, prefix, limits } => {
+                out.tagged(17, *based_on);
+                out.text(prefix);
+                out.optional_limits(*limits);
+            }
             Self::ChangeUsers { based_on, changes } => {
                 out.u8(5);
                 out.u64(*based_on);
@@ -508,7 +464,14 @@ impl MetaCommand {
                     Ok((read_bytes(from)?, read_optional(from, read_bytes)?))
                 })?,
             },
-            15 => Self::Split { number: from.u64()?, change: read_split_change(&mut from)? },
+            15 => {
+                Self::Split { number: from.u64()?, change: splits::read_split_change(&mut from)? }
+            }
+            17 => Self::ChangeDefaults {
+                based_on: from.u64()?,
+                prefix: read_bytes(&mut from)?,
+                limits: read_optional(&mut from, defaults::read_limits)?,
+            },
             tag => Self::Members(read_member_change(tag, &mut from)?),
         };
         finish(&from)?;

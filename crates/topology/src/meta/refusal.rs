@@ -19,6 +19,8 @@ pub(super) enum Refusal {
     UsersFull,
     #[error("there is no room for such settings")]
     SettingsFull,
+    #[error("there is no room for such defaults")]
+    DefaultsFull,
 
     // Replacing a lost node.
     #[error("there is no node {0}")]

@@ -150,3 +150,54 @@ fn the_bytes_on_disk_do_not_change() {
     golden.extend([0; 6]);
     assert_eq!(meta.encode(), golden);
 }
+
+fn change_defaults(based_on: u64, prefix: &[u8], idle_ms: Option<u64>) -> MetaCommand {
+    let limits = idle_ms.map(|ms| PrefixLimits { idle_ms: Some(ms), ..PrefixLimits::default() });
+    MetaCommand::ChangeDefaults { based_on, prefix: prefix.to_vec(), limits }
+}
+
+#[test]
+fn a_late_copy_of_a_command_does_not_bring_deleted_defaults_back() {
+    let mut meta = formed();
+    let set = change_defaults(0, b"chat:", Some(5));
+    assert_eq!(meta.apply(set.clone()), MetaReply::Done);
+    assert_eq!(meta.apply(set.clone()), MetaReply::Done, "the command is repeated");
+    assert_eq!(meta.apply(change_defaults(1, b"chat:", None)), MetaReply::Done);
+    assert_eq!(meta.apply(set), MetaReply::Outdated);
+    assert_eq!(*meta.defaults(), ClusterDefaults { revision: 2, by_prefix: BTreeMap::new() });
+}
+
+#[test]
+fn the_prefixes_with_defaults_are_bounded_in_number_and_length() {
+    let mut meta = formed();
+    let mut change = |prefix: &[u8], idle_ms| {
+        meta.apply(change_defaults(meta.defaults().revision, prefix, idle_ms))
+    };
+    let long = [b'x'; crate::DEFAULTS_PREFIX_BYTES_MAX + 1];
+    assert!(matches!(change(&long, Some(1)), MetaReply::Refused(_)));
+    for number in 0..crate::DEFAULTS_PREFIXES_MAX {
+        assert_eq!(change(number.to_string().as_bytes(), Some(1)), MetaReply::Done);
+    }
+    assert!(matches!(change(b"more", Some(1)), MetaReply::Refused(_)));
+    assert_eq!(change(b"7", Some(2)), MetaReply::Done);
+    assert_eq!(change(b"7", None), MetaReply::Done);
+    assert_eq!(change(b"more", Some(1)), MetaReply::Done);
+}
+
+#[test]
+fn the_bytes_of_defaults_do_not_change() {
+    let number = |value: u64| value.to_le_bytes();
+    let prefix = [1, 0, 0, 0, b'c'];
+    let limits = [&[0, 0, 0, 1][..], &number(9)].concat();
+    let command = change_defaults(0, b"c", Some(9));
+    assert_eq!(command.encode(), [&[1, 17][..], &number(0), &prefix, &[1], &limits].concat());
+    assert_eq!(MetaCommand::decode(&command.encode()), Ok(command.clone()));
+    let mut meta = formed();
+    meta.apply(command);
+    let bytes = meta.encode();
+    let no_splits = [0; 13];
+    let end = [&no_splits[..], &number(1), &[1, 0, 0, 0], &prefix, &limits].concat();
+    assert!(bytes[0] == 5 && bytes.ends_with(&end), "{bytes:?}");
+    assert_eq!(Meta::decode(&bytes), Ok(meta));
+    (0..bytes.len()).for_each(|cut| assert!(Meta::decode(&bytes[..cut]).is_err(), "{cut}"));
+}

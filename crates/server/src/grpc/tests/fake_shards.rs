@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use base::{EntryId, Format, NodeId, ShardId};
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use shards::defaults::{DefaultsChange, PendingDefaults};
 use shards::problem::Diagnosis;
 use shards::{
     AdminError, Bus, ClusterView, Member, NodeStatus, Outcome, PeerStatus, Pending, ReplicaCount,
@@ -13,6 +14,7 @@ use shards::{
 };
 use shards::{Subscriber, Subscription, SubscriptionChange};
 use streams::command::{Add, Command};
+use streams::defaults::PrefixDefaults;
 use streams::delivery::{Action, Settled, Token};
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
@@ -292,6 +294,14 @@ impl Shards for FakeShards {
 
     fn configure(&self, _: BTreeMap<String, u64>) -> Pending {
         Pending::ready(Err(shards::ProposeError::Stopped))
+    }
+
+    fn defaults(&self) -> PendingDefaults<Vec<PrefixDefaults>> {
+        Box::pin(std::future::ready(Ok(Vec::new())))
+    }
+
+    fn change_defaults(&self, _: DefaultsChange) -> PendingDefaults<bool> {
+        Box::pin(std::future::ready(Err(shards::ProposeError::Stopped.into())))
     }
 
     fn bus(&self) -> Option<&Bus> {

@@ -133,6 +133,7 @@ pub(super) fn check_command(command: Command, port: &PortState) -> Result<Comman
         | Command::ExpireDue
         | Command::GroupDue { .. }
         | Command::Retain { .. }
+        | Command::RemoveIdle { .. }
         | Command::Watch { .. }
         | Command::Set(_)
         | Command::SetDefaults(_)

@@ -4,10 +4,12 @@ use std::sync::Mutex;
 
 use base::NodeId;
 use base::{EntryId, Format};
+use shards::defaults::{DefaultsChange, PendingDefaults};
 use shards::problem::Diagnosis;
 use shards::{Bus, ClusterView, NodeStatus, ProposeError, ReplicaCount, Subscription};
 use streams::SCAN_POSITION_BITS;
 use streams::command::{Prospect, ReadFrom, ReadLimits};
+use streams::defaults::PrefixDefaults;
 use streams::error::Refusal;
 use streams::query::After;
 use streams::reply::{Delivery, PreviousDelivery};
@@ -114,6 +116,14 @@ impl Shards for ScriptedShards {
 
     fn configure(&self, _: BTreeMap<String, u64>) -> Pending {
         Pending::ready(Err(ProposeError::Stopped))
+    }
+
+    fn defaults(&self) -> PendingDefaults<Vec<PrefixDefaults>> {
+        Box::pin(std::future::ready(Ok(Vec::new())))
+    }
+
+    fn change_defaults(&self, _: DefaultsChange) -> PendingDefaults<bool> {
+        Box::pin(std::future::ready(Err(ProposeError::Stopped.into())))
     }
 
     fn bus(&self) -> Option<&Bus> {

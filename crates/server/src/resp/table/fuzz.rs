@@ -14,11 +14,13 @@ use ::fuzz::{Random, Target};
 use base::{Format, ManualClock, NodeId, ShardId};
 use bytes::BytesMut;
 use resp::{Protocol, ReplyParser, RequestParser, Value, Writer};
+use shards::defaults::{DefaultsChange, PendingDefaults};
 use shards::problem::Diagnosis;
 use shards::{
     Bus, ClusterView, NodeStatus, Outcome, Pending, ReplicaCount, ShardStatus, Shards, Subscription,
 };
 use streams::command::{self, Stamp, Step};
+use streams::defaults::PrefixDefaults;
 use streams::{NoBlocks, State};
 use tokio::time::Instant;
 use topology::ShardMap;
@@ -170,6 +172,14 @@ impl Shards for SmallShard {
 
     fn configure(&self, _: BTreeMap<String, u64>) -> Pending {
         Pending::ready(Err(shards::ProposeError::Stopped))
+    }
+
+    fn defaults(&self) -> PendingDefaults<Vec<PrefixDefaults>> {
+        Box::pin(std::future::ready(Ok(Vec::new())))
+    }
+
+    fn change_defaults(&self, _: DefaultsChange) -> PendingDefaults<bool> {
+        Box::pin(std::future::ready(Err(shards::ProposeError::Stopped.into())))
     }
 
     fn bus(&self) -> Option<&Bus> {

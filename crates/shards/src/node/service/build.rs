@@ -11,6 +11,7 @@ use crate::api::options::Options;
 use crate::group::refills::Refills;
 use crate::group::snapshot_receive::IncomingSnapshots;
 use crate::node::common::CommonParts;
+use crate::node::defaults::DefaultsSync;
 use crate::node::environment::Environment;
 use crate::node::fatal::FatalCause;
 use crate::node::host::PeerRequests;
@@ -73,6 +74,7 @@ impl ShardService {
         let snapshots = Arc::new(IncomingSnapshots::default());
         let keeper = Arc::new(ReplicaKeeper::new(parts, groups.clone(), snapshots.clone()));
         let users = Arc::new(UserSync::new(parts, groups.clone()));
+        let defaults = Arc::new(DefaultsSync::new(parts, groups.clone(), intake.clone()));
         let settings = Arc::new(SettingsSync::new(parts, groups.clone(), intake.clone()));
         let splitter = Arc::new(Splitter::new(parts, groups.clone(), intake.clone()));
 
@@ -109,6 +111,7 @@ impl ShardService {
             intake,
             users,
             settings,
+            defaults,
             formation,
             admission,
             members: Arc::new(members),
@@ -143,6 +146,7 @@ impl ShardService {
         let checked = CheckedParts {
             addresses,
             settings: self.settings.clone(),
+            defaults: self.defaults.clone(),
             status: self.status.clone(),
             diagnoser: self.diagnoser.clone(),
             refills,

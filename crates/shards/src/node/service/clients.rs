@@ -4,13 +4,16 @@ use std::collections::BTreeMap;
 
 use base::{Format, NodeId, ShardId};
 use streams::command::Command;
+use streams::defaults::PrefixDefaults;
 use streams::query::Query;
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 use topology::ShardMap;
 
 use super::ShardService;
-use crate::api::answer::Pending;
+use crate::api::answer::{Pending, ProposeError};
 use crate::api::bus::Bus;
+use crate::api::defaults::{DefaultsChange, DefaultsError, PendingDefaults};
 use crate::api::problem::Diagnosis;
 use crate::api::settings::Settings;
 use crate::api::shards::{ClusterView, ReplicaCount, Shards};
@@ -104,7 +107,29 @@ impl Shards for ShardService {
         pending
     }
 
+    fn defaults(&self) -> PendingDefaults<Vec<PrefixDefaults>> {
+        let defaults = self.defaults.clone();
+        self.run_to_end(async move { defaults.list().await })
+    }
+
+    fn change_defaults(&self, change: DefaultsChange) -> PendingDefaults<bool> {
+        let defaults = self.defaults.clone();
+        self.run_to_end(async move { defaults.change(change).await })
+    }
+
     fn bus(&self) -> Option<&Bus> {
         Some(&self.common.bus)
+    }
+}
+
+impl ShardService {
+    /// Runs a request about the defaults in a task of the node, whether or not its caller waits.
+    fn run_to_end<T: Send + 'static>(
+        &self,
+        request: impl Future<Output = Result<T, DefaultsError>> + Send + 'static,
+    ) -> PendingDefaults<T> {
+        let (answer, answered) = oneshot::channel();
+        self.tasks.spawn(async move { drop(answer.send(request.await)) });
+        Box::pin(async { answered.await.unwrap_or(Err(ProposeError::Stopped.into())) })
     }
 }

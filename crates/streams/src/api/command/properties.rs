@@ -44,6 +44,7 @@ impl Command {
             | Self::AddAll(AddAll { key, .. })
             | Self::Schedule(Schedule { key, .. })
             | Self::Unschedule { key, .. }
+            | Self::RemoveIdle { key }
             | Self::ScheduleDue { key }
             | Self::SetPolicyKeepingControls { key, .. }
             | Self::Pause { key, .. }
@@ -129,7 +130,7 @@ impl Command {
             Self::SetPolicyKeepingControls { .. } | Self::Pause { .. } => Feature::Controls,
             Self::Extend { .. } => Feature::Leases,
             Self::AddAll(_) => Feature::AtomicAppends,
-            Self::SetDefaults(_) => Feature::Defaults,
+            Self::SetDefaults(_) | Self::RemoveIdle { .. } => Feature::Defaults,
             Self::Script(_) => Feature::Scripts,
             Self::Transaction(transaction) => {
                 let features = transaction.steps.iter().map(Step::feature);
@@ -191,6 +192,7 @@ impl Command {
             | Self::Watch { .. }
             | Self::Set(_)
             | Self::SetDefaults(_)
+            | Self::RemoveIdle { .. }
             | Self::Split { .. }
             | Self::Void
             | Self::Misplaced => false,
@@ -249,6 +251,7 @@ impl Command {
             | Self::Watch { .. }
             | Self::Set(_)
             | Self::SetDefaults(_)
+            | Self::RemoveIdle { .. }
             | Self::Split { .. }
             | Self::Void
             | Self::Misplaced => false,
@@ -307,6 +310,7 @@ impl Command {
             | Self::Retain { .. }
             | Self::Set(_)
             | Self::SetDefaults(_)
+            | Self::RemoveIdle { .. }
             | Self::Split { .. }
             | Self::Void
             | Self::Misplaced => true,
@@ -368,6 +372,7 @@ impl Command {
             | Self::Watch { .. }
             | Self::Set(_)
             | Self::SetDefaults(_)
+            | Self::RemoveIdle { .. }
             | Self::Split { .. }
             | Self::Void
             | Self::Misplaced => [None, None],

@@ -1,0 +1,44 @@
+//! The cluster's defaults by key prefix. They are only stored here: each shard applies a copy.
+
+use std::collections::BTreeMap;
+
+/// The most prefixes. Each checkpoint of each shard repeats all of them.
+pub const DEFAULTS_PREFIXES_MAX: usize = 256;
+
+/// The longest prefix, in bytes.
+pub const DEFAULTS_PREFIX_BYTES_MAX: usize = 256;
+
+/// The defaults that were set and not deleted.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClusterDefaults {
+    /// Grows with each change; 0 before the first.
+    pub revision: u64,
+    pub by_prefix: BTreeMap<Vec<u8>, PrefixLimits>,
+}
+
+/// The limits for the streams under one prefix. `None` is no limit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct PrefixLimits {
+    pub age_ms: Option<u64>,
+    pub bytes: Option<u64>,
+    pub entries: Option<u64>,
+    pub idle_ms: Option<u64>,
+}
+
+impl ClusterDefaults {
+    /// Whether a prefix has limits already, or could get them.
+    pub fn has_room_for(&self, prefix: &[u8]) -> bool {
+        let is_free = self.by_prefix.len() < DEFAULTS_PREFIXES_MAX;
+        prefix.len() <= DEFAULTS_PREFIX_BYTES_MAX
+            && (is_free || self.by_prefix.contains_key(prefix))
+    }
+
+    /// Sets the limits of a prefix, or deletes the prefix.
+    pub(crate) fn change(&mut self, prefix: Vec<u8>, limits: Option<PrefixLimits>) {
+        match limits {
+            Some(limits) => self.by_prefix.insert(prefix, limits),
+            None => self.by_prefix.remove(&prefix),
+        };
+        self.revision += 1;
+    }
+}
