@@ -52,7 +52,8 @@ const TABLE: &[(&str, Permission, &str)] = &[
     ("read slow", Permission::ANY, "memory|usage"),
     ("read stream fast", Permission::ANY, "xlen"),
     ("read stream slow", Permission::READ,
-        "xgroup|getpolicy xinfo|consumers xinfo|groups xinfo|stream xpending xrange xrevrange"),
+        "xgroup|getpolicy xgroup|holds xinfo|consumers xinfo|groups xinfo|stream xpending xrange \
+         xrevrange xscheduled"),
     ("read stream slow blocking", Permission::READ, "xread"),
     ("read string fast", Permission::ANY, "strlen"),
     ("read string fast", Permission::READ, "digest get mget"),
@@ -77,15 +78,29 @@ const TABLE: &[(&str, Permission, &str)] = &[
     ("stream slow", Permission::ANY, "xdefaults|help xgroup|help xinfo|help"),
     ("write slow scripting", Permission::ANY, "function|flush"),
     ("write stream fast", Permission::WRITE,
-        "xack xackdel xadd xautoclaim xcfgset xclaim xdel xdelex xnack xsetid"),
+        "xack xackdel xadd xautoclaim xcfgset xclaim xdel xdelex xextend xnack xschedule xsetid \
+         xunschedule"),
     ("write stream slow", Permission::BOTH, "xgroup|redrive"),
     ("write stream slow", Permission::WRITE,
-        "xgroup|create xgroup|createconsumer xgroup|delconsumer xgroup|destroy xgroup|setid \
-         xgroup|setpolicy xtrim"),
+        "xaddall xgroup|create xgroup|createconsumer xgroup|delconsumer xgroup|destroy \
+         xgroup|pause xgroup|resume xgroup|setid xgroup|setpolicy xtrim"),
     ("write stream slow blocking", Permission::READ, "xreadgroup"),
     ("write string fast", Permission::BOTH, "decr decrby getdel getex getset incr incrby"),
     ("write string fast", Permission::WRITE, "append delex setnx"),
     ("write string slow", Permission::WRITE, "mset msetex msetnx psetex set setex"),
+];
+
+/// Commands of Weir, each with the older one that gives the same power. A rule that names the older
+/// command covers both. Otherwise `+@all -xadd` would let a user append.
+const RELATIVES: &[(&str, &str)] = &[
+    ("xaddall", "xadd"),
+    ("xextend", "xclaim"),
+    ("xgroup|holds", "xrange"),
+    ("xgroup|pause", "xgroup|setpolicy"),
+    ("xgroup|resume", "xgroup|setpolicy"),
+    ("xschedule", "xadd"),
+    ("xscheduled", "xrange"),
+    ("xunschedule", "xdel"),
 ];
 
 static COMMANDS: LazyLock<BTreeMap<&str, Command>> = LazyLock::new(|| {
@@ -94,6 +109,7 @@ static COMMANDS: LazyLock<BTreeMap<&str, Command>> = LazyLock::new(|| {
             name,
             categories: categories.split(' ').collect(),
             keys,
+            relative: RELATIVES.iter().find(|(newer, _)| *newer == name).map(|(_, older)| *older),
         })
     });
     commands.map(|command| (command.name, command)).collect()
@@ -107,6 +123,8 @@ pub struct Command {
     pub categories: Vec<&'static str>,
     /// How it uses its keys, unless an option or the key's position says otherwise.
     pub keys: Permission,
+    /// The older command whose rules cover this one, too.
+    pub(crate) relative: Option<&'static str>,
 }
 
 impl Command {

@@ -97,6 +97,7 @@ impl Selector {
             Some(category) => command.categories.contains(&category),
             None => {
                 is_within(command.name, target)
+                    || command.relative == Some(target)
                     || target.split_once('|').is_some_and(is_first_argument)
             }
         };

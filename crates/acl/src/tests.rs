@@ -19,6 +19,22 @@ fn the_stored_form_stays_as_it_is() {
 }
 
 #[test]
+fn a_rule_for_a_command_covers_its_newer_relatives() {
+    let may = |rules: &str, name: &str| {
+        let command = Command::named(name).unwrap();
+        let request = Request { command, first_argument: None, objects: Vec::new() };
+        changed(User::default(), rules).check(&request).is_ok()
+    };
+    for name in ["xaddall", "xschedule"] {
+        assert!(may("+xadd", name) && !may("+@all -xadd", name), "{name}");
+    }
+    assert!(may("+xclaim", "xextend") && !may("+xadd", "xunschedule"));
+    assert!(!may("+@read -xrange", "xscheduled") && !may("+@read -xrange", "xgroup|holds"));
+    assert!(!may("+xgroup -xgroup|setpolicy", "xgroup|pause"));
+    assert!(!may("+xadd -xschedule", "xschedule") && !may("+xschedule", "xadd"));
+}
+
+#[test]
 fn every_accepted_sequence_of_rules_can_be_stored_and_read() {
     let rules = [
         "%R~*",

@@ -5,7 +5,9 @@ use bytes::Bytes;
 use shards::MemberChange;
 use shards::defaults::DefaultsChange;
 use streams::command::{Command, GroupStart, Keep};
+use streams::controls::{Controls, Pause};
 use streams::policy::{Policy, Retention};
+use streams::schedule::{Naming, Schedule};
 
 use super::rights::{Operation, Step};
 use crate::access::audit;
@@ -22,7 +24,15 @@ pub(super) fn of(operation: Operation, step: Step<'_>) -> Option<String> {
 
 fn of_command(operation: Operation, command: &Command) -> Option<String> {
     Some(match command {
-        Command::Add(_) | Command::AddIfLast { .. } | Command::GroupCreate { .. } => return None,
+        Command::Schedule(Schedule { key, naming: Naming::Replacing(name), .. }) => {
+            line("scheduled replace", [key, name], "")
+        }
+        Command::Add(_)
+        | Command::AddIfLast { .. }
+        | Command::AddAll(_)
+        | Command::Schedule(_)
+        | Command::GroupCreate { .. } => return None,
+        Command::Unschedule { key, name } => line("scheduled cancel", [key, name], ""),
         Command::Remove { keys } => line("stream delete", keys, ""),
         Command::Trim { key, trim } => line("stream trim", [key], &kept(trim.keep)),
         Command::SetRetention { key, changes, .. } => {
@@ -36,6 +46,14 @@ fn of_command(operation: Operation, command: &Command) -> Option<String> {
         Command::SetPolicy { key, group, policy } => {
             line("group policy", [key, group], &policy.as_deref().map_or("none".to_owned(), rules))
         }
+        Command::SetPolicyKeepingControls { key, group, policy } => {
+            line("group policy", [key, group], &rules(policy))
+        }
+        Command::Pause { key, group, pause } => match pause {
+            Pause::None => line("group resume", [key, group], ""),
+            Pause::ForMs(ms) => line("group pause", [key, group], &format!("for {ms} ms")),
+            Pause::UntilResumed => line("group pause", [key, group], ""),
+        },
         Command::GroupSetId { key, group, start, .. } => {
             line("group seek", [key, group], &position(*start))
         }
@@ -132,6 +150,16 @@ fn rules(policy: &Policy) -> String {
     }
     if policy.protect {
         words.push("protect".to_owned());
+    }
+    let Controls { order_by, pending_max, jitter_percent } = &policy.controls;
+    if let Some(field) = order_by {
+        words.push(format!("order_by={}", String::from_utf8_lossy(field)));
+    }
+    if let Some(count) = pending_max {
+        words.push(format!("pending_max={count}"));
+    }
+    if *jitter_percent > 0 {
+        words.push(format!("jitter_percent={jitter_percent}"));
     }
     words.join(" ")
 }

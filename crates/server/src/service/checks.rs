@@ -2,10 +2,15 @@
 
 use bytes::Bytes;
 use streams::Texts;
-use streams::limits::{POLICY_DELIVERIES_MAX, POLICY_MS_MAX, POLICY_STEPS_MAX};
+use streams::controls::{Controls, Pause};
+use streams::limits::{
+    JITTER_PERCENT_MAX, ORDER_FIELD_BYTES_MAX, POLICY_DELIVERIES_MAX, POLICY_MS_MAX,
+    POLICY_STEPS_MAX,
+};
 use streams::policy::{DeadLetter, Policy};
 
 use super::failure::CallFailure;
+use super::limits::{ATOMIC_BYTES_ROOM, ITEMS_MAX, PENDING_LIMIT_MAX};
 
 /// Fails if `value` is above `max`. The error names `what`.
 pub(crate) fn at_most(what: &str, value: u64, max: u64) -> Result<(), CallFailure> {
@@ -33,6 +38,26 @@ pub(crate) fn fields<'a>(
     Ok(Texts::of(texts))
 }
 
+/// Fails unless these entries, each from [`fields`], fit into one atomic append.
+pub(crate) fn atomic(entries: &[Texts], entry_bytes_max: usize) -> Result<(), CallFailure> {
+    if entries.is_empty() {
+        return Err(CallFailure::invalid(
+            "NO_ENTRIES",
+            "an atomic append needs at least one entry",
+        ));
+    }
+    at_most("the number of entries", entries.len() as u64, ITEMS_MAX.into())?;
+    let bytes: usize = entries.iter().map(Texts::encoded_bytes).sum();
+    let bytes_max = entry_bytes_max.saturating_add(ATOMIC_BYTES_ROOM);
+    at_most("the size of all entries in bytes", bytes as u64, bytes_max as u64)
+}
+
+/// A pause of `ms`; 0 lasts until the group is resumed.
+pub(crate) fn pause(ms: u64) -> Result<Pause, CallFailure> {
+    at_most("the pause in milliseconds", ms, POLICY_MS_MAX)?;
+    Ok(if ms == 0 { Pause::UntilResumed } else { Pause::ForMs(ms) })
+}
+
 /// A policy as callers state it: 0 and empty stand for what it lacks.
 pub(crate) struct StatedPolicy {
     pub(crate) ack_wait_ms: u64,
@@ -40,11 +65,41 @@ pub(crate) struct StatedPolicy {
     pub(crate) deliveries_max: u64,
     pub(crate) dead_letter_key: Bytes,
     pub(crate) protect: bool,
+    pub(crate) controls: StatedControls,
+}
+
+/// The controls of a [`StatedPolicy`].
+#[derive(Default)]
+pub(crate) struct StatedControls {
+    pub(crate) order_by: Bytes,
+    pub(crate) pending_max: u64,
+    pub(crate) jitter_percent: u64,
+}
+
+impl StatedControls {
+    fn checked(self) -> Result<Controls, CallFailure> {
+        let Self { order_by, pending_max, jitter_percent } = self;
+        at_most("the length of `order_by`", order_by.len() as u64, ORDER_FIELD_BYTES_MAX as u64)?;
+        at_most("`pending_max`", pending_max, PENDING_LIMIT_MAX)?;
+        at_most("`jitter_percent`", jitter_percent, JITTER_PERCENT_MAX.into())?;
+        Ok(Controls {
+            order_by: (!order_by.is_empty()).then_some(order_by),
+            pending_max: (pending_max > 0).then_some(pending_max),
+            jitter_percent: u8::try_from(jitter_percent).expect("it is at most 100"),
+        })
+    }
 }
 
 impl StatedPolicy {
     pub(crate) fn checked(self) -> Result<Box<Policy>, CallFailure> {
-        let Self { ack_wait_ms, backoff_ms, deliveries_max, dead_letter_key: key, protect } = self;
+        let Self {
+            ack_wait_ms,
+            backoff_ms,
+            deliveries_max,
+            dead_letter_key: key,
+            protect,
+            controls,
+        } = self;
         at_most("`ack_wait_ms`", ack_wait_ms, POLICY_MS_MAX)?;
         at_most("`deliveries_max`", deliveries_max, POLICY_DELIVERIES_MAX)?;
         at_most("the length of `backoff_ms`", backoff_ms.len() as u64, POLICY_STEPS_MAX as u64)?;
@@ -60,7 +115,7 @@ impl StatedPolicy {
             backoff_ms,
             dead_letter,
             protect,
-            controls: Default::default(),
+            controls: controls.checked()?,
         }))
     }
 }

@@ -1,4 +1,4 @@
-//! The limits and timeouts that gRPC and HTTP share, with their reasons.
+//! The limits and timeouts that the ports share, with their reasons.
 
 use std::time::Duration;
 
@@ -25,8 +25,8 @@ pub const PAGE_ENTRIES_FIRST: u64 = 16;
 /// The most entries in a later query of a `Range`, when the entries before were small.
 pub const PAGE_ENTRIES_MAX: u64 = 4096;
 
-/// The most deliveries, settlements or ids in a message, and the most items in a page of a list. A
-/// shard handles that many in about a millisecond.
+/// The most deliveries, settlements or ids in a message, entries in an atomic append, and items in a
+/// page of a list. A shard handles that many in about a millisecond.
 pub const ITEMS_MAX: u32 = 1000;
 
 /// How long clients of an overloaded node should wait before they retry.
@@ -35,3 +35,10 @@ pub const RETRY_AFTER: Duration = Duration::from_millis(100);
 /// How often a call that waits for entries reads again. The read fails on a node that does not reach
 /// the shard's leader, so the client continues at another one instead of waiting in vain.
 pub const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Added to `entry_bytes_max` for all entries of an atomic append. They become one log entry, as the
+/// commands of a transaction do.
+pub const ATOMIC_BYTES_ROOM: usize = 16 << 20;
+
+/// The greatest MAXPENDING. No node has the memory for that many pending entries.
+pub const PENDING_LIMIT_MAX: u64 = 1_000_000_000;

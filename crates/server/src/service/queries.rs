@@ -1,12 +1,14 @@
 //! Queries with replies of their own types.
 
-use base::EntryId;
+use base::{EntryId, Feature};
 use bytes::Bytes;
 use streams::Texts;
+use streams::controls::Holds;
 use streams::error::Refusal;
 use streams::policy::Policy;
 use streams::query::Query;
 use streams::reply::{ConsumerInfo, GroupStatus, Page, PendingStatus, Reply, StreamStatus};
+use streams::schedule::ScheduledPage;
 
 use super::backend::Backend;
 use super::failure::{CallFailure, refusal_failure};
@@ -50,6 +52,19 @@ impl Backend {
     ) -> Result<Option<Texts>, CallFailure> {
         let mut entries = Cursor::new(key.clone(), Some(id), id).read(self).await?;
         Ok(entries.pop().and_then(|entry| entry.fields))
+    }
+
+    /// The first scheduled entries of a stream, behind the position `after`.
+    pub(crate) async fn scheduled(
+        &self,
+        key: &Bytes,
+        after: Option<EntryId>,
+        count: u64,
+    ) -> Result<ScheduledPage, CallFailure> {
+        match self.read(Query::Scheduled { key: key.clone(), after, count }).await? {
+            Reply::Scheduled(page) => Ok(page),
+            _ => Err(CallFailure::unexpected_reply("a list of scheduled entries")),
+        }
     }
 
     /// Whether a stream or a string has this key.
@@ -107,6 +122,23 @@ impl Backend {
         match self.read(Query::Policy { key: key.clone(), group: group.clone() }).await? {
             Reply::Policy(policy) => Ok(policy),
             _ => Err(CallFailure::unexpected_reply("a policy")),
+        }
+    }
+
+    /// What holds a group back; nothing before the cluster has controls. The blocking keys are
+    /// contents of entries, so only [`ListHolds`](super::rights::Operation::ListHolds) asks for any.
+    pub(crate) async fn holds(
+        &self,
+        key: &Bytes,
+        group: &Bytes,
+        keys_max: u64,
+    ) -> Result<Holds, CallFailure> {
+        if !self.shards.format().has(Feature::Controls) {
+            return Ok(Holds::default());
+        }
+        match self.read(Query::Holds { key: key.clone(), group: group.clone(), keys_max }).await? {
+            Reply::Holds(holds) => Ok(holds),
+            _ => Err(CallFailure::unexpected_reply("the holds of a group")),
         }
     }
 

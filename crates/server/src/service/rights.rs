@@ -13,6 +13,10 @@ use streams::query::Query;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Operation {
     Append,
+    AppendAll,
+    Schedule,
+    Unschedule,
+    ListScheduled,
     Range,
     RangeBack,
     Follow,
@@ -29,6 +33,9 @@ pub(crate) enum Operation {
     Redrive,
     CreateGroup,
     SetPolicy,
+    Pause,
+    Resume,
+    ListHolds,
     ListGroups,
     SeekGroup,
     DeleteGroup,
@@ -75,6 +82,10 @@ impl Operation {
     fn command_name(self) -> &'static str {
         match self {
             Self::Append => "xadd",
+            Self::AppendAll => "xaddall",
+            Self::Schedule => "xschedule",
+            Self::Unschedule => "xunschedule",
+            Self::ListScheduled => "xscheduled",
             Self::Range => "xrange",
             Self::RangeBack => "xrevrange",
             Self::Follow => "xread",
@@ -91,6 +102,9 @@ impl Operation {
             Self::Redrive => "xgroup|redrive",
             Self::CreateGroup => "xgroup|create",
             Self::SetPolicy => "xgroup|setpolicy",
+            Self::Pause => "xgroup|pause",
+            Self::Resume => "xgroup|resume",
+            Self::ListHolds => "xgroup|holds",
             Self::ListGroups => "xinfo|groups",
             Self::SeekGroup => "xgroup|setid",
             Self::DeleteGroup => "xgroup|destroy",

@@ -12,7 +12,7 @@ use weir_proto::v1::position::Position;
 
 use crate::grpc::convert;
 use crate::grpc::limits::{ITEMS_MAX, REASON_BYTES_MAX};
-use crate::service::checks::{StatedPolicy, at_most};
+use crate::service::checks::{StatedControls, StatedPolicy, at_most};
 use crate::service::failure::CallFailure;
 
 /// Without a limit, the entries of a lost response would stay pending for ever.
@@ -32,6 +32,7 @@ pub(super) fn policy(policy: v1::Policy) -> Result<Box<Policy>, CallFailure> {
             bytes,
         )?,
         protect: policy.protect,
+        controls: StatedControls::default(),
     };
     stated.checked()
 }

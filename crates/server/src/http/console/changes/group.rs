@@ -12,7 +12,7 @@ use crate::http::console::view::link::Link;
 use crate::http::console::view::routes::Done;
 use crate::http::console::view::{names, units};
 use crate::http::console::visit::Visit;
-use crate::service::checks::StatedPolicy;
+use crate::service::checks::{StatedControls, StatedPolicy};
 use crate::service::failure::{CallFailure, Code};
 use crate::service::limits::ITEMS_MAX;
 use crate::service::rights::Operation;
@@ -67,6 +67,7 @@ fn stated_policy(visit: &Visit<'_>) -> Result<StatedPolicy, CallFailure> {
         deliveries_max: params.number("deliveries_max")?.unwrap_or(0),
         dead_letter_key: params.get("dead_letter_stream").map_or_else(Bytes::new, names::bytes),
         protect: form::is_checked(visit, "protect"),
+        controls: StatedControls::default(),
     })
 }
 
