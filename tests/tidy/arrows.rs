@@ -6,6 +6,7 @@ use std::process::Command;
 /// The crates by layer, lowest first; those of one layer don't use each other.
 const LAYERS: &[&[&str]] = &[
     &["base", "extent"],
+    &["script"],
     &["streams", "topology", "resp", "journal", "store", "tls", "fuzz"],
     &["archive", "rpc", "weir-proto", "acl", "backup", "load", "checker"],
     &["transport"],
@@ -29,6 +30,7 @@ const NEVER: &[(&str, &[&str])] = &[("rpc", &["journal", "store", "resp"])];
 const FENCED: &[(&str, &[&str])] = &[
     ("sled", &["store"]),
     ("zstd", &["archive"]),
+    ("ottavino", &["script"]),
     ("openraft", &["shards"]),
     ("tonic", &["rpc", "weir-proto", "transport", "server", "weir-client", "sim", "tests"]),
     ("prost", &["rpc", "weir-proto", "tests"]),

@@ -1,0 +1,139 @@
+//! The program under construction, and the names that are in scope. It reads no syntax itself:
+//! `statements`, `expressions` and `calls` add the methods that do.
+
+use bytes::Bytes;
+
+use super::error::{Cause, CompileError};
+use super::parse::Word;
+use crate::limits::{INSTRUCTIONS_MAX, LOCALS_MAX};
+use crate::program::{
+    ARGV_SLOT, Access, Address, Builtin, CallSite, Instruction, OnError, Op, Program, Slot,
+};
+
+pub(super) type Compiled<T = ()> = Result<T, CompileError>;
+
+/// What a local name stands for.
+#[derive(Clone, Copy)]
+pub(super) enum Binding {
+    Variable(Slot),
+    Function(Callee),
+    /// A function, seen from its own body.
+    Unfinished,
+}
+
+/// What a call calls. It is always known before the run.
+#[derive(Clone, Copy)]
+pub(super) enum Callee {
+    Local(Address),
+    Builtin(Builtin),
+    Command(OnError),
+    Pcall,
+}
+
+/// An instruction whose address is not known yet.
+#[must_use]
+pub(super) struct Forward {
+    position: usize,
+}
+
+pub(super) struct Builder {
+    program: Program,
+    /// The names in scope, the innermost last.
+    names: Vec<(Bytes, Binding)>,
+    declared_count: usize,
+    /// The line of the latest statement or word, which instructions and errors get.
+    pub(super) line: u32,
+    /// The `break`s of the innermost loop of this function; `None` outside a loop.
+    pub(super) breaks: Option<Vec<Forward>>,
+}
+
+impl Builder {
+    pub(super) fn new(access: Access) -> Self {
+        let program = Program { access, calls: Vec::new(), instructions: Vec::new() };
+        Self { program, names: Vec::new(), declared_count: 0, line: 1, breaks: None }
+    }
+
+    pub(super) fn finish(self) -> Compiled<Program> {
+        match self.program.instructions.get(INSTRUCTIONS_MAX) {
+            Some(excess) => Err(Cause::TooManyInstructions.at(excess.line.into())),
+            None => Ok(self.program),
+        }
+    }
+
+    pub(super) fn refuse<T>(&self, cause: impl Into<Cause>) -> Compiled<T> {
+        Err(cause.into().at(self.line))
+    }
+
+    pub(super) fn emit(&mut self, op: Op) {
+        let line = u16::try_from(self.line).unwrap_or(u16::MAX);
+        self.program.instructions.push(Instruction { line, op });
+    }
+
+    /// The address of the next instruction. It wraps only in a program that `finish` refuses.
+    pub(super) fn here(&self) -> Address {
+        self.program.instructions.len() as Address
+    }
+
+    /// Keeps a place for an instruction that refers to a later one.
+    pub(super) fn reserve(&mut self) -> Forward {
+        let position = self.program.instructions.len();
+        self.emit(Op::Nil);
+        Forward { position }
+    }
+
+    /// Fills a reserved place with an instruction that refers to the next one.
+    pub(super) fn resolve(&mut self, forward: Forward, op: impl FnOnce(Address) -> Op) {
+        self.program.instructions[forward.position].op = op(self.here());
+    }
+
+    /// Lists a call site, and returns its number.
+    pub(super) fn add_call(&mut self, site: CallSite) -> u16 {
+        let number = self.program.calls.len() as u16;
+        self.program.calls.push(site);
+        number
+    }
+
+    /// Compiles a part whose declarations end with it.
+    pub(super) fn scoped<T>(&mut self, part: impl FnOnce(&mut Self) -> Compiled<T>) -> Compiled<T> {
+        let outer_count = self.names.len();
+        let result = part(self);
+        self.names.truncate(outer_count);
+        result
+    }
+
+    pub(super) fn bind(&mut self, name: &Word, binding: Binding) -> Compiled {
+        if self.declared_count == LOCALS_MAX {
+            return Err(Cause::TooManyLocals.at(name.line));
+        }
+        self.declared_count += 1;
+        self.names.push((name.text.clone(), binding));
+        Ok(())
+    }
+
+    /// Binds a name to a slot that no other variable ever has.
+    pub(super) fn declare(&mut self, name: &Word) -> Compiled<Slot> {
+        let slot = ARGV_SLOT + 1 + self.declared_count as Slot;
+        self.bind(name, Binding::Variable(slot))?;
+        Ok(slot)
+    }
+
+    /// Declares variables, and pops their values from the stack.
+    pub(super) fn declare_all<'a>(
+        &mut self,
+        names: impl IntoIterator<Item = &'a Word>,
+    ) -> Compiled {
+        let slots: Vec<Slot> =
+            names.into_iter().map(|name| self.declare(name)).collect::<Compiled<_>>()?;
+        for slot in slots.into_iter().rev() {
+            self.emit(Op::Set(slot));
+        }
+        Ok(())
+    }
+
+    pub(super) fn lookup(&self, name: &Word) -> Option<Binding> {
+        let found = self.names.iter().rfind(|(known, _)| *known == name.text);
+        found.map(|(_, binding)| *binding)
+    }
+}
+
+const _: () = assert!(ARGV_SLOT as usize + 1 + LOCALS_MAX <= Slot::MAX as usize);

@@ -1,0 +1,41 @@
+//! The limits of a script, each with its reason. Those of a run decide what replicas do, so they
+//! never change within a version of the encoding.
+
+/// The length of a script's text. Scripts for locks and queues have a few thousand bytes, and
+/// compiling this many takes a few milliseconds.
+pub const SOURCE_BYTES_MAX: usize = 64 * 1024;
+
+/// How deep blocks and brackets may nest. The parser recurses on them, on the caller's stack.
+pub const NESTING_MAX: usize = 32;
+
+/// The variables and functions that a script may declare. Each variable has a slot of its own,
+/// which one byte names.
+pub const LOCALS_MAX: usize = 250;
+
+/// The targets of one assignment. One byte says where the table and the key of a target are.
+pub const TARGETS_MAX: usize = 100;
+
+/// The instructions of a program. Every replica decodes all of them for each run.
+pub const INSTRUCTIONS_MAX: usize = 16 * 1024;
+
+/// The length of an encoded program: its texts, and at most 11 bytes for each instruction.
+pub const PROGRAM_BYTES_MAX: usize = 256 * 1024;
+
+/// The steps of a run. A step is an instruction, or work of a similar cost, so that a run holds up
+/// its shard for a few milliseconds at most.
+pub const STEPS_MAX: usize = 250_000;
+
+/// The steps that a command costs. A loop can run over a thousand commands, but not 2,500.
+pub const COMMAND_STEPS: usize = 100;
+
+/// The bytes that a run may create, pass to commands, get from them and return, in all. Nothing is
+/// given back before the run ends, so this bounds both its memory and the time for copying.
+pub const BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// How deep the lists of a result may nest. Whoever encodes or drops a reply recurses on it, and a
+/// list can contain itself. The deepest reply of a command has less than half as many levels.
+pub const REPLY_DEPTH_MAX: usize = 24;
+
+const _: () = assert!(SOURCE_BYTES_MAX + 11 * INSTRUCTIONS_MAX < PROGRAM_BYTES_MAX);
+const _: () = assert!(INSTRUCTIONS_MAX < u16::MAX as usize);
+const _: () = assert!(2 * TARGETS_MAX < u8::MAX as usize);

@@ -1,0 +1,92 @@
+//! What can go wrong in a run. Never a fault of the host, which the machine doesn't see.
+
+use super::item::{Item, Type};
+use crate::limits::{BYTES_MAX, REPLY_DEPTH_MAX, STEPS_MAX};
+
+pub(super) type Outcome<T = ()> = Result<T, Failure>;
+
+pub(super) enum Failure {
+    /// `pcall` catches it, as a message with the line before it.
+    Mistake(Mistake),
+    /// The value of `error` or the error of a command. `pcall` catches it.
+    Raised(Item),
+    /// Nothing catches it.
+    Abort(Abort),
+}
+
+/// A mistake of the script, in Lua's words.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Mistake {
+    #[error("attempt to perform arithmetic on a {0} value")]
+    Arithmetic(Type),
+    #[error("attempt to concatenate a {0} value")]
+    Concatenate(Type),
+    #[error("attempt to get length of a {0} value")]
+    Length(Type),
+    #[error("attempt to index a {0} value")]
+    Index(Type),
+    #[error("attempt to compare two {0} values")]
+    CompareAlike(Type),
+    #[error("attempt to compare {0} with {1}")]
+    Compare(Type, Type),
+    #[error("table index is nil")]
+    NilKey,
+    #[error("table index is NaN")]
+    NanKey,
+    #[error("'for' {0} must be a number")]
+    Range(&'static str),
+    #[error("bad argument #{position} to '{function}' ({problem})")]
+    Argument { position: usize, function: &'static str, problem: BadArgument },
+    #[error("wrong number of arguments to 'insert'")]
+    InsertArguments,
+    #[error("invalid value ({0}) at index {1} in table for 'concat'")]
+    ConcatItem(Type, i64),
+    #[error("an exponent must be a whole number")]
+    Exponent,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum BadArgument {
+    #[error("{0} expected, got {1}")]
+    Wrong(Type, Type),
+    #[error("{0} expected, got no value")]
+    Missing(Type),
+    #[error("value expected")]
+    ValueExpected,
+    #[error("no value")]
+    NoValue,
+    #[error("base out of range")]
+    Base,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Abort {
+    #[error("the script exceeded its budget of {STEPS_MAX} steps")]
+    Steps,
+    #[error("the script exceeded its budget of {BYTES_MAX} bytes")]
+    Bytes,
+    #[error("the script's result is nested more than {REPLY_DEPTH_MAX} deep")]
+    ReplyDepth,
+    #[error("a result with the field '{0}' is not supported")]
+    ReplyType(&'static str),
+    /// The compiler makes no such program.
+    #[error("the script's program is malformed")]
+    Malformed,
+}
+
+impl From<Mistake> for Failure {
+    fn from(mistake: Mistake) -> Self {
+        Self::Mistake(mistake)
+    }
+}
+
+impl From<Abort> for Failure {
+    fn from(abort: Abort) -> Self {
+        Self::Abort(abort)
+    }
+}
+
+/// A message with its place before it, as Lua writes it.
+pub(super) fn located(line: u16, message: &[u8]) -> Vec<u8> {
+    [format!("user_script:{line}: ").as_bytes(), message].concat()
+}

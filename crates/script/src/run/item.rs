@@ -1,0 +1,130 @@
+//! A value of Lua, and its conversions between numbers and strings. It never owns a table, so
+//! tables that contain each other need no collector.
+
+use std::fmt;
+
+use bytes::Bytes;
+
+use super::budget::Budget;
+use super::error::Abort;
+use crate::number;
+
+/// The steps for writing a short integer, and for allocating its text.
+const INTEGER_STEPS: usize = 4;
+/// The steps for writing any other number, which can need arithmetic on long integers.
+pub(super) const FRACTION_STEPS: usize = 100;
+/// Reading a number costs a step for each byte, up to as many digits as can decide its rounding.
+const DIGITS_MAX: usize = 800;
+
+/// Names a table of the heap.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct TableId(pub(super) usize);
+
+/// Equality is Lua's: tables are equal only to themselves, and NaN to nothing.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) enum Item {
+    #[default]
+    Nil,
+    Boolean(bool),
+    Number(f64),
+    Text(Bytes),
+    Table(TableId),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Type {
+    Nil,
+    Boolean,
+    Number,
+    Text,
+    Table,
+}
+
+impl Type {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Nil => "nil",
+            Self::Boolean => "boolean",
+            Self::Number => "number",
+            Self::Text => "string",
+            Self::Table => "table",
+        }
+    }
+}
+
+impl fmt::Display for Type {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(self.name())
+    }
+}
+
+impl Item {
+    pub(super) fn of_static(text: &'static str) -> Self {
+        Self::Text(text.into())
+    }
+
+    pub(super) fn type_of(&self) -> Type {
+        match self {
+            Self::Nil => Type::Nil,
+            Self::Boolean(_) => Type::Boolean,
+            Self::Number(_) => Type::Number,
+            Self::Text(_) => Type::Text,
+            Self::Table(_) => Type::Table,
+        }
+    }
+
+    pub(super) fn is_nil(&self) -> bool {
+        matches!(self, Self::Nil)
+    }
+
+    pub(super) fn is_true(&self) -> bool {
+        !matches!(self, Self::Nil | Self::Boolean(false))
+    }
+
+    /// A number, or a string that reads as one.
+    pub(super) fn to_number(&self, budget: &mut Budget) -> Result<Option<f64>, Abort> {
+        match self {
+            Self::Number(number) => Ok(Some(*number)),
+            Self::Text(text) => {
+                charge_reading(text, budget)?;
+                Ok(number::parse(text))
+            }
+            Self::Nil | Self::Boolean(_) | Self::Table(_) => Ok(None),
+        }
+    }
+
+    /// A string, or the text of a number.
+    pub(super) fn to_text(&self, budget: &mut Budget) -> Result<Option<Bytes>, Abort> {
+        match self {
+            Self::Text(text) => Ok(Some(text.clone())),
+            Self::Number(number) => {
+                charge_writing(*number, budget)?;
+                Ok(Some(number::to_text(*number).into()))
+            }
+            Self::Nil | Self::Boolean(_) | Self::Table(_) => Ok(None),
+        }
+    }
+
+    /// As `tostring` writes it. A table shows its number in place of an address.
+    pub(super) fn shown(&self) -> Bytes {
+        match self {
+            Self::Nil => "nil".into(),
+            Self::Boolean(false) => "false".into(),
+            Self::Boolean(true) => "true".into(),
+            Self::Number(number) => number::to_text(*number).into(),
+            Self::Text(text) => text.clone(),
+            Self::Table(TableId(number)) => format!("table: {number:#010x}").into(),
+        }
+    }
+}
+
+/// Charges for reading a text as a number.
+pub(super) fn charge_reading(text: &[u8], budget: &mut Budget) -> Result<(), Abort> {
+    budget.steps(text.len().min(DIGITS_MAX))?;
+    budget.scan(text.len())
+}
+
+/// Charges for writing a number as a text.
+pub(super) fn charge_writing(number: f64, budget: &mut Budget) -> Result<(), Abort> {
+    budget.steps(if number::is_short_integer(number) { INTEGER_STEPS } else { FRACTION_STEPS })
+}

@@ -1,0 +1,140 @@
+//! A table of Lua: a list, and other fields in the order of their keys. It has no hash, so the order
+//! of `pairs` is the same everywhere.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+
+use bytes::Bytes;
+
+use super::item::{Item, TableId};
+use crate::number;
+
+/// The bytes that are charged for an empty table, and for each item of its list.
+pub(super) const ITEM_BYTES: usize = 64;
+/// The bytes that are charged for a node of the map of fields, and the fewest fields that it holds.
+const NODE_BYTES: usize = 1024;
+const NODE_FIELDS: usize = 5;
+
+/// Any value but nil and NaN. The order of the variants is the order of `pairs`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Key {
+    Integer(i64),
+    /// The bits of any other number.
+    Fraction(u64),
+    Text(Bytes),
+    Boolean(bool),
+    Table(TableId),
+}
+
+impl Key {
+    pub(super) fn of(item: Item) -> Option<Self> {
+        match item {
+            Item::Nil => None,
+            Item::Number(number) if number.is_nan() => None,
+            Item::Number(number) => {
+                let integer = number::exact_integer(number);
+                Some(integer.map_or(Self::Fraction(number.to_bits()), Self::Integer))
+            }
+            Item::Text(text) => Some(Self::Text(text)),
+            Item::Boolean(boolean) => Some(Self::Boolean(boolean)),
+            Item::Table(table) => Some(Self::Table(table)),
+        }
+    }
+
+    pub(super) fn named(name: &'static str) -> Self {
+        Self::Text(name.into())
+    }
+
+    pub(super) fn into_item(self) -> Item {
+        match self {
+            Self::Integer(integer) => Item::Number(integer as f64),
+            Self::Fraction(bits) => Item::Number(f64::from_bits(bits)),
+            Self::Text(text) => Item::Text(text),
+            Self::Boolean(boolean) => Item::Boolean(boolean),
+            Self::Table(table) => Item::Table(table),
+        }
+    }
+
+    /// The index in a list that is long enough.
+    fn index(&self) -> Option<usize> {
+        let Self::Integer(integer) = self else { return None };
+        usize::try_from(*integer).ok()?.checked_sub(1)
+    }
+
+    fn of_index(index: usize) -> Self {
+        Self::Integer(index as i64 + 1)
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Table {
+    /// The values of the keys 1, 2, 3 and so on. It may have nils, but not at its end.
+    list: Vec<Item>,
+    /// It has no nil, and no key of the list or directly after it.
+    fields: BTreeMap<Key, Item>,
+}
+
+impl Table {
+    pub(super) fn of_list(list: Vec<Item>) -> Self {
+        let mut table = Self::default();
+        table.fill(list);
+        table
+    }
+
+    /// Its length is what `#` returns.
+    pub(super) fn list(&self) -> &[Item] {
+        &self.list
+    }
+
+    /// The bytes that are charged for it.
+    pub(super) fn bytes(&self) -> usize {
+        (1 + self.list.len()) * ITEM_BYTES + self.fields.len().div_ceil(NODE_FIELDS) * NODE_BYTES
+    }
+
+    pub(super) fn get(&self, key: &Key) -> Item {
+        let listed = key.index().and_then(|index| self.list.get(index));
+        listed.or_else(|| self.fields.get(key)).cloned().unwrap_or_default()
+    }
+
+    pub(super) fn set(&mut self, key: Key, item: Item) {
+        match key.index() {
+            Some(index) if index < self.list.len() => self.list[index] = item,
+            Some(index) if index == self.list.len() => self.list.push(item),
+            _ if item.is_nil() => drop(self.fields.remove(&key)),
+            _ => drop(self.fields.insert(key, item)),
+        }
+        self.settle_end();
+    }
+
+    /// Sets the keys from 1 on, as a constructor does.
+    pub(super) fn fill(&mut self, items: Vec<Item>) {
+        if self.list.is_empty() && self.fields.is_empty() {
+            self.list = items;
+        } else {
+            for (index, item) in items.into_iter().enumerate() {
+                self.fields.remove(&Key::of_index(index));
+                match self.list.get_mut(index) {
+                    Some(place) => *place = item,
+                    None => self.list.push(item),
+                }
+            }
+        }
+        self.settle_end();
+    }
+
+    /// Drops the nils at the end of the list, and moves the fields that continue it into it.
+    fn settle_end(&mut self) {
+        while self.list.last().is_some_and(Item::is_nil) {
+            self.list.pop();
+        }
+        while let Some(item) = self.fields.remove(&Key::of_index(self.list.len())) {
+            self.list.push(item);
+        }
+    }
+
+    /// The first field outside the list, or the first one after a key.
+    pub(super) fn field_after(&self, key: Option<&Key>) -> Option<(&Key, &Item)> {
+        let start = key.map_or(Bound::Unbounded, Bound::Excluded);
+        self.fields.range((start, Bound::Unbounded)).next()
+    }
+}
