@@ -14,6 +14,7 @@ pub(crate) mod read;
 pub(crate) mod replica_acks;
 pub(crate) mod route;
 pub(crate) mod routing;
+pub(crate) mod scheduled;
 pub(crate) mod shard;
 pub(crate) mod size;
 pub(crate) mod unavailable;

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use streams::command::{Add, Command, Keep, References, Stamp, Trim};
 use streams::id::{BlockKey, PageKey, StreamNumber};
 use streams::query::Query;
+use streams::schedule::TimetableKey;
 use streams::{Block, Blocks, IndexPage, Rules, State, Texts};
 
 const KEY: Bytes = Bytes::from_static(b"s");
@@ -44,6 +45,10 @@ impl Blocks for Samples {
 
     fn index_page(&self, key: PageKey) -> Option<Arc<IndexPage>> {
         self.pages.get(&key).cloned()
+    }
+
+    fn timetable_part(&self, _: TimetableKey) -> Option<Bytes> {
+        None
     }
 
     fn stream_parts(&self, _: StreamNumber) -> Option<Vec<(Bytes, Bytes)>> {

@@ -10,6 +10,8 @@ pub(crate) mod import;
 mod index_values;
 pub(crate) mod load;
 mod order_values;
+mod timetable;
+mod timetable_import;
 mod values;
 pub(crate) mod write;
 

@@ -26,7 +26,7 @@ mod references;
 mod restore;
 mod retention;
 mod run;
-mod schedule;
+pub(crate) mod schedule;
 mod set;
 mod set_id;
 pub(crate) mod story;

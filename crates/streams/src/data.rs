@@ -29,4 +29,5 @@ pub(crate) mod steps;
 pub(crate) mod stream;
 pub(crate) mod string;
 pub(crate) mod tail;
+pub(crate) mod timetable;
 pub(crate) mod walk;

@@ -24,7 +24,7 @@ pub(crate) mod split;
 mod strings;
 mod tags;
 
-pub(crate) use arguments::read_settings;
+pub(crate) use arguments::{read_fields, read_settings};
 pub(crate) use policy_values::{put_policy, put_retention, read_policy, read_retention};
 
 #[cfg(test)]

@@ -55,7 +55,7 @@ pub use data::idempotence::id_of_fields;
 pub use data::index_page::IndexPage;
 pub use data::part_key::{
     block_of_part, block_part_key, is_block_part, last_block_key, last_fetched_key, page_of_part,
-    page_part_key, stream_prefix,
+    page_part_key, stream_prefix, timetable_part_key,
 };
 pub use encoding::batch::{Batch, CommandRun};
 pub use machine::forecast::{Forecast, Need, Stretch};

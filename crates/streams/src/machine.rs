@@ -7,6 +7,7 @@ pub(crate) mod forecast;
 pub(crate) mod readiness;
 mod reply_bytes;
 mod resolve;
+mod scheduled;
 mod split;
 pub(crate) mod step;
 mod transaction;

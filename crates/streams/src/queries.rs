@@ -8,5 +8,5 @@ mod keys;
 mod lag;
 mod pages;
 mod pending;
-mod scheduled;
+pub(crate) mod scheduled;
 mod string;

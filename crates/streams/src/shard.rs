@@ -12,4 +12,5 @@ pub(crate) mod slots;
 pub(crate) mod state;
 pub(crate) mod stub;
 pub(crate) mod stubs;
+pub(crate) mod timers;
 pub(crate) mod view;

@@ -278,6 +278,13 @@ pub(crate) fn refusal_failure(refusal: &Refusal) -> CallFailure {
         Refusal::RedriveNeedsPolicy { .. } => {
             failed("NO_POLICY", "the group has no policy, so it would not deliver its dead letters")
         }
+        Refusal::ScheduledNameInvalid => {
+            CallFailure::invalid("NAME_INVALID", "the name of a scheduled entry has 1 to 256 bytes")
+        }
+        Refusal::ScheduledTooFarAhead => CallFailure::invalid(
+            "TOO_FAR_AHEAD",
+            "an entry may be scheduled at most 10 years ahead; times and delays are milliseconds",
+        ),
         Refusal::IdsAreNoTimes => {
             failed("IDS_ARE_NO_TIMES", "an age needs ids that are times in milliseconds")
         }

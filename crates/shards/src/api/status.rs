@@ -191,6 +191,10 @@ pub struct ShardStatus {
     pub expiring_keys: u64,
     /// Keys that have expired since this node's start.
     pub expired_keys: u64,
+    /// The scheduled entries of all streams.
+    pub scheduled_count: u64,
+    /// How long the most overdue of them has been due; 0 if none is.
+    pub scheduled_overdue_ms: u64,
     /// Streams that were deleted for IDLE-MS since this replica loaded its state. They count as
     /// expired, too.
     pub idle_deleted_count: u64,

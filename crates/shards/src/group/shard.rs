@@ -246,11 +246,18 @@ impl Group {
             true => 0,
             false => self.replica.with(|it: &mut Data| it.state().idle_deleted_count()),
         };
+        let scheduled_count = match self.shard.is_meta() {
+            true => 0,
+            false => self.replica.with(|it: &mut Data| it.state().scheduled_count()),
+        };
         let (leader, leaderless) = self.leadership.observe(&metrics);
         ShardStatus {
             keys,
             expiring_keys,
             expired_keys,
+            scheduled_count,
+            // It takes a clock, which the reader of the node's status has.
+            scheduled_overdue_ms: 0,
             idle_deleted_count,
             activity,
             shard: self.shard,

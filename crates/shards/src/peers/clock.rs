@@ -78,7 +78,7 @@ impl LeaderClock {
     /// The median of all known clocks, including this node's wall clock. Of two middle values the
     /// lower one counts: a clock that was once ahead stays ahead, and keys that expire by it are
     /// gone.
-    fn median_ms(&self) -> u64 {
+    pub(crate) fn median_ms(&self) -> u64 {
         self.middle_ms(self.clock.wall_ms()).0
     }
 

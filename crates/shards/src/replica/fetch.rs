@@ -171,7 +171,9 @@ fn follows(last: Need, next: Need) -> bool {
         (Need::Page(last), Need::Page(next)) => {
             last.stream == next.stream && next.page.0 - last.page.0 <= GAP_MAX
         }
-        (Need::Block(_) | Need::Page(_) | Need::Stream(_), _) => false,
+        // The numbers of such parts say nothing of their places on the disk.
+        (Need::Timetable(last), Need::Timetable(next)) => last.stream == next.stream,
+        (Need::Block(_) | Need::Page(_) | Need::Timetable(_) | Need::Stream(_), _) => false,
     }
 }
 

@@ -12,6 +12,7 @@
 //! | 2 | parts that hold several blocks of a stream |
 //! | 3 | shards with the strict rules, and groups with lost entries |
 //! | 4 | pages of the block index, and parts in the archive |
+//! | 5 | scheduled entries, controls of groups, defaults by prefix, and the replies of scripts |
 
 use base::{Feature, Format};
 
@@ -20,7 +21,7 @@ use super::frame::{frame_as, opened};
 
 /// The version of a new store, which every program can read.
 pub(crate) const FIRST: u8 = 1;
-pub(crate) const NEWEST: u8 = 4;
+pub(crate) const NEWEST: u8 = 5;
 
 pub(crate) const FILE: &str = "format";
 const KEY: &[u8] = b"format";
@@ -28,7 +29,9 @@ const PAYLOAD: &[u8] = b"weir store";
 
 /// The version of a store in a cluster with this format.
 pub(crate) fn version_for(format: Format) -> u8 {
-    if format.has(Feature::Archive) {
+    if format.has(Feature::Schedules) {
+        5
+    } else if format.has(Feature::Archive) {
         4
     } else if format.has(Feature::StrictRules) {
         3
@@ -67,9 +70,9 @@ mod tests {
         let mut file = encode(FIRST);
         file[0] = 2;
         assert_eq!(newer(&file), Err(FormatError("fails its checksum")));
-        let sum = crc32c(b"format\x05weir store with more");
-        let file = [&[5], &sum.to_le_bytes()[..], b"weir store with more"].concat();
-        assert_eq!(newer(&file), Ok(Some(5)));
+        let sum = crc32c(b"format\x06weir store with more");
+        let file = [&[6], &sum.to_le_bytes()[..], b"weir store with more"].concat();
+        assert_eq!(newer(&file), Ok(Some(6)));
         assert!(newer(b"").is_err());
         assert!(newer(&frame_as(FIRST, KEY, b"another store")).is_err());
     }

@@ -66,6 +66,11 @@ pub enum Refusal {
     RedriveNeedsPolicy { key: Bytes, group: Bytes },
     /// XCFGSET KEEP-MS: the stream's last id is no time near the clock.
     IdsAreNoTimes,
+    /// XSCHEDULE with a name that is empty, or longer than
+    /// [`SCHEDULED_NAME_BYTES_MAX`](crate::limits::SCHEDULED_NAME_BYTES_MAX).
+    ScheduledNameInvalid,
+    /// XSCHEDULE for a time beyond [`SCHEDULED_AHEAD_MS_MAX`](crate::limits::SCHEDULED_AHEAD_MS_MAX).
+    ScheduledTooFarAhead,
     /// A request for streams names a string, or one for strings names a stream.
     WrongType,
     /// A command on strings can't be applied.

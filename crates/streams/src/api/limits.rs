@@ -121,6 +121,31 @@ pub const HOLDS_VALUE_BYTES_MAX: usize = 256;
 /// that one tick examines: some 2 ms of work.
 pub const UPKEEP_ENTRIES_MAX: usize = 1000;
 
+/// The longest name of a scheduled entry. A page has several names, and its first stays in memory.
+pub const SCHEDULED_NAME_BYTES_MAX: usize = 256;
+
+/// How far ahead an entry may be scheduled: ten years. A time in microseconds, or a point in time
+/// that is given as a delay, lies beyond that.
+pub const SCHEDULED_AHEAD_MS_MAX: u64 = 3653 * 86_400_000;
+
+/// The largest page of scheduled entries or of their names. A change writes its page whole.
+pub const SCHEDULED_PAGE_BYTES_MAX: usize = 4096;
+
+/// The longest fields that a scheduled entry has in its page. Longer ones are a part of their own.
+pub const SCHEDULED_INLINE_BYTES_MAX: usize = 256;
+
+/// The most scheduled entries that one command appends: about a millisecond of work.
+pub const SCHEDULED_STEP_ENTRIES_MAX: usize = 1000;
+
+/// A command appends no further scheduled entry once it has moved this many bytes.
+pub const SCHEDULED_STEP_BYTES: usize = 1 << 20;
+
+/// The most entries that XSCHEDULED lists, whatever its COUNT.
+pub const SCHEDULED_LIST_ENTRIES_MAX: u64 = 1000;
+
+/// XSCHEDULED lists no further entry once their fields have this many bytes.
+pub const SCHEDULED_LIST_BYTES: usize = 1 << 20;
+
 /// The longest string. A checkpoint writes a changed string whole, and a kept reply contains it.
 pub const STRING_BYTES_MAX: usize = 1 << 20;
 

@@ -253,6 +253,8 @@ fn refusal_bytes(refusal: &Refusal) -> usize {
         | Refusal::DeadLetterElsewhere
         | Refusal::NoPolicy
         | Refusal::IdsAreNoTimes
+        | Refusal::ScheduledNameInvalid
+        | Refusal::ScheduledTooFarAhead
         | Refusal::WrongType
         | Refusal::Script(_)
         | Refusal::String(_)

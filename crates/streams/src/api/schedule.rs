@@ -2,7 +2,9 @@
 
 use base::EntryId;
 use bytes::Bytes;
+use xxhash_rust::xxh3::xxh3_64;
 
+use super::id::StreamNumber;
 use super::texts::Texts;
 
 /// XSCHEDULE. The reply is the entry's name, as a text. A missing stream is created.
@@ -15,7 +17,7 @@ pub struct Schedule {
     pub fields: Texts,
 }
 
-/// When an entry is due, by the shard's clock.
+/// When an entry is due. A delay counts from the shard's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum When {
     /// IN: after this many milliseconds.
@@ -75,5 +77,21 @@ impl ScheduledPage {
     /// The size of the names and the fields.
     pub(crate) fn text_bytes(&self) -> usize {
         self.entries.iter().map(|it| it.name.len() + it.fields.encoded_bytes()).sum()
+    }
+}
+
+/// The name under which the state fetches a part of a stream's scheduled entries. Such a part never
+/// changes, and its number is never used again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct TimetableKey {
+    pub stream: StreamNumber,
+    pub number: u64,
+    pub checksum: u64,
+}
+
+impl TimetableKey {
+    /// Whether these are the bytes that the key names.
+    pub fn names(&self, value: &[u8]) -> bool {
+        xxh3_64(value) == self.checksum
     }
 }

@@ -12,7 +12,7 @@ use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
 use crate::api::limits::PIECE_BYTES;
 use crate::api::restore::Piece;
-use crate::data::part_key::{PartKey, stream_prefix};
+use crate::data::part_key::{PartKey, TimetablePart, stream_prefix};
 
 /// Takes the parts of a checkpoint in the order of their keys.
 #[derive(Debug, Default)]
@@ -35,6 +35,9 @@ impl Exporter {
         match PartKey::decode(key) {
             Some(PartKey::Stream(_)) => true,
             Some(PartKey::Watch(_) | PartKey::SummaryChunk(..)) => false,
+            Some(PartKey::Timetable(_, part)) if !matches!(part, TimetablePart::Fetched(_)) => {
+                false
+            }
             _ => self.open.as_ref().is_some_and(|(prefix, _)| key.starts_with(prefix)),
         }
     }

@@ -22,6 +22,7 @@ use crate::shard::state::State;
 use crate::shard::stub::Stub;
 
 use super::order_values::put_key;
+use super::timetable;
 use super::values::{Header, put_header, put_progress};
 
 impl State {
@@ -193,6 +194,9 @@ impl Hasher {
         if stream.retention.is_set() {
             self.buffer.put_raw(b"retention");
             put_retention(&mut self.buffer, stream.retention);
+        }
+        if let Some(timetable) = &stream.timetable {
+            timetable::put_hashed(&mut self.buffer, timetable);
         }
         self.producers(&stream.idempotence);
         self.buffer.put_size(stream.groups.len());

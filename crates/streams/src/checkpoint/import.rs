@@ -19,13 +19,13 @@ use crate::data::block::{Block, NoBlocks};
 use crate::data::group::Group;
 use crate::data::index_entry::IndexEntry;
 use crate::data::index_page::IndexPage;
-use crate::data::part_key::PartKey;
+use crate::data::part_key::{PartKey, TimetablePart};
 use crate::data::section::{Section, are_in_order};
 use crate::data::stream::{Resident, Stream};
 use crate::shard::restoring::Restoring;
 
 /// No real counter gets here, and one below it cannot overflow.
-const COUNTER_MAX: u64 = 1 << 62;
+pub(super) const COUNTER_MAX: u64 = 1 << 62;
 
 impl Restoring {
     /// Adds the next piece; `None` if it is invalid, and the restore must be given up.
@@ -47,7 +47,13 @@ impl Restoring {
                 }
                 PartKey::IndexChunk(..) if is_paged => self.add_entries(value)?,
                 PartKey::IndexPage(_, number) if is_paged => self.add_page(number, value)?,
-                PartKey::IndexPage(..) | PartKey::SummaryChunk(..) => return None,
+                PartKey::Timetable(_, TimetablePart::Fetched(number)) => {
+                    let digest = self.add_timetable_part(number, value)?;
+                    kept.parts.extend(digest.map(|digest| (name.clone(), digest)));
+                }
+                PartKey::IndexPage(..) | PartKey::SummaryChunk(..) | PartKey::Timetable(..) => {
+                    return None;
+                }
                 _ => kept.parts.push((name.clone(), value.clone())),
             }
         }
@@ -127,12 +133,14 @@ impl Restoring {
         let number = self.blocks.number;
         let mut loader = Loader::of_stream();
         let mut summaries = BTreeMap::new();
+        let mut digests = Vec::new();
         for piece in &self.pieces {
             let (_, _, piece) = values::read_restored(piece).ok()?;
             for (name, value) in piece.parts {
                 let key = part_key(number, &name);
                 match PartKey::decode(&key)? {
                     PartKey::Block(key) => drop(summaries.insert(key.block, value)),
+                    PartKey::Timetable(..) => digests.push(value),
                     _ => loader.part(&key, &value).ok()?,
                 }
             }
@@ -140,10 +148,15 @@ impl Restoring {
         let Some(progress) = &self.progress else {
             return with_summarised_blocks(loader.finish_stream().ok()??, summaries);
         };
-        let stream = loader.finish_stream_with(std::mem::take(&mut self.blocks.index)).ok()??;
+        let is_balanced = progress.balance == 0;
+        let mut stream =
+            loader.finish_stream_with(std::mem::take(&mut self.blocks.index)).ok()??;
+        if !digests.is_empty() {
+            stream.timetable = Some(self.assemble_timetable(&digests)?);
+        }
         let tail = stream.tail.iter().map(|tail| tail.number.0);
         let has_its_blocks =
-            progress.balance == 0 && stream.ends_in_order() && are_below(tail, stream.block_next);
+            is_balanced && stream.ends_in_order() && are_below(tail, stream.block_next);
         (has_its_blocks && is_consistent(&stream)).then_some(stream)
     }
 }
@@ -188,6 +201,7 @@ fn is_consistent(stream: &Stream) -> bool {
         && stream.groups.values().all(is_group_consistent)
         && stream.last_live_id() <= stream.last_id
         && stream.length <= stream.entries_added
+        && !(stream.string.is_some() && stream.has_scheduled())
 }
 
 /// Whether numbers differ from each other and are below the next one.

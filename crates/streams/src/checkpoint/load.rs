@@ -9,7 +9,7 @@ use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
 use crate::data::group::{Group, GroupNumber};
 use crate::data::index::Index;
-use crate::data::part_key::PartKey;
+use crate::data::part_key::{PartKey, TimetablePart};
 use crate::data::stream::Stream;
 use crate::shard::evictable::evictable_bytes;
 use crate::shard::evicted::Evicted;
@@ -21,6 +21,7 @@ use crate::shard::stubs::Stubs;
 
 use super::index_values;
 use super::order_values;
+use super::timetable::TimetableLoader;
 use super::values::{self, Counters, Header};
 
 impl State {
@@ -53,6 +54,8 @@ pub struct Loader {
     open: Option<Stream>,
     /// The number and name of its last group, to which the next parts of a group belong.
     open_group: Option<(GroupNumber, Bytes)>,
+    /// Its scheduled entries, as far as they are loaded.
+    open_timetable: Option<TimetableLoader>,
     /// The streams evicted so far; `None` if all streams stay in memory.
     stubs: Option<Stubs>,
     /// Set if some of the keys have departed in a split.
@@ -81,6 +84,7 @@ impl Loader {
             state: State::default(),
             open: None,
             open_group: None,
+            open_timetable: None,
             stubs: None,
             at_cut: None,
             restored_keys: BTreeMap::new(),
@@ -92,7 +96,10 @@ impl Loader {
     pub fn part(&mut self, key: &Bytes, value: &Bytes) -> Result<(), Fault> {
         let part = PartKey::decode(key).ok_or_else(|| damaged("unknown key"))?;
         match part {
-            PartKey::Block(_) | PartKey::IndexPage(..) => {}
+            PartKey::Block(_)
+            | PartKey::IndexPage(..)
+            | PartKey::Timetable(_, TimetablePart::Fetched(_)) => {}
+            PartKey::Timetable(number, part) => self.timetable(number, part, value)?,
             PartKey::Piece(number, _) => self.piece(number, value)?,
             PartKey::Progress(number) => self.progress(number, value)?,
             PartKey::Session(node) => {
@@ -181,6 +188,7 @@ impl Loader {
     /// The stream to which the last parts belong. Fails if they contradict each other.
     pub(super) fn finish_stream(&mut self) -> Result<Option<Stream>, Fault> {
         let Some(mut stream) = self.open.take() else { return Ok(None) };
+        stream.timetable = self.open_timetable.take().map(TimetableLoader::finish).transpose()?;
         stream.index.is_irregular = !(stream.index.is_in_order() && stream.ends_in_order());
         checked(stream).map(Some)
     }
@@ -211,6 +219,16 @@ impl Loader {
         self.state.restoring.insert(key.clone(), restoring);
         self.restored_keys.insert(number, key);
         Ok(())
+    }
+
+    fn timetable(
+        &mut self,
+        number: StreamNumber,
+        part: TimetablePart,
+        value: &Bytes,
+    ) -> Result<(), Fault> {
+        self.stream(number)?;
+        TimetableLoader::add(&mut self.open_timetable, number, part, value)
     }
 
     /// The index of the open stream, or of one that is being restored.
@@ -244,6 +262,7 @@ impl Loader {
         if let Some(expires_ms) = stream.expires_ms {
             state.expiring.insert((expires_ms, number));
         }
+        state.timers.update(&stream);
         // A departed stream keeps the rules that the shard had at the cut.
         let at_cut = self.at_cut.filter(|_| state.slots.departs(&stream.key));
         let rules = at_cut.map_or(state.rules, |at_cut| at_cut.rules);

@@ -8,6 +8,7 @@ use base::planted::{Bug, is_planted};
 use bytes::Bytes;
 
 use crate::api::id::{BlockKey, PageKey};
+use crate::api::schedule::TimetableKey;
 use crate::data::block::Block;
 use crate::data::index_page::IndexPage;
 use crate::data::part_key::PartKey;
@@ -37,6 +38,7 @@ pub struct CheckpointParts {
 pub struct Released {
     pub blocks: Vec<(BlockKey, Arc<Block>)>,
     pub pages: Vec<(PageKey, Arc<IndexPage>)>,
+    pub timetable_parts: Vec<(TimetableKey, Bytes)>,
 }
 
 impl State {
@@ -132,6 +134,7 @@ impl State {
             let mut theirs = departed.state.release();
             released.blocks.append(&mut theirs.blocks);
             released.pages.append(&mut theirs.pages);
+            released.timetable_parts.append(&mut theirs.timetable_parts);
             departed.is_stored = departed.is_frozen;
         }
         released
@@ -160,6 +163,7 @@ impl Stream {
             }
         }
         self.checkpoint_pages(parts);
+        self.checkpoint_timetable(parts);
         parts.removed.append(&mut self.changed.removed);
         self.changed.freed_bytes = 0;
         self.changed.unfolded_blocks = 0;
@@ -199,6 +203,7 @@ impl Stream {
 
     /// Hands over the resident pages that a checkpoint contains.
     fn release_pages(&mut self, released: &mut Released) {
+        self.release_timetable(released);
         let stored: Vec<_> = self.index.resident.extract_if(.., |_, it| it.stored).collect();
         for (_, resident) in stored {
             released.pages.push((self.page_key(&resident.page.folded()), resident.page));

@@ -2,6 +2,7 @@
 //! events.
 
 use crate::api::activity::Activity;
+use crate::api::command::Stamp;
 use crate::api::error::Stop;
 use crate::api::event::Event;
 use crate::api::reply::{EntryRef, Reply};
@@ -18,6 +19,8 @@ pub(crate) struct ApplyContext<'a> {
     pub(crate) blocks: &'a dyn Blocks,
     /// The shard clock, which this command's stamp has moved forward.
     pub(crate) now_ms: u64,
+    /// The leader's clock, which may be behind the shard clock.
+    pub(crate) stamp: Stamp,
     /// The changes so far, in order.
     pub(crate) events: Vec<Event>,
 }

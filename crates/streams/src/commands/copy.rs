@@ -1,7 +1,7 @@
-//! COPY: a stream with its groups and pending entries, under another key, but without policies and
-//! retention: a copy is often meant to stay as it is. All its blocks are in memory at once, so a
-//! stream that is too large for that is refused, and so are further copies in a transaction once they
-//! are too large together.
+//! COPY: a stream with its groups and pending entries, under another key, but without policies,
+//! retention and scheduled entries: a copy is often meant to stay as it is. All its blocks are in
+//! memory at once, so a stream that is too large for that is refused, and so are further copies in a
+//! transaction once they are too large together.
 
 use bytes::Bytes;
 
@@ -64,6 +64,7 @@ impl Stream {
     fn copy(&self, blocks: &dyn Blocks) -> Result<Self, Fault> {
         let mut copy = self.clone().unsaved();
         copy.remove_policies_and_retention();
+        copy.timetable = None;
         copy.index = self.loose_index(blocks)?;
         copy.resident.clear();
         for entry in copy.index.loose_entries() {

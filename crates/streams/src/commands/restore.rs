@@ -1,5 +1,5 @@
 //! Restores a key from the pieces of a backup. It never replaces one. Under another name than in
-//! the backup, the key stays as it is: it has no policies, retention and expiry.
+//! the backup, the key stays as it is: it has no policies, retention, expiry and scheduled entries.
 
 use super::context::{ApplyContext, Outcome};
 use crate::api::error::{Refusal, Stop};
@@ -62,6 +62,7 @@ impl ApplyContext<'_> {
         if stream.key != piece.key {
             stream.remove_policies_and_retention();
             stream.expires_ms = None;
+            stream.timetable.iter_mut().for_each(|timetable| timetable.clear());
         }
         for policy in stream.groups.values().filter_map(|group| group.policy.as_ref()) {
             policy.check(&piece.key)?;
@@ -84,6 +85,9 @@ impl ApplyContext<'_> {
         let tokens =
             stream.groups.values().flat_map(|it| it.pending.iter()).filter_map(|(_, it)| it.token);
         state.stream_next = tokens.map(|token| token.get() + 1).fold(state.stream_next, u64::max);
+        // Nor may a later scheduled entry get the position of a restored one.
+        let sequence_next = stream.timetable.as_ref().map_or(0, |it| it.sequence_max + 1);
+        state.stream_next = state.stream_next.max(sequence_next);
         state.insert_stream(&piece.key, stream);
         self.events.push(Event::Copied { key: piece.key.clone() });
     }

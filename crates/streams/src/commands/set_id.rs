@@ -42,6 +42,8 @@ impl ApplyContext<'_> {
             stream.max_deleted_id = deleted;
         }
         stream.changed.meta = true;
+        // Scheduled entries wait for as long as the ids are exhausted.
+        self.state.update_timer(key);
         self.events.push(Event::IdSet { key: key.clone() });
         Ok(Reply::Ok)
     }

@@ -20,13 +20,15 @@ use crate::api::error::Fault;
 use crate::api::id::{BlockKey, PageKey, StreamNumber};
 use crate::api::limits::BLOCK_ENTRIES_MAX;
 use crate::api::number::{number_len, read_number};
+use crate::api::schedule::TimetableKey;
 use crate::api::texts::{Texts, each_text};
 use crate::encoding::primitives::Put;
 
 use super::index_page::IndexPage;
 use super::{resp_size, steps};
 
-/// Fetches the sealed blocks, the pages of indexes and the streams that are no longer in memory.
+/// Fetches what is no longer in memory: sealed blocks, pages of indexes, scheduled entries and
+/// streams.
 pub trait Blocks {
     /// The block with this key: always the same one. `None` if it can't be fetched; the state that
     /// needs it is then unusable.
@@ -35,6 +37,10 @@ pub trait Blocks {
     /// The page that is stored under [`page_part_key`](crate::page_part_key). `None` if it can't be
     /// fetched. The state checks that it has the content that the key names.
     fn index_page(&self, key: PageKey) -> Option<Arc<IndexPage>>;
+
+    /// The value that is stored under [`timetable_part_key`](crate::timetable_part_key): always the
+    /// same one. `None` if it can't be fetched.
+    fn timetable_part(&self, key: TimetableKey) -> Option<Bytes>;
 
     /// The keys and values of the parts under [`stream_prefix`](crate::stream_prefix), in the order
     /// of their keys. Sealed blocks and pages may be left out. `None` if the parts can't be
@@ -52,6 +58,10 @@ impl Blocks for NoBlocks {
     }
 
     fn index_page(&self, _: PageKey) -> Option<Arc<IndexPage>> {
+        None
+    }
+
+    fn timetable_part(&self, _: TimetableKey) -> Option<Bytes> {
         None
     }
 

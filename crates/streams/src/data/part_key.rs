@@ -14,6 +14,10 @@
 //! "s" stream 6 chunk u64                  a chunk of its producers' ids
 //! "s" stream 7 page u64                   a page of its block index
 //! "s" stream 8 chunk u64                  a chunk of the summaries of those pages
+//! "s" stream 9                            the counters of its timetable
+//! "s" stream 10 chunk u64                 a chunk of the summaries of its pages of scheduled entries
+//! "s" stream 11 chunk u64                 a chunk of the summaries of its pages of their names
+//! "s" stream 12 number u64                such a page, or the long fields of a scheduled entry
 //! "s" stream 60                           its expiry
 //! "s" stream 61                           its number for WATCH
 //! "r" stream u64 piece u64                a piece of a stream that is being restored
@@ -27,6 +31,7 @@ use bytes::Bytes;
 
 use crate::api::id::{BlockKey, BlockNumber, PageNumber, StreamNumber};
 use crate::api::limits::PAGE_BLOCKS;
+use crate::api::schedule::TimetableKey;
 
 use super::group::GroupNumber;
 
@@ -42,6 +47,10 @@ const BLOCK: u8 = 5;
 const PRODUCERS: u8 = 6;
 const INDEX_PAGE: u8 = 7;
 const SUMMARIES: u8 = 8;
+const TIMETABLE: u8 = 9;
+const TIMETABLE_ENTRIES: u8 = 10;
+const TIMETABLE_NAMES: u8 = 11;
+const TIMETABLE_FETCHED: u8 = 12;
 const EXPIRY: u8 = 60;
 const WATCH: u8 = 61;
 
@@ -69,9 +78,19 @@ pub(crate) enum PartKey {
     Expiry(StreamNumber),
     Watch(StreamNumber),
     ProducerChunk(StreamNumber, u64),
+    Timetable(StreamNumber, TimetablePart),
     Session(NodeId),
     Piece(StreamNumber, u64),
     Progress(StreamNumber),
+}
+
+/// A part with scheduled entries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum TimetablePart {
+    Counters,
+    EntrySummaries(u64),
+    NameSummaries(u64),
+    Fetched(u64),
 }
 
 impl PartKey {
@@ -112,6 +131,7 @@ impl PartKey {
             Self::Watch(stream) => put(&mut key, stream, WATCH, &[]),
             Self::Block(block) => put(&mut key, block.stream, BLOCK, &[block.block.0]),
             Self::ProducerChunk(stream, chunk) => put(&mut key, stream, PRODUCERS, &[chunk]),
+            Self::Timetable(stream, part) => put_timetable(&mut key, stream, part),
         }
         Bytes::from(key)
     }
@@ -134,6 +154,7 @@ impl PartKey {
             | Self::Expiry(stream)
             | Self::Watch(stream)
             | Self::ProducerChunk(stream, _)
+            | Self::Timetable(stream, _)
             | Self::Piece(stream, _) => Some(stream),
         }
     }
@@ -176,6 +197,12 @@ impl PartKey {
             }
             BLOCK => Self::Block(BlockKey { stream, block: BlockNumber(number(from)?) }),
             PRODUCERS => Self::ProducerChunk(stream, number(from)?),
+            TIMETABLE => Self::Timetable(stream, TimetablePart::Counters),
+            TIMETABLE_ENTRIES => {
+                Self::Timetable(stream, TimetablePart::EntrySummaries(number(from)?))
+            }
+            TIMETABLE_NAMES => Self::Timetable(stream, TimetablePart::NameSummaries(number(from)?)),
+            TIMETABLE_FETCHED => Self::Timetable(stream, TimetablePart::Fetched(number(from)?)),
             EXPIRY => Self::Expiry(stream),
             WATCH => Self::Watch(stream),
             _ => return Err(()),
@@ -205,6 +232,25 @@ fn put_chunk(key: &mut Vec<u8>, stream: StreamNumber, group: GroupNumber, kind: 
     put(key, stream, GROUP, &[group.0]);
     key.push(kind);
     key.extend_from_slice(&chunk.to_be_bytes());
+}
+
+fn put_timetable(key: &mut Vec<u8>, stream: StreamNumber, part: TimetablePart) {
+    match part {
+        TimetablePart::Counters => put(key, stream, TIMETABLE, &[]),
+        TimetablePart::EntrySummaries(chunk) => put(key, stream, TIMETABLE_ENTRIES, &[chunk]),
+        TimetablePart::NameSummaries(chunk) => put(key, stream, TIMETABLE_NAMES, &[chunk]),
+        TimetablePart::Fetched(number) => put(key, stream, TIMETABLE_FETCHED, &[number]),
+    }
+}
+
+/// The key under which a page of scheduled entries is stored, or the long fields of one.
+pub fn timetable_part_key(part: TimetableKey) -> Bytes {
+    PartKey::Timetable(part.stream, TimetablePart::Fetched(part.number)).encode()
+}
+
+/// The prefix of all keys that [`timetable_part_key`] returns for a stream.
+pub(crate) fn timetable_parts_prefix(stream: StreamNumber) -> Bytes {
+    [&stream_prefix(stream)[..], &[TIMETABLE_FETCHED]].concat().into()
 }
 
 /// The key under which a sealed block is stored. The value is
@@ -239,12 +285,15 @@ pub fn page_of_part(key: &[u8]) -> Option<(StreamNumber, PageNumber)> {
     }
 }
 
-/// If a part is a sealed block or a page of an index: the last key that a part of its kind and
-/// stream can have. The state fetches such parts one by one, and loads without them.
+/// If a part is a sealed block, a page of an index or has scheduled entries: the last key that a part
+/// of its kind and stream can have. The state fetches such parts one by one, and loads without them.
 pub fn last_fetched_key(key: &[u8]) -> Option<Bytes> {
-    match page_of_part(key) {
-        Some((stream, _)) => Some(page_part_key(stream, PageNumber(u64::MAX))),
-        None => last_block_key(key),
+    match PartKey::decode(key)? {
+        PartKey::IndexPage(stream, _) => Some(page_part_key(stream, PageNumber(u64::MAX))),
+        PartKey::Timetable(stream, TimetablePart::Fetched(_)) => {
+            Some(PartKey::Timetable(stream, TimetablePart::Fetched(u64::MAX)).encode())
+        }
+        _ => last_block_key(key),
     }
 }
 

@@ -33,6 +33,7 @@ use super::index_entry::IndexEntry;
 use super::part_key;
 use super::section::Span;
 use super::tail::Tail;
+use super::timetable::Timetable;
 
 /// A sealed block that stays in memory until the store has it.
 #[derive(Clone, Debug)]
@@ -96,6 +97,8 @@ pub(crate) struct Stream {
     pub(crate) watched: Option<u64>,
     pub(crate) idempotence: Idempotence,
     pub(crate) retention: Retention,
+    /// The scheduled entries; `None` until the first is scheduled.
+    pub(crate) timetable: Option<Box<Timetable>>,
     /// The value, if the key is a string: see [`super::string`].
     pub(crate) string: Option<Bytes>,
     pub(crate) changed: Changed,
@@ -105,6 +108,16 @@ impl Stream {
     /// Whether the stream has expired at this time.
     pub(crate) fn is_expired(&self, now_ms: u64) -> bool {
         self.expires_ms.is_some_and(|last_ms| now_ms > last_ms)
+    }
+
+    /// Whether any entry is scheduled.
+    pub(crate) fn has_scheduled(&self) -> bool {
+        self.timetable.as_ref().is_some_and(|timetable| timetable.entries.len() > 0)
+    }
+
+    /// The timetable, which begins empty.
+    pub(crate) fn timetable_mut(&mut self) -> &mut Timetable {
+        self.timetable.get_or_insert_with(|| Box::new(Timetable::new(self.number)))
     }
 
     pub(crate) fn block_key(&self, block: BlockNumber) -> BlockKey {

@@ -57,7 +57,7 @@ pub(super) fn read_add(from: &mut Reader) -> Result<Add, Fault> {
 }
 
 /// The names and values of a new entry.
-pub(super) fn read_fields(from: &mut Reader) -> Result<Texts, Fault> {
+pub(crate) fn read_fields(from: &mut Reader) -> Result<Texts, Fault> {
     let fields = from.texts()?;
     if fields.count() == 0 || fields.count() % 2 != 0 {
         return Err(from.damaged("fields that are not pairs"));

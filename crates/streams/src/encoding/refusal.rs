@@ -39,6 +39,8 @@ pub(super) fn put_refusal(to: &mut impl Put, refusal: &Refusal) {
         Refusal::DeadLetterElsewhere => (Tag::DeadLetterElsewhere, None),
         Refusal::NoPolicy => (Tag::NoPolicy, None),
         Refusal::IdsAreNoTimes => (Tag::IdsAreNoTimes, None),
+        Refusal::ScheduledNameInvalid => (Tag::ScheduledNameInvalid, None),
+        Refusal::ScheduledTooFarAhead => (Tag::ScheduledTooFarAhead, None),
         Refusal::RedriveNeedsPolicy { key, group } => (Tag::RedriveNeedsPolicy, Some((key, group))),
         Refusal::NotRestorable => (Tag::NotRestorable, None),
         Refusal::WrongType => (Tag::WrongType, None),
@@ -91,6 +93,8 @@ pub(super) fn read_refusal(from: &mut Reader) -> Result<Refusal, Fault> {
         Tag::DeadLetterElsewhere => Refusal::DeadLetterElsewhere,
         Tag::NoPolicy => Refusal::NoPolicy,
         Tag::IdsAreNoTimes => Refusal::IdsAreNoTimes,
+        Tag::ScheduledNameInvalid => Refusal::ScheduledNameInvalid,
+        Tag::ScheduledTooFarAhead => Refusal::ScheduledTooFarAhead,
         Tag::RedriveNeedsPolicy => {
             Refusal::RedriveNeedsPolicy { key: from.bytes()?, group: from.bytes()? }
         }

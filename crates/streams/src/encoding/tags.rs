@@ -216,6 +216,8 @@ tags! {
         IdsAreNoTimes = 104,
         RedriveNeedsPolicy = 105,
         NotRestorable = 126,
+        ScheduledNameInvalid = 140,
+        ScheduledTooFarAhead = 141,
         Script = 170,
     }
 }

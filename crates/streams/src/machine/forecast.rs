@@ -9,6 +9,7 @@ use crate::api::id::{BlockKey, PageKey, StreamNumber};
 use crate::api::limits::READ_BYTES_MAX;
 use crate::api::query::{After, Query};
 use crate::api::read::ReadLimits;
+use crate::api::schedule::TimetableKey;
 use crate::checkpoint::write::Released;
 use crate::data::block::Blocks;
 use crate::data::group::Group;
@@ -21,6 +22,8 @@ use crate::queries::info::NODES_BLOCKS_PAGED_MAX;
 use crate::shard::listed::Listed;
 use crate::shard::state::State;
 
+use super::scheduled::listed_parts;
+
 /// About the memory of a page of an index, and of an evicted stream.
 const PAGE_BYTES: u64 = 12 << 10;
 const STREAM_BYTES: u64 = 16 << 10;
@@ -30,6 +33,7 @@ const STREAM_BYTES: u64 = 16 << 10;
 pub enum Need {
     Block(BlockKey),
     Page(PageKey),
+    Timetable(TimetableKey),
     Stream(StreamNumber),
 }
 
@@ -95,6 +99,7 @@ impl<'a> Forecast<'a> {
                 self.add_unknown_lags(stream);
             }
             Query::Groups { .. } | Query::GroupPage { .. } => self.add_unknown_lags(stream),
+            Query::Scheduled { after, count, .. } => self.add_scheduled(stream, *after, *count),
             Query::Holds { group, keys_max, .. } => {
                 let group = stream.groups.get(group).into_iter();
                 for key in group.flat_map(|group| worst_keys(group, *keys_max)) {
@@ -171,6 +176,15 @@ impl<'a> Forecast<'a> {
             let passed = self.add_range(stream, range);
             entries_left = entries_left.saturating_sub(passed.entries.min(range.entries_max));
             bytes_left = bytes_left.saturating_sub(passed.bytes);
+        }
+    }
+
+    fn add_scheduled(&mut self, stream: &Stream, after: Option<EntryId>, count: u64) {
+        let Some(timetable) = &stream.timetable else { return };
+        for part in listed_parts(timetable, self.blocks, after, count) {
+            if timetable.parts.resident(part).is_none() {
+                self.add(Need::Timetable(timetable.parts.key(part)), part.bytes as u64);
+            }
         }
     }
 

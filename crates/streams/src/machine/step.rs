@@ -32,7 +32,7 @@ impl State {
     ) -> Result<Applied, Fault> {
         self.clock = self.clock.max(stamp);
         let now_ms = self.clock.now_ms;
-        let mut context = ApplyContext { state: self, blocks, now_ms, events: Vec::new() };
+        let mut context = ApplyContext { state: self, blocks, now_ms, stamp, events: Vec::new() };
         context.expire_named(command);
         let reply = match context.run(command) {
             Ok(reply) => reply,

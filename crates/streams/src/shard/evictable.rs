@@ -26,6 +26,9 @@ const ITEM_BYTES: usize = 200;
 /// The approximate memory of a loose entry or a summary of the index.
 const INDEX_ITEM_BYTES: usize = 100;
 
+/// The approximate memory of a timetable with the first nodes of its trees.
+const TIMETABLE_BYTES: usize = 2 << 10;
+
 /// The streams that may be evicted, unless they have changed since they were added.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Evictable {
@@ -97,8 +100,10 @@ pub(crate) fn evictable_bytes(stream: &Stream, rules: Rules) -> Option<usize> {
     let in_groups = stream.groups.values().map(|group| group.pending.len() + group.consumers.len());
     let items = stream.idempotence.additions.len() + in_groups.sum::<usize>();
     let open_bytes = stream.tail.as_ref().map_or(0, |tail| tail.open.memory_bytes());
-    let bytes = STREAM_BYTES + open_bytes + groups * GROUP_BYTES + items * ITEM_BYTES;
-    let indexed = stream.index.loose.len() + stream.index.folded.len();
+    let own_bytes = STREAM_BYTES + stream.timetable.as_ref().map_or(0, |_| TIMETABLE_BYTES);
+    let bytes = own_bytes + open_bytes + groups * GROUP_BYTES + items * ITEM_BYTES;
+    let timetable_pages = stream.timetable.as_ref().map_or(0, |it| it.pages_count());
+    let indexed = stream.index.loose.len() + stream.index.folded.len() + timetable_pages;
     let weight = if rules.are_paged() { indexed / INDEX_ITEMS_PER_ITEM } else { indexed };
     (groups + items + weight <= ITEMS_MAX).then_some(bytes + indexed * INDEX_ITEM_BYTES)
 }

@@ -139,6 +139,7 @@ impl State {
             ScanIndex::partition(std::mem::take(&mut self.scan_index), departs);
         new.evictable = self.evictable.take(departs);
         new.folding = self.folding.take(departs);
+        new.timers = self.timers.take(departs);
         new.expiring = self.expiring.extract_if(.., |(_, it)| departs(it)).collect();
         new.upkeep = self.upkeep.extract_if(.., |it| departs(it)).collect();
         new.changed = self.changed.extract_if(.., |it| departs(it)).collect();

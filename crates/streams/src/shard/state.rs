@@ -25,6 +25,7 @@ use super::scan_index::ScanIndex;
 use super::session::Sessions;
 use super::slots::{Departed, Ownership};
 use super::stub::{Outline, Stub};
+use super::timers::Timers;
 
 /// The streams, groups and sessions of one shard.
 ///
@@ -54,7 +55,8 @@ pub struct State {
     pub(crate) expiring: BTreeSet<(u64, StreamNumber)>,
     /// The streams with something that falls due without a command. May name others.
     pub(crate) upkeep: BTreeSet<StreamNumber>,
-    /// The next number for a stream, a watched key or a token. None is used twice.
+    pub(crate) timers: Timers,
+    /// The next number for a stream, a watched key, a token or a scheduled entry. None is used twice.
     pub(crate) stream_next: u64,
     /// The charges of all strings, derived from `streams`.
     pub(crate) strings_bytes: usize,
@@ -218,10 +220,11 @@ impl State {
             self.expiring.remove(&(last_ms, number));
         }
         self.upkeep.remove(&number);
+        let scheduled_bytes = self.timers.remove(number).map_or(0, |timer| timer.bytes);
         self.evictable.remove(number);
         if is_stored {
             self.dropped_prefixes.push(part_key::stream_prefix(number));
-            self.dirty.freed_bytes += bytes;
+            self.dirty.freed_bytes += bytes + scheduled_bytes;
         }
         self.dirty.parts += 1;
         self.dirty.bytes += dirty::KEY_BYTES;
@@ -240,6 +243,7 @@ impl State {
             return keys;
         }
         self.dirty.freed_bytes += self.listed_by_number().map(|it| it.outline().bytes).sum::<u64>();
+        self.dirty.freed_bytes += self.timers.clear();
         self.names.clear();
         self.evicted = Evicted::default();
         self.evictable = Evictable::default();
@@ -292,6 +296,7 @@ impl State {
             self.upkeep.insert(number);
         }
         self.expiring.extend(stream.expires_ms.map(|expires_ms| (expires_ms, number)));
+        self.timers.update(&stream);
         self.strings_bytes += stream.string_charge();
         self.changed.push(number);
         self.dirty.parts += dirty::CHANGED_STREAM_PARTS;
@@ -359,6 +364,13 @@ impl State {
             true => self.upkeep.insert(number),
             false => self.upkeep.remove(&number),
         };
+    }
+
+    /// Notes when the leader has to append the next scheduled entry of a stream.
+    pub(crate) fn update_timer(&mut self, key: &[u8]) {
+        if let Some(stream) = self.names.get(key).and_then(|number| self.streams.get(number)) {
+            self.timers.update(stream);
+        }
     }
 
     /// The streams that have expired at this time, in the order in which they expired.

@@ -135,7 +135,7 @@ fn a_decoded_batch_consists_of_slices_of_its_bytes() {
 }
 
 /// The checkpoints that must stay readable.
-const CHECKPOINTS: [&str; 11] = [
+const CHECKPOINTS: [&str; 12] = [
     "checkpoint.txt",
     // Version 1 of groups, which contains their consumers.
     "checkpoint_consumers_inside.txt",
@@ -148,6 +148,7 @@ const CHECKPOINTS: [&str; 11] = [
     "checkpoint_tokens.txt",
     "checkpoint_strict.txt",
     "checkpoint_paged.txt",
+    "checkpoint_scheduled.txt",
 ];
 
 #[test]
@@ -162,6 +163,7 @@ fn checkpoints() {
     check_checkpoint("checkpoint_tokens.txt", samples::deliveries::state());
     check_checkpoint("checkpoint_strict.txt", samples::strict::state());
     check_checkpoint("checkpoint_paged.txt", samples::paged::state());
+    check_checkpoint("checkpoint_scheduled.txt", samples::scheduled::state());
 }
 
 fn check_checkpoint(name: &str, mut state: State) {

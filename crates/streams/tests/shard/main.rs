@@ -15,6 +15,7 @@ mod replicas;
 mod restore;
 mod samples;
 mod scan;
+mod scheduled;
 mod script;
 mod scripts;
 mod sequences;

@@ -56,7 +56,7 @@ pub(crate) fn bytes_of(state: State) -> u64 {
 }
 
 /// Loads the last checkpoint as a node does. Returns the state and the size of the parts that it read.
-fn start(shard: &mut Stored) -> (State, u64) {
+pub(crate) fn start(shard: &mut Stored) -> (State, u64) {
     let parts = shard.state.checkpoint();
     let mut loader = Loader::new(&parts.header).unwrap().evicting();
     shard.store(parts);

@@ -7,6 +7,7 @@ mod moves;
 pub(crate) mod paged;
 pub(crate) mod policies;
 mod queues;
+pub(crate) mod scheduled;
 mod scripting;
 pub(crate) mod strict;
 pub(crate) mod strings;
@@ -442,6 +443,8 @@ pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
     replies.push(Reply::Refused(Refusal::ArchiveDamaged));
     replies.extend(queues::replies());
     replies.extend(scripting::replies());
+    replies
+        .extend([Refusal::ScheduledNameInvalid, Refusal::ScheduledTooFarAhead].map(Reply::Refused));
     replies
 }
 

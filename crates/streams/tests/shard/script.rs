@@ -5,6 +5,7 @@ mod controls;
 mod deliveries;
 mod events;
 mod policies;
+mod scheduled;
 
 use std::collections::VecDeque;
 
@@ -128,6 +129,7 @@ impl Words {
             | "type" | "dbsize" | "would" | "scan" | "keys" | "keyat" | "object" | "pttl"
             | "ttl" | "pexpiretime" | "expiretime" | "xpolicy" => Request::Query(self.query(&name)),
             "xholds" => Request::Query(self.holds()),
+            "xscheduled" => Request::Query(self.scheduled()),
             _ => Request::Command(self.command(&name)),
         }
     }
@@ -154,6 +156,9 @@ impl Words {
             },
             "fetch" | "settle" | "ensure" | "redrive" => self.delivery_command(name, key),
             "incr" => Command::String(streams::string::StringCommand::Increment { key, by: 1 }),
+            "xschedule" => self.schedule(key),
+            "xunschedule" => Command::Unschedule { key, name: self.bytes() },
+            "xscheduledue" => Command::ScheduleDue { key },
             "xaddall" => self.add_all(key),
             "xextend" => self.extend(key),
             "xretain" => self.retention(key),
@@ -588,9 +593,9 @@ pub(crate) fn shown(reply: &Reply<Entry>) -> String {
         | Reply::Redriven(_)
         | Reply::StreamPage(_)
         | Reply::PendingPage(_)
-        | Reply::Scheduled(_)
         | Reply::GroupPage(_) => deliveries::shown(reply),
         Reply::Script(items) => format!("{items:?}"),
+        Reply::Scheduled(page) => scheduled::shown(page),
         Reply::NoKey => "no key".to_owned(),
         Reply::Signed(number) => number.to_string(),
         Reply::Text(found) => text(found),

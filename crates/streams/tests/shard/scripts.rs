@@ -79,7 +79,8 @@ impl Runner {
         let mut replies = Vec::new();
         loop {
             let state = &self.shard.state;
-            let commands = state.search_upkeep(&self.shard, stamp, &mut position).unwrap();
+            let mut commands = state.search_upkeep(&self.shard, stamp, &mut position).unwrap();
+            commands.extend(state.search_scheduled(stamp));
             if commands.is_empty() {
                 return format!("upkeep [{}]", replies.join(", "));
             }

@@ -11,6 +11,7 @@ use streams::id::{BlockKey, PageKey, StreamNumber};
 use streams::query::Query;
 use streams::reply::{Entry, EntryRef, Reply};
 use streams::restore::Piece;
+use streams::schedule::TimetableKey;
 use streams::{Block, Blocks, CheckpointParts, Exporter, IndexPage, State};
 
 /// A state and the store of its checkpoints.
@@ -49,6 +50,9 @@ impl Stored {
         }
         for (key, page) in released.pages {
             assert_eq!(self.index_page(key), Some(page));
+        }
+        for (key, value) in released.timetable_parts {
+            assert_eq!(self.timetable_part(key), Some(value));
         }
         assert_eq!(self.state.dirty(), streams::Dirty::default());
     }
@@ -155,6 +159,10 @@ impl Blocks for Stored {
         Some(Arc::new(IndexPage::decode(bytes).unwrap()))
     }
 
+    fn timetable_part(&self, key: TimetableKey) -> Option<Bytes> {
+        self.parts.get(&streams::timetable_part_key(key)).cloned()
+    }
+
     fn stream_parts(&self, stream: StreamNumber) -> Option<Vec<(Bytes, Bytes)>> {
         let prefix = streams::stream_prefix(stream);
         let parts = self.parts.range(prefix.clone()..).take_while(|it| it.0.starts_with(&prefix));
@@ -184,6 +192,10 @@ impl Blocks for RecordedBlocks<'_> {
     fn index_page(&self, key: PageKey) -> Option<Arc<IndexPage>> {
         self.pages.borrow_mut().insert(key);
         self.stored.index_page(key)
+    }
+
+    fn timetable_part(&self, key: TimetableKey) -> Option<Bytes> {
+        self.stored.timetable_part(key)
     }
 
     fn stream_parts(&self, stream: StreamNumber) -> Option<Vec<(Bytes, Bytes)>> {

@@ -396,6 +396,7 @@ pub(crate) enum SyntaxError {
 
 /// The error reply for a command that a shard refused.
 #[deny(clippy::wildcard_enum_match_arm)]
+#[expect(clippy::too_many_lines, reason = "a table with one arm for each refusal")]
 pub(crate) fn refusal_text(refusal: &Refusal) -> Cow<'static, str> {
     Cow::Borrowed(match refusal {
         Refusal::IdNotAbove => {
@@ -447,6 +448,11 @@ pub(crate) fn refusal_text(refusal: &Refusal) -> Cow<'static, str> {
         Refusal::NoPolicy => "ERR DELAY needs a group with a policy: see XGROUP SETPOLICY",
         Refusal::RedriveNeedsPolicy { key, group } => {
             return Cow::Owned(redrive_text(key, group));
+        }
+        Refusal::ScheduledNameInvalid => "ERR the name of a scheduled entry has 1 to 256 bytes",
+        Refusal::ScheduledTooFarAhead => {
+            "ERR an entry may be scheduled at most 10 years ahead: IN is a delay in milliseconds, AT \
+             a Unix time in milliseconds"
         }
         Refusal::IdsAreNoTimes => {
             "ERR KEEP-MS needs ids that are times in milliseconds, such as those of XADD with *"

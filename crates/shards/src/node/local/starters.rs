@@ -17,6 +17,7 @@ use crate::api::options::Options;
 use crate::api::subscription::Subscriber;
 use crate::group::shard::{Group, GroupSetup, Times};
 use crate::node::common::CommonParts;
+use crate::node::disk::gauge::DiskGauge;
 use crate::node::environment::ShardThreads;
 use crate::node::fatal::FatalCause;
 use crate::node::tasks::Tasks;
@@ -35,7 +36,7 @@ use crate::requests::route::Route;
 use crate::requests::routing::Routing;
 use crate::requests::shard::Shard;
 use crate::requests::waits::subscriptions::{Subscriptions, SubscriptionsSetup};
-use crate::requests::{read, upkeep, waits};
+use crate::requests::{read, scheduled, upkeep, waits};
 
 /// Starts the gateway and the subscriptions of a data shard, which need no replica on this node.
 pub(super) struct GatewayStarter {
@@ -106,6 +107,7 @@ pub(super) struct GroupStarter {
     clock: Arc<LeaderClock>,
     bus: Arc<Bus>,
     on_broken: OnBroken,
+    gauge: Arc<DiskGauge>,
 }
 
 impl GroupStarter {
@@ -117,6 +119,7 @@ impl GroupStarter {
             routing: parts.routing.clone(),
             clock: parts.clock.clone(),
             bus: parts.bus.clone(),
+            gauge: parts.gauge.clone(),
             on_broken: parts.data_dir.on_broken(&parts.fatal),
         }
     }
@@ -164,7 +167,8 @@ impl GroupStarter {
         Ok(Arc::new(Shard { group, proposer, reader, waits }))
     }
 
-    /// Starts the tasks that only a data shard has: for reading ahead, its events and its upkeep.
+    /// Starts the tasks that only a data shard has: for reading ahead, its events, its scheduled
+    /// entries and its upkeep.
     pub(super) fn start_data_tasks(&self, shard: &Arc<Shard>, gateway: Handle, tasks: &Tasks) {
         let Self { router, routing, clock, bus, .. } = self;
         tasks.spawn(read_ahead::run(Arc::downgrade(&shard.group.replica)));
@@ -172,6 +176,14 @@ impl GroupStarter {
         let events = shard.group.replica.with(|data: &mut Data| data.events_while(wanted));
         let shard = Arc::downgrade(shard);
         tasks.spawn(forward_events(bus.clone(), router.clone(), shard.clone(), events));
+        let gauge = self.gauge.clone();
+        let timer = scheduled::Timer {
+            shard: shard.clone(),
+            clock: clock.clone(),
+            has_space: Box::new(move |voters| gauge.blocking_voter(voters).is_none()),
+            gateway: gateway.clone(),
+        };
+        tasks.spawn(timer.run(routing.clone()));
         let format = router.format.clone();
         tasks.spawn(upkeep::run(shard, clock.clone(), gateway, routing.clone(), format));
     }

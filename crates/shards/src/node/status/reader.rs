@@ -11,6 +11,7 @@ use crate::api::options::Options;
 use crate::api::status::{
     NodeStatus, PeerStatus, ShardPlacement, ShardStatus, SplitStatus, reaches_majority,
 };
+use crate::group::shard::Group;
 use crate::node::common::CommonParts;
 use crate::node::local::groups::Groups;
 use crate::node::local::intake::Intake;
@@ -21,6 +22,7 @@ use crate::node::split::state::fork_of;
 use crate::node::users::sync::UserSync;
 use crate::peers::clock::LeaderClock;
 use crate::peers::router::Router;
+use crate::replica::machine::data::Data;
 
 /// A replica counts as caught up if it has fewer than this many committed log entries left to
 /// apply: log entries are batches, and some are always in flight.
@@ -75,7 +77,7 @@ impl StatusReader {
         let mut status = self.of_nodes();
         let Some(shards) = self.groups.shards() else { return status };
         let meta = shards.meta().unwrap_or_default();
-        status.shards = shards.groups().iter().map(|group| group.status(is_full)).collect();
+        status.shards = shards.groups().iter().map(|it| self.of_replica(it, is_full)).collect();
         // A leader without a majority keeps its last figures, while another node may lead.
         for replica in status.shards.iter_mut().filter(|it| it.leader != Some(self.me)) {
             replica.lag.clear();
@@ -83,6 +85,17 @@ impl StatusReader {
         status.split = meta.split().map(|split| split_status(shards, split));
         status.placements = self.placements(&meta, &status.shards, is_full);
         status.ready = shards.is_whole() && self.is_ready(&status, &meta);
+        status
+    }
+
+    /// The status of a replica, with what depends on the time.
+    fn of_replica(&self, group: &Group, is_full: bool) -> ShardStatus {
+        let mut status = group.status(is_full);
+        if status.scheduled_count > 0 {
+            let now_ms = self.leader_clock.median_ms();
+            let overdue_ms = |data: &mut Data| data.state().scheduled_overdue_ms(now_ms);
+            status.scheduled_overdue_ms = group.replica.with(overdue_ms);
+        }
         status
     }
 

@@ -19,7 +19,7 @@ use streams::{
     Admit, Applied, Batch, CommandRun, Loader, NotAdmitted, Origin, PageCheck, Rules, State,
     UpkeepPosition, last_fetched_key,
 };
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 
 use super::{Broken, Contents, Dirty, Machine, Parts};
 use crate::runtime::types::Outcomes;
@@ -60,6 +60,7 @@ pub(crate) struct Data {
     cursors: Cursors,
     memory: StreamsMemory,
     event_senders: Vec<EventSender>,
+    next_due_changed: Arc<Notify>,
     /// Keys that have expired since this replica was opened.
     expired: u64,
     /// Replaces the log's timestamps. Set only by a planted defect.
@@ -108,6 +109,7 @@ impl Data {
             cursors: Cursors::default(),
             memory,
             event_senders: Vec::new(),
+            next_due_changed: Arc::default(),
             expired: 0,
             own_clock: None,
             forked: None,
@@ -138,6 +140,11 @@ impl Data {
         EventReceiver { wanted, events: receiver }
     }
 
+    /// Notified when the time changes at which the next scheduled entry is due.
+    pub(crate) fn next_due_changed(&mut self) -> Arc<Notify> {
+        self.next_due_changed.clone()
+    }
+
     /// The streams after the last applied log entry.
     pub(crate) fn state(&self) -> &State {
         &self.state
@@ -148,6 +155,7 @@ impl Data {
         self.blocks.forget();
         let old = std::mem::replace(&mut self.state, state);
         self.cursors.loaded(&self.state, &self.blocks);
+        self.next_due_changed.notify_one();
         old
     }
 
@@ -340,6 +348,7 @@ impl Machine for Data {
             batch.stamp.now_ms = clock.wall_ms();
         }
         self.state.adopt_rules(batch.rules);
+        let next_due_ms = self.state.scheduled_next_ms();
         let mut outcomes = Outcomes::default();
         let wants_events = self.wanting_events().next().is_some();
         let mut events = wants_events.then(Vec::new);
@@ -348,6 +357,9 @@ impl Machine for Data {
         }
         if let Some(events) = events.filter(|events| !events.is_empty()) {
             self.wanting_events().for_each(|one| drop(one.events.send(events.clone())));
+        }
+        if self.state.scheduled_next_ms() != next_due_ms {
+            self.next_due_changed.notify_one();
         }
         self.cursors.applied(&self.state, &self.blocks);
         self.shrink();

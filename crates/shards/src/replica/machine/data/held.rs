@@ -6,7 +6,7 @@
 //!
 //! | result | counts until | because |
 //! |---|---|---|
-//! | a block or a page, or the failure to fetch a block | a snapshot is loaded | a removed block never returns |
+//! | a block, a page or a part of a timetable; the failure to fetch any but a page | a snapshot is loaded | once removed, such a part never returns |
 //! | a stream, or another failure | the next checkpoint | only then does something that was changed leave memory again |
 
 use std::collections::BTreeMap;
@@ -71,7 +71,7 @@ impl Held {
             self.clear();
         } else if before.switches != epoch.switches {
             self.results.retain(|need, result| match need {
-                Need::Block(_) => true,
+                Need::Block(_) | Need::Timetable(_) => true,
                 Need::Page(_) => result.is_ok(),
                 Need::Stream(_) => false,
             });

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use streams::error::Fault;
 use streams::id::{BlockKey, PageKey, StreamNumber};
+use streams::schedule::TimetableKey;
 use streams::{Block, Blocks, IndexPage, Need, Released};
 
 use super::held::{Epoch, Held};
@@ -77,7 +78,9 @@ impl BlockReader {
         let blocks = blocks.map(|(key, block)| (Need::Block(key), Fetched::Block(block)));
         let pages = released.pages.into_iter();
         let pages = pages.map(|(key, page)| (Need::Page(key), Fetched::Page(page)));
-        for (need, value) in blocks.chain(pages) {
+        let parts = released.timetable_parts.into_iter();
+        let parts = parts.map(|(key, value)| (Need::Timetable(key), Fetched::Timetable(value)));
+        for (need, value) in blocks.chain(pages).chain(parts) {
             let bytes = value.bytes();
             self.cache.insert_unread(self.source.shard, need, value, bytes);
         }
@@ -155,6 +158,11 @@ impl Blocks for OperationReads<'_> {
         Some(page)
     }
 
+    fn timetable_part(&self, key: TimetableKey) -> Option<Bytes> {
+        let Fetched::Timetable(value) = self.get(Need::Timetable(key))? else { return None };
+        Some(value)
+    }
+
     fn stream_parts(&self, stream: StreamNumber) -> Option<Vec<(Bytes, Bytes)>> {
         let Fetched::Stream(parts) = self.get(Need::Stream(stream))? else { return None };
         Some(parts.to_vec())
@@ -172,6 +180,11 @@ impl Blocks for PagesInMemory<'_> {
     fn index_page(&self, key: PageKey) -> Option<Arc<IndexPage>> {
         let Fetched::Page(page) = self.0.peek(Need::Page(key))? else { return None };
         Some(page)
+    }
+
+    fn timetable_part(&self, key: TimetableKey) -> Option<Bytes> {
+        let Fetched::Timetable(value) = self.0.peek(Need::Timetable(key))? else { return None };
+        Some(value)
     }
 
     fn stream_parts(&self, _: StreamNumber) -> Option<Vec<(Bytes, Bytes)>> {

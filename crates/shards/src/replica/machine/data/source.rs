@@ -7,6 +7,7 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 use store::{Pin, Store};
 use streams::id::{BlockKey, PageKey, StreamNumber};
+use streams::schedule::TimetableKey;
 use streams::{Block, IndexPage, Need};
 
 use crate::replica::cache::Cache;
@@ -16,8 +17,9 @@ use crate::replica::parts::stored_parts;
 /// Approximate memory that a cached value uses beside its bytes.
 const OVERHEAD_BYTES: usize = 192;
 
-/// Cache for the blocks and the pages of indexes of all shards of a node. Their keys name the same
-/// value for ever. That of an evicted stream doesn't, so it is never cached.
+/// Cache for the blocks, the pages of indexes and the scheduled entries of all shards of a node. Their
+/// keys name the same value for ever.
+/// That of an evicted stream doesn't, so it is never cached.
 pub(crate) type BlockCache = Cache<Need, Fetched>;
 
 /// The value that a [`Need`] names.
@@ -25,6 +27,7 @@ pub(crate) type BlockCache = Cache<Need, Fetched>;
 pub(crate) enum Fetched {
     Block(Arc<Block>),
     Page(Arc<IndexPage>),
+    Timetable(Bytes),
     Stream(Arc<[(Bytes, Bytes)]>),
 }
 
@@ -34,6 +37,7 @@ impl Fetched {
         let own = match self {
             Self::Block(block) => block.bytes().len(),
             Self::Page(page) => page.memory_bytes(),
+            Self::Timetable(value) => value.len(),
             Self::Stream(parts) => parts.iter().map(|(key, value)| key.len() + value.len()).sum(),
         };
         own + OVERHEAD_BYTES
@@ -70,6 +74,7 @@ impl Source {
         match need {
             Need::Block(key) => self.block(key),
             Need::Page(key) => self.page(key),
+            Need::Timetable(key) => self.timetable_part(key),
             Need::Stream(number) => self.stream(number),
         }
     }
@@ -87,6 +92,14 @@ impl Source {
             return Err(self.damaged(&key, &"it differs from its summary"));
         }
         Ok(Fetched::Page(Arc::new(page)))
+    }
+
+    fn timetable_part(&self, key: TimetableKey) -> Result<Fetched, Broken> {
+        let value = self.part(&streams::timetable_part_key(key), &key)?;
+        if !key.names(&value) {
+            return Err(self.damaged(&key, &"it fails its checksum"));
+        }
+        Ok(Fetched::Timetable(value))
     }
 
     fn stream(&self, number: StreamNumber) -> Result<Fetched, Broken> {

@@ -1,0 +1,165 @@
+//! Saving and loading the scheduled entries of a stream. Numbers are LEB128 unless noted otherwise.
+//! `data::timetable` has the bytes of pages and of long fields, which a start doesn't read.
+//!
+//! ```text
+//! timetable       1 | next part number | size of all parts | greatest seq | entries | names
+//! summary chunk   1 | count | (slot | summary) ...
+//!   summary       first key | items | part number | its size | its checksum u64 LE
+//! ```
+
+use bytes::Bytes;
+
+use crate::api::error::Fault;
+use crate::api::id::StreamNumber;
+use crate::data::part_key::{PartKey, TimetablePart, timetable_parts_prefix};
+use crate::data::stream::Stream;
+use crate::data::timetable::Timetable;
+use crate::data::timetable::map::{PagedMap, Summary};
+use crate::data::timetable::parts::PartRef;
+use crate::encoding::primitives::{Put, Reader};
+
+use super::write::{CheckpointParts, Released};
+
+const VERSION: u8 = 1;
+
+impl Stream {
+    pub(super) fn checkpoint_timetable(&mut self, parts: &mut CheckpointParts) {
+        let Some(timetable) = &mut self.timetable else { return };
+        let stream = self.number;
+        let key = |part| PartKey::Timetable(stream, part).encode();
+        let mut unsaved = std::mem::take(&mut timetable.parts.unsaved);
+        if unsaved.removes_all {
+            parts.dropped_prefixes.push(timetable_parts_prefix(stream));
+        }
+        if unsaved.counters {
+            parts.put.push((key(TimetablePart::Counters), put_counters(timetable)));
+        }
+        checkpoint_map(&mut timetable.entries, |it| key(TimetablePart::EntrySummaries(it)), parts);
+        checkpoint_map(&mut timetable.names, |it| key(TimetablePart::NameSummaries(it)), parts);
+        for (number, value) in &unsaved.added {
+            parts.put.push((key(TimetablePart::Fetched(*number)), value.clone()));
+        }
+        parts.removed.extend(unsaved.removed.iter().map(|it| key(TimetablePart::Fetched(*it))));
+        timetable.parts.frozen.append(&mut unsaved.added);
+    }
+
+    /// Hands over the parts of the timetable that the last checkpoint contains.
+    pub(super) fn release_timetable(&mut self, released: &mut Released) {
+        let Some(timetable) = &mut self.timetable else { return };
+        for (number, value) in std::mem::take(&mut timetable.parts.frozen) {
+            let key = timetable.parts.key(PartRef::of(number, &value));
+            released.timetable_parts.push((key, value));
+        }
+    }
+}
+
+fn checkpoint_map(map: &mut PagedMap, key: impl Fn(u64) -> Bytes, parts: &mut CheckpointParts) {
+    let changes = map.summaries.take_changes();
+    for (chunk, summaries) in changes.put {
+        let mut to = vec![VERSION];
+        to.put_list(summaries, |to, (slot, summary)| {
+            to.put_number(*slot);
+            put_summary(to, summary);
+        });
+        parts.put.push((key(chunk), Bytes::from(to)));
+    }
+    parts.removed.extend(changes.removed.into_iter().map(key));
+}
+
+/// Loads a timetable from its parts, in the order of their keys.
+#[derive(Debug)]
+pub(super) struct TimetableLoader {
+    timetable: Timetable,
+    /// What the summaries must add up to.
+    entries_count: u64,
+    names_count: u64,
+}
+
+impl TimetableLoader {
+    /// Adds a part to the loader of a stream's timetable, which begins with the counters.
+    pub(super) fn add(
+        loader: &mut Option<Self>,
+        stream: StreamNumber,
+        part: TimetablePart,
+        value: &Bytes,
+    ) -> Result<(), Fault> {
+        let fits = match (part, loader.as_mut().map(|it| &mut it.timetable)) {
+            (TimetablePart::Counters, None) => {
+                *loader = Some(read_counters(stream, value)?);
+                true
+            }
+            (TimetablePart::EntrySummaries(chunk), Some(timetable)) => {
+                timetable.entries.load(chunk, read_summaries(value)?)
+            }
+            (TimetablePart::NameSummaries(chunk), Some(timetable)) => {
+                timetable.names.load(chunk, read_summaries(value)?)
+            }
+            (TimetablePart::Fetched(_), _) => true,
+            (TimetablePart::Counters, Some(_))
+            | (TimetablePart::EntrySummaries(_) | TimetablePart::NameSummaries(_), None) => false,
+        };
+        if fits { Ok(()) } else { Err(damaged("parts out of order")) }
+    }
+
+    /// Fails if summaries are missing.
+    pub(super) fn finish(self) -> Result<Box<Timetable>, Fault> {
+        let Self { timetable, entries_count, names_count } = self;
+        match timetable.entries.len() == entries_count && timetable.names.len() == names_count {
+            true => Ok(Box::new(timetable)),
+            false => Err(damaged("number of entries")),
+        }
+    }
+}
+
+fn damaged(detail: &str) -> Fault {
+    Fault::Damaged { what: "timetable", detail: detail.to_owned() }
+}
+
+fn put_counters(timetable: &Timetable) -> Bytes {
+    let mut to = vec![VERSION];
+    to.put_number(timetable.parts.number_next);
+    to.put_number(timetable.parts.bytes);
+    to.put_number(timetable.sequence_max);
+    to.put_number(timetable.entries.len());
+    to.put_number(timetable.names.len());
+    Bytes::from(to)
+}
+
+fn read_counters(stream: StreamNumber, value: &Bytes) -> Result<TimetableLoader, Fault> {
+    Reader::decode(value, "timetable", VERSION, |from| {
+        let mut timetable = Timetable::new(stream);
+        timetable.parts.number_next = from.number()?;
+        timetable.parts.bytes = from.number()?;
+        timetable.sequence_max = from.number()?;
+        Ok(TimetableLoader {
+            timetable,
+            entries_count: from.number()?,
+            names_count: from.number()?,
+        })
+    })
+}
+
+/// Adds a timetable to the bytes from which the state's hash is computed.
+pub(super) fn put_hashed(to: &mut Vec<u8>, timetable: &Timetable) {
+    to.put_raw(b"scheduled");
+    to.put_raw(&put_counters(timetable));
+    to.put_u64_le(timetable.entries.hash());
+    to.put_u64_le(timetable.names.hash());
+}
+
+pub(super) fn put_summary(to: &mut Vec<u8>, summary: &Summary) {
+    to.put_bytes(&summary.first);
+    to.put_size(summary.count);
+    summary.part.put(to);
+}
+
+pub(super) fn read_summary(from: &mut Reader) -> Result<Summary, Fault> {
+    let first = from.bytes()?[..].into();
+    Ok(Summary { first, count: from.u16()?.into(), part: PartRef::read(from)? })
+}
+
+fn read_summaries(value: &Bytes) -> Result<Vec<(u64, Summary)>, Fault> {
+    Reader::decode(value, "summaries of a timetable", VERSION, |from| {
+        from.list(|from| Ok((from.number()?, read_summary(from)?)))
+    })
+}

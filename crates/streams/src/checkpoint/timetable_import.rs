@@ -1,0 +1,180 @@
+//! Puts the scheduled entries of a backup together again. A backup has only the pages and the long
+//! fields. They come from a client, so what does not fit is a reason to refuse, never a fault.
+//!
+//! Each part is checked when it arrives, and leaves memory with the next checkpoint. The restore
+//! keeps a *digest* of each page, from which the last piece builds the timetable. The restore's
+//! running hash checks that entries, names and long fields refer to each other.
+//!
+//! ```text
+//! digest   1 | kind u8 | summary | last key | greatest seq | greatest part number | size with fields
+//! ```
+
+use base::EntryId;
+use bytes::Bytes;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use crate::api::error::Fault;
+use crate::api::limits::{
+    SCHEDULED_INLINE_BYTES_MAX, SCHEDULED_NAME_BYTES_MAX, SCHEDULED_PAGE_BYTES_MAX,
+};
+use crate::data::timetable::Timetable;
+use crate::data::timetable::map::Summary;
+use crate::data::timetable::page::{self, Item, Kind};
+use crate::data::timetable::parts::PartRef;
+use crate::data::timetable::record::{self, Fields, Record, position_of};
+use crate::encoding::primitives::{Put, Reader};
+use crate::shard::restoring::Restoring;
+
+use super::import::COUNTER_MAX;
+use super::timetable::{put_summary, read_summary};
+
+const VERSION: u8 = 1;
+
+const PAGE_KINDS: [Kind; 2] = [Kind::Entries, Kind::Names];
+
+/// What a restore keeps of a page.
+struct Digest {
+    kind: Kind,
+    summary: Summary,
+    last: Bytes,
+    sequence_max: u64,
+    /// The greatest number among the page and the parts with its long fields, and their size.
+    number_max: u64,
+    bytes: u64,
+}
+
+impl Restoring {
+    /// Adds a page or long fields; `None` if they are invalid. Returns the digest, if it is a page.
+    pub(super) fn add_timetable_part(
+        &mut self,
+        number: u64,
+        value: &Bytes,
+    ) -> Option<Option<Bytes>> {
+        let balance = &mut self.progress.as_mut()?.balance;
+        let part = PartRef::of(number, value);
+        let digest = match Kind::of(value)? {
+            Kind::Fields => {
+                record::decode_fields(value).ok()?;
+                *balance = balance.wrapping_add(part.hash());
+                None
+            }
+            kind @ (Kind::Entries | Kind::Names) => {
+                Some(Digest::of(kind, part, value, balance)?.encode())
+            }
+        };
+        // A copy: the value is a slice of a whole batch.
+        self.blocks.timetable_mut().parts.hold(number, Bytes::copy_from_slice(value));
+        Some(digest)
+    }
+
+    /// The timetable that the digests describe; `None` if its pages overlap. Takes the parts that are
+    /// still in memory out of the restore.
+    pub(super) fn assemble_timetable(&mut self, digests: &[Bytes]) -> Option<Box<Timetable>> {
+        let digests: Vec<_> = digests.iter().map(Digest::decode).collect::<Result<_, _>>().ok()?;
+        if !PAGE_KINDS.into_iter().all(|kind| are_apart(&digests, kind)) {
+            return None;
+        }
+        let timetable = self.blocks.timetable_mut();
+        timetable.parts.unsaved.counters = true;
+        for digest in digests {
+            timetable.sequence_max = timetable.sequence_max.max(digest.sequence_max);
+            timetable.parts.number_next = timetable.parts.number_next.max(digest.number_max + 1);
+            timetable.parts.bytes += digest.bytes;
+            match digest.kind {
+                Kind::Entries => timetable.entries.restore(digest.summary),
+                Kind::Names => timetable.names.restore(digest.summary),
+                Kind::Fields => return None,
+            }
+        }
+        self.blocks.timetable.take()
+    }
+}
+
+/// Whether no two pages of a kind overlap.
+fn are_apart(digests: &[Digest], kind: Kind) -> bool {
+    let mut pages: Vec<_> = digests.iter().filter(|digest| digest.kind == kind).collect();
+    pages.sort_unstable_by(|one, other| one.summary.first.cmp(&other.summary.first));
+    pages.is_sorted_by(|one, next| one.last[..] < next.summary.first[..])
+}
+
+impl Digest {
+    /// Checks a page. Adds to `balance` what the page has for others, and subtracts what it expects
+    /// of them.
+    fn of(kind: Kind, part: PartRef, page: &Bytes, balance: &mut u64) -> Option<Self> {
+        if page.len() > SCHEDULED_PAGE_BYTES_MAX {
+            return None;
+        }
+        let items: Vec<_> = page::items(page).collect();
+        let is_ascending = items.is_sorted_by(|one, next| one.key < next.key);
+        if !is_ascending || page::encode(kind, &items) != page {
+            return None;
+        }
+        let mut digest = Self {
+            kind,
+            summary: Summary { first: items.first()?.key.into(), count: items.len(), part },
+            last: page.slice_ref(items.last()?.key),
+            sequence_max: 0,
+            number_max: part.number,
+            bytes: part.bytes as u64,
+        };
+        for item in items {
+            *balance = match kind {
+                Kind::Entries => balance.wrapping_sub(digest.add_entry(page, item)?),
+                Kind::Names => balance.wrapping_add(name_hash(item.key, position_of(item.value)?)?),
+                Kind::Fields => return None,
+            };
+        }
+        (digest.sequence_max < COUNTER_MAX && digest.number_max < COUNTER_MAX).then_some(digest)
+    }
+
+    /// Checks and counts an entry. Returns the hashes of the name and the part that it refers to.
+    fn add_entry(&mut self, page: &Bytes, item: Item<'_>) -> Option<u64> {
+        let record = Record::decode(item.key, page.slice_ref(item.value)).ok()?;
+        self.sequence_max = self.sequence_max.max(record.position.seq);
+        let name_hash = match &record.given_name {
+            Some(name) => name_hash(name, record.position)?,
+            None => 0,
+        };
+        match record.fields {
+            Fields::Inline(fields) => {
+                (fields.encoded_bytes() <= SCHEDULED_INLINE_BYTES_MAX).then_some(name_hash)
+            }
+            Fields::Apart(part) => {
+                self.number_max = self.number_max.max(part.number);
+                self.bytes += part.bytes as u64;
+                Some(name_hash.wrapping_add(part.hash()))
+            }
+        }
+    }
+
+    fn encode(&self) -> Bytes {
+        let mut to = vec![VERSION];
+        to.put_choice(&PAGE_KINDS, &self.kind);
+        put_summary(&mut to, &self.summary);
+        to.put_bytes(&self.last);
+        to.put_number(self.sequence_max);
+        to.put_number(self.number_max);
+        to.put_number(self.bytes);
+        Bytes::from(to)
+    }
+
+    fn decode(value: &Bytes) -> Result<Self, Fault> {
+        Reader::decode(value, "digest of a page", VERSION, |from| {
+            Ok(Self {
+                kind: from.choice(&PAGE_KINDS)?,
+                summary: read_summary(from)?,
+                last: from.bytes()?,
+                sequence_max: from.number()?,
+                number_max: from.number()?,
+                bytes: from.number()?,
+            })
+        })
+    }
+}
+
+/// Stands for a name with its position; `None` if no client can give this name.
+fn name_hash(name: &[u8], position: EntryId) -> Option<u64> {
+    let is_possible = (1..=SCHEDULED_NAME_BYTES_MAX).contains(&name.len());
+    let text = [&position.ms.to_le_bytes(), name].concat();
+    is_possible.then(|| xxh3_64_with_seed(&text, position.seq))
+}

@@ -1,0 +1,192 @@
+//! The *timetable* of a stream: its scheduled entries, in two ordered maps whose pages are in the
+//! store. Nothing here reads a clock, and nothing depends on which pages are in memory.
+//!
+//! ```text
+//! entries   position -> name?, fields or the part that has them
+//! names     name     -> position
+//! ```
+//! A name that the shard makes spells out its entry's position, so it needs no place in `names`.
+
+pub(crate) mod map;
+pub(crate) mod page;
+pub(crate) mod parts;
+pub(crate) mod record;
+
+use std::ops::RangeInclusive;
+
+use base::EntryId;
+use bytes::Bytes;
+
+use crate::api::error::Fault;
+use crate::api::id::StreamNumber;
+use crate::api::limits::SCHEDULED_INLINE_BYTES_MAX;
+use crate::api::texts::Texts;
+
+use super::block::Blocks;
+use map::{PagedMap, Summary};
+use page::{Item, Kind};
+use parts::{Parts, damaged};
+use record::{Fields, Record, key_of, position_in_name, position_of};
+
+/// The scheduled entries of one stream.
+#[derive(Clone, Debug)]
+pub(crate) struct Timetable {
+    pub(crate) parts: Parts,
+    pub(crate) entries: PagedMap,
+    pub(crate) names: PagedMap,
+    /// No entry has had a greater `seq` in its position.
+    pub(crate) sequence_max: u64,
+}
+
+/// Consecutive scheduled entries.
+#[derive(Debug, Default)]
+pub(crate) struct Listing {
+    pub(crate) records: Vec<Record>,
+    /// Whether the range that was asked for has further ones.
+    pub(crate) has_more: bool,
+}
+
+impl Timetable {
+    pub(crate) fn new(stream: StreamNumber) -> Self {
+        Self {
+            parts: Parts::new(stream),
+            entries: PagedMap::new(Kind::Entries),
+            names: PagedMap::new(Kind::Names),
+            sequence_max: 0,
+        }
+    }
+
+    /// The number of pages in both maps.
+    pub(crate) fn pages_count(&self) -> usize {
+        self.entries.summaries.len() + self.names.summaries.len()
+    }
+
+    /// Removes all entries. Reads none of them.
+    pub(crate) fn clear(&mut self) {
+        self.entries = PagedMap::new(Kind::Entries);
+        self.names = PagedMap::new(Kind::Names);
+        self.parts.remove_all();
+    }
+
+    /// When the first entry is due.
+    pub(crate) fn first_due_ms(&self) -> Option<u64> {
+        let first = self.entries.pages_from(&[]).next()?;
+        Some(position_of(&first.first)?.ms)
+    }
+
+    /// The entry with a name, given or made.
+    pub(crate) fn find(&self, blocks: &dyn Blocks, name: &[u8]) -> Result<Option<Record>, Fault> {
+        if let Some(key) = self.names.get(&self.parts, blocks, name)? {
+            let position = position_of(&key).ok_or_else(|| damaged("position of a name"))?;
+            let record = self.at(blocks, position)?;
+            return record.map(Some).ok_or_else(|| damaged("name without its entry"));
+        }
+        let Some(position) = position_in_name(name) else { return Ok(None) };
+        Ok(self.at(blocks, position)?.filter(|record| record.given_name.is_none()))
+    }
+
+    /// Whether a client has given this name to an entry.
+    pub(crate) fn has_given_name(&self, blocks: &dyn Blocks, name: &[u8]) -> Result<bool, Fault> {
+        Ok(self.names.get(&self.parts, blocks, name)?.is_some())
+    }
+
+    fn at(&self, blocks: &dyn Blocks, position: EntryId) -> Result<Option<Record>, Fault> {
+        let key = key_of(position);
+        let value = self.entries.get(&self.parts, blocks, &key)?;
+        value.map(|value| Record::decode(&key, value)).transpose()
+    }
+
+    /// The pages that may have entries in a range of positions.
+    pub(crate) fn pages_within(
+        &self,
+        range: &RangeInclusive<EntryId>,
+    ) -> impl Iterator<Item = &Summary> + use<'_> {
+        let last = key_of(*range.end());
+        let pages = self.entries.pages_from(&key_of(*range.start()));
+        pages.take_while(move |page| *page.first <= last[..])
+    }
+
+    /// The entries in a range of positions, for as long as `admit` accepts them.
+    pub(crate) fn list(
+        &self,
+        blocks: &dyn Blocks,
+        range: &RangeInclusive<EntryId>,
+        mut admit: impl FnMut(&Record) -> bool,
+    ) -> Result<Listing, Fault> {
+        let first = key_of(*range.start());
+        let last = key_of(*range.end());
+        let mut records = Vec::new();
+        for summary in self.pages_within(range) {
+            let page = self.parts.get(blocks, summary.part)?;
+            let items = page::items(&page).skip_while(|item| item.key < &first[..]);
+            for item in items.take_while(|item| item.key <= &last[..]) {
+                let record = Record::decode(item.key, page.slice_ref(item.value))?;
+                if !admit(&record) {
+                    return Ok(Listing { records, has_more: true });
+                }
+                records.push(record);
+            }
+        }
+        Ok(Listing { records, has_more: false })
+    }
+
+    /// The fields of an entry, which may have to be fetched.
+    pub(crate) fn fields(&self, blocks: &dyn Blocks, record: &Record) -> Result<Texts, Fault> {
+        match &record.fields {
+            Fields::Inline(fields) => Ok(fields.clone()),
+            Fields::Apart(part) => record::decode_fields(&self.parts.get(blocks, *part)?),
+        }
+    }
+
+    /// Adds an entry. No other one may have its position or its name.
+    pub(crate) fn insert(
+        &mut self,
+        blocks: &dyn Blocks,
+        position: EntryId,
+        given_name: Option<&Bytes>,
+        fields: &Texts,
+    ) -> Result<(), Fault> {
+        let fields = match fields.encoded_bytes() <= SCHEDULED_INLINE_BYTES_MAX {
+            true => Fields::Inline(fields.clone()),
+            false => Fields::Apart(self.parts.add(record::encode_fields(fields))),
+        };
+        let key = key_of(position);
+        let value = Record { position, given_name: given_name.cloned(), fields }.encode();
+        self.entries.insert(&mut self.parts, blocks, Item { key: &key, value: &value })?;
+        if let Some(name) = given_name {
+            self.names.insert(&mut self.parts, blocks, Item { key: name, value: &key })?;
+        }
+        self.sequence_max = self.sequence_max.max(position.seq);
+        Ok(())
+    }
+
+    /// Removes an entry that [`Timetable::find`] has returned.
+    pub(crate) fn remove(&mut self, blocks: &dyn Blocks, record: &Record) -> Result<(), Fault> {
+        self.entries.remove(&mut self.parts, blocks, &key_of(record.position))?;
+        self.remove_name_and_fields(blocks, record)
+    }
+
+    /// Removes the first entries, which [`Timetable::list`] has returned.
+    pub(crate) fn remove_first(
+        &mut self,
+        blocks: &dyn Blocks,
+        records: &[Record],
+    ) -> Result<(), Fault> {
+        self.entries.remove_first(&mut self.parts, blocks, records.len())?;
+        records.iter().try_for_each(|record| self.remove_name_and_fields(blocks, record))
+    }
+
+    fn remove_name_and_fields(
+        &mut self,
+        blocks: &dyn Blocks,
+        record: &Record,
+    ) -> Result<(), Fault> {
+        if let Fields::Apart(part) = record.fields {
+            self.parts.remove(part);
+        }
+        match &record.given_name {
+            Some(name) => self.names.remove(&mut self.parts, blocks, name),
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,258 @@
+//! An ordered map of byte strings whose items are in pages. Only a summary of each page is in
+//! memory. The same changes give the same pages on every replica.
+//!
+//! ```text
+//! first key of a page ──> slot ──> summary ──> part
+//! ```
+//! A page keeps its *slot* when it changes, so a checkpoint writes one chunk of summaries for it.
+
+use std::collections::BTreeMap;
+use std::ops::Bound::{Excluded, Included, Unbounded};
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::api::error::Fault;
+use crate::api::limits::SCHEDULED_PAGE_BYTES_MAX;
+use crate::data::block::Blocks;
+use crate::data::chunks::ChunkMap;
+
+use super::page::{self, Item, Kind};
+use super::parts::{PartRef, Parts, damaged};
+
+/// Summaries in a chunk. A chunk is smaller than a page, since most changes write both.
+const CHUNK_SUMMARIES: usize = 32;
+
+/// Neighbours that take at most this much together are merged, so pages stay a quarter full on
+/// average, whatever is removed.
+const MERGED_BYTES_MAX: usize = SCHEDULED_PAGE_BYTES_MAX / 2;
+
+/// What is known of a page without fetching it.
+#[derive(Clone, Debug)]
+pub(crate) struct Summary {
+    pub(crate) first: Arc<[u8]>,
+    pub(crate) count: usize,
+    pub(crate) part: PartRef,
+}
+
+/// One of the two maps of a timetable.
+#[derive(Clone, Debug)]
+pub(crate) struct PagedMap {
+    kind: Kind,
+    /// The slot of each page, by its first key.
+    slots: BTreeMap<Arc<[u8]>, u64>,
+    pub(crate) summaries: ChunkMap<u64, Summary, CHUNK_SUMMARIES>,
+    len: u64,
+    /// The wrapping sum of the hashes of all pages.
+    hash: u64,
+}
+
+impl PagedMap {
+    pub(super) fn new(kind: Kind) -> Self {
+        Self { kind, slots: BTreeMap::new(), summaries: ChunkMap::default(), len: 0, hash: 0 }
+    }
+
+    /// The number of items.
+    pub(crate) fn len(&self) -> u64 {
+        self.len
+    }
+
+    pub(crate) fn hash(&self) -> u64 {
+        self.hash
+    }
+
+    /// The pages in order, from the one that could contain a key.
+    pub(crate) fn pages_from(&self, key: &[u8]) -> impl Iterator<Item = &Summary> + use<'_> {
+        let start = self.at_or_before(key).map_or(Unbounded, |(first, _)| Included(&first[..]));
+        self.slots.range::<[u8], _>((start, Unbounded)).map(|(_, slot)| self.summary(*slot))
+    }
+
+    pub(super) fn get(
+        &self,
+        parts: &Parts,
+        blocks: &dyn Blocks,
+        key: &[u8],
+    ) -> Result<Option<Bytes>, Fault> {
+        let Some((_, slot)) = self.at_or_before(key) else { return Ok(None) };
+        let page = parts.get(blocks, self.summary(*slot).part)?;
+        let found = page::items(&page).find(|item| item.key == key);
+        Ok(found.map(|item| page.slice_ref(item.value)))
+    }
+
+    /// Adds an item whose key is new.
+    pub(super) fn insert(
+        &mut self,
+        parts: &mut Parts,
+        blocks: &dyn Blocks,
+        item: Item<'_>,
+    ) -> Result<(), Fault> {
+        let place = self.at_or_before(item.key).or_else(|| self.slots.first_key_value());
+        let Some((_, &slot)) = place else {
+            self.add_page(parts, &[item]);
+            return Ok(());
+        };
+        let page = parts.get(blocks, self.summary(slot).part)?;
+        let mut items: Vec<_> = page::items(&page).collect();
+        let at = items.partition_point(|other| other.key < item.key);
+        let is_greatest = at == items.len() && self.slot_after(slot).is_none();
+        items.insert(at, item);
+        if page.len() + item.bytes() <= SCHEDULED_PAGE_BYTES_MAX {
+            self.put_page(parts, slot, &items);
+        } else if is_greatest {
+            // Ascending keys, as equal delays give them, leave full pages behind.
+            self.add_page(parts, &[item]);
+        } else {
+            let (lower, upper) = halves(&items);
+            self.put_page(parts, slot, lower);
+            self.add_page(parts, upper);
+        }
+        Ok(())
+    }
+
+    /// Removes an item that exists.
+    pub(super) fn remove(
+        &mut self,
+        parts: &mut Parts,
+        blocks: &dyn Blocks,
+        key: &[u8],
+    ) -> Result<(), Fault> {
+        let missing = || damaged("an entry and its name disagree");
+        let (_, &slot) = self.at_or_before(key).ok_or_else(missing)?;
+        let page = parts.get(blocks, self.summary(slot).part)?;
+        let mut items: Vec<_> = page::items(&page).collect();
+        let at = items.binary_search_by_key(&key, |item| item.key).map_err(|_| missing())?;
+        items.remove(at);
+        if items.is_empty() {
+            self.drop_page(parts, slot);
+            return Ok(());
+        }
+        self.put_page(parts, slot, &items);
+        self.merge_around(parts, blocks, slot)
+    }
+
+    /// Removes the first `count` items. Reads only the page in which they end.
+    pub(super) fn remove_first(
+        &mut self,
+        parts: &mut Parts,
+        blocks: &dyn Blocks,
+        mut count: usize,
+    ) -> Result<(), Fault> {
+        while count > 0
+            && let Some((_, &slot)) = self.slots.first_key_value()
+        {
+            let summary = self.summary(slot);
+            if summary.count > count {
+                let page = parts.get(blocks, summary.part)?;
+                let rest: Vec<_> = page::items(&page).skip(count).collect();
+                self.put_page(parts, slot, &rest);
+                break;
+            }
+            count -= summary.count;
+            self.drop_page(parts, slot);
+        }
+        Ok(())
+    }
+
+    /// Merges a page with a neighbour if both are small.
+    fn merge_around(
+        &mut self,
+        parts: &mut Parts,
+        blocks: &dyn Blocks,
+        slot: u64,
+    ) -> Result<(), Fault> {
+        let with_next = self.slot_after(slot).map(|next| (slot, next));
+        let with_previous = self.slot_before(slot).map(|previous| (previous, slot));
+        let are_small = |(lower, upper): &(u64, u64)| {
+            self.summary(*lower).part.bytes + self.summary(*upper).part.bytes <= MERGED_BYTES_MAX
+        };
+        let Some((lower, upper)) = with_next.filter(are_small).or(with_previous.filter(are_small))
+        else {
+            return Ok(());
+        };
+        let lower_page = parts.get(blocks, self.summary(lower).part)?;
+        let upper_page = parts.get(blocks, self.summary(upper).part)?;
+        let items: Vec<_> = page::items(&lower_page).chain(page::items(&upper_page)).collect();
+        self.drop_page(parts, upper);
+        self.put_page(parts, lower, &items);
+        Ok(())
+    }
+
+    fn summary(&self, slot: u64) -> &Summary {
+        self.summaries.get(&slot).expect("every slot that is listed has a summary")
+    }
+
+    /// The last page whose first key is at most `key`.
+    fn at_or_before(&self, key: &[u8]) -> Option<(&Arc<[u8]>, &u64)> {
+        self.slots.range::<[u8], _>((Unbounded, Included(key))).next_back()
+    }
+
+    fn slot_before(&self, slot: u64) -> Option<u64> {
+        let first = &self.summary(slot).first[..];
+        Some(*self.slots.range::<[u8], _>((Unbounded, Excluded(first))).next_back()?.1)
+    }
+
+    fn slot_after(&self, slot: u64) -> Option<u64> {
+        let first = &self.summary(slot).first[..];
+        Some(*self.slots.range::<[u8], _>((Excluded(first), Unbounded)).next()?.1)
+    }
+
+    /// Adds a page. Its slot is the number of its first part, which no other page has had.
+    fn add_page(&mut self, parts: &mut Parts, items: &[Item<'_>]) {
+        self.put_page(parts, parts.number_next, items);
+    }
+
+    /// Sets the items of a page. There must be some.
+    fn put_page(&mut self, parts: &mut Parts, slot: u64, items: &[Item<'_>]) {
+        let part = parts.add(page::encode(self.kind, items));
+        let summary = Summary { first: items[0].key.into(), count: items.len(), part };
+        if let Some(old) = self.summaries.insert(slot, summary.clone()) {
+            self.unlist(parts, &old);
+        }
+        self.list(slot, summary);
+    }
+
+    fn drop_page(&mut self, parts: &mut Parts, slot: u64) {
+        if let Some(old) = self.summaries.remove(&slot) {
+            self.unlist(parts, &old);
+        }
+    }
+
+    /// Counts a page whose summary has its slot. Returns whether its first key is new.
+    fn list(&mut self, slot: u64, summary: Summary) -> bool {
+        self.len += summary.count as u64;
+        self.hash = self.hash.wrapping_add(summary.part.hash());
+        self.slots.insert(summary.first, slot).is_none()
+    }
+
+    fn unlist(&mut self, parts: &mut Parts, summary: &Summary) {
+        self.len -= summary.count as u64;
+        self.hash = self.hash.wrapping_sub(summary.part.hash());
+        self.slots.remove(&summary.first);
+        parts.remove(summary.part);
+    }
+
+    /// Adds a chunk of summaries from a checkpoint. Returns `false` if it contradicts the others.
+    pub(crate) fn load(&mut self, chunk: u64, summaries: Vec<(u64, Summary)>) -> bool {
+        let are_new = summaries.iter().all(|(slot, summary)| self.list(*slot, summary.clone()));
+        are_new && self.summaries.load(chunk, summaries)
+    }
+
+    /// Adds a page of a backup, which must not overlap another one.
+    pub(crate) fn restore(&mut self, summary: Summary) {
+        let slot = summary.part.number;
+        self.summaries.insert(slot, summary.clone());
+        self.list(slot, summary);
+    }
+}
+
+/// Divides the items of a page that is too large. Neither half is empty, because a single item takes
+/// far less than half a page.
+fn halves<'a, 'b>(items: &'a [Item<'b>]) -> (&'a [Item<'b>], &'a [Item<'b>]) {
+    let half_bytes = page::bytes_of(items) / 2;
+    let mut lower_bytes = 0;
+    let lower = items.iter().take_while(|item| {
+        lower_bytes += item.bytes();
+        lower_bytes <= half_bytes
+    });
+    items.split_at(lower.count())
+}

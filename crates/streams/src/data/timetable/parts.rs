@@ -1,0 +1,138 @@
+//! The pages and the long fields of a timetable. Each is a numbered part of the checkpoint that
+//! never changes: a changed page is a new part. A cached or fetched part is therefore never stale.
+//!
+//! ```text
+//! add ──> unsaved ── checkpoint ──> frozen ── release ──> fetched on demand
+//! ```
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use crate::api::error::Fault;
+use crate::api::id::StreamNumber;
+use crate::api::schedule::TimetableKey;
+use crate::data::block::Blocks;
+use crate::encoding::primitives::{Put, Reader};
+
+/// Names a part and its content.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct PartRef {
+    pub(crate) number: u64,
+    pub(crate) checksum: u64,
+    pub(crate) bytes: usize,
+}
+
+impl PartRef {
+    pub(crate) fn of(number: u64, value: &[u8]) -> Self {
+        Self { number, checksum: xxh3_64(value), bytes: value.len() }
+    }
+
+    pub(crate) fn put(self, to: &mut Vec<u8>) {
+        to.put_number(self.number);
+        to.put_size(self.bytes);
+        to.put_u64_le(self.checksum);
+    }
+
+    pub(crate) fn read(from: &mut Reader) -> Result<Self, Fault> {
+        Ok(Self { number: from.number()?, bytes: from.u32()? as usize, checksum: from.u64_le()? })
+    }
+
+    /// A term for sums over parts.
+    pub(crate) fn hash(self) -> u64 {
+        let content = [self.checksum.to_le_bytes(), (self.bytes as u64).to_le_bytes()];
+        xxh3_64_with_seed(content.as_flattened(), self.number)
+    }
+}
+
+/// What the next checkpoint has to do for a timetable. Replicas differ in this.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Unsaved {
+    pub(crate) added: BTreeMap<u64, Bytes>,
+    pub(crate) added_bytes: usize,
+    /// The parts of earlier checkpoints that are obsolete.
+    pub(crate) removed: Vec<u64>,
+    pub(crate) removed_bytes: u64,
+    /// Whether all parts of earlier checkpoints are obsolete.
+    pub(crate) removes_all: bool,
+    /// Whether the timetable's counters have changed.
+    pub(crate) counters: bool,
+}
+
+/// The parts of one timetable.
+#[derive(Clone, Debug)]
+pub(crate) struct Parts {
+    stream: StreamNumber,
+    pub(crate) number_next: u64,
+    /// The size of all parts.
+    pub(crate) bytes: u64,
+    pub(crate) unsaved: Unsaved,
+    /// The parts in the last checkpoint, which stay in memory until the store has them.
+    pub(crate) frozen: BTreeMap<u64, Bytes>,
+}
+
+impl Parts {
+    pub(super) fn new(stream: StreamNumber) -> Self {
+        let unsaved = Unsaved::default();
+        Self { stream, number_next: 0, bytes: 0, unsaved, frozen: BTreeMap::new() }
+    }
+
+    pub(crate) fn key(&self, part: PartRef) -> TimetableKey {
+        TimetableKey { stream: self.stream, number: part.number, checksum: part.checksum }
+    }
+
+    /// A part that the state holds in memory.
+    pub(crate) fn resident(&self, part: PartRef) -> Option<&Bytes> {
+        self.unsaved.added.get(&part.number).or_else(|| self.frozen.get(&part.number))
+    }
+
+    /// A part, from memory or fetched. Fails unless it has the content that `part` names.
+    pub(super) fn get(&self, blocks: &dyn Blocks, part: PartRef) -> Result<Bytes, Fault> {
+        if let Some(value) = self.resident(part) {
+            return Ok(value.clone());
+        }
+        let key = self.key(part);
+        let value = blocks.timetable_part(key).filter(|value| key.names(value));
+        value.ok_or_else(|| damaged(format!("{key:?} is missing or fails its checksum")))
+    }
+
+    /// Adds a part under the next number.
+    pub(super) fn add(&mut self, value: Bytes) -> PartRef {
+        let part = PartRef::of(self.number_next, &value);
+        self.number_next += 1;
+        self.bytes += value.len() as u64;
+        self.unsaved.counters = true;
+        self.hold(part.number, value);
+        part
+    }
+
+    /// Keeps a part in memory for the next checkpoint, without counting it.
+    pub(crate) fn hold(&mut self, number: u64, value: Bytes) {
+        self.unsaved.added_bytes += value.len();
+        self.unsaved.added.insert(number, value);
+    }
+
+    pub(super) fn remove(&mut self, part: PartRef) {
+        self.bytes = self.bytes.saturating_sub(part.bytes as u64);
+        self.unsaved.counters = true;
+        if let Some(value) = self.unsaved.added.remove(&part.number) {
+            self.unsaved.added_bytes -= value.len();
+            return;
+        }
+        self.frozen.remove(&part.number);
+        self.unsaved.removed.push(part.number);
+        self.unsaved.removed_bytes += part.bytes as u64;
+    }
+
+    /// Removes all parts. Their numbers stay used.
+    pub(super) fn remove_all(&mut self) {
+        self.bytes = 0;
+        self.frozen.clear();
+        self.unsaved = Unsaved { removes_all: true, counters: true, ..Unsaved::default() };
+    }
+}
+
+pub(super) fn damaged(detail: impl Into<String>) -> Fault {
+    Fault::Damaged { what: "scheduled entries", detail: detail.into() }
+}

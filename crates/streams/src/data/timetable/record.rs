@@ -1,0 +1,124 @@
+//! One scheduled entry as a timetable keeps it. Numbers are LEB128 unless noted otherwise.
+//!
+//! ```text
+//! key      due ms u64 BE | seq u64 BE                  the position; bytes sort as positions do
+//! value    given name? | 0 | fields                    or, if the fields are long:
+//!          given name? | 1 | part number | its size | its checksum u64 LE
+//! fields   count | length, bytes of each text
+//! a part with long fields    version 1 u8 | kind 3 u8 | fields
+//! ```
+
+use base::EntryId;
+use bytes::Bytes;
+
+use crate::api::error::Fault;
+use crate::api::texts::Texts;
+use crate::encoding::primitives::{Put, Reader};
+use crate::encoding::read_fields;
+
+use super::page::{Kind, VERSION};
+use super::parts::PartRef;
+
+const INLINE: u8 = 0;
+const APART: u8 = 1;
+
+/// A name that the shard makes is this, followed by the position.
+const MADE_PREFIX: &str = "at-";
+
+/// A scheduled entry.
+#[derive(Clone, Debug)]
+pub(crate) struct Record {
+    pub(crate) position: EntryId,
+    /// `None` if the shard has made the name.
+    pub(crate) given_name: Option<Bytes>,
+    pub(crate) fields: Fields,
+}
+
+/// Where the fields of a scheduled entry are.
+#[derive(Clone, Debug)]
+pub(crate) enum Fields {
+    Inline(Texts),
+    /// In a part of their own, so that a change of the page doesn't write them again.
+    Apart(PartRef),
+}
+
+impl Record {
+    /// Decodes an item of the map of entries. The record shares the memory of `value`.
+    pub(crate) fn decode(key: &[u8], value: Bytes) -> Result<Self, Fault> {
+        let mut from = Reader::new(value, "scheduled entry");
+        let position = position_of(key).ok_or_else(|| from.damaged("position"))?;
+        let given_name = from.option(Reader::bytes)?;
+        let fields = match from.u8()? {
+            INLINE => Fields::Inline(read_fields(&mut from)?),
+            APART => Fields::Apart(PartRef::read(&mut from)?),
+            _ => return Err(from.damaged("unknown place of the fields")),
+        };
+        from.finish()?;
+        Ok(Self { position, given_name, fields })
+    }
+
+    /// The value of its item.
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let mut to = Vec::new();
+        to.put_option(self.given_name.as_deref(), Put::put_bytes);
+        match &self.fields {
+            Fields::Inline(fields) => {
+                to.put_u8(INLINE);
+                to.put_texts(fields);
+            }
+            Fields::Apart(part) => {
+                to.put_u8(APART);
+                part.put(&mut to);
+            }
+        }
+        to
+    }
+
+    /// The name, given or made.
+    pub(crate) fn name(&self) -> Bytes {
+        self.given_name.clone().unwrap_or_else(|| made_name(self.position))
+    }
+
+    pub(crate) fn fields_bytes(&self) -> usize {
+        match &self.fields {
+            Fields::Inline(fields) => fields.encoded_bytes(),
+            Fields::Apart(part) => part.bytes,
+        }
+    }
+}
+
+pub(super) fn key_of(position: EntryId) -> [u8; 16] {
+    (u128::from(position.ms) << u64::BITS | u128::from(position.seq)).to_be_bytes()
+}
+
+pub(crate) fn position_of(key: &[u8]) -> Option<EntryId> {
+    let (ms, seq) = key.split_first_chunk()?;
+    Some(EntryId::new(u64::from_be_bytes(*ms), u64::from_be_bytes(seq.try_into().ok()?)))
+}
+
+/// The name that the shard makes for the entry at a position.
+pub(crate) fn made_name(position: EntryId) -> Bytes {
+    Bytes::from(format!("{MADE_PREFIX}{}-{}", position.ms, position.seq))
+}
+
+/// The position for which the shard would make this name.
+pub(super) fn position_in_name(name: &[u8]) -> Option<EntryId> {
+    let numbers = str::from_utf8(name).ok()?.strip_prefix(MADE_PREFIX)?;
+    let (ms, seq) = numbers.split_once('-')?;
+    let position = EntryId::new(ms.parse().ok()?, seq.parse().ok()?);
+    // "at-01-+2" is another name than "at-1-2".
+    (made_name(position) == name).then_some(position)
+}
+
+pub(super) fn encode_fields(fields: &Texts) -> Bytes {
+    let mut to = vec![VERSION, Kind::Fields as u8];
+    to.put_texts(fields);
+    Bytes::from(to)
+}
+
+pub(crate) fn decode_fields(part: &Bytes) -> Result<Texts, Fault> {
+    Reader::decode(part, "fields of a scheduled entry", VERSION, |from| {
+        from.expect_tag(Kind::Fields as u8)?;
+        read_fields(from)
+    })
+}

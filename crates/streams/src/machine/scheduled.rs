@@ -1,0 +1,103 @@
+//! What the node asks about scheduled entries: when the next is due, which streams the leader should
+//! serve now, and what a list of them will fetch. No reply depends on any of it.
+
+use base::EntryId;
+
+use crate::api::command::{Command, Stamp};
+use crate::api::id::StreamNumber;
+use crate::api::limits::{SCHEDULED_LIST_ENTRIES_MAX, SCHEDULED_STEP_ENTRIES_MAX};
+use crate::commands::schedule::reached_ms;
+use crate::data::block::Blocks;
+use crate::data::timetable::Timetable;
+use crate::data::timetable::parts::PartRef;
+use crate::data::timetable::record::Fields;
+use crate::queries::scheduled;
+use crate::shard::state::State;
+
+/// A search ends once its commands may append this many entries. They share a log entry, which then
+/// takes a few milliseconds to apply.
+const WORK_MAX: usize = 2 * SCHEDULED_STEP_ENTRIES_MAX;
+
+/// A command costs as much as this many entries, since it may have to load its stream and a page.
+const COMMAND_WORK: usize = 10;
+
+impl State {
+    /// The number of scheduled entries in all streams.
+    pub fn scheduled_count(&self) -> u64 {
+        self.timers.count()
+    }
+
+    /// How long the most overdue scheduled entry has been due; 0 if none is.
+    pub fn scheduled_overdue_ms(&self, now_ms: u64) -> u64 {
+        self.timers.earliest_ms().map_or(0, |due_ms| now_ms.saturating_sub(due_ms))
+    }
+
+    /// When the next scheduled entry is due that can be appended.
+    pub fn scheduled_next_ms(&self) -> Option<u64> {
+        self.timers.next_due_ms()
+    }
+
+    /// Commands that append the scheduled entries which are due, for as many streams as one log entry
+    /// should serve. Reads nothing from the store, and visits no stream in which nothing is due.
+    ///
+    /// It takes streams in turn from those that are longest overdue and from those that have just
+    /// fallen due, so that a backlog in some doesn't make all others late.
+    pub fn search_scheduled(&self, stamp: Stamp) -> Vec<Command> {
+        let now_ms = reached_ms(stamp);
+        let mut due = self.timers.due(now_ms);
+        let mut commands = Vec::new();
+        let mut work = 0;
+        while work < WORK_MAX {
+            let next = if commands.len().is_multiple_of(2) { due.next() } else { due.next_back() };
+            let Some(listed) = next.and_then(|number| self.listed_as(number)) else { break };
+            work += COMMAND_WORK + self.step_entries_max(listed.number(), now_ms);
+            commands.push(Command::ScheduleDue { key: listed.to_key() });
+        }
+        commands
+    }
+
+    /// An upper bound of the entries that one step appends to a stream.
+    fn step_entries_max(&self, number: StreamNumber, now_ms: u64) -> usize {
+        let timetable = self.streams.get(&number).and_then(|stream| stream.timetable.as_deref());
+        let Some(timetable) = timetable else {
+            let count = self.timers.get(number).map_or(0, |timer| timer.count);
+            return count.min(SCHEDULED_STEP_ENTRIES_MAX as u64) as usize;
+        };
+        let mut count = 0;
+        for page in timetable.pages_within(&(EntryId::MIN..=EntryId::new(now_ms, u64::MAX))) {
+            count += page.count;
+            if count >= SCHEDULED_STEP_ENTRIES_MAX {
+                return SCHEDULED_STEP_ENTRIES_MAX;
+            }
+        }
+        count
+    }
+}
+
+/// The parts that XSCHEDULED will read: its pages, and its long fields once `blocks` has the pages.
+pub(super) fn listed_parts(
+    timetable: &Timetable,
+    blocks: &dyn Blocks,
+    after: Option<EntryId>,
+    count: u64,
+) -> Vec<PartRef> {
+    let Some(range) = scheduled::behind(after) else { return Vec::new() };
+    let mut pages = timetable.pages_within(&range);
+    // All entries of the first page may lie before the cursor.
+    let mut parts = Vec::from_iter(pages.next().map(|page| page.part));
+    let mut listed = 0;
+    for page in pages {
+        // One entry more tells whether the list goes on.
+        if listed > count.min(SCHEDULED_LIST_ENTRIES_MAX) {
+            break;
+        }
+        listed += page.count as u64;
+        parts.push(page.part);
+    }
+    for record in scheduled::list(timetable, blocks, after, count).unwrap_or_default().records {
+        if let Fields::Apart(part) = record.fields {
+            parts.push(part);
+        }
+    }
+    parts
+}

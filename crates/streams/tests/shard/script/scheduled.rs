@@ -1,0 +1,40 @@
+//! Script lines for scheduled entries.
+
+use bytes::Bytes;
+use streams::Texts;
+use streams::command::Command;
+use streams::query::Query;
+use streams::schedule::{Naming, Schedule, ScheduledPage, When};
+
+use super::{Words, list, or_nil};
+
+impl Words {
+    /// `in 50 name n replace f v`, or `at 50 f v`.
+    pub(super) fn schedule(&mut self, key: Bytes) -> Command {
+        let delay = self.after("in", Self::number).map(When::InMs);
+        let when = delay.or_else(|| self.after("at", Self::number).map(When::AtMs)).unwrap();
+        let naming = match self.after("name", Self::bytes) {
+            Some(name) if self.take("replace") => Naming::Replacing(name),
+            Some(name) => Naming::Given(name),
+            None => Naming::Made,
+        };
+        let fields = Texts::of([self.bytes(), self.bytes()]);
+        Command::Schedule(Schedule { key, when, naming, fields })
+    }
+
+    /// `key after 50-1 count 2`.
+    pub(super) fn scheduled(&mut self) -> Query {
+        let key = self.bytes();
+        let after = self.after("after", Self::id);
+        let count = self.after("count", Self::number).unwrap_or(100);
+        Query::Scheduled { key, after, count }
+    }
+}
+
+pub(super) fn shown(page: &ScheduledPage) -> String {
+    let entries = list(&page.entries, |entry| {
+        let fields: Vec<_> = entry.fields.iter().map(|it| it.escape_ascii().to_string()).collect();
+        format!("{} due {}: {}", entry.name.escape_ascii(), entry.position.ms, fields.join(" "))
+    });
+    format!("{entries} of {}, next {}", page.total, or_nil(page.next))
+}
