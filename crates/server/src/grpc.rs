@@ -4,6 +4,7 @@
 //! status. It decides nothing about streams and knows nothing of RESP.
 
 mod accept;
+mod append_all;
 mod append_many;
 mod auth;
 mod authority;
@@ -12,6 +13,7 @@ mod cluster;
 mod convert;
 mod cut_off;
 mod deadline;
+mod defaults;
 mod diagnosis;
 mod error;
 mod groups;
@@ -24,6 +26,7 @@ mod range;
 mod receiving;
 mod remove;
 mod restore;
+mod scheduled;
 mod splits;
 mod streams;
 mod tonic_errors;

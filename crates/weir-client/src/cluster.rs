@@ -23,6 +23,8 @@ pub(crate) const FORMAT_GROUPS: u32 = 4;
 pub(crate) const FORMAT_OPERATIONS: u32 = 5;
 /// From this format on, every node lists the groups of all streams.
 pub(crate) const FORMAT_ALL_GROUPS: u32 = 8;
+/// The format that scheduled entries, controls, pauses, atomic appends and defaults need.
+pub(crate) const FORMAT_QUEUES: u32 = 11;
 
 /// A request to replace a lost node by a new one.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -10,7 +10,7 @@ use crate::{Append, Client, Detail, EntryId, Error};
 /// The conditions of an append. The default has none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Conditions {
-    last_id: Option<EntryId>,
+    pub(crate) last_id: Option<EntryId>,
     request: Option<(String, String)>,
 }
 
@@ -26,6 +26,17 @@ impl Conditions {
     #[must_use]
     pub fn once(self, producer: impl Into<String>, request_id: impl Into<String>) -> Self {
         Self { request: Some((producer.into(), request_id.into())), ..self }
+    }
+
+    /// The producer and its request id, with which an append may be repeated.
+    pub(crate) fn into_request(self) -> Result<Option<(String, String)>, Error> {
+        match self.request {
+            // With an empty request id too, a node would take it for a plain append.
+            Some((producer, _)) if producer.is_empty() => {
+                Err(Error::Invalid(Detail::new("the producer's name is empty")))
+            }
+            request => Ok(request),
+        }
     }
 }
 
@@ -59,12 +70,8 @@ impl Client {
         self.require_format(FORMAT_CONDITIONS).await?;
         let message =
             v1::AppendRequest { last_id: conditions.last_id.map(Into::into), ..append.into() };
-        let response = match conditions.request {
+        let response = match conditions.into_request()? {
             None => self.unary(Effect::Write, message, method!(streams, append)).await,
-            // With an empty request id too, a node would take it for a plain append.
-            Some((producer, _)) if producer.is_empty() => {
-                Err(Error::Invalid(Detail::new("the producer's name is empty")))
-            }
             Some((producer, request_id)) => {
                 let message = v1::AppendRequest { producer, request_id, ..message };
                 self.idempotent(message, method!(streams, append)).await

@@ -49,7 +49,7 @@ impl ConsumerOptions {
 /// A stream of deliveries. If a node fails, the consumer continues at another one, and its deliveries
 /// stay valid. The stream ends after its first error.
 ///
-/// Dropping the consumer releases the entries that it has not returned yet.
+/// Dropping the consumer stops it as [`Consumer::close`] does, for as long as the runtime lives.
 #[derive(Debug)]
 pub struct Consumer {
     /// Bounded by the credit.
@@ -70,8 +70,10 @@ impl ConsumerGroup {
 }
 
 impl Consumer {
-    /// Takes no more deliveries. The future is ready once every delivery that the consumer returned is
-    /// settled or dropped, and a node has confirmed it.
+    /// Stops cleanly: takes back the consumer's credit, and releases the deliveries that it has not
+    /// returned yet, so that they don't count. Those that it has returned can still be settled and
+    /// extended. The future is ready once they are all settled or dropped, and a node has confirmed
+    /// that and will deliver nothing more.
     ///
     /// # Errors
     ///

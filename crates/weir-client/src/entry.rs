@@ -83,10 +83,9 @@ impl Append {
 
 impl From<Append> for v1::AppendRequest {
     fn from(append: Append) -> Self {
-        let fields = append.fields.into_iter();
         Self {
             stream: append.stream,
-            fields: fields.map(|(name, value)| v1::Field { name, value }).collect(),
+            fields: field_messages(append.fields),
             id: match append.id {
                 IdChoice::Auto => None,
                 IdChoice::Ms(ms) => Some(Id::Ms(ms)),
@@ -130,9 +129,16 @@ impl Entry {
 
 impl From<v1::Entry> for Entry {
     fn from(entry: v1::Entry) -> Self {
-        let fields = entry.fields.into_iter().map(|field| (field.name, field.value)).collect();
-        Self { id: entry.id.unwrap_or_default().into(), fields }
+        Self { id: entry.id.unwrap_or_default().into(), fields: fields_of(entry.fields) }
     }
+}
+
+pub(crate) fn field_messages(fields: Vec<(Bytes, Bytes)>) -> Vec<v1::Field> {
+    fields.into_iter().map(|(name, value)| v1::Field { name, value }).collect()
+}
+
+pub(crate) fn fields_of(messages: Vec<v1::Field>) -> Vec<(Bytes, Bytes)> {
+    messages.into_iter().map(|field| (field.name, field.value)).collect()
 }
 
 /// The state of a stream and its groups.

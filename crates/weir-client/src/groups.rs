@@ -10,10 +10,10 @@ use weir_proto::v1;
 use weir_proto::v1::update_group_request::Change;
 
 use crate::call::method;
-use crate::cluster::{FORMAT_ALL_GROUPS, FORMAT_GROUPS};
+use crate::cluster::{FORMAT_ALL_GROUPS, FORMAT_GROUPS, FORMAT_QUEUES};
 use crate::error::Effect;
 use crate::policy::ms;
-use crate::{Client, EntryId, Error, Policy, Position, limits, pages};
+use crate::{Client, Controls, EntryId, Error, Holds, Pause, Policy, Position, limits, pages};
 
 /// A handle to a consumer group, from [`Client::group`]. Clones are cheap.
 #[derive(Clone, Debug)]
@@ -55,6 +55,8 @@ pub struct GroupStatus {
     /// The number of entries that were trimmed or deleted before the group acknowledged them. Only a
     /// group with a policy counts them.
     pub lost_count: u64,
+    /// Its pause and the number of its blocked entries.
+    pub holds: Holds,
 }
 
 /// An entry that was delivered and not acknowledged.
@@ -155,24 +157,28 @@ impl ConsumerGroup {
     ///
     /// # Errors
     ///
-    /// [`Error::Exists`] if the group has another policy.
+    /// [`Error::Exists`] if the group has another policy. Its controls count only if `policy` has
+    /// [`Policy::controls`].
     pub async fn create(&self, policy: Policy, position: Position) -> Result<(), Error> {
+        let client = self.checked_for(Some(&policy)).await?;
         let policy = Some(policy.into());
         let position = Some(position.into());
         let message = about!(self, CreateGroupRequest { policy, position });
-        self.checked().await?.idempotent(message, method!(groups, create_group)).await.map(drop)
+        client.idempotent(message, method!(groups, create_group)).await.map(drop)
     }
 
-    /// Replaces the policy. Without one, the group delivers nothing again by itself.
+    /// Replaces the policy, but the controls only if it has [`Policy::controls`]. Without a policy, the
+    /// group has no controls, and delivers nothing again by itself.
     ///
     /// # Errors
     ///
     /// [`Error::NotFound`] if the stream or the group does not exist.
     pub async fn set_policy(&self, policy: Option<Policy>) -> Result<(), Error> {
+        let client = self.checked_for(policy.as_ref()).await?;
         let change =
             Some(policy.map_or(Change::RemovePolicy(true), |it| Change::Policy(it.into())));
         let message = about!(self, UpdateGroupRequest { change });
-        self.checked().await?.idempotent(message, method!(groups, update_group)).await.map(drop)
+        client.idempotent(message, method!(groups, update_group)).await.map(drop)
     }
 
     /// Returns the policy and the state of the group.
@@ -196,6 +202,45 @@ impl ConsumerGroup {
         let position = Some(position.into());
         let message = about!(self, SeekGroupRequest { position });
         client.unary(Effect::Write, message, method!(groups, seek_group)).await.map(drop)
+    }
+
+    /// Stops the deliveries of the group: its consumers find nothing, and can still settle what they
+    /// have. It replaces an earlier pause.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::NotFound`] if the stream or the group does not exist.
+    pub async fn pause(&self, pause: Pause) -> Result<(), Error> {
+        self.client.require_format(FORMAT_QUEUES).await?;
+        let duration_ms = match pause {
+            Pause::For(duration) => Some(ms(duration)),
+            Pause::UntilResumed => None,
+        };
+        let message = about!(self, PauseGroupRequest { duration_ms });
+        self.client.idempotent(message, method!(groups, pause_group)).await.map(drop)
+    }
+
+    /// Ends the pause of the group, if it has one.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::NotFound`] if the stream or the group does not exist.
+    pub async fn resume(&self) -> Result<(), Error> {
+        self.client.require_format(FORMAT_QUEUES).await?;
+        let message = about!(self, ResumeGroupRequest {});
+        self.client.idempotent(message, method!(groups, resume_group)).await.map(drop)
+    }
+
+    /// Returns what holds the group back, with up to `keys_max` of the keys that block most. 0 stands
+    /// for 10, and a node returns at most 1,000.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::NotFound`] if the stream or the group does not exist.
+    pub async fn holds(&self, keys_max: u32) -> Result<Holds, Error> {
+        self.client.require_format(FORMAT_QUEUES).await?;
+        let message = about!(self, GetHoldsRequest { keys_max });
+        self.client.unary(Effect::Read, message, method!(groups, get_holds)).await.map(Into::into)
     }
 
     /// Removes the group with its pending entries, and returns whether it existed.
@@ -286,6 +331,15 @@ impl ConsumerGroup {
         self.client.require_format(FORMAT_GROUPS).await?;
         Ok(&self.client)
     }
+
+    /// The client, once the cluster is known to ignore no option of this policy.
+    async fn checked_for(&self, policy: Option<&Policy>) -> Result<&Client, Error> {
+        let controls = policy.and_then(|policy| policy.controls.as_ref());
+        if controls.is_some_and(|controls| *controls != Controls::default()) {
+            self.client.require_format(FORMAT_QUEUES).await?;
+        }
+        self.checked().await
+    }
 }
 
 impl std::ops::AddAssign for Redriven {
@@ -307,6 +361,7 @@ impl From<v1::Group> for GroupStatus {
             dead_letters_count: group.dead_letters_count,
             dead_letter_blocked: group.dead_letter_blocked,
             lost_count: group.lost_count,
+            holds: group.holds.unwrap_or_default().into(),
         }
     }
 }

@@ -3,12 +3,15 @@
 //!
 #![doc = include_str!("../README.md")]
 
+mod atomic;
 pub mod backup;
 mod call;
 mod cluster;
 mod conditional;
 mod connect;
 mod consumer;
+mod controls;
+mod defaults;
 mod delivery;
 mod diagnosis;
 mod entry;
@@ -21,6 +24,7 @@ mod nodes;
 mod pages;
 mod policy;
 mod range;
+mod schedule;
 mod shards;
 mod streams;
 mod tail;
@@ -29,10 +33,13 @@ mod tests;
 mod users;
 mod worker;
 
+pub use atomic::AppendAll;
 pub use cluster::{Lag, Node, NodeStatus, Progress, Replacement, Shard};
 pub use conditional::Conditions;
 pub use connect::{Builder, Client};
 pub use consumer::{Consumer, ConsumerOptions};
+pub use controls::{BlockingKey, Controls, Holds, Pause};
+pub use defaults::Defaults;
 pub use delivery::{Delivery, Settled, Settling, Verdict};
 pub use diagnosis::{ArchiveStatus, Diagnosis, Problem, ShardCopy};
 pub use entry::{Append, Description, Entry, Group, IdChoice, Trim};
@@ -42,6 +49,7 @@ pub use id::{EntryId, EntryIdError};
 pub use nodes::{NodeCheck, NodeState, Placement};
 pub use policy::{Policy, Position};
 pub use range::Range;
+pub use schedule::{Schedule, ScheduledEntry, When};
 pub use shards::{ShardSlots, Split};
 pub use streams::{Retention, StreamStatus};
 pub use users::User;

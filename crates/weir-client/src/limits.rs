@@ -63,6 +63,13 @@ pub const REDRIVE_IDS: usize = 250;
 /// The longest delay of a retry: as long as a node accepts.
 pub const DELAY_MAX: Duration = Duration::from_secs(30 * 86_400);
 
+/// For how long after its call a write without a reply is expected to take effect at most. A node
+/// gives up after 10 s by default.
+pub const LATE_WRITE_TIME: Duration = Duration::from_secs(60);
+
+/// The most entries in one `append_all`: as many as a node accepts.
+pub const APPEND_ALL_ENTRIES: usize = 1000;
+
 /// The longest reason of a dead letter: as much as a node keeps.
 pub const REASON_BYTES: usize = 1024;
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use weir_proto::v1;
 use weir_proto::v1::position::Position as Message;
 
-use crate::{EntryId, pages};
+use crate::{Controls, EntryId, pages};
 
 /// When a group delivers pending entries again, and when it gives them up. By default it delivers
 /// them again after 30 s, without end.
@@ -21,12 +21,15 @@ pub struct Policy {
     pub dead_letter: Option<(u32, Bytes)>,
     /// Retention keeps the entries that the group has yet to deliver or that are pending.
     pub protect: bool,
+    /// With `None`, a group keeps the controls that it has; [`Controls::default`] removes them. The
+    /// status of a group without controls has `None`.
+    pub controls: Option<Controls>,
 }
 
 impl Default for Policy {
     fn default() -> Self {
         let ack_wait = Some(Duration::from_secs(30));
-        Self { ack_wait, backoff: Vec::new(), dead_letter: None, protect: false }
+        Self { ack_wait, backoff: Vec::new(), dead_letter: None, protect: false, controls: None }
     }
 }
 
@@ -55,6 +58,12 @@ impl Policy {
     pub fn protect(self) -> Self {
         Self { protect: true, ..self }
     }
+
+    /// Replaces all controls: order by key, the limit of pending entries, and jitter.
+    #[must_use]
+    pub fn controls(self, controls: Controls) -> Self {
+        Self { controls: Some(controls), ..self }
+    }
 }
 
 impl From<Policy> for v1::Policy {
@@ -67,6 +76,7 @@ impl From<Policy> for v1::Policy {
             dead_letter_stream: String::new(),
             dead_letter_stream_bytes,
             protect: policy.protect,
+            controls: policy.controls.map(Into::into),
         }
     }
 }
@@ -79,6 +89,7 @@ impl From<v1::Policy> for Policy {
             backoff: policy.backoff_ms.into_iter().map(Duration::from_millis).collect(),
             dead_letter: (policy.deliveries_max > 0).then_some((policy.deliveries_max, stream)),
             protect: policy.protect,
+            controls: policy.controls.map(Into::into),
         }
     }
 }
@@ -102,12 +113,16 @@ impl From<Position> for v1::Position {
             Position::End => Message::End(true),
             Position::After(id) => Message::After(id.into()),
             Position::Time(time) => {
-                let since = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-                Message::TimeMs(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
+                Message::TimeMs(u64::try_from(since_epoch(time).as_millis()).unwrap_or(u64::MAX))
             }
         };
         Self { position: Some(position) }
     }
+}
+
+/// The time since 1970; zero for an earlier one.
+pub(crate) fn since_epoch(time: SystemTime) -> Duration {
+    time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
 }
 
 /// Whole milliseconds. Rounds up, since 0 often means no limit.

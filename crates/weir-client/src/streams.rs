@@ -37,16 +37,27 @@ pub struct StreamStatus {
     pub retention: Retention,
 }
 
+impl From<Retention> for v1::Retention {
+    fn from(Retention { age, bytes, entries }: Retention) -> Self {
+        Self { age_ms: age.map(ms), bytes, entries }
+    }
+}
+
+impl From<v1::Retention> for Retention {
+    fn from(v1::Retention { age_ms, bytes, entries }: v1::Retention) -> Self {
+        Self { age: age_ms.map(Duration::from_millis), bytes, entries }
+    }
+}
+
 impl From<v1::StreamStatus> for StreamStatus {
     fn from(status: v1::StreamStatus) -> Self {
-        let v1::Retention { age_ms, bytes, entries } = status.retention.unwrap_or_default();
         Self {
             stream: pages::name(status.stream, status.stream_bytes),
             length: status.length,
             bytes: status.bytes,
             last_id: status.last_id.unwrap_or_default().into(),
             groups_count: status.groups_count,
-            retention: Retention { age: age_ms.map(Duration::from_millis), bytes, entries },
+            retention: status.retention.unwrap_or_default().into(),
         }
     }
 }
@@ -83,11 +94,9 @@ impl Client {
         changes: Retention,
     ) -> Result<(), Error> {
         self.require_format(FORMAT_GROUPS).await?;
-        let Retention { age, bytes, entries } = changes;
-        let retention = Some(v1::Retention { age_ms: age.map(ms), bytes, entries });
         let message = v1::SetRetentionRequest {
             stream_bytes: stream.into(),
-            retention,
+            retention: Some(changes.into()),
             ..Default::default()
         };
         self.idempotent(message, method!(streams, set_retention)).await.map(drop)

@@ -2,6 +2,8 @@
 
 mod fake;
 mod late;
+mod schedules;
+mod stopping;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -23,6 +25,13 @@ async fn in_time<T>(work: impl Future<Output = T>) -> T {
 
 fn client_of(nodes: &[&FakeNode]) -> Client {
     Client::connect(nodes.iter().map(|node| node.address.clone())).unwrap()
+}
+
+/// A client that takes the cluster to have every feature. Fake nodes have no status.
+fn client_of_newest(addresses: &[&str]) -> Client {
+    let client = Client::connect(addresses.iter().copied()).unwrap();
+    client.0.format.store(u32::MAX, Ordering::Relaxed);
+    client
 }
 
 fn client_with_short_timeout(nodes: &[&FakeNode]) -> Client {

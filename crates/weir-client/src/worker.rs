@@ -46,8 +46,8 @@ impl Worker {
         Self { drain_timeout, ..self }
     }
 
-    /// Calls `handler` with each entry and its delivery count until `shutdown` is ready, then waits
-    /// for the running handlers.
+    /// Calls `handler` with each entry and its delivery count until `shutdown` is ready. Then it takes
+    /// no more entries, releases those that no handler has begun, and waits for the running handlers.
     ///
     /// Each handler is a task of its own. Its delivery is extended for as long as it runs, so it needs
     /// its own timeout and must not block the thread. A panic is a retry. The worker waits out any

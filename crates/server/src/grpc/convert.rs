@@ -3,7 +3,9 @@
 
 use base::EntryId;
 use bytes::Bytes;
+use streams::Texts;
 use streams::command::{Add, AddId, Command, Keep, Producer, References, Trim};
+use streams::policy::Retention;
 use streams::reply::Entry;
 use weir_proto::v1;
 use weir_proto::v1::append_request::Id;
@@ -27,8 +29,7 @@ pub(super) fn append(
         }
         Some(Id::ExactId(id)) => AddId::Exact(entry_id(id)),
     };
-    let fields = fields(request.fields, request.fields_text)?;
-    let fields = checks::fields(fields.iter().map(|it| [&it.name, &it.value]), entry_bytes_max)?;
+    let fields = fields(request.fields, request.fields_text, entry_bytes_max)?;
     let trim = request.trim.map(trim).transpose()?;
     let producer = producer(request.producer, request.request_id, id)?;
     let add = Add { key, id, fields, must_exist: request.must_exist, trim, producer };
@@ -38,19 +39,25 @@ pub(super) fn append(
     })
 }
 
-/// The fields of an append, which has them as bytes or as text.
-fn fields(bytes: Vec<v1::Field>, text: Vec<v1::TextField>) -> Result<Vec<v1::Field>, CallFailure> {
-    let field = |it: v1::TextField| v1::Field { name: it.name.into(), value: it.value.into() };
-    if text.is_empty() {
-        return Ok(bytes);
-    }
-    if !bytes.is_empty() {
+/// The fields of a new entry, which has them as bytes or as text.
+pub(super) fn fields(
+    bytes: Vec<v1::Field>,
+    text: Vec<v1::TextField>,
+    entry_bytes_max: usize,
+) -> Result<Texts, CallFailure> {
+    if !bytes.is_empty() && !text.is_empty() {
         return Err(CallFailure::invalid("TWO_FIELDS", "`fields` and `fields_text` are both set"));
     }
-    Ok(text.into_iter().map(field).collect())
+    let field = |it: v1::TextField| v1::Field { name: it.name.into(), value: it.value.into() };
+    let fields = if text.is_empty() { bytes } else { text.into_iter().map(field).collect() };
+    checks::fields(fields.iter().map(|it| [&it.name, &it.value]), entry_bytes_max)
 }
 
-fn producer(name: String, request_id: String, id: AddId) -> Result<Option<Producer>, CallFailure> {
+pub(super) fn producer(
+    name: String,
+    request_id: String,
+    id: AddId,
+) -> Result<Option<Producer>, CallFailure> {
     match (name.is_empty(), request_id.is_empty()) {
         (true, true) => Ok(None),
         (false, false) if id == AddId::Auto => {
@@ -124,6 +131,39 @@ pub(super) fn page_size(requested: u32) -> u64 {
     u64::from(if requested == 0 { ITEMS_MAX } else { requested.min(ITEMS_MAX) })
 }
 
+/// The text of a token: its numbers with `-` between them.
+pub(super) fn token<const N: usize>(numbers: [u64; N]) -> String {
+    let mut text = String::with_capacity(32);
+    for number in numbers {
+        text.push_str(itoa::Buffer::new().format(number));
+        text.push('-');
+    }
+    text.pop();
+    text
+}
+
+/// Reads what [`token`] wrote.
+pub(super) fn token_numbers<const N: usize>(token: &[u8]) -> Option<[u64; N]> {
+    let mut parts = str::from_utf8(token).ok()?.split('-');
+    let mut numbers = [0; N];
+    for number in &mut numbers {
+        *number = parts.next()?.parse().ok()?;
+    }
+    parts.next().is_none().then_some(numbers)
+}
+
+pub(super) fn bad_page_token() -> CallFailure {
+    CallFailure::invalid("BAD_PAGE_TOKEN", "`page_token` is not from this method")
+}
+
+pub(super) fn retention(v1::Retention { age_ms, bytes, entries }: v1::Retention) -> Retention {
+    Retention { age_ms, bytes, entries }
+}
+
+pub(super) fn retention_message(Retention { age_ms, bytes, entries }: Retention) -> v1::Retention {
+    v1::Retention { age_ms, bytes, entries }
+}
+
 /// Checks the key of a stream.
 fn stream_key(key: Bytes) -> Result<Bytes, CallFailure> {
     if key.is_empty() {
@@ -177,11 +217,15 @@ pub(super) fn id_message(id: EntryId) -> v1::EntryId {
 
 /// Converts an entry into a message; `None` if the entry has been deleted.
 pub(super) fn entry_message(entry: Entry) -> Option<v1::Entry> {
-    let texts = entry.fields?;
+    let fields = field_messages(&entry.fields?);
+    Some(v1::Entry { id: Some(id_message(entry.id)), fields })
+}
+
+pub(super) fn field_messages(texts: &Texts) -> Vec<v1::Field> {
     let mut parts = texts.slices();
     let mut fields = Vec::with_capacity(texts.count() / 2);
     while let (Some(name), Some(value)) = (parts.next(), parts.next()) {
         fields.push(v1::Field { name, value });
     }
-    Some(v1::Entry { id: Some(id_message(entry.id)), fields })
+    fields
 }

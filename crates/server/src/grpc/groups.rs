@@ -3,6 +3,7 @@
 mod call;
 mod consume;
 mod deliver;
+mod holds;
 mod last_delivery;
 mod list;
 mod manage;
@@ -107,7 +108,8 @@ impl Groups for GroupsService {
 
     async fn get_group(&self, request: Request<v1::GetGroupRequest>) -> Answer<v1::Group> {
         let (group, _) = open!(self, request);
-        Ok(Response::new(messages::group(group.status().await?)))
+        let status = group.status().await?;
+        Ok(Response::new(holds::described(&group.backend, &group.key, status).await?))
     }
 
     async fn list_groups(
@@ -131,6 +133,27 @@ impl Groups for GroupsService {
     ) -> Answer<v1::SeekGroupResponse> {
         let (group, request) = open!(self, request);
         Ok(Response::new(group.seek(request).await?))
+    }
+
+    async fn pause_group(
+        &self,
+        request: Request<v1::PauseGroupRequest>,
+    ) -> Answer<v1::PauseGroupResponse> {
+        let (group, request) = open!(self, request);
+        Ok(Response::new(group.pause(request).await?))
+    }
+
+    async fn resume_group(
+        &self,
+        request: Request<v1::ResumeGroupRequest>,
+    ) -> Answer<v1::ResumeGroupResponse> {
+        let (group, _) = open!(self, request);
+        Ok(Response::new(group.resume().await?))
+    }
+
+    async fn get_holds(&self, request: Request<v1::GetHoldsRequest>) -> Answer<v1::Holds> {
+        let (group, request) = open!(self, request);
+        Ok(Response::new(group.holds(request).await?))
     }
 
     async fn fetch(&self, request: Request<v1::FetchRequest>) -> Answer<v1::FetchResponse> {

@@ -1,6 +1,5 @@
 //! `ListStreams`. A page token is the key at which the page begins.
 
-use streams::policy::Retention;
 use streams::reply::StreamStatus;
 use weir_proto::v1;
 
@@ -33,7 +32,6 @@ pub(super) async fn streams(
 
 fn message(status: StreamStatus) -> v1::StreamStatus {
     let (stream, stream_bytes) = convert::text_or_bytes(status.key);
-    let Retention { age_ms, bytes, entries } = status.retention;
     v1::StreamStatus {
         stream,
         stream_bytes,
@@ -41,6 +39,6 @@ fn message(status: StreamStatus) -> v1::StreamStatus {
         bytes: status.bytes,
         last_id: Some(convert::id_message(status.last_id)),
         groups_count: status.groups_count,
-        retention: Some(v1::Retention { age_ms, bytes, entries }),
+        retention: Some(convert::retention_message(status.retention)),
     }
 }

@@ -17,10 +17,14 @@ use tonic::Status;
 use super::accept::ConnectionInfo;
 use crate::service::failure::refusal_failure;
 
-/// Middleware that charges the message of an `Append` to its connection.
+/// The unary methods whose messages have entries.
+const METHODS: [&str; 3] =
+    ["/weir.v1.Streams/Append", "/weir.v1.Streams/AppendAll", "/weir.v1.Streams/Schedule"];
+
+/// Middleware that charges a message with entries to its connection.
 pub(super) async fn charge(request: Request, next: Next) -> Response {
     match request.extensions().get::<ConnectionInfo>() {
-        Some(connection) if request.uri().path() == "/weir.v1.Streams/Append" => {
+        Some(connection) if METHODS.contains(&request.uri().path()) => {
             let room = Arc::clone(&connection.receiving_bytes);
             next.run(request.map(|body| charged(body, room))).await
         }

@@ -48,8 +48,7 @@ impl StreamsService {
         deadline: Option<Deadline>,
     ) -> Result<v1::SetRetentionResponse, CallFailure> {
         let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
-        let v1::Retention { age_ms, bytes, entries } = request.retention.unwrap_or_default();
-        let changes = Retention { age_ms, bytes, entries };
+        let changes = convert::retention(request.retention.unwrap_or_default());
         if changes == Retention::default() {
             return Err(CallFailure::invalid(
                 "NO_RETENTION",

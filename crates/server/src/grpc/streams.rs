@@ -1,4 +1,4 @@
-//! The service `weir.v1.Streams`: append, read, remove, describe.
+//! The service `weir.v1.Streams`: append, schedule, read, remove, describe.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use weir_proto::v1;
 use weir_proto::v1::streams_server::Streams;
 
 use super::options::Options;
-use super::{append_many, convert, list, range};
+use super::{append_many, convert, defaults, list, range};
 use crate::service::backend::Backend;
 use crate::service::deadline::{Deadline, reply_before};
 use crate::service::failure::{
@@ -150,6 +150,37 @@ impl Streams for StreamsService {
         Ok(Response::new(Box::pin(responses)))
     }
 
+    async fn append_all(
+        &self,
+        request: Request<v1::AppendAllRequest>,
+    ) -> Result<Response<v1::AppendAllResponse>, Status> {
+        let deadline = Deadline::of(&request);
+        Ok(Response::new(self.of(&request).add_all(request.into_inner(), deadline).await?))
+    }
+
+    async fn schedule(
+        &self,
+        request: Request<v1::ScheduleRequest>,
+    ) -> Result<Response<v1::ScheduleResponse>, Status> {
+        let deadline = Deadline::of(&request);
+        Ok(Response::new(self.of(&request).add_scheduled(request.into_inner(), deadline).await?))
+    }
+
+    async fn unschedule(
+        &self,
+        request: Request<v1::UnscheduleRequest>,
+    ) -> Result<Response<v1::UnscheduleResponse>, Status> {
+        let deadline = Deadline::of(&request);
+        Ok(Response::new(self.of(&request).remove_scheduled(request.into_inner(), deadline).await?))
+    }
+
+    async fn list_scheduled(
+        &self,
+        request: Request<v1::ListScheduledRequest>,
+    ) -> Result<Response<v1::ListScheduledResponse>, Status> {
+        Ok(Response::new(self.of(&request).scheduled_page(request.into_inner()).await?))
+    }
+
     type RangeStream = Responses<v1::RangeResponse>;
 
     async fn range(
@@ -225,5 +256,26 @@ impl Streams for StreamsService {
     ) -> Result<Response<v1::DeleteStreamResponse>, Status> {
         let deadline = Deadline::of(&request);
         Ok(Response::new(self.of(&request).remove_stream(request.into_inner(), deadline).await?))
+    }
+
+    async fn set_defaults(
+        &self,
+        request: Request<v1::SetDefaultsRequest>,
+    ) -> Result<Response<v1::SetDefaultsResponse>, Status> {
+        Ok(Response::new(defaults::set(&self.backend.of(&request), request.into_inner()).await?))
+    }
+
+    async fn delete_defaults(
+        &self,
+        request: Request<v1::DeleteDefaultsRequest>,
+    ) -> Result<Response<v1::DeleteDefaultsResponse>, Status> {
+        Ok(Response::new(defaults::delete(&self.backend.of(&request), request.into_inner()).await?))
+    }
+
+    async fn list_defaults(
+        &self,
+        request: Request<v1::ListDefaultsRequest>,
+    ) -> Result<Response<v1::ListDefaultsResponse>, Status> {
+        Ok(Response::new(defaults::list(&self.backend.of(&request)).await?))
     }
 }

@@ -9,7 +9,6 @@ use super::backend::Backend;
 use super::failure::{CallFailure, Code, Effect, LazyStatus, propose_failure};
 use super::rights::Step;
 
-#[expect(dead_code, reason = "the ports do not call these yet")]
 impl Backend {
     /// The defaults of all prefixes, sorted by prefix. The caller's permit is for
     /// [`Operation::ListDefaults`](super::rights::Operation::ListDefaults).

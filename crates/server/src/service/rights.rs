@@ -49,11 +49,8 @@ pub(crate) enum Operation {
     ListUsers,
     DeleteUser,
     Configure,
-    #[expect(dead_code, reason = "the ports do not use it yet")]
     SetDefaults,
-    #[expect(dead_code, reason = "the ports do not use it yet")]
     DeleteDefaults,
-    #[expect(dead_code, reason = "the ports do not use it yet")]
     ListDefaults,
     Monitor,
 }

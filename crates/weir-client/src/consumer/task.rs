@@ -1,5 +1,6 @@
 //! The task behind a consumer. It keeps one `Consume` call open, grants credit as deliveries are
-//! settled, and repeats unanswered settlements at the next node.
+//! settled, and repeats unanswered settlements at the next node. When the consumer is closed, it takes
+//! the credit back, and goes on until every delivery is settled.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -43,6 +44,8 @@ struct Call {
     responses: Streaming<v1::ConsumeResponse>,
     /// The credit that the node has left, as far as its responses have arrived.
     granted: Credit,
+    /// Whether the node takes credit back on request. Older nodes ignore that.
+    can_stop: bool,
 }
 
 pub(super) async fn run(
@@ -117,9 +120,10 @@ impl Task {
                 about!(self.group, ConsumeRequest { consumer, credit_bytes, message_bytes_max });
             drop(requests.send(first));
             let request = client.request(UnboundedReceiverStream::new(receiver));
-            let responses = node.groups().consume(request).await?.into_inner();
+            let mut responses = node.groups().consume(request).await?.into_inner();
+            let can_stop = next_response(&mut responses).await?.can_stop;
             let granted = Credit { entries: 0, bytes: 1 };
-            Ok(Response::new(Call { node, requests, responses, granted }))
+            Ok(Response::new(Call { node, requests, responses, granted, can_stop }))
         };
         client.call(Effect::Read, attempt).await
     }
@@ -128,14 +132,11 @@ impl Task {
     async fn serve(&mut self, mut call: Call) -> Result<(), Status> {
         self.send_from(0, &mut call);
         let mut new = Vec::new();
-        while !self.is_done() {
-            let is_settled = self.is_settled();
+        let mut is_stopping = false;
+        while !self.is_done() || call.may_deliver() {
             tokio::select! {
-                response = call.responses.message() => {
-                    let Some(response) = response? else {
-                        return Err(Status::unavailable("the node ended the call"));
-                    };
-                    self.receive(response, &mut call.granted);
+                response = next_response(&mut call.responses) => {
+                    self.receive(response?, &mut call.granted);
                 }
                 _ = self.settlements.recv_many(&mut new, limits::REQUEST_ITEMS) => {
                     let first_new = self.unanswered.len();
@@ -144,10 +145,18 @@ impl Task {
                     }
                     self.send_from(first_new, &mut call);
                 }
-                () = self.deliveries.closed(), if is_settled => {}
+                () = self.deliveries.closed(), if !is_stopping => {
+                    // An older node gives up its credit only when the requests end.
+                    if call.may_deliver() && !call.can_stop {
+                        break;
+                    }
+                    call.stop();
+                    is_stopping = true;
+                }
             }
         }
-        // Deliveries may still arrive after the last request. The next call releases them.
+        // An older node may deliver until its call ends. The next call, which gets no credit, carries
+        // the settlements that are left.
         drop(call.requests);
         while let Some(response) = call.responses.message().await? {
             self.receive(response, &mut call.granted);
@@ -211,7 +220,32 @@ impl Task {
             // If the consumer is gone, dropping the lease releases the entry.
             drop(self.deliveries.send(Ok(Delivery { entry, deliveries, lease })));
         }
+        if response.stopped {
+            *granted = Credit::default();
+        }
     }
+}
+
+impl Call {
+    /// Whether a delivery may still arrive.
+    fn may_deliver(&self) -> bool {
+        self.granted.entries > 0
+    }
+
+    /// Takes back the credit that is left.
+    fn stop(&self) {
+        if self.may_deliver() {
+            // If the call has failed, its responses tell why.
+            drop(self.requests.send(v1::ConsumeRequest { stop: true, ..Default::default() }));
+        }
+    }
+}
+
+/// The next response of a call whose requests have not ended.
+async fn next_response(
+    responses: &mut Streaming<v1::ConsumeResponse>,
+) -> Result<v1::ConsumeResponse, Status> {
+    responses.message().await?.ok_or_else(|| Status::unavailable("the node ended the call"))
 }
 
 impl Credit {

@@ -71,6 +71,8 @@ struct Inner {
     script: VecDeque<Reply>,
     /// The first field's value of each append.
     values: Vec<String>,
+    /// The name in each request to schedule an entry, whatever its reply was.
+    names: Vec<Bytes>,
     /// The `authorization` header of each call.
     passwords: Vec<Option<String>>,
     /// The number of `range` calls.
@@ -165,6 +167,10 @@ impl FakeNode {
     /// The values appended at this node, in order.
     pub(super) fn values(&self) -> Vec<String> {
         self.with(|inner| inner.values.clone())
+    }
+
+    pub(super) fn names(&self) -> Vec<Bytes> {
+        self.with(|inner| inner.names.clone())
     }
 
     pub(super) fn passwords(&self) -> Vec<Option<String>> {
@@ -372,6 +378,58 @@ impl Streams for Service {
         let stop = self.with(|inner| inner.stop_after);
         let responses = until_stopped((first..=20).map(response), stop);
         Ok(Response::new(responses.chain(futures::stream::pending()).boxed()))
+    }
+
+    async fn schedule(
+        &self,
+        request: Request<v1::ScheduleRequest>,
+    ) -> Result<Response<v1::ScheduleResponse>, Status> {
+        let name_bytes = request.get_ref().name_bytes.clone();
+        self.with(|inner| inner.names.push(name_bytes.clone()));
+        self.scripted(&request).await?;
+        Ok(Response::new(v1::ScheduleResponse { name: String::new(), name_bytes }))
+    }
+
+    async fn append_all(
+        &self,
+        _: Request<v1::AppendAllRequest>,
+    ) -> Result<Response<v1::AppendAllResponse>, Status> {
+        Err(Status::unimplemented("tests with real nodes cover this"))
+    }
+
+    async fn unschedule(
+        &self,
+        _: Request<v1::UnscheduleRequest>,
+    ) -> Result<Response<v1::UnscheduleResponse>, Status> {
+        Err(Status::unimplemented("tests with real nodes cover this"))
+    }
+
+    async fn list_scheduled(
+        &self,
+        _: Request<v1::ListScheduledRequest>,
+    ) -> Result<Response<v1::ListScheduledResponse>, Status> {
+        Err(Status::unimplemented("tests with real nodes cover this"))
+    }
+
+    async fn set_defaults(
+        &self,
+        _: Request<v1::SetDefaultsRequest>,
+    ) -> Result<Response<v1::SetDefaultsResponse>, Status> {
+        Err(Status::unimplemented("tests with real nodes cover this"))
+    }
+
+    async fn delete_defaults(
+        &self,
+        _: Request<v1::DeleteDefaultsRequest>,
+    ) -> Result<Response<v1::DeleteDefaultsResponse>, Status> {
+        Err(Status::unimplemented("tests with real nodes cover this"))
+    }
+
+    async fn list_defaults(
+        &self,
+        _: Request<v1::ListDefaultsRequest>,
+    ) -> Result<Response<v1::ListDefaultsResponse>, Status> {
+        Err(Status::unimplemented("tests with real nodes cover this"))
     }
 
     async fn trim_stream(

@@ -2009,6 +2009,55 @@ pub struct Policy {
     /// Retention keeps the entries that the group has yet to deliver or that are pending.
     #[prost(bool, tag = "6")]
     pub protect: bool,
+    /// If unset, an update keeps the group's controls; an empty message removes them. A response has
+    /// them only if one is set. Servers before format 11 ignore this field.
+    #[prost(message, optional, tag = "7")]
+    pub controls: ::core::option::Option<Controls>,
+}
+/// The options of a policy that hold deliveries back.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Controls {
+    /// The name of a field, as text or as bytes. Of the entries with the same value in it, their key, one
+    /// at a time is pending, in the order of the stream. Entries without the field are unordered.
+    #[prost(string, tag = "1")]
+    pub order_by: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub order_by_bytes: ::prost::bytes::Bytes,
+    /// With this many pending entries, only those that are due again are delivered. 0 is no limit.
+    #[prost(uint64, tag = "3")]
+    pub pending_max: u64,
+    /// The share by which each delay of `backoff_ms` is spread, up to 100.
+    #[prost(uint32, tag = "4")]
+    pub jitter_percent: u32,
+}
+/// What holds a group back at the moment.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Holds {
+    #[prost(bool, tag = "1")]
+    pub paused: bool,
+    /// What is left of the pause. Unset if it lasts until `ResumeGroup`.
+    #[prost(uint64, optional, tag = "2")]
+    pub pause_left_ms: ::core::option::Option<u64>,
+    /// The number of entries that are blocked behind a pending entry of their key.
+    #[prost(uint64, tag = "3")]
+    pub blocked_count: u64,
+    /// The keys that block most, the worst first. Only from `GetHolds`.
+    #[prost(message, repeated, tag = "4")]
+    pub blocking_keys: ::prost::alloc::vec::Vec<BlockingKey>,
+}
+/// A value of the field `order_by`, behind whose pending entry others are blocked.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BlockingKey {
+    /// The value, or the beginning of a long one.
+    #[prost(string, tag = "1")]
+    pub value: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub value_bytes: ::prost::bytes::Bytes,
+    /// The entry that must be acknowledged or given up first.
+    #[prost(message, optional, tag = "3")]
+    pub pending_id: ::core::option::Option<EntryId>,
+    #[prost(uint64, tag = "4")]
+    pub blocked_count: u64,
 }
 /// A position in a stream.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2034,7 +2083,7 @@ pub mod position {
         TimeMs(u64),
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Group {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
@@ -2068,6 +2117,9 @@ pub struct Group {
     pub stream: ::prost::alloc::string::String,
     #[prost(bytes = "bytes", tag = "12")]
     pub stream_bytes: ::prost::bytes::Bytes,
+    /// Unset if the group is not paused and has no blocked entries.
+    #[prost(message, optional, tag = "13")]
+    pub holds: ::core::option::Option<Holds>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateGroupRequest {
@@ -2113,7 +2165,7 @@ pub mod update_group_request {
     pub enum Change {
         #[prost(message, tag = "5")]
         Policy(super::Policy),
-        /// The group then behaves as in Redis: it delivers nothing again by itself.
+        /// The group then behaves as in Redis: it delivers nothing again by itself, and has no controls.
         #[prost(bool, tag = "6")]
         RemovePolicy(bool),
     }
@@ -2187,6 +2239,49 @@ pub struct SeekGroupRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SeekGroupResponse {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PauseGroupRequest {
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub stream_bytes: ::prost::bytes::Bytes,
+    #[prost(string, tag = "3")]
+    pub group: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "4")]
+    pub group_bytes: ::prost::bytes::Bytes,
+    /// From 1 ms to 30 days. If unset, the pause lasts until `ResumeGroup`.
+    #[prost(uint64, optional, tag = "5")]
+    pub duration_ms: ::core::option::Option<u64>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PauseGroupResponse {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResumeGroupRequest {
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub stream_bytes: ::prost::bytes::Bytes,
+    #[prost(string, tag = "3")]
+    pub group: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "4")]
+    pub group_bytes: ::prost::bytes::Bytes,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResumeGroupResponse {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetHoldsRequest {
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub stream_bytes: ::prost::bytes::Bytes,
+    #[prost(string, tag = "3")]
+    pub group: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "4")]
+    pub group_bytes: ::prost::bytes::Bytes,
+    /// The most blocking keys to return, up to 1000; 0 is 10.
+    #[prost(uint32, tag = "5")]
+    pub keys_max: u32,
+}
 /// One delivery of an entry.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Delivery {
@@ -2301,6 +2396,10 @@ pub struct ConsumeRequest {
     /// As in `FetchRequest`.
     #[prost(uint64, tag = "9")]
     pub message_bytes_max: u64,
+    /// Takes back all credit for good. The call still takes settlements. Deliveries that are under way
+    /// may arrive until a response has `stopped`.
+    #[prost(bool, tag = "10")]
+    pub stop: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ConsumeResponse {
@@ -2312,6 +2411,13 @@ pub struct ConsumeResponse {
     /// One for each settlement, in the order in which they were sent on this call.
     #[prost(enumeration = "SettleResult", repeated, tag = "3")]
     pub results: ::prost::alloc::vec::Vec<i32>,
+    /// Set in the first response by servers that know `stop`. With others, end the requests instead,
+    /// read to the end of the call, and use `Settle` for the deliveries that are left.
+    #[prost(bool, tag = "4")]
+    pub can_stop: bool,
+    /// The answer to `stop`: no later response of this call has a delivery.
+    #[prost(bool, tag = "5")]
+    pub stopped: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListPendingRequest {
@@ -2594,6 +2700,7 @@ pub mod groups_client {
         /// Creates a group, and its stream if that is missing. Succeeds without a change if the group
         /// exists with the same policy, so every worker may call it when it starts. With another policy it
         /// fails with ALREADY_EXISTS. A user who may not set this policy may still find that it exists.
+        /// A policy without `controls` counts as the same whatever controls the group has.
         pub async fn create_group(
             &mut self,
             request: impl tonic::IntoRequest<super::CreateGroupRequest>,
@@ -2618,7 +2725,8 @@ pub mod groups_client {
                 .insert(GrpcMethod::new("weir.v1.Groups", "CreateGroup"));
             self.inner.unary(req, path, codec).await
         }
-        /// Replaces the whole policy of a group. It applies to pending entries, too.
+        /// Replaces the policy of a group, but its `controls` only if they are set. It applies to pending
+        /// entries, too.
         pub async fn update_group(
             &mut self,
             request: impl tonic::IntoRequest<super::UpdateGroupRequest>,
@@ -2733,6 +2841,75 @@ pub mod groups_client {
             req.extensions_mut().insert(GrpcMethod::new("weir.v1.Groups", "SeekGroup"));
             self.inner.unary(req, path, codec).await
         }
+        /// Stops the deliveries of a group: its consumers find nothing, and can still settle what they have.
+        /// It replaces an earlier pause.
+        pub async fn pause_group(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PauseGroupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PauseGroupResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Groups/PauseGroup",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Groups", "PauseGroup"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Ends the pause of a group, if it has one.
+        pub async fn resume_group(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ResumeGroupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ResumeGroupResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Groups/ResumeGroup",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Groups", "ResumeGroup"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns what holds a group back: its pause, and the keys behind which most entries are blocked.
+        pub async fn get_holds(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetHoldsRequest>,
+        ) -> std::result::Result<tonic::Response<super::Holds>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/weir.v1.Groups/GetHolds");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Groups", "GetHolds"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Delivers entries: first those that are due again, then new ones. Returns as soon as there is
         /// one. It may be repeated after any error: entries of a lost response fall due again. If the
         /// node loses the majority during the wait, the call fails with the reason `CUT_OFF`.
@@ -2759,6 +2936,9 @@ pub mod groups_client {
         /// settlements and ends the call. If the node stops or loses the majority, the call fails: continue
         /// at another node, where all tokens stay valid. A call has at most one unsettled redelivery that
         /// is an entry's last.
+        ///
+        /// To stop cleanly, send `stop` and read on until a response has `stopped`. Settle the deliveries
+        /// that you have begun, RELEASE the others, and end your requests.
         pub async fn consume(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::ConsumeRequest>,
@@ -2887,6 +3067,7 @@ pub mod groups_server {
         /// Creates a group, and its stream if that is missing. Succeeds without a change if the group
         /// exists with the same policy, so every worker may call it when it starts. With another policy it
         /// fails with ALREADY_EXISTS. A user who may not set this policy may still find that it exists.
+        /// A policy without `controls` counts as the same whatever controls the group has.
         async fn create_group(
             &self,
             request: tonic::Request<super::CreateGroupRequest>,
@@ -2894,7 +3075,8 @@ pub mod groups_server {
             tonic::Response<super::CreateGroupResponse>,
             tonic::Status,
         >;
-        /// Replaces the whole policy of a group. It applies to pending entries, too.
+        /// Replaces the policy of a group, but its `controls` only if they are set. It applies to pending
+        /// entries, too.
         async fn update_group(
             &self,
             request: tonic::Request<super::UpdateGroupRequest>,
@@ -2931,6 +3113,28 @@ pub mod groups_server {
             tonic::Response<super::SeekGroupResponse>,
             tonic::Status,
         >;
+        /// Stops the deliveries of a group: its consumers find nothing, and can still settle what they have.
+        /// It replaces an earlier pause.
+        async fn pause_group(
+            &self,
+            request: tonic::Request<super::PauseGroupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PauseGroupResponse>,
+            tonic::Status,
+        >;
+        /// Ends the pause of a group, if it has one.
+        async fn resume_group(
+            &self,
+            request: tonic::Request<super::ResumeGroupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ResumeGroupResponse>,
+            tonic::Status,
+        >;
+        /// Returns what holds a group back: its pause, and the keys behind which most entries are blocked.
+        async fn get_holds(
+            &self,
+            request: tonic::Request<super::GetHoldsRequest>,
+        ) -> std::result::Result<tonic::Response<super::Holds>, tonic::Status>;
         /// Delivers entries: first those that are due again, then new ones. Returns as soon as there is
         /// one. It may be repeated after any error: entries of a lost response fall due again. If the
         /// node loses the majority during the wait, the call fails with the reason `CUT_OFF`.
@@ -2949,6 +3153,9 @@ pub mod groups_server {
         /// settlements and ends the call. If the node stops or loses the majority, the call fails: continue
         /// at another node, where all tokens stay valid. A call has at most one unsettled redelivery that
         /// is an entry's last.
+        ///
+        /// To stop cleanly, send `stop` and read on until a response has `stopped`. Settle the deliveries
+        /// that you have begun, RELEASE the others, and end your requests.
         async fn consume(
             &self,
             request: tonic::Request<tonic::Streaming<super::ConsumeRequest>>,
@@ -3309,6 +3516,137 @@ pub mod groups_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SeekGroupSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Groups/PauseGroup" => {
+                    #[allow(non_camel_case_types)]
+                    struct PauseGroupSvc<T: Groups>(pub Arc<T>);
+                    impl<T: Groups> tonic::server::UnaryService<super::PauseGroupRequest>
+                    for PauseGroupSvc<T> {
+                        type Response = super::PauseGroupResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PauseGroupRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Groups>::pause_group(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PauseGroupSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Groups/ResumeGroup" => {
+                    #[allow(non_camel_case_types)]
+                    struct ResumeGroupSvc<T: Groups>(pub Arc<T>);
+                    impl<
+                        T: Groups,
+                    > tonic::server::UnaryService<super::ResumeGroupRequest>
+                    for ResumeGroupSvc<T> {
+                        type Response = super::ResumeGroupResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ResumeGroupRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Groups>::resume_group(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ResumeGroupSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Groups/GetHolds" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetHoldsSvc<T: Groups>(pub Arc<T>);
+                    impl<T: Groups> tonic::server::UnaryService<super::GetHoldsRequest>
+                    for GetHoldsSvc<T> {
+                        type Response = super::Holds;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetHoldsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Groups>::get_holds(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetHoldsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -3772,6 +4110,145 @@ pub struct Failure {
         ::prost::alloc::string::String,
     >,
 }
+/// An entry that has no id yet.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct NewEntry {
+    /// At least one field, as bytes or as text.
+    #[prost(message, repeated, tag = "1")]
+    pub fields: ::prost::alloc::vec::Vec<Field>,
+    #[prost(message, repeated, tag = "2")]
+    pub fields_text: ::prost::alloc::vec::Vec<TextField>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AppendAllRequest {
+    /// The key of the stream, as text or as bytes. A missing stream is created.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub stream_bytes: ::prost::bytes::Bytes,
+    /// From 1 to 1000. The message may be 1 MiB larger than the server's limit for one entry.
+    #[prost(message, repeated, tag = "3")]
+    pub entries: ::prost::alloc::vec::Vec<NewEntry>,
+    /// As in `AppendRequest`, for all entries together.
+    #[prost(message, optional, tag = "4")]
+    pub last_id: ::core::option::Option<EntryId>,
+    /// As in `AppendRequest`: a repeated request returns the ids of the first one and adds nothing. With
+    /// another number of entries it counts as another request.
+    #[prost(string, tag = "5")]
+    pub producer: ::prost::alloc::string::String,
+    #[prost(string, tag = "6")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AppendAllResponse {
+    /// One for each entry, in order.
+    #[prost(message, repeated, tag = "1")]
+    pub ids: ::prost::alloc::vec::Vec<EntryId>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ScheduleRequest {
+    /// The key of the stream, as text or as bytes.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub stream_bytes: ::prost::bytes::Bytes,
+    /// At least one field, as bytes or as text.
+    #[prost(message, repeated, tag = "3")]
+    pub fields: ::prost::alloc::vec::Vec<Field>,
+    #[prost(message, repeated, tag = "4")]
+    pub fields_text: ::prost::alloc::vec::Vec<TextField>,
+    /// The name by which the entry is cancelled, as text or as up to 256 bytes. If empty, the server
+    /// makes one. An entry that is scheduled under this name stays, and the new one is dropped.
+    #[prost(string, tag = "7")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "8")]
+    pub name_bytes: ::prost::bytes::Bytes,
+    /// The new entry takes the place of one that is scheduled under its name. Needs a name.
+    #[prost(bool, tag = "9")]
+    pub replace: bool,
+    /// Required: when the entry is due, by the cluster's clock.
+    #[prost(oneof = "schedule_request::Due", tags = "5, 6")]
+    pub due: ::core::option::Option<schedule_request::Due>,
+}
+/// Nested message and enum types in `ScheduleRequest`.
+pub mod schedule_request {
+    /// Required: when the entry is due, by the cluster's clock.
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Due {
+        /// After this time, at most 10 years.
+        #[prost(uint64, tag = "5")]
+        DelayMs(u64),
+        /// At this Unix time in milliseconds. If it has passed, the entry is due at once.
+        #[prost(uint64, tag = "6")]
+        TimeMs(u64),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScheduleResponse {
+    /// The entry's name: as text if it is UTF-8, otherwise as bytes.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub name_bytes: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UnscheduleRequest {
+    /// The key of the stream, as text or as bytes.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub stream_bytes: ::prost::bytes::Bytes,
+    /// The entry's name, as text or as bytes.
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "4")]
+    pub name_bytes: ::prost::bytes::Bytes,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UnscheduleResponse {
+    /// False if no entry is scheduled under the name. It may have been appended.
+    #[prost(bool, tag = "1")]
+    pub existed: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListScheduledRequest {
+    /// The key of the stream, as text or as bytes.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub stream_bytes: ::prost::bytes::Bytes,
+    /// The most items to return, up to 1000; 0 is 1000. A page of large entries has fewer.
+    #[prost(uint32, tag = "3")]
+    pub page_size: u32,
+    /// The `next_page_token` of the previous response. Empty for the first page.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub page_token: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListScheduledResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub entries: ::prost::alloc::vec::Vec<ScheduledEntry>,
+    /// Empty on the last page.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub next_page_token: ::prost::bytes::Bytes,
+    /// The number of all scheduled entries of the stream.
+    #[prost(uint64, tag = "3")]
+    pub scheduled_count: u64,
+}
+/// An entry that waits beside its stream.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ScheduledEntry {
+    /// As text if it is UTF-8, otherwise as bytes.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub name_bytes: ::prost::bytes::Bytes,
+    /// When it is due, as Unix time in milliseconds.
+    #[prost(uint64, tag = "3")]
+    pub due_ms: u64,
+    #[prost(message, repeated, tag = "4")]
+    pub fields: ::prost::alloc::vec::Vec<Field>,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RangeRequest {
     /// The key of the stream, as bytes or as text: see `AppendRequest`.
@@ -3981,6 +4458,51 @@ pub struct DeleteStreamResponse {
     #[prost(bool, tag = "1")]
     pub existed: bool,
 }
+/// What holds for the streams whose keys have a prefix. The longest prefix of a key counts, so one
+/// without limits exempts its keys from a shorter one.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Defaults {
+    /// As text or as bytes; not empty, and no pattern. A response has it as text if it is UTF-8.
+    #[prost(string, tag = "1")]
+    pub prefix: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub prefix_bytes: ::prost::bytes::Bytes,
+    /// A limit that is unset or 0 does not apply.
+    #[prost(message, optional, tag = "3")]
+    pub retention: ::core::option::Option<Retention>,
+    /// A stream is deleted after this long without an append. Unset or 0 is never.
+    #[prost(uint64, optional, tag = "4")]
+    pub idle_ms: ::core::option::Option<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetDefaultsRequest {
+    /// Required.
+    #[prost(message, optional, tag = "1")]
+    pub defaults: ::core::option::Option<Defaults>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetDefaultsResponse {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteDefaultsRequest {
+    /// As text or as bytes.
+    #[prost(string, tag = "1")]
+    pub prefix: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub prefix_bytes: ::prost::bytes::Bytes,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteDefaultsResponse {
+    /// Whether the prefix had defaults.
+    #[prost(bool, tag = "1")]
+    pub existed: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListDefaultsRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListDefaultsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub defaults: ::prost::alloc::vec::Vec<Defaults>,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GroupDescription {
     #[prost(bytes = "bytes", tag = "1")]
@@ -4113,8 +4635,8 @@ pub mod streams_client {
         }
         /// Appends many entries without waiting for each one. There is one response for each request
         /// message, and one result in it for each append, both in order. Entries of one stream are
-        /// appended in the order in which they were sent. A failed append does not stop those after it.
-        /// The server stops reading while too many bytes are unanswered.
+        /// appended in the order in which they were sent. A failed append does not stop those after it;
+        /// for all or none, use `AppendAll`. The server stops reading while too many bytes are unanswered.
         pub async fn append_many(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::AppendManyRequest>,
@@ -4138,6 +4660,104 @@ pub mod streams_client {
             req.extensions_mut()
                 .insert(GrpcMethod::new("weir.v1.Streams", "AppendMany"));
             self.inner.streaming(req, path, codec).await
+        }
+        /// Appends several entries to one stream, all or none. They get consecutive ids.
+        pub async fn append_all(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AppendAllRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AppendAllResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Streams/AppendAll",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Streams", "AppendAll"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Keeps an entry beside its stream, and appends it with a fresh id when it is due: never early,
+        /// once, and in the order of due times. A missing stream is created. With a `name`, the call may be
+        /// repeated until the entry is due; afterwards the name is free again.
+        pub async fn schedule(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ScheduleRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ScheduleResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/weir.v1.Streams/Schedule");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Streams", "Schedule"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Cancels a scheduled entry.
+        pub async fn unschedule(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UnscheduleRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::UnscheduleResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Streams/Unschedule",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Streams", "Unschedule"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the scheduled entries of a stream, in the order in which they are due.
+        pub async fn list_scheduled(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListScheduledRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListScheduledResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Streams/ListScheduled",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Streams", "ListScheduled"));
+            self.inner.unary(req, path, codec).await
         }
         /// Reads entries by id, in pages. Each page is a linearizable read: it has every entry in its
         /// range whose append was acknowledged before the page was read.
@@ -4333,6 +4953,82 @@ pub mod streams_client {
                 .insert(GrpcMethod::new("weir.v1.Streams", "DeleteStream"));
             self.inner.unary(req, path, codec).await
         }
+        /// Replaces the defaults of a key prefix. They also apply to the streams that exist, so the cluster
+        /// may begin to remove entries and streams at once.
+        pub async fn set_defaults(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetDefaultsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetDefaultsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Streams/SetDefaults",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Streams", "SetDefaults"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Removes the defaults of a key prefix. Those of a shorter prefix then apply to its streams.
+        pub async fn delete_defaults(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeleteDefaultsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteDefaultsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Streams/DeleteDefaults",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Streams", "DeleteDefaults"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the defaults of all prefixes, ordered by prefix.
+        pub async fn list_defaults(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListDefaultsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListDefaultsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Streams/ListDefaults",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Streams", "ListDefaults"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -4361,12 +5057,46 @@ pub mod streams_server {
             + 'static;
         /// Appends many entries without waiting for each one. There is one response for each request
         /// message, and one result in it for each append, both in order. Entries of one stream are
-        /// appended in the order in which they were sent. A failed append does not stop those after it.
-        /// The server stops reading while too many bytes are unanswered.
+        /// appended in the order in which they were sent. A failed append does not stop those after it;
+        /// for all or none, use `AppendAll`. The server stops reading while too many bytes are unanswered.
         async fn append_many(
             &self,
             request: tonic::Request<tonic::Streaming<super::AppendManyRequest>>,
         ) -> std::result::Result<tonic::Response<Self::AppendManyStream>, tonic::Status>;
+        /// Appends several entries to one stream, all or none. They get consecutive ids.
+        async fn append_all(
+            &self,
+            request: tonic::Request<super::AppendAllRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AppendAllResponse>,
+            tonic::Status,
+        >;
+        /// Keeps an entry beside its stream, and appends it with a fresh id when it is due: never early,
+        /// once, and in the order of due times. A missing stream is created. With a `name`, the call may be
+        /// repeated until the entry is due; afterwards the name is free again.
+        async fn schedule(
+            &self,
+            request: tonic::Request<super::ScheduleRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ScheduleResponse>,
+            tonic::Status,
+        >;
+        /// Cancels a scheduled entry.
+        async fn unschedule(
+            &self,
+            request: tonic::Request<super::UnscheduleRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::UnscheduleResponse>,
+            tonic::Status,
+        >;
+        /// Returns the scheduled entries of a stream, in the order in which they are due.
+        async fn list_scheduled(
+            &self,
+            request: tonic::Request<super::ListScheduledRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListScheduledResponse>,
+            tonic::Status,
+        >;
         /// Server streaming response type for the Range method.
         type RangeStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::RangeResponse, tonic::Status>,
@@ -4438,6 +5168,31 @@ pub mod streams_server {
             request: tonic::Request<super::DeleteStreamRequest>,
         ) -> std::result::Result<
             tonic::Response<super::DeleteStreamResponse>,
+            tonic::Status,
+        >;
+        /// Replaces the defaults of a key prefix. They also apply to the streams that exist, so the cluster
+        /// may begin to remove entries and streams at once.
+        async fn set_defaults(
+            &self,
+            request: tonic::Request<super::SetDefaultsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetDefaultsResponse>,
+            tonic::Status,
+        >;
+        /// Removes the defaults of a key prefix. Those of a shorter prefix then apply to its streams.
+        async fn delete_defaults(
+            &self,
+            request: tonic::Request<super::DeleteDefaultsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteDefaultsResponse>,
+            tonic::Status,
+        >;
+        /// Returns the defaults of all prefixes, ordered by prefix.
+        async fn list_defaults(
+            &self,
+            request: tonic::Request<super::ListDefaultsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListDefaultsResponse>,
             tonic::Status,
         >;
     }
@@ -4606,6 +5361,182 @@ pub mod streams_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Streams/AppendAll" => {
+                    #[allow(non_camel_case_types)]
+                    struct AppendAllSvc<T: Streams>(pub Arc<T>);
+                    impl<T: Streams> tonic::server::UnaryService<super::AppendAllRequest>
+                    for AppendAllSvc<T> {
+                        type Response = super::AppendAllResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AppendAllRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Streams>::append_all(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AppendAllSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Streams/Schedule" => {
+                    #[allow(non_camel_case_types)]
+                    struct ScheduleSvc<T: Streams>(pub Arc<T>);
+                    impl<T: Streams> tonic::server::UnaryService<super::ScheduleRequest>
+                    for ScheduleSvc<T> {
+                        type Response = super::ScheduleResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ScheduleRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Streams>::schedule(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ScheduleSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Streams/Unschedule" => {
+                    #[allow(non_camel_case_types)]
+                    struct UnscheduleSvc<T: Streams>(pub Arc<T>);
+                    impl<
+                        T: Streams,
+                    > tonic::server::UnaryService<super::UnscheduleRequest>
+                    for UnscheduleSvc<T> {
+                        type Response = super::UnscheduleResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::UnscheduleRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Streams>::unschedule(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = UnscheduleSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Streams/ListScheduled" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListScheduledSvc<T: Streams>(pub Arc<T>);
+                    impl<
+                        T: Streams,
+                    > tonic::server::UnaryService<super::ListScheduledRequest>
+                    for ListScheduledSvc<T> {
+                        type Response = super::ListScheduledResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListScheduledRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Streams>::list_scheduled(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListScheduledSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -4955,6 +5886,141 @@ pub mod streams_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DeleteStreamSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Streams/SetDefaults" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetDefaultsSvc<T: Streams>(pub Arc<T>);
+                    impl<
+                        T: Streams,
+                    > tonic::server::UnaryService<super::SetDefaultsRequest>
+                    for SetDefaultsSvc<T> {
+                        type Response = super::SetDefaultsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetDefaultsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Streams>::set_defaults(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetDefaultsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Streams/DeleteDefaults" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeleteDefaultsSvc<T: Streams>(pub Arc<T>);
+                    impl<
+                        T: Streams,
+                    > tonic::server::UnaryService<super::DeleteDefaultsRequest>
+                    for DeleteDefaultsSvc<T> {
+                        type Response = super::DeleteDefaultsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeleteDefaultsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Streams>::delete_defaults(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DeleteDefaultsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Streams/ListDefaults" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListDefaultsSvc<T: Streams>(pub Arc<T>);
+                    impl<
+                        T: Streams,
+                    > tonic::server::UnaryService<super::ListDefaultsRequest>
+                    for ListDefaultsSvc<T> {
+                        type Response = super::ListDefaultsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListDefaultsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Streams>::list_defaults(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListDefaultsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

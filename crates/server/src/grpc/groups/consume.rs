@@ -28,10 +28,21 @@ struct Consume {
     credit_entries: u64,
     /// Negative after an entry has overdrawn it.
     credit_bytes: i64,
+    delivering: Delivering,
     fetching: Option<Fetching>,
     settling: FuturesOrdered<Settling>,
     /// How the call ends once the proposed settlements are answered.
     end: Option<Result<(), Status>>,
+}
+
+/// Whether a call uses its credit.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Delivering {
+    On,
+    /// The client has sent `stop`. A fetch that is under way may still deliver.
+    Stopping,
+    /// The client was told that no delivery follows.
+    Stopped,
 }
 
 /// The responses of a call that began with the request `first`.
@@ -52,12 +63,13 @@ pub(super) async fn start(
         requests,
         credit_entries: 0,
         credit_bytes: if first.credit_bytes == 0 { i64::MAX } else { 0 },
+        delivering: Delivering::On,
         fetching: None,
         settling: FuturesOrdered::new(),
         end: None,
     };
     call.receive(first)?;
-    let accepted = v1::ConsumeResponse { ack_wait_ms, ..v1::ConsumeResponse::default() };
+    let accepted = v1::ConsumeResponse { ack_wait_ms, can_stop: true, ..Default::default() };
     let rest = futures::stream::try_unfold(call, |mut call| async move {
         Ok(call.next_response().await?.map(|response| (response, call)))
     });
@@ -67,13 +79,17 @@ pub(super) async fn start(
 impl Consume {
     async fn next_response(&mut self) -> Result<Option<v1::ConsumeResponse>, Status> {
         while self.end.is_none() {
-            let may_fetch =
-                self.fetching.is_none() && self.credit_entries > 0 && self.credit_bytes > 0;
+            if self.delivering == Delivering::Stopping && self.fetching.is_none() {
+                self.delivering = Delivering::Stopped;
+                return Ok(Some(v1::ConsumeResponse { stopped: true, ..Default::default() }));
+            }
+            let may_fetch = self.fetching.is_none() && self.has_credit();
             tokio::select! {
                 biased;
                 () = self.group.backend.stopping.cancelled() => self.fail(CallFailure::stopping()),
                 Some(results) = self.settling.next() => return self.settled(results),
                 Some(fetched) = OptionFuture::from(self.fetching.as_mut()) => match fetched {
+                    Ok(fetched) if fetched.deliveries.is_empty() => self.fetching = None,
                     Ok(fetched) => return Ok(Some(self.deliver(fetched))),
                     Err(failure) => self.fail(failure),
                 },
@@ -92,6 +108,10 @@ impl Consume {
                 Some(Ok(())) | None => Ok(None),
             },
         }
+    }
+
+    fn has_credit(&self) -> bool {
+        self.delivering == Delivering::On && self.credit_entries > 0 && self.credit_bytes > 0
     }
 
     /// Handles the client's next request, an error of its stream, or the stream's end.
@@ -128,6 +148,10 @@ impl Consume {
     fn receive(&mut self, request: v1::ConsumeRequest) -> Result<(), CallFailure> {
         self.credit_entries = self.credit_entries.saturating_add(request.credit_entries.into());
         self.credit_bytes = self.credit_bytes.saturating_add_unsigned(request.credit_bytes);
+        if request.stop && self.delivering == Delivering::On {
+            self.delivering = Delivering::Stopping;
+            self.recipient.stop.cancel();
+        }
         if !request.settlements.is_empty() {
             let settlements = messages::settlements(request.settlements)?;
             self.recipient.last_delivery.note_settlements(&settlements);
@@ -150,6 +174,6 @@ impl Consume {
         self.fetching = None;
         self.credit_entries -= deliveries.len() as u64;
         self.credit_bytes = self.credit_bytes.saturating_sub_unsigned(bytes as u64);
-        v1::ConsumeResponse { deliveries, ack_wait_ms, results: Vec::new() }
+        v1::ConsumeResponse { deliveries, ack_wait_ms, ..Default::default() }
     }
 }

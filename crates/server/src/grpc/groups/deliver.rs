@@ -16,6 +16,7 @@ use streams::query::Query;
 use streams::reply::{Entry, Reply};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
+use tokio_util::sync::CancellationToken;
 use weir_proto::{Message, v1};
 
 use super::call::GroupCall;
@@ -38,6 +39,8 @@ pub(super) struct Recipient {
     /// The largest response that it accepts.
     message_bytes_max: usize,
     pub(super) last_delivery: LastDelivery,
+    /// Cancelled when it takes back its credit. A fetch then waits no longer.
+    pub(super) stop: CancellationToken,
 }
 
 /// Deliveries that are in no response yet. Dropping them releases their entries.
@@ -56,6 +59,7 @@ impl Recipient {
             consumer: if consumer.is_empty() { "grpc".into() } else { consumer.into() },
             message_bytes_max: convert::message_bytes_max(message_bytes_max, default),
             last_delivery: LastDelivery::default(),
+            stop: CancellationToken::new(),
         }
     }
 }
@@ -78,11 +82,11 @@ impl GroupCall {
         bytes: u64,
         until: Option<Instant>,
     ) -> Fetching {
-        let Recipient { consumer, message_bytes_max, last_delivery } = recipient;
+        let message_bytes_max = recipient.message_bytes_max;
         let fetch = Fetch {
             key: self.key.clone(),
             group: self.group.clone(),
-            consumer,
+            consumer: recipient.consumer.clone(),
             entries_max: entries.clamp(1, ITEMS_MAX.into()),
             bytes_max: bytes
                 .min(DELIVERIES_BYTES_MAX)
@@ -92,7 +96,7 @@ impl GroupCall {
         };
         let (mut sender, receiver) = oneshot::channel();
         shards::spawn(async move {
-            let fetched = self.wait_for_entries(fetch, &last_delivery, until, &mut sender).await;
+            let fetched = self.wait_for_entries(fetch, &recipient, until, &mut sender).await;
             drop(sender.send(fetched));
         });
         Box::pin(async move {
@@ -106,10 +110,11 @@ impl GroupCall {
     async fn wait_for_entries(
         self,
         mut fetch: Fetch,
-        last_delivery: &LastDelivery,
+        recipient: &Recipient,
         until: Option<Instant>,
         sender: &mut UnsentSender,
     ) -> Result<Option<Unsent>, CallFailure> {
+        let last_delivery = &recipient.last_delivery;
         let mut subscription: Option<Subscription> = None;
         let mut shard = None;
         loop {
@@ -145,6 +150,7 @@ impl GroupCall {
             tokio::select! {
                 biased;
                 () = sender.closed() => return Ok(None),
+                () = recipient.stop.cancelled() => return Ok(None),
                 () = sleep_until(until.unwrap_or_else(Instant::now)), if until.is_some() => return Ok(None),
                 () = last_delivery.maybe_settled(), if defers_last => {}
                 woken = self.backend.wait(subscription.get_or_insert_with(subscribe)) => woken?,

@@ -12,14 +12,14 @@ use streams::query::Query;
 use streams::reply::{GroupStatus, Page, Reply};
 use weir_proto::v1;
 
-use super::messages;
+use super::holds;
 use crate::grpc::convert;
 use crate::service::backend::Backend;
 use crate::service::failure::CallFailure;
 use crate::service::rights::Operation;
 
-/// The streams whose groups are read at a time. Reads that wait together share one round trip.
-const STREAMS_AT_ONCE: usize = 128;
+/// The streams or groups that are read at a time. Reads that wait together share one round trip.
+const READS_AT_ONCE: usize = 128;
 
 pub(super) async fn groups(
     backend: &Backend,
@@ -37,8 +37,9 @@ pub(super) async fn groups(
     }
     let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
     let page = backend.groups(&key, request.page_token, count).await?;
+    let groups = stream::iter(page.items).map(|status| holds::described(backend, &key, status));
     Ok(v1::ListGroupsResponse {
-        groups: page.items.into_iter().map(messages::group).collect(),
+        groups: groups.buffered(READS_AT_ONCE).try_collect().await?,
         next_page_token: page.next.unwrap_or_default(),
     })
 }
@@ -57,25 +58,26 @@ async fn of_all_streams(
             let from = if key == start.key { start.group.clone() } else { Bytes::new() };
             groups_of(backend, key, from, count)
         })
-        .buffered(STREAMS_AT_ONCE);
+        .buffered(READS_AT_ONCE);
     let mut groups = Vec::new();
     let mut names_bytes = 0;
     while let Some((key, page)) = pages.try_next().await? {
         for status in page.items {
             if groups.len() as u64 >= count || names_bytes >= PAGE_NAMES_BYTES {
-                return Ok(response(groups, Some(Position { key, group: status.info.name })));
+                let next = Position { key, group: status.info.name };
+                return response(backend, groups, Some(next)).await;
             }
             let dead_letter = status.policy.as_ref().and_then(|it| it.dead_letter.as_ref());
             names_bytes +=
                 key.len() + status.info.name.len() + dead_letter.map_or(0, |it| it.key.len());
-            let (stream, stream_bytes) = convert::text_or_bytes(key.clone());
-            groups.push(v1::Group { stream, stream_bytes, ..messages::group(status) });
+            groups.push((key.clone(), status));
         }
         if let Some(group) = page.next {
-            return Ok(response(groups, Some(Position { key, group })));
+            return response(backend, groups, Some(Position { key, group })).await;
         }
     }
-    Ok(response(groups, streams.next.map(|key| Position { key, group: Bytes::new() })))
+    let next = streams.next.map(|key| Position { key, group: Bytes::new() });
+    response(backend, groups, next).await
 }
 
 /// A page of a stream's groups. It is empty if the stream was deleted after it was listed.
@@ -100,11 +102,27 @@ fn page_of<E>(reply: Reply<E>) -> Result<Page<GroupStatus>, CallFailure> {
     }
 }
 
-fn response(groups: Vec<v1::Group>, next: Option<Position>) -> v1::ListGroupsResponse {
-    v1::ListGroupsResponse {
-        groups,
+/// A page of groups, each with the key of its stream.
+async fn response(
+    backend: &Backend,
+    groups: Vec<(Bytes, GroupStatus)>,
+    next: Option<Position>,
+) -> Result<v1::ListGroupsResponse, CallFailure> {
+    let groups = stream::iter(groups).map(|(key, status)| with_stream(backend, key, status));
+    Ok(v1::ListGroupsResponse {
+        groups: groups.buffered(READS_AT_ONCE).try_collect().await?,
         next_page_token: next.map(Position::token).unwrap_or_default(),
-    }
+    })
+}
+
+async fn with_stream(
+    backend: &Backend,
+    key: Bytes,
+    status: GroupStatus,
+) -> Result<v1::Group, CallFailure> {
+    let group = holds::described(backend, &key, status).await?;
+    let (stream, stream_bytes) = convert::text_or_bytes(key);
+    Ok(v1::Group { stream, stream_bytes, ..group })
 }
 
 /// Where a page of the groups of all streams begins.
@@ -123,9 +141,7 @@ impl Position {
             Ok(length) if length <= token.len() => {
                 Ok(Self { key: token.split_to(length), group: token })
             }
-            _ => {
-                Err(CallFailure::invalid("BAD_PAGE_TOKEN", "`page_token` is not from this method"))
-            }
+            _ => Err(convert::bad_page_token()),
         }
     }
 

@@ -3,6 +3,7 @@
 use base::EntryId;
 use bytes::Bytes;
 use streams::command::GroupStart;
+use streams::controls::Controls;
 use streams::delivery::{Action, Fetched, Settled, Token};
 use streams::limits::POLICY_MS_MAX;
 use streams::policy::Policy;
@@ -18,7 +19,33 @@ use crate::service::failure::CallFailure;
 /// Without a limit, the entries of a lost response would stay pending for ever.
 const ACK_WAIT_MS_DEFAULT: u64 = 30_000;
 
-pub(super) fn policy(policy: v1::Policy) -> Result<Box<Policy>, CallFailure> {
+/// The policy in a request.
+pub(super) enum RequestedPolicy {
+    Whole(Box<Policy>),
+    /// It says nothing about controls. Its sender may not know that there are any.
+    WithoutControls(Box<Policy>),
+}
+
+impl RequestedPolicy {
+    /// The policy for a new group.
+    pub(super) fn policy(&self) -> &Policy {
+        let (Self::Whole(policy) | Self::WithoutControls(policy)) = self;
+        policy
+    }
+
+    /// Whether a group with the policy `present` has all that was requested.
+    pub(super) fn matches(&self, present: Policy) -> bool {
+        match self {
+            Self::Whole(policy) => **policy == present,
+            Self::WithoutControls(policy) => {
+                **policy == Policy { controls: Controls::default(), ..present }
+            }
+        }
+    }
+}
+
+pub(super) fn policy(policy: v1::Policy) -> Result<RequestedPolicy, CallFailure> {
+    let has_controls = policy.controls.is_some();
     let text = policy.dead_letter_stream;
     let bytes = policy.dead_letter_stream_bytes;
     let stated = StatedPolicy {
@@ -32,9 +59,30 @@ pub(super) fn policy(policy: v1::Policy) -> Result<Box<Policy>, CallFailure> {
             bytes,
         )?,
         protect: policy.protect,
-        controls: StatedControls::default(),
+        controls: controls(policy.controls.unwrap_or_default())?,
     };
-    stated.checked()
+    let policy = stated.checked()?;
+    Ok(match has_controls {
+        true => RequestedPolicy::Whole(policy),
+        false => RequestedPolicy::WithoutControls(policy),
+    })
+}
+
+fn controls(controls: v1::Controls) -> Result<StatedControls, CallFailure> {
+    let v1::Controls { order_by, order_by_bytes, pending_max, jitter_percent } = controls;
+    let order_by =
+        convert::name_with_bytes_twin("order_by", "TWO_NAMES", order_by, order_by_bytes)?;
+    Ok(StatedControls { order_by, pending_max, jitter_percent: jitter_percent.into() })
+}
+
+fn controls_message(controls: Controls) -> v1::Controls {
+    let (order_by, order_by_bytes) = convert::text_or_bytes(controls.order_by.unwrap_or_default());
+    v1::Controls {
+        order_by,
+        order_by_bytes,
+        pending_max: controls.pending_max.unwrap_or(0),
+        jitter_percent: controls.jitter_percent.into(),
+    }
 }
 
 fn policy_message(policy: Policy) -> v1::Policy {
@@ -48,6 +96,8 @@ fn policy_message(policy: Policy) -> v1::Policy {
         dead_letter_stream,
         dead_letter_stream_bytes,
         protect: policy.protect,
+        // Older programs may keep an empty message as an unknown field, and write it back later.
+        controls: policy.controls.is_set().then(|| controls_message(policy.controls)),
     }
 }
 
@@ -84,7 +134,7 @@ pub(super) fn start(position: v1::Position) -> Result<GroupStart, CallFailure> {
 
 /// The message for a delivery; `None` if its entry has been deleted since.
 pub(super) fn delivery(fetched: Fetched<Entry>) -> Option<v1::Delivery> {
-    let token = join([fetched.entry.id.ms, fetched.entry.id.seq, fetched.number]);
+    let token = convert::token([fetched.entry.id.ms, fetched.entry.id.seq, fetched.number]);
     let entry = Some(convert::entry_message(fetched.entry)?);
     Some(v1::Delivery { entry, token, deliveries: fetched.deliveries })
 }
@@ -96,9 +146,10 @@ pub(super) fn settlements(all: Vec<v1::Settlement>) -> Result<Vec<(Token, Action
 }
 
 fn settlement(settlement: v1::Settlement) -> Result<(Token, Action), CallFailure> {
-    let [ms, seq, number] = split(&settlement.token).ok_or_else(|| {
-        CallFailure::invalid("BAD_TOKEN", "`token` is not the token of a delivery")
-    })?;
+    let [ms, seq, number] =
+        convert::token_numbers(settlement.token.as_bytes()).ok_or_else(|| {
+            CallFailure::invalid("BAD_TOKEN", "`token` is not the token of a delivery")
+        })?;
     let action = match (settlement.action(), settlement.delay_ms) {
         (v1::Action::Unspecified, _) => {
             return Err(CallFailure::invalid(
@@ -136,37 +187,18 @@ pub(super) fn result(settled: Settled) -> i32 {
 
 /// The page token for the ids that are left; empty if there are none.
 pub(super) fn page_token(rest: Option<(EntryId, EntryId)>) -> Bytes {
-    rest.map_or_else(Bytes::new, |(start, end)| join([start.ms, start.seq, end.ms, end.seq]).into())
+    rest.map_or_else(Bytes::new, |(start, end)| {
+        convert::token([start.ms, start.seq, end.ms, end.seq]).into()
+    })
 }
 
 /// The ids that a [`page_token`] names; all ids for the first page.
 pub(super) fn page_range(token: &[u8]) -> Result<(EntryId, EntryId), CallFailure> {
-    match std::str::from_utf8(token).ok().and_then(split) {
+    match convert::token_numbers(token) {
         Some([ms, seq, end_ms, end_seq]) => {
             Ok((EntryId::new(ms, seq), EntryId::new(end_ms, end_seq)))
         }
         None if token.is_empty() => Ok((EntryId::MIN, EntryId::MAX)),
-        None => Err(CallFailure::invalid("BAD_PAGE_TOKEN", "`page_token` is not from this method")),
+        None => Err(convert::bad_page_token()),
     }
-}
-
-/// The text of a token: its numbers with `-` between them.
-fn join<const N: usize>(numbers: [u64; N]) -> String {
-    let mut text = String::with_capacity(32);
-    for number in numbers {
-        text.push_str(itoa::Buffer::new().format(number));
-        text.push('-');
-    }
-    text.pop();
-    text
-}
-
-/// Reads what [`join`] wrote.
-fn split<const N: usize>(text: &str) -> Option<[u64; N]> {
-    let mut parts = text.split('-');
-    let mut numbers = [0; N];
-    for number in &mut numbers {
-        *number = parts.next()?.parse().ok()?;
-    }
-    parts.next().is_none().then_some(numbers)
 }

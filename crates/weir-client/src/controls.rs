@@ -1,0 +1,117 @@
+//! What holds back the deliveries of a group: the controls of its policy, and a pause.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use weir_proto::v1;
+
+use crate::{EntryId, pages};
+
+/// The options of a [`Policy`](crate::Policy) that hold deliveries back. The default has none.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Controls {
+    /// Of the entries with the same value in this field, their key, one at a time is pending, in the
+    /// order of the stream. Entries without the field are unordered.
+    pub order_by: Option<Bytes>,
+    /// With this many pending entries, only those that are due again are delivered.
+    pub pending_max: Option<u64>,
+    /// The share by which each delay of the backoff is spread, up to 100.
+    pub jitter_percent: u8,
+}
+
+/// What holds a group back at the moment.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Holds {
+    /// What is left of its pause; `None` if it runs.
+    pub pause: Option<Pause>,
+    /// The number of entries that are blocked behind a pending entry of their key.
+    pub blocked_count: u64,
+    /// The keys that block most, the worst first. Only
+    /// [`ConsumerGroup::holds`](crate::ConsumerGroup::holds) returns them.
+    pub blocking_keys: Vec<BlockingKey>,
+}
+
+/// For how long a group delivers nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Pause {
+    /// For this time from now on.
+    For(Duration),
+    /// Until [`ConsumerGroup::resume`](crate::ConsumerGroup::resume).
+    UntilResumed,
+}
+
+/// A value of the field [`Controls::order_by`], behind whose pending entry others are blocked.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct BlockingKey {
+    /// The value, or the beginning of a long one.
+    pub value: Bytes,
+    /// The entry that must be acknowledged or given up first.
+    pub pending_id: EntryId,
+    pub blocked_count: u64,
+}
+
+impl Controls {
+    /// Delivers the entries that have the same value in this field one at a time, in their order.
+    #[must_use]
+    pub fn order_by(self, field: impl Into<Bytes>) -> Self {
+        Self { order_by: Some(field.into()), ..self }
+    }
+
+    /// Delivers no new entries while this many are pending. 0 is no limit.
+    #[must_use]
+    pub fn pending_max(self, entries: u64) -> Self {
+        Self { pending_max: Some(entries), ..self }
+    }
+
+    /// Spreads the delays of the backoff by this share.
+    #[must_use]
+    pub fn jitter_percent(self, percent: u8) -> Self {
+        Self { jitter_percent: percent, ..self }
+    }
+}
+
+impl From<Controls> for v1::Controls {
+    fn from(controls: Controls) -> Self {
+        Self {
+            order_by: String::new(),
+            order_by_bytes: controls.order_by.unwrap_or_default(),
+            pending_max: controls.pending_max.unwrap_or(0),
+            jitter_percent: controls.jitter_percent.into(),
+        }
+    }
+}
+
+impl From<v1::Controls> for Controls {
+    fn from(controls: v1::Controls) -> Self {
+        let field = pages::name(controls.order_by, controls.order_by_bytes);
+        Self {
+            order_by: (!field.is_empty()).then_some(field),
+            pending_max: (controls.pending_max > 0).then_some(controls.pending_max),
+            jitter_percent: u8::try_from(controls.jitter_percent).unwrap_or(u8::MAX),
+        }
+    }
+}
+
+impl From<v1::Holds> for Holds {
+    fn from(holds: v1::Holds) -> Self {
+        let left = holds.pause_left_ms.map(Duration::from_millis);
+        Self {
+            pause: holds.paused.then(|| left.map_or(Pause::UntilResumed, Pause::For)),
+            blocked_count: holds.blocked_count,
+            blocking_keys: holds.blocking_keys.into_iter().map(BlockingKey::from).collect(),
+        }
+    }
+}
+
+impl From<v1::BlockingKey> for BlockingKey {
+    fn from(key: v1::BlockingKey) -> Self {
+        Self {
+            value: pages::name(key.value, key.value_bytes),
+            pending_id: key.pending_id.unwrap_or_default().into(),
+            blocked_count: key.blocked_count,
+        }
+    }
+}

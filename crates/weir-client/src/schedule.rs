@@ -1,0 +1,215 @@
+//! Scheduled entries: each waits beside its stream, and is appended when it is due.
+
+use std::hash::{BuildHasher, RandomState};
+use std::time::{Duration, SystemTime};
+
+use bytes::Bytes;
+use futures::stream::BoxStream;
+use weir_proto::v1;
+use weir_proto::v1::schedule_request::Due;
+
+use crate::call::method;
+use crate::cluster::FORMAT_QUEUES;
+use crate::entry::{field_messages, fields_of};
+use crate::error::Effect;
+use crate::policy::{ms, since_epoch};
+use crate::{Client, Detail, Error, limits, pages};
+
+/// An entry to append later, for [`Client::schedule`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[must_use]
+pub struct Schedule {
+    stream: Bytes,
+    when: When,
+    naming: Naming,
+    fields: Vec<(Bytes, Bytes)>,
+}
+
+/// When an entry is due, by the cluster's clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum When {
+    /// After this time.
+    In(Duration),
+    /// At this time, or at once if it has passed.
+    At(SystemTime),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Naming {
+    Made,
+    Given(Bytes),
+    Replacing(Bytes),
+}
+
+/// An entry that waits beside its stream.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ScheduledEntry {
+    pub name: Bytes,
+    pub due: SystemTime,
+    /// Names and values, in their order.
+    pub fields: Vec<(Bytes, Bytes)>,
+}
+
+impl Schedule {
+    /// Creates an entry for `stream` that has no fields yet.
+    pub fn to(stream: impl Into<Bytes>, when: When) -> Self {
+        Self { stream: stream.into(), when, naming: Naming::Made, fields: Vec::new() }
+    }
+
+    /// Adds a field.
+    pub fn field(mut self, name: impl Into<Bytes>, value: impl Into<Bytes>) -> Self {
+        self.fields.push((name.into(), value.into()));
+        self
+    }
+
+    /// Names the entry. If one is scheduled under this name, it stays, and the new one is dropped.
+    pub fn name(self, name: impl Into<Bytes>) -> Self {
+        Self { naming: Naming::Given(name.into()), ..self }
+    }
+
+    /// Names the entry. If one is scheduled under this name, the new one takes its place.
+    pub fn replacing(self, name: impl Into<Bytes>) -> Self {
+        Self { naming: Naming::Replacing(name.into()), ..self }
+    }
+
+    /// Whether a second attempt within `timeout` does no harm. A name is free again once its entry is
+    /// due, and a late replacement would undo a newer one.
+    fn is_repeatable(&self, timeout: Duration) -> bool {
+        match (&self.naming, self.when) {
+            (Naming::Made | Naming::Given(_), When::In(delay)) => {
+                delay >= timeout.saturating_add(limits::LATE_WRITE_TIME)
+            }
+            // The client does not know the cluster's time, so any moment may be near.
+            (_, When::At(_)) | (Naming::Replacing(_), _) => false,
+        }
+    }
+}
+
+impl Client {
+    /// Schedules an entry, and returns its name. The client makes one for an entry that has none.
+    ///
+    /// When a node fails, the client repeats the request if the entry can't fall due meanwhile: with
+    /// [`When::In`] of at least the client's timeout plus [`limits::LATE_WRITE_TIME`], and without
+    /// [`Schedule::replacing`].
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Unknown`]: the entry may be scheduled, under the `name` in the error's metadata. Until
+    /// it is due, a call with that name adds no second one.
+    pub async fn schedule(&self, schedule: Schedule) -> Result<Bytes, Error> {
+        let is_repeatable = schedule.is_repeatable(self.0.timeout);
+        let replace = matches!(schedule.naming, Naming::Replacing(_));
+        let name = match schedule.naming {
+            Naming::Made => random_name(),
+            // A node would take it for no name, and make another one at each attempt.
+            Naming::Given(name) | Naming::Replacing(name) if name.is_empty() => {
+                return Err(Error::Invalid(Detail::new("the entry's name is empty")));
+            }
+            Naming::Given(name) | Naming::Replacing(name) => name,
+        };
+        let message = v1::ScheduleRequest {
+            stream_bytes: schedule.stream,
+            fields: field_messages(schedule.fields),
+            due: Some(schedule.when.into()),
+            name_bytes: name.clone(),
+            replace,
+            ..Default::default()
+        };
+        self.require_format(FORMAT_QUEUES).await?;
+        let response = match is_repeatable {
+            true => self.idempotent(message, method!(streams, schedule)).await,
+            false => self.unary(Effect::Write, message, method!(streams, schedule)).await,
+        };
+        match response {
+            Ok(_) => Ok(name),
+            Err(Error::Unknown(mut detail)) => {
+                let name = String::from_utf8_lossy(&name).into_owned();
+                detail.metadata.insert("name".to_owned(), name);
+                Err(Error::Unknown(detail))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Cancels a scheduled entry. Returns `false` if none has this name: it may have been appended.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Unknown`]: the entry may have been cancelled.
+    pub async fn unschedule(
+        &self,
+        stream: impl Into<Bytes>,
+        name: impl Into<Bytes>,
+    ) -> Result<bool, Error> {
+        self.require_format(FORMAT_QUEUES).await?;
+        let stream_bytes = stream.into();
+        let name_bytes = name.into();
+        let message = v1::UnscheduleRequest { stream_bytes, name_bytes, ..Default::default() };
+        Ok(self.unary(Effect::Write, message, method!(streams, unschedule)).await?.existed)
+    }
+
+    /// Lists the scheduled entries of a stream, in the order in which they are due.
+    pub fn scheduled(
+        &self,
+        stream: impl Into<Bytes>,
+    ) -> BoxStream<'static, Result<ScheduledEntry, Error>> {
+        let client = self.clone();
+        let stream = stream.into();
+        pages::items(move |page_token| {
+            let client = client.clone();
+            let stream_bytes = stream.clone();
+            let message =
+                v1::ListScheduledRequest { stream_bytes, page_token, ..Default::default() };
+            async move {
+                let page = client.scheduled_page(message).await?;
+                Ok((page.entries, page.next_page_token))
+            }
+        })
+    }
+
+    /// Returns the number of scheduled entries of a stream.
+    ///
+    /// # Errors
+    ///
+    /// If no node answers, or the key is a string.
+    pub async fn scheduled_count(&self, stream: impl Into<Bytes>) -> Result<u64, Error> {
+        let stream_bytes = stream.into();
+        let message = v1::ListScheduledRequest { stream_bytes, page_size: 1, ..Default::default() };
+        Ok(self.scheduled_page(message).await?.scheduled_count)
+    }
+
+    async fn scheduled_page(
+        &self,
+        message: v1::ListScheduledRequest,
+    ) -> Result<v1::ListScheduledResponse, Error> {
+        self.require_format(FORMAT_QUEUES).await?;
+        self.unary(Effect::Read, message, method!(streams, list_scheduled)).await
+    }
+}
+
+/// 128 unpredictable bits in hexadecimal. The standard library takes the keys of its hashers from the
+/// operating system, and gives each `RandomState` other ones.
+fn random_name() -> Bytes {
+    let keys = RandomState::new();
+    format!("{:016x}{:016x}", keys.hash_one(0), keys.hash_one(1)).into()
+}
+
+impl From<When> for Due {
+    fn from(when: When) -> Self {
+        match when {
+            When::In(delay) => Self::DelayMs(ms(delay)),
+            When::At(time) => Self::TimeMs(ms(since_epoch(time))),
+        }
+    }
+}
+
+impl From<v1::ScheduledEntry> for ScheduledEntry {
+    fn from(entry: v1::ScheduledEntry) -> Self {
+        Self {
+            name: pages::name(entry.name, entry.name_bytes),
+            due: SystemTime::UNIX_EPOCH + Duration::from_millis(entry.due_ms),
+            fields: fields_of(entry.fields),
+        }
+    }
+}
