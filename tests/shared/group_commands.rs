@@ -9,12 +9,12 @@ use tests::wait;
 
 use crate::cluster;
 
-fn words(line: &str) -> Vec<&str> {
+pub(crate) fn words(line: &str) -> Vec<&str> {
     line.split(' ').collect()
 }
 
 /// The only line that a command prints with `--json`.
-fn json_of(cluster: &Cluster, line: &str) -> Value {
+pub(crate) fn json_of(cluster: &Cluster, line: &str) -> Value {
     serde_json::from_str(&printed(cluster, &words(&format!("{line} --json")), "")).unwrap()
 }
 
@@ -55,6 +55,7 @@ fn entries_of_a_group_are_inspected_requeued_and_redriven() {
     let expected = json!({
         "ack_wait_ms": 3_600_000, "backoff_ms": [0, 1000], "deliveries_max": 3,
         "dead_letter_stream": "{chores}:dead", "protect": true,
+        "order_by": null, "pending_max": null, "jitter_percent": 0,
     });
     assert_eq!(run("policy --ack-wait 1h --protect"), expected);
     for (id, consumer) in [(1, "ann"), (2, "bob"), (3, "bob")] {

@@ -97,7 +97,8 @@ impl Serialize for Line<'_> {
     }
 }
 
-struct WrittenFields<'a>(&'a [(Bytes, Bytes)]);
+/// The fields of an entry: an object, or a list of pairs if names repeat or are not text.
+pub struct WrittenFields<'a>(pub &'a [(Bytes, Bytes)]);
 
 impl Serialize for WrittenFields<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

@@ -1,8 +1,10 @@
 //! The command line's arguments. The doc comments are the help texts.
 
+mod append;
 pub(crate) mod backup;
 mod bench;
 mod connection;
+pub(crate) mod defaults;
 mod error;
 pub(crate) mod group;
 mod import;
@@ -51,10 +53,10 @@ pub(crate) enum Command {
     Status(Status),
     Append(Append),
     Read(Read),
-    /// List streams, set their retention, trim them.
+    /// List and trim streams, set their retention and defaults, see their scheduled entries.
     #[command(subcommand)]
     Stream(stream::Command),
-    /// List consumer groups, set their policies, inspect and retry their entries.
+    /// List consumer groups, set their policies, pause them, inspect and retry their entries.
     #[command(subcommand)]
     Group(group::Command),
     /// Add, list and remove users.
@@ -170,6 +172,9 @@ pub(crate) struct Status {
 /// names repeat or are not text, {"fields": [["item", "7"], ["item", "8"]]}. With --keep-ids an
 /// entry keeps its "id". The input may be UTF-16 and may begin with a byte-order mark.
 ///
+/// With --in or --at an entry waits beside its stream until it is due: see `weir stream scheduled`.
+/// With --atomic the whole input is appended in one step, or nothing is.
+///
 /// The first invalid line ends the input, and the error names it. Exit code 3: no node answered, a
 /// limit was reached, or some entries may or may not have been appended. The error names their
 /// lines.
@@ -204,6 +209,10 @@ pub(crate) struct Append {
     /// Keep about this many of the newest entries and remove older ones.
     #[arg(long, value_name = "ENTRIES")]
     pub(crate) keep_newest: Option<u64>,
+    #[command(flatten)]
+    pub(crate) later: append::Later,
+    #[command(flatten)]
+    pub(crate) together: append::Together,
     /// Names and values alternately.
     #[arg(value_name = "NAME VALUE")]
     pub(crate) fields: Vec<String>,

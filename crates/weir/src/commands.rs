@@ -10,6 +10,7 @@ mod certs;
 mod cluster;
 mod completions;
 mod config;
+mod confirm;
 mod demo;
 pub(crate) mod dev;
 mod group;

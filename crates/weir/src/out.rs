@@ -2,6 +2,8 @@
 
 use std::io::Write;
 
+use bytes::Bytes;
+
 /// Prints a line of the result to stdout.
 pub(crate) fn print(line: impl std::fmt::Display) {
     let mut stdout = std::io::stdout().lock();
@@ -41,6 +43,12 @@ pub(crate) fn table(head: &[&str], rows: &[Vec<String>]) -> String {
     let mut lines = vec![line(&mut head.iter().copied())];
     lines.extend(rows.iter().map(|row| line(&mut row.iter().map(String::as_str))));
     lines.join("\n")
+}
+
+/// Formats the fields of an entry as pairs `name=value`.
+pub(crate) fn fields(fields: &[(Bytes, Bytes)]) -> String {
+    let pairs = fields.iter().map(|(name, value)| format!("{}={}", word(name), word(value)));
+    pairs.collect::<Vec<_>>().join(" ")
 }
 
 /// Formats a name or value as one word. Special characters are escaped as in Rust.

@@ -12,6 +12,13 @@ pub(crate) enum ValueError {
     Size,
     #[error("{0}, an age such as 2h, or a UTC time such as 2026-01-31T12:00:00Z")]
     Position(#[source] EntryIdError),
+    #[error(
+        "write a UTC time such as 2026-01-31T12:00:00Z, or milliseconds since 1970; a delay such as \
+         1h goes with --in"
+    )]
+    Time,
+    #[error("write a percentage from 0 to 100")]
+    Percent,
     #[error("must be `tab` or a single ASCII character")]
     Separator,
     #[error("must be a WHATWG name such as windows-1252, shift_jis, utf-16le")]

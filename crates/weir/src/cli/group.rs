@@ -7,12 +7,15 @@ use clap::{ArgGroup, Args, Subcommand};
 use weir_client::EntryId;
 
 use super::connection::Common;
-use super::values::duration;
+use super::values::{duration, percent};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     Ls(List),
     Policy(Policy),
+    Pause(Pause),
+    Resume(Resume),
+    Holds(Holds),
     Pending(Pending),
     Requeue(Requeue),
     Redrive(Redrive),
@@ -29,7 +32,7 @@ pub(crate) struct Names {
     pub(crate) group: String,
 }
 
-/// List groups with their lag, pending entries and dead letters.
+/// List groups with their lag, pending and blocked entries, dead letters and pauses.
 #[derive(Args, Debug)]
 pub(crate) struct List {
     /// Only the groups of this stream.
@@ -39,7 +42,7 @@ pub(crate) struct List {
     pub(crate) common: Common,
 }
 
-/// Show or change when a group delivers entries again, and when it gives them up.
+/// Show or change in which order a group delivers entries, when again, and when it gives them up.
 ///
 /// Settings that are not named stay as they are. A new policy begins with --ack-wait 30s.
 #[derive(Args, Debug)]
@@ -75,6 +78,54 @@ pub(crate) struct PolicyChanges {
     /// Keep retention from removing entries that the group still needs.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     pub(crate) protect: Option<bool>,
+    /// Deliver the entries that have the same value in this field one at a time, in their order.
+    #[arg(long, value_name = "FIELD", value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) order_by: Option<String>,
+    /// Remove --order-by.
+    #[arg(long, conflicts_with = "order_by")]
+    pub(crate) unordered: bool,
+    /// Deliver no new entries while this many are pending; 0 is no limit.
+    #[arg(long, value_name = "ENTRIES")]
+    pub(crate) max_pending: Option<u64>,
+    /// Spread the delays of --backoff by this share, such as 20%; 0 is none.
+    #[arg(long, value_name = "PERCENT", value_parser = percent)]
+    pub(crate) jitter: Option<u8>,
+}
+
+/// Stop the deliveries of a group. Its workers find nothing, and can finish what they have.
+#[derive(Args, Debug)]
+pub(crate) struct Pause {
+    #[command(flatten)]
+    pub(crate) names: Names,
+    /// End the pause after this time, such as 10m [default: at `weir group resume`].
+    #[arg(long = "for", value_name = "DURATION", value_parser = duration)]
+    pub(crate) duration: Option<Duration>,
+    #[command(flatten)]
+    pub(crate) common: Common,
+}
+
+/// End the pause of a group.
+#[derive(Args, Debug)]
+pub(crate) struct Resume {
+    #[command(flatten)]
+    pub(crate) names: Names,
+    #[command(flatten)]
+    pub(crate) common: Common,
+}
+
+/// Show what holds a group back: a pause, its pending entries, and the keys that block most.
+///
+/// With --order-by in the policy, an entry is blocked while an earlier one of its key is pending.
+#[derive(Args, Debug)]
+pub(crate) struct Holds {
+    #[command(flatten)]
+    pub(crate) names: Names,
+    /// List at most this many keys, up to 1000.
+    #[arg(long, short = 'n', value_name = "KEYS", default_value_t = 10)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=1000))]
+    pub(crate) limit: u32,
+    #[command(flatten)]
+    pub(crate) common: Common,
 }
 
 /// Selects pending entries.

@@ -6,6 +6,7 @@ use clap::{ArgGroup, Args, Subcommand};
 use weir_client::EntryId;
 
 use super::connection::Common;
+use super::defaults;
 use super::values::{duration, position, size};
 
 #[derive(Debug, Subcommand)]
@@ -13,6 +14,11 @@ pub(crate) enum Command {
     Ls(List),
     Set(Set),
     Trim(Trim),
+    Scheduled(Scheduled),
+    Unschedule(Unschedule),
+    /// Set retention and idle time for all streams under a key prefix.
+    #[command(subcommand)]
+    Defaults(defaults::Command),
 }
 
 /// List streams with their length, size and retention.
@@ -60,6 +66,36 @@ pub(crate) struct Trim {
     /// Remove the entries before an id, an age such as 2h, or a UTC time such as 2026-01-31T12:00:00Z.
     #[arg(long, value_name = "ID", group = "keep", value_parser = |text: &str| position(text, 0))]
     pub(crate) before: Option<EntryId>,
+    #[command(flatten)]
+    pub(crate) common: Common,
+}
+
+/// List the entries that `weir append --in` has scheduled, in the order in which they are due.
+///
+/// Prints one entry per line: its due time in UTC, its name, then its names and values.
+#[derive(Args, Debug)]
+pub(crate) struct Scheduled {
+    /// The stream's key.
+    #[arg(long, short, value_name = "KEY")]
+    pub(crate) stream: String,
+    /// List at most this many entries.
+    #[arg(long, short = 'n', value_name = "ENTRIES")]
+    pub(crate) limit: Option<usize>,
+    #[command(flatten)]
+    pub(crate) common: Common,
+}
+
+/// Cancel scheduled entries.
+///
+/// Exit code 1: a name had no entry. It may have been due, and then it was appended.
+#[derive(Args, Debug)]
+pub(crate) struct Unschedule {
+    /// The stream's key.
+    #[arg(long, short, value_name = "KEY")]
+    pub(crate) stream: String,
+    /// The names of the entries.
+    #[arg(value_name = "NAME", required = true)]
+    pub(crate) names: Vec<String>,
     #[command(flatten)]
     pub(crate) common: Common,
 }

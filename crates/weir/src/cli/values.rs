@@ -1,6 +1,6 @@
-//! Parsers for the values of arguments: durations, sizes, and positions in a stream.
+//! Parsers for the values of arguments: durations, times, sizes, and positions in a stream.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use base::{Clock, SystemClock};
 use weir_client::EntryId;
@@ -14,6 +14,21 @@ pub(crate) fn duration(text: &str) -> Result<Duration, ValueError> {
 pub(crate) fn size(text: &str) -> Result<u64, ValueError> {
     let size: bytesize::ByteSize = text.parse().map_err(|_| ValueError::Size)?;
     Ok(size.as_u64())
+}
+
+/// Parses a share such as `20` or `20%`.
+pub(crate) fn percent(text: &str) -> Result<u8, ValueError> {
+    let number = text.strip_suffix('%').unwrap_or(text).parse().ok();
+    number.filter(|percent| *percent <= 100).ok_or(ValueError::Percent)
+}
+
+/// Parses milliseconds since 1970, or a UTC time.
+pub(crate) fn time(text: &str) -> Result<SystemTime, ValueError> {
+    let time = match text.parse() {
+        Ok(ms) => UNIX_EPOCH.checked_add(Duration::from_millis(ms)),
+        Err(_) => humantime::parse_rfc3339_weak(text).ok(),
+    };
+    time.ok_or(ValueError::Time)
 }
 
 /// Parses an id, or a time that gets the sequence number `seq`.
@@ -47,6 +62,17 @@ pub(crate) fn ms(duration: Duration) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_time_is_never_taken_from_a_delay_or_another_zone() {
+        let minute = Ok(UNIX_EPOCH + Duration::from_secs(60));
+        for text in ["60000", "1970-01-01T00:01:00Z", "1970-01-01 00:01:00"] {
+            assert_eq!(time(text), minute, "{text}");
+        }
+        for text in ["", "1h", "12:00", "2026-01-31", "2026-01-31T12:00:00+02:00"] {
+            assert_eq!(time(text), Err(ValueError::Time), "{text}");
+        }
+    }
 
     #[test]
     fn a_position_is_an_id_an_age_or_a_time() {

@@ -1,10 +1,12 @@
 //! `weir append`: appends one entry from the arguments or many from stdin.
 
+mod atomic;
 mod csv;
 mod decode;
 mod error;
 mod input;
 mod json;
+mod later;
 mod limits;
 mod record;
 
@@ -21,19 +23,23 @@ use crate::command_error::CommandError;
 use crate::out;
 use crate::runtime::block_on;
 use record::Place;
+use server::entry_json::Fields;
 
 pub(crate) fn run(args: &cli::Append) -> Result<(), CommandError> {
+    let fields = fields_in_arguments(args)?;
     block_on(async {
         let client = cluster::connect(&args.cluster).await?;
-        if args.fields.is_empty() {
-            append_input(&client, args).await
-        } else {
-            append_arguments(&client, args).await
+        match (args.later.when(), fields) {
+            (Some(when), fields) => later::run(&client, args, when, fields).await,
+            (None, fields) if args.together.atomic => atomic::run(&client, args, fields).await,
+            (None, Some(fields)) => append_one(&client, args, fields).await,
+            (None, None) => append_input(&client, args).await,
         }
     })
 }
 
-async fn append_arguments(client: &Client, args: &cli::Append) -> Result<(), CommandError> {
+/// `None` if the entries come from stdin.
+fn fields_in_arguments(args: &cli::Append) -> Result<Option<Fields>, CommandError> {
     let (pairs, rest) = args.fields.as_chunks::<2>();
     if let [name] = rest {
         return Err(CommandError::request(format!(
@@ -41,7 +47,15 @@ async fn append_arguments(client: &Client, args: &cli::Append) -> Result<(), Com
         )));
     }
     let fields = pairs.iter().map(|[name, value]| (name.clone().into(), value.clone().into()));
-    let append = Append { fields: fields.collect(), ..template(args) };
+    Ok((!pairs.is_empty()).then(|| fields.collect()))
+}
+
+async fn append_one(
+    client: &Client,
+    args: &cli::Append,
+    fields: Fields,
+) -> Result<(), CommandError> {
+    let append = Append { fields, ..template(args) };
     let appended = cluster::report_delay(client.append(append), cluster::obstacle(client)).await;
     let id = appended.map_err(|error| cluster::failed(&args.cluster, &error))?;
     out::print(id);
@@ -197,8 +211,7 @@ impl FailedRange {
             (Place::Listed(first), Place::Listed(last)) if first != last => {
                 format!("entries {first} to {last} of the list")
             }
-            (Place::Line(line), _) => format!("line {line}"),
-            (Place::Listed(number), _) => format!("entry {number} of the list"),
+            (place, _) => place.to_string(),
         };
         match self.error {
             Error::Unknown(_) => format!("{place} may or may not have been appended"),

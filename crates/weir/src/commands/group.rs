@@ -1,10 +1,13 @@
-//! `weir group`: lists groups and their pending entries, sets policies, requeues and redrives.
+//! `weir group`: lists groups and their pending entries, sets policies, pauses, requeues and redrives.
 
+mod holds;
 mod rows;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
-use weir_client::{Client, ConsumerGroup, Detail, Error, Policy, Position, Redriven, limits};
+use weir_client::{
+    Client, ConsumerGroup, Controls, Detail, Error, Policy, Position, Redriven, limits,
+};
 
 use super::cluster::with_client;
 use super::listing;
@@ -20,6 +23,15 @@ pub(crate) fn run(command: &Command) -> Result<(), CommandError> {
         }
         Command::Policy(args) => {
             with_group(&args.common, &args.names, async |it| policy(it, args).await)
+        }
+        Command::Pause(args) => {
+            with_group(&args.common, &args.names, async |it| holds::pause(it, args).await)
+        }
+        Command::Resume(args) => {
+            with_group(&args.common, &args.names, async |it| holds::resume(it, args).await)
+        }
+        Command::Holds(args) => {
+            with_group(&args.common, &args.names, async |it| holds::show(it, args).await)
         }
         Command::Requeue(args) => {
             with_group(&args.common, &args.names, async |it| requeue(it, args).await)
@@ -79,6 +91,7 @@ fn changed(mut policy: Policy, args: &cli::Policy) -> Result<Policy, Error> {
     policy.ack_wait = changes.ack_wait.or(policy.ack_wait).filter(|wait| !wait.is_zero());
     policy.backoff = changes.backoff.clone().unwrap_or(policy.backoff);
     policy.protect = changes.protect.unwrap_or(policy.protect);
+    policy.controls = changed_controls(policy.controls.unwrap_or_default(), changes);
     let (count, stream) =
         policy.dead_letter.unwrap_or_else(|| (0, dead_letter_key(&args.names.stream)));
     policy.dead_letter = match (changes.max_deliver.unwrap_or(count), changes.dead_letter.clone()) {
@@ -90,6 +103,19 @@ fn changed(mut policy: Policy, args: &cli::Policy) -> Result<Policy, Error> {
         (count, named) => Some((count, named.map_or(stream, Bytes::from))),
     };
     Ok(policy)
+}
+
+/// `None` if no control is named, so that the group keeps those that it has at that moment.
+fn changed_controls(mut controls: Controls, changes: &cli::PolicyChanges) -> Option<Controls> {
+    let cli::PolicyChanges { order_by, unordered, max_pending, jitter, .. } = changes;
+    if order_by.is_none() && !unordered && max_pending.is_none() && jitter.is_none() {
+        return None;
+    }
+    let kept_order = if *unordered { None } else { controls.order_by };
+    controls.order_by = order_by.clone().map(Bytes::from).or(kept_order);
+    controls.pending_max = max_pending.or(controls.pending_max).filter(|max| *max > 0);
+    controls.jitter_percent = jitter.unwrap_or(controls.jitter_percent);
+    Some(controls)
 }
 
 /// A key in the slot of `stream`, which may have a tag in braces already.

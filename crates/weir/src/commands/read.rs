@@ -9,7 +9,7 @@ use super::cluster;
 use super::progress::Progress;
 use crate::cli;
 use crate::command_error::CommandError;
-use crate::out::word;
+use crate::out;
 use crate::runtime::block_on;
 use server::entry_json;
 
@@ -129,11 +129,7 @@ fn line(args: &cli::Read, entry: &Entry) -> Option<Vec<u8>> {
 
 /// Formats an entry as its id and `name=value` pairs. Special characters are escaped as in Rust.
 fn text(entry: &Entry) -> String {
-    let mut text = entry.id.to_string();
-    for (name, value) in &entry.fields {
-        text = format!("{text} {}={}", word(name), word(value));
-    }
-    text
+    format!("{} {}", entry.id, out::fields(&entry.fields))
 }
 
 #[cfg(test)]
@@ -148,7 +144,7 @@ mod tests {
         let fields = fields.map(|(name, value)| (name.into(), value.into())).to_vec();
         let entry = Entry { id: EntryId::new(1, 2), fields };
         assert_eq!(text(&entry), r#"1-2 a=1 b="two words" c="" d="x=y\n""#);
-        assert_eq!(word(&Bytes::from_static(b"\xff\x00")), r#""\xff\x00""#);
+        assert_eq!(out::word(&Bytes::from_static(b"\xff\x00")), r#""\xff\x00""#);
     }
 
     #[test]

@@ -1,5 +1,8 @@
 //! `weir stream`: lists streams, sets their retention, trims them.
 
+mod defaults;
+mod scheduled;
+
 use bytesize::ByteSize;
 use futures::StreamExt;
 use serde_json::{Value, json};
@@ -35,7 +38,16 @@ pub(crate) fn run(command: &Command) -> Result<(), CommandError> {
             listing::print_counts(&[("removed", removed)], args.common.json);
             Ok(())
         }),
+        Command::Scheduled(args) => {
+            with_client(&args.common.cluster, async |client| scheduled::list(client, args).await)
+        }
+        Command::Unschedule(args) => scheduled::cancel(args),
+        Command::Defaults(command) => defaults::run(command),
     }
+}
+
+fn retention_json(Retention { age, bytes, entries }: Retention) -> Value {
+    json!({ "age_ms": age.map(ms), "bytes": bytes, "entries": entries })
 }
 
 impl Row for StreamStatus {
@@ -65,14 +77,13 @@ impl Row for StreamStatus {
     }
 
     fn json(&self) -> Value {
-        let Retention { age, bytes, entries } = self.retention;
         json!({
             "stream": Text(&self.stream),
             "length": self.length,
             "bytes": self.bytes,
             "last_id": self.last_id.to_string(),
             "groups_count": self.groups_count,
-            "retention": { "age_ms": age.map(ms), "bytes": bytes, "entries": entries },
+            "retention": retention_json(self.retention),
         })
     }
 }

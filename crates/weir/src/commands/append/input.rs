@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader, Read};
 
 use bytes::Bytes;
-use futures::Stream;
+use futures::{Stream, StreamExt};
 use tokio::sync::mpsc;
 use weir_client::{Append, IdChoice};
 
@@ -14,6 +14,8 @@ use super::json::Json;
 use super::limits::ENTRY_BYTES_MAX;
 use super::record::{Place, Record, Records};
 use crate::cli;
+use crate::command_error::CommandError;
+use server::entry_json::Fields;
 
 /// The most entries that are read ahead of the appends.
 const AHEAD: usize = 1024;
@@ -36,6 +38,26 @@ pub(super) fn entries(
         Some((receiver.recv().await?, receiver))
     });
     (entries, error)
+}
+
+/// The fields of all entries of stdin, for a command that takes the whole input or nothing. There are
+/// from 1 to `count_max`; for more, the error has the text `too_many`.
+pub(super) async fn all(
+    args: &cli::Append,
+    count_max: usize,
+    too_many: &str,
+) -> Result<Vec<Fields>, CommandError> {
+    let refused = |text: &str| Err(CommandError::request(text).with_hint("nothing was changed"));
+    let (entries, mut error) = entries(args, Append::default());
+    let all: Vec<Fields> = entries.take(count_max + 1).map(|(_, it)| it.fields).collect().await;
+    if all.len() > count_max {
+        return refused(too_many);
+    }
+    match error.recv().await {
+        Some(error) => refused(&error.to_string()),
+        None if all.is_empty() => refused("the input has no entry"),
+        None => Ok(all),
+    }
 }
 
 /// Reads until stdin ends, an entry is invalid, or the receiver is dropped.

@@ -1,5 +1,7 @@
 //! An entry of the input, and the trait of the readers of input formats.
 
+use std::fmt;
+
 use weir_client::EntryId;
 
 use super::error::InputError;
@@ -12,6 +14,15 @@ pub(super) enum Place {
     Line(u64),
     /// Its number within a JSON list, which may be a single line.
     Listed(u64),
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Line(line) => write!(f, "line {line}"),
+            Self::Listed(number) => write!(f, "entry {number} of the list"),
+        }
+    }
 }
 
 /// An entry of the input.

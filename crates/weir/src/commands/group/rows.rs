@@ -4,6 +4,7 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 use weir_client::{GroupStatus, PendingEntry, Policy};
 
+use super::holds::{pause_left_ms, pause_text};
 use crate::cli::values::ms;
 use crate::commands::listing::{Row, duration, or_dash};
 use crate::out::word;
@@ -24,12 +25,20 @@ impl Row for (Bytes, GroupStatus) {
         "ack wait",
         "last delivered",
         "lost",
+        "blocked",
+        "paused",
     ];
     const EMPTY: &str = "no groups";
 
     fn cells(&self) -> Vec<String> {
         let (stream, group) = self;
         let policy = group.policy.as_ref();
+        let controls = policy.and_then(|policy| policy.controls.as_ref());
+        let is_ordered = controls.is_some_and(|controls| controls.order_by.is_some());
+        let pending = match controls.and_then(|controls| controls.pending_max) {
+            Some(max) if group.pending_count >= max => format!("{} (full)", group.pending_count),
+            Some(_) | None => group.pending_count.to_string(),
+        };
         let dead_letters = match policy.and_then(|policy| policy.dead_letter.as_ref()) {
             Some((_, key)) if group.dead_letter_blocked => {
                 format!("{} is a string or being restored", word(key))
@@ -41,11 +50,13 @@ impl Row for (Bytes, GroupStatus) {
             word(&group.name),
             group.consumers_count.to_string(),
             group.lag.to_string(),
-            group.pending_count.to_string(),
+            pending,
             dead_letters,
             or_dash(policy.and_then(|policy| policy.ack_wait).map(duration)),
             group.last_delivered_id.to_string(),
             or_dash((policy.is_some() || group.lost_count > 0).then_some(group.lost_count)),
+            or_dash(is_ordered.then_some(group.holds.blocked_count)),
+            or_dash(group.holds.pause.map(pause_text)),
         ]
     }
 
@@ -60,6 +71,9 @@ impl Row for (Bytes, GroupStatus) {
             "dead_letters_count": group.dead_letters_count,
             "dead_letter_blocked": group.dead_letter_blocked,
             "lost_count": group.lost_count,
+            "blocked_count": group.holds.blocked_count,
+            "paused": group.holds.pause.is_some(),
+            "pause_left_ms": pause_left_ms(group.holds.pause),
             "last_delivered_id": group.last_delivered_id.to_string(),
             "policy": group.policy.as_ref().map(Row::json),
         })
@@ -67,27 +81,45 @@ impl Row for (Bytes, GroupStatus) {
 }
 
 impl Row for Policy {
-    const HEAD: &[&str] = &["ack wait", "backoff", "max deliver", "dead letter", "protect"];
+    const HEAD: &[&str] = &[
+        "ack wait",
+        "backoff",
+        "max deliver",
+        "dead letter",
+        "protect",
+        "order by",
+        "max pending",
+        "jitter",
+    ];
     const EMPTY: &str = "no policy";
 
     fn cells(&self) -> Vec<String> {
         let backoff: Vec<String> = self.backoff.iter().copied().map(duration).collect();
+        let controls = self.controls.clone().unwrap_or_default();
+        let jitter = controls.jitter_percent;
         vec![
             or_dash(self.ack_wait.map(duration)),
             or_dash((!backoff.is_empty()).then(|| backoff.join(","))),
             or_dash(self.dead_letter.as_ref().map(|(count, _)| count)),
             or_dash(self.dead_letter.as_ref().map(|(_, key)| word(key))),
             self.protect.to_string(),
+            or_dash(controls.order_by.map(|field| word(&field))),
+            or_dash(controls.pending_max),
+            or_dash((jitter > 0).then(|| format!("{jitter}%"))),
         ]
     }
 
     fn json(&self) -> Value {
+        let controls = self.controls.clone().unwrap_or_default();
         json!({
             "ack_wait_ms": self.ack_wait.map(ms),
             "backoff_ms": self.backoff.iter().copied().map(ms).collect::<Vec<_>>(),
             "deliveries_max": self.dead_letter.as_ref().map(|(count, _)| count),
             "dead_letter_stream": self.dead_letter.as_ref().map(|(_, key)| Text(key)),
             "protect": self.protect,
+            "order_by": controls.order_by.as_ref().map(Text),
+            "pending_max": controls.pending_max,
+            "jitter_percent": controls.jitter_percent,
         })
     }
 }

@@ -1,0 +1,89 @@
+//! `weir append --in` and `--at`: schedules entries, and prints their names.
+
+use std::pin::pin;
+use std::time::{Duration, UNIX_EPOCH};
+
+use base::{Clock, SystemClock};
+use futures::StreamExt;
+use weir_client::{Client, Error, Schedule, When};
+
+use super::input;
+use crate::cli;
+use crate::command_error::CommandError;
+use crate::commands::cluster;
+use crate::out::{self, word};
+use server::entry_json::Fields;
+
+/// Schedules the entry of the arguments, or else those of stdin.
+pub(super) async fn run(
+    client: &Client,
+    args: &cli::Append,
+    when: When,
+    fields: Option<Fields>,
+) -> Result<(), CommandError> {
+    // A local time that is taken for UTC may have passed.
+    let now = UNIX_EPOCH + Duration::from_millis(SystemClock.wall_ms());
+    if args.later.at.is_some_and(|time| time < now) {
+        let now = humantime::format_rfc3339_seconds(now);
+        out::note(format!("the time of --at has passed, and is due at once: it is {now}"));
+    }
+    match fields {
+        Some(fields) => schedule(client, args, when, fields).await,
+        None if args.later.name.is_some() => {
+            let too_many = "--name is for one entry, but the input has more";
+            let mut entries = input::all(args, 1, too_many).await?;
+            schedule(client, args, when, entries.remove(0)).await
+        }
+        None => schedule_input(client, args, when).await,
+    }
+}
+
+/// Each entry waits for the one before it, so that they fall due in the order of the input.
+async fn schedule_input(
+    client: &Client,
+    args: &cli::Append,
+    when: When,
+) -> Result<(), CommandError> {
+    let (entries, mut input_error) = input::entries(args, Default::default());
+    let mut entries = pin!(entries);
+    while let Some((place, entry)) = entries.next().await {
+        let scheduled = schedule(client, args, when, entry.fields).await;
+        scheduled.map_err(|failed| failed.with_context(&place.to_string()))?;
+    }
+    input_error.recv().await.map_or(Ok(()), |error| Err(CommandError::request(error.to_string())))
+}
+
+async fn schedule(
+    client: &Client,
+    args: &cli::Append,
+    when: When,
+    fields: Fields,
+) -> Result<(), CommandError> {
+    let mut entry = Schedule::to(args.stream.clone(), when);
+    for (name, value) in fields {
+        entry = entry.field(name, value);
+    }
+    let entry = match args.later.name.clone() {
+        Some(name) if args.later.replace => entry.replacing(name),
+        Some(name) => entry.name(name),
+        None => entry,
+    };
+    match cluster::report_delay(client.schedule(entry), cluster::obstacle(client)).await {
+        Ok(name) => {
+            out::print(word(&name));
+            Ok(())
+        }
+        Err(error) => Err(failed(args, &error)),
+    }
+}
+
+fn failed(args: &cli::Append, error: &Error) -> CommandError {
+    let failed = cluster::failed(&args.cluster, error);
+    match error {
+        Error::Unknown(detail) if let Some(name) = detail.metadata.get("name") => {
+            let name = word(name.as_bytes());
+            failed.with_hint(&format!("until it is due, --name {name} schedules no second entry"))
+        }
+        _ => failed,
+    }
+}

@@ -1,0 +1,88 @@
+//! `weir group pause`, `resume` and `holds`.
+
+use serde_json::{Value, json};
+use weir_client::{BlockingKey, ConsumerGroup, Error, Holds, Pause};
+
+use crate::cli::group as cli;
+use crate::cli::values::ms;
+use crate::commands::listing::{self, Row, duration};
+use crate::out::{self, word};
+use server::entry_json::Text;
+
+pub(super) async fn pause(group: ConsumerGroup, args: &cli::Pause) -> Result<(), Error> {
+    let pause = args.duration.map_or(Pause::UntilResumed, Pause::For);
+    group.pause(pause).await?;
+    print_pause(Some(pause), args.common.json);
+    Ok(())
+}
+
+pub(super) async fn resume(group: ConsumerGroup, args: &cli::Resume) -> Result<(), Error> {
+    group.resume().await?;
+    print_pause(None, args.common.json);
+    Ok(())
+}
+
+pub(super) async fn show(group: ConsumerGroup, args: &cli::Holds) -> Result<(), Error> {
+    let status = group.status().await?;
+    let Holds { pause, blocked_count, blocking_keys, .. } = group.holds(args.limit).await?;
+    let pending_max = status.policy.and_then(|it| it.controls).and_then(|it| it.pending_max);
+    if args.common.json {
+        let mut line = pause_json(pause);
+        line["pending_count"] = status.pending_count.into();
+        line["pending_max"] = pending_max.into();
+        line["blocked_count"] = blocked_count.into();
+        line["blocking_keys"] = blocking_keys.iter().map(Row::json).collect();
+        out::print(line);
+        return Ok(());
+    }
+    print_pause(pause, false);
+    let limit = pending_max.map(|max| format!(" of at most {max}")).unwrap_or_default();
+    out::print(format!("pending: {}{limit}", status.pending_count));
+    out::print(format!("blocked: {blocked_count}"));
+    if !blocking_keys.is_empty() {
+        listing::print_rows(&blocking_keys, false);
+    }
+    Ok(())
+}
+
+fn print_pause(pause: Option<Pause>, json: bool) {
+    match json {
+        true => out::print(pause_json(pause)),
+        false => out::print(format!("paused: {}", pause.map_or("no".to_owned(), pause_text))),
+    }
+}
+
+pub(super) fn pause_text(pause: Pause) -> String {
+    match pause {
+        Pause::For(left) => format!("for {}", duration(left)),
+        Pause::UntilResumed => "until resumed".to_owned(),
+    }
+}
+
+fn pause_json(pause: Option<Pause>) -> Value {
+    json!({ "paused": pause.is_some(), "pause_left_ms": pause_left_ms(pause) })
+}
+
+pub(super) fn pause_left_ms(pause: Option<Pause>) -> Option<u64> {
+    match pause {
+        Some(Pause::For(left)) => Some(ms(left)),
+        Some(Pause::UntilResumed) | None => None,
+    }
+}
+
+impl Row for BlockingKey {
+    const HEAD: &[&str] = &["key", "pending entry", "blocked"];
+    const EMPTY: &str = "no blocking keys";
+
+    fn cells(&self) -> Vec<String> {
+        vec![word(&self.value), self.pending_id.to_string(), self.blocked_count.to_string()]
+    }
+
+    fn json(&self) -> Value {
+        json!({
+            "value": Text(&self.value),
+            "pending_id": self.pending_id.to_string(),
+            "blocked_count": self.blocked_count,
+        })
+    }
+}
