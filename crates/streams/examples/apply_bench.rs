@@ -2,13 +2,17 @@
 //!
 //! `cargo run --release -p streams --example apply_bench`
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
-use base::{EntryId, Incarnation, NodeId, thread_time};
+use base::{Entropy, EntryId, Incarnation, NodeId, SeededEntropy, thread_time};
 use bytes::Bytes;
 use streams::command::{
     Add, AddId, Command, GroupStart, Keep, ReadFrom, ReadGroup, References, Stamp, Trim,
 };
+use streams::controls::Controls;
+use streams::policy::Policy;
+use streams::reply::Reply;
 use streams::{Admit, Batch, CommandRun, NoBlocks, Origin, State, Texts};
 
 const ENTRIES: u64 = 1_000_000;
@@ -25,6 +29,8 @@ fn main() {
     add("add, MAXLEN 1000", 1, trim(false));
     whole_path();
     group();
+    work("read and ack, no order, an entry", None);
+    work("read and ack, ORDERBY, 1,000 keys, an entry", Some("key"));
 }
 
 #[expect(clippy::print_stdout, reason = "it is what the program is for")]
@@ -169,4 +175,43 @@ fn group() {
     });
     report("ack of 1", ENTRIES, elapsed);
     assert_ne!(hash, state.hash());
+}
+
+/// Ten workers take turns to acknowledge their ten entries and to read the next ones, until none is
+/// left. Each entry has one of 1,000 keys, at random.
+fn work(what: &str, order_by: Option<&'static str>) {
+    const KEYS: u64 = 1000;
+    const WORKERS: usize = 10;
+    let mut state = State::new();
+    let mut apply = |command: Command| {
+        state.apply(&NoBlocks, Stamp { now_ms: 1 }, &command).expect("no fault").reply
+    };
+    let key = Bytes::from_static(b"stream");
+    let group = Bytes::from_static(b"group");
+    let controls = Controls { order_by: order_by.map(Bytes::from), ..Controls::default() };
+    let policy = Box::new(Policy { ack_wait_ms: Some(1000), controls, ..Policy::default() });
+    let start = GroupStart::Last;
+    apply(Command::GroupEnsure { key: key.clone(), group: group.clone(), start, policy });
+    let random = SeededEntropy::new(1);
+    let payload = "x".repeat(PAYLOAD_BYTES);
+    for _ in 0..ENTRIES {
+        let fields = Texts::of(["key", &random.below(KEYS).to_string(), "payload", &payload]);
+        apply(Command::Add(Add { key: key.clone(), fields, ..Add::default() }));
+    }
+    let streams = vec![(key.clone(), ReadFrom::New)];
+    let read = ReadGroup { group: group.clone(), count: 10, streams, ..ReadGroup::default() };
+    let mut held = VecDeque::from(vec![Vec::new(); WORKERS]);
+    let mut acknowledged = 0;
+    let elapsed = timed(|| {
+        while acknowledged < ENTRIES {
+            let ids: Vec<EntryId> = held.pop_front().unwrap_or_default();
+            acknowledged += ids.len() as u64;
+            apply(Command::Ack { key: key.clone(), group: group.clone(), ids });
+            held.push_back(match apply(Command::ReadGroup(read.clone())) {
+                Reply::Streams(found) => found[0].1.iter().map(|entry| entry.id).collect(),
+                _ => Vec::new(),
+            });
+        }
+    });
+    report(what, ENTRIES, elapsed);
 }

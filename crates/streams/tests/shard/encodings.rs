@@ -135,7 +135,7 @@ fn a_decoded_batch_consists_of_slices_of_its_bytes() {
 }
 
 /// The checkpoints that must stay readable.
-const CHECKPOINTS: [&str; 12] = [
+const CHECKPOINTS: [&str; 13] = [
     "checkpoint.txt",
     // Version 1 of groups, which contains their consumers.
     "checkpoint_consumers_inside.txt",
@@ -147,6 +147,7 @@ const CHECKPOINTS: [&str; 12] = [
     "checkpoint_strings.txt",
     "checkpoint_tokens.txt",
     "checkpoint_strict.txt",
+    "checkpoint_controls.txt",
     "checkpoint_paged.txt",
     "checkpoint_scheduled.txt",
 ];
@@ -162,6 +163,7 @@ fn checkpoints() {
     check_checkpoint("checkpoint_strings.txt", samples::strings::state());
     check_checkpoint("checkpoint_tokens.txt", samples::deliveries::state());
     check_checkpoint("checkpoint_strict.txt", samples::strict::state());
+    check_checkpoint("checkpoint_controls.txt", samples::controls::state());
     check_checkpoint("checkpoint_paged.txt", samples::paged::state());
     check_checkpoint("checkpoint_scheduled.txt", samples::scheduled::state());
 }
@@ -220,6 +222,7 @@ fn a_damaged_checkpoint_is_a_fault_or_another_state_but_no_panic() {
     for name in ["checkpoint.txt", "checkpoint_marked.txt", "checkpoint_policies.txt"] {
         damaged_checkpoints(name);
     }
+    damaged_checkpoints("checkpoint_controls.txt");
 }
 
 fn damaged_checkpoints(name: &str) {

@@ -3,9 +3,11 @@
 
 #![expect(clippy::unwrap_used, reason = "in a test it is an assertion")]
 
+mod controls;
 mod costs;
 mod encodings;
 mod eviction;
+mod ordering;
 mod paged_sequences;
 mod paging;
 mod plain;

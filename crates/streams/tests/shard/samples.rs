@@ -1,6 +1,7 @@
 //! Samples of every type that is encoded.
 
 mod console;
+pub(crate) mod controls;
 pub(crate) mod deliveries;
 pub(crate) mod keys;
 mod moves;

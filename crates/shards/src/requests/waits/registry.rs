@@ -129,7 +129,7 @@ impl Registry {
     }
 
     /// Wakes readers for which an entry has been pending for long enough by now: by their CLAIM, or
-    /// by the policy of their group.
+    /// by the policy of their group. Also those of a group whose pause is over.
     pub(crate) fn time_passed(&mut self, state: &State, now_ms: u64) {
         if state.has_upkeep() {
             let is_due = |(key, group): &&QueueName| {
@@ -313,8 +313,10 @@ fn entries_wanted(query: &Query) -> u64 {
 mod tests {
     use base::EntryId;
     use streams::command::{
-        Add, AddId, Command, GroupStart, ReadFrom, ReadGroup, ReadLimits, Stamp,
+        Add, AddId, Command, GroupStart, ReadFrom, ReadGroup, ReadLimits, References, Stamp,
     };
+    use streams::controls::{Controls, Pause};
+    use streams::delivery::{Action, Fetch, Token};
     use streams::policy::{DeadLetter, Policy};
     use streams::query::After;
     use streams::{NoBlocks, Rules, Texts};
@@ -346,6 +348,19 @@ mod tests {
                 entries_read: None,
             });
             shard
+        }
+
+        fn with_controls(controls: Controls) -> Self {
+            let mut shard = Self::with_group();
+            shard.state.adopt_rules(Rules::Paged);
+            let dead_letter = Some(DeadLetter { deliveries_max: 5, key: key("{s}:dead") });
+            let policy = Some(Box::new(Policy { dead_letter, controls, ..Policy::default() }));
+            shard.apply(&Command::SetPolicy { key: key("s"), group: key("g"), policy });
+            shard
+        }
+
+        fn pause(&mut self, pause: Pause) {
+            self.apply(&Command::Pause { key: key("s"), group: key("g"), pause });
         }
 
         fn add_entry(&mut self, stream: &'static str, ms: u64) {
@@ -585,6 +600,89 @@ mod tests {
         assert_eq!(shard.woken(), [2, 3]);
         shard.waits.time_passed(&shard.state, 101);
         assert_eq!(shard.woken(), [], "both are promised");
+    }
+
+    /// All entries of these tests have the same value in this field.
+    fn ordered() -> Controls {
+        Controls { order_by: Some(key("f")), ..Controls::default() }
+    }
+
+    /// The commands that take the entry 1-0, with the shard's first token, off the pending list.
+    fn ways_to_finish() -> Vec<Command> {
+        let id = EntryId::new(1, 0);
+        let settle = |action| Command::Settle {
+            key: key("s"),
+            group: key("g"),
+            settlements: vec![(Token { id, number: 1 }, action)],
+        };
+        let references = References::Acked;
+        vec![
+            Command::Ack { key: key("s"), group: key("g"), ids: vec![id] },
+            settle(Action::Ack),
+            settle(Action::DeadLetter { reason: key("bad") }),
+            Command::AckDelete { key: key("s"), group: key("g"), ids: vec![id], references },
+            Command::DeleteWith { key: key("s"), ids: vec![id], references: References::Delete },
+        ]
+    }
+
+    #[test]
+    fn whatever_finishes_an_entry_that_holds_others_back_wakes_one_reader() {
+        let limited = Controls { pending_max: Some(1), ..Controls::default() };
+        for controls in [ordered(), limited] {
+            for finish in ways_to_finish() {
+                let mut shard = Shard::with_controls(controls.clone());
+                (1..=3).for_each(|ms| shard.add_entry("s", ms));
+                shard.apply(&Command::Fetch(Fetch {
+                    key: key("s"),
+                    group: key("g"),
+                    consumer: key("c"),
+                    entries_max: 10,
+                    bytes_max: u64::MAX,
+                    defers_last: false,
+                }));
+                (1..=2).for_each(|id| shard.wait(id, in_group(1)));
+                assert_eq!(shard.woken(), [], "{controls:?}");
+                shard.apply(&finish);
+                assert_eq!(shard.woken(), [1], "{controls:?}: {finish:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_reader_whose_read_only_blocked_entries_is_woken_until_none_is_ahead() {
+        let mut shard = Shard::with_controls(ordered());
+        shard.add_entry("s", 1);
+        shard.apply(&Command::ReadGroup(read("c", 1)));
+        (0..=streams::limits::ORDER_SCAN_MAX).for_each(|at| shard.add_entry("s", 2 + at));
+        shard.wait(1, in_group(1));
+        for _ in 0..2 {
+            assert_eq!(shard.woken(), [1]);
+            shard.apply(&Command::ReadGroup(read("c", 1)));
+            shard.waits.resume(&shard.state, (NodeId(1), 1));
+        }
+        shard.waits.time_passed(&shard.state, 1000);
+        assert_eq!(shard.woken(), []);
+    }
+
+    #[test]
+    fn the_readers_of_a_paused_group_sleep_until_it_is_resumed_or_its_time_is_over() {
+        for is_resumed in [true, false] {
+            let mut shard = Shard::with_group();
+            shard.add_entry("s", 1);
+            shard.apply(&Command::ReadGroup(read("c", 1)));
+            shard.pause(Pause::ForMs(100));
+            shard.wait(1, in_group(1));
+            shard
+                .wait(2, Query::WouldDeliver(ReadGroup { claim_idle_ms: Some(0), ..read("d", 1) }));
+            shard.add_entry("s", 2);
+            shard.waits.time_passed(&shard.state, 100);
+            assert_eq!(shard.woken(), [], "paused at 1");
+            match is_resumed {
+                true => shard.pause(Pause::None),
+                false => shard.waits.time_passed(&shard.state, 101),
+            }
+            assert_eq!(shard.woken(), [1]);
+        }
     }
 
     #[test]

@@ -1,0 +1,284 @@
+//! Random use of a group with ORDERBY, MAXPENDING and pauses, beside a plain model. Two replicas
+//! take part, of which one is saved, evicted and loaded. Both go through backups.
+
+mod model;
+
+use base::{Entropy, EntryId, SeededEntropy};
+use streams::command::{Command, Stamp};
+use streams::query::Query;
+use streams::reply::{Entry, Reply};
+use streams::{Rules, Undelivered, UpkeepPosition};
+
+use self::model::{Model, Pending, Value};
+use crate::script::{Request, Words, command};
+use crate::stored::Stored;
+
+const FIELDS: [&str; 2] = ["k", "j"];
+const KEYS: u64 = 4;
+
+/// A group gives up only what is rejected, and delivers again only what is given back.
+const POLICY: &str = "maxdeliver 100 deadletter {s}:dead";
+
+struct Test {
+    replicas: [Stored; 2],
+    model: Model,
+    random: SeededEntropy,
+    /// Each step has a time of its own, which is also the id of an entry that it adds.
+    now_ms: u64,
+    paused_until_ms: u64,
+    /// The id of each dead letter, and that of its entry.
+    dead: Vec<(u64, u64)>,
+}
+
+fn empty_shard() -> Stored {
+    let mut shard = Stored::default();
+    shard.state.adopt_rules(Rules::Paged);
+    shard.apply(Stamp::default(), &command("set 1 entries 3"));
+    shard
+}
+
+impl Test {
+    fn new(seed: u64) -> Self {
+        let mut test = Self {
+            replicas: [empty_shard(), empty_shard()],
+            model: Model::default(),
+            random: SeededEntropy::new(seed),
+            now_ms: 1,
+            paused_until_ms: 0,
+            dead: Vec::new(),
+        };
+        test.run(&format!("ensure s g 0 {POLICY}"));
+        test.run("xgroup createconsumer s g ann");
+        test.set_policy();
+        test
+    }
+
+    fn stamp(&self) -> Stamp {
+        Stamp { now_ms: self.now_ms }
+    }
+
+    fn run(&mut self, line: &str) -> Reply<Entry> {
+        self.apply(&command(line))
+    }
+
+    /// Applies a command to both replicas. If it gives blocked readers work, it must have an event.
+    fn apply(&mut self, command: &Command) -> Reply<Entry> {
+        let stamp = self.stamp();
+        let had_work = self.has_work();
+        let (reply, events) = self.replicas[0].apply_with_events(stamp, command);
+        let other = self.replicas[1].apply_with_events(stamp, command);
+        assert_eq!((&reply, &events), (&other.0, &other.1), "{command:?}");
+        assert!(!matches!(reply, Reply::Refused(_)), "{command:?}: {reply:?}");
+        let wakes = events.iter().any(|event| event.key() == "s");
+        assert!(had_work || !self.has_work() || wakes, "no wake-up after {command:?}");
+        reply
+    }
+
+    fn ask(&self, line: &str) -> Reply<Entry> {
+        let Request::Query(query) = Words::new(line).request() else { panic!("{line}") };
+        self.replicas[0].answer(self.stamp(), &query)
+    }
+
+    /// Whether the leader would wake a reader.
+    fn has_work(&self) -> bool {
+        let found = self.replicas[0].state.undelivered(b"s", b"g", self.now_ms, 10);
+        found != Undelivered::Entries { new: 0, due: 0, last: 0 }
+    }
+
+    fn is_paused(&self) -> bool {
+        self.now_ms < self.paused_until_ms
+    }
+
+    fn any<'a>(&self, ids: impl ExactSizeIterator<Item = &'a u64>) -> Option<u64> {
+        let at = self.random.below(ids.len().max(1) as u64);
+        ids.copied().nth(at as usize)
+    }
+
+    fn step(&mut self) {
+        self.now_ms += 1;
+        match self.random.below(100) {
+            0..30 => self.add(),
+            30..52 => self.read(),
+            52..68 => self.acknowledge(),
+            68..75 => self.give_back(),
+            75..78 => self.redrive(),
+            78..82 => self.remove(),
+            82..84 => self.force(),
+            84..86 => self.seek(),
+            86..89 => self.set_policy(),
+            89 => self.pause(),
+            90..93 => self.compare_keys(),
+            93..96 => self.replicas[1].evict_streams(),
+            96..99 => self.replicas[1].reload(),
+            _ => self.restore(),
+        }
+        self.compare();
+    }
+
+    fn add(&mut self) {
+        let values: [Value; 2] = FIELDS.map(|_| self.random.below(KEYS + 1).checked_sub(1));
+        let field = |(name, value): (&str, Value)| Some(format!(" {name} {}", value?));
+        let fields: String = FIELDS.into_iter().zip(values).filter_map(field).collect();
+        self.run(&format!("xadd s {} f v{fields}", self.now_ms));
+        self.model.entries.insert(self.now_ms, values);
+    }
+
+    fn read(&mut self) {
+        let count = 1 + self.random.below(4) as usize;
+        let no_ack = self.random.below(8) == 0;
+        let option = if no_ack { "noack" } else { "" };
+        let read = format!("group g ann count {count} {option} streams s >");
+        let would = format!("would {read}");
+        let is_proposed = self.ask(&would) != Reply::Count(0);
+        assert!(no_ack || is_proposed == self.has_work());
+        let delivered: Vec<u64> = match self.run(&format!("xreadgroup {read}")) {
+            Reply::Streams(streams) => streams[0].1.iter().map(|entry| entry.id.ms).collect(),
+            _ => Vec::new(),
+        };
+        let expected = if self.is_paused() { Vec::new() } else { self.model.read(count, no_ack) };
+        assert_eq!(delivered, expected);
+        match delivered.is_empty() {
+            true => assert_eq!(self.ask(&would), Reply::Count(0), "a reader would spin"),
+            false => assert!(is_proposed, "the leader would have answered with nothing"),
+        }
+    }
+
+    fn acknowledge(&mut self) {
+        let Some(id) = self.any(self.model.pending.keys()) else { return };
+        assert_eq!(self.run(&format!("xack s g {id}")), Reply::Count(1));
+        self.model.pending.remove(&id);
+    }
+
+    fn give_back(&mut self) {
+        let Some(id) = self.any(self.model.pending.keys()) else { return };
+        let may_reject = self.model.entries.contains_key(&id) && !self.is_paused();
+        if may_reject && self.random.below(2) == 0 {
+            self.run(&format!("xnack s g fatal {id}"));
+            self.model.pending.remove(&id);
+            self.dead.push((self.now_ms, id));
+        } else {
+            self.run(&format!("xnack s g silent {id}"));
+            self.model.pending.get_mut(&id).unwrap().due_ms = Some(self.now_ms);
+        }
+    }
+
+    fn redrive(&mut self) {
+        let Some((letter, id)) = self.dead.pop() else { return };
+        self.run(&format!("xredrive {{s}}:dead {letter}"));
+        if self.model.entries.contains_key(&id) {
+            self.model.redrive(id, self.now_ms);
+        }
+    }
+
+    fn remove(&mut self) {
+        // The model knows each key at once, the group only once it has read the entry.
+        self.upkeep();
+        let Some(id) = self.any(self.model.entries.keys()) else { return };
+        let before = self.model.entries.range(..id).map(|(id, _)| *id);
+        let acknowledged = before.clone().filter(|id| !self.model.needs(*id));
+        let (line, removed) = match self.random.below(8) {
+            0 => (format!("xtrim s minid {id}"), before.collect()),
+            1..4 => (format!("xtrim s minid {id} acked"), acknowledged.collect()),
+            4..6 => (format!("xdel s {id}"), vec![id]),
+            _ => return self.remove_with_references(),
+        };
+        assert_eq!(self.run(&line), Reply::Count(removed.len() as u64), "{line}");
+        removed.into_iter().for_each(|id| self.model.remove(id));
+    }
+
+    /// Deletes a pending entry, which may be gone already.
+    fn remove_with_references(&mut self) {
+        let Some(id) = self.any(self.model.pending.keys()) else { return };
+        self.run(&format!("xdelex s delref {id}"));
+        self.model.remove(id);
+        self.model.lose_pending(id);
+    }
+
+    fn force(&mut self) {
+        let Some(id) = self.any(self.model.entries.keys()) else { return };
+        self.run(&format!("xclaim s g ann 0 {id} force justid"));
+        self.model.blocked.remove(&id);
+        self.model.pending.insert(id, Pending::default());
+    }
+
+    fn seek(&mut self) {
+        let Some(id) = self.any(self.model.entries.keys()) else { return };
+        self.run(&format!("xgroup setid s g {id}"));
+        self.model.seek(id);
+    }
+
+    fn set_policy(&mut self) {
+        let field = [Some(0), Some(0), Some(1), None][self.random.below(4) as usize];
+        let pending_max = [None, None, Some(3), Some(6)][self.random.below(4) as usize];
+        let order = field.map_or_else(String::new, |at| format!("orderby {}", FIELDS[at]));
+        let limit = pending_max.map_or_else(String::new, |max| format!("maxpending {max}"));
+        self.run(&format!("xgroup setpolicy s g {POLICY} {order} {limit}"));
+        self.model.set_field(field);
+        self.model.pending_max = pending_max;
+    }
+
+    fn pause(&mut self) {
+        let ms = self.random.below(30);
+        self.run(&format!("xgroup pause s g for {ms}"));
+        self.paused_until_ms = self.now_ms + ms;
+    }
+
+    fn upkeep(&mut self) {
+        let mut position = UpkeepPosition::default();
+        loop {
+            let leader = &self.replicas[0];
+            let commands = leader.state.search_upkeep(leader, self.stamp(), &mut position).unwrap();
+            if commands.is_empty() {
+                return self.model.upkeep();
+            }
+            commands.iter().for_each(|command| drop(self.apply(command)));
+        }
+    }
+
+    fn restore(&mut self) {
+        let pieces = self.replicas[1].export();
+        self.replicas = [empty_shard(), empty_shard()];
+        for piece in pieces {
+            assert_eq!(self.apply(&Command::Restore { attempt: 1, piece }), Reply::Count(1));
+        }
+    }
+
+    fn compare_keys(&mut self) {
+        self.upkeep();
+        let Reply::Holds(holds) = self.ask("xholds s g") else { panic!() };
+        assert!(holds.blocking.is_sorted_by(|one, next| one.blocked_count >= next.blocked_count));
+        let found = holds.blocking.iter().map(|key| (key.pending.ms, key.blocked_count));
+        assert_eq!(self.model.blocking(), found.collect());
+    }
+
+    fn compare(&self) {
+        assert_eq!(self.replicas[0].state.hash(), self.replicas[1].state.hash());
+        let Reply::Pending(pending) = self.ask("xpending s g - + 1000") else { panic!() };
+        let expected = self.model.pending.keys().map(|ms| EntryId::new(*ms, 0));
+        assert_eq!(Vec::from_iter(pending.iter().map(|it| it.id)), Vec::from_iter(expected));
+        let Reply::Holds(holds) = self.ask("xholds s g count 0") else { panic!() };
+        assert_eq!(holds.blocked_count, self.model.blocked.len() as u64);
+        let query = Query::GroupPage { key: "s".into(), from: "".into(), count: 1 };
+        let Reply::GroupPage(page) = self.replicas[0].answer(self.stamp(), &query) else {
+            panic!()
+        };
+        let group = &page.items[0];
+        assert_eq!(group.info.last_delivered_id.ms, self.model.position);
+        assert_eq!(group.lost_count, self.model.lost_count() as u64);
+        let ahead = self.model.entries.range(self.model.position + 1..).count() as u64;
+        assert_eq!(group.info.lag.or(group.info.unread), Some(ahead + holds.blocked_count));
+    }
+}
+
+#[test]
+fn random_use_of_a_group_with_controls_agrees_with_a_plain_model() {
+    let mut blocked_max = 0;
+    for seed in 0..extent::of(25, 3_000) {
+        let mut test = Test::new(seed);
+        for _ in 0..400 {
+            test.step();
+            blocked_max = blocked_max.max(test.model.blocked.len());
+        }
+    }
+    assert!(blocked_max > 10, "{blocked_max}");
+}
