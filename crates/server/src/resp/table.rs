@@ -11,9 +11,9 @@ use crate::resp::commands::wait::WaitRequest;
 use crate::resp::commands::xread::MayBlock;
 use crate::resp::commands::{
     acl, client, cluster, config, connection, expire, info, keys, latency, multi, object, pubsub,
-    rename, scan, script, sentinel, server, set, slowlog, string, wait, xack, xadd, xautoclaim,
-    xcfgset, xclaim, xdel, xdelex, xgroup, xgroup_policy, xinfo, xlen, xnack, xpending, xrange,
-    xread, xsetid, xtrim,
+    rename, scan, script, sentinel, server, set, slowlog, string, wait, xack, xadd, xaddall,
+    xautoclaim, xcfgset, xclaim, xdel, xdelex, xextend, xgroup, xgroup_pause, xgroup_policy, xinfo,
+    xlen, xnack, xpending, xrange, xread, xschedule, xsetid, xtrim,
 };
 use crate::resp::dispatch::slot_keys::SlotQuery;
 use crate::resp::protocol::arguments::Args;
@@ -218,11 +218,13 @@ static COMMANDS: &[Row] = &[
     row("XACK",         -4, At(1),      FAST,     Write(xack::parse),         &xack::DOC),
     row("XACKDEL",      -6, At(1),      FAST,     Write(xdelex::ack_delete),  &xdelex::XACKDEL),
     row("XADD",         -5, At(1),      FAST_OOM, Write(xadd::parse),         &xadd::DOC),
+    row("XADDALL",      -6, At(1),      OOM,      Write(xaddall::parse),      &xaddall::DOC),
     row("XAUTOCLAIM",   -6, At(1),      FAST,     Write(xautoclaim::parse),   &xautoclaim::DOC),
     row("XCFGSET",      -2, At(1),      FAST,     Write(xcfgset::parse),      &xcfgset::DOC),
     row("XCLAIM",       -6, At(1),      FAST,     Write(xclaim::parse),       &xclaim::DOC),
     row("XDEL",         -3, At(1),      FAST,     Write(xdel::parse),         &xdel::DOC),
     row("XDELEX",       -5, At(1),      FAST,     Write(xdelex::delete),      &xdelex::XDELEX),
+    row("XEXTEND",      -7, At(1),      FAST,     Write(xextend::parse),      &xextend::DOC),
     row("XGROUP",       -2, Keys::None, NONE,     Container(XGROUP),          &xgroup::DOC),
     row("XINFO",        -2, Keys::None, NONE,     Container(XINFO),           &xinfo::DOC),
     row("XLEN",          2, At(1),      FAST,     Read(xlen::parse),          &xlen::DOC),
@@ -232,8 +234,11 @@ static COMMANDS: &[Row] = &[
     row("XREAD",        -4, Streams,    BLOCKING, Handler::ReadStreams(xread::read),          &xread::XREAD),
     row("XREADGROUP",   -7, Streams,    BLOCKING, Handler::ReadGroup(xread::read_group), &xread::XREADGROUP),
     row("XREVRANGE",    -4, At(1),      NONE,     Read(xrange::reverse),      &xrange::XREVRANGE),
+    row("XSCHEDULE",    -6, At(1),      FAST_OOM, Write(xschedule::schedule), &xschedule::XSCHEDULE),
+    row("XSCHEDULED",   -2, At(1),      NONE,     Read(xschedule::list),      &xschedule::XSCHEDULED),
     row("XSETID",       -3, At(1),      FAST_OOM, Write(xsetid::parse),       &xsetid::DOC),
     row("XTRIM",        -4, At(1),      NONE,     Write(xtrim::parse),        &xtrim::DOC),
+    row("XUNSCHEDULE",   3, At(1),      FAST,     Write(xschedule::unschedule), &xschedule::XUNSCHEDULE),
 ];
 
 #[rustfmt::skip]
@@ -399,7 +404,10 @@ static XGROUP: &[Row] = &within("XGROUP", [
     row("DESTROY",         4, At(2),    NONE,     Write(xgroup::destroy),         &xgroup::DESTROY),
     row("GETPOLICY",       4, At(2),    NONE,     Read(xgroup_policy::get),       &xgroup_policy::GETPOLICY),
     row("HELP",            2, Keys::None, NONE,   Local(xgroup::help),    &HELP_DOC),
+    row("HOLDS",          -4, At(2),    NONE,     Read(xgroup_pause::holds),      &xgroup_pause::HOLDS),
+    row("PAUSE",          -4, At(2),    NONE,     Write(xgroup_pause::pause),     &xgroup_pause::PAUSE),
     row("REDRIVE",        -6, At(2),    OOM,      Write(xgroup_policy::redrive),  &xgroup_policy::REDRIVE),
+    row("RESUME",          4, At(2),    NONE,     Write(xgroup_pause::resume),    &xgroup_pause::RESUME),
     row("SETID",          -5, At(2),    NONE,     Write(xgroup::set_id),          &xgroup::SETID),
     row("SETPOLICY",      -4, At(2),    OOM,      Write(xgroup_policy::set),      &xgroup_policy::SETPOLICY),
 ]);

@@ -82,13 +82,7 @@ impl ProducerOption {
     fn at(args: &[Bytes]) -> Result<Option<Self>, SyntaxError> {
         match args {
             [option, name, id, ..] if is_word(option, "IDMP") => {
-                if name.is_empty() {
-                    return Err(SyntaxError::IdmpProducerEmpty("IDMP"));
-                }
-                if id.is_empty() {
-                    return Err(SyntaxError::IdmpIdEmpty);
-                }
-                Ok(Some(Self::Given(Producer { name: name.clone(), id: id.clone() })))
+                Ok(Some(Self::Given(producer(name, id)?)))
             }
             [option, name, ..] if is_word(option, "IDMPAUTO") => {
                 if name.is_empty() {
@@ -113,6 +107,17 @@ impl ProducerOption {
             Self::Auto(name) => Producer { name, id: streams::id_of_fields(fields) },
         }
     }
+}
+
+/// Parses the two values of IDMP.
+pub(super) fn producer(name: &Bytes, id: &Bytes) -> Result<Producer, SyntaxError> {
+    if name.is_empty() {
+        return Err(SyntaxError::IdmpProducerEmpty("IDMP"));
+    }
+    if id.is_empty() {
+        return Err(SyntaxError::IdmpIdEmpty);
+    }
+    Ok(Producer { name: name.clone(), id: id.clone() })
 }
 
 fn add_id(arg: &[u8]) -> Result<AddId, SyntaxError> {

@@ -3,7 +3,11 @@
 
 use bytes::Bytes;
 use streams::command::Command;
-use streams::limits::{POLICY_DELIVERIES_MAX, POLICY_MS_MAX, POLICY_STEPS_MAX};
+use streams::controls::Controls;
+use streams::limits::{
+    JITTER_PERCENT_MAX, ORDER_FIELD_BYTES_MAX, POLICY_DELIVERIES_MAX, POLICY_MS_MAX,
+    POLICY_STEPS_MAX,
+};
 use streams::policy::{DeadLetter, Policy, RedriveRange};
 use streams::query::Query;
 
@@ -11,10 +15,11 @@ use super::xdelex::counted;
 use crate::resp::protocol::arguments::{Args, ids, integer, interval_end, interval_start, is_word};
 use crate::resp::protocol::error::SyntaxError;
 use crate::resp::spec::{Doc, Group, ONLY_WEIR};
+use crate::service::limits::PENDING_LIMIT_MAX;
 
 pub(crate) static SETPOLICY: Doc = Doc {
-    summary: "Sets when a group delivers pending entries again, and when it gives them up. \
-              Without options the group has no policy, as in Redis.",
+    summary: "Sets when a group delivers pending entries again, when it gives them up, and what \
+              holds deliveries back. Without options the group has no policy, as in Redis.",
     group: Group::Stream,
     since: ONLY_WEIR,
     complexity: "O(1)",
@@ -76,48 +81,104 @@ fn policy(mut rest: &[Bytes]) -> Result<Option<Policy>, SyntaxError> {
     if rest.is_empty() {
         return Ok(None);
     }
-    let mut policy = Policy::default();
-    let mut backoff_ms = None;
-    let mut deliveries_max = None;
-    let mut dead_letter = None;
+    let mut options = Options::default();
     while let [option, behind @ ..] = rest {
         rest = match behind {
             behind if is_word(option, "PROTECT") => {
-                policy.protect = true;
+                options.protect = true;
                 behind
             }
             [value, behind @ ..] => {
-                if is_word(option, "ACKWAIT") {
-                    let wait_ms = milliseconds("ACKWAIT", 1, value)?;
-                    set_once("ACKWAIT", &mut policy.ack_wait_ms, wait_ms)?;
-                } else if is_word(option, "BACKOFF") {
-                    set_once("BACKOFF", &mut backoff_ms, steps(value)?)?;
-                } else if is_word(option, "MAXDELIVER") {
-                    set_once("MAXDELIVER", &mut deliveries_max, deliveries(value)?)?;
-                } else if is_word(option, "DEADLETTER") {
-                    set_once("DEADLETTER", &mut dead_letter, value.clone())?;
-                } else {
-                    return Err(SyntaxError::Syntax);
-                }
+                options.set(option, value)?;
                 behind
             }
             [] => return Err(SyntaxError::Syntax),
         };
     }
-    policy.backoff_ms = backoff_ms.unwrap_or_default();
-    policy.dead_letter = match (deliveries_max, dead_letter) {
-        (Some(deliveries_max), Some(key)) => Some(DeadLetter { deliveries_max, key }),
-        (None, None) => None,
-        _ => return Err(SyntaxError::DeadLetterAlone),
-    };
-    Ok(Some(policy))
+    options.into_policy().map(Some)
 }
 
-fn set_once<T>(name: &'static str, option: &mut Option<T>, value: T) -> Result<(), SyntaxError> {
+/// The options of XGROUP SETPOLICY, as far as they are parsed.
+#[derive(Default)]
+struct Options {
+    ack_wait_ms: Option<u64>,
+    backoff_ms: Option<Vec<u64>>,
+    deliveries_max: Option<u64>,
+    dead_letter_key: Option<Bytes>,
+    protect: bool,
+    order_by: Option<Bytes>,
+    pending_max: Option<u64>,
+    jitter_percent: Option<u64>,
+}
+
+impl Options {
+    fn set(&mut self, option: &[u8], value: &Bytes) -> Result<(), SyntaxError> {
+        let number = |name, slot: &mut Option<u64>, least, most| {
+            set_once(name, slot, between(name, least, most, value)?)
+        };
+        if is_word(option, "ACKWAIT") {
+            number("ACKWAIT", &mut self.ack_wait_ms, 1, POLICY_MS_MAX)
+        } else if is_word(option, "BACKOFF") {
+            set_once("BACKOFF", &mut self.backoff_ms, steps(value)?)
+        } else if is_word(option, "MAXDELIVER") {
+            number("MAXDELIVER", &mut self.deliveries_max, 1, POLICY_DELIVERIES_MAX)
+        } else if is_word(option, "DEADLETTER") {
+            set_once("DEADLETTER", &mut self.dead_letter_key, value.clone())
+        } else if is_word(option, "ORDERBY") {
+            set_once("ORDERBY", &mut self.order_by, order_field(value)?)
+        } else if is_word(option, "MAXPENDING") {
+            number("MAXPENDING", &mut self.pending_max, 1, PENDING_LIMIT_MAX)
+        } else if is_word(option, "JITTER") {
+            number("JITTER", &mut self.jitter_percent, 0, JITTER_PERCENT_MAX.into())
+        } else {
+            Err(SyntaxError::Syntax)
+        }
+    }
+
+    fn into_policy(self) -> Result<Policy, SyntaxError> {
+        let dead_letter = match (self.deliveries_max, self.dead_letter_key) {
+            (Some(deliveries_max), Some(key)) => Some(DeadLetter { deliveries_max, key }),
+            (None, None) => None,
+            _ => return Err(SyntaxError::DeadLetterAlone),
+        };
+        let jitter_percent = u8::try_from(self.jitter_percent.unwrap_or(0));
+        let controls = Controls {
+            order_by: self.order_by,
+            pending_max: self.pending_max,
+            jitter_percent: jitter_percent.expect("JITTER is at most 100"),
+        };
+        Ok(Policy {
+            ack_wait_ms: self.ack_wait_ms,
+            backoff_ms: self.backoff_ms.unwrap_or_default(),
+            dead_letter,
+            protect: self.protect,
+            controls,
+        })
+    }
+}
+
+/// Fails if the option has a value already.
+pub(super) fn set_once<T>(
+    name: &'static str,
+    option: &mut Option<T>,
+    value: T,
+) -> Result<(), SyntaxError> {
     match option.replace(value) {
         None => Ok(()),
         Some(_) => Err(SyntaxError::SpecifiedTwice(name)),
     }
+}
+
+/// Parses the number of an option, from `least` to `most`.
+pub(super) fn between(
+    name: &'static str,
+    least: u64,
+    most: u64,
+    value: &[u8],
+) -> Result<u64, SyntaxError> {
+    let number = u64::try_from(integer(value)?).ok();
+    let number = number.filter(|number| (least..=most).contains(number));
+    number.ok_or(SyntaxError::NotBetween { name, least, most })
 }
 
 /// Parses a time from `least` to [`POLICY_MS_MAX`].
@@ -126,18 +187,14 @@ pub(super) fn milliseconds(
     least: u64,
     value: &[u8],
 ) -> Result<u64, SyntaxError> {
-    let ms = u64::try_from(integer(value)?).ok();
-    let most = POLICY_MS_MAX;
-    ms.filter(|ms| (least..=most).contains(ms)).ok_or(SyntaxError::NotBetween { name, least, most })
+    between(name, least, POLICY_MS_MAX, value)
 }
 
-fn deliveries(value: &[u8]) -> Result<u64, SyntaxError> {
-    let name = "MAXDELIVER";
-    let least = 1;
-    let most = POLICY_DELIVERIES_MAX;
-    let count = u64::try_from(integer(value)?).ok();
-    let count = count.filter(|count| (least..=most).contains(count));
-    count.ok_or(SyntaxError::NotBetween { name, least, most })
+fn order_field(field: &Bytes) -> Result<Bytes, SyntaxError> {
+    match field.len() {
+        1..=ORDER_FIELD_BYTES_MAX => Ok(field.clone()),
+        _ => Err(SyntaxError::OrderField(ORDER_FIELD_BYTES_MAX)),
+    }
 }
 
 fn steps(value: &[u8]) -> Result<Vec<u64>, SyntaxError> {
@@ -170,11 +227,17 @@ mod tests {
             backoff_ms: vec![0, 100, 5_000],
             dead_letter,
             protect: true,
-            controls: Default::default(),
+            controls: Controls {
+                order_by: Some("user".into()),
+                pending_max: Some(9),
+                jitter_percent: 20,
+            },
         };
         for options in [
-            "ACKWAIT 30000 BACKOFF 0,100,5000 MAXDELIVER 5 DEADLETTER {s}:dead PROTECT",
-            "protect deadletter {s}:dead maxdeliver 5 backoff 0,100,5000 ackwait 30000",
+            "ACKWAIT 30000 BACKOFF 0,100,5000 MAXDELIVER 5 DEADLETTER {s}:dead PROTECT \
+             ORDERBY user MAXPENDING 9 JITTER 20",
+            "jitter 20 maxpending 9 orderby user \
+             protect deadletter {s}:dead maxdeliver 5 backoff 0,100,5000 ackwait 30000",
         ] {
             assert_eq!(parse(options), Ok(Some(all.clone())), "{options}");
         }
@@ -198,6 +261,11 @@ mod tests {
             ("MAXDELIVER 3", E::DeadLetterAlone),
             ("DEADLETTER d", E::DeadLetterAlone),
             ("MAXDELIVER 101 DEADLETTER d", range("MAXDELIVER", 1, POLICY_DELIVERIES_MAX)),
+            ("MAXPENDING 0", range("MAXPENDING", 1, PENDING_LIMIT_MAX)),
+            ("JITTER 101", range("JITTER", 0, 100)),
+            ("JITTER 20%", E::NotInteger),
+            ("ORDERBY a ORDERBY b", E::SpecifiedTwice("ORDERBY")),
+            (&format!("ORDERBY {}", "f".repeat(1025)), E::OrderField(1024)),
             ("FOO 1", E::Syntax),
         ] {
             assert_eq!(parse(options), Err(error), "{options}");

@@ -6,6 +6,7 @@
 
 use base::ShardId;
 use bytes::Bytes;
+use streams::Texts;
 use streams::command::Command;
 use topology::slot_of;
 
@@ -76,12 +77,10 @@ pub(super) fn route(
 #[deny(clippy::wildcard_enum_match_arm)]
 pub(super) fn check_command(command: Command, port: &PortState) -> Result<Command, SyntaxError> {
     match &command {
-        Command::Add(add) | Command::AddIfLast { add, .. } => {
-            let bytes_max = port.options.entry_bytes_max;
-            if add.fields.text_bytes() > bytes_max {
-                return Err(SyntaxError::EntryTooBig { bytes_max });
-            }
-        }
+        Command::Add(add) | Command::AddIfLast { add, .. } => check_entry(&add.fields, port)?,
+        Command::Schedule(schedule) => check_entry(&schedule.fields, port)?,
+        // One request is never larger than a transaction, so the entries fit a log entry together.
+        Command::AddAll(add) => add.entries.iter().try_for_each(|it| check_entry(it, port))?,
         Command::String(strings) => {
             // A script repeats its value for each key, so the command can be far larger than the request.
             let texts = strings.keys().into_iter().chain(strings.values());
@@ -113,8 +112,6 @@ pub(super) fn check_command(command: Command, port: &PortState) -> Result<Comman
         | Command::SetPolicy { .. }
         | Command::Redrive { .. }
         | Command::RedriveRange(_)
-        | Command::AddAll(_)
-        | Command::Schedule(_)
         | Command::Unschedule { .. }
         | Command::ScheduleDue { .. }
         | Command::Pause { .. }
@@ -143,4 +140,12 @@ pub(super) fn check_command(command: Command, port: &PortState) -> Result<Comman
         | Command::Misplaced => {}
     }
     Ok(command)
+}
+
+fn check_entry(fields: &Texts, port: &PortState) -> Result<(), SyntaxError> {
+    let bytes_max = port.options.entry_bytes_max;
+    match fields.text_bytes() > bytes_max {
+        true => Err(SyntaxError::EntryTooBig { bytes_max }),
+        false => Ok(()),
+    }
 }

@@ -9,6 +9,7 @@ use streams::error::{Refusal, StringRefusal};
 
 use super::script_reply::script_refusal_text;
 use super::setting_error::SettingError;
+use crate::service::schedule::DueTimeInSeconds;
 
 /// Longest part of an argument that an error echoes, as in Redis.
 const ECHO_BYTES_MAX: usize = 128;
@@ -315,6 +316,20 @@ pub(crate) enum SyntaxError {
     BackoffSteps,
     #[error("ERR MAXDELIVER and DEADLETTER belong together")]
     DeadLetterAlone,
+    #[error("ERR the field of ORDERBY has 1 to {0} bytes")]
+    OrderField(usize),
+    #[error("ERR syntax error, expected IN <ms> or AT <unix-ms> after the key")]
+    DueTimeMissing,
+    #[error("ERR the time of IN or AT must be >= 0")]
+    DueTimeNegative,
+    #[error("ERR syntax error, REPLACE must follow NAME <name>")]
+    ReplaceWithoutName,
+    #[error("ERR {0}")]
+    Seconds(#[from] DueTimeInSeconds),
+    #[error("ERR syntax error, each entry is FIELDS <count> and that many field-value pairs")]
+    FieldsCountWrong,
+    #[error("ERR an atomic append has at most {0} entries")]
+    TooManyEntries(u32),
     #[error("ERR At least one parameter must be specified")]
     ParameterMissing,
     #[error("ERR ERR mode must be SILENT, FAIL, or FATAL")]

@@ -5,16 +5,17 @@ use std::borrow::Cow;
 use base::EntryId;
 use bytes::Bytes;
 use resp::Writer;
-use streams::KeyType;
-use streams::policy::{Policy, Redriven};
+use streams::policy::Redriven;
 use streams::reply::{
     Claimed, Deleted, Delivery, Entry, PendingEntry, PendingSummary, PreviousDelivery, Reply,
 };
+use streams::{KeyType, Texts};
 
 use crate::resp::protocol::error::refusal_text;
 use crate::resp::protocol::script_reply;
 
 mod info;
+mod queues;
 
 /// The form of a reply where it depends on the command and not on the shard's answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,7 +68,9 @@ pub(crate) fn write(
         Reply::Groups(groups) => each(out, groups, info::group),
         Reply::Consumers(consumers) => each(out, consumers, info::consumer),
         Reply::Policy(None) => out.null(),
-        Reply::Policy(Some(found)) => policy(out, found),
+        Reply::Policy(Some(found)) => queues::policy(out, found),
+        Reply::Holds(holds) => queues::holds(out, holds),
+        Reply::Scheduled(page) => queues::scheduled(out, page),
         Reply::Type(found) => out.simple(type_name(*found)),
         Reply::Strings(values) => each(out, values, |out, it| bulk_or_null(out, it.as_ref())),
         // A connection handles these before it writes: see `WatchedKeys` and `ExecReply`.
@@ -78,9 +81,7 @@ pub(crate) fn write(
         | Reply::Settled(_)
         | Reply::StreamPage(_)
         | Reply::GroupPage(_)
-        | Reply::PendingPage(_)
-        | Reply::Holds(_)
-        | Reply::Scheduled(_) => out.null(),
+        | Reply::PendingPage(_) => out.null(),
         Reply::Resolved(reply) => return write(out, reply, form),
         Reply::Script(items) => return script_reply::write(out, items),
         Reply::NoKey => out.null(),
@@ -169,19 +170,6 @@ fn entries(out: &mut Writer<'_>, found: &[Entry]) {
     each(out, found, entry);
 }
 
-fn policy(out: &mut Writer<'_>, policy: &Policy) {
-    let Policy { ack_wait_ms, backoff_ms, dead_letter, protect, controls: _ } = policy;
-    out.map(5);
-    number_or_null(out, "ack-wait", *ack_wait_ms);
-    out.bulk("backoff");
-    each(out, backoff_ms, |out, step_ms| out.unsigned(*step_ms));
-    number_or_null(out, "max-deliver", dead_letter.as_ref().map(|dead| dead.deliveries_max));
-    out.bulk("dead-letter");
-    bulk_or_null(out, dead_letter.as_ref().map(|dead| &dead.key));
-    out.bulk("protect");
-    out.unsigned(u64::from(*protect));
-}
-
 /// `[id, [name, value, ...]]`; a deleted entry has null instead of fields.
 fn entry(out: &mut Writer<'_>, entry: &Entry) {
     out.array(2);
@@ -202,12 +190,14 @@ fn delivery(out: &mut Writer<'_>, delivery: &Delivery<Entry>) {
 fn id_and_fields(out: &mut Writer<'_>, entry: &Entry) {
     id(out, entry.id);
     match &entry.fields {
-        Some(fields) => {
-            out.array(fields.count());
-            fields.iter().for_each(|text| out.bulk(text));
-        }
+        Some(fields) => texts(out, fields),
         None => out.null_array(),
     }
+}
+
+fn texts(out: &mut Writer<'_>, fields: &Texts) {
+    out.array(fields.count());
+    fields.iter().for_each(|text| out.bulk(text));
 }
 
 /// Entries by stream: an array of pairs in RESP2, a map in RESP3.
@@ -282,7 +272,7 @@ mod tests {
     }
 
     pub(super) fn five() -> Entry {
-        Entry { id: EntryId::new(5, 1), fields: Some(streams::Texts::of(["a", "1"])) }
+        Entry { id: EntryId::new(5, 1), fields: Some(Texts::of(["a", "1"])) }
     }
 
     #[test]
