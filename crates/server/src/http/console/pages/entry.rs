@@ -173,10 +173,12 @@ impl Subject<'_> {
         if self.id > group.info.last_delivered_id {
             return Ok(not_delivered(group));
         }
+        let name = &group.info.name;
+        let blocked_count = backend.holds(&self.key, name, 0).await?.blocked_count;
         let dead_letter = group.policy.as_ref().and_then(|it| it.dead_letter.as_ref());
         match dead_letter.filter(|_| group.dead_letters_count > 0) {
-            Some(dead_letter) => self.given_up_or_done(&group.info.name, &dead_letter.key).await,
-            None => Ok(done()),
+            Some(dead_letter) => self.given_up_or_done(name, &dead_letter.key, blocked_count).await,
+            None => Ok(done(blocked_count)),
         }
     }
 
@@ -185,10 +187,13 @@ impl Subject<'_> {
         &self,
         group: &Bytes,
         dead_letter_key: &Bytes,
+        blocked_count: u64,
     ) -> Result<Markup, CallFailure> {
         let search = Link::dead_letters(dead_letter_key).with("q", format!("weir-id={}", self.id));
         let unknown = html! {
-            "It is not pending: acknowledged, or " a href=(search) { "a dead letter" } "."
+            "It is not pending: acknowledged, "
+            @if blocked_count > 0 { "blocked, " }
+            "or " a href=(search) { "a dead letter" } "."
         };
         if !self.visit.client.may_use(Operation::RangeBack, dead_letter_key) {
             return Ok(unknown);
@@ -202,7 +207,7 @@ impl Subject<'_> {
         Ok(match (scanned.found.first(), scanned.next) {
             (Some((letter, _)), _) => given_up(&Link::entry(dead_letter_key, letter)),
             (None, Some(_)) => unknown,
-            (None, None) => done(),
+            (None, None) => done(blocked_count),
         })
     }
 }
@@ -219,6 +224,10 @@ fn given_up(letter: &Link) -> Markup {
     html! { span.tag.bad { "given up" } " " a href=(letter) { "Read its story" } "." }
 }
 
-fn done() -> Markup {
+/// An entry that the group has passed, and that is neither pending nor a dead letter.
+fn done(blocked_count: u64) -> Markup {
+    if blocked_count > 0 {
+        return html! { "It is not pending: acknowledged, or blocked behind an entry of its key." };
+    }
     html! { span.tag.good { "done" } " It was acknowledged, or the group has passed over it." }
 }

@@ -28,10 +28,16 @@ pub(crate) fn waiting(entry: &PendingStatus, group: &GroupStatus) -> String {
 
 fn next(entry: &PendingStatus, group: &GroupStatus) -> String {
     let Some(Due { in_ms, fate }) = entry.due else {
-        let lack = match (&group.policy, entry.idle_ms) {
-            (None, _) => "the group has no policy",
-            (Some(_), Some(_)) => "the policy has no ack wait",
-            (Some(_), None) => "the policy has no dead-letter stream",
+        let is_rejected = entry.deliveries == DELIVERIES_MAX;
+        let lack = match &group.policy {
+            None => "the group has no policy",
+            Some(policy) if entry.idle_ms.is_some() && policy.ack_wait_ms.is_none() => {
+                "the policy has no ack wait"
+            }
+            Some(policy) if is_rejected && policy.dead_letter.is_none() => {
+                "the policy has no dead-letter stream"
+            }
+            Some(_) => return "nothing falls due until the group is resumed".to_owned(),
         };
         return format!("{lack}, so it stays until it is claimed or acknowledged");
     };
@@ -104,6 +110,7 @@ mod tests {
     use base::EntryId;
     use bytes::Bytes;
     use streams::command::{Add, Command, GroupStart, Stamp};
+    use streams::controls::Pause;
     use streams::delivery::Fetch;
     use streams::policy::DeadLetter;
     use streams::query::Query;
@@ -172,6 +179,20 @@ mod tests {
         ann_fetches(&mut state, at(20));
         assert_says(&state, at(20), "its last delivery, so in 10 s it becomes a dead letter.");
         assert_says(&state, at(31), "it is about to become a dead letter.");
+    }
+
+    #[test]
+    fn the_sentence_promises_no_delivery_during_a_pause() {
+        let mut state = group_with(Policy { ack_wait_ms: Some(1000), ..Policy::default() });
+        ann_fetches(&mut state, at(1));
+        for (pause, words) in [
+            (Pause::ForMs(30_000), "in 30 s it is delivered again."),
+            (Pause::UntilResumed, "nothing falls due until the group is resumed."),
+        ] {
+            let pause = Command::Pause { key: KEY, group: GROUP, pause };
+            state.apply(&NoBlocks, at(5), &pause).unwrap();
+            assert_says(&state, at(5), words);
+        }
     }
 
     #[test]
