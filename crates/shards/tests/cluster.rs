@@ -7,23 +7,29 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::{EntryId, NodeId, OsEntropy, RealDisk, ShardId, SystemClock};
+use base::{Disk, EntryId, NodeId, OsEntropy, RealDisk, ShardId, SimDisk, SystemClock};
 use bytes::Bytes;
-use shards::{ClusterView, Driver, Environment, Member, Options, Outcome, ShardService, Shards};
+use shards::{
+    ClusterView, Driver, Environment, Member, Options, Outcome, ProposeError, ShardService, Shards,
+};
 use store::Memory;
 use streams::Texts;
 use streams::command::{
-    Add, Command, ExpireCondition, ExpireTime, GroupStart, ReadFrom, ReadGroup,
+    Add, Command, ExpireCondition, ExpireTime, GroupStart, ReadFrom, ReadGroup, Step, Transaction,
 };
 use streams::error::Refusal;
 use streams::query::Query;
 use streams::reply::Reply;
+use streams::schedule::{Naming, Schedule, When};
 use transport::GrpcLink;
 
 const SHARDS: u16 = 3;
 
+const DISK_FREE_MIN: u64 = 16 << 20;
+
 struct Cluster {
     dir: tempfile::TempDir,
+    disk: Arc<dyn Disk>,
     members: BTreeMap<NodeId, Member>,
     stores: BTreeMap<NodeId, Memory>,
     nodes: BTreeMap<NodeId, Arc<ShardService>>,
@@ -31,6 +37,11 @@ struct Cluster {
 
 impl Cluster {
     async fn new() -> Self {
+        Self::on(Arc::new(RealDisk)).await
+    }
+
+    /// A cluster whose nodes share a disk.
+    async fn on(disk: Arc<dyn Disk>) -> Self {
         let mut members = BTreeMap::new();
         let mut links = BTreeMap::new();
         for id in 1..=3 {
@@ -42,7 +53,7 @@ impl Cluster {
         }
         let stores = members.keys().map(|id| (*id, Memory::new())).collect();
         let dir = tempfile::tempdir().unwrap();
-        let mut cluster = Self { dir, members, stores, nodes: BTreeMap::new() };
+        let mut cluster = Self { dir, disk, members, stores, nodes: BTreeMap::new() };
         for (id, link) in links {
             cluster.start_with(id, link).await;
         }
@@ -68,14 +79,14 @@ impl Cluster {
             data_dir: self.dir.path().join(id.to_string()),
             members: self.members.clone(),
             shards: SHARDS,
-            disk_free_min: 0,
+            disk_free_min: DISK_FREE_MIN,
             segment_bytes: 1 << 20,
             ballast_bytes: 0,
             ..Options::default()
         };
         let world = Environment {
             threads: Vec::new(),
-            disk: Arc::new(RealDisk),
+            disk: self.disk.clone(),
             clock: Arc::new(SystemClock),
             entropy: Arc::new(OsEntropy),
             link: Arc::new(link),
@@ -419,4 +430,127 @@ async fn a_read_that_waits_for_the_disk_delays_only_the_later_reads_of_its_calle
     for id in (1..=3).map(NodeId) {
         cluster.stop(id).await;
     }
+}
+
+/// Schedules an entry for the first stream. Its value is its name.
+fn schedule(when: When, number: u64) -> Command {
+    let name = Bytes::from(number.to_string());
+    let fields = Texts::of([&b"n"[..], &name]);
+    Command::Schedule(Schedule { key: key(0), when, naming: Naming::Replacing(name), fields })
+}
+
+fn send(node: &ShardService, command: Command) -> shards::Pending {
+    node.write(node.shard_of(&key(0)), command)
+}
+
+async fn until(what: &str, mut is_reached: impl AsyncFnMut() -> bool) {
+    let reached = async {
+        while !is_reached().await {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    assert!(tokio::time::timeout(Duration::from_secs(60), reached).await.is_ok(), "never: {what}");
+}
+
+/// The entries of the first stream, once it has `count` of them: the time and the value of each.
+async fn appended(node: &ShardService, count: u64) -> Vec<(u64, u64)> {
+    let has_all = async || matches!(length(node, 0).await, Ok(Reply::Count(it)) if it >= count);
+    until("all entries are appended", has_all).await;
+    let start = EntryId::MIN;
+    let range = Query::Range { key: key(0), start, end: EntryId::MAX, count: None, reverse: false };
+    let Ok(Reply::Entries(entries)) = node.read(node.shard_of(&key(0)), range).await else {
+        panic!("no entries");
+    };
+    let value = |fields: Texts| str::from_utf8(fields.iter().last()?).ok()?.parse().ok();
+    entries.into_iter().map(|it| (it.id.ms, it.fields.and_then(value).unwrap())).collect()
+}
+
+#[tokio::test]
+async fn a_scheduled_entry_is_never_early_and_does_not_wait_for_one_that_is_due_later() {
+    const ROUNDS: u64 = 10;
+    const DELAY_MS: u64 = 30;
+    let cluster = Cluster::new().await;
+    cluster.ready().await;
+    let node = &cluster.nodes[&NodeId(1)];
+    send(node, schedule(When::InMs(3_600_000), ROUNDS)).await.unwrap();
+    let mut late_ms = Vec::new();
+    for round in 0..ROUNDS {
+        // The id of the first entry tells the time from which the delay counts.
+        let steps = [add(key(0), round), schedule(When::InMs(DELAY_MS), round)];
+        let steps = steps.map(Step::Command).into();
+        send(node, Command::Transaction(Transaction { watched: Vec::new(), steps })).await.unwrap();
+        let entries = appended(node, 2 * (round + 1)).await;
+        let [.., (scheduled_ms, _), (appended_ms, _)] = entries[..] else { panic!() };
+        late_ms.push(appended_ms.checked_sub(scheduled_ms + DELAY_MS).expect("it is not early"));
+    }
+    println!("late by {late_ms:?} ms");
+    // On a busy machine, most may be late.
+    assert!(late_ms.iter().any(|ms| *ms <= 100), "late by {late_ms:?} ms");
+}
+
+#[tokio::test]
+async fn scheduled_entries_are_appended_once_and_in_order_through_a_restart_and_a_lost_leader() {
+    const COUNT: u64 = 1000;
+    let mut cluster = Cluster::new().await;
+    cluster.ready().await;
+    let node = cluster.nodes[&NodeId(1)].clone();
+    let shard = node.shard_of(&key(0));
+    let sent = (0..COUNT).map(|at| send(&node, schedule(When::InMs(1500 + 3 * at), at)));
+    futures::future::try_join_all(sent).await.unwrap();
+    drop(node);
+    fill_and_restart(&mut cluster, 0).await;
+
+    let leader_of = |cluster: &Cluster| {
+        let mut replicas = cluster.statuses().into_iter().flat_map(|it| it.shards);
+        replicas.find_map(|it| it.elected.filter(|_| it.shard == shard))
+    };
+    cluster.stop(leader_of(&cluster).unwrap_or(NodeId(1))).await;
+    let node = cluster.nodes.values().next().unwrap();
+    let values = appended(node, COUNT).await.into_iter().map(|(_, value)| value);
+    assert_eq!(Vec::from_iter(values), Vec::from_iter(0..COUNT));
+    cluster.agree().await;
+    assert!(node.status().shards.iter().all(|it| it.scheduled_count == 0));
+}
+
+#[tokio::test]
+async fn a_scheduled_entry_waits_for_ids_and_for_disk_space_and_costs_no_log_entries() {
+    let disk = Arc::new(SimDisk::new(1));
+    let cluster = Cluster::on(disk.clone()).await;
+    cluster.ready().await;
+    let node = &cluster.nodes[&NodeId(1)];
+    let replica = || node.status().shards.into_iter().find(|it| it.shard == node.shard_of(&key(0)));
+    let set_id = |last_id| Command::SetId {
+        key: key(0),
+        last_id,
+        entries_added: None,
+        max_deleted_id: None,
+    };
+    let stays_scheduled = async || {
+        cluster.agree().await;
+        until("it is overdue", async || replica().unwrap().scheduled_overdue_ms > 0).await;
+        let before = replica().unwrap();
+        let later_ms = before.scheduled_overdue_ms + 500;
+        until("it stays overdue", async || replica().unwrap().scheduled_overdue_ms > later_ms)
+            .await;
+        let after = replica().unwrap();
+        assert_eq!(after.scheduled_count, 1);
+        assert!(after.applied_index < before.applied_index + 10, "{before:?}\n{after:?}");
+    };
+
+    let steps = [schedule(When::InMs(0), 7), set_id(EntryId::MAX)].map(Step::Command).into();
+    send(node, Command::Transaction(Transaction { watched: Vec::new(), steps })).await.unwrap();
+    stays_scheduled().await;
+
+    disk.set_capacity(disk.used() + DISK_FREE_MIN / 2);
+    for node in cluster.nodes.values() {
+        let refuses = async || {
+            matches!(send(node, schedule(When::InMs(0), 8)).await, Err(ProposeError::DiskFull(_)))
+        };
+        until("the disk is full", refuses).await;
+    }
+    assert_eq!(send(node, set_id(EntryId::MIN)).await, Ok(Reply::Ok));
+    stays_scheduled().await;
+
+    disk.set_capacity(u64::MAX);
+    assert!(matches!(appended(node, 1).await[..], [(_, 7)]));
 }

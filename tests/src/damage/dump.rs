@@ -82,7 +82,8 @@ fn read(dir: &Path) -> Result<Dump> {
         opened => opened,
     };
     let archive_dir = dir.join(guard::ARCHIVE_DIR);
-    let is_in_series = |key: &[u8]| streams::last_fetched_key(key).is_some();
+    let is_in_series =
+        |key: &[u8]| streams::is_block_part(key) || streams::page_of_part(key).is_some();
     let store = store.and_then(|store| {
         Archive::open_read_only(Arc::new(store), Arc::new(RealDisk), &archive_dir, is_in_series)
     });

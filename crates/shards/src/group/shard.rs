@@ -235,31 +235,12 @@ impl Group {
         let synced = self.raft.watch_log_progress().get().and_then(|point| point.last_log_id);
         let voted = self.raft.watch_vote_progress().get();
         let checkpoint = self.replica.checkpoint();
-        let counts = |it: &mut Data| {
-            (it.keys_count(), it.expiring_count(), it.expired_count(), it.state().activity())
-        };
-        let (keys, expiring_keys, expired_keys, activity) = match self.shard.is_meta() {
-            true => Default::default(),
-            false => self.replica.with(counts),
-        };
-        let idle_deleted_count = match self.shard.is_meta() {
-            true => 0,
-            false => self.replica.with(|it: &mut Data| it.state().idle_deleted_count()),
-        };
-        let scheduled_count = match self.shard.is_meta() {
-            true => 0,
-            false => self.replica.with(|it: &mut Data| it.state().scheduled_count()),
+        let counts = match self.shard.is_meta() {
+            true => ShardStatus::default(),
+            false => self.replica.with(counts_of),
         };
         let (leader, leaderless) = self.leadership.observe(&metrics);
         ShardStatus {
-            keys,
-            expiring_keys,
-            expired_keys,
-            scheduled_count,
-            // It takes a clock, which the reader of the node's status has.
-            scheduled_overdue_ms: 0,
-            idle_deleted_count,
-            activity,
             shard: self.shard,
             leader,
             leaderless,
@@ -276,6 +257,20 @@ impl Group {
             voters: metrics.membership_config.voter_ids().map(NodeId).collect(),
             lag: lag.unwrap_or_default(),
             state_hash,
+            ..counts
         }
+    }
+}
+
+/// The figures of a data shard's state. Those that depend on the time are up to the node.
+fn counts_of(data: &mut Data) -> ShardStatus {
+    ShardStatus {
+        keys: data.keys_count(),
+        expiring_keys: data.expiring_count(),
+        expired_keys: data.expired_count(),
+        idle_deleted_count: data.state().idle_deleted_count(),
+        scheduled_count: data.state().scheduled_count(),
+        activity: data.state().activity(),
+        ..ShardStatus::default()
     }
 }

@@ -14,11 +14,14 @@ use streams::command::{
 use streams::id::{BlockKey, BlockNumber, StreamNumber};
 use streams::query::After;
 use streams::reply::Reply;
+use streams::schedule::{Naming, Schedule, When};
 
 use super::*;
 use crate::replica::read_ahead::renew_due;
 use crate::runtime::offload::Offload;
-use history::{BLOCK_ENTRIES, History, KEY, Reads, SHARD, add, answer, id, numbers, range};
+use history::{
+    BLOCK_ENTRIES, History, KEY, Reads, SHARD, add, answer, apply_all, id, numbers, range,
+};
 
 mod history;
 
@@ -134,6 +137,25 @@ async fn the_cold_queries_of_a_batch_share_their_fetches() {
         let answering = fetcher.run(&[], |data| data.answer(query, Stamp::default()));
         assert_eq!(numbers(&answering.now_or_never().unwrap().unwrap()).len(), 2);
     }
+}
+
+#[tokio::test]
+async fn a_list_of_scheduled_entries_is_fetched_in_three_steps_off_the_shards_thread() {
+    let mut history = History::evicting(Offload::threads());
+    let fields = add(KEY).fields;
+    let schedule = Schedule { key: KEY, when: When::InMs(5), naming: Naming::Made, fields };
+    apply_all(&history.replica, vec![Command::Schedule(schedule); 500]);
+    history.restart();
+    let queries = [Query::Scheduled { key: KEY, after: None, count: 400 }];
+    let mut attempts = 0;
+    let attempt = |data: &mut Data| {
+        attempts += 1;
+        data.answer(&queries[0], Stamp::default())
+    };
+    let reply = Fetcher::new(&history.replica).run(&queries, attempt).await.unwrap();
+    assert!(matches!(reply, Reply::Scheduled(page) if page.entries.len() == 400));
+    // They lack the stream, its pages, the long fields, and nothing.
+    assert_eq!((attempts, history.take_reads().on_thread), (4, 0));
 }
 
 #[tokio::test]

@@ -18,8 +18,7 @@ use crate::replica::parts::stored_parts;
 const OVERHEAD_BYTES: usize = 192;
 
 /// Cache for the blocks, the pages of indexes and the scheduled entries of all shards of a node. Their
-/// keys name the same value for ever.
-/// That of an evicted stream doesn't, so it is never cached.
+/// keys name the same value for ever. That of an evicted stream doesn't, so it is never cached.
 pub(crate) type BlockCache = Cache<Need, Fetched>;
 
 /// The value that a [`Need`] names.
