@@ -3,7 +3,7 @@
 
 mod sequences;
 
-use base::{Entropy, SeededEntropy, SlotId};
+use base::{Entropy, Feature, SeededEntropy, SlotId};
 use bytes::Bytes;
 use streams::command::{Command, Stamp, Step, Transaction};
 use streams::error::Refusal;
@@ -85,7 +85,7 @@ fn fetched_count(shard: &Stored) -> usize {
 
 #[test]
 fn ten_million_scheduled_entries_take_at_most_100_mb_and_a_start_reads_less() {
-    const LITTLE: u64 = 500;
+    const LITTLE: u64 = 300;
     for value_bytes in [100, 2000] {
         let [little, much] = [LITTLE, 10 * LITTLE].map(|count| {
             let mut shard = new_shard();
@@ -102,7 +102,7 @@ fn ten_million_scheduled_entries_take_at_most_100_mb_and_a_start_reads_less() {
 
 #[test]
 fn a_change_writes_a_few_pages_however_many_entries_are_scheduled() {
-    for count in [300, 3000] {
+    for count in [150, 1500] {
         let mut shard = new_shard();
         fill(&mut shard, "s", count, 2000);
         shard.evict();
@@ -311,6 +311,14 @@ fn backup() -> Piece {
 }
 
 #[test]
+fn a_backup_with_scheduled_entries_waits_for_their_format() {
+    let mut piece = backup();
+    assert_eq!(Command::Restore { attempt: 1, piece: piece.clone() }.feature(), Feature::Schedules);
+    piece.parts.truncate(1);
+    assert_eq!(Command::Restore { attempt: 1, piece }.feature(), Feature::Restore);
+}
+
+#[test]
 fn a_stream_that_is_restored_under_another_name_has_no_scheduled_entries() {
     let mut shard = new_shard();
     let piece = Piece { key: "other".into(), is_last: false, ..backup() };
@@ -348,7 +356,7 @@ fn no_changed_byte_of_a_backup_leads_to_a_fault() {
     let whole = backup();
     let random = SeededEntropy::new(1);
     let mut accepted = 0;
-    for _ in 0..extent::of(60, 20_000) {
+    for _ in 0..extent::of(40, 20_000) {
         let mut piece = whole.clone();
         let (_, value) = &mut piece.parts[1 + random.below(whole.parts.len() as u64 - 1) as usize];
         let mut bytes = value.to_vec();

@@ -122,7 +122,7 @@ impl Command {
             Self::GroupEnsure { policy, .. } => policy.feature(Feature::Tokens),
             Self::String(command) => command.feature(),
             Self::RedriveRange(_) | Self::Settle { .. } => Feature::Tokens,
-            Self::Restore { .. } => Feature::Restore,
+            Self::Restore { piece, .. } => piece.feature(),
             Self::Split { .. } => Feature::Splits,
             Self::Schedule(_) | Self::Unschedule { .. } | Self::ScheduleDue { .. } => {
                 Feature::Schedules
