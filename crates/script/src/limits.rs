@@ -22,7 +22,7 @@ pub const INSTRUCTIONS_MAX: usize = 16 * 1024;
 pub const PROGRAM_BYTES_MAX: usize = 256 * 1024;
 
 /// The steps of a run. A step is an instruction, or work of a similar cost, so that a run holds up
-/// its shard for a few milliseconds at most.
+/// its shard for milliseconds only.
 pub const STEPS_MAX: usize = 250_000;
 
 /// The steps that a command costs. A loop can run over a thousand commands, but not 2,500.

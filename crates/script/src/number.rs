@@ -158,8 +158,11 @@ pub(crate) fn until_zero(text: &[u8]) -> &[u8] {
 }
 
 fn trimmed(text: &[u8]) -> Option<&str> {
-    let text = std::str::from_utf8(until_zero(text)).ok()?;
-    Some(text.trim_matches([' ', '\t', '\n', '\x0b', '\x0c', '\r']))
+    let is_visible = |byte: &u8| !matches!(byte, b' ' | b'\t'..=b'\r');
+    let text = until_zero(text);
+    let first = text.iter().position(is_visible)?;
+    let last = text.iter().rposition(is_visible)?;
+    std::str::from_utf8(&text[first..=last]).ok()
 }
 
 fn split_sign(text: &str) -> (bool, &str) {

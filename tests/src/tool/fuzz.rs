@@ -14,6 +14,8 @@ use tests::wait;
 const TARGETS: &[(&str, &str)] = &[
     ("requests", "resp"),
     ("replies", "resp"),
+    ("scripts", "script"),
+    ("programs", "script"),
     ("patterns", "streams"),
     ("encodings", "streams"),
     ("checkpoints", "streams"),
@@ -44,8 +46,8 @@ const SLOWER: u32 = 5;
 /// that no run repeats another.
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
-    /// requests, replies, patterns, encodings, checkpoints, journal, layout, peers, frames, snapshots, arguments, grpc,
-    /// config [default: all]
+    /// requests, replies, scripts, programs, patterns, encodings, checkpoints, journal, layout, peers,
+    /// frames, snapshots, arguments, grpc, config [default: all]
     #[arg(value_name = "TARGET")]
     targets: Vec<String>,
     /// Inputs for each target

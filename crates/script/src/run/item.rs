@@ -15,6 +15,9 @@ const INTEGER_STEPS: usize = 4;
 pub(super) const FRACTION_STEPS: usize = 100;
 /// Reading a number costs a step for each byte, up to as many digits as can decide its rounding.
 const DIGITS_MAX: usize = 800;
+/// A number with more digits than fit 64 bits can need arithmetic on long integers to be read.
+const SHORT_DIGITS_MAX: usize = 19;
+const LONG_READING_STEPS: usize = 400;
 
 /// Names a table of the heap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -121,7 +124,9 @@ impl Item {
 /// Charges for reading a text as a number.
 pub(super) fn charge_reading(text: &[u8], budget: &mut Budget) -> Result<(), Abort> {
     budget.steps(text.len().min(DIGITS_MAX))?;
-    budget.scan(text.len())
+    budget.scan(text.len())?;
+    let is_long = text.iter().filter(|byte| byte.is_ascii_digit()).count() > SHORT_DIGITS_MAX;
+    budget.steps(if is_long { LONG_READING_STEPS } else { 0 })
 }
 
 /// Charges for writing a number as a text.

@@ -45,6 +45,17 @@ fn the_subset_gives_the_results_of_redis() {
 }
 
 #[test]
+fn the_examples_of_the_manual_compile() {
+    let manual = include_str!("../../../../docs/scripts.md");
+    let examples: Vec<&str> = manual.split("```lua").skip(1).collect();
+    assert!(!examples.is_empty());
+    for example in examples {
+        let (source, _) = example.split_once("```").unwrap();
+        crate::compile(source.as_bytes()).unwrap();
+    }
+}
+
+#[test]
 fn the_rest_is_refused_or_has_a_fixed_result() {
     check(OWN);
 }

@@ -56,10 +56,10 @@ fn instructions_keep_their_costs() {
         run_alone(&compile(source.as_bytes()).unwrap(), &mut host);
         rounds_counts.push(host.calls.len());
     }
-    assert_eq!(rounds_counts, [2272, 1396, 957, 814, 1366, 1582, 1524, 1033]);
+    assert_eq!(rounds_counts, [2272, 1396, 957, 814, 1366, 1582, 1524, 1033, 466]);
 }
 
-const BODIES: [&str; 8] = [
+const BODIES: [&str; 9] = [
     "",
     "local t = {1, nil, 3, name = 4} for k, v in pairs(t) do t[k] = t.name end",
     "local s = i .. 'a' .. 0.5 if s < ARGV[1] or s == ARGV[2] then s = ARGV[3] ^ 2 end",
@@ -68,6 +68,7 @@ const BODIES: [&str; 8] = [
     "pcall(function() error(redis.error_reply('no')) end)",
     "redis.call('mget', 0.5, i)",
     "for j = 1, 9 do local t = {a = 1} end",
+    "local n = '0.12345678901234567890' + 1",
 ];
 
 #[test]
