@@ -112,7 +112,7 @@ impl Checker {
     /// whether the request succeeded.
     fn run(&self, input: &[u8]) -> bool {
         let Some((kind, bytes)) = input.split_first() else { return false };
-        match kind % 18 {
+        match kind % 24 {
             1 => v1::AppendManyRequest::decode(bytes).is_ok_and(|many| self.append_many(many)),
             2 => v1::RangeRequest::decode(bytes).is_ok_and(|request| self.range(request)),
             0 => unary(bytes, |request| self.streams.append(request)),
@@ -130,6 +130,12 @@ impl Checker {
             15 => unary(bytes, |request| self.groups.list_pending(request)),
             16 => unary(bytes, |request| self.groups.requeue(request)),
             17 => unary(bytes, |request| self.groups.redrive(request)),
+            18 => unary(bytes, |request| self.streams.append_all(request)),
+            19 => unary(bytes, |request| self.streams.schedule(request)),
+            20 => unary(bytes, |request| self.streams.unschedule(request)),
+            21 => unary(bytes, |request| self.streams.list_scheduled(request)),
+            22 => unary(bytes, |request| self.groups.pause_group(request)),
+            23 => unary(bytes, |request| self.groups.get_holds(request)),
             _ => v1::ReplaceNodeRequest::decode(bytes).is_ok_and(|request| {
                 let steps = checked(ready(self.cluster.replace_node(Request::new(request))));
                 steps.is_some_and(|steps| {
@@ -245,6 +251,7 @@ fn corpus_of_groups() -> Vec<Vec<u8>> {
         backoff_ms: vec![0, 10],
         deliveries_max: 2,
         dead_letter_stream: "{s}d".into(),
+        controls: Some(v1::Controls { order_by: "f".into(), ..Default::default() }),
         ..Default::default()
     });
     let position = Some(v1::Position { position: Some(v1::position::Position::TimeMs(5)) });
@@ -255,6 +262,7 @@ fn corpus_of_groups() -> Vec<Vec<u8>> {
         reason: "é".into(),
     }];
     let page_token = "1-1-9-9".into();
+    let pause = v1::PauseGroupRequest { duration_ms: Some(5), ..Default::default() };
     vec![
         input(
             11,
@@ -264,12 +272,39 @@ fn corpus_of_groups() -> Vec<Vec<u8>> {
         input(13, "g", v1::SeekGroupRequest { position, ..Default::default() }.encode_to_vec()),
         input(14, "g", v1::SettleRequest { settlements, ..Default::default() }.encode_to_vec()),
         input(15, "g", v1::ListPendingRequest { page_token, ..Default::default() }.encode_to_vec()),
+        input(22, "g", pause.encode_to_vec()),
+        input(23, "g", Vec::new()),
+    ]
+}
+
+fn corpus_of_queues() -> Vec<Vec<u8>> {
+    let input = |kind: u8, fields: Vec<u8>| {
+        let stream = v1::DeleteStreamRequest { stream: "s".into(), ..Default::default() };
+        [vec![kind], stream.encode_to_vec(), fields].concat()
+    };
+    let fields = vec![v1::Field { name: "f".into(), value: "1".into() }];
+    let entry = v1::NewEntry { fields: fields.clone(), ..Default::default() };
+    let all = v1::AppendAllRequest {
+        entries: vec![entry.clone(), entry],
+        producer: "p".into(),
+        request_id: "1".into(),
+        ..Default::default()
+    };
+    let due = Some(v1::schedule_request::Due::DelayMs(5));
+    let schedule = v1::ScheduleRequest { fields, due, name: "n".into(), ..Default::default() };
+    let cancel = v1::UnscheduleRequest { name: "n".into(), ..Default::default() };
+    let list = v1::ListScheduledRequest { page_token: "1-1".into(), ..Default::default() };
+    vec![
+        input(18, all.encode_to_vec()),
+        input(19, schedule.encode_to_vec()),
+        input(20, cancel.encode_to_vec()),
+        input(21, list.encode_to_vec()),
     ]
 }
 
 #[test]
 fn fuzz_grpc() {
-    let corpus = [corpus(), corpus_of_groups()].concat();
+    let corpus = [corpus(), corpus_of_groups(), corpus_of_queues()].concat();
     for (index, input) in corpus.iter().enumerate() {
         assert!(Checker::new().run(input), "request {index} of the corpus fails");
     }

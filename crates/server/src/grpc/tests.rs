@@ -1,7 +1,9 @@
 //! Tests of the gRPC server over loopback sockets, on top of [`FakeShards`].
 
+mod append_all;
 mod authority;
 mod codes;
+mod controls;
 mod deadlines;
 mod fake_shards;
 mod groups;
@@ -11,10 +13,14 @@ mod many;
 mod nodes;
 mod range;
 mod remove;
+mod scheduled;
+mod stop;
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use streams::policy::Policy;
+use streams::reply::{Entry, GroupInfo, GroupStatus, Page, Reply};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -85,6 +91,28 @@ fn append(stream: &'static str, value: impl Into<bytes::Bytes>) -> v1::AppendReq
         fields: vec![v1::Field { name: "n".into(), value: value.into() }],
         ..v1::AppendRequest::default()
     }
+}
+
+/// The reply about the idle group `g`.
+fn group_page(policy: Option<Policy>) -> Reply<Entry> {
+    let info = GroupInfo {
+        name: "g".into(),
+        consumers_count: 0,
+        pending_count: 0,
+        last_delivered_id: base::EntryId::MIN,
+        entries_read: None,
+        lag: None,
+        unread: None,
+        nacked_count: None,
+    };
+    let status = GroupStatus {
+        info,
+        policy,
+        dead_letters_count: 0,
+        is_dead_letter_blocked: false,
+        lost_count: 0,
+    };
+    Reply::GroupPage(Page { items: vec![status], next: None })
 }
 
 fn info(status: &Status) -> ErrorInfo {

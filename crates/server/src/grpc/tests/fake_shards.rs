@@ -39,6 +39,8 @@ struct Inner {
     /// The entries requested by each range query.
     range_counts: Vec<u64>,
     status: NodeStatus,
+    /// The newest write.
+    last_command: Option<Command>,
     /// The settlements of each command that had any.
     settled: Vec<Vec<(Token, Action)>>,
     /// How often the status was read.
@@ -164,6 +166,10 @@ impl FakeShards {
         self.with(|inner| inner.settled.clone())
     }
 
+    pub(super) fn last_command(&self) -> Command {
+        self.with(|inner| inner.last_command.clone()).expect("there was a write")
+    }
+
     pub(super) fn status_reads(&self) -> usize {
         self.with(|inner| inner.status_reads)
     }
@@ -226,7 +232,7 @@ impl ClusterView for FakeShards {
     }
 
     fn format(&self) -> Format {
-        Format::FIRST
+        self.with(|inner| inner.status.format)
     }
 
     fn status(&self) -> NodeStatus {
@@ -253,6 +259,7 @@ impl Shards for FakeShards {
     fn write(&self, shard: ShardId, command: Command) -> Pending {
         assert_eq!(shard, SHARD);
         let pending = self.with(|inner| {
+            inner.last_command = Some(command.clone());
             let outcome = match (inner.script.pop_front(), command) {
                 (Some(outcome), _) => outcome,
                 (None, Command::Add(add)) => inner.add(add),

@@ -1,0 +1,91 @@
+//! The controls of a policy in requests that have them or not, and pauses.
+
+use base::Format;
+use streams::command::Command;
+use streams::controls::Controls;
+use streams::error::Refusal;
+use streams::policy::Policy;
+use streams::reply::Reply;
+use tonic::Code;
+use weir_proto::v1;
+use weir_proto::v1::groups_client::GroupsClient;
+use weir_proto::v1::update_group_request::Change;
+
+use super::{TestServer, group_page, in_time, info};
+
+/// What an empty policy of a request stands for, with a control.
+fn limited() -> Policy {
+    let controls = Controls { pending_max: Some(5), ..Controls::default() };
+    Policy { ack_wait_ms: Some(30_000), controls, ..Policy::default() }
+}
+
+/// The command that an update with these controls proposes.
+async fn update(server: &TestServer, controls: Option<v1::Controls>) -> Command {
+    server.shards.script(Ok(Reply::Ok));
+    let request = v1::UpdateGroupRequest {
+        stream: "s".into(),
+        group: "g".into(),
+        change: Some(Change::Policy(v1::Policy { controls, ..Default::default() })),
+        ..Default::default()
+    };
+    in_time(GroupsClient::new(server.channel().await).update_group(request)).await.unwrap();
+    server.shards.last_command()
+}
+
+#[tokio::test]
+async fn only_an_update_that_names_the_controls_replaces_them() {
+    let server = TestServer::start().await;
+    server.shards.change_status(|status| status.format = Format::NEWEST);
+    assert!(matches!(update(&server, None).await, Command::SetPolicyKeepingControls { .. }));
+    let removing = update(&server, Some(v1::Controls::default())).await;
+    assert!(
+        matches!(removing, Command::SetPolicy { policy: Some(it), .. } if !it.controls.is_set())
+    );
+}
+
+#[tokio::test]
+async fn in_an_older_format_an_update_is_the_older_command_unless_the_group_has_controls() {
+    let server = TestServer::start().await;
+    server.shards.script(Ok(Reply::Policy(None)));
+    assert!(matches!(update(&server, None).await, Command::SetPolicy { .. }));
+    server.shards.script(Ok(Reply::Policy(Some(limited().into()))));
+    assert!(matches!(update(&server, None).await, Command::SetPolicyKeepingControls { .. }));
+}
+
+#[tokio::test]
+async fn a_worker_that_names_no_controls_finds_its_group_although_it_has_some() {
+    let server = TestServer::start().await;
+    let mut groups = GroupsClient::new(server.channel().await);
+    for (policy, expected) in [
+        (v1::Policy::default(), Ok(false)),
+        (v1::Policy { protect: true, ..Default::default() }, Err(Code::AlreadyExists)),
+        (
+            v1::Policy { controls: Some(Default::default()), ..Default::default() },
+            Err(Code::AlreadyExists),
+        ),
+    ] {
+        server.shards.script(Ok(Reply::Refused(Refusal::GroupExists)));
+        server.shards.script(Ok(group_page(Some(limited()))));
+        let request = v1::CreateGroupRequest {
+            stream: "s".into(),
+            group: "g".into(),
+            policy: Some(policy),
+            ..Default::default()
+        };
+        let created = in_time(groups.create_group(request)).await;
+        assert_eq!(created.map(|it| it.get_ref().created).map_err(|it| it.code()), expected);
+    }
+}
+
+#[tokio::test]
+async fn a_pause_of_no_time_is_not_taken_for_one_without_end() {
+    let server = TestServer::start().await;
+    let request = v1::PauseGroupRequest {
+        stream: "s".into(),
+        group: "g".into(),
+        duration_ms: Some(0),
+        ..Default::default()
+    };
+    let paused = in_time(GroupsClient::new(server.channel().await).pause_group(request)).await;
+    assert_eq!(info(&paused.unwrap_err()).reason, "PAUSE_ZERO");
+}
