@@ -8,9 +8,10 @@
 //! 4 no phantom             8 blocked readers       12 groups never go back
 //! ```
 //!
-//! An operation with an unknown outcome may or may not have happened. Groups with a policy and strings
-//! have their own histories: see [`queue`] and [`counter`].
+//! An operation with an unknown outcome may or may not have happened. Some features have histories of
+//! their own: see [`queue`], [`counter`], [`schedule`], [`ordered`] and [`atomic`].
 
+pub mod atomic;
 mod clock_order;
 pub mod counter;
 mod follow;
@@ -19,9 +20,11 @@ pub mod history;
 pub mod ledger;
 mod length;
 mod linear;
+pub mod ordered;
 pub mod queue;
 mod removals;
 pub mod replies;
+pub mod schedule;
 mod streams;
 #[cfg(test)]
 mod tests;

@@ -22,9 +22,12 @@ macro_rules! request {
     ($($part:expr),* $(,)?) => { vec![$(String::from($part)),*] };
 }
 
+mod atomic;
 mod counter;
 mod groups;
 mod jobs;
+mod ordered;
+mod schedule;
 mod workload;
 
 pub(crate) use workload::Workload;
@@ -39,6 +42,9 @@ const BLOCK_MS: &str = "1500";
 
 /// Average number of requests that a client sends to the same node.
 const REQUESTS_PER_NODE: u64 = 12;
+
+/// Longest time between two requests of [`Client::work_on_events`].
+const EVENTS_THINK_MS_MAX: u64 = 400;
 
 /// State shared by all clients.
 pub(crate) struct Shared {
@@ -56,9 +62,12 @@ pub(crate) struct Shared {
     delivered: Mutex<Vec<(Stream, Id)>>,
     /// Appends that were retried.
     pub(crate) retried: AtomicU64,
-    /// The histories of the queue and of the counter.
+    /// The histories of the features that have a checker of their own.
     jobs: Mutex<Vec<checker::queue::Op>>,
     counter: Mutex<Vec<checker::counter::Op>>,
+    scheduled: Mutex<Vec<checker::schedule::Op>>,
+    ordered: Mutex<Vec<checker::ordered::Op>>,
+    atomic: Mutex<Vec<checker::atomic::Op>>,
 }
 
 impl Shared {
@@ -77,6 +86,9 @@ impl Shared {
             retried: AtomicU64::new(0),
             jobs: Mutex::default(),
             counter: Mutex::default(),
+            scheduled: Mutex::default(),
+            ordered: Mutex::default(),
+            atomic: Mutex::default(),
         })
     }
 
@@ -175,6 +187,29 @@ impl Client {
         self.ops
     }
 
+    /// Schedules entries, appends atomically and works in the order of keys, until writing is stopped.
+    pub(crate) async fn work_on_events(mut self) {
+        while self.shared.writes() {
+            sleep(Duration::from_millis(1 + self.entropy.below(EVENTS_THINK_MS_MAX))).await;
+            if !self.connect() {
+                continue;
+            }
+            match self.entropy.below(8) {
+                0 => self.append_atomically().await,
+                1..3 => self.schedule_entry().await,
+                3..5 => self.add_ordered().await,
+                _ => self.work_in_order().await,
+            }
+        }
+    }
+
+    /// Checks the histories of [`Client::work_on_events`] when there are no faults.
+    pub(crate) async fn finish_events(mut self) {
+        self.finish_ordered().await;
+        self.check_schedule().await;
+        self.check_atomic_appends().await;
+    }
+
     /// Makes sure that the client has a connection; false if no node runs.
     fn connect(&mut self) -> bool {
         if self.at.is_some() && self.entropy.below(REQUESTS_PER_NODE) > 0 {
@@ -233,9 +268,15 @@ impl Client {
         if let Some((producer, id)) = once {
             request.extend(request!["IDMP", producer.to_string(), id.to_string()]);
         }
-        let padding = self.padding();
-        request.extend(request!["*", "v", connection::value_text(value, &padding), "p", padding]);
+        request.push("*".to_owned());
+        request.extend(self.fields(value));
         request
+    }
+
+    /// The names and values of the entry with this value.
+    fn fields(&self, value: u64) -> Vec<String> {
+        let padding = self.padding();
+        request!["v", connection::value_text(value, &padding), "p", padding]
     }
 
     /// Appends one entry, or a few in a pipeline or transaction.
@@ -457,6 +498,7 @@ impl Client {
             assert!(reply.as_ref().is_some_and(|it| it.as_error().is_none()), "{reply:?}");
         }
         self.make_jobs().await;
+        self.make_ordered().await;
     }
 
     /// Reads from this client's node every stream, its pending entries and its group.

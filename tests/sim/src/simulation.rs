@@ -32,6 +32,9 @@ const CALM_TIMEOUT: Duration = Duration::from_secs(10);
 /// Clients that work on a queue.
 const WORKERS: usize = 3;
 
+/// Clients that use schedules, order by key and atomic appends.
+const EVENT_WORKERS: usize = 2;
+
 /// The stream that readers block on at the end, and the time after which all of them do.
 const BLOCKED_STREAM: usize = 0;
 const BLOCKED_AFTER: Duration = Duration::from_secs(1);
@@ -131,6 +134,13 @@ impl Simulation {
                 Vec::new()
             }));
         }
+        for index in 0..EVENT_WORKERS {
+            let worker = client(options.clients + 300 + index);
+            tasks.push(tokio::spawn(async move {
+                worker.work_on_events().await;
+                Vec::new()
+            }));
+        }
         for (index, stream) in self.followed().flat_map(|stream| [stream; 3]).enumerate() {
             tasks.push(tokio::spawn(client(options.clients + index).follow(stream)));
         }
@@ -219,6 +229,7 @@ impl Simulation {
         self.cluster.set_clocks();
         client(self.cluster.options.clients + 101).finish_jobs().await;
         client(self.cluster.options.clients + 102).check_counter().await;
+        client(self.cluster.options.clients + 103).finish_events().await;
         let mut end = Final::default();
         for process in &processes {
             let seen = Client::at(usize::MAX, process, &self.shared).read_all().await;
