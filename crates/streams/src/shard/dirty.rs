@@ -35,6 +35,11 @@ pub(crate) const KEPT_REPLY_BYTES: usize = 16;
 /// A stream that changes for the first time since the last checkpoint: its record and its tail.
 pub(crate) const CHANGED_STREAM_PARTS: usize = 2;
 
+/// A key that no checkpoint has yet. The store takes as long to add its few small parts as to write
+/// this much. Without the charge, back-pressure would admit a million new streams, and then stop all
+/// writes for the minute that their checkpoint takes.
+pub(crate) const NEW_STREAM_BYTES: usize = 2048;
+
 /// A block that is sealed: the block and its chunk of the index.
 pub(crate) const SEALED_BLOCK_PARTS: usize = 2;
 

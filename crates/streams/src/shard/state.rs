@@ -225,6 +225,9 @@ impl State {
         if is_stored {
             self.dropped_prefixes.push(part_key::stream_prefix(number));
             self.dirty.freed_bytes += bytes + scheduled_bytes;
+        } else {
+            // Locks come and go between two checkpoints, and cost the store nothing.
+            self.dirty.bytes = self.dirty.bytes.saturating_sub(dirty::NEW_STREAM_BYTES);
         }
         self.dirty.parts += 1;
         self.dirty.bytes += dirty::KEY_BYTES;
@@ -300,6 +303,7 @@ impl State {
         self.strings_bytes += stream.string_charge();
         self.changed.push(number);
         self.dirty.parts += dirty::CHANGED_STREAM_PARTS;
+        self.dirty.bytes += dirty::NEW_STREAM_BYTES;
         self.streams.entry(number).or_insert(Box::new(stream))
     }
 

@@ -186,3 +186,16 @@ fn deleted_blocks_count_as_freed_whether_their_stream_is_evicted_or_not() {
         }
     }
 }
+
+/// Back-pressure counts dirty bytes, and the store is slow to add streams, however small they are.
+#[test]
+fn a_new_stream_counts_as_far_more_dirty_bytes_than_an_append_until_it_is_deleted() {
+    let mut shard = evicted(&["xadd old * f v"]);
+    let mut dirty_after = |line| {
+        shard.apply(STAMP, &command(line));
+        shard.state.dirty().bytes
+    };
+    assert!(dirty_after("xadd old * f v") < 100);
+    assert!(dirty_after("xadd new * f v") > 2000);
+    assert!(dirty_after("del new") < 100);
+}
