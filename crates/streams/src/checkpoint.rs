@@ -2,6 +2,7 @@
 //! replicas compare their states is here too, the eviction of streams that a checkpoint has, and the
 //! folding of their indexes.
 
+mod defaults_values;
 mod evict;
 pub(crate) mod export;
 pub(crate) mod fold;

@@ -58,6 +58,7 @@ pub use data::part_key::{
     page_part_key, stream_prefix, timetable_part_key,
 };
 pub use encoding::batch::{Batch, CommandRun};
+pub use machine::defaults::DefaultsDue;
 pub use machine::forecast::{Forecast, Need, Stretch};
 pub use machine::readiness::Undelivered;
 pub use machine::step::Applied;

@@ -1,6 +1,7 @@
 //! The entry points of the state machine.
 
 mod apply;
+pub(crate) mod defaults;
 mod exactly_once;
 mod finder;
 pub(crate) mod forecast;

@@ -1,5 +1,8 @@
 //! The state of one shard: its streams by key, and the sessions of gateways.
 
+pub(crate) mod agenda;
+pub(crate) mod aging;
+pub(crate) mod defaults;
 pub(crate) mod dirty;
 pub(crate) mod evictable;
 pub(crate) mod evicted;

@@ -8,6 +8,7 @@ mod archive;
 mod clocks;
 mod costs;
 mod damage;
+mod defaults;
 mod distance;
 mod failover;
 mod full_disks;

@@ -1,6 +1,6 @@
 //! What falls due without a client: expired keys, entries that consumer groups give up, and what
-//! the retention of streams removes. The shard's leader searches for it and proposes it, so nothing
-//! is removed except through the log. It may be late, and a repeated command changes nothing.
+//! retention and defaults remove. The shard's leader searches for it and proposes it, so nothing is
+//! removed except through the log. It may be late, and a repeated command changes nothing.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -25,6 +25,10 @@ const TICK: Duration = Duration::from_millis(100);
 /// The pauses between the searches that visit every stream once take at most this long together.
 /// It bounds how long an entry outlives KEEP-MS.
 const ROUND: Duration = Duration::from_secs(1);
+
+/// The pause in which the shard serves its clients while streams wait to be examined for their
+/// defaults.
+const BREATH: Duration = Duration::from_millis(1);
 
 /// The result of one search.
 struct Due {
@@ -72,6 +76,7 @@ async fn search(
     let shard = shard.upgrade()?;
     let replica = &shard.group.replica;
     if !shard.group.leads() {
+        replica.with(Data::end_defaults_search);
         return Some(Due { commands: Vec::new(), pause: TICK });
     }
     let start = *position;
@@ -82,16 +87,23 @@ async fn search(
         let commands = data.upkeep(|| clock.stamp(), rules, position);
         Ok(Due { commands, pause: TICK.min(ROUND / searches.max(1)) })
     };
-    match Fetcher::new(replica).impatient().run(&[], &mut search).await {
-        Ok(due) => Some(due),
-        Err(Unanswered::Closed) => None,
+    let mut due = match Fetcher::new(replica).impatient().run(&[], &mut search).await {
+        Ok(due) => due,
+        Err(Unanswered::Closed) => return None,
         // Other streams must not wait. Without a fetcher, the search passes over what it can't read.
         Err(Unanswered::Broken(Broken::Store(store::Error::ArchiveDamaged { .. }))) => {
-            replica.with(search).ok()
+            replica.with(search).ok()?
         }
         Err(Unanswered::Broken(broken)) => {
             drop(replica.break_with(&broken));
-            None
+            return None;
         }
+    };
+    // Outside of the fetcher, which would repeat it: this search moves on through its index.
+    let by_defaults = replica.with(|data: &mut Data| data.search_defaults(|| clock.stamp()));
+    due.commands.extend(by_defaults.commands);
+    if by_defaults.has_more {
+        due.pause = BREATH;
     }
+    Some(due)
 }

@@ -1,6 +1,6 @@
 //! Cuts a checkpoint into the pieces of a backup. What only has a meaning in its own cluster stays
-//! behind: the sessions of gateways, the numbers for WATCH, and unfinished restores. So do the
-//! summaries of pages, which a restore derives from the pages.
+//! behind: the sessions of gateways, the numbers for WATCH, idle times, and unfinished restores. So do
+//! the summaries of pages, which a restore derives from the pages.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ impl Exporter {
     pub fn wants(&self, key: &[u8]) -> bool {
         match PartKey::decode(key) {
             Some(PartKey::Stream(_)) => true,
-            Some(PartKey::Watch(_) | PartKey::SummaryChunk(..)) => false,
+            Some(PartKey::Watch(_) | PartKey::Touched(_) | PartKey::SummaryChunk(..)) => false,
             Some(PartKey::Timetable(_, part)) if !matches!(part, TimetablePart::Fetched(_)) => {
                 false
             }

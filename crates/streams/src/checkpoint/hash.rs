@@ -21,6 +21,7 @@ use crate::shard::slots::Ownership;
 use crate::shard::state::State;
 use crate::shard::stub::Stub;
 
+use super::defaults_values::put_defaults;
 use super::order_values::put_key;
 use super::timetable;
 use super::values::{Header, put_header, put_progress};
@@ -38,6 +39,10 @@ impl State {
         if self.settings != ShardSettings::default() {
             hasher.buffer.put_raw(b"settings");
             self.settings.numbers().into_iter().for_each(|it| hasher.buffer.put_number(it));
+        }
+        if self.defaults.revision > 0 {
+            hasher.buffer.put_raw(b"defaults");
+            put_defaults(&mut hasher.buffer, &self.defaults);
         }
         if self.rules.are_strict() {
             hasher.buffer.put_raw(b"strict");
@@ -181,6 +186,10 @@ impl Hasher {
         if let Some(expires_ms) = stream.expires_ms {
             self.buffer.put_raw(b"expires");
             self.buffer.put_number(expires_ms);
+        }
+        if let Some(touched_ms) = stream.touched_ms {
+            self.buffer.put_raw(b"touched");
+            self.buffer.put_number(touched_ms);
         }
         if let Some(number) = stream.watched {
             self.buffer.put_raw(b"watched");

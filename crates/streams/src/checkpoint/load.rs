@@ -41,8 +41,8 @@ impl State {
     }
 
     fn with_counters(self, counters: Counters) -> Self {
-        let Counters { clock_ms, stream_next, settings, rules } = counters;
-        Self { clock: Stamp { now_ms: clock_ms }, stream_next, settings, rules, ..self }
+        let Counters { clock_ms, stream_next, settings, rules, defaults } = counters;
+        Self { clock: Stamp { now_ms: clock_ms }, stream_next, settings, rules, defaults, ..self }
     }
 }
 
@@ -133,17 +133,9 @@ impl Loader {
                 stream.tail = Some(values::read_tail(value)?);
                 stream.changed.tail_stored = true;
             }
-            PartKey::Expiry(number) => {
-                let expires_ms = values::read_lone_number(value, "expiry")?;
-                let stream = self.stream(number)?;
-                stream.expires_ms = Some(expires_ms);
-                stream.changed.expiry_stored = true;
-            }
-            PartKey::Watch(number) => {
-                let stream = self.stream(number)?;
-                stream.watched = Some(values::read_lone_number(value, "watch")?);
-                stream.changed.watch_stored = true;
-            }
+            PartKey::Touched(number) => self.stream(number)?.load_touched(value)?,
+            PartKey::Expiry(number) => self.stream(number)?.load_expiry(value)?,
+            PartKey::Watch(number) => self.stream(number)?.load_watch(value)?,
             PartKey::Group(number, group) => {
                 let (name, group) = values::read_group(group, value)?;
                 self.open_group = Some((group.number, name.clone()));
@@ -264,7 +256,7 @@ impl Loader {
         }
         state.timers.update(&stream);
         // A departed stream keeps the rules that the shard had at the cut.
-        let at_cut = self.at_cut.filter(|_| state.slots.departs(&stream.key));
+        let at_cut = self.at_cut.as_ref().filter(|_| state.slots.departs(&stream.key));
         let rules = at_cut.map_or(state.rules, |at_cut| at_cut.rules);
         if !rules.are_paged() && stream.index.folded.len() > 0 {
             return Err(damaged("folded index before the paged rules"));
@@ -304,6 +296,27 @@ fn load_consumers(group: &mut Group, chunk: u64, value: &Bytes) -> Result<(), Fa
 fn load_keys(group: &mut Group, chunk: u64, value: &Bytes) -> Result<(), Fault> {
     let is_in_order = group.order_mut().keys.load(chunk, order_values::read_key_chunk(value)?);
     if is_in_order { Ok(()) } else { Err(damaged("key chunk out of order")) }
+}
+
+/// The parts of a stream that are one number.
+impl Stream {
+    fn load_touched(&mut self, value: &Bytes) -> Result<(), Fault> {
+        self.touched_ms = Some(values::read_lone_number(value, "touched")?);
+        self.changed.touched_stored = true;
+        Ok(())
+    }
+
+    fn load_expiry(&mut self, value: &Bytes) -> Result<(), Fault> {
+        self.expires_ms = Some(values::read_lone_number(value, "expiry")?);
+        self.changed.expiry_stored = true;
+        Ok(())
+    }
+
+    fn load_watch(&mut self, value: &Bytes) -> Result<(), Fault> {
+        self.watched = Some(values::read_lone_number(value, "watch")?);
+        self.changed.watch_stored = true;
+        Ok(())
+    }
 }
 
 /// Fails if the parts of a stream contradict each other.

@@ -3,11 +3,11 @@
 //! block index.
 //!
 //! ```text
-//! header          1 to 5 | clock ms | next stream number | from 2 on: settings
-//!                 | from 4 on: rules u8 | from 3 on: slots
+//! header          1 to 6 | clock ms | next stream number | from 2 on: settings
+//!                 | from 4 on: rules u8 | in 6: defaults | from 3 on: slots
 //!   slots         owned? | splits | number of the last split | its progress u8 | departing?
 //!                 | at the cut? Slots are the first and the last one
-//!   at the cut    clock ms | next stream number | settings | from 4 on: rules u8
+//!   at the cut    clock ms | next stream number | settings | from 4 on: rules u8 | in 6: defaults
 //!   settings      revision | entries, bytes of a block | idempotence: ms, ids
 //! stream          1 to 3 | key | length | last id | greatest deleted id | entries added | rewound
 //!                 | next block, group number | from 2 on: idempotence
@@ -30,6 +30,7 @@
 //!                 | in 3: the number in its token, or 0
 //!   flags         1: the entry was deleted; 2: XNACK released it. Version 1 has neither
 //! expiry          1 | the last millisecond
+//! touched         1 | ms
 //! watch           1 | number
 //! session         1 | incarnation count | random u64 LE | last sequence | count | kept reply ...
 //! restore         1 | key | attempt | touched ms | pieces | name of the last part | balance u64 LE
@@ -60,11 +61,13 @@ use crate::encoding::reply::{put_reply, read_reply};
 use crate::encoding::restore::{put_piece, read_piece};
 use crate::encoding::split::read_slot;
 use crate::encoding::{put_policy, put_retention, read_policy, read_retention, read_settings};
+use crate::shard::defaults::ShardDefaults;
 use crate::shard::restoring::{Progress, Restoring};
 use crate::shard::session::Session;
 use crate::shard::slots::Ownership;
 use crate::shard::state::State;
 
+use super::defaults_values::{put_defaults, read_defaults};
 use super::order_values::{put_id_after, read_id_after};
 
 const VERSION: u8 = 1;
@@ -76,6 +79,8 @@ const VERSION_SLOTS: u8 = 3;
 const VERSION_RULES: u8 = 4;
 /// The version of a header with the paged rules. It has the fields of version 4.
 const VERSION_PAGED: u8 = 5;
+/// The version of a header with defaults, which `defaults_values` describes.
+const VERSION_DEFAULTS: u8 = 6;
 /// The version of a stream with producers.
 const VERSION_PRODUCERS: u8 = 2;
 /// The version of a stream with a retention. It describes producers, too.
@@ -106,12 +111,13 @@ pub(crate) struct Header {
 }
 
 /// What a new shard inherits beside its keys.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Counters {
     pub(crate) clock_ms: u64,
     pub(crate) stream_next: u64,
     pub(crate) settings: ShardSettings,
     pub(crate) rules: Rules,
+    pub(crate) defaults: Arc<ShardDefaults>,
 }
 
 impl Header {
@@ -121,6 +127,7 @@ impl Header {
             stream_next: it.stream_next,
             settings: it.settings,
             rules: it.rules,
+            defaults: it.defaults.clone(),
         };
         let at_cut = state.departed.as_ref().map(|departed| counters(&departed.state));
         Self { counters: counters(state), slots: state.slots.clone(), at_cut }
@@ -142,13 +149,14 @@ fn version_of(value: &Bytes, newest: u8) -> u8 {
 pub(crate) fn put_header(header: &Header) -> Bytes {
     let Header { counters, slots, at_cut } = header;
     let version = match counters.settings == ShardSettings::default() {
+        _ if counters.defaults.revision > 0 => VERSION_DEFAULTS,
         _ if counters.rules.are_paged() => VERSION_PAGED,
         _ if counters.rules.are_strict() => VERSION_RULES,
         _ if *slots != Ownership::default() => VERSION_SLOTS,
         false => VERSION_SETTINGS,
         true => VERSION,
     };
-    let put_counters = |to: &mut Vec<u8>, it: Counters| {
+    let put_counters = |to: &mut Vec<u8>, it: &Counters| {
         to.put_number(it.clock_ms);
         to.put_number(it.stream_next);
         if version >= VERSION_SETTINGS {
@@ -157,25 +165,28 @@ pub(crate) fn put_header(header: &Header) -> Bytes {
         if version >= VERSION_RULES {
             to.put_choice(&RULES, &it.rules);
         }
+        if version >= VERSION_DEFAULTS {
+            put_defaults(to, &it.defaults);
+        }
     };
     let put_range = |to: &mut Vec<u8>, range: &RangeInclusive<SlotId>| {
         [range.start(), range.end()].into_iter().for_each(|slot| to.put_number(slot.0.into()));
     };
     let mut to = vec![version];
-    put_counters(&mut to, *counters);
+    put_counters(&mut to, counters);
     if version >= VERSION_SLOTS {
         to.put_option(slots.owned.as_ref(), put_range);
         to.put_number(slots.splits.into());
         to.put_number(slots.split_number);
         to.put_choice(&PROGRESS, &slots.progress);
         to.put_option(slots.departing.as_ref(), put_range);
-        to.put_option(*at_cut, put_counters);
+        to.put_option(at_cut.as_ref(), put_counters);
     }
     Bytes::from(to)
 }
 
 pub(crate) fn read_header(value: &Bytes) -> Result<Header, Fault> {
-    let version = version_of(value, VERSION_PAGED);
+    let version = version_of(value, VERSION_DEFAULTS);
     let read_counters = |from: &mut Reader| {
         let clock_ms = from.number()?;
         let stream_next = from.number()?;
@@ -184,7 +195,9 @@ pub(crate) fn read_header(value: &Bytes) -> Result<Header, Fault> {
             _ => read_settings(from)?,
         };
         let rules = if version >= VERSION_RULES { from.choice(&RULES)? } else { Rules::Lenient };
-        Ok(Counters { clock_ms, stream_next, settings, rules })
+        let defaults = (version >= VERSION_DEFAULTS).then(|| read_defaults(from)).transpose()?;
+        let defaults = Arc::new(defaults.unwrap_or_default());
+        Ok(Counters { clock_ms, stream_next, settings, rules, defaults })
     };
     let read_range = |from: &mut Reader| Ok(read_slot(from)?..=read_slot(from)?);
     Reader::decode(value, "header", version, |from| {
@@ -491,7 +504,7 @@ pub(crate) fn read_pending_chunk(value: &Bytes) -> Result<Vec<(EntryId, Pending)
     })
 }
 
-/// An expiry, or a number for WATCH.
+/// An expiry, a number for WATCH, or when a stream was touched.
 pub(crate) fn put_lone_number(number: u64) -> Bytes {
     let mut to = vec![VERSION];
     to.put_number(number);

@@ -227,7 +227,9 @@ impl Stream {
         let changed = &mut self.changed;
         let expiry = (&mut changed.expiry, &mut changed.expiry_stored);
         let watch = (&mut changed.watch, &mut changed.watch_stored);
+        let touched = (&mut changed.touched, &mut changed.touched_stored);
         for ((changed, stored), key, number) in [
+            (touched, PartKey::Touched(self.number), self.touched_ms),
             (expiry, PartKey::Expiry(self.number), self.expires_ms),
             (watch, PartKey::Watch(self.number), self.watched),
         ] {

@@ -1,27 +1,110 @@
-//! Defaults by key prefix.
+//! Takes over the cluster's defaults by key prefix, and deletes the streams that are idle by them.
+//! Taking them over changes no stream, so it takes equally long for any number of streams.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
 
 use crate::api::defaults::Defaults;
+use crate::api::error::Fault;
+use crate::api::event::Event;
+use crate::api::reply::Reply;
+use crate::data::block::Blocks;
+use crate::data::stream::Stream;
+use crate::shard::defaults::ShardDefaults;
+use crate::shard::dirty;
+use crate::shard::state::State;
 
 use super::context::{ApplyContext, Outcome};
+use super::story::ReadStory;
 
 impl ApplyContext<'_> {
-    pub(super) fn set_defaults(&mut self, _defaults: &Defaults) -> Outcome {
-        Err(crate::api::error::Refusal::NoKey.into()) // SKELETON
+    pub(super) fn set_defaults(&mut self, defaults: &Defaults) -> Outcome {
+        let state = &mut *self.state;
+        if defaults.revision > state.defaults.revision {
+            state.defaults = Arc::new(state.defaults.followed_by(defaults, self.now_ms));
+            state.agenda = None;
+            state.dirty.bytes += dirty::RECORD_BYTES + defaults.bytes();
+            state.dirty.parts += 1;
+        }
+        Ok(Reply::Ok)
     }
 
-    pub(super) fn remove_idle(&mut self, _key: &bytes::Bytes) -> Outcome {
-        Err(crate::api::error::Refusal::NoKey.into()) // SKELETON
+    /// Deletes a stream if it is idle now: much may have happened since the leader found it so.
+    pub(super) fn remove_idle(&mut self, key: &Bytes) -> Outcome {
+        let Some(stream) = self.state.stream(key) else { return Ok(Reply::Count(0)) };
+        let idle_ms = stream.idle_from_ms(self.blocks, &self.state.defaults, self.now_ms)?;
+        if idle_ms.is_none_or(|idle_ms| idle_ms > self.now_ms) {
+            return Ok(Reply::Count(0));
+        }
+        self.state.drop_stream(key);
+        self.state.idle_deleted_count += 1;
+        self.events.push(Event::Expired { key: key.clone() });
+        Ok(Reply::Count(1))
     }
 }
 
-impl crate::State {
+impl State {
     /// The revision of the defaults in effect.
     pub fn defaults_revision(&self) -> u64 {
-        0 // SKELETON
+        self.defaults.revision
+    }
+
+    /// Whether any prefix has defaults.
+    pub fn has_defaults(&self) -> bool {
+        !self.defaults.by_prefix.is_empty()
     }
 
     /// The streams that were deleted for IDLE-MS since the state was loaded.
     pub fn idle_deleted_count(&self) -> u64 {
-        0 // SKELETON
+        self.idle_deleted_count
+    }
+
+    /// Restarts the idle time of the streams whose last id or key a command has changed.
+    pub(crate) fn touch_changed(&mut self, events: &[Event]) {
+        if !self.has_defaults() {
+            return;
+        }
+        for event in events {
+            if let Event::Added { key, .. } | Event::IdSet { key } | Event::RenamedTo { key } =
+                event
+                && let Some(stream) = self.names.get(key).and_then(|it| self.streams.get_mut(it))
+            {
+                self.defaults.touch(stream, self.clock.now_ms);
+            }
+        }
+    }
+}
+
+impl Stream {
+    /// The shard clock before which the stream is not idle. It is idle if that is not after `now_ms`.
+    /// `None` if it is never idle as it is.
+    pub(crate) fn idle_from_ms(
+        &self,
+        blocks: &dyn Blocks,
+        defaults: &ShardDefaults,
+        now_ms: u64,
+    ) -> Result<Option<u64>, Fault> {
+        let limit = defaults.idle_limit(&self.key).filter(|_| self.string.is_none());
+        let Some(limit) = limit else { return Ok(None) };
+        let due_ms = limit.due_ms(self.touched_ms, self.last_id, now_ms);
+        let is_kept = due_ms <= now_ms && self.is_still_needed(blocks)?;
+        Ok((!is_kept).then_some(due_ms))
+    }
+
+    /// Whether the stream has entries that somebody has yet to deal with, however long that takes.
+    fn is_still_needed(&self, blocks: &dyn Blocks) -> Result<bool, Fault> {
+        if self.has_work() {
+            return Ok(true);
+        }
+        if self.length == 0 {
+            return Ok(false);
+        }
+        let newest = self.last_live_id();
+        if self.protected_from() <= newest {
+            return Ok(true);
+        }
+        let fields = self.fields(blocks, newest)?;
+        Ok(fields.is_some_and(|fields| ReadStory::of(&fields).is_some()))
     }
 }

@@ -44,21 +44,23 @@ impl ApplyContext<'_> {
     }
 
     /// Removes what the retention allows below `from`, except what a group with PROTECT still
-    /// needs. Does nothing if the stream's retention has changed since the leader chose `from`.
+    /// needs. Does nothing if the retention in effect has changed since the leader chose `from`.
     pub(super) fn retain(&mut self, key: &Bytes, retention: Retention, from: EntryId) -> Outcome {
         let Self { blocks, now_ms, .. } = *self;
         let rules = self.state.rules;
         let losses = self.losses(key);
+        let in_effect = self.state.listed(key).map(|it| self.state.at(now_ms).retention(it));
         let Some(stream) = self.state.stream_mut(key) else { return Ok(Reply::Count(0)) };
-        if stream.retention != retention {
+        if in_effect != Some(retention) {
             return Ok(Reply::Count(0));
         }
         let before = stream.length;
         if rules.are_strict() {
             // The key may have another stream by now, so the leader's choice is only a bound.
-            let cut = stream.retention_cut(blocks, rules, now_ms)?.unwrap_or(EntryId::MIN);
+            let cut = stream.retention_cut(blocks, retention, rules, now_ms)?;
+            let cut = cut.unwrap_or(EntryId::MIN);
             stream.remove_blocks_below(blocks, from.min(cut), losses)?;
-            if let Some((aged, last)) = stream.aged_out(now_ms).zip(from.previous()) {
+            if let Some((aged, last)) = stream.aged_out(retention, now_ms).zip(from.previous()) {
                 let ids = *aged.start()..=last.min(*aged.end());
                 stream.remove_range(blocks, ids, StepLimit::under(rules), losses)?;
             }

@@ -18,6 +18,7 @@
 //! "s" stream 10 chunk u64                 a chunk of the summaries of its pages of scheduled entries
 //! "s" stream 11 chunk u64                 a chunk of the summaries of its pages of their names
 //! "s" stream 12 number u64                such a page, or the long fields of a scheduled entry
+//! "s" stream 20                           when it was last touched, for IDLE-MS
 //! "s" stream 60                           its expiry
 //! "s" stream 61                           its number for WATCH
 //! "r" stream u64 piece u64                a piece of a stream that is being restored
@@ -51,6 +52,7 @@ const TIMETABLE: u8 = 9;
 const TIMETABLE_ENTRIES: u8 = 10;
 const TIMETABLE_NAMES: u8 = 11;
 const TIMETABLE_FETCHED: u8 = 12;
+const TOUCHED: u8 = 20;
 const EXPIRY: u8 = 60;
 const WATCH: u8 = 61;
 
@@ -75,6 +77,7 @@ pub(crate) enum PartKey {
     ConsumerChunk(StreamNumber, GroupNumber, u64),
     KeyChunk(StreamNumber, GroupNumber, u64),
     Block(BlockKey),
+    Touched(StreamNumber),
     Expiry(StreamNumber),
     Watch(StreamNumber),
     ProducerChunk(StreamNumber, u64),
@@ -127,6 +130,7 @@ impl PartKey {
             Self::KeyChunk(stream, group, chunk) => {
                 put_chunk(&mut key, stream, group, GROUP_KEYS, chunk);
             }
+            Self::Touched(stream) => put(&mut key, stream, TOUCHED, &[]),
             Self::Expiry(stream) => put(&mut key, stream, EXPIRY, &[]),
             Self::Watch(stream) => put(&mut key, stream, WATCH, &[]),
             Self::Block(block) => put(&mut key, block.stream, BLOCK, &[block.block.0]),
@@ -151,6 +155,7 @@ impl PartKey {
             | Self::PendingChunk(stream, ..)
             | Self::ConsumerChunk(stream, ..)
             | Self::KeyChunk(stream, ..)
+            | Self::Touched(stream)
             | Self::Expiry(stream)
             | Self::Watch(stream)
             | Self::ProducerChunk(stream, _)
@@ -203,6 +208,7 @@ impl PartKey {
             }
             TIMETABLE_NAMES => Self::Timetable(stream, TimetablePart::NameSummaries(number(from)?)),
             TIMETABLE_FETCHED => Self::Timetable(stream, TimetablePart::Fetched(number(from)?)),
+            TOUCHED => Self::Touched(stream),
             EXPIRY => Self::Expiry(stream),
             WATCH => Self::Watch(stream),
             _ => return Err(()),

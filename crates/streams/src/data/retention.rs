@@ -8,6 +8,7 @@ use base::planted::{Bug, is_planted};
 
 use crate::api::error::Fault;
 use crate::api::id::PageNumber;
+use crate::api::policy::Retention;
 use crate::api::rules::Rules;
 
 use super::block::Blocks;
@@ -60,6 +61,23 @@ pub(crate) fn times_around(now_ms: u64) -> RangeInclusive<u64> {
     now_ms.saturating_sub(AGE_MS_MAX)..=now_ms.saturating_add(AHEAD_MS_MAX)
 }
 
+/// How long the oldest entry outlives KEEP-MS before it goes with all others whose age is up. A busy
+/// stream would otherwise cost a log entry for each of its entries.
+pub(crate) const AGE_SLACK_MS: u64 = 500;
+
+/// The shard clock from which the leader removes an entry whose id has the time `id_ms`.
+pub(crate) fn overdue_ms(id_ms: u64, age_ms: u64) -> u64 {
+    id_ms.saturating_add(age_ms).saturating_add(AGE_SLACK_MS + 1)
+}
+
+impl Retention {
+    /// Whether KEEP-LEN or KEEP-BYTES lets a block go behind which so much is left.
+    pub(crate) fn allows_leaving(self, length: u64, bytes: u64) -> bool {
+        self.entries.is_some_and(|entries| length >= entries)
+            || self.bytes.is_some_and(|limit| bytes >= limit)
+    }
+}
+
 impl Stream {
     /// The id below which retention removes whole blocks at `now_ms`; `None` if it removes none. A
     /// block goes once any limit allows it, but never the part that a group protects. Under the
@@ -67,16 +85,13 @@ impl Stream {
     pub(crate) fn retention_cut(
         &self,
         blocks: &dyn Blocks,
+        limits: Retention,
         rules: Rules,
         now_ms: u64,
     ) -> Result<Option<EntryId>, Fault> {
-        let limits = self.retention;
         let age_ms = limits.age_ms.filter(|_| !rules.are_strict());
         let protected = self.protected_from();
-        let allows = |length: u64, bytes: u64| {
-            limits.entries.is_some_and(|entries| length >= entries)
-                || limits.bytes.is_some_and(|limit| bytes >= limit)
-        };
+        let allows = |length, bytes| limits.allows_leaving(length, bytes);
         let mut length = self.length;
         let mut bytes = self.blocks_bytes();
         let mut cut = None;
@@ -109,8 +124,12 @@ impl Stream {
     }
 
     /// The ids that are times, are older than KEEP-MS at `now_ms`, and that no group protects.
-    pub(crate) fn aged_out(&self, now_ms: u64) -> Option<RangeInclusive<EntryId>> {
-        let young = EntryId::new(now_ms.checked_sub(self.retention.age_ms?)?, 0);
+    pub(crate) fn aged_out(
+        &self,
+        limits: Retention,
+        now_ms: u64,
+    ) -> Option<RangeInclusive<EntryId>> {
+        let young = EntryId::new(now_ms.checked_sub(limits.age_ms?)?, 0);
         let first = EntryId::new(*times_around(now_ms).start(), 0);
         let last = young.min(self.protected_from()).previous()?;
         (first <= last).then_some(first..=last)

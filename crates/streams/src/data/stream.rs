@@ -71,6 +71,9 @@ pub(crate) struct Changed {
     /// Whether the number for WATCH changed, and whether a checkpoint contains one.
     pub(crate) watch: bool,
     pub(crate) watch_stored: bool,
+    /// Whether [`Stream::touched_ms`] changed, and whether a checkpoint contains one.
+    pub(crate) touched: bool,
+    pub(crate) touched_stored: bool,
 }
 
 /// A stream.
@@ -97,6 +100,9 @@ pub(crate) struct Stream {
     pub(crate) watched: Option<u64>,
     pub(crate) idempotence: Idempotence,
     pub(crate) retention: Retention,
+    /// The shard clock when the stream, under a prefix with IDLE-MS, last got an entry, a last id or
+    /// its key. `None` if the last id tells that time, as it mostly does.
+    pub(crate) touched_ms: Option<u64>,
     /// The scheduled entries; `None` until the first is scheduled.
     pub(crate) timetable: Option<Box<Timetable>>,
     /// The value, if the key is a string: see [`super::string`].

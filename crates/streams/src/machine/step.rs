@@ -40,6 +40,7 @@ impl State {
             Err(Stop::Fault(fault)) => return Err(fault),
         };
         let applied = Applied { reply, events: context.events };
+        self.touch_changed(&applied.events);
         self.restore_watched(&applied);
         self.count_freed(&applied.events);
         Ok(applied)

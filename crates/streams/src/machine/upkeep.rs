@@ -16,7 +16,7 @@ use crate::data::block::Blocks;
 use crate::data::budget::{BlockBudget, ReadBudget};
 use crate::data::group::Group;
 use crate::data::range::RangeRead;
-use crate::data::retention::BLOCKS_MAX;
+use crate::data::retention::{AGE_SLACK_MS, BLOCKS_MAX};
 use crate::data::stream::Stream;
 use crate::shard::state::State;
 use crate::shard::view::View;
@@ -29,14 +29,10 @@ const GIVEN_UP_MAX: usize = 100;
 
 /// A search ends once its commands, their entries and their blocks are this many together. They
 /// share a log entry, which then takes a few milliseconds to apply.
-const WORK_MAX: usize = 2000;
+pub(super) const WORK_MAX: usize = 2000;
 
 /// The entries that one search gives up take this share of the blocks that a command may read.
 const BLOCKS_SHARE: usize = 8;
-
-/// How long the oldest entry outlives KEEP-MS before it goes with all others whose age is up. A busy
-/// stream would otherwise cost a log entry for each of its entries.
-const AGE_SLACK_MS: u64 = 500;
 
 /// The streams at which the last search ended. The next one continues behind them and goes round,
 /// so that every stream has its turn.
@@ -115,6 +111,13 @@ impl State {
     }
 }
 
+/// The work of a [`Command::Retain`]: see [`WORK_MAX`].
+pub(super) fn work_of_retaining(stream: &Stream, from: EntryId) -> usize {
+    let sections = stream.walk_from(EntryId::MIN).take_while(|section| section.first() < from);
+    let blocks_count: usize = sections.take(BLOCKS_MAX).map(|it| it.blocks_count()).sum();
+    1 + blocks_count.min(BLOCKS_MAX)
+}
+
 /// One search, and what it has found.
 struct Search<'a> {
     view: View<'a>,
@@ -137,21 +140,22 @@ impl Search<'_> {
         if !stream.retention.is_set() {
             return Ok(());
         }
-        let cut = stream.retention_cut(self.blocks, self.view.rules(), self.view.now_ms())?;
+        let retention = stream.retention;
+        let cut =
+            stream.retention_cut(self.blocks, retention, self.view.rules(), self.view.now_ms())?;
         let Some(from) = cut.max(self.age_cut(stream)?) else { return Ok(()) };
-        let sections = stream.walk_from(EntryId::MIN).take_while(|section| section.first() < from);
-        let blocks_count: usize = sections.take(BLOCKS_MAX).map(|it| it.blocks_count()).sum();
-        self.work += 1 + blocks_count.min(BLOCKS_MAX);
+        self.work += work_of_retaining(stream, from);
         let key = stream.key.clone();
-        self.commands.push(Command::Retain { key, retention: stream.retention, from });
+        self.commands.push(Command::Retain { key, retention, from });
         Ok(())
     }
 
     /// The id below which the strict rules remove entries for their age, if one is overdue.
     fn age_cut(&self, stream: &Stream) -> Result<Option<EntryId>, Fault> {
         let now_ms = self.view.now_ms();
-        let overdue = stream.aged_out(now_ms.saturating_sub(AGE_SLACK_MS));
-        let aged = stream.aged_out(now_ms).filter(|_| self.view.rules().are_strict());
+        let overdue = stream.aged_out(stream.retention, now_ms.saturating_sub(AGE_SLACK_MS));
+        let aged =
+            stream.aged_out(stream.retention, now_ms).filter(|_| self.view.rules().are_strict());
         let Some((aged, overdue)) = aged.zip(overdue) else { return Ok(None) };
         let ids = *aged.start()..=*overdue.end();
         let read = RangeRead::range(*ids.start(), *ids.end(), false, 1);

@@ -19,7 +19,7 @@ pub(super) fn streams(view: View<'_>, prefix: &[u8], from: &[u8], count: u64) ->
     let streams = streams.map(|listed| {
         let Outline { length, bytes, last_id, groups_count, .. } = listed.outline();
         let key = listed.to_key();
-        let retention = listed.retention();
+        let retention = view.retention(listed);
         StreamStatus { key, length, bytes, last_id, groups_count, retention }
     });
     Reply::StreamPage(Page::of_streams(streams, count))

@@ -17,7 +17,7 @@ use super::stub::{Outline, Stub};
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Listed<'a> {
     Loaded(&'a Stream),
-    /// Never a string, nor a stream with a retention.
+    /// Never a string, nor a stream with a retention of its own.
     Evicted(Stub<'a>),
 }
 

@@ -38,8 +38,8 @@ impl Ownership {
 /// The keys that have departed.
 #[derive(Clone, Debug)]
 pub(crate) struct Departed {
-    /// The keys, with the shard's clock, next number and settings at the cut. No command is applied
-    /// to it.
+    /// The keys, with the shard's clock, next number, settings and defaults at the cut. No command is
+    /// applied to it.
     pub(crate) state: State,
     /// Whether a checkpoint has taken their last changes, and whether the store has that one.
     pub(crate) is_frozen: bool,
@@ -124,7 +124,8 @@ impl State {
     pub(crate) fn take_departing(&mut self) -> Self {
         let Self { clock, stream_next, settings, .. } = *self;
         let slots = self.slots.clone();
-        let mut new = Self { clock, stream_next, settings, ..Self::default() };
+        let defaults = self.defaults.clone();
+        let mut new = Self { clock, stream_next, settings, defaults, ..Self::default() };
         new.names = self.names.extract_if(.., |key, _| slots.departs(key)).collect();
         new.streams = self.streams.extract_if(.., |_, it| slots.departs(&it.key)).collect();
         new.restoring = self.restoring.extract_if(.., |key, _| slots.departs(key)).collect();

@@ -2,10 +2,13 @@
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use base::planted::{Bug, is_planted};
 use bytes::Bytes;
 
+use super::agenda::Agenda;
+use super::defaults::ShardDefaults;
 use super::dirty::{self, Dirty};
 use super::evictable::Evictable;
 use super::evicted::Evicted;
@@ -61,6 +64,11 @@ pub struct State {
     /// The charges of all strings, derived from `streams`.
     pub(crate) strings_bytes: usize,
     pub(crate) settings: ShardSettings,
+    pub(crate) defaults: Arc<ShardDefaults>,
+    /// Only while this replica searches for what the defaults remove.
+    pub(crate) agenda: Option<Box<Agenda>>,
+    /// Since the state was loaded.
+    pub(crate) idle_deleted_count: u64,
     pub(crate) rules: Rules,
     pub(crate) sessions: Sessions,
     pub(crate) slots: Ownership,
@@ -195,6 +203,9 @@ impl State {
             self.changed.push(number);
             self.dirty.parts += dirty::CHANGED_STREAM_PARTS;
         }
+        if let Some(agenda) = &mut self.agenda {
+            agenda.note_changed(number);
+        }
         if let Some(watched) = stream.watched.take() {
             stream.changed.watch = true;
             self.unwatched.push((number, watched));
@@ -294,6 +305,12 @@ impl State {
         stream.key = Bytes::copy_from_slice(key);
         stream.changed.listed = true;
         stream.changed.meta = true;
+        // A copy or a restored stream is new here, whenever its entries were appended.
+        stream.touched_ms = None;
+        self.defaults.touch(&mut stream, self.clock.now_ms);
+        if let Some(agenda) = &mut self.agenda {
+            agenda.note_changed(number);
+        }
         self.insert_name(stream.key.clone(), number);
         if stream.needs_upkeep() {
             self.upkeep.insert(number);
@@ -337,6 +354,7 @@ impl State {
         let value = change(record.string.take().unwrap_or_default());
         let written = key.len() + value.len();
         record.string = Some(value);
+        record.touched_ms = None;
         record.changed.meta |= !is_planted(Bug::StringNotSaved);
         let charge = record.string_charge();
         self.strings_bytes = self.strings_bytes - charge_before + charge;

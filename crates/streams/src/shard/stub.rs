@@ -1,9 +1,9 @@
-//! What an evicted stream leaves in memory: what lists of keys, expiry, blocked reads and the hash of
-//! the state need, so that none of them reads the store.
+//! What an evicted stream leaves in memory: what lists of keys, expiry, defaults, blocked reads and
+//! the hash of the state need, so that none of them reads the store.
 //!
 //! ```text
 //! stub        number | size | key | bytes of blocks | groups | flags | expiry ms if flagged
-//!             | last live id XOR last id | size | hash input | sighting ...
+//!             | last live id XOR last id | size | hash input | aging | sighting ...
 //! flags       1: it has an expiry; 2: the hash input has the sum of its blocks' hashes
 //! hash input  length | last id | the rest of what the stream adds to the hash
 //! sighting    group number | consumer number | when the leader last saw that consumer
@@ -18,6 +18,8 @@ use crate::api::rules::Rules;
 use crate::data::group::ConsumerNumber;
 use crate::data::stream::Stream;
 use crate::encoding::primitives::Put;
+
+use super::aging::Aging;
 
 const EXPIRES: u64 = 1;
 const SUMMED: u64 = 2;
@@ -49,7 +51,7 @@ impl Outline {
     }
 }
 
-fn take_number(from: &mut &[u8]) -> u64 {
+pub(super) fn take_number(from: &mut &[u8]) -> u64 {
     let (number, size) = read_number(from).expect("`Stub::encode` wrote a number here");
     *from = &from[size..];
     number
@@ -65,6 +67,7 @@ struct Decoded<'a> {
     outline: Outline,
     is_summed: bool,
     hash_input: &'a [u8],
+    aging: Aging,
     sightings: &'a [u8],
 }
 
@@ -89,6 +92,7 @@ impl<'a> Stub<'a> {
         to.put_number(last_live_id.ms ^ last_id.ms);
         to.put_number(last_live_id.seq ^ last_id.seq);
         to.put_bytes(hash_input);
+        Aging::of(stream).put(&mut to, last_id);
         for group in stream.groups.values() {
             let seen = group.consumers.iter().filter(|(_, it)| it.seen_by_leader_ms > it.seen_ms);
             let sightings = seen.flat_map(|(at, it)| [group.number.0, at.0, it.seen_by_leader_ms]);
@@ -109,6 +113,10 @@ impl<'a> Stub<'a> {
 
     pub(crate) fn outline(self) -> Outline {
         self.read().outline
+    }
+
+    pub(crate) fn aging(self) -> Aging {
+        self.read().aging
     }
 
     pub(crate) fn hash_input(self) -> &'a [u8] {
@@ -139,7 +147,8 @@ impl<'a> Stub<'a> {
             groups_count,
             expires_ms,
         };
-        Decoded { outline, is_summed: flags & SUMMED != 0, hash_input, sightings: from }
+        let aging = Aging::take(from, outline.last_id);
+        Decoded { outline, is_summed: flags & SUMMED != 0, hash_input, aging, sightings: from }
     }
 
     /// Gives the stream, loaded again, what only the leader knew of its consumers.

@@ -4,6 +4,7 @@
 use bytes::Bytes;
 
 use crate::api::error::Refusal;
+use crate::api::policy::Retention;
 use crate::api::rules::Rules;
 use crate::api::settings::ShardSettings;
 use crate::data::group::{Consumer, Group};
@@ -52,6 +53,14 @@ impl<'a> View<'a> {
 
     pub(crate) fn settings(&self) -> &'a ShardSettings {
         &self.state.settings
+    }
+
+    /// The retention in effect for a stream: its own, or else that of its prefix.
+    pub(crate) fn retention(&self, listed: Listed<'_>) -> Retention {
+        match listed.retention() {
+            own if own.is_set() => own,
+            none => self.state.defaults.of(listed.key()).map_or(none, |it| it.retention),
+        }
     }
 
     /// A key, whose stream may be evicted.

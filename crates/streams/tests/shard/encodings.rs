@@ -135,7 +135,7 @@ fn a_decoded_batch_consists_of_slices_of_its_bytes() {
 }
 
 /// The checkpoints that must stay readable.
-const CHECKPOINTS: [&str; 13] = [
+const CHECKPOINTS: [&str; 14] = [
     "checkpoint.txt",
     // Version 1 of groups, which contains their consumers.
     "checkpoint_consumers_inside.txt",
@@ -149,6 +149,7 @@ const CHECKPOINTS: [&str; 13] = [
     "checkpoint_strict.txt",
     "checkpoint_controls.txt",
     "checkpoint_paged.txt",
+    "checkpoint_defaults.txt",
     "checkpoint_scheduled.txt",
 ];
 
@@ -165,6 +166,7 @@ fn checkpoints() {
     check_checkpoint("checkpoint_strict.txt", samples::strict::state());
     check_checkpoint("checkpoint_controls.txt", samples::controls::state());
     check_checkpoint("checkpoint_paged.txt", samples::paged::state());
+    check_checkpoint("checkpoint_defaults.txt", super::defaults::sample());
     check_checkpoint("checkpoint_scheduled.txt", samples::scheduled::state());
 }
 

@@ -5,6 +5,7 @@
 
 mod controls;
 mod costs;
+mod defaults;
 mod encodings;
 mod eviction;
 mod ordering;

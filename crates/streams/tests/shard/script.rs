@@ -141,6 +141,8 @@ impl Words {
             "flush" => return Command::Flush,
             "watch" => return Command::Watch { keys: self.0.drain(..).map(Bytes::from).collect() },
             "multi" => return Command::Transaction(self.transaction()),
+            "defaults" => return self.defaults(),
+            "removeidle" => return Command::RemoveIdle { key: self.bytes() },
             "tick" => return Command::ExpireDue,
             "set" => return Command::Set(self.settings()),
             "del" => {

@@ -81,6 +81,7 @@ impl Runner {
             let state = &self.shard.state;
             let mut commands = state.search_upkeep(&self.shard, stamp, &mut position).unwrap();
             commands.extend(state.search_scheduled(stamp));
+            commands.extend(self.shard.search_defaults(stamp).commands);
             if commands.is_empty() {
                 return format!("upkeep [{}]", replies.join(", "));
             }

@@ -101,6 +101,14 @@ impl Stored {
         (self.resolve(applied.reply), applied.events)
     }
 
+    /// One step of the leader's search for what the defaults remove.
+    pub(crate) fn search_defaults(&mut self, stamp: Stamp) -> streams::DefaultsDue {
+        let mut state = std::mem::take(&mut self.state);
+        let due = state.search_defaults(self, stamp);
+        self.state = state;
+        due
+    }
+
     /// Answers a query whose streams may be evicted.
     pub(crate) fn load_and_answer(&mut self, stamp: Stamp, query: &Query) -> Reply<Entry> {
         let mut state = std::mem::take(&mut self.state);

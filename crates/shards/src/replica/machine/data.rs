@@ -16,8 +16,8 @@ use streams::limits::RUN_REPLY_BYTES_MAX;
 use streams::query::Query;
 use streams::reply::{Entry, EntryRef, Reply};
 use streams::{
-    Admit, Applied, Batch, CommandRun, Loader, NotAdmitted, Origin, PageCheck, Rules, State,
-    UpkeepPosition, last_fetched_key,
+    Admit, Applied, Batch, CommandRun, DefaultsDue, Loader, NotAdmitted, Origin, PageCheck, Rules,
+    State, UpkeepPosition, last_fetched_key,
 };
 use tokio::sync::{Notify, mpsc};
 
@@ -214,6 +214,27 @@ impl Data {
             Ok(())
         }));
         commands
+    }
+
+    /// Commands for what the defaults by prefix remove. Reads the clock only if there are any. It
+    /// blocks on the store for the evicted streams that are due, as applying the commands would.
+    pub(crate) fn search_defaults(&mut self, stamp: impl FnOnce() -> Stamp) -> DefaultsDue {
+        if !self.state.has_defaults() {
+            return DefaultsDue::default();
+        }
+        let mut due = DefaultsDue::default();
+        // A part that can't be read here is reported when a command or a query needs it.
+        drop(self.blocks.open(|blocks| {
+            due = self.state.search_defaults(blocks, stamp());
+            Ok(())
+        }));
+        self.shrink();
+        due
+    }
+
+    /// Frees what [`Data::search_defaults`] keeps, because this replica doesn't lead.
+    pub(crate) fn end_defaults_search(&mut self) {
+        self.state.end_defaults_search();
     }
 
     /// Whether a peer's copy of a part can stand for this replica's. A block is the same everywhere,

@@ -1,7 +1,8 @@
-//! Script lines about policies and retention.
+//! Script lines about policies, retention and defaults.
 
 use bytes::Bytes;
 use streams::command::Command;
+use streams::defaults::{Defaults, PrefixDefaults};
 use streams::policy::{DeadLetter, Policy, Retention};
 
 use super::{Words, controls, list, or_nil, text};
@@ -29,14 +30,30 @@ impl Words {
         }))
     }
 
-    /// `keepms 100 keepbytes 1000 keeplen 10`, in this order.
     pub(super) fn retention(&mut self, key: Bytes) -> Command {
-        let changes = Retention {
+        Command::SetRetention { key, changes: self.limits_kept(), duration_ms: None, ids_max: None }
+    }
+
+    /// The revision, then each prefix with its retention and `idle 100`.
+    pub(super) fn defaults(&mut self) -> Command {
+        let mut defaults = Defaults { revision: self.number(), prefixes: Vec::new() };
+        while !self.is_empty() {
+            defaults.prefixes.push(PrefixDefaults {
+                prefix: self.bytes(),
+                retention: self.limits_kept(),
+                idle_ms: self.after("idle", Self::number),
+            });
+        }
+        Command::SetDefaults(defaults)
+    }
+
+    /// `keepms 100 keepbytes 1000 keeplen 10`, in this order.
+    fn limits_kept(&mut self) -> Retention {
+        Retention {
             age_ms: self.after("keepms", Self::number),
             bytes: self.after("keepbytes", Self::number),
             entries: self.after("keeplen", Self::number),
-        };
-        Command::SetRetention { key, changes, duration_ms: None, ids_max: None }
+        }
     }
 }
 

@@ -1,0 +1,40 @@
+//! A shard's defaults in the header of a checkpoint.
+//!
+//! ```text
+//! defaults  revision | count | (prefix | retention | idle limit?) ...
+//!   idle limit  ms | since ms
+//! ```
+
+use bytes::Bytes;
+
+use crate::api::error::Fault;
+use crate::encoding::primitives::{Put, Reader};
+use crate::encoding::{put_retention, read_retention};
+use crate::shard::defaults::{Covering, IdleLimit, ShardDefaults};
+
+pub(super) fn put_defaults(to: &mut Vec<u8>, defaults: &ShardDefaults) {
+    to.put_number(defaults.revision);
+    to.put_size(defaults.by_prefix.len());
+    for (prefix, covering) in &defaults.by_prefix {
+        to.put_bytes(prefix);
+        put_retention(to, covering.retention);
+        to.put_option(covering.idle, |to, idle| {
+            to.put_number(idle.ms);
+            to.put_number(idle.since_ms);
+        });
+    }
+}
+
+pub(super) fn read_defaults(from: &mut Reader) -> Result<ShardDefaults, Fault> {
+    let revision = from.number()?;
+    let by_prefix = from.list(read_prefix)?.into_iter().collect();
+    Ok(ShardDefaults { revision, by_prefix })
+}
+
+fn read_prefix(from: &mut Reader) -> Result<(Bytes, Covering), Fault> {
+    let prefix = Bytes::copy_from_slice(&from.bytes()?);
+    let retention = read_retention(from)?;
+    let idle =
+        from.option(|from| Ok(IdleLimit { ms: from.number()?, since_ms: from.number()? }))?;
+    Ok((prefix, Covering { retention, idle }))
+}

@@ -1,0 +1,141 @@
+//! A shard's copy of the cluster's defaults, and which of them hold for a key.
+
+use std::collections::BTreeMap;
+use std::ops::Bound::{Included, Unbounded};
+
+use base::EntryId;
+use bytes::Bytes;
+
+use crate::api::defaults::Defaults;
+use crate::api::policy::Retention;
+use crate::data::stream::Stream;
+
+/// The defaults that a shard has taken over.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ShardDefaults {
+    pub(crate) revision: u64,
+    pub(crate) by_prefix: BTreeMap<Bytes, Covering>,
+}
+
+/// What holds for the streams that a prefix covers: those for which it is the longest one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Covering {
+    pub(crate) retention: Retention,
+    pub(crate) idle: Option<IdleLimit>,
+}
+
+/// IDLE-MS.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct IdleLimit {
+    pub(crate) ms: u64,
+    /// From this shard clock on, every append to a covered stream was noted. Idle time never counts
+    /// from an earlier moment.
+    pub(crate) since_ms: u64,
+}
+
+impl IdleLimit {
+    /// The shard clock from which a stream is idle, as far as that can be told at `now_ms`. The
+    /// other arguments are the stream's fields.
+    pub(crate) fn due_ms(self, touched_ms: Option<u64>, last_id: EntryId, now_ms: u64) -> u64 {
+        // An id ahead of the clock is not the time of its append, which was before `since_ms`.
+        let id_ms = if last_id.ms <= now_ms { last_id.ms } else { 0 };
+        touched_ms.unwrap_or(id_ms).max(self.since_ms).saturating_add(self.ms)
+    }
+}
+
+impl ShardDefaults {
+    /// What holds for a key.
+    pub(crate) fn of(&self, key: &[u8]) -> Option<Covering> {
+        self.longest_prefix(key).map(|(_, covering)| *covering)
+    }
+
+    /// The IDLE-MS of a key.
+    pub(crate) fn idle_limit(&self, key: &[u8]) -> Option<IdleLimit> {
+        self.of(key)?.idle
+    }
+
+    /// Restarts the idle time of a changed stream, if it has IDLE-MS.
+    pub(crate) fn touch(&self, stream: &mut Stream, now_ms: u64) {
+        if stream.string.is_some() || self.idle_limit(&stream.key).is_none() {
+            return;
+        }
+        let touched_ms = (stream.last_id.ms != now_ms).then_some(now_ms);
+        stream.changed.touched |= stream.touched_ms != touched_ms;
+        stream.touched_ms = touched_ms;
+    }
+
+    fn longest_prefix(&self, mut key: &[u8]) -> Option<(&Bytes, &Covering)> {
+        loop {
+            let mut up_to_key = self.by_prefix.range::<[u8], _>((Unbounded, Included(key)));
+            let (prefix, covering) = up_to_key.next_back()?;
+            let common = prefix.iter().zip(key).take_while(|(one, other)| one == other).count();
+            if common == prefix.len() {
+                return Some((prefix, covering));
+            }
+            // A longer prefix of the key would have sorted between the two.
+            key = &key[..common];
+        }
+    }
+
+    /// The defaults that follow these when `next` arrives at `now_ms`.
+    pub(crate) fn followed_by(&self, next: &Defaults, now_ms: u64) -> Self {
+        let mut followed = Self { revision: next.revision, by_prefix: BTreeMap::new() };
+        for it in &next.prefixes {
+            let before = self.by_prefix.get(&it.prefix).and_then(|before| before.idle);
+            let since_ms = before.map_or(now_ms, |before| before.since_ms);
+            let idle = it.idle_ms.map(|ms| IdleLimit { ms, since_ms });
+            // A copy: the prefix is a slice of a whole batch.
+            let prefix = Bytes::copy_from_slice(&it.prefix);
+            followed.by_prefix.insert(prefix, Covering { retention: it.retention, idle });
+        }
+        for prefix in self.by_prefix.keys() {
+            followed.restart_heir_of(prefix, now_ms);
+        }
+        followed
+    }
+
+    /// If a prefix is gone, restarts the idle time of the shorter one that covers its streams now:
+    /// their appends may not have been noted.
+    fn restart_heir_of(&mut self, prefix: &Bytes, now_ms: u64) {
+        let heir = self.longest_prefix(prefix).map(|(heir, _)| heir.clone());
+        let covering =
+            heir.filter(|heir| heir != prefix).and_then(|it| self.by_prefix.get_mut(&it));
+        if let Some(idle) = covering.and_then(|covering| covering.idle.as_mut()) {
+            idle.since_ms = now_ms;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::api::defaults::PrefixDefaults;
+
+    /// All texts of up to four letters of a small alphabet.
+    fn texts() -> Vec<Vec<u8>> {
+        let mut texts = vec![Vec::new()];
+        for at in 0..1 + 3 + 9 + 27 {
+            texts.extend(b"abc".map(|letter| [&texts[at][..], &[letter]].concat()));
+        }
+        texts
+    }
+
+    #[test]
+    fn the_longest_prefix_of_a_key_counts() {
+        let texts = texts();
+        for step in 1..20 {
+            let chosen: Vec<_> = texts.iter().skip(step % 3).step_by(step).collect();
+            let of_prefix = |it: &&Vec<u8>| PrefixDefaults {
+                prefix: Bytes::copy_from_slice(it),
+                ..PrefixDefaults::default()
+            };
+            let next = Defaults { revision: 1, prefixes: chosen.iter().map(of_prefix).collect() };
+            let defaults = ShardDefaults::default().followed_by(&next, 0);
+            for key in &texts {
+                let expected = chosen.iter().filter(|it| key.starts_with(it)).max();
+                let found = defaults.longest_prefix(key).map(|(prefix, _)| &prefix[..]);
+                assert_eq!(found, expected.map(|it| &it[..]), "{}", key.escape_ascii());
+            }
+        }
+    }
+}
