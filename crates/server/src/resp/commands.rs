@@ -35,6 +35,7 @@ pub(crate) mod xaddall;
 pub(crate) mod xautoclaim;
 pub(crate) mod xcfgset;
 pub(crate) mod xclaim;
+pub(crate) mod xdefaults;
 pub(crate) mod xdel;
 pub(crate) mod xdelex;
 pub(crate) mod xextend;

@@ -18,6 +18,7 @@ use streams::reply::{Entry, Reply};
 use tokio::time::Instant;
 
 pub(crate) mod blocking_read;
+pub(crate) mod defaults;
 mod fan_out;
 mod group_read_probe;
 mod merge;
@@ -213,10 +214,10 @@ impl PendingAnswer {
         Self::Settings(shards.configure(settings))
     }
 
-    /// Runs a change of users to its end, even if the client disconnects.
-    pub(crate) fn change_users(change: impl Future<Output = Outcome> + Send + 'static) -> Self {
+    /// Runs a request about users or defaults to its end, even if the client disconnects.
+    pub(crate) fn in_background(request: impl Future<Output = Outcome> + Send + 'static) -> Self {
         let (answer, pending) = Pending::new();
-        tokio::spawn(async move { drop(answer.send(change.await)) });
+        tokio::spawn(async move { drop(answer.send(request.await)) });
         Self::Settings(pending)
     }
 

@@ -12,9 +12,10 @@ use crate::resp::commands::xread::MayBlock;
 use crate::resp::commands::{
     acl, client, cluster, config, connection, expire, info, keys, latency, multi, object, pubsub,
     rename, scan, script, sentinel, server, set, slowlog, string, wait, xack, xadd, xaddall,
-    xautoclaim, xcfgset, xclaim, xdel, xdelex, xextend, xgroup, xgroup_pause, xgroup_policy, xinfo,
-    xlen, xnack, xpending, xrange, xread, xschedule, xsetid, xtrim,
+    xautoclaim, xcfgset, xclaim, xdefaults, xdel, xdelex, xextend, xgroup, xgroup_pause,
+    xgroup_policy, xinfo, xlen, xnack, xpending, xrange, xread, xschedule, xsetid, xtrim,
 };
+use crate::resp::dispatch::defaults::DefaultsRequest;
 use crate::resp::dispatch::slot_keys::SlotQuery;
 use crate::resp::protocol::arguments::Args;
 use crate::resp::protocol::error::{Echo, SyntaxError};
@@ -54,6 +55,8 @@ pub(crate) enum Handler {
     Configure(fn(&PortState, Args<'_>) -> Result<SettingsChange, SyntaxError>),
     /// Parses a change of the cluster's users.
     Users(fn(&PortState, Args<'_>) -> Result<acl::Change, SyntaxError>),
+    /// Lists or changes the cluster's defaults by key prefix.
+    Defaults(fn(Args<'_>) -> Result<DefaultsRequest, SyntaxError>),
     /// Reads the keys of one slot.
     ReadSlot(fn(Args<'_>) -> Result<SlotQuery, SyntaxError>),
     /// MULTI, EXEC and their relatives: the connection's transaction.
@@ -222,6 +225,7 @@ static COMMANDS: &[Row] = &[
     row("XAUTOCLAIM",   -6, At(1),      FAST,     Write(xautoclaim::parse),   &xautoclaim::DOC),
     row("XCFGSET",      -2, At(1),      FAST,     Write(xcfgset::parse),      &xcfgset::DOC),
     row("XCLAIM",       -6, At(1),      FAST,     Write(xclaim::parse),       &xclaim::DOC),
+    row("XDEFAULTS",    -2, Keys::None, NONE,     Container(XDEFAULTS),       &xdefaults::DOC),
     row("XDEL",         -3, At(1),      FAST,     Write(xdel::parse),         &xdel::DOC),
     row("XDELEX",       -5, At(1),      FAST,     Write(xdelex::delete),      &xdelex::XDELEX),
     row("XEXTEND",      -7, At(1),      FAST,     Write(xextend::parse),      &xextend::DOC),
@@ -394,6 +398,14 @@ static SLOWLOG: &[Row] = &within("SLOWLOG", [
     row("HELP",          2, Keys::None, NONE,     Local(slowlog::help),       &HELP_DOC),
     row("LEN",           2, Keys::None, ADMIN,    Local(slowlog::count),      &slowlog::LEN),
     row("RESET",         2, Keys::None, MANAGES,  Local(slowlog::reset),      &slowlog::RESET),
+]);
+
+#[rustfmt::skip]
+static XDEFAULTS: &[Row] = &within("XDEFAULTS", [
+    row("DEL",           3, Keys::None, MANAGES,  Handler::Defaults(xdefaults::delete), &xdefaults::DEL),
+    row("HELP",          2, Keys::None, NONE,     Local(xdefaults::help),     &HELP_DOC),
+    row("LIST",          2, Keys::None, ADMIN,    Handler::Defaults(xdefaults::list), &xdefaults::LIST),
+    row("SET",          -3, Keys::None, MANAGES,  Handler::Defaults(xdefaults::set), &xdefaults::SET),
 ]);
 
 #[rustfmt::skip]

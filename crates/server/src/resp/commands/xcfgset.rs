@@ -59,7 +59,8 @@ pub(crate) fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
 /// The names of all options.
 const OPTIONS: [&str; 5] = ["IDMP-DURATION", "IDMP-MAXSIZE", "KEEP-MS", "KEEP-BYTES", "KEEP-LEN"];
 
-fn limit(name: &'static str, value: &[u8]) -> Result<u64, SyntaxError> {
+/// The value of an option such as KEEP-MS.
+pub(super) fn limit(name: &'static str, value: &[u8]) -> Result<u64, SyntaxError> {
     let out_of_range = SyntaxError::NotBetween { name, least: 0, most: i64::MAX.unsigned_abs() };
     u64::try_from(integer(value)?).map_err(|_| out_of_range)
 }

@@ -169,7 +169,10 @@ impl ReplyQueue {
         let is_idle = self.reads == 0 && self.writes == 0;
         let may_write = || self.reads == 0 && !self.is_probing();
         match &row.handler {
-            Handler::WaitReplicas(_) | Handler::Users(_) | Handler::Configure(_) => is_idle,
+            Handler::WaitReplicas(_)
+            | Handler::Users(_)
+            | Handler::Defaults(_)
+            | Handler::Configure(_) => is_idle,
             // Whoever receives the message finds what was written before it.
             Handler::Local(_) if row.spec.publishes() => is_idle,
             Handler::Local(_) | Handler::Container(_) => true,

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use resp::{Parsed, Writer};
+use shards::Shards;
 use streams::command::{Command, ReadFrom};
 use tokio::io::{AsyncReadExt, ReadBuf};
 use tokio::time::Instant;
@@ -18,6 +19,7 @@ use super::socket::Socket;
 use super::{Connection, Phase, WaitingRequest};
 use crate::access::audit;
 use crate::resp::dispatch::blocking_read::StreamRead;
+use crate::resp::dispatch::defaults::DefaultsRequest;
 use crate::resp::dispatch::{PendingAnswer, proposes_at_once};
 use crate::resp::limits;
 use crate::resp::protocol::arguments::is_word;
@@ -47,6 +49,15 @@ impl ShardRequest {
 
     pub(super) fn write(answer: PendingAnswer, form: ReplyForm, counts_as_change: bool) -> Self {
         Self { answer, kind: RequestKind::Write, form, counts_as_change, exec: None }
+    }
+
+    fn of_defaults(request: DefaultsRequest, shards: &dyn Shards) -> Self {
+        match request {
+            DefaultsRequest::List => Self::read(request.send(shards), ReplyForm::NullArray),
+            DefaultsRequest::Change(_) => {
+                Self::write(request.send(shards), ReplyForm::NullString, false)
+            }
+        }
     }
 }
 
@@ -310,10 +321,11 @@ impl<S: Socket> Connection<S> {
                 }
             },
             Handler::Users(parse) => ShardRequest::write(
-                PendingAnswer::change_users(parse(&self.port, args)?),
+                PendingAnswer::in_background(parse(&self.port, args)?),
                 ReplyForm::NullString,
                 false,
             ),
+            Handler::Defaults(parse) => ShardRequest::of_defaults(parse(args)?, &**shards),
             Handler::Local(_) | Handler::Transaction(_) | Handler::Container(_) => {
                 return Err(SyntaxError::Syntax);
             }

@@ -129,9 +129,10 @@ impl<S: Socket> Connection<S> {
                 Writer::new(&mut written, protocol).simple("OK");
                 Ok(QueuedRequest::Replied(written))
             }
-            Handler::WaitReplicas(_) | Handler::Users(_) | Handler::ReadSlot(_) => {
-                Err(SyntaxError::NotInMulti)
-            }
+            Handler::WaitReplicas(_)
+            | Handler::Users(_)
+            | Handler::Defaults(_)
+            | Handler::ReadSlot(_) => Err(SyntaxError::NotInMulti),
             Handler::Container(_) => Err(SyntaxError::Syntax),
         };
         request.unwrap_or_else(|error| QueuedRequest::Replied(written_error(&error, protocol)))

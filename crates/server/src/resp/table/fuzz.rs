@@ -302,6 +302,7 @@ impl<'a> Checker<'a> {
             Handler::ReadSlot(parse) => {
                 (PendingAnswer::read_slot(&self.shards, parse(args)?), ReplyForm::NullArray)
             }
+            Handler::Defaults(parse) => return parse(args).map(drop),
             Handler::Users(parse) => return parse(&self.port, args).map(drop),
             Transaction(_) | Container(_) => return Ok(()),
         };
