@@ -183,6 +183,19 @@ fn a_cluster_that_refuses_appends_for_lack_of_space_is_backed_up() {
 }
 
 #[test]
+fn a_restore_adds_the_defaults_of_prefixes_that_have_none() {
+    let deployment = Deployment::start(1, "").unwrap();
+    let other = Deployment::start(1, "").unwrap();
+    let saved = ["XDEFAULTS SET a: KEEP-LEN 5 IDLE-MS 600000", "XDEFAULTS SET b: KEEP-LEN 6"];
+    client(&deployment).ask_all(saved.map(String::from)).unwrap();
+    assert_eq!(client(&other).text("XDEFAULTS SET b:"), "+OK");
+    deployment.run("backup all").unwrap();
+    other.run(&format!("restore {}", deployment.path("all").display())).unwrap();
+    let both = "*2[*5['a:', 'KEEP-LEN', :5, 'IDLE-MS', :600000], *1['b:']]";
+    assert_eq!(client(&other).ask("XDEFAULTS LIST").to_string(), both);
+}
+
+#[test]
 fn a_restore_does_not_undo_changes_of_users() {
     let deployment = filled(1);
     let other = Deployment::start(1, "").unwrap();

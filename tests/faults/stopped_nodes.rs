@@ -24,7 +24,8 @@ fn append(deployment: &Deployment, id: u64) {
 
 fn answers(deployment: &Deployment) -> Vec<String> {
     let ranges = (0..KEYS).map(|key| format!("XRANGE k{key} - +"));
-    let others = ["XPENDING k0 g", "ACL LIST", "CONFIG GET stream-node-max-entries"];
+    let others =
+        ["XPENDING k0 g", "ACL LIST", "CONFIG GET stream-node-max-entries", "XDEFAULTS LIST"];
     let mut client = client(deployment, 0);
     ranges.chain(others.map(String::from)).map(|line| client.text(&line)).collect()
 }
@@ -70,7 +71,11 @@ fn contents(dir: &Path) -> BTreeMap<PathBuf, u32> {
 #[test]
 fn a_survivors_directory_gives_a_backup_with_its_log_and_says_what_it_may_lack() {
     let mut deployment = Deployment::start(3, "--shards 2").unwrap();
-    let first = ["CONFIG SET stream-node-max-entries 2", "ACL SETUSER u on >secret ~k* +@read"];
+    let first = [
+        "CONFIG SET stream-node-max-entries 2",
+        "ACL SETUSER u on >secret ~k* +@read",
+        "XDEFAULTS SET chat: KEEP-LEN 9",
+    ];
     client(&deployment, 0).ask_all(first.map(String::from)).unwrap();
     (1..=3).for_each(|id| append(&deployment, id));
     // A backup of the running cluster leaves checkpoints, so the rest is only in the logs.

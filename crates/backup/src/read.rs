@@ -6,7 +6,7 @@ use std::io::{self, ErrorKind, Read};
 use base::sum::crc32c_append;
 use streams::restore::Piece;
 
-use crate::record::{MAGIC, Manifest, Record, VERSION};
+use crate::record::{MAGIC, Manifest, Record, VERSION, VERSION_DEFAULTS};
 
 /// Above the largest part of a checkpoint. A damaged length must not exhaust the memory.
 const RECORD_BYTES_MAX: u32 = 256 << 20;
@@ -116,6 +116,7 @@ impl<R: Read> Reader<R> {
         if self.sum.is_none() {
             match (self.array()?, self.array()?) {
                 (MAGIC, [VERSION]) => {}
+                (MAGIC, [VERSION_DEFAULTS]) if self.shard.is_none() => {}
                 _ if self.shard.is_some() => return Err(self.damaged(Damage::NoHead)),
                 (MAGIC, [version]) => return Err(Error::Newer(version)),
                 _ => return Err(Error::Foreign),

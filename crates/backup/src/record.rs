@@ -6,6 +6,8 @@ use streams::restore::Piece;
 
 pub(crate) const MAGIC: [u8; 8] = *b"WEIRBACK";
 pub(crate) const VERSION: u8 = 1;
+/// The version of a section whose manifest has defaults.
+pub(crate) const VERSION_DEFAULTS: u8 = 2;
 
 /// What a backup has beside its keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -23,6 +25,8 @@ pub struct Manifest {
     pub settings: Vec<(Bytes, u64)>,
     /// Names, and rules as the cluster stores them.
     pub users: Vec<(Bytes, Bytes)>,
+    /// Prefixes, and limits as the cluster stores them.
+    pub defaults: Vec<(Bytes, Bytes)>,
 }
 
 #[derive(Debug, PartialEq)]
@@ -34,6 +38,14 @@ pub(crate) enum Record {
 }
 
 impl Record {
+    /// The version of a section that begins with this record.
+    pub(crate) fn version(&self) -> u8 {
+        match self {
+            Self::Manifest(it) if !it.defaults.is_empty() => VERSION_DEFAULTS,
+            Self::Manifest(_) | Self::Shard { .. } | Self::Piece(_) | Self::End => VERSION,
+        }
+    }
+
     /// Its kind, length and content.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = vec![0; 5];
@@ -50,6 +62,9 @@ impl Record {
                     out.put_u64_le(*value);
                 });
                 put_list(&mut out, &it.users, put_pair);
+                if !it.defaults.is_empty() {
+                    put_list(&mut out, &it.defaults, put_pair);
+                }
                 1
             }
             Self::Shard { id, shard } => {
@@ -85,6 +100,7 @@ impl Record {
                 streams: list(from, text)?,
                 settings: list(from, |from| Ok((text(from)?, from.u64()?)))?,
                 users: list(from, pair)?,
+                defaults: if from.rest().is_empty() { Vec::new() } else { list(from, pair)? },
             }),
             2 => Self::Shard { id: from.u64()?, shard: from.u32()? },
             3 => Self::Piece(Piece {

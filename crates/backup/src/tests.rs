@@ -12,6 +12,7 @@ fn manifest(id: u64) -> Manifest {
         streams: vec!["s".into()],
         settings: vec![("a".into(), 1)],
         users: vec![("u".into(), "on".into())],
+        defaults: vec![("chat:".into(), "limits".into())],
     }
 }
 
@@ -66,4 +67,15 @@ fn a_shard_of_another_backup_is_refused() {
     let [.., third] = sections(2);
     let error = read(&[first, second, third].concat()).unwrap_err().to_string();
     assert!(error.contains("shard 1: the section belongs to another"), "{error}");
+}
+
+#[test]
+fn only_a_manifest_with_defaults_has_a_version_that_released_programs_refuse() {
+    const VERSION_AT: usize = 8;
+    assert_eq!(sections(1).map(|section| section[VERSION_AT]), [2, 1, 1]);
+    let without = Manifest { defaults: Vec::new(), shards: 0, ..manifest(1) };
+    let mut bytes = Vec::new();
+    write_manifest(&mut bytes, &without).unwrap();
+    assert_eq!(bytes[VERSION_AT], 1);
+    assert_eq!(read(&bytes).unwrap().0, without);
 }

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use base::sum::crc32c_append;
 use streams::restore::Piece;
 
-use crate::record::{MAGIC, Manifest, Record, VERSION};
+use crate::record::{MAGIC, Manifest, Record};
 
 /// Writes the first section.
 pub fn write_manifest(out: impl Write, manifest: &Manifest) -> io::Result<()> {
@@ -35,7 +35,7 @@ impl<W: Write> ShardWriter<W> {
 
     fn section(mut out: W, first: &Record) -> io::Result<Self> {
         out.write_all(&MAGIC)?;
-        out.write_all(&[VERSION])?;
+        out.write_all(&[first.version()])?;
         let mut section = Self { out, sum: 0 };
         section.write(first).map(|()| section)
     }

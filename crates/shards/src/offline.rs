@@ -26,7 +26,7 @@ use streams::restore::Piece;
 use topology::{Meta, ShardMap};
 
 use crate::api::node_error::NodeError;
-use crate::api::{format, settings};
+use crate::api::{defaults, format, settings};
 use crate::replica::machine::Broken;
 use crate::replica::machine::data::{BlockCache, Data, StreamsMemory};
 use crate::replica::meta::MetaMachine;
@@ -123,6 +123,11 @@ impl StoppedNodes {
     pub fn settings(&self) -> Vec<(Bytes, u64)> {
         let values = &self.meta.settings().values;
         settings::ALL.into_iter().filter_map(|it| Some((it.into(), *values.get(it)?))).collect()
+    }
+
+    /// The prefixes with defaults, and their limits as the cluster stores them.
+    pub fn defaults(&self) -> Vec<(Bytes, Bytes)> {
+        defaults::backed_up(self.meta.defaults())
     }
 
     /// The names of the users, and their rules as the cluster stores them.

@@ -51,9 +51,11 @@ impl Backups {
             name: name.clone().into(),
             value: it.rules.clone().into(),
         });
+        let defaults = shards::defaults::backed_up(meta.defaults()).into_iter();
         Ok(v1::ClusterData {
             settings: shards::settings::ALL.into_iter().filter_map(setting).collect(),
             users: users.collect(),
+            defaults: defaults.map(|(name, value)| v1::Part { name, value }).collect(),
         })
     }
 

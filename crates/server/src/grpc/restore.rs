@@ -1,9 +1,10 @@
-//! The method that restores keys, settings and users. Keys go through the shards' logs like any
-//! write, so the cluster may have other nodes and shards than the one of the backup.
+//! The method that restores keys, settings, defaults and users. Keys go through the shards' logs like
+//! any write, so the cluster may have other nodes and shards than the one of the backup.
 
 use std::collections::BTreeMap;
 
 use futures::future::try_join_all;
+use shards::defaults::{self, DefaultsChange};
 use streams::command::Command;
 use streams::query::Query;
 use streams::reply::Reply;
@@ -73,9 +74,10 @@ pub(super) async fn run(
     Ok(v1::RestoreResponse { existing: existing.into_iter().flatten().collect() })
 }
 
-/// The settings and users of a request.
+/// The settings, defaults and users of a request.
 struct ClusterData {
     settings: BTreeMap<String, u64>,
+    defaults: Vec<DefaultsChange>,
     users: Vec<v1::Part>,
 }
 
@@ -93,15 +95,27 @@ impl ClusterData {
                 "the backup has a setting of a newer version",
             ));
         }
-        Ok(Self { settings, users: data.users })
+        if !data.defaults.is_empty() {
+            backend.permit.check(Operation::SetDefaults, [])?;
+        }
+        let defaults = data.defaults.iter().map(|it| defaults::restored(&it.name, &it.value));
+        let defaults = defaults.collect::<Option<_>>().ok_or_else(|| {
+            CallFailure::invalid("NOT_RESTORABLE", "the backup has defaults that are not valid")
+        })?;
+        Ok(Self { settings, defaults, users: data.users })
     }
 
     async fn restore(self, backend: &Backend, access: &Access) -> Result<(), CallFailure> {
         let failure = |error| users::failure(error, &*backend.shards);
-        let has_settings = !self.settings.is_empty();
-        if has_settings {
+        let mut has_changed = !self.settings.is_empty();
+        if has_changed {
             let configured = backend.shards.configure(self.settings).await;
             configured.map_err(|error| failure(ChangeError::Propose(error)))?;
+        }
+        for change in self.defaults {
+            let changed = backend.change_defaults(change).await;
+            changed.map_err(|it| if has_changed { it.after_changes() } else { it })?;
+            has_changed = true;
         }
         let user = |it: &v1::Part| {
             acl::check_name(&it.name)?;
@@ -109,7 +123,7 @@ impl ClusterData {
         };
         match access.change(|_| self.users.iter().map(user).collect()).await.map_err(failure) {
             Ok(_) => Ok(()),
-            Err(failure) if has_settings => Err(failure.after_changes()),
+            Err(failure) if has_changed => Err(failure.after_changes()),
             Err(failure) => Err(failure),
         }
     }

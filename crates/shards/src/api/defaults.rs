@@ -110,11 +110,24 @@ fn limits(defaults: &PrefixDefaults) -> PrefixLimits {
 
 /// The meta group's defaults, as a shard takes them over.
 pub fn of(stored: &ClusterDefaults) -> Defaults {
-    let of_prefix = |(prefix, limits): (&Vec<u8>, &PrefixLimits)| {
-        let PrefixLimits { age_ms, bytes, entries, idle_ms } = *limits;
-        let retention = Retention { age_ms, bytes, entries };
-        PrefixDefaults { prefix: Bytes::copy_from_slice(prefix), retention, idle_ms }
-    };
-    let prefixes = stored.by_prefix.iter().map(of_prefix).collect();
-    Defaults { revision: stored.revision, prefixes }
+    let prefixes = stored.by_prefix.iter().map(|(prefix, limits)| of_prefix(prefix, *limits));
+    Defaults { revision: stored.revision, prefixes: prefixes.collect() }
+}
+
+fn of_prefix(prefix: &[u8], limits: PrefixLimits) -> PrefixDefaults {
+    let PrefixLimits { age_ms, bytes, entries, idle_ms } = limits;
+    let retention = Retention { age_ms, bytes, entries };
+    PrefixDefaults { prefix: Bytes::copy_from_slice(prefix), retention, idle_ms }
+}
+
+/// The meta group's defaults for a backup: each prefix with its encoded limits.
+pub fn backed_up(stored: &ClusterDefaults) -> Vec<(Bytes, Bytes)> {
+    let all = stored.by_prefix.iter();
+    all.map(|(prefix, limits)| (prefix.clone().into(), limits.encode().into())).collect()
+}
+
+/// The change that restores one prefix of [`backed_up`]; `None` if it is invalid.
+pub fn restored(prefix: &[u8], limits: &[u8]) -> Option<DefaultsChange> {
+    let change = DefaultsChange::Set(of_prefix(prefix, PrefixLimits::decode(limits).ok()?));
+    change.check().is_ok().then_some(change)
 }

@@ -192,6 +192,9 @@ fn the_bytes_of_defaults_do_not_change() {
     let command = change_defaults(0, b"c", Some(9));
     assert_eq!(command.encode(), [&[1, 17][..], &number(0), &prefix, &[1], &limits].concat());
     assert_eq!(MetaCommand::decode(&command.encode()), Ok(command.clone()));
+    let alone = PrefixLimits { idle_ms: Some(9), ..PrefixLimits::default() };
+    assert_eq!(alone.encode(), [&[1][..], &limits].concat());
+    assert_eq!(PrefixLimits::decode(&alone.encode()), Ok(alone));
     let mut meta = formed();
     meta.apply(command);
     let bytes = meta.encode();

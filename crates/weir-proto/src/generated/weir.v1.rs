@@ -372,6 +372,9 @@ pub struct ClusterData {
     /// The name and the stored rules of each user.
     #[prost(message, repeated, tag = "2")]
     pub users: ::prost::alloc::vec::Vec<Part>,
+    /// Each prefix with defaults, and its stored limits.
+    #[prost(message, repeated, tag = "3")]
+    pub defaults: ::prost::alloc::vec::Vec<Part>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Setting {

@@ -72,6 +72,7 @@ async fn manifest(args: &Backup, client: &Client) -> Result<Manifest, Error> {
         streams: args.stream.iter().cloned().map(Into::into).collect(),
         settings: data.settings.into_iter().map(|it| (it.name.into(), it.value)).collect(),
         users: data.users.into_iter().map(|it| (it.name, it.value)).collect(),
+        defaults: data.defaults.into_iter().map(|it| (it.name, it.value)).collect(),
     })
 }
 

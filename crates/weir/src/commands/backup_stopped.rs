@@ -87,6 +87,7 @@ fn manifest(args: &Backup, nodes: &StoppedNodes) -> Manifest {
         streams: args.stream.iter().cloned().map(Bytes::from).collect(),
         settings: if is_whole { nodes.settings() } else { Vec::new() },
         users: if is_whole { nodes.users() } else { Vec::new() },
+        defaults: if is_whole { nodes.defaults() } else { Vec::new() },
     }
 }
 

@@ -150,16 +150,21 @@ async fn add_users_and_settings(
         name: String::from_utf8_lossy(name).into_owned(),
         value: *value,
     });
-    let mut new =
-        ClusterData { settings: settings.collect(), users: parts(manifest.users.clone()) };
+    let mut new = ClusterData {
+        settings: settings.collect(),
+        users: parts(manifest.users.clone()),
+        defaults: parts(manifest.defaults.clone()),
+    };
     let own = client.back_up_cluster().await?;
     new.settings.retain(|new| own.settings.iter().all(|it| it.name != new.name));
     new.users.retain(|new| own.users.iter().all(|it| it.name != new.name));
+    new.defaults.retain(|new| own.defaults.iter().all(|it| it.name != new.name));
     let names = new
         .users
         .iter()
         .map(|it| out::word(&it.name))
         .chain(new.settings.iter().map(|it| it.name.clone()))
+        .chain(new.defaults.iter().map(|it| format!("the defaults of {}", out::word(&it.name))))
         .collect();
     client.restore(RestoreRequest { cluster: Some(new), ..Default::default() }).await?;
     Ok(names)

@@ -5,8 +5,28 @@
 //! limits    age ms, bytes, entries, idle ms; each 0 | 1 and u64
 //! ```
 
-use super::{Malformed, Reader, Writer, read_all, read_bytes, read_optional};
+use super::{Malformed, Reader, Writer, finish, open, read_all, read_bytes, read_optional};
 use crate::defaults::{ClusterDefaults, PrefixLimits};
+
+impl PrefixLimits {
+    /// Encodes the limits alone, behind a version: a backup has them so.
+    pub fn encode(self) -> Vec<u8> {
+        let mut out = Writer::default();
+        out.limits(self);
+        out.0
+    }
+
+    /// Decodes the result of [`PrefixLimits::encode`].
+    ///
+    /// # Errors
+    /// The bytes are anything else.
+    pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
+        let mut from = open(bytes, "a prefix's defaults")?;
+        let limits = read_limits(&mut from)?;
+        finish(&from)?;
+        Ok(limits)
+    }
+}
 
 impl Writer {
     pub(super) fn defaults(&mut self, defaults: &ClusterDefaults) {
