@@ -23,4 +23,4 @@ mod value;
 pub use compile::{CompileError, compile};
 pub use program::{Access, CallSite, Damaged, Program};
 pub use run::run;
-pub use value::{Host, Value};
+pub use value::{Cost, Host, Value};

@@ -36,7 +36,10 @@ pub fn run<H: Host>(
     loop {
         pause = match pause {
             Pause::Command(words, on_error) => machine.resume(host.call(words)?, on_error),
-            Pause::End(result) => return Ok(result),
+            Pause::End(result) => {
+                host.ended(machine.cost());
+                return Ok(result);
+            }
         };
     }
 }

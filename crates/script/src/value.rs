@@ -30,4 +30,15 @@ pub trait Host {
     /// The reply is charged to the run only after it exists, so the host bounds the size of a single
     /// reply and the work of a single command.
     fn call(&mut self, words: Vec<Bytes>) -> Result<Value, Self::Stop>;
+
+    /// Learns what the run has cost, unless the host has stopped it. A host can thus bound several
+    /// runs together.
+    fn ended(&mut self, _cost: Cost) {}
+}
+
+/// What a run has used of its [limits](crate::limits).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Cost {
+    pub steps: usize,
+    pub bytes: usize,
 }

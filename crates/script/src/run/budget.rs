@@ -3,6 +3,7 @@
 
 use super::error::Abort;
 use crate::limits::{BYTES_MAX, STEPS_MAX};
+use crate::value::Cost;
 
 /// How many bytes of a string are compared or searched in one step.
 const BYTES_PER_STEP: usize = 32;
@@ -15,6 +16,10 @@ pub(super) struct Budget {
 impl Budget {
     pub(super) fn new() -> Self {
         Self { steps: STEPS_MAX, bytes: BYTES_MAX }
+    }
+
+    pub(super) fn used(&self) -> Cost {
+        Cost { steps: STEPS_MAX - self.steps, bytes: BYTES_MAX - self.bytes }
     }
 
     pub(super) fn steps(&mut self, count: usize) -> Result<(), Abort> {

@@ -13,7 +13,7 @@ use super::stack::{Level, Stack};
 use super::{library, operators};
 use crate::limits::COMMAND_STEPS;
 use crate::program::{ARGV_SLOT, Address, KEYS_SLOT, OnError, Op, Program, Slot};
-use crate::value::Value;
+use crate::value::{Cost, Value};
 
 /// The steps for catching an error, whose message is formatted.
 const CATCH_STEPS: usize = 20;
@@ -91,6 +91,11 @@ impl<'a> Machine<'a> {
             Some(error) => Pause::End(error),
             None => self.advance(),
         }
+    }
+
+    /// What the run has cost so far.
+    pub(super) fn cost(&self) -> Cost {
+        self.heap.budget.used()
     }
 
     fn step(&mut self) -> Outcome<Option<Pause>> {
