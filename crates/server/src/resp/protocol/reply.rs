@@ -52,15 +52,7 @@ pub(crate) fn write(
         Reply::Deleted(done) => each(out, done, deleted),
         Reply::Streams(streams) => write_streams(out, streams, entry),
         Reply::Deliveries(streams) => write_streams(out, streams, delivery),
-        Reply::AutoClaimed { next, claimed, deleted } => {
-            out.array(3);
-            id(out, *next);
-            match claimed {
-                Claimed::Entries(claimed) => entries(out, claimed),
-                Claimed::Ids(claimed) => ids(out, claimed),
-            }
-            ids(out, deleted);
-        }
+        Reply::AutoClaimed { next, claimed, deleted } => auto_claimed(out, *next, claimed, deleted),
         Reply::PendingSummary(summary) => pending_summary(out, summary),
         Reply::Pending(lines) => each(out, lines, pending_entry),
         Reply::Stream(found) => info::stream(out, found),
@@ -100,6 +92,22 @@ pub(crate) fn write(
         }
     }
     None
+}
+
+/// `[cursor, claimed entries or their ids, deleted ids]`.
+fn auto_claimed(
+    out: &mut Writer<'_>,
+    next: EntryId,
+    claimed: &Claimed<Entry>,
+    deleted: &[EntryId],
+) {
+    out.array(3);
+    id(out, next);
+    match claimed {
+        Claimed::Entries(claimed) => entries(out, claimed),
+        Claimed::Ids(claimed) => ids(out, claimed),
+    }
+    ids(out, deleted);
 }
 
 /// `[redriven, kept, [start, end] of the next step or null]`.
