@@ -8,13 +8,13 @@
 //! ```
 //! The entries of each line, a *run*, have the same [`DeliveryCount`]. All of them wait for equally
 //! long under a policy, so a run is sorted by deadline, too: deadlines need no index of their own,
-//! and a new policy changes nothing here. Readers merge the runs, of which there are few.
+//! and a new policy changes nothing here. Readers merge the runs.
 //!
 //! With JITTER, each run of delivered entries is divided by their [lanes](super::jitter).
 
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
 use std::collections::btree_set::Range;
-use std::iter::Peekable;
+use std::collections::{BTreeSet, BinaryHeap};
 
 use base::EntryId;
 
@@ -84,7 +84,7 @@ impl ClaimPosition {
 /// The positions of all pending entries.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ClaimOrder {
-    /// Has all released entries, whose turns include their jitter. Without JITTER it is the only lane.
+    /// The only lane without JITTER. It has all released entries, whose turns include their jitter.
     first_lane: Lane,
     further_lanes: Vec<Lane>,
 }
@@ -104,7 +104,7 @@ impl ClaimOrder {
         self.lanes().map(Lane::len).sum()
     }
 
-    /// Divides the positions among this many lanes, unless they are.
+    /// Divides the positions among this many lanes. Does nothing if that is their number already.
     pub(super) fn set_lanes(&mut self, count: usize) {
         if self.lanes().count() == count {
             return;
@@ -178,22 +178,30 @@ impl<'a> Iterator for Run<'a> {
     }
 }
 
-/// Merges runs by a key that ascends in each of them.
+/// Merges runs by a key that ascends in each of them. Computes each key once: with JITTER there can
+/// be more than a thousand runs, and a key costs a hash.
 pub(crate) fn merge<'a, R: Iterator<Item = &'a ClaimPosition>, K: Ord>(
     runs: impl Iterator<Item = R>,
     key: impl Fn(ClaimPosition) -> K,
 ) -> impl Iterator<Item = ClaimPosition> {
-    let mut runs: Vec<Peekable<R>> = runs.map(Iterator::peekable).collect();
+    let mut runs: Vec<R> = runs.collect();
+    let next_head = move |at: usize, run: &mut R| {
+        let position = *run.next()?;
+        Some(Reverse((key(position), at, position)))
+    };
+    let firsts = runs.iter_mut().enumerate().filter_map(|(at, run)| next_head(at, run));
+    let mut heads: BinaryHeap<_> = firsts.collect();
     std::iter::from_fn(move || {
-        let heads = runs.iter_mut().enumerate();
-        let heads = heads.filter_map(|(at, run)| Some((key(**run.peek()?), at)));
-        let (_, first) = heads.min()?;
-        runs[first].next().copied()
+        let Reverse((_, at, position)) = heads.pop()?;
+        heads.extend(next_head(at, &mut runs[at]));
+        Some(position)
     })
 }
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
+
     use base::{Entropy, SeededEntropy};
 
     use super::*;
@@ -218,6 +226,22 @@ mod tests {
         assert_eq!(order.runs().map(Iterator::count).sum::<usize>(), order.len());
         assert_eq!(order.runs().count(), 12);
         assert_eq!(order.last_turn(), Some(49));
+    }
+
+    #[test]
+    fn the_work_of_a_merge_does_not_multiply_with_the_lanes() {
+        let mut order = ClaimOrder::default();
+        order.set_lanes(16);
+        for ms in 0..2_000 {
+            order.insert(position(Kind::Delivered, ms % 10, ms, ms));
+        }
+        let keys_computed = Cell::new(0);
+        let counted_rank = |position: ClaimPosition| {
+            keys_computed.set(keys_computed.get() + 1);
+            position.rank()
+        };
+        assert!(merge(order.runs(), counted_rank).map(|position| position.at).eq(0..2_000));
+        assert_eq!(keys_computed.get(), order.len());
     }
 
     #[test]
