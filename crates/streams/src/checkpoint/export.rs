@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use base::Feature;
 use bytes::Bytes;
 
 use super::values;
@@ -75,6 +76,45 @@ impl Exporter {
 /// The key of a piece's part in the stream with this number.
 pub(super) fn part_key(stream: StreamNumber, name: &[u8]) -> Bytes {
     [&stream_prefix(stream), name].concat().into()
+}
+
+impl Piece {
+    /// What the cluster's format must have before the piece may enter a log. A replica with an older
+    /// program would refuse a part that one with a newer program accepts.
+    pub(crate) fn feature(&self) -> Feature {
+        let features = self.parts.iter().map(|(name, value)| feature_of_part(name, value));
+        features.max_by_key(|feature| feature.since()).unwrap_or(Feature::Restore)
+    }
+}
+
+/// What a part of a piece needs. An invalid part needs nothing new: every program refuses it.
+fn feature_of_part(name: &[u8], value: &Bytes) -> Feature {
+    let Some(part) = PartKey::decode(&part_key(StreamNumber(0), name)) else {
+        return Feature::Restore;
+    };
+    match part {
+        PartKey::Timetable(..) => Feature::Schedules,
+        PartKey::Touched(_) => Feature::Defaults,
+        PartKey::KeyChunk(..) => Feature::Controls,
+        PartKey::Group(_, number) => match values::read_group(number, value) {
+            Ok((_, group)) if group.has_controls_or_pause() => Feature::Controls,
+            Ok(_) | Err(_) => Feature::Restore,
+        },
+        PartKey::Session(_)
+        | PartKey::Block(_)
+        | PartKey::Stream(_)
+        | PartKey::IndexChunk(..)
+        | PartKey::IndexPage(..)
+        | PartKey::SummaryChunk(..)
+        | PartKey::Progress(_)
+        | PartKey::Tail(_)
+        | PartKey::PendingChunk(..)
+        | PartKey::ConsumerChunk(..)
+        | PartKey::Expiry(_)
+        | PartKey::Watch(_)
+        | PartKey::ProducerChunk(..)
+        | PartKey::Piece(..) => Feature::Restore,
+    }
 }
 
 /// Whether a piece has a group that sends dead letters. Its stream must not appear before theirs

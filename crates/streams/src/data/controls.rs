@@ -29,7 +29,13 @@ impl Group {
         self.policy.as_deref().map_or(1, Policy::lanes_count)
     }
 
-    /// Whether a new entry can have to wait for a pending one: ORDERBY or MAXPENDING.
+    /// Whether the group's own record needs [`base::Feature::Controls`].
+    pub(crate) fn has_controls_or_pause(&self) -> bool {
+        let has_controls = self.policy.as_ref().is_some_and(|policy| policy.controls.is_set());
+        has_controls || self.paused_until_ms.is_some()
+    }
+
+    /// Whether pending entries can hold back new ones: the group has ORDERBY or MAXPENDING.
     pub(crate) fn waits_for_pending(&self) -> bool {
         self.order_field().is_some() || self.pending_max().is_some()
     }
@@ -39,8 +45,8 @@ impl Group {
         self.pending_max().map_or(u64::MAX, |max| max.saturating_sub(self.pending.len() as u64))
     }
 
-    /// How many entries reads can deliver for the first time, at most, if `unread` ones lie ahead of
-    /// the group. Unless this is 0, the next read of a group that runs makes progress: it delivers or
+    /// An upper bound of the first deliveries that are possible if `unread` entries lie ahead of
+    /// the group. Ignores a pause. If it isn't 0, the next read makes progress: it delivers or
     /// blocks an entry, or reads a key.
     pub(crate) fn new_count(&self, unread: u64) -> u64 {
         let ready = self.order.as_ref().map_or(0, |order| order.ready_count());
