@@ -52,7 +52,7 @@ pub(super) struct GivenUp {
 
 impl ApplyContext<'_> {
     /// Moves pending entries of a group to its dead-letter stream. An entry that can't be added
-    /// there stays pending, and so do all while the group is paused. Returns the number of entries moved.
+    /// there stays pending. Returns the number of entries moved.
     pub(super) fn give_up(
         &mut self,
         key: &Bytes,
@@ -60,15 +60,14 @@ impl ApplyContext<'_> {
         given_up: &[GivenUp],
     ) -> Result<usize, Fault> {
         let mut moved = 0;
-        let mut is_awaited = false;
+        let mut may_deliver_more = false;
         for entry in given_up {
             let Some(stream) = self.state.stream(key) else { break };
             let Some(group) = stream.groups.get(name) else { break };
             let Some(pending) = group.pending.get(&entry.id) else { continue };
             let policy = group.policy.as_deref();
             let Some(dead) = policy.and_then(|policy| policy.dead_letter.as_ref()) else { break };
-            let view = self.state.at(self.now_ms);
-            if group.is_paused(self.now_ms) || view.is_dead_letter_blocked(group) {
+            if self.state.at(self.now_ms).is_dead_letter_blocked(group) {
                 break;
             }
             let Some(own) = stream.fields(self.blocks, entry.id)? else { continue };
@@ -96,10 +95,10 @@ impl ApplyContext<'_> {
             let stream = self.state.stream_mut(key);
             if let Some(group) = stream.and_then(|stream| stream.group_mut(name)) {
                 moved += usize::from(group.drop_pending(entry.id));
-                is_awaited = group.waits_for_pending();
+                may_deliver_more = group.waits_for_pending();
             }
         }
-        if is_awaited {
+        if may_deliver_more {
             self.wake_readers(key, name);
         }
         self.count(key, name, Activity::of_dead_letters(moved));

@@ -81,7 +81,8 @@ impl ApplyContext<'_> {
             acked += usize::from(matches!(action, Action::Ack));
             results.push(result);
         }
-        if has_released || acked > 0 && group.waits_for_pending() {
+        let has_freed = acked > 0 && group.waits_for_pending();
+        if has_released || has_freed {
             self.wake_readers(key, name);
         }
         self.count(key, name, Activity::of_acknowledgements(acked));

@@ -75,7 +75,9 @@ impl ApplyContext<'_> {
             group.set_pause(Pause::None, now_ms);
             done += 1;
         }
-        let wakes = done > 0 || group.waits_for_pending();
+        let may_deliver_more = done > 0 || group.waits_for_pending();
+        // The leader may have chosen the ids before the pause began.
+        let is_paused = group.is_paused(now_ms);
         let mut given_up = Vec::new();
         for id in ids {
             let Some(pending) = group.pending.get(id).copied() else { continue };
@@ -86,7 +88,7 @@ impl ApplyContext<'_> {
             }
             if !stream.still_contains(blocks, *id)? {
                 done += usize::from(group.lose_pending(*id, Losses::under(rules)));
-            } else if fate == Some(Fate::GiveUp) {
+            } else if fate == Some(Fate::GiveUp) && !is_paused {
                 let reason = Reason::of(pending.deliveries);
                 given_up.push(GivenUp { id: *id, deliveries: pending.deliveries, reason });
             }
@@ -97,7 +99,7 @@ impl ApplyContext<'_> {
         done += self.give_up(key, name, &given_up)?;
         self.state.dirty.bytes += dirty::PENDING_ENTRY_BYTES * done;
         self.state.update_upkeep(key);
-        if wakes && done > 0 {
+        if may_deliver_more && done > 0 {
             self.wake_readers(key, name);
         }
         Ok(Reply::Count(done as u64))

@@ -105,21 +105,21 @@ impl ApplyContext<'_> {
             exhausted: Vec::new(),
             has_last: false,
             redelivered: 0,
-            ordered: 0,
+            keys_read: 0,
         };
         let entries = match from {
             _ if reader.group.is_paused(now_ms) => Vec::new(),
             ReadFrom::New => reader.deliver_new(read)?,
             ReadFrom::History(after) => reader.deliver_history(read, after)?,
         };
-        let Reader { exhausted, has_last, redelivered, ordered, .. } = reader;
-        // The read may have dropped a pending entry that is gone.
-        let is_awaited = group.waits_for_pending();
+        let Reader { exhausted, has_last, redelivered, keys_read, .. } = reader;
+        // The read may have dropped a pending entry, which frees its key and its room.
+        let may_deliver_more = group.waits_for_pending();
         stream.put_group(&read.group, group);
-        if is_awaited {
+        if may_deliver_more {
             self.wake_readers(key, &read.group);
         }
-        self.state.dirty.bytes += dirty::ORDERED_ENTRY_BYTES * ordered;
+        self.state.dirty.bytes += dirty::ORDERED_ENTRY_BYTES * keys_read;
         self.count(key, &read.group, Activity::of_deliveries(entries.len(), redelivered));
         if created {
             self.state.dirty.bytes += dirty::RECORD_BYTES + read.consumer.len();
@@ -157,7 +157,7 @@ struct Reader<'a> {
     /// How many of its entries were delivered before.
     redelivered: usize,
     /// How many keys it has read for the group's order.
-    ordered: usize,
+    keys_read: usize,
 }
 
 impl Reader<'_> {
@@ -222,7 +222,8 @@ impl Reader<'_> {
                 continue;
             }
             if is_ahead(self.group, self.rules, id) {
-                // A group that waits for its pending entries might never come to this one.
+                // The entry comes again as a new one. If it stayed pending, it could fill
+                // MAXPENDING, and the group would never reach it.
                 if self.group.waits_for_pending() {
                     self.group.drop_pending(id);
                 }

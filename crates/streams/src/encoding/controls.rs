@@ -2,6 +2,7 @@
 
 use crate::api::controls::{BlockingKey, Controls, Holds, Pause};
 use crate::api::error::Fault;
+use crate::api::limits::JITTER_PERCENT_MAX;
 
 use super::primitives::{Put, Reader};
 
@@ -21,7 +22,7 @@ pub(super) fn read_controls(from: &mut Reader) -> Result<Controls, Fault> {
         pending_max: from.option(Reader::number)?,
         jitter_percent: from.u8()?,
     };
-    match controls.is_set() && controls.jitter_percent <= 100 {
+    match controls.is_set() && controls.jitter_percent <= JITTER_PERCENT_MAX {
         true => Ok(controls),
         false => Err(from.damaged("controls of a policy")),
     }

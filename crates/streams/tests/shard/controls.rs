@@ -1,16 +1,19 @@
-//! The bounds of ORDERBY, and the deadlines under JITTER and a pause.
+//! The bounds of ORDERBY, the deadlines under JITTER and a pause, and controls in splits and backups.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use base::EntryId;
+use base::{EntryId, Feature, SlotId};
 use streams::Rules;
 use streams::command::{Command, Stamp};
 use streams::controls::Holds;
+use streams::delivery::{Action, Settled, Token};
 use streams::limits::{HOLDS_VALUE_BYTES_MAX, ORDER_BLOCKED_MAX, ORDER_SCAN_MAX};
 use streams::query::Query;
 use streams::reply::{Entry, PendingStatus, Reply};
+use streams::restore::Piece;
+use streams::split::SplitStep;
 
-use crate::script::{command, shown};
+use crate::script::{Request, Words, command, shown};
 use crate::stored::Stored;
 
 const READ: &str = "xreadgroup group g ann streams s >";
@@ -194,4 +197,107 @@ fn nothing_is_said_to_fall_due_before_a_pause_ends() {
         run(&mut shard, 1, &format!("xgroup pause s g {pause}"));
         assert_eq!(pending(&shard, 1)[0].due.map(|due| due.in_ms), in_ms);
     }
+}
+
+/// Fetches the only entry of the stream, pauses the group, and settles the entry.
+fn settle_during_a_pause(shard: &mut Stored, action: Action) -> Reply<Entry> {
+    fill(shard, 1, "f v");
+    let Reply::Fetched { entries, .. } = run(shard, 1, "fetch s g ann 1") else { panic!() };
+    let token = Token { id: entries[0].entry.id, number: entries[0].number };
+    run(shard, 1, "xgroup pause s g");
+    let settlements = vec![(token, action)];
+    let settle = Command::Settle { key: "s".into(), group: "g".into(), settlements };
+    shard.apply(Stamp { now_ms: 1 }, &settle)
+}
+
+#[test]
+fn an_entry_that_its_worker_gives_up_during_a_pause_moves_at_once_with_its_reason() {
+    for (action, reason) in [
+        (Action::DeadLetter { reason: "unreadable".into() }, "weir-reason=rejected: unreadable"),
+        (Action::Retry { delay_ms: None }, "weir-reason=max-deliveries"),
+    ] {
+        let mut shard = shard_with("maxdeliver 1 deadletter {s}:dead");
+        assert_eq!(settle_during_a_pause(&mut shard, action), Reply::Settled(vec![Settled::Done]));
+        let Request::Query(range) = Words::new("xrange {s}:dead - +").request() else { panic!() };
+        let letters = shown(&shard.answer(Stamp::default(), &range));
+        assert!(letters.contains(reason), "{letters}");
+        assert_eq!(pending(&shard, 1), []);
+    }
+}
+
+#[test]
+fn upkeep_that_was_proposed_before_a_pause_gives_nothing_up_during_it() {
+    let mut shard = shard_with("ackwait 100 maxdeliver 1 deadletter {s}:dead");
+    fill(&mut shard, 1, "f v");
+    let ids = read_ids(&mut shard, 1, READ).into_iter().collect();
+    let due = Command::GroupDue { key: "s".into(), group: "g".into(), ids };
+    run(&mut shard, 200, "xgroup pause s g");
+    assert_eq!(shard.apply(Stamp { now_ms: 200 }, &due), Reply::Count(0));
+    run(&mut shard, 200, "xgroup resume s g");
+    assert_eq!(shard.apply(Stamp { now_ms: 200 }, &due), Reply::Count(1));
+}
+
+#[test]
+fn a_backup_with_controls_a_pause_or_blocked_entries_waits_for_their_format() {
+    let feature_of = |piece: Piece| Command::Restore { attempt: 1, piece }.feature();
+    let cases: [(&str, &[&str], Feature); 6] = [
+        ("ackwait 100", &[READ], Feature::Restore),
+        ("orderby k", &[], Feature::Controls),
+        ("maxpending 5", &[], Feature::Controls),
+        ("jitter 5", &[], Feature::Controls),
+        ("ackwait 100", &["xgroup pause s g"], Feature::Controls),
+        ("orderby k", &[READ, "xgroup setpolicy s g ackwait 100"], Feature::Controls),
+    ];
+    for (policy, lines, feature) in cases {
+        let mut shard = shard_with(policy);
+        fill(&mut shard, 2, "k a");
+        for line in lines {
+            run(&mut shard, 1, line);
+        }
+        let [piece] = shard.export().try_into().unwrap();
+        assert_eq!(feature_of(piece), feature, "{policy} {lines:?}");
+    }
+}
+
+/// Splits a shard right below the slot of the stream `s`, and returns the new shard.
+fn split_off(old: &mut Stored) -> Stored {
+    let cut = base::slot_of(b"s");
+    for step in [SplitStep::Begin { first: SlotId(0), cut, last: SlotId(16_383) }, SplitStep::Cut] {
+        old.apply(Stamp::default(), &Command::Split { number: 1, step });
+    }
+    old.reload();
+    let mut parts = old.parts.clone();
+    parts.retain(|key, _| old.state.part_departs(key));
+    Stored { state: old.state.fork().unwrap(), parts }
+}
+
+#[test]
+fn blocked_entries_and_a_pause_move_with_their_stream_at_a_split() {
+    let mut old = shard_with("orderby k");
+    fill(&mut old, 300, "k a");
+    fill(&mut old, 2, "k b");
+    assert_eq!(shown(&run(&mut old, 1, READ)), "s [1-0 k=a, 1-300 k=b]");
+    // A part of the order is in the store at the cut, and the rest has changed since.
+    old.evict();
+    run(&mut old, 1, "xack s g 1-300");
+    run(&mut old, 1, "xgroup pause s g for 100");
+    let before = holds(&old);
+
+    let mut new = split_off(&mut old);
+    assert_eq!(holds(&new), before);
+    assert_eq!((old.state.has_upkeep(), new.state.has_upkeep()), (false, true));
+    assert_eq!(run(&mut new, 100, READ), Reply::Nil);
+    assert_eq!(shown(&run(&mut new, 101, READ)), "s [1-301 k=b]");
+    for seq in 1..300 {
+        run(&mut new, 101, &format!("xack s g 1-{}", seq - 1));
+        assert_eq!(read_ids(&mut new, 101, READ), [EntryId::new(1, seq)].into());
+        if seq % 100 == 0 {
+            new.reload();
+        }
+    }
+    assert_eq!(holds(&new), Holds::default());
+
+    old.apply(Stamp::default(), &Command::Split { number: 1, step: SplitStep::End });
+    old.evict();
+    assert_eq!(old.parts_count(), 0);
 }

@@ -151,7 +151,7 @@ impl Test {
 
     fn give_back(&mut self) {
         let Some(id) = self.any(self.model.pending.keys()) else { return };
-        let may_reject = self.model.entries.contains_key(&id) && !self.is_paused();
+        let may_reject = self.model.entries.contains_key(&id);
         if may_reject && self.random.below(2) == 0 {
             self.run(&format!("xnack s g fatal {id}"));
             self.model.pending.remove(&id);

@@ -36,7 +36,7 @@ impl Reader<'_> {
         let scans_max = (ORDER_SCAN_MAX / self.streams as u64).max(1);
         let scans =
             self.group.read_unknown_keys(self.stream, self.blocks, &mut blocks, scans_max)?;
-        self.ordered += scans as usize;
+        self.keys_read += scans as usize;
         let mut progress = Progress {
             no_ack: read.no_ack,
             delivered: Vec::new(),
@@ -104,7 +104,7 @@ impl Reader<'_> {
         self.group.entries_read = entries_read_after(stream, self.group, &passed);
         self.group.last_id = *last;
         self.group.changed = true;
-        self.ordered += passed.len();
+        self.keys_read += passed.len();
         Ok(())
     }
 
