@@ -15,11 +15,13 @@ const ID: usize = 16;
 const SLICE: usize = size_of::<Bytes>();
 
 /// The approximate size of a command in memory.
-#[expect(clippy::too_many_lines, reason = "a table with one arm for each command")]
 pub(crate) fn command_bytes(command: &Command) -> usize {
-    let each = |part: &Bytes| part.len() + SLICE;
-    let sum = |parts: &[Bytes]| parts.iter().map(each).sum::<usize>();
-    let bytes = match command {
+    OVERHEAD + arguments_bytes(command)
+}
+
+#[expect(clippy::too_many_lines, reason = "a table with one arm for each command")]
+fn arguments_bytes(command: &Command) -> usize {
+    match command {
         Command::Add(add) | Command::AddIfLast { add, .. } => add_bytes(add),
         Command::AddAll(add) => add_all_bytes(add),
         Command::Schedule(schedule) => schedule.bytes(),
@@ -46,10 +48,12 @@ pub(crate) fn command_bytes(command: &Command) -> usize {
             read.group.len() + read.consumer.len() + streams
         }
         Command::String(command) => {
-            command.keys().into_iter().chain(command.values()).map(each).sum()
+            slices_bytes(command.keys().into_iter().chain(command.values()))
         }
-        Command::Remove { keys } | Command::Watch { keys } => sum(keys),
-        Command::Script(script) => script.program.len() + sum(&script.keys) + sum(&script.args),
+        Command::Remove { keys } | Command::Watch { keys } => slices_bytes(keys),
+        Command::Script(script) => {
+            script.program.len() + slices_bytes(script.keys.iter().chain(&script.args))
+        }
         Command::Transaction(transaction) => {
             let watched = transaction.watched.iter().map(|(key, _)| key.len() + ID);
             watched.sum::<usize>() + transaction.steps.iter().map(step_bytes).sum::<usize>()
@@ -90,8 +94,11 @@ pub(crate) fn command_bytes(command: &Command) -> usize {
         | Command::Split { .. }
         | Command::Void
         | Command::Misplaced => 0,
-    };
-    OVERHEAD + bytes
+    }
+}
+
+fn slices_bytes<'a>(slices: impl IntoIterator<Item = &'a Bytes>) -> usize {
+    slices.into_iter().map(|slice| slice.len() + SLICE).sum()
 }
 
 fn add_bytes(add: &Add) -> usize {

@@ -10,10 +10,14 @@ use super::context::{ApplyContext, Outcome};
 impl ApplyContext<'_> {
     /// Applies a command. Transactions, scripts and splits do nothing here: the caller applies their
     /// steps.
-    #[expect(clippy::too_many_lines, reason = "a table with one arm for each command")]
     pub(crate) fn run(&mut self, command: &Command) -> Outcome {
         self.check_names(command)?;
         self.load_named(command)?;
+        self.run_checked(command)
+    }
+
+    #[expect(clippy::too_many_lines, reason = "a table with one arm for each command")]
+    fn run_checked(&mut self, command: &Command) -> Outcome {
         match command {
             Command::Add(add) => self.add(add),
             Command::AddIfLast { last_id, add } => self.add_if_last(*last_id, add),

@@ -31,15 +31,7 @@ pub(crate) fn resolve(
             };
             Reply::AutoClaimed { next, claimed, deleted }
         }
-        Reply::Stream(info) => {
-            let StreamInfo { summary, groups_count, first, last } = *info;
-            let mut one = |entry: Option<EntryRef>| -> Result<Option<Entry>, Fault> {
-                Ok(existing(entry.into_iter().collect())?.pop())
-            };
-            let first = one(first)?;
-            let last = one(last)?;
-            Reply::Stream(Box::new(StreamInfo { summary, groups_count, first, last }))
-        }
+        Reply::Stream(info) => Reply::Stream(Box::new(stream_info(&mut finder, *info)?)),
         Reply::StreamFull(info) => {
             let StreamFullInfo { summary, entries, groups } = *info;
             let entries = existing(entries)?;
@@ -88,6 +80,16 @@ fn existing(finder: &mut Finder<'_>, entries: Vec<EntryRef>) -> Result<Vec<Entry
     let mut all = each(entries, |entry| finder.entry(entry))?;
     all.retain(|entry| entry.fields.is_some());
     Ok(all)
+}
+
+fn stream_info(
+    finder: &mut Finder<'_>,
+    info: StreamInfo<EntryRef>,
+) -> Result<StreamInfo<Entry>, Fault> {
+    let StreamInfo { summary, groups_count, first, last } = info;
+    let first = existing(finder, Vec::from_iter(first))?.pop();
+    let last = existing(finder, Vec::from_iter(last))?.pop();
+    Ok(StreamInfo { summary, groups_count, first, last })
 }
 
 fn fetched(

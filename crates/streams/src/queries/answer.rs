@@ -24,8 +24,11 @@ pub(crate) fn answer<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Quer
     if query.needs_streams() && query.keys().any(|key| view.is_string(key)) {
         return Err(Refusal::WrongType.into());
     }
-    let stream_of = |key: &Bytes| view.stream(key).ok_or(Refusal::NoKey);
-    let reply = match query {
+    answer_checked::<E>(view, blocks, query)
+}
+
+fn answer_checked<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Query) -> Outcome {
+    Ok(match query {
         Query::Length { key } => Reply::Count(view.listed(key).map_or(0, |it| it.outline().length)),
         Query::Range { key, start, end, count, reverse } => match (view.stream(key), count) {
             (None, _) => Reply::Entries(Vec::new()),
@@ -51,12 +54,12 @@ pub(crate) fn answer<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Quer
             };
             pending::range(view, key, group, view.now_ms(), &range)?
         }
-        Query::Stream { key } => info::stream(view, stream_of(key)?, blocks)?,
+        Query::Stream { key } => info::stream(view, existing(view, key)?, blocks)?,
         Query::StreamFull { key, count } => {
-            info::stream_full(view, stream_of(key)?, blocks, *count)?
+            info::stream_full(view, existing(view, key)?, blocks, *count)?
         }
-        Query::Groups { key } => info::groups(stream_of(key)?, blocks)?,
-        Query::Consumers { key, group } => info::consumers(view, stream_of(key)?, key, group)?,
+        Query::Groups { key } => info::groups(existing(view, key)?, blocks)?,
+        Query::Consumers { key, group } => info::consumers(view, existing(view, key)?, key, group)?,
         Query::Policy { key, group } => info::policy(view, key, group)?,
         Query::StreamPage { prefix, from, count } => pages::streams(view, prefix, from, *count),
         Query::GroupPage { key, from, count } => pages::groups(view, key, blocks, from, *count)?,
@@ -89,8 +92,11 @@ pub(crate) fn answer<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Quer
         Query::KeyAt { position } => keys::at(view, *position),
         Query::Lifetime { key, absolute, in_ms } => keys::lifetime(view, key, *absolute, *in_ms),
         Query::Object { key, attribute } => keys::object(view, key, *attribute)?,
-    };
-    Ok(reply)
+    })
+}
+
+fn existing<'a>(view: View<'a>, key: &Bytes) -> Result<&'a Stream, Refusal> {
+    view.stream(key).ok_or(Refusal::NoKey)
 }
 
 fn read<E: Found>(
