@@ -48,6 +48,7 @@ fn data_and_backup_of_the_second_release_are_read_completely() {
     client.ask("XADD idle 1700000000000-0 f old");
     client.ask("XADD idle * f young");
     client.ask("XCFGSET idle KEEP-MS 3600000");
+    assert_refused_until_finished(&cluster, 0, &NEWEST);
     let (done, said) = finish(&cluster);
     assert!(done, "{said}");
     tests::wait::until("an idle shard to switch its rules", READY_WAIT, || {
@@ -57,6 +58,7 @@ fn data_and_backup_of_the_second_release_are_read_completely() {
     })
     .unwrap();
     client.ask("DEL idle");
+    use_newest_requests(&cluster);
     wait_for_strict_rules(&cluster);
     cluster.restart(0).unwrap();
     stored.check(&cluster);
@@ -149,13 +151,45 @@ const NEWER: [&str; 5] = [
     "GET value",
 ];
 
-/// Checks a node of the new version before the upgrade is finished.
-fn assert_newer_requests_are_refused(cluster: &Cluster, index: usize) {
+/// Requests that nodes of the second release couldn't apply either, in an order in which they succeed.
+const NEWEST: [&str; 13] = [
+    "XSCHEDULE newest IN 60000 NAME n f v",
+    "XSCHEDULED newest",
+    "XUNSCHEDULE newest n",
+    "XADDALL newest FIELDS 1 f v",
+    "XGROUP SETPOLICY newest g ORDERBY f",
+    "XGROUP SETPOLICY newest g MAXPENDING 1",
+    "XGROUP PAUSE newest g",
+    "XGROUP HOLDS newest g",
+    "XGROUP RESUME newest g",
+    "XEXTEND newest g ann IDS 1 1-0",
+    "XDEFAULTS SET newest KEEP-LEN 10",
+    "XDEFAULTS DEL newest",
+    "EVAL return(1) 1 newest",
+];
+
+fn assert_refused_until_finished(cluster: &Cluster, index: usize, requests: &[&str]) {
     let mut client = cluster.client(index);
-    for request in NEWER {
+    for request in requests {
         let refused = client.text(request);
         assert!(refused.contains("weir upgrade finish"), "{request}: {refused}");
     }
+}
+
+/// Leaves nothing behind.
+fn use_newest_requests(cluster: &Cluster) {
+    let mut client = cluster.client(0);
+    client.ask("XGROUP CREATE newest g 0 MKSTREAM");
+    let is_accepted = || !client.text("XSCHEDULED newest").contains("weir upgrade finish");
+    tests::wait::until_true("the node to learn the format", READY_WAIT, is_accepted).unwrap();
+    client.ask_all(NEWEST.map(String::from)).unwrap();
+    client.ask("DEL newest");
+}
+
+/// Checks a node of the new version before the upgrade is finished.
+fn assert_newer_requests_are_refused(cluster: &Cluster, index: usize) {
+    assert_refused_until_finished(cluster, index, &NEWER);
+    let mut client = cluster.client(index);
     // The released version had these, although it had no types.
     assert_eq!(client.ask("SCAN 0 TYPE stream"), client.ask("SCAN 0"));
     assert!(client.ask("SCAN 0 TYPE string").to_string().ends_with("*0[]]"));
@@ -227,6 +261,7 @@ fn upgrade_and_downgrade(release: Release) {
         let (done, said) = if index > 0 { finish(&cluster) } else { (false, "upgrade it".into()) };
         assert!(!done && said.contains("upgrade it"), "{said}");
         switch(&mut cluster, index, &new, &writers);
+        assert_refused_until_finished(&cluster, index, &NEWEST);
         if release == FIRST {
             assert_newer_requests_are_refused(&cluster, index);
         }
