@@ -142,7 +142,6 @@ impl Words {
             "watch" => return Command::Watch { keys: self.0.drain(..).map(Bytes::from).collect() },
             "multi" => return Command::Transaction(self.transaction()),
             "defaults" => return self.defaults(),
-            "removeidle" => return Command::RemoveIdle { key: self.bytes() },
             "tick" => return Command::ExpireDue,
             "set" => return Command::Set(self.settings()),
             "del" => {
@@ -433,6 +432,7 @@ impl Words {
                 Command::Expire { key, time, condition: self.condition() }
             }
             "persist" => Command::Persist { key },
+            "removeidle" => Command::RemoveIdle { key },
             "rename" | "renamenx" => {
                 Command::Rename { key, to: self.bytes(), only_new: name == "renamenx" }
             }
