@@ -52,7 +52,8 @@ pub(crate) struct Restore {
     /// Restore only this key, without users and settings. May be repeated.
     #[arg(long, short, value_name = "KEY")]
     pub(crate) stream: Vec<String>,
-    /// Another name for the one --stream. It gets no policies, retention or expiry.
+    /// Another name for the one --stream. It gets no policies, retention, expiry or scheduled
+    /// entries.
     #[arg(long = "as", value_name = "KEY", requires = "stream")]
     pub(crate) rename: Option<String>,
     /// Leave out the keys that the cluster has, as after an interrupted restore.
