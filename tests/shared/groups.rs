@@ -14,10 +14,10 @@ use weir_client::{
 use crate::cluster;
 
 /// Longer than any test, so that only a settlement makes an entry due.
-const HOUR: Duration = Duration::from_secs(3600);
+pub(crate) const HOUR: Duration = Duration::from_secs(3600);
 
 /// Runs a test on the group `g` of a stream with the entries 1-0, 2-0 and so on.
-fn with_group(
+pub(crate) fn with_group(
     stream: &'static str,
     entries: usize,
     policy: Policy,
@@ -34,16 +34,16 @@ fn with_group(
     });
 }
 
-fn patient() -> Policy {
+pub(crate) fn patient() -> Policy {
     Policy::default().ack_wait(HOUR)
 }
 
-fn credit(entries: u32) -> ConsumerOptions {
+pub(crate) fn credit(entries: u32) -> ConsumerOptions {
     ConsumerOptions::default().credit(entries)
 }
 
 /// The next delivery, which must have this id and this delivery count.
-async fn next(consumer: &mut Consumer, ms: u64, deliveries: u64) -> Delivery {
+pub(crate) async fn next(consumer: &mut Consumer, ms: u64, deliveries: u64) -> Delivery {
     let delivery = consumer.next().await.unwrap().unwrap();
     assert_eq!((delivery.entry.id.ms, delivery.deliveries), (ms, deliveries));
     delivery

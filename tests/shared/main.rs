@@ -9,6 +9,8 @@ mod groups;
 mod grpc;
 mod import;
 mod pubsub;
+mod queue_commands;
+mod queues;
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
