@@ -16,7 +16,7 @@ pub struct Controls {
     pub order_by: Option<Bytes>,
     /// With this many pending entries, only those that are due again are delivered.
     pub pending_max: Option<u64>,
-    /// The share by which each delay of the backoff is spread, up to 100.
+    /// Each delay of the backoff is lengthened by up to this share of itself. At most 100.
     pub jitter_percent: u8,
 }
 
@@ -66,7 +66,7 @@ impl Controls {
         Self { pending_max: Some(entries), ..self }
     }
 
-    /// Spreads the delays of the backoff by this share.
+    /// Lengthens each delay of the backoff by up to this share, so that retries spread out.
     #[must_use]
     pub fn jitter_percent(self, percent: u8) -> Self {
         Self { jitter_percent: percent, ..self }

@@ -16,6 +16,7 @@ use crate::{Client, Error, Retention, pages};
 #[non_exhaustive]
 pub struct Defaults {
     pub prefix: Bytes,
+    /// A stream's own retention replaces it.
     pub retention: Retention,
     /// A stream is deleted after this long without an append.
     pub idle: Option<Duration>,

@@ -2029,7 +2029,7 @@ pub struct Controls {
     /// With this many pending entries, only those that are due again are delivered. 0 is no limit.
     #[prost(uint64, tag = "3")]
     pub pending_max: u64,
-    /// The share by which each delay of `backoff_ms` is spread, up to 100.
+    /// Each delay of `backoff_ms` is lengthened by up to this share of itself. At most 100.
     #[prost(uint32, tag = "4")]
     pub jitter_percent: u32,
 }
@@ -4470,10 +4470,11 @@ pub struct Defaults {
     pub prefix: ::prost::alloc::string::String,
     #[prost(bytes = "bytes", tag = "2")]
     pub prefix_bytes: ::prost::bytes::Bytes,
-    /// A limit that is unset or 0 does not apply.
+    /// A limit that is unset or 0 does not apply. A stream's own retention replaces this one.
     #[prost(message, optional, tag = "3")]
     pub retention: ::core::option::Option<Retention>,
-    /// A stream is deleted after this long without an append. Unset or 0 is never.
+    /// A stream is deleted after this long without an append, unless it has scheduled or pending entries.
+    /// Unset or 0 is never.
     #[prost(uint64, optional, tag = "4")]
     pub idle_ms: ::core::option::Option<u64>,
 }

@@ -18,8 +18,9 @@ pub(crate) enum Command {
 
 /// Set the retention of all streams whose keys have a prefix, and when idle ones are deleted.
 ///
-/// The longest prefix of a key counts. Limits that are not named stay as they are, and 0 removes one.
-/// The limits also apply to the streams that exist, so the command asks before it tightens one.
+/// The longest prefix of a key counts, and a stream's own retention replaces the default one. Limits
+/// that are not named stay as they are, and 0 removes one. The limits also apply to the streams that
+/// exist, so the command asks before it tightens one.
 #[derive(Args, Debug)]
 pub(crate) struct Set {
     #[command(flatten)]

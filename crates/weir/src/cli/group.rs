@@ -87,7 +87,7 @@ pub(crate) struct PolicyChanges {
     /// Deliver no new entries while this many are pending; 0 is no limit.
     #[arg(long, value_name = "ENTRIES")]
     pub(crate) max_pending: Option<u64>,
-    /// Spread the delays of --backoff by this share, such as 20%; 0 is none.
+    /// Lengthen each delay of --backoff by up to this share, such as 20%; 0 is none.
     #[arg(long, value_name = "PERCENT", value_parser = percent)]
     pub(crate) jitter: Option<u8>,
 }

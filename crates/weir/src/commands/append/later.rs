@@ -25,7 +25,7 @@ pub(super) async fn run(
     let now = UNIX_EPOCH + Duration::from_millis(SystemClock.wall_ms());
     if args.later.at.is_some_and(|time| time < now) {
         let now = humantime::format_rfc3339_seconds(now);
-        out::note(format!("the time of --at has passed, and is due at once: it is {now}"));
+        out::note(format!("--at has passed, so the entries are due at once: it is now {now}"));
     }
     match fields {
         Some(fields) => schedule(client, args, when, fields).await,
