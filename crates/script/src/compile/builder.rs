@@ -1,6 +1,8 @@
 //! The program under construction, and the names that are in scope. It reads no syntax itself:
 //! `statements`, `expressions` and `calls` add the methods that do.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 
 use super::error::{Cause, CompileError};
@@ -39,7 +41,9 @@ pub(super) struct Forward {
 pub(super) struct Builder {
     program: Program,
     /// The names in scope, the innermost last.
-    names: Vec<(Bytes, Binding)>,
+    names: Vec<Bytes>,
+    /// What each of them stands for. The last binding of a name hides the others.
+    bindings: BTreeMap<Bytes, Vec<Binding>>,
     declared_count: usize,
     /// The line of the latest statement or word, which instructions and errors get.
     pub(super) line: u32,
@@ -50,7 +54,14 @@ pub(super) struct Builder {
 impl Builder {
     pub(super) fn new(access: Access) -> Self {
         let program = Program { access, calls: Vec::new(), instructions: Vec::new() };
-        Self { program, names: Vec::new(), declared_count: 0, line: 1, breaks: None }
+        Self {
+            program,
+            names: Vec::new(),
+            bindings: BTreeMap::new(),
+            declared_count: 0,
+            line: 1,
+            breaks: None,
+        }
     }
 
     pub(super) fn finish(self) -> Compiled<Program> {
@@ -97,7 +108,9 @@ impl Builder {
     pub(super) fn scoped<T>(&mut self, part: impl FnOnce(&mut Self) -> Compiled<T>) -> Compiled<T> {
         let outer_count = self.names.len();
         let result = part(self);
-        self.names.truncate(outer_count);
+        for name in self.names.drain(outer_count..) {
+            self.bindings.entry(name).or_default().pop();
+        }
         result
     }
 
@@ -106,8 +119,16 @@ impl Builder {
             return Err(Cause::TooManyLocals.at(name.line));
         }
         self.declared_count += 1;
-        self.names.push((name.text.clone(), binding));
+        self.names.push(name.text.clone());
+        self.bindings.entry(name.text.clone()).or_default().push(binding);
         Ok(())
+    }
+
+    /// Changes what a name that is in scope stands for.
+    pub(super) fn rebind(&mut self, name: &Word, binding: Binding) {
+        let bindings = self.bindings.entry(name.text.clone()).or_default();
+        bindings.pop();
+        bindings.push(binding);
     }
 
     /// Binds a name to a slot that no other variable ever has.
@@ -131,8 +152,7 @@ impl Builder {
     }
 
     pub(super) fn lookup(&self, name: &Word) -> Option<Binding> {
-        let found = self.names.iter().rfind(|(known, _)| *known == name.text);
-        found.map(|(_, binding)| *binding)
+        self.bindings.get(&name.text)?.last().copied()
     }
 }
 

@@ -48,11 +48,10 @@ impl Builder {
             Statement::LocalStatement(statement) => self.local_statement(statement),
             Statement::Assignment(statement) => self.assignment(statement),
             Statement::LocalFunction(statement) => {
-                let callee = self.scoped(|this| {
-                    this.bind(&statement.name, Binding::Unfinished)?;
-                    this.function(&statement.definition)
-                })?;
-                self.bind(&statement.name, Binding::Function(callee))
+                self.bind(&statement.name, Binding::Unfinished)?;
+                let callee = self.function(&statement.definition)?;
+                self.rebind(&statement.name, Binding::Function(callee));
+                Ok(())
             }
             Statement::FunctionCall(statement) => {
                 self.emit(Op::Mark);

@@ -8,6 +8,8 @@ use super::item::{FRACTION_STEPS, Item};
 use crate::number;
 use crate::template::{self, Conversion, Directive, Padding, Piece};
 
+/// The steps for a directive, whose text is allocated, padded and copied.
+const DIRECTIVE_STEPS: usize = 20;
 /// The steps for each digit of a fraction that a directive asks for.
 const DIGIT_STEPS: usize = 8;
 
@@ -20,6 +22,7 @@ pub(super) fn format(args: &mut Arguments) -> Outcome<Item> {
         let text = match piece {
             Piece::Text(text) => Bytes::copy_from_slice(text),
             Piece::Directive(directive) => {
+                args.heap.budget.steps(DIRECTIVE_STEPS)?;
                 position += 1;
                 converted(&directive, position, args)?
             }

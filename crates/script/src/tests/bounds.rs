@@ -75,6 +75,14 @@ fn a_script_beyond_a_limit_is_refused() {
 }
 
 #[test]
+fn a_function_counts_once_towards_the_limit_of_declarations() {
+    let functions = |count: usize| "local function f() return 7 end\n".repeat(count) + "return f()";
+    assert_eq!(outcome(&functions(LOCALS_MAX)), "7");
+    let refusal = "refused: line 251: the script declares more than 250 variables and functions";
+    assert_eq!(outcome(&functions(LOCALS_MAX + 1)), refusal);
+}
+
+#[test]
 fn the_largest_program_can_be_decoded() {
     let source = format!("return #{{{}'{}'}}", "1,".repeat(16_370), "x".repeat(32_000));
     assert!(compile(source.as_bytes()).unwrap().encode().len() <= PROGRAM_BYTES_MAX);
@@ -94,6 +102,15 @@ fn the_budget_suffices_for_two_commands_on_each_of_a_thousand_keys() {
     let keys = vec![Bytes::from("key"); 1_000];
     let result = run(&compile(source.as_bytes()).unwrap(), &keys, &[], &mut Strings::default());
     assert_eq!(result, Ok(Value::Nil));
+}
+
+#[test]
+fn a_directive_of_a_format_costs_more_than_the_text_of_its_template() {
+    let formats = |template: &str| {
+        outcome(&format!("for i = 1, 5000 do string.format('{template}', 1, 2, 3) end"))
+    };
+    assert_eq!(formats("abcdef"), "nil");
+    assert!(formats("%d%d%d").starts_with("-ERR the script exceeded its budget of 250000 steps"));
 }
 
 #[test]

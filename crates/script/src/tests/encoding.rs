@@ -56,7 +56,7 @@ fn instructions_keep_their_costs() {
         run_alone(&compile(source.as_bytes()).unwrap(), &mut host);
         rounds_counts.push(host.calls.len());
     }
-    assert_eq!(rounds_counts, [2272, 1396, 957, 814, 1366, 1582, 1524, 1033, 466]);
+    assert_eq!(rounds_counts, [2272, 1396, 957, 720, 1366, 1582, 1524, 1033, 466]);
 }
 
 const BODIES: [&str; 9] = [
