@@ -21,6 +21,9 @@ use crate::requests::shard::Shard;
 /// leads, that the disks have space again, or that the clock was moved forward.
 const CHECK: Duration = Duration::from_millis(100);
 
+/// How often a shard without scheduled entries checks whether its replica has left this node.
+const REST: Duration = Duration::from_secs(1);
+
 /// The pause after commands that appended nothing, so that a failure is not repeated at full speed.
 const RETRY: Duration = Duration::from_millis(20);
 
@@ -40,8 +43,6 @@ enum Next {
     Propose(Vec<Command>),
     /// Waits this long, unless the next due time changes.
     Wait(Duration),
-    /// Waits until something is scheduled.
-    Rest,
 }
 
 impl Timer {
@@ -55,7 +56,6 @@ impl Timer {
             match next {
                 Next::Propose(commands) => self.propose(commands).await,
                 Next::Wait(pause) => drop(timeout(pause, changed.notified()).await),
-                Next::Rest => changed.notified().await,
             }
         }
     }
@@ -63,7 +63,7 @@ impl Timer {
     fn next(&self, shard: &Shard) -> Next {
         let group = &shard.group;
         let next_ms = group.replica.with(|data: &mut Data| data.state().scheduled_next_ms());
-        let Some(next_ms) = next_ms else { return Next::Rest };
+        let Some(next_ms) = next_ms else { return Next::Wait(REST) };
         if !group.leads() {
             return Next::Wait(CHECK);
         }

@@ -3,6 +3,8 @@
 //! memory at once, so a stream that is too large for that is refused, and so are further copies in a
 //! transaction once they are too large together.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 
 use crate::api::error::{Fault, Refusal};
@@ -62,11 +64,21 @@ fn other_bytes(stream: &Stream) -> u64 {
 impl Stream {
     /// A copy of the stream that no checkpoint contains yet.
     fn copy(&self, blocks: &dyn Blocks) -> Result<Self, Fault> {
-        let mut copy = self.clone().unsaved();
+        // Not a clone of the whole: no limit counts the timetable, which may be huge.
+        let kept = Self {
+            key: self.key.clone(),
+            index: self.loose_index(blocks)?,
+            resident: BTreeMap::new(),
+            tail: self.tail.clone(),
+            groups: self.groups.clone(),
+            idempotence: self.idempotence.clone(),
+            timetable: None,
+            string: self.string.clone(),
+            changed: Changed::default(),
+            ..*self
+        };
+        let mut copy = kept.unsaved();
         copy.remove_policies_and_retention();
-        copy.timetable = None;
-        copy.index = self.loose_index(blocks)?;
-        copy.resident.clear();
         for entry in copy.index.loose_entries() {
             let number = entry.meta.number;
             let block = self.block(blocks, number)?;

@@ -14,9 +14,9 @@ use crate::data::timetable::record::Fields;
 use crate::queries::scheduled;
 use crate::shard::state::State;
 
-/// A search ends once its commands may append this many entries. They share a log entry, which then
-/// takes a few milliseconds to apply.
-const WORK_MAX: usize = 2 * SCHEDULED_STEP_ENTRIES_MAX;
+/// Each half of a search ends once its commands may append this many entries. Both share a log
+/// entry, which then takes a few milliseconds to apply.
+const WORK_MAX: usize = SCHEDULED_STEP_ENTRIES_MAX;
 
 /// A command costs as much as this many entries, since it may have to load its stream and a page.
 const COMMAND_WORK: usize = 10;
@@ -40,18 +40,26 @@ impl State {
     /// Commands that append the scheduled entries which are due, for as many streams as one log entry
     /// should serve. Reads nothing from the store, and visits no stream in which nothing is due.
     ///
-    /// It takes streams in turn from those that are longest overdue and from those that have just
-    /// fallen due, so that a backlog in some doesn't make all others late.
+    /// Half of the work is for the streams that are longest overdue, and half for those that have
+    /// just fallen due, so that backlogs don't make all others late.
     pub fn search_scheduled(&self, stamp: Stamp) -> Vec<Command> {
         let now_ms = reached_ms(stamp);
         let mut due = self.timers.due(now_ms);
+        let mut commands = self.serve(&mut due, now_ms);
+        commands.append(&mut self.serve(due.rev(), now_ms));
+        commands
+    }
+
+    /// Commands for the first of these streams, up to [`WORK_MAX`].
+    fn serve(&self, due: impl Iterator<Item = StreamNumber>, now_ms: u64) -> Vec<Command> {
         let mut commands = Vec::new();
         let mut work = 0;
-        while work < WORK_MAX {
-            let next = if commands.len().is_multiple_of(2) { due.next() } else { due.next_back() };
-            let Some(listed) = next.and_then(|number| self.listed_as(number)) else { break };
-            work += COMMAND_WORK + self.step_entries_max(listed.number(), now_ms);
+        for listed in due.filter_map(|number| self.listed_as(number)) {
             commands.push(Command::ScheduleDue { key: listed.to_key() });
+            work += COMMAND_WORK + self.step_entries_max(listed.number(), now_ms);
+            if work >= WORK_MAX {
+                break;
+            }
         }
         commands
     }

@@ -173,6 +173,35 @@ fn a_backlog_in_some_streams_does_not_hold_up_the_others() {
 }
 
 #[test]
+fn streams_that_have_just_fallen_due_share_a_log_entry_however_many_backlogs_there_are() {
+    const PUNCTUAL: usize = 50;
+    let mut shard = new_shard();
+    for key in ["a", "b"] {
+        for _ in 0..SCHEDULED_STEP_ENTRIES_MAX {
+            shard.apply(NOW, &schedule(key, NOW.now_ms, Naming::Made, 1));
+        }
+    }
+    for at in 0..PUNCTUAL {
+        shard.apply(NOW, &schedule(&at.to_string(), DUE.now_ms, Naming::Made, 1));
+    }
+    let appended = tick(&mut shard, DUE);
+    assert_eq!(appended.iter().filter(|count| **count == 1).count(), PUNCTUAL);
+}
+
+#[test]
+fn a_copy_costs_nothing_for_the_scheduled_entries_that_it_leaves_behind() {
+    let allocations_with = |count| {
+        let mut shard = new_shard();
+        fill(&mut shard, "s", count, 300);
+        let copy = command("copy s other");
+        let before = fuzz::allocations();
+        assert_eq!(shard.state.apply(&NoBlocks, NOW, &copy).unwrap().reply, Reply::Count(1));
+        fuzz::allocations() - before
+    };
+    assert_eq!(allocations_with(500), allocations_with(1));
+}
+
+#[test]
 fn streams_with_scheduled_entries_are_evicted_and_loaded_only_when_one_is_due() {
     const STREAMS: u64 = 50;
     let mut shard = new_shard();
