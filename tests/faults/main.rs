@@ -34,6 +34,7 @@ mod production;
 mod released;
 mod repair;
 mod replace;
+mod scripts;
 mod settings;
 mod splits;
 mod status;

@@ -74,6 +74,7 @@ const TABLE: &[(&str, Permission, &str)] = &[
     ("slow scripting", Permission::ANY,
         "function|help function|list script|exists script|flush script|help script|load"),
     ("slow scripting", Permission::BOTH, "eval evalsha"),
+    ("slow scripting", Permission::READ, "eval_ro evalsha_ro"),
     ("slow transaction", Permission::ANY, "exec"),
     ("stream slow", Permission::ANY, "xdefaults|help xgroup|help xinfo|help"),
     ("write slow scripting", Permission::ANY, "function|flush"),

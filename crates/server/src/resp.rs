@@ -14,7 +14,7 @@
 //! | `shared` | what all connections of a node share: clients, channels, statistics, settings |
 //! | `session` | the state of one client, its transaction included |
 //! | `commands` | one file for each command or family: from arguments to a request |
-//! | `table` | every command with the function that handles it |
+//! | `table` | every command with the function that handles it; the calls of scripts |
 //! | `manual` | generation of docs/commands.md from the table |
 //! | `connection` | sockets, and the loop that serves one client |
 
@@ -36,3 +36,4 @@ pub use shared::counters::Stats;
 pub use shared::options::{Options, PortMode};
 #[cfg(test)]
 pub(crate) use table::SmallShard;
+pub use table::dialect::RedisDialect;

@@ -21,8 +21,8 @@ use std::sync::Arc;
 use base::{ClusterId, Disk, Format, ShardId, slot_of};
 use bytes::Bytes;
 use store::Store;
-use streams::Exporter;
 use streams::restore::Piece;
+use streams::{Dialect, Exporter};
 use topology::{Meta, ShardMap};
 
 use crate::api::node_error::NodeError;
@@ -61,7 +61,12 @@ impl StoppedNodes {
     /// # Errors
     /// A directory is in use, has no node's data, or belongs to another cluster than the first; no
     /// directory has the meta group; or the copies fail.
-    pub fn read(disk: &dyn Disk, dirs: &[PathBuf], scratch: &Path) -> Result<Self, NodeError> {
+    pub fn read(
+        disk: &dyn Disk,
+        dialect: Option<&'static dyn Dialect>,
+        dirs: &[PathBuf],
+        scratch: &Path,
+    ) -> Result<Self, NodeError> {
         let mut findings = Vec::new();
         let directories = directory::open_all(disk, dirs, scratch, &mut findings)?;
         let (meta, map) = read_meta(&directories, &mut findings)?;
@@ -74,7 +79,8 @@ impl StoppedNodes {
         for shard in shards.into_iter().filter(|it| !it.is_meta()) {
             let new = |store: &Arc<dyn Store>| {
                 let cache = Arc::new(BlockCache::new(CACHE_BYTES));
-                Data::new(shard, Arc::clone(store), cache, StreamsMemory::new(CACHE_BYTES))
+                let memory = StreamsMemory::new(CACHE_BYTES);
+                Data::new(shard, Arc::clone(store), cache, memory).with_dialect(dialect)
             };
             let Some((at, data)) =
                 replay::most_up_to_date(&directories, shard, new, &mut findings)?

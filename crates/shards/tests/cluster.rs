@@ -85,6 +85,7 @@ impl Cluster {
             ..Options::default()
         };
         let world = Environment {
+            dialect: None,
             threads: Vec::new(),
             disk: self.disk.clone(),
             clock: Arc::new(SystemClock),

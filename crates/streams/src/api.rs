@@ -19,6 +19,7 @@ pub mod scripting;
 pub mod split;
 pub mod string;
 
+pub(crate) mod dialect;
 pub(crate) mod key;
 pub(crate) mod number;
 pub(crate) mod read;

@@ -24,7 +24,7 @@
 //! | `checkpoint` | saving and loading that state, evicting streams, folding indexes, and the hash |
 //! | `commands` | what each command does |
 //! | `queries` | how each query is answered |
-//! | `machine` | the entry points: `apply`, `answer`, `resolve`, exactly-once admission, transactions |
+//! | `machine` | the entry points: `apply`, `answer`, `resolve`, exactly-once admission, transactions, scripts |
 
 mod api;
 mod checkpoint;
@@ -36,6 +36,7 @@ mod queries;
 mod shard;
 
 pub use api::activity::Activity;
+pub use api::dialect::{Call, Dialect};
 pub use api::key::KeyType;
 pub use api::rules::Rules;
 pub use api::session::{Admit, NotAdmitted, Origin, SEQUENCE_FIRST};

@@ -9,6 +9,7 @@ pub(crate) mod readiness;
 mod reply_bytes;
 mod resolve;
 mod scheduled;
+mod scripting;
 mod split;
 pub(crate) mod step;
 mod transaction;

@@ -100,6 +100,7 @@ pub(super) fn world(
         entropy: Arc::clone(&world.entropy),
         link,
         stores: Arc::new(store::OnDisk(options)),
+        dialect: Some(&crate::resp::RedisDialect),
         driver: Driver::Thread,
         threads: threads.all().to_vec(),
     }

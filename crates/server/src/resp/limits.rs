@@ -115,9 +115,11 @@ pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 const _: () = assert!(OUTPUT_BYTES_SOFT <= IN_FLIGHT_BYTES_MAX);
 const _: () = assert!(READ_BYTES < READ_BYTES_MAX);
 
-/// The most loaded scripts: comments give one script any number of hashes. At the limit the node
-/// forgets them all, and clients load theirs again after NOSCRIPT.
+/// The most scripts that a node keeps for EVALSHA. Applications have dozens, unless they put their
+/// arguments into the text. Clients send a forgotten script again after NOSCRIPT.
 pub(crate) const SCRIPTS_MAX: usize = 1024;
+/// Bytes of the programs of those scripts. Most have a few hundred.
+pub(crate) const SCRIPTS_BYTES_MAX: usize = 8 << 20;
 
 /// How long a node names itself to Sentinel's clients while a shard has no leader. An election takes
 /// about a second. After this time the node may be the only one that can't reach the leader.

@@ -25,7 +25,7 @@ Each command names its cost beyond its own work:
 const GROUPS: [(Group, &str); 10] = [
     (Group::Stream, "Streams"),
     (Group::String, "Strings"),
-    (Group::Scripting, "Lock scripts"),
+    (Group::Scripting, "Scripts"),
     (Group::Generic, "Keys"),
     (Group::Transactions, "Transactions"),
     (Group::PubSub, "Publish and subscribe"),

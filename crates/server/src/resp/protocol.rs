@@ -3,6 +3,8 @@
 
 pub(crate) mod address;
 pub(crate) mod arguments;
+pub(crate) mod callable;
+pub(crate) mod entry_size;
 pub(crate) mod error;
 pub(crate) mod lock_script;
 pub(crate) mod reply;

@@ -24,6 +24,7 @@ use crate::resp::shared::port::PortState;
 use crate::resp::spec::{Doc, Flags, Keys, Spec};
 
 mod command;
+pub(crate) mod dialect;
 pub(crate) mod permissions;
 mod unsupported;
 
@@ -41,7 +42,7 @@ pub(crate) enum Handler {
     Read(fn(Args<'_>) -> Result<Query, SyntaxError>),
     /// The shards apply a command from their log.
     Write(fn(Args<'_>) -> Result<Command, SyntaxError>),
-    /// EVAL and EVALSHA: a command that depends on the scripts that this node knows.
+    /// EVAL and its relatives: a command that depends on the scripts that this node knows.
     Script(fn(&PortState, Args<'_>) -> Result<Command, SyntaxError>),
     /// XREAD: a query that may block.
     ReadStreams(fn(Args<'_>) -> MayBlock<Query>),
@@ -146,6 +147,8 @@ static COMMANDS: &[Row] = &[
     row("ECHO",          2, Keys::None, FAST,     Local(connection::echo),    &connection::ECHO),
     row("EVAL",         -3, OF_SCRIPT,  NONE,     Script(script::eval),       &script::EVAL),
     row("EVALSHA",      -3, OF_SCRIPT,  NONE,     Script(script::eval_sha),   &script::EVALSHA),
+    row("EVALSHA_RO",   -3, OF_SCRIPT,  NONE,     Script(script::eval_sha_ro), &script::EVALSHA_RO),
+    row("EVAL_RO",      -3, OF_SCRIPT,  NONE,     Script(script::eval_ro),    &script::EVAL_RO),
     row("EXEC",          1, Keys::None, NONE,     Transaction(Control::Exec),    &multi::EXEC),
     row("EXISTS",       -2, From(1),    FAST,     Read(keys::exists),         &keys::EXISTS),
     row("EXPIRE",       -3, At(1),      FAST,     Write(expire::expire),      &expire::EXPIRE),
@@ -506,8 +509,17 @@ impl Row {
 
     /// Whether it changes something or sends messages to other clients.
     pub(crate) fn writes(&self) -> bool {
-        matches!(self.handler, Write(_) | Script(_) | Handler::ReadGroup(_))
-            || self.spec.publishes()
+        self.changes_keys() || self.spec.publishes()
+    }
+
+    /// Whether it may change keys.
+    fn changes_keys(&self) -> bool {
+        let is_proposed = matches!(self.handler, Write(_) | Script(_) | Handler::ReadGroup(_));
+        is_proposed && !self.is_read_only_script()
+    }
+
+    fn is_read_only_script(&self) -> bool {
+        matches!(self.handler, Script(_)) && self.spec.name.ends_with("_RO")
     }
 }
 

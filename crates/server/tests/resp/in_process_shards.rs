@@ -185,7 +185,8 @@ impl InProcessShards {
         let mut state = self.states[usize::from(shard.0)].lock().unwrap();
         let reply: Reply<EntryRef> = match request {
             Request::Write(command) => {
-                let applied = state.apply(&NoBlocks, stamp, command).unwrap();
+                let dialect = &server::resp::RedisDialect;
+                let applied = state.apply_with(Some(dialect), &NoBlocks, stamp, command).unwrap();
                 self.bus.deliver_events(&applied.events);
                 applied.reply
             }

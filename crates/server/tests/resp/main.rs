@@ -17,6 +17,7 @@ mod order;
 mod ports;
 mod pubsub;
 mod script;
+mod scripting;
 mod sentinel;
 mod statistics;
 mod test_server;

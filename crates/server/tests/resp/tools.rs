@@ -82,7 +82,7 @@ async fn unsupported_commands_get_an_error_with_the_reason() {
     for (command, why) in [
         ("SETBIT k 1 1", "'SETBIT': Weir has only streams and the basic commands for strings"),
         ("hgetall h", "'hgetall': Weir has only streams and the basic commands for strings"),
-        ("FCALL x 0", "'FCALL': Weir runs no functions, and only known lock scripts"),
+        ("FCALL x 0", "'FCALL': Weir has no functions, and cannot debug or kill scripts"),
         ("SWAPDB 0 1", "'SWAPDB': Weir has only database 0"),
         ("RESTORE k 0 x", "'RESTORE': Weir does not import or export keys as raw bytes"),
         ("REPLICAOF NO ONE", "'REPLICAOF': nodes replicate automatically"),
@@ -91,7 +91,7 @@ async fn unsupported_commands_get_an_error_with_the_reason() {
         assert_eq!(client.call(command).await, format!("-ERR unknown command {why}"));
     }
     for (command, why) in [
-        ("FUNCTION LOAD x", "'LOAD': Weir runs no functions, and only known lock scripts"),
+        ("FUNCTION LOAD x", "'LOAD': Weir has no functions, and cannot debug or kill scripts"),
         ("MODULE LOAD x", "'LOAD': Weir has no modules"),
         ("ACL LOAD", "'LOAD': Weir keeps its users in the cluster, not in a file"),
         ("MEMORY PURGE", "'PURGE': unused memory is freed automatically; see INFO memory"),

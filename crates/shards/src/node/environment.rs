@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use base::{Clock, Disk, Entropy, ShardId};
 use store::Stores;
+use streams::Dialect;
 use transport::Link;
 
 use crate::runtime::Thread;
@@ -18,6 +19,8 @@ pub struct Environment {
     pub entropy: Arc<dyn Entropy>,
     pub link: Arc<dyn Link>,
     pub stores: Arc<dyn Stores>,
+    /// The syntax in which scripts call commands. `None` only in tests without scripts.
+    pub dialect: Option<&'static dyn Dialect>,
     pub driver: Driver,
     /// The single-threaded runtimes among which the data shards are divided. Without any, they run
     /// in the runtime that starts the node, as the meta group and the links to peers always do.

@@ -94,7 +94,7 @@ fn directory(node: u64, commands: Vec<(u64, Command)>, committed: u64) -> TempDi
 fn read(dirs: &[&TempDir]) -> (Vec<Bytes>, Vec<Finding>) {
     let scratch = TempDir::new().unwrap();
     let dirs: Vec<_> = dirs.iter().map(|it| it.path().to_owned()).collect();
-    let nodes = StoppedNodes::read(&RealDisk, &dirs, scratch.path()).unwrap();
+    let nodes = StoppedNodes::read(&RealDisk, None, &dirs, scratch.path()).unwrap();
     let mut keys = Vec::new();
     let add = |piece: Piece| {
         keys.push(piece.key);

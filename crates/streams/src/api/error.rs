@@ -129,6 +129,9 @@ pub enum Fault {
     /// An evicted stream was used without being loaded: a defect of the program.
     #[error("stream {} was used while it was evicted", .0.0)]
     StreamNotLoaded(StreamNumber),
+    /// A script was applied without a dialect: a defect of the program.
+    #[error("a script was applied without the syntax of its calls")]
+    DialectMissing,
     /// The bytes don't decode.
     #[error("damaged {what}: {detail}")]
     Damaged { what: &'static str, detail: String },

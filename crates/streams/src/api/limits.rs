@@ -61,6 +61,19 @@ pub const TRANSACTION_REPLY_BYTES_MAX: u64 = READ_BYTES_MAX;
 /// a checkpoint has them. Of the first stream copied, only the blocks count against this limit.
 pub const COPY_BYTES_MAX: u64 = 64 << 20;
 
+/// What the scripts of one command may cost, a whole transaction included: the blocks that their
+/// calls read, the bytes that they handle, and their steps. The call or script that crosses the
+/// limit is still completed.
+pub const SCRIPTS_BYTES_MAX: u64 = 64 << 20;
+
+/// What a step of a script costs. A transaction then takes as long as some 30 scripts that each use
+/// all their steps.
+pub const SCRIPT_STEP_BYTES: usize = 8;
+
+/// A larger reply to a call ends its script. The interpreter has no room for it, and converting it
+/// first would take several times its size.
+pub const SCRIPT_REPLY_BYTES_MAX: usize = 32 << 20;
+
 /// The most steps that matching one name against one pattern takes, some 200 us; a name that needs
 /// more doesn't match. That suffices to try a pattern of 100 bytes at each byte of a name of 1,000.
 pub const PATTERN_STEPS_MAX: usize = 1 << 17;

@@ -1,6 +1,7 @@
 //! Applying commands, answering queries, and the state's other entry points for the node.
 
 use crate::api::command::{Command, ReadGroup, Stamp};
+use crate::api::dialect::Dialect;
 use crate::api::error::{Fault, Refusal};
 use crate::api::query::Query;
 use crate::api::reply::{Entry, EntryRef, Reply};
@@ -20,20 +21,32 @@ impl State {
     ///
     /// Each command or query reads at most [`READ_BYTES_MAX`](crate::limits::READ_BYTES_MAX) of
     /// `blocks`, or the blocks of the ids that it names. A command loads the evicted streams that
-    /// it needs.
+    /// it needs. A script is a fault: see [`State::apply_with`].
     pub fn apply(
         &mut self,
         blocks: &dyn Blocks,
         stamp: Stamp,
         command: &Command,
     ) -> Result<Applied, Fault> {
+        self.apply_with(None, blocks, stamp, command)
+    }
+
+    /// As [`State::apply`], with the dialect in which scripts call commands.
+    pub fn apply_with(
+        &mut self,
+        dialect: Option<&dyn Dialect>,
+        blocks: &dyn Blocks,
+        stamp: Stamp,
+        command: &Command,
+    ) -> Result<Applied, Fault> {
         self.copied_bytes = 0;
+        self.script_bytes = 0;
         if self.slots.owned.is_some() && !self.owns(command.keys()) {
             return Ok(Applied { reply: Reply::Refused(Refusal::Misplaced), events: Vec::new() });
         }
-        let mut applied = self.apply_step(blocks, stamp, command)?;
+        let mut applied = self.apply_or_run(dialect, blocks, stamp, command)?;
         if let Command::Transaction(transaction) = command {
-            applied = self.transact(blocks, stamp, transaction, applied.events)?;
+            applied = self.transact(dialect, blocks, stamp, transaction, applied.events)?;
         } else if let Command::Split { number, step } = command {
             self.split(blocks, *number, *step)?;
         }
@@ -44,6 +57,11 @@ impl State {
     /// The bytes that the last command copied; a transaction counts as one command.
     pub fn copied_bytes(&self) -> u64 {
         self.copied_bytes
+    }
+
+    /// What the scripts of the last command have cost, in bytes.
+    pub fn script_bytes(&self) -> u64 {
+        self.script_bytes
     }
 
     /// Answers a query, as of the greater of the shard clock and `stamp`. If streams may be

@@ -1,8 +1,9 @@
 //! One step of the state machine: applying one command, or answering one query.
 
 use crate::api::command::{Command, Stamp};
-use crate::api::error::{Fault, Stop};
+use crate::api::error::{Fault, Refusal, Stop};
 use crate::api::event::Event;
+use crate::api::limits::TRANSACTION_REPLY_BYTES_MAX;
 use crate::api::query::Query;
 use crate::api::reply::{Deleted, EntryRef, Reply};
 use crate::commands::context::ApplyContext;
@@ -22,8 +23,8 @@ pub struct Applied {
 }
 
 impl State {
-    /// Applies one command. For a transaction it only moves the clock and removes the expired keys
-    /// that the transaction names; the caller applies the steps.
+    /// Applies one command. For a transaction or a script it only moves the clock, removes the
+    /// expired keys that it names and loads the others; the caller applies the steps.
     pub(super) fn apply_step(
         &mut self,
         blocks: &dyn Blocks,
@@ -44,6 +45,21 @@ impl State {
         self.restore_watched(&applied);
         self.count_freed(&applied.events);
         Ok(applied)
+    }
+
+    /// Answers a query of a transaction or a script, in the same way on every replica.
+    pub(super) fn answer_step(
+        &self,
+        blocks: &dyn Blocks,
+        query: &Query,
+    ) -> Result<Reply<EntryRef>, Fault> {
+        let view = self.at(self.clock.now_ms).replicated_only();
+        let reply = answer::<EntryRef>(view, blocks, query)?;
+        // Descriptions and lists of names have no limit of their own.
+        Ok(match reply.kept_bytes() as u64 > TRANSACTION_REPLY_BYTES_MAX {
+            true => Reply::Refused(Refusal::TransactionReadsTooMuch),
+            false => reply,
+        })
     }
 
     /// Adds the blocks that a command has removed to the space that a checkpoint would free, and

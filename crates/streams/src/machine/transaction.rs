@@ -4,6 +4,7 @@
 use bytes::Bytes;
 
 use crate::api::command::{Command, Stamp, Step, Transaction};
+use crate::api::dialect::Dialect;
 use crate::api::error::{Fault, Refusal};
 use crate::api::event::Event;
 use crate::api::limits::TRANSACTION_REPLY_BYTES_MAX;
@@ -13,13 +14,14 @@ use crate::data::block::Blocks;
 use crate::data::steps;
 use crate::shard::state::State;
 
-use super::step::{Applied, answer};
+use super::step::Applied;
 
 impl State {
     /// Runs the steps of a transaction. `events` are those of the command itself: the removal of
     /// expired keys.
     pub(super) fn transact(
         &mut self,
+        dialect: Option<&dyn Dialect>,
         blocks: &dyn Blocks,
         stamp: Stamp,
         transaction: &Transaction,
@@ -37,19 +39,11 @@ impl State {
                     Reply::Refused(Refusal::TransactionReadsTooMuch)
                 }
                 Step::Command(command) => {
-                    let applied = self.apply_step(blocks, stamp, command)?;
+                    let applied = self.apply_or_run(dialect, blocks, stamp, command)?;
                     events.extend(applied.events);
                     applied.reply
                 }
-                Step::Query(query) => {
-                    let view = self.at(self.clock.now_ms).replicated_only();
-                    let reply = answer::<EntryRef>(view, blocks, query)?;
-                    // Descriptions and lists of names have no limit of their own.
-                    match reply.kept_bytes() as u64 > TRANSACTION_REPLY_BYTES_MAX {
-                        true => Reply::Refused(Refusal::TransactionReadsTooMuch),
-                        false => reply,
-                    }
-                }
+                Step::Query(query) => self.answer_step(blocks, query)?,
             };
             replies_bytes += self.reply_bytes(blocks, &reply)?;
             let removed_later = last_removal.is_some_and(|removal| removal > at);

@@ -84,6 +84,8 @@ pub struct State {
     pub(crate) unwatched: Vec<(StreamNumber, u64)>,
     /// The bytes that the current command copied; a transaction counts as one command.
     pub(crate) copied_bytes: u64,
+    /// What the scripts of the current command have cost.
+    pub(crate) script_bytes: u64,
     /// The blocks in the last checkpoint, which stay in memory until the store has them.
     pub(crate) awaiting_release: Vec<BlockKey>,
     /// The streams in the last checkpoint, which become evictable once the store has them.

@@ -20,6 +20,7 @@ mod samples;
 mod scan;
 mod scheduled;
 mod script;
+mod scripting;
 mod scripts;
 mod sequences;
 mod sessions;

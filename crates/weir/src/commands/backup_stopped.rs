@@ -10,6 +10,7 @@ use std::path::Path;
 use backup::{Manifest, ShardWriter};
 use base::{Clock, Entropy, OsEntropy, RealDisk, ShardId, SlotId, SystemClock};
 use bytes::Bytes;
+use server::resp::RedisDialect;
 use shards::problem::named;
 use shards::{Finding, StoppedNodes};
 
@@ -35,7 +36,7 @@ pub(super) fn run(args: &Backup) -> Result<(), CommandError> {
         "reading the logs, with copies of the stores in {}",
         scratch.path().display()
     ));
-    let nodes = StoppedNodes::read(&RealDisk, &args.data_dir, scratch.path())?;
+    let nodes = StoppedNodes::read(&RealDisk, Some(&RedisDialect), &args.data_dir, scratch.path())?;
     nodes.findings().iter().map(describe).for_each(out::note);
     let is_partial = nodes.findings().iter().any(Finding::is_loss);
     if is_partial && !args.partial {

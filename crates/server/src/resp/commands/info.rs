@@ -348,9 +348,13 @@ fn weir(text: &mut String, port: &PortState) -> std::fmt::Result {
 }
 
 pub(crate) fn time(context: &mut HandlerContext<'_>, _: Args<'_>) -> Result<(), SyntaxError> {
-    let now_ms = context.port.clock.wall_ms();
-    context.out.array(2);
-    context.out.bulk((now_ms / 1000).to_string());
-    context.out.bulk((now_ms % 1000 * 1000).to_string());
+    write_time(&mut context.out, context.port.clock.wall_ms());
     Ok(())
+}
+
+/// The reply to TIME: seconds and microseconds.
+pub(crate) fn write_time(out: &mut resp::Writer<'_>, now_ms: u64) {
+    out.array(2);
+    out.bulk((now_ms / 1000).to_string());
+    out.bulk((now_ms % 1000 * 1000).to_string());
 }

@@ -1,8 +1,9 @@
-//! EVAL, EVALSHA and SCRIPT. There is no interpreter: a [`LockScript`] becomes the one command that
-//! does what the script does.
+//! EVAL, EVALSHA and SCRIPT. A script becomes a program for its shard to run, and a
+//! [`LockScript`] the one command that does the same.
 
 use bytes::Bytes;
 use streams::command::Command;
+use streams::scripting::{Effect, Script};
 use streams::string::{Condition, Expiry, Extension, SetReply, StringCommand};
 
 use super::help::write_help;
@@ -12,24 +13,39 @@ use crate::resp::protocol::error::SyntaxError;
 use crate::resp::protocol::lock_script::{LockAction, LockScript};
 use crate::resp::session::HandlerContext;
 use crate::resp::shared::port::PortState;
+use crate::resp::shared::scripts::{Runnable, SentBy};
 use crate::resp::spec::{Doc, Group};
 
 pub(crate) static EVAL: Doc = Doc {
-    summary: "Runs a known lock script as one atomic command.",
+    summary: "Runs a Lua script as one atomic command.",
     group: Group::Scripting,
     since: "2.6.0",
-    complexity: "O(1) for each key",
+    complexity: "Depends on the script",
 };
 
 pub(crate) static EVALSHA: Doc = Doc {
-    summary: "Runs a known lock script by its SHA-1 hash.",
+    summary: "Runs a script that this node knows, by its SHA-1 hash.",
     group: Group::Scripting,
     since: "2.6.0",
-    complexity: "O(1) for each key",
+    complexity: "Depends on the script",
+};
+
+pub(crate) static EVAL_RO: Doc = Doc {
+    summary: "Runs a Lua script that may only read.",
+    group: Group::Scripting,
+    since: "7.0.0",
+    complexity: "Depends on the script",
+};
+
+pub(crate) static EVALSHA_RO: Doc = Doc {
+    summary: "Runs a script that may only read, by its SHA-1 hash.",
+    group: Group::Scripting,
+    since: "7.0.0",
+    complexity: "Depends on the script",
 };
 
 pub(crate) static DOC: Doc = Doc {
-    summary: "The lock scripts that this node knows.",
+    summary: "The scripts that this node knows.",
     group: Group::Scripting,
     since: "2.6.0",
     complexity: "Depends on the subcommand",
@@ -50,7 +66,7 @@ pub(crate) static FLUSH: Doc = Doc {
 };
 
 pub(crate) static LOAD: Doc = Doc {
-    summary: "Loads a known lock script at this node, and returns its hash.",
+    summary: "Loads a script at this node, and returns its hash.",
     group: Group::Scripting,
     since: "2.6.0",
     complexity: "O(N) in the length of the script",
@@ -58,14 +74,28 @@ pub(crate) static LOAD: Doc = Doc {
 
 pub(crate) fn eval(port: &PortState, args: Args<'_>) -> Result<Command, SyntaxError> {
     let (keys, values) = split(args)?;
-    let (_, script) = port.scripts.load(&args[1])?;
-    command(script, keys, values).map(Command::String)
+    let (_, script) = port.scripts.load(&args[1], SentBy::Eval)?;
+    command(port, script, keys, values)
 }
 
 pub(crate) fn eval_sha(port: &PortState, args: Args<'_>) -> Result<Command, SyntaxError> {
     let (keys, values) = split(args)?;
     let script = port.scripts.find(&args[1]).ok_or(SyntaxError::NoScript)?;
-    command(script, keys, values).map(Command::String)
+    command(port, script, keys, values)
+}
+
+pub(crate) fn eval_ro(port: &PortState, args: Args<'_>) -> Result<Command, SyntaxError> {
+    read_only(eval(port, args)?)
+}
+
+pub(crate) fn eval_sha_ro(port: &PortState, args: Args<'_>) -> Result<Command, SyntaxError> {
+    read_only(eval_sha(port, args)?)
+}
+
+/// A known lock script is no program whose calls could be checked, so it counts as a write.
+fn read_only(command: Command) -> Result<Command, SyntaxError> {
+    let Command::Script(script) = command else { return Err(SyntaxError::ScriptWrites) };
+    Ok(Command::Script(Script { effect: Effect::Reads, ..script }))
 }
 
 /// The script's `KEYS` and `ARGV`.
@@ -75,6 +105,24 @@ fn split(args: Args<'_>) -> Result<(Args<'_>, Args<'_>), SyntaxError> {
 }
 
 fn command(
+    port: &PortState,
+    script: Runnable,
+    keys: Args<'_>,
+    values: Args<'_>,
+) -> Result<Command, SyntaxError> {
+    match script {
+        Runnable::Lock(script) => lock_command(script, keys, values).map(Command::String),
+        Runnable::Program { program, effect } => Ok(Command::Script(Script {
+            program,
+            keys: keys.to_vec(),
+            args: values.to_vec(),
+            effect,
+            entry_bytes_max: port.options.entry_bytes_max as u64,
+        })),
+    }
+}
+
+fn lock_command(
     script: LockScript,
     keys: Args<'_>,
     values: Args<'_>,
@@ -131,7 +179,7 @@ fn command(
 }
 
 pub(crate) fn load(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(), SyntaxError> {
-    let (hash, _) = context.port.scripts.load(&args[2])?;
+    let (hash, _) = context.port.scripts.load(&args[2], SentBy::Load)?;
     context.out.bulk(hash);
     Ok(())
 }
@@ -162,7 +210,7 @@ pub(crate) fn help(context: &mut HandlerContext<'_>, _: Args<'_>) -> Result<(), 
         "FLUSH [ASYNC|SYNC]",
         "    Forget the scripts that were loaded at this node.",
         "LOAD <script>",
-        "    Load a known lock script, and return its hash.",
+        "    Load a script at this node, and return its hash.",
     ];
     write_help(context, "SCRIPT", &lines);
     Ok(())

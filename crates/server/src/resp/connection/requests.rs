@@ -279,7 +279,7 @@ impl<S: Socket> Connection<S> {
                 ShardRequest::read(answer, ReplyForm::NullArray)
             }
             Handler::Write(parse) => self.propose(parse(args)?)?,
-            Handler::Script(parse) => self.propose(parse(&self.port, args)?)?,
+            Handler::Script(parse) => self.propose_script(row, parse(&self.port, args)?)?,
             Handler::ReadStreams(parse) => {
                 let (query, block) = parse(args)?;
                 let answer = match block {
@@ -335,6 +335,11 @@ impl<S: Socket> Connection<S> {
     fn propose(&self, command: Command) -> Result<ShardRequest, SyntaxError> {
         let answer = PendingAnswer::write(&self.port.shards, check_command(command, &self.port)?);
         Ok(ShardRequest::write(answer, ReplyForm::NullString, true))
+    }
+
+    fn propose_script(&self, row: &Row, command: Command) -> Result<ShardRequest, SyntaxError> {
+        self.authorize_calls(&row.spec, &self.args, &command)?;
+        Ok(ShardRequest { counts_as_change: row.writes(), ..self.propose(command)? })
     }
 
     /// Queues a request that the shards have received until its answer arrives. Its arguments are

@@ -6,11 +6,11 @@
 
 use base::ShardId;
 use bytes::Bytes;
-use streams::Texts;
 use streams::command::Command;
 use topology::slot_of;
 
 use crate::resp::protocol::address::host_and_port;
+use crate::resp::protocol::entry_size::check_entry_size;
 use crate::resp::protocol::error::SyntaxError;
 use crate::resp::session::Session;
 use crate::resp::session::placement::{common_placement, placement_of};
@@ -76,11 +76,8 @@ pub(super) fn route(
 /// Refuses a command that is too large for the log, and an atomic one with keys of several shards.
 #[deny(clippy::wildcard_enum_match_arm)]
 pub(super) fn check_command(command: Command, port: &PortState) -> Result<Command, SyntaxError> {
+    check_entry_size(&command, port.options.entry_bytes_max)?;
     match &command {
-        Command::Add(add) | Command::AddIfLast { add, .. } => check_entry(&add.fields, port)?,
-        Command::Schedule(schedule) => check_entry(&schedule.fields, port)?,
-        // One request is never larger than a transaction, so the entries fit a log entry together.
-        Command::AddAll(add) => add.entries.iter().try_for_each(|it| check_entry(it, port))?,
         Command::String(strings) => {
             // A script repeats its value for each key, so the command can be far larger than the request.
             let texts = strings.keys().into_iter().chain(strings.values());
@@ -93,7 +90,11 @@ pub(super) fn check_command(command: Command, port: &PortState) -> Result<Comman
         Command::Rename { .. } | Command::Copy { .. } | Command::Script(_) => {
             common_placement(command.keys(), None, |key| placement_of(port, key))?;
         }
-        Command::Configure { .. }
+        Command::Add(_)
+        | Command::AddIfLast { .. }
+        | Command::AddAll(_)
+        | Command::Schedule(_)
+        | Command::Configure { .. }
         | Command::SetRetention { .. }
         | Command::Trim { .. }
         | Command::DeleteWith { .. }
@@ -140,12 +141,4 @@ pub(super) fn check_command(command: Command, port: &PortState) -> Result<Comman
         | Command::Misplaced => {}
     }
     Ok(command)
-}
-
-fn check_entry(fields: &Texts, port: &PortState) -> Result<(), SyntaxError> {
-    let bytes_max = port.options.entry_bytes_max;
-    match fields.text_bytes() > bytes_max {
-        true => Err(SyntaxError::EntryTooBig { bytes_max }),
-        false => Ok(()),
-    }
 }

@@ -22,6 +22,7 @@ use crate::resp::session::transaction::{
 };
 use crate::resp::shared::inbox::CloseReason;
 use crate::resp::shared::port::RequestResult;
+use crate::resp::shared::scripts::SentBy;
 use crate::resp::spec::Spec;
 use crate::resp::table::{Control, Handler, Row, find};
 
@@ -85,10 +86,15 @@ impl<S: Socket> Connection<S> {
 
     fn enqueue(&mut self, row: &'static Row) {
         // In the log entry, each argument follows its length.
-        let bytes = self.args.iter().map(|arg| arg.len() + size_of::<u32>()).sum();
+        let args_bytes: usize = self.args.iter().map(|arg| arg.len() + size_of::<u32>()).sum();
         self.args = detach(&self.args);
         let queued = route(&self.port, &self.session, row, &self.args).and_then(|_| {
             let request = self.queued_request(row);
+            let bytes = match request.command() {
+                // A short hash may stand for a long program.
+                Some(Command::Script(script)) => args_bytes + script.program.len(),
+                _ => args_bytes,
+            };
             self.session.transaction.push(
                 (&row.spec, self.args.clone()),
                 request,
@@ -111,6 +117,10 @@ impl<S: Socket> Connection<S> {
             let form = reply_form_of(&command);
             QueuedRequest::Step(Box::new(Step::Command(command)), form)
         };
+        if row.spec.container == Some("SCRIPT") && row.spec.name == "LOAD" {
+            // An EVALSHA behind it needs the script when it is queued. EXEC reports any error.
+            drop(self.port.scripts.load(&args[2], SentBy::Load));
+        }
         let request = match &row.handler {
             Handler::Local(_) | Handler::Configure(_) => {
                 Ok(QueuedRequest::Local(&row.spec, args.clone()))

@@ -3,6 +3,7 @@
 
 use acl::{Denial, User};
 use bytes::Bytes;
+use streams::command::Command;
 use tokio::time::Instant;
 
 use super::Connection;
@@ -99,31 +100,65 @@ impl<S: Socket> Connection<S> {
         if !self.session.is_authenticated() && !spec.flags.no_auth {
             return Err(SyntaxError::NoAuth);
         }
-        self.check(spec, &self.args).map_err(|denial| {
-            SyntaxError::NoPermission(match denial {
-                Denial::Command(_) => denial.explain(&self.session.client.user()),
-                _ => format!("No permissions to access a {}", denial.parts().0),
-            })
+        self.check(spec, &self.args).map_err(|denial| self.no_permission(&denial))
+    }
+
+    /// Checks the calls of a script. It takes the very command that is to be proposed, since other
+    /// clients may change what a hash stands for.
+    pub(super) fn authorize_calls(
+        &self,
+        spec: &Spec,
+        args: &[Bytes],
+        command: &Command,
+    ) -> Result<(), SyntaxError> {
+        let Command::Script(script) = command else { return Ok(()) };
+        self.check_with(spec, args, |user| permissions::check_calls(user, script))
+            .map_err(|denial| self.no_permission(&denial))
+    }
+
+    fn no_permission(&self, denial: &Denial) -> SyntaxError {
+        SyntaxError::NoPermission(match denial {
+            Denial::Command(_) => denial.explain(&self.session.client.user()),
+            _ => format!("No permissions to access a {}", denial.parts().0),
         })
     }
 
-    /// Refuses the requests of a transaction that are no longer allowed.
+    /// Refuses the requests of a transaction that are no longer allowed, and its scripts whose calls
+    /// are not.
     pub(super) fn check_queued(&mut self) {
         for at in 0..self.session.transaction.sent().len() {
-            let (spec, args) = &self.session.transaction.sent()[at];
-            let error = SyntaxError::NoLongerPermitted(match self.check(spec, args) {
-                Ok(()) => continue,
-                Err(Denial::Command(_)) => "execute the command or subcommand",
-                Err(Denial::Key(_)) => "touch the specified keys",
-                Err(Denial::Channel(_)) => "access one of the channels used as arguments",
-            });
-            self.session.transaction.refuse(at, written_error(&error, self.session.protocol));
+            if let Err(error) = self.check_queued_at(at) {
+                self.session.transaction.refuse(at, written_error(&error, self.session.protocol));
+            }
         }
     }
 
+    fn check_queued_at(&self, at: usize) -> Result<(), SyntaxError> {
+        let (spec, args) = &self.session.transaction.sent()[at];
+        self.check(spec, args).map_err(|denial| {
+            SyntaxError::NoLongerPermitted(match denial {
+                Denial::Command(_) => "execute the command or subcommand",
+                Denial::Key(_) => "touch the specified keys",
+                Denial::Channel(_) => "access one of the channels used as arguments",
+            })
+        })?;
+        let command = self.session.transaction.command_at(at);
+        command.map_or(Ok(()), |command| self.authorize_calls(spec, args, command))
+    }
+
     fn check(&self, spec: &Spec, args: &[Bytes]) -> Result<(), Denial> {
+        self.check_with(spec, args, |user| permissions::check(user, spec, args))
+    }
+
+    /// Applies a check to the connection's user, and records a denial.
+    fn check_with(
+        &self,
+        spec: &Spec,
+        args: &[Bytes],
+        check: impl FnOnce(&User) -> Result<(), Denial>,
+    ) -> Result<(), Denial> {
         let Some(login) = self.session.login() else { return Ok(()) };
-        permissions::check(&login.user, spec, args).inspect_err(|denial| {
+        check(&login.user).inspect_err(|denial| {
             self.session.record_denial(&self.port, denial.parts(), &login.name);
             self.session.client.audit(spec, args, audit::DENIED);
         })

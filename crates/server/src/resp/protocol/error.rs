@@ -6,13 +6,15 @@ use std::fmt;
 
 use shards::ProposeError;
 use streams::error::{Refusal, StringRefusal};
+use streams::scripting::ScriptRefusal;
 
-use super::script_reply::script_refusal_text;
 use super::setting_error::SettingError;
 use crate::service::schedule::DueTimeInSeconds;
 
 /// Longest part of an argument that an error echoes, as in Redis.
 const ECHO_BYTES_MAX: usize = 128;
+
+const READ_ONLY: &str = "ERR Write commands are not allowed from read-only scripts.";
 
 /// Client input made safe for an error reply: cut to [`ECHO_BYTES_MAX`], valid text, no line ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -394,11 +396,21 @@ pub(crate) enum SyntaxError {
     StringsTooBig { mib: usize },
     #[error("NOSCRIPT No matching script. Please use EVAL.")]
     NoScript,
+    #[error("ERR Error compiling script: {0}")]
+    Compile(#[from] script::CompileError),
+    #[error("ERR Error compiling script: line {line}: Weir's scripts cannot call {command}")]
+    NotCallable { line: u32, command: Echo },
     #[error(
-        "ERR Weir is a store for streams and has no Lua: it runs only the lock scripts of redis-py \
-         and Redlock, and this is none of them (fingerprint {fingerprint})"
+        "ERR Error compiling script: line {line}: the subcommand of {container} must be a string \
+         literal"
     )]
-    UnknownScript { fingerprint: String },
+    SubcommandNotLiteral { line: u32, container: Echo },
+    #[error("ERR This Redis command is not allowed from script")]
+    CallNotAllowed,
+    #[error("ERR Wrong number of args calling Redis command from script")]
+    CallArity,
+    #[error("{READ_ONLY}")]
+    ScriptWrites,
     #[error("ERR Number of keys can't be negative")]
     ScriptKeysNegative,
     #[error("ERR Number of keys can't be greater than number of args")]
@@ -487,6 +499,20 @@ pub(crate) fn refusal_text(refusal: &Refusal) -> Cow<'static, str> {
         Refusal::NoGroupForKey { key, group } => {
             return Cow::Owned(no_group_for_key_text(key, group));
         }
+    })
+}
+
+fn script_refusal_text(refusal: &ScriptRefusal) -> Cow<'static, str> {
+    Cow::Borrowed(match refusal {
+        ScriptRefusal::UndeclaredKey(key) => {
+            let key = Echo::new(key);
+            return format!("ERR the script uses the key '{key}', which is not in its KEYS").into();
+        }
+        ScriptRefusal::ReadOnly => READ_ONLY,
+        ScriptRefusal::OverBudget => {
+            "ERR the scripts of this request have read or done too much; do less at a time"
+        }
+        ScriptRefusal::Undecodable => "ERR the script's program is damaged",
     })
 }
 

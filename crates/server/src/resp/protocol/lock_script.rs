@@ -1,18 +1,18 @@
-//! Recognises the Lua scripts with which client libraries acquire, extend and release locks.
+//! Recognises the Lua scripts with which client libraries acquire, extend and release locks. Each
+//! becomes one command on strings, so it also works before the cluster's format has scripts.
 //!
 //! A script is known by its fingerprint: the SHA-1 hash of its text without comments and white space,
-//! with every string in double quotes and lower case. The error for an unknown script names its
-//! fingerprint, for a new row of [`KNOWN`].
+//! with every string in double quotes and lower case. [`KNOWN`] gets no new rows: any other script
+//! is compiled.
 
 use sha1_smol::Sha1;
 
-use super::error::SyntaxError;
 use LockAction::{
     Acquire, AcquireAll, Extend, ExtendOrKeep, ExtendOrReplace, Lifetime, Release, ReleaseAll,
     Renew, RenewAll, RenewOrKeep,
 };
 
-/// A script that Weir can run.
+/// A known lock script.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LockScript {
     pub(crate) action: LockAction,
@@ -134,10 +134,10 @@ static KNOWN: &[Known] = &[
 
 impl LockScript {
     /// The script with this text.
-    pub(crate) fn of_text(text: &[u8]) -> Result<Self, SyntaxError> {
+    pub(crate) fn of_text(text: &[u8]) -> Option<Self> {
         let fingerprint = hash(&normalised(text));
         let known = KNOWN.iter().find(|known| known.fingerprint == fingerprint);
-        known.map(|known| known.script).ok_or(SyntaxError::UnknownScript { fingerprint })
+        known.map(|known| known.script)
     }
 
     /// The script that a library has released with this hash.

@@ -1,12 +1,10 @@
-//! Writes what a script returned, and words its refusals.
+//! Writes what a script returned.
 
 use std::borrow::Cow;
 
 use resp::Writer;
 use resp::limits::ERROR_BYTES_MAX;
-use streams::scripting::{Item, ScriptRefusal};
-
-use super::error::Echo;
+use streams::scripting::Item;
 
 /// Writes the value that a script returned. Returns its text if it is an error.
 pub(crate) fn write(out: &mut Writer<'_>, items: &[Item]) -> Option<Cow<'static, str>> {
@@ -33,19 +31,4 @@ fn error_line(text: &[u8]) -> String {
 /// A script chooses these texts, and a line end in one would begin another reply.
 fn line(text: &[u8]) -> String {
     String::from_utf8_lossy(text).replace(['\r', '\n'], " ")
-}
-
-pub(super) fn script_refusal_text(refusal: &ScriptRefusal) -> Cow<'static, str> {
-    Cow::Borrowed(match refusal {
-        ScriptRefusal::UndeclaredKey(key) => {
-            let key = Echo::new(key);
-            return format!("ERR the script uses the key '{key}', which is not in its KEYS").into();
-        }
-        ScriptRefusal::ReadOnly => "ERR Write commands are not allowed from read-only scripts.",
-        ScriptRefusal::OverBudget => {
-            "ERR the scripts of one request or transaction may read and write 64 MiB; do less at a \
-             time"
-        }
-        ScriptRefusal::Undecodable => "ERR the script's program is damaged",
-    })
 }

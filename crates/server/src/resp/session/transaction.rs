@@ -52,12 +52,30 @@ pub(crate) enum QueuedRequest {
     Replied(BytesMut),
 }
 
+impl QueuedRequest {
+    /// The command that the shard gets for this request, if it gets one.
+    pub(crate) fn command(&self) -> Option<&Command> {
+        match self {
+            Self::Step(step, _) => match &**step {
+                Step::Command(command) => Some(command),
+                Step::Query(_) => None,
+            },
+            Self::Local(..) | Self::Replied(_) => None,
+        }
+    }
+}
+
 /// A command and all arguments of its request.
 type SentRequest = (&'static Spec, Vec<Bytes>);
 
 impl TransactionQueue {
     pub(crate) fn sent(&self) -> &[SentRequest] {
         &self.sent
+    }
+
+    /// The command of a queued request, if it is one.
+    pub(crate) fn command_at(&self, at: usize) -> Option<&Command> {
+        self.requests.as_ref()?[at].command()
     }
 
     /// Replaces a queued request by an error reply.

@@ -203,17 +203,13 @@ fn typed(out: &mut Writer<'_>, kind: &str, details_count: usize) {
 fn key_flags(row: &Row) -> &'static [&'static str] {
     match row.handler {
         Handler::Write(_) if matches!(row.spec.name, "DEL" | "UNLINK") => &["RM", "delete"],
-        _ if writes(row) => &["RW", "update"],
+        _ if row.changes_keys() => &["RW", "update"],
         _ => &["RO", "access"],
     }
 }
 
 fn reads(row: &Row) -> bool {
-    matches!(row.handler, Handler::Read(_) | Handler::ReadStreams(_))
-}
-
-fn writes(row: &Row) -> bool {
-    matches!(row.handler, Handler::Write(_) | Handler::Script(_) | Handler::ReadGroup(_))
+    matches!(row.handler, Handler::Read(_) | Handler::ReadStreams(_)) || row.is_read_only_script()
 }
 
 fn flags(row: &Row) -> Vec<&'static str> {
@@ -221,7 +217,7 @@ fn flags(row: &Row) -> Vec<&'static str> {
     let needs_no_shard = matches!(row.handler, Handler::Local(_) | Handler::Configure(_));
     let flags = [
         (reads(row), "readonly"),
-        (writes(row), "write"),
+        (row.changes_keys(), "write"),
         (deny_oom, "denyoom"),
         (admin, "admin"),
         (blocking, "blocking"),

@@ -90,7 +90,8 @@ impl SmallShard {
 }
 
 fn apply(state: &mut State, command: &Command) -> Outcome {
-    let applied = state.apply(&NoBlocks, NOW, command).expect("no fault");
+    let applied =
+        state.apply_with(Some(&dialect::RedisDialect), &NoBlocks, NOW, command).expect("no fault");
     Ok(state.resolve(&NoBlocks, applied.reply).expect("no fault"))
 }
 

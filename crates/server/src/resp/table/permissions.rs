@@ -1,14 +1,17 @@
 //! The permissions that a request needs, and the subcommands of ACL that look commands up.
 
 use acl::{Denial, Object, Permission, Request, User};
+use script::Program;
 use streams::command::Command;
 use streams::policy::Policy;
 use streams::reply::Reply;
+use streams::scripting::Script;
 
 use super::{find, unsupported};
 use crate::resp::commands::acl::{Change, change};
 use crate::resp::commands::xgroup_policy;
 use crate::resp::protocol::arguments::{Args, is_word};
+use crate::resp::protocol::callable;
 use crate::resp::protocol::error::{Echo, SyntaxError};
 use crate::resp::session::HandlerContext;
 use crate::resp::shared::port::PortState;
@@ -42,6 +45,26 @@ pub(crate) fn check(user: &User, spec: &Spec, args: Args<'_>) -> Result<(), Deni
         _ => {}
     }
     user.check(&Request { command, first_argument: args.get(1).map(|arg| &arg[..]), objects })
+}
+
+/// Checks whether a user may call each command that a script names, on each of its keys.
+pub(crate) fn check_calls(user: &User, script: &Script) -> Result<(), Denial> {
+    if user.may_do_everything() {
+        return Ok(());
+    }
+    let program = Program::decode(&script.program).expect("this node has encoded it");
+    let named = callable::named_by(&program).expect("this node has checked its calls");
+    for path in named.into_keys() {
+        let command = acl::Command::named(path).ok_or(Denial::Command(path))?;
+        let permission = match path {
+            // Their use of a key depends on arguments that only a run knows.
+            "copy" | "set" | "xgroup|setpolicy" => Permission::BOTH,
+            _ => command.keys,
+        };
+        let objects = script.keys.iter().map(|key| Object::Key(key, permission)).collect();
+        user.check(&Request { command, first_argument: None, objects })?;
+    }
+    Ok(())
 }
 
 /// What a user must be allowed to use for these subscriptions.

@@ -23,7 +23,7 @@ impl Reason {
     fn text(self) -> &'static str {
         match self {
             Self::OtherTypes => "Weir has only streams and the basic commands for strings",
-            Self::Scripts => "Weir runs no functions, and only known lock scripts",
+            Self::Scripts => "Weir has no functions, and cannot debug or kill scripts",
             Self::OneDatabase => "Weir has only database 0",
             Self::RawBytes => "Weir does not import or export keys as raw bytes",
             Self::Replication => "nodes replicate automatically",
@@ -65,7 +65,7 @@ static COMMANDS: &[(Reason, &[&str])] = &[
         "ZREMRANGEBYLEX", "ZREMRANGEBYRANK", "ZREMRANGEBYSCORE", "ZREVRANGE", "ZREVRANGEBYLEX",
         "ZREVRANGEBYSCORE", "ZREVRANK", "ZSCAN", "ZSCORE", "ZUNION", "ZUNIONSTORE",
     ]),
-    (Reason::Scripts, &["EVALSHA_RO", "EVAL_RO", "FCALL", "FCALL_RO"]),
+    (Reason::Scripts, &["FCALL", "FCALL_RO"]),
     (Reason::OneDatabase, &["MOVE", "SWAPDB"]),
     (Reason::NoStatistics, &["HOTKEYS"]),
     (Reason::RawBytes, &["DUMP", "MIGRATE", "RESTORE", "RESTORE-ASKING"]),

@@ -8,7 +8,7 @@ use base::{Clock, Feature, ShardId};
 use journal::guard::DamagedPart;
 use journal::{Journal, Witness};
 use store::{Shrinking, Store};
-use streams::State;
+use streams::{Dialect, State};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::api::status::DiskSpace;
@@ -48,6 +48,7 @@ pub(crate) struct Storage {
     workers: Workers,
     gauge: Arc<DiskGauge>,
     clock: Arc<dyn Clock>,
+    dialect: Option<&'static dyn Dialect>,
     on_broken: OnBroken,
     had_damage_notes: bool,
 }
@@ -92,6 +93,7 @@ impl Storage {
             workers,
             gauge: gauge.clone(),
             clock: environment.clock.clone(),
+            dialect: environment.dialect,
             on_broken: data_dir.on_broken(fatal),
             had_damage_notes: !notes.is_empty(),
         };
@@ -155,7 +157,7 @@ impl Storage {
         } else {
             let memory = self.streams_memory.clone();
             let data = Data::new(shard, self.store.clone(), self.cache.clone(), memory);
-            Box::new(data.with_clock(&self.clock).with_forked(forked))
+            Box::new(data.with_dialect(self.dialect).with_clock(&self.clock).with_forked(forked))
         };
         let cache = self.cache.clone();
         Setup {

@@ -16,8 +16,8 @@ use streams::limits::RUN_REPLY_BYTES_MAX;
 use streams::query::Query;
 use streams::reply::{Entry, EntryRef, Reply};
 use streams::{
-    Admit, Applied, Batch, CommandRun, DefaultsDue, Loader, NotAdmitted, Origin, PageCheck, Rules,
-    State, UpkeepPosition, last_fetched_key,
+    Admit, Applied, Batch, CommandRun, DefaultsDue, Dialect, Loader, NotAdmitted, Origin,
+    PageCheck, Rules, State, UpkeepPosition, last_fetched_key,
 };
 use tokio::sync::{Notify, mpsc};
 
@@ -60,6 +60,8 @@ pub(crate) struct Data {
     cursors: Cursors,
     memory: StreamsMemory,
     event_senders: Vec<EventSender>,
+    /// `None` only in tests without scripts.
+    dialect: Option<&'static dyn Dialect>,
     next_due_changed: Arc<Notify>,
     /// Keys that have expired since this replica was opened.
     expired: u64,
@@ -109,11 +111,17 @@ impl Data {
             cursors: Cursors::default(),
             memory,
             event_senders: Vec::new(),
+            dialect: None,
             next_due_changed: Arc::default(),
             expired: 0,
             own_clock: None,
             forked: None,
         }
+    }
+
+    /// Runs scripts in this dialect.
+    pub(crate) fn with_dialect(self, dialect: Option<&'static dyn Dialect>) -> Self {
+        Self { dialect, ..self }
     }
 
     /// Uses this node's own clock if the planted defect `IdFromLocalClock` is active.
@@ -287,7 +295,7 @@ impl Data {
             let reply = match self.state.admit(&run.origin, sequence, run.lowest_unanswered) {
                 Admit::Apply => {
                     let reply = self.apply_new(run, sequence, stamp, command, events)?;
-                    cost_bytes += self.state.copied_bytes();
+                    cost_bytes += self.state.copied_bytes() + self.state.script_bytes();
                     reply
                 }
                 // No caller waits for the reply any more.
@@ -316,10 +324,10 @@ impl Data {
         command: &Command,
         events: &mut Option<Vec<Event>>,
     ) -> Result<Reply<EntryRef>, Broken> {
-        let Self { state, blocks, .. } = self;
+        let Self { state, blocks, dialect, .. } = self;
         let applied = match run.splits < state.splits() {
             true => Applied { reply: Reply::Refused(Refusal::ShardSplit), events: Vec::new() },
-            false => blocks.open(|blocks| state.apply(blocks, stamp, command))?,
+            false => blocks.open(|blocks| state.apply_with(*dialect, blocks, stamp, command))?,
         };
         self.state.keep(&run.origin, sequence, &applied.reply);
         let has_expired = |event: &&Event| matches!(event, Event::Expired { .. });

@@ -10,6 +10,7 @@ use crate::api::policy::RedriveRange;
 use crate::api::restore::Piece;
 use crate::api::schedule::Schedule;
 use crate::api::scripting::Effect;
+use crate::api::texts::Texts;
 
 use super::{AddAll, Command, ReadFrom, Step};
 
@@ -145,7 +146,9 @@ impl Command {
         match self {
             Self::String(command) => command.needs_disk_space(),
             Self::Script(script) => script.effect == Effect::Grows,
-            Self::Transaction(transaction) => transaction.steps.iter().any(Step::needs_disk_space),
+            Self::Transaction(transaction) => {
+                transaction.steps.iter().any(|step| step.effect() == Effect::Grows)
+            }
             Self::Add(_)
             | Self::AddIfLast { .. }
             | Self::GroupCreate { .. }
@@ -317,6 +320,64 @@ impl Command {
         }
     }
 
+    /// The fields of each entry that the command itself brings, without those of its steps.
+    pub fn new_entries(&self) -> &[Texts] {
+        match self {
+            Self::Add(add) | Self::AddIfLast { add, .. } => std::slice::from_ref(&add.fields),
+            Self::Schedule(schedule) => std::slice::from_ref(&schedule.fields),
+            Self::AddAll(add) => &add.entries,
+            Self::String(_)
+            | Self::ReadGroup(_)
+            | Self::Fetch(_)
+            | Self::Claim(_)
+            | Self::AutoClaim(_)
+            | Self::Script(_)
+            | Self::Transaction(_)
+            | Self::Unschedule { .. }
+            | Self::ScheduleDue { .. }
+            | Self::Configure { .. }
+            | Self::SetRetention { .. }
+            | Self::Trim { .. }
+            | Self::DeleteWith { .. }
+            | Self::AckDelete { .. }
+            | Self::Delete { .. }
+            | Self::SetId { .. }
+            | Self::GroupCreate { .. }
+            | Self::GroupSetId { .. }
+            | Self::GroupDestroy { .. }
+            | Self::ConsumerCreate { .. }
+            | Self::ConsumerDelete { .. }
+            | Self::Ack { .. }
+            | Self::Nack(_)
+            | Self::NackFor { .. }
+            | Self::SetPolicy { .. }
+            | Self::SetPolicyKeepingControls { .. }
+            | Self::Pause { .. }
+            | Self::Extend { .. }
+            | Self::Redrive { .. }
+            | Self::RedriveRange(_)
+            | Self::Restore { .. }
+            | Self::GroupEnsure { .. }
+            | Self::Settle { .. }
+            | Self::Remove { .. }
+            | Self::Expire { .. }
+            | Self::Persist { .. }
+            | Self::Rename { .. }
+            | Self::Copy { .. }
+            | Self::Flush
+            | Self::ExpireDue
+            | Self::GroupDue { .. }
+            | Self::Retain { .. }
+            | Self::Watch { .. }
+            | Self::Set(_)
+            | Self::SetDefaults(_)
+            | Self::RemoveIdle { .. }
+            | Self::Split { .. }
+            | Self::Void
+            | Self::Misplaced => &[],
+        }
+    }
+
     /// The names of keys, groups and consumers that the command may create.
     pub(crate) fn new_names(&self) -> impl Iterator<Item = &Bytes> {
         let [one, two] = match self {
@@ -389,10 +450,12 @@ impl Step {
         }
     }
 
-    fn needs_disk_space(&self) -> bool {
+    /// What the step does to its shard.
+    pub fn effect(&self) -> Effect {
         match self {
-            Self::Command(command) => command.needs_disk_space(),
-            Self::Query(_) => false,
+            Self::Command(command) if command.needs_disk_space() => Effect::Grows,
+            Self::Command(_) => Effect::Changes,
+            Self::Query(_) => Effect::Reads,
         }
     }
 }

@@ -1,0 +1,13 @@
+//! The limit on the size of new entries, for the requests of clients and the calls of scripts.
+
+use streams::command::Command;
+
+use super::error::SyntaxError;
+
+/// Refuses a command that brings an entry of more than `bytes_max`.
+pub(crate) fn check_entry_size(command: &Command, bytes_max: usize) -> Result<(), SyntaxError> {
+    match command.new_entries().iter().any(|fields| fields.text_bytes() > bytes_max) {
+        true => Err(SyntaxError::EntryTooBig { bytes_max }),
+        false => Ok(()),
+    }
+}

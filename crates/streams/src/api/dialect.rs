@@ -1,0 +1,28 @@
+//! The syntax of a script's calls, which this crate doesn't know. It is handed in, as blocks are.
+
+use bytes::Bytes;
+use script::Value;
+
+use super::command::{Stamp, Step};
+use super::reply::{Entry, Reply};
+use super::scripting::Script;
+
+/// Translates between a script and the state machine.
+///
+/// Its results are part of what `apply` does. They may depend on the arguments alone, and must be
+/// the same in every program that supports a format.
+pub trait Dialect: Sync {
+    /// What the words of a call stand for. `now` is the shard clock.
+    fn parse(&self, words: &[Bytes], script: &Script, now: Stamp) -> Call;
+
+    /// The value that a script gets for a reply.
+    fn value_of(&self, reply: &Reply<Entry>) -> Value;
+}
+
+/// A call of a script.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Call {
+    Step(Box<Step>),
+    /// The call needs no state, or is malformed: this is its value.
+    Answered(Value),
+}

@@ -1,0 +1,173 @@
+//! Runs scripts. Each call is a step, as in a transaction, and every replica runs all of them. A
+//! script that fails keeps what its earlier calls have changed, as in Redis.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use script::{Cost, Host, Program, Value};
+
+use crate::api::command::{Command, Stamp, Step};
+use crate::api::dialect::{Call, Dialect};
+use crate::api::error::{Fault, Refusal};
+use crate::api::event::Event;
+use crate::api::limits::{SCRIPT_REPLY_BYTES_MAX, SCRIPT_STEP_BYTES, SCRIPTS_BYTES_MAX};
+use crate::api::reply::{Entry, EntryRef, Reply};
+use crate::api::scripting::{Item, Script, ScriptRefusal};
+use crate::data::block::Blocks;
+use crate::shard::state::State;
+
+use super::step::Applied;
+
+impl State {
+    /// As [`State::apply_step`], and runs the command if it is a script.
+    pub(super) fn apply_or_run(
+        &mut self,
+        dialect: Option<&dyn Dialect>,
+        blocks: &dyn Blocks,
+        stamp: Stamp,
+        command: &Command,
+    ) -> Result<Applied, Fault> {
+        let applied = self.apply_step(blocks, stamp, command)?;
+        let Command::Script(script) = command else { return Ok(applied) };
+        let mut run = ScriptRun {
+            state: self,
+            dialect: dialect.ok_or(Fault::DialectMissing)?,
+            blocks,
+            script,
+            declared: script.keys.iter().collect(),
+            events: applied.events,
+        };
+        let reply = run.reply()?;
+        Ok(Applied { reply, events: run.events })
+    }
+}
+
+/// One run of a script.
+struct ScriptRun<'a> {
+    state: &'a mut State,
+    dialect: &'a dyn Dialect,
+    blocks: &'a dyn Blocks,
+    script: &'a Script,
+    declared: BTreeSet<&'a Bytes>,
+    /// The changes so far, in order.
+    events: Vec<Event>,
+}
+
+/// Why a script is stopped. It can't catch that.
+enum Halt {
+    OverBudget,
+    Fault(Fault),
+}
+
+impl From<Fault> for Halt {
+    fn from(fault: Fault) -> Self {
+        Self::Fault(fault)
+    }
+}
+
+impl ScriptRun<'_> {
+    fn reply(&mut self) -> Result<Reply<EntryRef>, Fault> {
+        let script = self.script;
+        if self.is_over_budget() {
+            return Ok(refused(ScriptRefusal::OverBudget));
+        }
+        // A fault would stop every replica, at every start.
+        let Ok(program) = Program::decode(&script.program) else {
+            return Ok(refused(ScriptRefusal::Undecodable));
+        };
+        let value = match script::run(&program, &script.keys, &script.args, self) {
+            Ok(value) => value,
+            // No refusal, since its calls may have changed something.
+            Err(Halt::OverBudget) => self.dialect.value_of(&refused(ScriptRefusal::OverBudget)),
+            Err(Halt::Fault(fault)) => return Err(fault),
+        };
+        Ok(Reply::Script(items_of(&value)))
+    }
+
+    fn is_over_budget(&self) -> bool {
+        self.state.script_bytes >= SCRIPTS_BYTES_MAX
+    }
+
+    fn apply(&mut self, step: &Step) -> Result<Reply<Entry>, Fault> {
+        if let Err(refusal) = self.check(step) {
+            return Ok(refused(refusal));
+        }
+        let reply = match step {
+            Step::Command(command) => {
+                let applied = self.state.apply_step(self.blocks, self.state.clock, command)?;
+                self.events.extend(applied.events);
+                applied.reply
+            }
+            Step::Query(query) => self.state.answer_step(self.blocks, query)?,
+        };
+        self.state.script_bytes += self.state.reply_bytes(self.blocks, &reply)?;
+        self.state.resolve(self.blocks, reply)
+    }
+
+    /// The client's node has checked permissions, placement and disk space for what the script
+    /// declares. No step may go beyond that.
+    fn check(&self, step: &Step) -> Result<(), ScriptRefusal> {
+        if step.effect() > self.script.effect {
+            return Err(ScriptRefusal::ReadOnly);
+        }
+        let dead_letter_key = match step {
+            Step::Command(Command::SetPolicy { policy: Some(policy), .. }) => {
+                policy.dead_letter.as_ref().map(|dead_letter| &dead_letter.key)
+            }
+            _ => None,
+        };
+        let mut named = step.keys().into_iter().chain(dead_letter_key);
+        match named.find(|key| !self.declared.contains(key)) {
+            Some(key) => Err(ScriptRefusal::UndeclaredKey(key.clone())),
+            None => Ok(()),
+        }
+    }
+}
+
+impl Host for ScriptRun<'_> {
+    type Stop = Halt;
+
+    fn call(&mut self, words: Vec<Bytes>) -> Result<Value, Halt> {
+        if self.is_over_budget() {
+            return Err(Halt::OverBudget);
+        }
+        let reply = match self.dialect.parse(&words, self.script, self.state.clock) {
+            Call::Answered(value) => return Ok(value),
+            Call::Step(step) => self.apply(&step)?,
+        };
+        if reply.approximate_bytes() > SCRIPT_REPLY_BYTES_MAX {
+            return Err(Halt::OverBudget);
+        }
+        Ok(self.dialect.value_of(&reply))
+    }
+
+    fn ended(&mut self, cost: Cost) {
+        let bytes = self.script.program.len() + cost.bytes + cost.steps * SCRIPT_STEP_BYTES;
+        self.state.script_bytes += bytes as u64;
+    }
+}
+
+fn refused<E>(refusal: ScriptRefusal) -> Reply<E> {
+    Reply::Refused(Refusal::Script(refusal))
+}
+
+/// The items of a value, with copies of its texts. They may be slices of a whole batch or of a long
+/// reply, and the script's reply may be kept for long.
+fn items_of(value: &Value) -> Vec<Item> {
+    let mut items = Vec::new();
+    let mut waiting = vec![value];
+    while let Some(value) = waiting.pop() {
+        items.push(match value {
+            Value::Nil => Item::Nil,
+            Value::Integer(number) => Item::Integer(*number),
+            Value::Bulk(text) => Item::Text(Bytes::copy_from_slice(text)),
+            Value::Status(text) => Item::Status(Bytes::copy_from_slice(text)),
+            Value::Error(text) => Item::Error(Bytes::copy_from_slice(text)),
+            Value::Array(elements) => {
+                waiting.extend(elements.iter().rev());
+                Item::List(u32::try_from(elements.len()).expect("a script's memory is bounded"))
+            }
+        });
+    }
+    items
+}

@@ -1,0 +1,98 @@
+//! Scripts in the state machine, with the syntax of the text scripts as their dialect.
+
+use ::script::Value;
+use bytes::Bytes;
+use streams::command::{Command, Stamp, Step};
+use streams::error::{Fault, Refusal};
+use streams::reply::{Entry, Reply};
+use streams::scripting::{Effect, Item, Script, ScriptRefusal};
+use streams::{Applied, Call, Dialect, NoBlocks, State};
+
+use crate::script::{Request, Words, command, shown};
+use crate::stored::Stored;
+
+const NOW: Stamp = Stamp { now_ms: 1_000 };
+
+/// The argument of a call is a line of a text script. Its value is the reply as text.
+struct Lines;
+
+impl Dialect for Lines {
+    fn parse(&self, words: &[Bytes], _: &Script, _: Stamp) -> Call {
+        let line = std::str::from_utf8(&words[1]).unwrap();
+        Call::Step(Box::new(match Words::new(line).request() {
+            Request::Query(query) => Step::Query(query),
+            Request::Command(command) => Step::Command(command),
+        }))
+    }
+
+    fn value_of(&self, reply: &Reply<Entry>) -> Value {
+        Value::Bulk(shown(reply).into())
+    }
+}
+
+fn script(text: &str) -> Script {
+    Script {
+        program: ::script::compile(text.as_bytes()).unwrap().encode(),
+        keys: vec!["s".into(), "t".into()],
+        args: Vec::new(),
+        effect: Effect::Grows,
+        entry_bytes_max: u64::MAX,
+    }
+}
+
+fn run(shard: &mut Stored, script: Script) -> Applied {
+    let mut state = std::mem::take(&mut shard.state);
+    let applied = state.apply_with(Some(&Lines), shard, NOW, &Command::Script(script)).unwrap();
+    shard.state = state;
+    applied
+}
+
+#[test]
+fn a_script_does_what_its_commands_do_whether_or_not_its_streams_are_evicted() {
+    let mut plain = Stored::default();
+    for ms in 1..=300 {
+        plain.apply(NOW, &command(&format!("xadd s {ms}-0 f v")));
+    }
+    plain.apply(NOW, &command("xadd t 1-0 f v"));
+    let mut evicted = plain.clone();
+    evicted.evict();
+    assert_eq!(evicted.state.evicted_count(), 2);
+
+    let applied = run(
+        &mut evicted,
+        script(
+            "local first = redis.call('line', 'xrange s - + count 2')
+             redis.call('line', 'del s')
+             redis.call('line', 'xadd t 2-0 f v')
+             return first",
+        ),
+    );
+    let Request::Query(range) = Words::new("xrange s - + count 2").request() else { panic!() };
+    let first = plain.answer(NOW, &range);
+    let (_, mut events) = plain.apply_with_events(NOW, &command("del s"));
+    events.extend(plain.apply_with_events(NOW, &command("xadd t 2-0 f v")).1);
+    assert_eq!(applied.reply, Reply::Script(vec![Item::Text(shown(&first).into())]));
+    assert_eq!(applied.events, events);
+    assert_eq!(evicted.state.hash(), plain.state.hash());
+}
+
+#[test]
+fn a_script_that_was_admitted_to_a_full_disk_adds_nothing() {
+    let mut shard = Stored::default();
+    let adding = script("redis.call('line', 'xadd s * f v')");
+    run(&mut shard, Script { effect: Effect::Changes, ..adding });
+    assert_eq!(shard.state.keys_count(), 0);
+}
+
+#[test]
+fn a_program_that_does_not_decode_is_refused_and_stops_no_replica() {
+    let damaged = Script { program: Bytes::from_static(&[0xff; 9]), ..script("return 1") };
+    let refused = Reply::Refused(Refusal::Script(ScriptRefusal::Undecodable));
+    assert_eq!(run(&mut Stored::default(), damaged).reply, refused);
+}
+
+#[test]
+fn a_replica_without_a_dialect_stops_instead_of_skipping_a_script() {
+    let applied = State::new().apply(&NoBlocks, NOW, &Command::Script(script("return 1")));
+    assert_eq!(applied, Err(Fault::DialectMissing));
+}
