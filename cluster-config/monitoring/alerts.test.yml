@@ -216,3 +216,16 @@ tests:
             exp_annotations:
               summary: 'Entries of s were removed before group g had handled them.'
               runbook: docs/recovery.md#a-group-is-stuck
+  - input_series:
+      - {series: 'weir_shard_scheduled_overdue_milliseconds{job="weir",instance="a",shard="0"}', values: '0+60000x20'}
+      - {series: 'weir_shard_scheduled_overdue_milliseconds{job="weir",instance="b",shard="1"}', values: '900x20'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirScheduledOverdue, eval_time: 2m}
+      - alertname: WeirScheduledOverdue
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: "warning", job: "weir", shard: "0"}
+            exp_annotations:
+              summary: 'Scheduled entries of shard 0 are more than a minute late.'
+              runbook: docs/recovery.md#scheduled-entries-are-late

@@ -98,6 +98,13 @@ groups:
         annotations:
           summary: "The last backup of shard {{ $labels.shard }} is more than a day old."
           runbook: docs/recovery.md#the-last-backup-is-old
+      - alert: WeirScheduledOverdue
+        expr: max by (job, shard) (weir_shard_scheduled_overdue_milliseconds) / 1000 > 60
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Scheduled entries of shard {{ $labels.shard }} are more than a minute late."
+          runbook: docs/recovery.md#scheduled-entries-are-late
       - alert: WeirGroupStuck
         expr: max by (job, stream, group) (weir_group_oldest_unacknowledged_milliseconds) / 60000 > 15
         for: 2m

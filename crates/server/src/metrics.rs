@@ -16,7 +16,7 @@ mod text;
 pub(crate) use busiest::Busiest;
 pub(crate) use disk::TimedDisk;
 pub(crate) use facts::{Facts, resident_bytes};
-pub(crate) use groups::Groups;
+pub(crate) use groups::{Groups, reached_pending_max};
 pub use metered::MeteredShards;
 pub(crate) use observations::{
     CERTIFICATE_EXPIRY, LATENCY_BOUNDS, Port, observe_backup, observe_request,

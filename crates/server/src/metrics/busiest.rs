@@ -37,16 +37,16 @@ struct Period {
 }
 
 impl Busiest {
-    pub(super) fn note(&self, key: &Bytes) {
+    pub(super) fn note(&self, key: &Bytes, entries_count: u64) {
         if !self.is_counting.load(Ordering::Relaxed) || key.len() > NAME_BYTES_MAX {
             return;
         }
         let appends = &mut self.period.lock().appends;
         if let Some(count) = appends.get_mut(key) {
-            *count += 1;
+            *count += entries_count;
         } else if appends.len() < COUNTED_MAX {
             // A copy, since `key` is a slice that keeps its whole request in memory.
-            appends.insert(Bytes::copy_from_slice(key), 1);
+            appends.insert(Bytes::copy_from_slice(key), entries_count);
         }
     }
 
@@ -86,7 +86,8 @@ mod tests {
     #[test]
     fn appends_are_counted_only_while_somebody_asks() {
         let busiest = Busiest::default();
-        let append = |key: &'static str, count| (0..count).for_each(|_| busiest.note(&key.into()));
+        let append =
+            |key: &'static str, count| (0..count).for_each(|_| busiest.note(&key.into(), 1));
         let at = Duration::from_secs;
         append("early", 5);
         assert_eq!(busiest.rates(at(100)), []);

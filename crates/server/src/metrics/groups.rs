@@ -10,10 +10,11 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use base::{EntryId, ShardId};
+use base::{EntryId, Feature, ShardId};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use shards::Shards;
+use streams::controls::{Holds, Pause};
 use streams::query::Query;
 use streams::reply::{GroupStatus, Reply};
 use streams::{Activity, KeyType};
@@ -56,6 +57,11 @@ pub(super) struct Backlog {
     /// Entries that were removed before the group had handled them.
     pub(super) lost: u64,
     pub(super) pending: u64,
+    /// Entries that wait behind a pending one of their key.
+    pub(super) blocked_count: u64,
+    pub(super) is_paused: bool,
+    /// Whether MAXPENDING is reached.
+    pub(super) is_full: bool,
     pub(super) dead_letter_key: Option<Bytes>,
     pub(super) activity: Activity,
 }
@@ -63,7 +69,7 @@ pub(super) struct Backlog {
 /// A candidate for being shown.
 struct Found {
     name: Name,
-    /// Without `oldest_ms` and `activity`, which take further questions.
+    /// Without `oldest_ms`, `activity` and the holds, which take further questions.
     backlog: Backlog,
     last_delivered: EntryId,
 }
@@ -104,7 +110,11 @@ impl Groups {
             let oldest = oldest_unacknowledged(shards, &group).await;
             let oldest_ms = oldest.map_or(0, |oldest| now_ms.saturating_sub(oldest.ms));
             let activity = activity_of(&group.name.0, &group.name.1).unwrap_or_default();
-            shown.insert(group.name, Backlog { oldest_ms, activity, ..group.backlog });
+            let Holds { pause, blocked_count, .. } = holds(shards, &group.name).await;
+            let is_paused = pause != Pause::None;
+            let backlog =
+                Backlog { oldest_ms, activity, blocked_count, is_paused, ..group.backlog };
+            shown.insert(group.name, backlog);
             tokio::task::yield_now().await;
         }
         self.0.lock().shown = shown;
@@ -171,6 +181,7 @@ async fn groups_of(shards: &dyn Shards, key: &Bytes) -> Vec<Found> {
             is_blocked: group.is_dead_letter_blocked,
             lost: group.lost_count,
             pending: group.info.pending_count,
+            is_full: reached_pending_max(&group).is_some(),
             dead_letter_key: group.policy.and_then(|it| it.dead_letter).map(|it| it.key),
             ..Backlog::default()
         },
@@ -188,6 +199,24 @@ async fn groups_of(shards: &dyn Shards, key: &Bytes) -> Vec<Found> {
         next = page.next;
     }
     found
+}
+
+/// The MAXPENDING of a group, if it has that many pending entries.
+pub(crate) fn reached_pending_max(group: &GroupStatus) -> Option<u64> {
+    let pending_max = group.policy.as_ref()?.controls.pending_max?;
+    (group.info.pending_count >= pending_max).then_some(pending_max)
+}
+
+/// The holds of a group, without its blocking keys: that reads no block.
+async fn holds(shards: &dyn Shards, (key, group): &Name) -> Holds {
+    if !shards.format().has(Feature::Controls) {
+        return Holds::default();
+    }
+    let query = Query::Holds { key: key.clone(), group: group.clone(), keys_max: 0 };
+    match shards.read_here(shards.shard_of(key), query).await {
+        Ok(Reply::Holds(holds)) => holds,
+        _ => Holds::default(),
+    }
 }
 
 /// The oldest pending entry of a group, or else the first undelivered one.

@@ -16,7 +16,7 @@ use topology::ShardMap;
 
 use super::busiest::Busiest;
 use super::groups::Groups;
-use super::observations::observe_write;
+use super::observations::observer_of;
 
 /// Shards whose writes are counted. RESP and gRPC both use it, so both are counted alike.
 pub struct MeteredShards {
@@ -80,12 +80,14 @@ impl ClusterView for MeteredShards {
 impl Shards for MeteredShards {
     fn write(&self, shard: ShardId, command: Command) -> Pending {
         match &command {
-            Command::Add(add) | Command::AddIfLast { add, .. } => self.busiest.note(&add.key),
+            Command::Add(add) | Command::AddIfLast { add, .. } => self.busiest.note(&add.key, 1),
+            Command::AddAll(add) => self.busiest.note(&add.key, add.entries.len() as u64),
             Command::ReadGroup(read) => self.note_read(read),
             Command::Fetch(fetch) => self.groups.note(&fetch.key),
             _ => {}
         }
-        observe_write(self.shards.write(shard, command))
+        let observer = observer_of(&command);
+        self.shards.write(shard, command).observed(observer)
     }
 
     fn read(&self, shard: ShardId, query: Query) -> Pending {

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use base::{Clock, ShardId, SystemClock};
 use parking_lot::{Mutex, const_mutex};
-use shards::{Outcome, Pending, ProposeError};
+use shards::{Observer, Outcome, ProposeError};
+use streams::command::Command;
 use streams::reply::Reply;
 
 /// Upper bounds in seconds: from a sync of a fast disk to the request timeout.
@@ -17,6 +18,9 @@ pub(crate) const LATENCY_BOUNDS: [f64; 16] = [
 ];
 
 pub(super) static APPENDS: AtomicU64 = AtomicU64::new(0);
+pub(super) static ATOMIC_APPENDS: AtomicU64 = AtomicU64::new(0);
+pub(super) static LEASES_EXTENDED: AtomicU64 = AtomicU64::new(0);
+pub(super) static SCRIPTS: AtomicU64 = AtomicU64::new(0);
 pub(super) static APPEND_LATENCY: Histogram = Histogram::new();
 pub(super) static JOURNAL_SYNCS: Histogram = Histogram::new();
 pub(super) static WRITES_REFUSED: AtomicU64 = AtomicU64::new(0);
@@ -111,9 +115,37 @@ impl Histogram {
     }
 }
 
-/// Counts the outcome of a write once it is known.
-pub(super) fn observe_write(pending: Pending) -> Pending {
-    pending.observed(write_done)
+/// Counts the outcome of a command once it is known.
+pub(super) fn observer_of(command: &Command) -> Observer {
+    match command {
+        Command::AddAll(_) => atomic_append_done,
+        Command::Extend { .. } => extension_done,
+        Command::Script(_) => script_done,
+        _ => write_done,
+    }
+}
+
+fn atomic_append_done(elapsed: Duration, outcome: &Outcome) {
+    if let Ok(Reply::Ids(ids)) = outcome {
+        ATOMIC_APPENDS.fetch_add(1, Ordering::Relaxed);
+        APPENDS.fetch_add(ids.len() as u64, Ordering::Relaxed);
+        APPEND_LATENCY.observe(elapsed);
+    }
+    write_done(elapsed, outcome);
+}
+
+fn extension_done(elapsed: Duration, outcome: &Outcome) {
+    if let Ok(Reply::Ids(ids)) = outcome {
+        LEASES_EXTENDED.fetch_add(ids.len() as u64, Ordering::Relaxed);
+    }
+    write_done(elapsed, outcome);
+}
+
+fn script_done(elapsed: Duration, outcome: &Outcome) {
+    if outcome.is_ok() {
+        SCRIPTS.fetch_add(1, Ordering::Relaxed);
+    }
+    write_done(elapsed, outcome);
 }
 
 fn write_done(elapsed: Duration, outcome: &Outcome) {

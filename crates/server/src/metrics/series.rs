@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use shards::problem::ProblemKind;
-use shards::{PeerStatus, ShardPlacement};
+use shards::{PeerStatus, ShardPlacement, ShardStatus};
 use streams::Activity;
 
 use super::facts::Facts;
@@ -39,6 +39,11 @@ pub(super) fn peers(facts: &Facts, value: fn(&PeerStatus) -> Option<i128>) -> Se
 
 pub(super) fn activity(facts: &Facts, value: fn(Activity) -> u64) -> Series {
     facts.led().map(|it| (it.shard.to_string(), value(it.activity).into())).collect()
+}
+
+/// A value for each data shard that this node leads.
+pub(super) fn led(facts: &Facts, value: fn(&ShardStatus) -> u64) -> Series {
+    facts.led().map(|it| (it.shard.to_string(), value(it).into())).collect()
 }
 
 pub(super) fn elections(facts: &Facts) -> Series {

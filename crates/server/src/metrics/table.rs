@@ -9,9 +9,9 @@ use shards::{NodeStatus, ShardStatus};
 use super::facts::{Facts, resident_bytes};
 use super::groups::Backlog;
 use super::observations::{
-    APPEND_LATENCY, APPENDS, CERTIFICATE_EXPIRY, CONNECTIONS, CONNECTIONS_ACCEPTED,
-    CONNECTIONS_REFUSED, Histogram, JOURNAL_SYNCS, LATENCY_BOUNDS, Port, REQUEST_LATENCY,
-    WRITES_REFUSED, WRITES_UNKNOWN,
+    APPEND_LATENCY, APPENDS, ATOMIC_APPENDS, CERTIFICATE_EXPIRY, CONNECTIONS, CONNECTIONS_ACCEPTED,
+    CONNECTIONS_REFUSED, Histogram, JOURNAL_SYNCS, LATENCY_BOUNDS, LEASES_EXTENDED, Port,
+    REQUEST_LATENCY, SCRIPTS, WRITES_REFUSED, WRITES_UNKNOWN,
 };
 use super::series::{self, Series};
 use super::text::{Page, label};
@@ -55,6 +55,21 @@ pub(super) static METRICS: &[Metric] = &[
         name: "weir_append_latency_seconds",
         help: "Time from the arrival of an append at this node to its acknowledgement.",
         source: Source::Histogram(&APPEND_LATENCY),
+    },
+    Metric {
+        name: "weir_atomic_appends_total",
+        help: "Atomic appends through this node. Their entries count as appends, too.",
+        source: Source::Counter(&ATOMIC_APPENDS),
+    },
+    Metric {
+        name: "weir_leases_extended_total",
+        help: "Entries whose lease XEXTEND has extended through this node.",
+        source: Source::Counter(&LEASES_EXTENDED),
+    },
+    Metric {
+        name: "weir_scripts_total",
+        help: "Scripts that have run through this node, failed ones included.",
+        source: Source::Counter(&SCRIPTS),
     },
     Metric {
         name: "weir_journal_sync_seconds",
@@ -104,6 +119,21 @@ pub(super) static METRICS: &[Metric] = &[
         source: Source::Group(|group| group.pending),
     },
     Metric {
+        name: "weir_group_blocked_entries",
+        help: "Entries that the group has read past, and that wait for their turn by ORDERBY.",
+        source: Source::Group(|group| group.blocked_count),
+    },
+    Metric {
+        name: "weir_group_full",
+        help: "1 while the group has MAXPENDING pending entries, and delivers only retries.",
+        source: Source::Group(|group| group.is_full.into()),
+    },
+    Metric {
+        name: "weir_group_paused",
+        help: "1 while the group is paused.",
+        source: Source::Group(|group| group.is_paused.into()),
+    },
+    Metric {
         name: "weir_group_deliveries_total",
         help: "Entries that the group has delivered, redeliveries included.",
         source: Source::GroupCounter(|group| group.activity.deliveries),
@@ -144,6 +174,21 @@ pub(super) static METRICS: &[Metric] = &[
         name: "weir_shard_dead_letters_total",
         help: "Dead letters of all the shard's groups. Shown by the leader.",
         source: Source::Counters("shard", |facts| series::activity(facts, |it| it.dead_letters)),
+    },
+    Metric {
+        name: "weir_shard_scheduled_entries",
+        help: "Entries that are scheduled in the shard. Shown by the leader.",
+        source: Source::Gauges("shard", |facts| series::led(facts, |it| it.scheduled_count)),
+    },
+    Metric {
+        name: "weir_shard_scheduled_overdue_milliseconds",
+        help: "How long the shard's first scheduled entry has been due, or 0. Shown by the leader.",
+        source: Source::Gauges("shard", |facts| series::led(facts, |it| it.scheduled_overdue_ms)),
+    },
+    Metric {
+        name: "weir_shard_idle_streams_deleted_total",
+        help: "Streams that were deleted for the IDLE-MS of their prefix. Shown by the leader.",
+        source: Source::Counters("shard", |facts| series::led(facts, |it| it.idle_deleted_count)),
     },
     Metric {
         name: "weir_writes_refused_total",

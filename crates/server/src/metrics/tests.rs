@@ -6,9 +6,10 @@ use std::time::Duration;
 use base::{NodeId, ShardId};
 use bytes::Bytes;
 use shards::{Pending, ProposeError};
+use streams::command::{AddAll, Command};
 use streams::reply::Reply;
 
-use super::observations::{APPENDS, Histogram, WRITES_UNKNOWN, observe_write};
+use super::observations::{APPENDS, Histogram, WRITES_UNKNOWN, observer_of};
 use super::table::Metric;
 use super::*;
 
@@ -85,13 +86,20 @@ async fn an_added_entry_is_counted_and_a_lost_answer_is_not() {
     let before = APPENDS.load(Ordering::Relaxed);
     let (sender, pending) = Pending::new();
     sender.send(Ok(Reply::Added(base::EntryId { ms: 1, seq: 1 }))).unwrap();
-    observe_write(pending).await.unwrap();
+    pending.observed(observer_of(&Command::Void)).await.unwrap();
     assert_eq!(APPENDS.load(Ordering::Relaxed), before + 1);
 
     let unknown = WRITES_UNKNOWN.load(Ordering::Relaxed);
-    observe_write(Pending::ready(Err(ProposeError::Unknown))).await.unwrap_err();
+    let lost = Pending::ready(Err(ProposeError::Unknown));
+    lost.observed(observer_of(&Command::Void)).await.unwrap_err();
     assert_eq!(APPENDS.load(Ordering::Relaxed), before + 1);
     assert_eq!(WRITES_UNKNOWN.load(Ordering::Relaxed), unknown + 1);
+
+    // Claims and extensions reply with ids, too.
+    let two_ids = || Pending::ready(Ok(Reply::Ids(vec![base::EntryId::MIN; 2])));
+    two_ids().observed(observer_of(&Command::Void)).await.unwrap();
+    two_ids().observed(observer_of(&Command::AddAll(AddAll::default()))).await.unwrap();
+    assert_eq!(APPENDS.load(Ordering::Relaxed), before + 3);
 }
 
 #[tokio::test]
