@@ -77,4 +77,15 @@ async function openItsGroup(page) {
   await checkAccessibility(page);
 }
 
-browse({}, [seeEntriesFlow, killNode, watchTheClusterGoOn, findTheOrder, redriveIt, openItsGroup]);
+/** @param {Page} page */
+async function cancelAReview(page) {
+  await follow(page, "Streams");
+  await follow(page, "emails");
+  await follow(page, "Show all");
+  await checkAccessibility(page);
+  await press(page, "Cancel");
+  await press(page, "Confirm");
+  await see(page, "Cancelled the scheduled entry.");
+}
+
+browse({}, [seeEntriesFlow, killNode, watchTheClusterGoOn, findTheOrder, redriveIt, openItsGroup, cancelAReview]);

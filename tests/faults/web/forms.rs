@@ -42,6 +42,13 @@ impl Console {
         page
     }
 
+    #[track_caller]
+    fn assert_shows(&self, path: &str, words: &str) -> String {
+        let (code, page) = curl(&[&format!("http://{}/{path}", self.cluster.nodes[0].http())]);
+        assert!(code == 200 && page.contains(words), "{path}: {code} {page}");
+        page
+    }
+
     fn wait_audited(&self, action: &str, result: &str) {
         let line = format!("action=\"{action}\" result=\"{result}\"");
         let node = &self.cluster.nodes[0];
@@ -84,6 +91,15 @@ fn a_slip_is_named_and_changes_nothing() {
         ("action=resend&key=s&id=9-0&confirmed=1", 404, "no longer has entry 9-0"),
         ("action=requeue&key=s&group=g&id=9-0", 200, "was still pending"),
         ("action=policy&key=s&group=g&ack_wait=1s", 202, "Retention then removes"),
+        (r#"action=append&key=s&due=5&fields={"n":1}"#, 400, "or in 15m"),
+        (r#"action=append&key=s&due=2020-01-01&fields={"n":1}"#, 400, "later than"),
+        (r#"action=append&key=s&due=1h&fields=[{"n":1},{"n":2}]"#, 400, "one entry at a time"),
+        ("action=unschedule&key=s&name=n&confirmed=1", 200, "no longer scheduled"),
+        ("action=pause&key=s&group=g&for=0s", 400, "empty for no end"),
+        ("action=policy&key=s&group=g&jitter_percent=101", 400, "at most 100"),
+        ("action=defaults&prefix=s*&length=1", 400, "not a pattern"),
+        ("action=defaults&prefix=s&idle=0s", 400, "empty for never"),
+        ("action=defaults&prefix=s&idle=6m", 202, "after 6 min without"),
         (&crowded, 400, "at most 1100"),
     ] {
         console.assert_says(form, code, words);
@@ -125,4 +141,66 @@ fn what_is_confirmed_is_what_was_asked_and_is_audited_in_plain_words() {
 
     assert_eq!(console.post_as("viewer:v", "action=delete&key=s").0, 403);
     console.wait_audited("stream delete s", "denied");
+}
+
+#[test]
+fn an_entry_is_scheduled_once_and_can_be_cancelled() {
+    let mut console = Console::start();
+    let schedule = r#"action=append&key=s&once=7&due=in+3h&fields={"n":3}"#;
+    console.assert_says(schedule, 200, "Scheduled 1 entry");
+    let page = console.assert_says(schedule, 200, "Scheduled 1 entry");
+    assert_eq!(page.matches("action=unschedule").count(), 1, "{page}");
+
+    console.client.ask("XSCHEDULE s IN 3600000 NAME soon n 4");
+    console.assert_shows("stream?key=s", "soon");
+    let question = console.assert_says("action=unschedule&key=s&name=soon", 202, "never appended");
+    console.assert_says(&confirmed(&question), 200, "Cancelled");
+    console.wait_audited("scheduled cancel s soon", "OK");
+    assert!(!console.client.text("XSCHEDULED s").contains("soon"));
+    assert_eq!(console.client.text("XLEN s"), ":2");
+}
+
+#[test]
+fn a_group_shows_what_holds_it_back_and_keeps_its_controls() {
+    let mut console = Console::start();
+    let lines = [
+        "XGROUP CREATE o g 0 MKSTREAM",
+        "XGROUP SETPOLICY o g ORDERBY user MAXPENDING 2",
+        "XADD o 1-0 user ada",
+        "XADD o 2-0 user ada",
+        "XADD o 3-0 user ben",
+        "XREADGROUP GROUP g ann STREAMS o >",
+    ];
+    console.client.ask_all(lines.map(str::to_owned)).unwrap();
+    let page = console.assert_shows("group?key=o&group=g", "MAXPENDING reached");
+    assert!(page.contains("ada") && page.contains(r#"name="order_by" value="user""#), "{page}");
+    console.assert_shows("entry?key=o&id=2-0", "It waits behind entry");
+
+    console.assert_says("action=policy&key=o&group=g&ack_wait=1h", 200, "in order by user");
+    console.assert_says("action=policy&key=o&group=g&ack_wait=1h&order_by=", 202, "lose the order");
+    console.assert_says("action=pause&key=o&group=g", 200, "until somebody resumes it");
+    console.wait_audited("group pause o g", "OK");
+    let url = format!("http://{}/metrics", console.cluster.nodes[0].http());
+    let is_measured = || {
+        let (_, page) = curl(&["--user", "default:", &url]);
+        for metric in ["blocked_entries", "full", "paused"] {
+            let line = format!("weir_group_{metric}{{stream=\"o\",group=\"g\"}} 1\n");
+            anyhow::ensure!(page.contains(&line), page);
+        }
+        Ok(())
+    };
+    wait::until("the holds in the metrics", READY_WAIT, is_measured).unwrap();
+    assert!(!console.assert_says("action=resume&key=o&group=g", 200, "Saved.").contains("Paused"));
+}
+
+#[test]
+fn defaults_are_confirmed_and_audited() {
+    let console = Console::start();
+    let set = "action=defaults&prefix=chat:&length=9&idle=30d";
+    assert_eq!(console.post_as("viewer:v", set).0, 403);
+    let question = console.assert_says(set, 202, "keep 9 entries");
+    console.assert_shows("defaults", "None.");
+    console.assert_says(&confirmed(&question), 200, "30d</td>");
+    console.wait_audited("defaults set chat: entries=9 idle_ms=2592000000", "OK");
+    console.assert_says("action=delete-defaults&prefix=chat:&confirmed=1", 200, "None.");
 }

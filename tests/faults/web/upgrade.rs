@@ -40,6 +40,8 @@ fn the_console_opens_during_an_upgrade_and_is_complete_after_it() {
     wait_for_page(&cluster, "", ADVICE);
     wait_for_page(&cluster, "streams?prefix=jobs-in", "jobs-in-upgrade");
     wait_for_page(&cluster, "stream?key=jobs-in-upgrade", "77-1");
+    wait_for_page(&cluster, "defaults", "None.");
+    wait_for_page(&cluster, "scheduled?key=jobs-in-upgrade", ADVICE);
     wait_for_page(&cluster, "cluster", "3 of 3");
     assert!(!wait_for_page(&cluster, GROUP_PAGE, ADVICE).contains("77-1"));
 

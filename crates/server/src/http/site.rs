@@ -104,6 +104,10 @@ impl Site {
         guard::check_host(headers, &self.settings.hosts)
     }
 
+    pub(super) fn format(&self) -> base::Format {
+        self.backend.shards.format()
+    }
+
     pub(super) fn admit(&self, caller: Caller, headers: &HeaderMap) -> Result<Client, CallFailure> {
         if !caller.needs_password() {
             self.check_host(headers)?;

@@ -1,11 +1,12 @@
 //! Appending entries that come as JSON.
 
-use base::EntryId;
+use base::{EntryId, Feature};
 use bytes::Bytes;
+use futures::future::join_all;
 use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 use streams::Texts;
-use streams::command::{Add, Command, Producer};
+use streams::command::{Add, AddAll, Command, Producer};
 use streams::reply::Reply;
 
 use super::backend::Backend;
@@ -61,9 +62,30 @@ fn malformed(why: impl Into<String>) -> CallFailure {
     CallFailure::invalid("MALFORMED", why)
 }
 
+/// Appends entries in their order, and returns what became of each. Several are appended all or
+/// none, once the cluster's format allows that. The `producer` stands for this one request.
+pub(crate) async fn run(
+    backend: &Backend,
+    key: &Bytes,
+    entries: Vec<Texts>,
+    producer: Option<Bytes>,
+) -> Vec<Result<EntryId, CallFailure>> {
+    let count = entries.len();
+    if count < 2 || !backend.shards.format().has(Feature::AtomicAppends) {
+        return join_all(propose_each(backend, key, entries, producer.as_ref())).await;
+    }
+    let producer = producer.map(|name| Producer { name, id: Bytes::from_static(b"all") });
+    let add = AddAll { key: key.clone(), last_id: None, producer, entries };
+    match backend.write(Command::AddAll(add), None).await {
+        Ok(Reply::Ids(ids)) => ids.into_iter().map(Ok).collect(),
+        Ok(_) => vec![Err(CallFailure::unexpected_reply("an atomic append")); count],
+        Err(failure) => vec![Err(failure); count],
+    }
+}
+
 /// Proposes entries in their order, each by itself. With a `producer`, their positions are their
 /// request ids.
-pub(crate) fn propose(
+fn propose_each(
     backend: &Backend,
     key: &Bytes,
     entries: Vec<Texts>,

@@ -1,5 +1,5 @@
 //! `weir dev --sample`: the traffic of a small shop, so that the console has something to show. Some
-//! orders fail, one worker is slow, and one never finishes.
+//! orders fail, one worker is slow, one never finishes, and one handles each customer in order.
 
 use std::collections::BTreeSet;
 use std::f64::consts::TAU;
@@ -9,7 +9,8 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 use weir_client::{
-    Append, Client, ConsumerGroup, Entry, Error, Policy, Position, Retention, Verdict,
+    Append, Client, ConsumerGroup, Controls, Entry, Error, Policy, Position, Retention, Schedule,
+    Verdict, When,
 };
 
 use crate::out;
@@ -27,6 +28,10 @@ const CLICKS: Wave = Wave { mean: 12.0, period_ticks: 195.0 };
 const DECLINED_EVERY: u64 = 97;
 const RETRIED_EVERY: u64 = 151;
 const HANGING_EVERY: u64 = 400;
+
+/// One order in so many gets a scheduled email that asks for a review.
+const REVIEWED_EVERY: u64 = 50;
+const REVIEW_DELAY: Duration = Duration::from_secs(300);
 
 const DELIVERIES_MAX: u32 = 3;
 
@@ -70,6 +75,7 @@ async fn shop(addresses: Vec<String>) -> Result<(), Error> {
     let client = Client::connect(addresses)?;
     let billing = group(&client, "orders", "billing", retried("{orders}:dead")).await?;
     let shipping = group(&client, "orders", "shipping", Policy::default()).await?;
+    let loyalty = group(&client, "orders", "loyalty", by_customer()).await?;
     let analytics = group(&client, "clicks", "analytics", Policy::default()).await?;
     let mailer = group(&client, "emails", "mailer", retried("{emails}:dead")).await?;
     for stream in ["orders", "clicks", "emails"] {
@@ -79,6 +85,7 @@ async fn shop(addresses: Vec<String>) -> Result<(), Error> {
 
     let billing = billing.worker().name("billing-1").concurrency(8);
     let shipping = shipping.worker().name("shipping-1").concurrency(4);
+    let loyalty = loyalty.worker().name("loyalty-1").concurrency(8);
     let analytics = analytics.worker().name("analytics-1").concurrency(64);
     let mailer = mailer.worker().name("mailer-1").concurrency(32);
     let mut failed = BTreeSet::new();
@@ -88,6 +95,7 @@ async fn shop(addresses: Vec<String>) -> Result<(), Error> {
         produce(&client),
         billing.run(bill, never()),
         shipping.run(|_, _| work(SHIPPING_TIME), never()),
+        loyalty.run(|entry: Entry, deliveries| ready(reward(&entry, deliveries)), never()),
         analytics.run(|_, _| work(ANALYTICS_TIME), never()),
         mailer.run(|entry: Entry, _| work(mailing_time(&entry)), never()),
     )?;
@@ -113,6 +121,19 @@ fn retried(dead_letter_stream: &'static str) -> Policy {
         .ack_wait(Duration::from_secs(30))
         .backoff([Duration::from_secs(2), Duration::from_secs(5)])
         .dead_letter(DELIVERIES_MAX, dead_letter_stream)
+}
+
+fn by_customer() -> Policy {
+    Policy::default()
+        .ack_wait(Duration::from_secs(30))
+        .backoff([Duration::from_secs(5)])
+        .controls(Controls::default().order_by("customer").jitter_percent(20))
+}
+
+/// Some orders succeed only at their second delivery, and block their customers until then.
+fn reward(order: &Entry, deliveries: u64) -> Verdict {
+    let fails = deliveries == 1 && order_number(order).is_multiple_of(RETRIED_EVERY);
+    if fails { Verdict::Retry } else { Verdict::Ack }
 }
 
 async fn work(time: Duration) -> Verdict {
@@ -158,16 +179,21 @@ async fn produce(client: &Client) -> Result<(), Error> {
         ticks.tick().await;
         let orders_count = if tick == 0 { FIRST_ORDERS } else { ORDERS.count_at(tick) };
         let mut appends = Vec::new();
+        let mut reviews = Vec::new();
         for number in numbers.by_ref().take(orders_count) {
             appends.push(order(number));
             if number % 2 == 1 {
                 appends.push(email(number));
+            }
+            if number.is_multiple_of(REVIEWED_EVERY) {
+                reviews.push(review(number));
             }
         }
         let clicks = (u64::from(tick)..).map(click);
         appends.extend(clicks.take(CLICKS.count_at(tick)));
         // While a majority is down the shop loses its customers, and then goes on.
         join_all(appends.into_iter().map(|it| client.append(it))).await;
+        join_all(reviews.into_iter().map(|it| client.schedule(it))).await;
     }
     Ok(())
 }
@@ -186,8 +212,18 @@ fn order(number: u64) -> Append {
 }
 
 fn email(number: u64) -> Append {
-    let to = format!("{}@example.com", pick(&CUSTOMERS, number));
-    Append::to("emails").field("order", number.to_string()).field("to", to)
+    Append::to("emails").field("order", number.to_string()).field("to", address(number))
+}
+
+fn review(number: u64) -> Schedule {
+    Schedule::to("emails", When::In(REVIEW_DELAY))
+        .name(format!("review-{number}"))
+        .field("order", number.to_string())
+        .field("to", address(number))
+}
+
+fn address(number: u64) -> String {
+    format!("{}@example.com", pick(&CUSTOMERS, number))
 }
 
 fn click(number: u64) -> Append {

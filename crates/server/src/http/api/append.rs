@@ -5,7 +5,6 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::Response;
 use base::EntryId;
 use bytes::Bytes;
-use futures::future::join_all;
 use serde_json::json;
 
 use super::response;
@@ -37,7 +36,7 @@ pub(super) async fn run(
     let body = site.receive(body).await?;
     let Entries { all, is_list } = Entries::of_json(&body.bytes, site.settings.entry_bytes_max)?;
     let producer = idempotency_key.map(|it| producer(it, all.len()));
-    let answers = join_all(append::propose(&backend, &key, all, producer.as_ref())).await;
+    let answers = append::run(&backend, &key, all, producer).await;
     if is_list {
         return Ok(respond_to_list(&answers));
     }

@@ -2,6 +2,7 @@
 
 mod bulk;
 mod change;
+mod defaults;
 mod entries;
 mod form;
 mod group;
@@ -25,9 +26,12 @@ pub(super) async fn make(visit: &Visit<'_>) -> Result<Next, CallFailure> {
         Action::Trim => stream::trim(visit)?,
         Action::DeleteStream => stream::delete(visit)?,
         Action::DeleteEntries => entries::delete(visit)?,
+        Action::Unschedule => entries::unschedule(visit)?,
         Action::Discard => entries::discard(visit)?,
         Action::Redrive => entries::redrive(visit)?,
         Action::SetPolicy => group::set_policy(visit).await?,
+        Action::Pause => group::pause(visit)?,
+        Action::Resume => group::resume(visit)?,
         Action::Seek => group::seek(visit)?,
         Action::DeleteConsumer => group::delete_consumer(visit)?,
         Action::Requeue => group::requeue(visit)?,
@@ -38,6 +42,8 @@ pub(super) async fn make(visit: &Visit<'_>) -> Result<Next, CallFailure> {
         Action::Resend => return entries::resend(visit).await,
         Action::RedriveAll => return bulk::step(visit, Bulk::Redrive).await,
         Action::DiscardAll => return bulk::step(visit, Bulk::Discard).await,
+        Action::SetDefaults => return defaults::set(visit).await,
+        Action::DeleteDefaults => return defaults::delete(visit).await,
         Action::Drain => return node::drain(visit).await,
         Action::Undrain => return node::undrain(visit).await,
     };

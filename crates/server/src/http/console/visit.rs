@@ -1,6 +1,6 @@
 //! `Visit`: one request of a caller whom the console has admitted.
 
-use base::EntryId;
+use base::{EntryId, Feature};
 use bytes::Bytes;
 use maud::Markup;
 
@@ -28,6 +28,11 @@ impl Visit<'_> {
     pub(super) fn name(&self, param: &'static str) -> Result<Bytes, CallFailure> {
         let missing = || CallFailure::invalid("BAD_PARAMETER", format!("`{param}` is missing"));
         self.params.all(param).next().map(names::bytes).ok_or_else(missing)
+    }
+
+    /// Whether the cluster's format has a feature. Pages offer only what it has.
+    pub(super) fn has(&self, feature: Feature) -> bool {
+        self.site.format().has(feature)
     }
 
     /// An id or a time.

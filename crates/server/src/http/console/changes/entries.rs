@@ -1,10 +1,10 @@
 //! The changes of single entries and dead letters.
 
 use bytes::Bytes;
-use futures::future::join_all;
 use streams::Texts;
 use streams::command::Command;
 use streams::limits::REDRIVE_ENTRIES_MAX;
+use streams::schedule::{Naming, Schedule};
 
 use super::change::{Change, Next};
 use super::form;
@@ -20,12 +20,51 @@ use crate::service::failure::{CallFailure, Code, Outcome};
 use crate::service::limits::ITEMS_MAX;
 use crate::service::rights::Operation;
 
+/// Of the name that a scheduled entry gets: `console:` and 64 bits of a digest.
+const NAME_BYTES: usize = 24;
+
 pub(super) async fn append(visit: &Visit<'_>) -> Result<Next, CallFailure> {
     let key = visit.name("key")?;
-    let backend = appender(visit, &key)?;
     let json = visit.params.get("fields").unwrap_or_default();
+    if let Some(due) = visit.params.get("due").filter(|due| due.trim() != "now") {
+        return schedule(visit, key, json, due)?.make(visit).await;
+    }
+    let backend = appender(visit, &key)?;
     let entries = Entries::of_json(json.as_bytes(), visit.site.settings.entry_bytes_max)?;
     append_all(&backend, &key, entries.all, producer(visit, json)).await
+}
+
+fn schedule(visit: &Visit<'_>, key: Bytes, json: &str, due: &str) -> Result<Change, CallFailure> {
+    let when = units::parse_when("due", due, visit.now_ms)?;
+    let entries = Entries::of_json(json.as_bytes(), visit.site.settings.entry_bytes_max)?;
+    let Ok([fields]) = <[Texts; 1]>::try_from(entries.all) else {
+        return Err(CallFailure::invalid("MALFORMED", "schedule one entry at a time, not a list"));
+    };
+    // As a name, the producer lets a double click schedule once.
+    let name = producer(visit, &format!("{due}\n{json}"));
+    let name = name.map(|name| name.slice(..NAME_BYTES));
+    let naming = name.map_or(Naming::Made, Naming::Given);
+    Ok(Change {
+        operation: Operation::Schedule,
+        question: None,
+        back: Link::scheduled(&key),
+        command: Command::Schedule(Schedule { key, when, naming, fields }),
+        done: Done::Scheduled,
+    })
+}
+
+pub(super) fn unschedule(visit: &Visit<'_>) -> Result<Change, CallFailure> {
+    let key = visit.name("key")?;
+    let name = visit.name("name")?;
+    let question =
+        format!("Drop the scheduled entry {}? It is never appended.", names::short(&name));
+    Ok(Change {
+        operation: Operation::Unschedule,
+        question: Some(Question::new(question)),
+        back: Link::scheduled(&key),
+        command: Command::Unschedule { key, name },
+        done: Done::Unscheduled,
+    })
 }
 
 pub(super) async fn resend(visit: &Visit<'_>) -> Result<Next, CallFailure> {
@@ -65,7 +104,7 @@ async fn append_all(
     entries: Vec<Texts>,
     producer: Option<Bytes>,
 ) -> Result<Next, CallFailure> {
-    let answers = join_all(append::propose(backend, key, entries, producer.as_ref())).await;
+    let answers = append::run(backend, key, entries, producer).await;
     let failures: Vec<_> = answers.iter().filter_map(|answer| answer.as_ref().err()).collect();
     let Some(&failure) = failures.first() else {
         let tally = Tally::changed(answers.len() as u64);

@@ -3,8 +3,9 @@
 use base::EntryId;
 use bytes::Bytes;
 
-use crate::http::console::view::names;
+use crate::http::console::view::{names, units};
 use crate::http::console::visit::Visit;
+use crate::http::params;
 use crate::service::checks;
 use crate::service::failure::CallFailure;
 
@@ -20,6 +21,19 @@ pub(super) fn is_checked(visit: &Visit<'_>, param: &'static str) -> bool {
 pub(super) fn new_name(visit: &Visit<'_>, param: &'static str) -> Option<Bytes> {
     let text = visit.params.get(param)?.trim();
     (!text.is_empty()).then(|| names::bytes(text))
+}
+
+/// A length of time, if the field has one. Some mean "at once" by 0, and others "never".
+pub(super) fn span_above_zero(
+    visit: &Visit<'_>,
+    param: &'static str,
+    expected: &str,
+) -> Result<Option<u64>, CallFailure> {
+    let Some(text) = visit.params.get(param) else { return Ok(None) };
+    match units::parse_ms(param, text)? {
+        0 => Err(params::invalid(param, text, expected)),
+        ms => Ok(Some(ms)),
+    }
 }
 
 pub(super) fn selected(visit: &Visit<'_>, count_max: u64) -> Result<Vec<EntryId>, CallFailure> {

@@ -3,6 +3,7 @@
 use base::EntryId;
 use bytes::Bytes;
 use streams::command::{Command, GroupStart, Nack, NackMode};
+use streams::controls::Pause;
 use streams::policy::Policy;
 
 use super::change::{Change, Next, backend_for};
@@ -12,7 +13,7 @@ use crate::http::console::view::link::Link;
 use crate::http::console::view::routes::Done;
 use crate::http::console::view::{names, units};
 use crate::http::console::visit::Visit;
-use crate::service::checks::{StatedControls, StatedPolicy};
+use crate::service::checks::{self, StatedControls, StatedPolicy};
 use crate::service::failure::{CallFailure, Code};
 use crate::service::limits::ITEMS_MAX;
 use crate::service::rights::Operation;
@@ -42,14 +43,20 @@ pub(super) async fn create(visit: &Visit<'_>) -> Result<Next, CallFailure> {
 pub(super) async fn set_policy(visit: &Visit<'_>) -> Result<Change, CallFailure> {
     let key = visit.name("key")?;
     let group = visit.name("group")?;
-    let new = stated_policy(visit)?.checked()?;
-    let policy = (*new != Policy::default()).then(|| new.clone());
-    let command = Command::SetPolicy { key: key.clone(), group: group.clone(), policy };
-    let backend = backend_for(visit, Operation::SetPolicy, &command)?;
+    let mut new = stated_policy(visit)?.checked()?;
+    let setting = |new: &Policy| {
+        let policy = (*new != Policy::default()).then(|| Box::new(new.clone()));
+        Command::SetPolicy { key: key.clone(), group: group.clone(), policy }
+    };
+    let backend = backend_for(visit, Operation::SetPolicy, &setting(&new))?;
     let old = backend.policy(&key, &group).await?.unwrap_or_default();
+    // A form from before an upgrade has no inputs for the controls.
+    if visit.params.all("order_by").next().is_none() {
+        new.controls = old.controls.clone();
+    }
     Ok(Change {
         operation: Operation::SetPolicy,
-        command,
+        command: setting(&new),
         question: policy_question(&group, &old, &new),
         back: Link::group(&key, &group),
         done: Done::Saved,
@@ -67,7 +74,11 @@ fn stated_policy(visit: &Visit<'_>) -> Result<StatedPolicy, CallFailure> {
         deliveries_max: params.number("deliveries_max")?.unwrap_or(0),
         dead_letter_key: params.get("dead_letter_stream").map_or_else(Bytes::new, names::bytes),
         protect: form::is_checked(visit, "protect"),
-        controls: StatedControls::default(),
+        controls: StatedControls {
+            order_by: form::new_name(visit, "order_by").unwrap_or_default(),
+            pending_max: params.number("pending_max")?.unwrap_or(0),
+            jitter_percent: params.number("jitter_percent")?.unwrap_or(0),
+        },
     })
 }
 
@@ -80,9 +91,36 @@ fn policy_question(group: &[u8], old: &Policy, new: &Policy) -> Option<Question>
     if old.protect && !new.protect {
         losses.push("Retention then removes entries that the group has not handled.");
     }
+    if old.controls.order_by.is_some() && old.controls.order_by != new.controls.order_by {
+        losses.push("Entries then lose the order by their present key.");
+    }
+    if old.controls.pending_max.is_some() && new.controls.pending_max.is_none() {
+        losses.push("Pending entries then have no limit.");
+    }
     let verb = if *new == Policy::default() { "Remove" } else { "Change" };
     let text = format!("{verb} the policy of {name}? {}", losses.join(" "));
     (!losses.is_empty()).then(|| Question::new(text))
+}
+
+pub(super) fn pause(visit: &Visit<'_>) -> Result<Change, CallFailure> {
+    let ms = form::span_above_zero(visit, "for", "above 0, or empty for no end")?;
+    set_pause(visit, Operation::Pause, checks::pause(ms.unwrap_or(0))?)
+}
+
+pub(super) fn resume(visit: &Visit<'_>) -> Result<Change, CallFailure> {
+    set_pause(visit, Operation::Resume, Pause::None)
+}
+
+fn set_pause(visit: &Visit<'_>, operation: Operation, pause: Pause) -> Result<Change, CallFailure> {
+    let key = visit.name("key")?;
+    let group = visit.name("group")?;
+    Ok(Change {
+        operation,
+        question: None,
+        back: Link::group(&key, &group),
+        command: Command::Pause { key, group, pause },
+        done: Done::Saved,
+    })
 }
 
 pub(super) fn seek(visit: &Visit<'_>) -> Result<Change, CallFailure> {

@@ -67,6 +67,11 @@ pub(super) fn sentence(params: &Params) -> Option<String> {
         Done::Deleted if count == 0 => "The stream was already gone.".to_owned(),
         Done::Deleted => "Deleted.".to_owned(),
         Done::Appended => format!("Appended {entries}."),
+        Done::Scheduled => format!("Scheduled {entries}."),
+        Done::Unscheduled if count == 0 => {
+            "The entry was no longer scheduled: it has been appended or cancelled.".to_owned()
+        }
+        Done::Unscheduled => "Cancelled the scheduled entry.".to_owned(),
         Done::Removed if count == 0 => "There was no such entry to remove.".to_owned(),
         Done::Removed => format!("Removed {entries}."),
         Done::Requeued | Done::Acknowledged if count == 0 => {

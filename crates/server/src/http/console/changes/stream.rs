@@ -64,7 +64,7 @@ pub(super) fn set_retention(visit: &Visit<'_>) -> Result<Change, CallFailure> {
     })
 }
 
-fn retention(params: &Params) -> Result<Retention, CallFailure> {
+pub(super) fn retention(params: &Params) -> Result<Retention, CallFailure> {
     let age_ms = params.get("age").map(|text| units::parse_ms("age", text)).transpose()?;
     let bytes = params.get("size").map(|text| units::parse_bytes("size", text)).transpose()?;
     let entries = params.number("length")?;
@@ -131,8 +131,10 @@ fn exact(keep: Keep) -> Trim {
 pub(super) fn delete(visit: &Visit<'_>) -> Result<Change, CallFailure> {
     let key = visit.name("key")?;
     let name = names::short(&key);
-    let question =
-        format!("Delete {name}, with all its entries and groups? Only a backup brings it back.");
+    let question = format!(
+        "Delete {name}, with its groups and all its entries, scheduled ones too? Only a backup \
+         brings it back."
+    );
     Ok(Change {
         operation: Operation::DeleteStream,
         command: Command::Remove { keys: vec![key] },

@@ -8,6 +8,7 @@ use streams::reply::GroupStatus;
 use streams::{ReadStory, Texts};
 
 use super::group::lag;
+use super::holds::{self, Blocked};
 use crate::http::console::scan::scan;
 use crate::http::console::view::layout::Page;
 use crate::http::console::view::link::Link;
@@ -22,6 +23,9 @@ use crate::service::rights::{self, Operation};
 /// The groups that the page asks. Each may take a search of its dead letters.
 const GROUPS_MAX: u64 = 10;
 
+/// The blocking keys of a group among which the page looks for that of the entry.
+const BLOCKING_KEYS_MAX: u64 = 100;
+
 /// A longer reason is shown in part.
 const REASON_BYTES_MAX: usize = 4 << 10;
 
@@ -32,13 +36,16 @@ struct Subject<'a> {
     visit: &'a Visit<'a>,
     key: Bytes,
     id: EntryId,
+    /// `None` if it doesn't exist, or the visitor may not read it.
+    entry: Option<Texts>,
 }
 
 pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
     let key = visit.name("key")?;
     let id = visit.selected()?[0];
     let found = read(visit, &key, id).await;
-    let subject = Subject { visit, key, id };
+    let entry = found.clone().ok().flatten();
+    let subject = Subject { visit, key, id, entry };
     match found {
         Ok(Some(entry)) => match ReadStory::of(&entry) {
             Some(story) => Ok(subject.dead_letter_page(&story)),
@@ -161,7 +168,7 @@ impl Subject<'_> {
         })
     }
 
-    /// Says whether the entry is pending in a group, not delivered yet, given up or done.
+    /// Says whether the entry is pending in a group, not delivered yet, blocked, given up or done.
     async fn fate_in(&self, group: &GroupStatus) -> Result<Markup, CallFailure> {
         let backend = self.visit.client.doing(Operation::ListPending)?;
         let pending = backend.pending(&self.key, &group.info.name, self.id, 1).await?;
@@ -174,12 +181,25 @@ impl Subject<'_> {
             return Ok(not_delivered(group));
         }
         let name = &group.info.name;
-        let blocked_count = backend.holds(&self.key, name, 0).await?.blocked_count;
+        let may_be_blocked = match self.blocked_in(group).await? {
+            Blocked::Behind(pending) => return Ok(blocked(&self.key, pending)),
+            Blocked::Perhaps => true,
+            Blocked::No => false,
+        };
         let dead_letter = group.policy.as_ref().and_then(|it| it.dead_letter.as_ref());
         match dead_letter.filter(|_| group.dead_letters_count > 0) {
-            Some(dead_letter) => self.given_up_or_done(name, &dead_letter.key, blocked_count).await,
-            None => Ok(done(blocked_count)),
+            Some(dead) => self.given_up_or_done(name, &dead.key, may_be_blocked).await,
+            None => Ok(done(may_be_blocked)),
         }
+    }
+
+    async fn blocked_in(&self, group: &GroupStatus) -> Result<Blocked, CallFailure> {
+        let holds = holds::read(self.visit, &self.key, &group.info.name, BLOCKING_KEYS_MAX).await?;
+        Ok(match holds::order_field(group).zip(self.entry.as_ref()) {
+            Some((field, entry)) => holds::blocked(&holds, field, self.id, entry),
+            None if holds.blocked_count == 0 => Blocked::No,
+            None => Blocked::Perhaps,
+        })
     }
 
     /// Searches a group's dead letters for the entry.
@@ -187,12 +207,12 @@ impl Subject<'_> {
         &self,
         group: &Bytes,
         dead_letter_key: &Bytes,
-        blocked_count: u64,
+        may_be_blocked: bool,
     ) -> Result<Markup, CallFailure> {
         let search = Link::dead_letters(dead_letter_key).with("q", format!("weir-id={}", self.id));
         let unknown = html! {
             "It is not pending: acknowledged, "
-            @if blocked_count > 0 { "blocked, " }
+            @if may_be_blocked { "blocked, " }
             "or " a href=(search) { "a dead letter" } "."
         };
         if !self.visit.client.may_use(Operation::RangeBack, dead_letter_key) {
@@ -207,7 +227,7 @@ impl Subject<'_> {
         Ok(match (scanned.found.first(), scanned.next) {
             (Some((letter, _)), _) => given_up(&Link::entry(dead_letter_key, letter)),
             (None, Some(_)) => unknown,
-            (None, None) => done(blocked_count),
+            (None, None) => done(may_be_blocked),
         })
     }
 }
@@ -220,13 +240,21 @@ fn not_delivered(group: &GroupStatus) -> Markup {
     }
 }
 
+fn blocked(key: &[u8], pending: EntryId) -> Markup {
+    html! {
+        span.tag.warn { "blocked" } " It waits behind entry "
+        a.name href=(Link::entry(key, pending)) { (pending) }
+        ", which has the same key and is pending."
+    }
+}
+
 fn given_up(letter: &Link) -> Markup {
     html! { span.tag.bad { "given up" } " " a href=(letter) { "Read its story" } "." }
 }
 
 /// An entry that the group has passed, and that is neither pending nor a dead letter.
-fn done(blocked_count: u64) -> Markup {
-    if blocked_count > 0 {
+fn done(may_be_blocked: bool) -> Markup {
+    if may_be_blocked {
         return html! { "It is not pending: acknowledged, or blocked behind an entry of its key." };
     }
     html! { span.tag.good { "done" } " It was acknowledged, or the group has passed over it." }

@@ -3,12 +3,14 @@
 use std::cmp::{Ordering, Reverse};
 use std::time::Duration;
 
-use base::EntryId;
+use base::{EntryId, Feature};
 use bytes::Bytes;
 use maud::{Markup, html};
+use streams::controls::{Controls, Holds, Pause};
 use streams::limits::DELIVERIES_MAX;
 use streams::reply::{ConsumerInfo, GroupStatus, PendingStatus};
 
+use super::holds;
 use crate::http::console::history::Aged;
 use crate::http::console::view::chart::chart;
 use crate::http::console::view::form::{self, Input};
@@ -23,6 +25,7 @@ use crate::service::rights::Operation;
 
 const PAGE_ENTRIES: usize = 50;
 const CONSUMERS_MAX: usize = 50;
+const BLOCKING_KEYS_MAX: u64 = 10;
 
 /// A shorter trend is mostly noise.
 const TREND_MIN: Duration = Duration::from_secs(3);
@@ -47,22 +50,26 @@ struct Subject<'a> {
     key: Bytes,
     name: Bytes,
     status: GroupStatus,
+    holds: Holds,
 }
 
 pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
     let key = visit.name("key")?;
     let name = visit.name("group")?;
     let status = visit.client.doing(Operation::ListGroups)?.group(&key, &name).await?;
-    let group = Subject { visit, key, name, status };
+    let holds = holds::read(visit, &key, &name, BLOCKING_KEYS_MAX).await?;
+    let group = Subject { visit, key, name, status, holds };
     let (consumers, pending) = tokio::join!(group.consumers(), group.pending());
     let body = html! {
         (group.actions())
         p.muted #policy { "Policy: " (sentences::policy(group.status.policy.as_ref())) }
+        (holds::notices(&group.status, &group.holds))
         (group.figures())
         div.columns #lists {
             (parts::card("trend", "Trend of the lag", group.trend()))
             (parts::card("consumers", "Consumers", or_reason(consumers)?))
         }
+        (holds::card(visit, &group.key, &group.status, &group.holds))
         (parts::card("pending", "Pending entries", or_reason(pending)?))
     };
     let page = Page::new(View::Streams, names::short(&group.name), body);
@@ -96,6 +103,19 @@ fn outlook(trend: &Aged<u64>) -> String {
     }
 }
 
+fn controls_inputs(controls: &Controls) -> Markup {
+    let order_by = controls.order_by.as_deref().map(names::text);
+    let pending_max = controls.pending_max;
+    let jitter = Some(controls.jitter_percent).filter(|percent| *percent > 0);
+    html! {
+        (Input::new("Jitter in percent", "jitter_percent").value(jitter).example("none, or 20"))
+        (Input::new("In order by the field", "order_by")
+            .value(order_by)
+            .example("none, or customer"))
+        (Input::new("Pending at most", "pending_max").value(pending_max).example("no limit"))
+    }
+}
+
 impl Subject<'_> {
     fn may(&self, operation: Operation) -> bool {
         self.visit.client.may_use(operation, &self.key)
@@ -106,12 +126,16 @@ impl Subject<'_> {
     }
 
     fn figures(&self) -> Markup {
-        parts::figures(&[
+        let mut figures = vec![
             ("Lag", units::count(lag(&self.status))),
             ("Pending", units::count(self.status.info.pending_count)),
-            ("Dead letters", units::count(self.status.dead_letters_count)),
-            ("Removed unhandled", units::count(self.status.lost_count)),
-        ])
+        ];
+        if holds::order_field(&self.status).is_some() {
+            figures.push(("Blocked", units::count(self.holds.blocked_count)));
+        }
+        figures.push(("Dead letters", units::count(self.status.dead_letters_count)));
+        figures.push(("Removed unhandled", units::count(self.status.lost_count)));
+        parts::figures(&figures)
     }
 
     fn trend(&self) -> Markup {
@@ -130,6 +154,7 @@ impl Subject<'_> {
         html! {
             div.actions #actions {
                 @if self.may(Operation::SetPolicy) { (self.policy_form()) }
+                @if self.visit.has(Feature::Controls) { (self.pause_or_resume()) }
                 @if self.may(Operation::SeekGroup) { (self.seek_form()) }
                 @if let Some(link) = dead_letters { (parts::link_button(&link, "Dead letters")) }
             }
@@ -153,10 +178,24 @@ impl Subject<'_> {
             (Input::new("Dead-letter stream", "dead_letter_stream")
                 .value(dead_letter_key)
                 .example(key_example))
+            @if self.visit.has(Feature::Controls) { (controls_inputs(&policy.controls)) }
             (form::checkbox(protection, "protect", policy.protect))
             small.muted { "With all of this empty, the group has no policy." }
         };
         form::folded("Edit the policy", &self.to(Action::SetPolicy), "Save", inputs)
+    }
+
+    fn pause_or_resume(&self) -> Markup {
+        let is_paused = self.holds.pause != Pause::None;
+        let length = Input::new("For", "for").example("until resumed, or 15m");
+        html! {
+            @if is_paused && self.may(Operation::Resume) {
+                (form::button(&self.to(Action::Resume), "Resume"))
+            }
+            @if !is_paused && self.may(Operation::Pause) {
+                (form::folded("Pause", &self.to(Action::Pause), "Pause", length))
+            }
+        }
     }
 
     fn seek_form(&self) -> Markup {

@@ -1,6 +1,6 @@
 //! One stream: its figures, its groups, and its entries in either direction.
 
-use base::EntryId;
+use base::{EntryId, Feature};
 use bytes::Bytes;
 use maud::{Markup, html};
 use streams::Texts;
@@ -8,6 +8,7 @@ use streams::policy::Retention;
 use streams::reply::{GroupStatus, StreamStatus};
 
 use super::group::lag;
+use super::scheduled;
 use crate::http::console::scan::{Scanned, scan};
 use crate::http::console::view::form::{self, Input};
 use crate::http::console::view::layout::Page;
@@ -49,12 +50,17 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
         true => Some(visit.client.doing(Operation::ListStreams)?.stream(&key).await?),
         false => None,
     };
-    let (figures, groups, entries) =
-        tokio::join!(figures(visit, status.as_ref()), groups(visit, &key), entries(visit, &key));
+    let (figures, groups, scheduled, entries) = tokio::join!(
+        figures(visit, status.as_ref()),
+        groups(visit, &key),
+        scheduled::card(visit, &key),
+        entries(visit, &key),
+    );
     let body = html! {
         (actions(visit, &key, status.map(|it| it.retention)))
         (figures)
         (parts::card("groups", "Consumer groups", or_reason(groups)?))
+        (scheduled?)
         (search(visit, &key))
         (parts::card("entries", "Entries", or_reason(entries)?))
     };
@@ -95,7 +101,7 @@ fn actions(visit: &Visit<'_>, key: &Bytes, retention: Option<Retention>) -> Mark
     let delete = Link::change(Action::DeleteStream, key);
     html! {
         div.actions #actions {
-            @if may(Operation::Append) { (append_form(key)) }
+            @if may(Operation::Append) { (append_form(visit, key)) }
             @if may(Operation::CreateGroup) { (group_form(key)) }
             @if let Some(retention) = retention { (retention_form(key, retention)) }
             @if may(Operation::Trim) { (trim_form(key)) }
@@ -105,13 +111,19 @@ fn actions(visit: &Visit<'_>, key: &Bytes, retention: Option<Retention>) -> Mark
     }
 }
 
-fn append_form(key: &[u8]) -> Markup {
+fn append_form(visit: &Visit<'_>, key: &[u8]) -> Markup {
+    let may_schedule =
+        visit.has(Feature::Schedules) && visit.client.may_use(Operation::Schedule, key);
     let example = r#"{"item": 7}"#;
     let inputs = html! {
         label {
             span.label { "Fields as JSON" }
             textarea name="fields" rows="4" required spellcheck="false" placeholder=(example) {}
         }
+        @if visit.has(Feature::AtomicAppends) {
+            small.muted { "A list of objects is appended atomically: all or none." }
+        }
+        @if may_schedule { (Input::new("When", "due").example("now, in 15m, or a UTC time")) }
     };
     form::folded("Append", &once(Link::change(Action::Append, key)), "Append", inputs)
 }
@@ -125,14 +137,18 @@ fn group_form(key: &[u8]) -> Markup {
 }
 
 fn retention_form(key: &[u8], retention: Retention) -> Markup {
+    let target = Link::change(Action::SetRetention, key);
+    form::folded("Retention", &target, "Set", retention_inputs(retention))
+}
+
+pub(super) fn retention_inputs(retention: Retention) -> Markup {
     let age = retention.age_ms.map(units::exact_span);
     let size = retention.bytes.map(units::exact_size);
-    let inputs = html! {
+    html! {
         (Input::new("Age", "age").value(age).example("no limit, or 7d"))
         (Input::new("Size", "size").value(size).example("no limit, or 10 GiB"))
         (Input::new("Entries", "length").value(retention.entries).example("no limit"))
-    };
-    form::folded("Retention", &Link::change(Action::SetRetention, key), "Set", inputs)
+    }
 }
 
 fn trim_form(key: &[u8]) -> Markup {

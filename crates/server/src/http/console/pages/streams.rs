@@ -1,6 +1,6 @@
 //! The list of streams.
 
-use base::EntryId;
+use base::{EntryId, Feature};
 use futures::{StreamExt, stream};
 use maud::{Markup, html};
 use streams::reply::StreamStatus;
@@ -48,8 +48,13 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
         parts::empty("There is no stream yet. The first entry creates one:", Some(command))
     };
     let search = Input::new("Name begins with", "prefix").value(prefix).example("orders");
+    let has_defaults =
+        visit.has(Feature::Defaults) && visit.client.may(Operation::ListDefaults, []);
     let body = html! {
-        div.actions #actions { (new_stream(visit)) }
+        div.actions #actions {
+            (new_stream(visit))
+            @if has_defaults { (parts::link_button(&Link::to(View::Defaults), "Defaults")) }
+        }
         (form::search(&Link::to(View::Streams), search))
         section.card #list aria-label="Streams" { (list) }
         (pager(visit, page.next.as_deref()))

@@ -41,6 +41,10 @@ impl Link {
         Self::to(View::Entry).name("key", key).with("id", id)
     }
 
+    pub(crate) fn scheduled(key: &[u8]) -> Self {
+        Self::to(View::Scheduled).name("key", key)
+    }
+
     pub(crate) fn dead_letters(key: &[u8]) -> Self {
         Self::to(View::DeadLetters).name("key", key)
     }

@@ -33,6 +33,8 @@ worded! {
         Streams = "streams",
         Stream = "stream",
         Entry = "entry",
+        Scheduled = "scheduled",
+        Defaults = "defaults",
         Group = "group",
         DeadLetters = "dead-letters",
         Cluster = "cluster",
@@ -59,7 +61,9 @@ worded! {
         SetRetention = "retention",
         Trim = "trim",
         DeleteStream = "delete",
+        /// Schedules the entry, if the form has a time.
         Append = "append",
+        Unschedule = "unschedule",
         /// Appends a copy of an entry.
         Resend = "resend",
         DeleteEntries = "remove",
@@ -70,10 +74,14 @@ worded! {
         DiscardAll = "discard-all",
         CreateGroup = "create-group",
         SetPolicy = "policy",
+        Pause = "pause",
+        Resume = "resume",
         Seek = "seek",
         DeleteConsumer = "dismiss",
         Requeue = "requeue",
         Acknowledge = "acknowledge",
+        SetDefaults = "defaults",
+        DeleteDefaults = "delete-defaults",
         Drain = "drain",
         Undrain = "undrain",
     }
@@ -83,6 +91,8 @@ worded! {
     /// What the change that has led to a page has done.
     Done {
         Appended = "appended",
+        Scheduled = "scheduled",
+        Unscheduled = "unscheduled",
         Removed = "removed",
         Requeued = "requeued",
         Acknowledged = "acknowledged",

@@ -2,6 +2,7 @@
 
 use maud::{Markup, html};
 use streams::ReadStory;
+use streams::controls::Controls;
 use streams::limits::DELIVERIES_MAX;
 use streams::policy::{Due, Fate, Policy, Retention};
 use streams::reply::{GroupStatus, PendingStatus};
@@ -73,9 +74,10 @@ pub(crate) fn story(story: &ReadStory) -> Markup {
 }
 
 pub(crate) fn policy(policy: Option<&Policy>) -> String {
-    let Some(Policy { ack_wait_ms, backoff_ms, dead_letter, protect, controls: _ }) = policy else {
+    let Some(Policy { ack_wait_ms, backoff_ms, dead_letter, protect, controls }) = policy else {
         return "none; as in Redis, nothing is delivered again by itself".to_owned();
     };
+    let Controls { order_by, pending_max, jitter_percent } = controls;
     let mut rules = vec![match ack_wait_ms {
         Some(ms) => format!("ack wait {}", units::exact_span(*ms)),
         None => "no ack wait".to_owned(),
@@ -83,11 +85,20 @@ pub(crate) fn policy(policy: Option<&Policy>) -> String {
     if !backoff_ms.is_empty() {
         rules.push(format!("back-off {}", units::exact_spans(backoff_ms)));
     }
+    if *jitter_percent > 0 {
+        rules.push(format!("jitter {jitter_percent}%"));
+    }
     if let Some(dead_letter) = dead_letter {
         rules.push(format!("at most {}", deliveries_text(dead_letter.deliveries_max)));
     }
     if *protect {
         rules.push("protected from retention".to_owned());
+    }
+    if let Some(field) = order_by {
+        rules.push(format!("in order by {}", names::short(field)));
+    }
+    if let Some(count) = pending_max {
+        rules.push(format!("at most {} pending", units::count(*count)));
     }
     rules.join(" · ")
 }
@@ -169,7 +180,7 @@ mod tests {
             backoff_ms: vec![5000],
             dead_letter,
             protect: false,
-            controls: Default::default(),
+            controls: Controls::default(),
         };
         let mut state = group_with(policy);
         ann_fetches(&mut state, at(1));

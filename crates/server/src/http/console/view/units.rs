@@ -4,6 +4,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use base::EntryId;
 use bytesize::ByteSize;
+use streams::schedule::When;
 
 use crate::http::params::{self, invalid};
 use crate::service::failure::CallFailure;
@@ -132,6 +133,23 @@ pub(crate) fn parse_place(what: &str, text: &str, now_ms: u64) -> Result<EntryId
     Ok(EntryId::new(now_ms.saturating_sub(ago_ms), 0))
 }
 
+/// A time in UTC that has yet to come, or a length of time from now.
+pub(crate) fn parse_when(what: &str, text: &str, now_ms: u64) -> Result<When, CallFailure> {
+    let text = text.trim();
+    match parse_date_ms(text) {
+        // Most likely a local time, or a date whose time was forgotten.
+        Some(ms) if ms < now_ms => {
+            Err(invalid(what, text, &format!("later than {} UTC", time(now_ms))))
+        }
+        Some(ms) => Ok(When::AtMs(ms)),
+        None => {
+            let expected = "a time in UTC such as 2026-01-31 12:00, or in 15m";
+            let delay_ms = parse_ms(what, text.trim_start_matches("in"));
+            delay_ms.map(When::InMs).map_err(|_| invalid(what, text, expected))
+        }
+    }
+}
+
 /// A date in UTC. Its seconds, or its whole time, may be left out.
 fn parse_date_ms(text: &str) -> Option<u64> {
     let parse_with = |rest| humantime::parse_rfc3339_weak(&format!("{text}{rest}")).ok();
@@ -158,6 +176,17 @@ mod tests {
     fn a_tiny_time_does_not_become_no_limit() {
         assert!(parse_ms("age", "500us").unwrap_err().message().contains("at least 1ms"));
         assert_eq!(parse_ms("age", "0s"), Ok(0));
+    }
+
+    #[test]
+    fn a_due_time_is_a_delay_or_a_time_that_has_yet_to_come() {
+        let when = |text| parse_when("due", text, 1_000_000).ok();
+        assert_eq!(when(" in 15m"), Some(When::InMs(900_000)));
+        assert_eq!(when("2h"), Some(When::InMs(7_200_000)));
+        assert_eq!(when("1970-01-02"), Some(When::AtMs(86_400_000)));
+        for slip in ["1970-01-01 00:01", "15", "15m ago"] {
+            assert_eq!(when(slip), None, "{slip}");
+        }
     }
 
     #[test]
