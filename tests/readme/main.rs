@@ -4,6 +4,7 @@
 #![expect(clippy::unwrap_used, reason = "a test ends at what it did not expect")]
 
 mod dependents;
+mod examples;
 mod outage;
 mod queue;
 
