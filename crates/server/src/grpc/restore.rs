@@ -1,6 +1,7 @@
 //! The method that restores keys, settings, defaults and users. Keys go through the shards' logs like
 //! any write, so the cluster may have other nodes and shards than the one of the backup.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use futures::future::try_join_all;
@@ -98,8 +99,7 @@ impl ClusterData {
         if !data.defaults.is_empty() {
             backend.permit.check(Operation::SetDefaults, [])?;
         }
-        let defaults = data.defaults.iter().map(|it| defaults::restored(&it.name, &it.value));
-        let defaults = defaults.collect::<Option<_>>().ok_or_else(|| {
+        let defaults = changes_of(&data.defaults).ok_or_else(|| {
             CallFailure::invalid("NOT_RESTORABLE", "the backup has defaults that are not valid")
         })?;
         Ok(Self { settings, defaults, users: data.users })
@@ -126,5 +126,33 @@ impl ClusterData {
             Err(failure) if has_changed => Err(failure.after_changes()),
             Err(failure) => Err(failure),
         }
+    }
+}
+
+/// The changes that restore defaults, in the order in which to make them; `None` if one is invalid.
+/// Each takes effect at once, so a longer prefix goes first: until it is there, a shorter one would
+/// remove what the longer one keeps.
+fn changes_of(defaults: &[v1::Part]) -> Option<Vec<DefaultsChange>> {
+    let changes = defaults.iter().map(|it| defaults::restored(&it.name, &it.value));
+    let mut changes: Vec<_> = changes.collect::<Option<_>>()?;
+    changes.sort_by_key(|change| Reverse(change.prefix().len()));
+    Some(changes)
+}
+
+#[cfg(test)]
+mod tests {
+    use topology::PrefixLimits;
+
+    use super::*;
+
+    #[test]
+    fn a_prefix_is_restored_before_the_shorter_ones_from_which_it_exempts() {
+        let part = |prefix: &'static str| v1::Part {
+            name: prefix.into(),
+            value: PrefixLimits::default().encode().into(),
+        };
+        let changes = changes_of(&["chat:", "chat:vip", "chat:vip:1"].map(part)).unwrap();
+        let prefixes: Vec<_> = changes.iter().map(|change| change.prefix().clone()).collect();
+        assert_eq!(prefixes, ["chat:vip:1", "chat:vip", "chat:"]);
     }
 }
