@@ -240,7 +240,7 @@ fn every_weir_command_in_the_documents_exists() {
         let text = std::fs::read_to_string(&path).unwrap();
         for words in commands_in(&text) {
             let is_name = |word: &&&str| word.chars().all(|char| char.is_ascii_lowercase());
-            let mut asked: Vec<&str> = words.iter().take_while(is_name).take(2).copied().collect();
+            let mut asked: Vec<&str> = words.iter().take_while(is_name).take(3).copied().collect();
             asked.push("--help");
             let output = run(&asked).unwrap();
             let help = String::from_utf8_lossy(&output.stdout);
