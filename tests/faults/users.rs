@@ -177,6 +177,16 @@ fn a_change_reaches_what_connections_have_begun() {
 }
 
 #[test]
+fn defaults_are_no_way_to_delete_the_streams_of_others() {
+    let cluster = Cluster::start(&Options::one_node()).unwrap();
+    cluster.client(0).ask("ACL SETUSER u on >secret +@all ~own*");
+    let mut client = log_in(&cluster, 0, "u");
+    for request in ["XDEFAULTS SET other IDLE-MS 60000", "XDEFAULTS DEL other"] {
+        assert!(client.text(request).starts_with("-NOPERM"), "{request}");
+    }
+}
+
+#[test]
 fn dead_letters_are_no_way_into_the_streams_of_others() {
     let cluster = Cluster::start(&Options::one_node()).unwrap();
     cluster.client(0).ask("ACL SETUSER u on >secret +@all ~{s}own* %W~{s}unread");

@@ -17,7 +17,7 @@ use super::users;
 use crate::access::{Access, ChangeError, audit};
 use crate::service::backend::Backend;
 use crate::service::failure::{CallFailure, Code};
-use crate::service::rights::Operation;
+use crate::service::rights::{self, Operation};
 
 /// What a request does, for the audit log; `None` if it only continues a key.
 pub(super) fn action(request: &v1::RestoreRequest) -> Option<String> {
@@ -97,7 +97,7 @@ impl ClusterData {
             ));
         }
         if !data.defaults.is_empty() {
-            backend.permit.check(Operation::SetDefaults, [])?;
+            backend.permit.check(Operation::SetDefaults, [rights::of_defaults()])?;
         }
         let defaults = changes_of(&data.defaults).ok_or_else(|| {
             CallFailure::invalid("NOT_RESTORABLE", "the backup has defaults that are not valid")

@@ -135,7 +135,8 @@ pub(crate) fn demands(operation: Operation, step: Step<'_>) -> Demands<'_> {
         Step::Write(command) => {
             beyond_keys(Demands::of(operation, command.keys().map(used)), command)
         }
-        Step::ChangeNodes(_) | Step::ChangeDefaults(_) => Demands::of(operation, []),
+        Step::ChangeNodes(_) => Demands::of(operation, []),
+        Step::ChangeDefaults(_) => Demands::of(operation, [of_defaults()]),
     }
 }
 
@@ -238,6 +239,11 @@ pub(crate) fn of_policy<'a>(
 /// return to, and a client can write any: only a redrive for one `origin` is confined to that.
 pub(crate) fn of_redrive(origin: Option<&Bytes>) -> Object<'_> {
     origin.map_or(Object::AllKeys(Permission::WRITE), written)
+}
+
+/// What a change of defaults affects. A prefix can stand for any streams, and have them deleted.
+pub(crate) fn of_defaults() -> Object<'static> {
+    Object::AllKeys(Permission::WRITE)
 }
 
 fn written(key: &Bytes) -> Object<'_> {

@@ -41,6 +41,7 @@ pub(crate) fn check(user: &User, spec: &Spec, args: Args<'_>) -> Result<(), Deni
         "ssubscribe" => objects.extend(subscriptions(ChannelKind::Sharded, arguments)),
         "psubscribe" => objects.extend(subscriptions(ChannelKind::Pattern, arguments)),
         "xgroup|redrive" => objects.push(rights::of_redrive(None)),
+        "xdefaults|set" | "xdefaults|del" => objects.push(rights::of_defaults()),
         _ if let Some(policy) = &policy => objects.extend(rights::of_policy(&args[2], policy)),
         _ => {}
     }
