@@ -55,7 +55,7 @@ fn a_script_does_what_its_commands_do_whether_or_not_its_streams_are_evicted() {
     }
     plain.apply(NOW, &command("xadd t 1-0 f v"));
     let mut evicted = plain.clone();
-    evicted.evict();
+    evicted.evict_streams();
     assert_eq!(evicted.state.evicted_count(), 2);
 
     let applied = run(
