@@ -61,9 +61,9 @@ pub const TRANSACTION_REPLY_BYTES_MAX: u64 = READ_BYTES_MAX;
 /// a checkpoint has them. Of the first stream copied, only the blocks count against this limit.
 pub const COPY_BYTES_MAX: u64 = 64 << 20;
 
-/// What the scripts of one command may cost, a whole transaction included: the blocks that their
-/// calls read, the bytes that they handle, and their steps. The call or script that crosses the
-/// limit is still completed.
+/// What the scripts of one command may cost, a whole transaction included: the blocks of the
+/// entries that their calls return, the bytes that they handle, and their steps. The call or script
+/// that crosses the limit is still completed.
 pub const SCRIPTS_BYTES_MAX: u64 = 64 << 20;
 
 /// What a step of a script costs. A transaction then takes as long as some 30 scripts that each use

@@ -54,14 +54,10 @@ impl State {
         Ok(applied)
     }
 
-    /// The bytes that the last command copied; a transaction counts as one command.
-    pub fn copied_bytes(&self) -> u64 {
-        self.copied_bytes
-    }
-
-    /// What the scripts of the last command have cost, in bytes.
-    pub fn script_bytes(&self) -> u64 {
-        self.script_bytes
+    /// What the copies and scripts of the last command have cost, in bytes; a transaction counts as
+    /// one command. No checkpoint has this number, so it must not count for a later command.
+    pub fn take_cost_bytes(&mut self) -> u64 {
+        std::mem::take(&mut self.copied_bytes) + std::mem::take(&mut self.script_bytes)
     }
 
     /// Answers a query, as of the greater of the shard clock and `stamp`. If streams may be

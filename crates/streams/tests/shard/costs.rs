@@ -443,7 +443,7 @@ fn the_copies_of_a_transaction_count_together() {
     let refused = || Reply::Refused(Refusal::TooBigToCopy);
     let done = || Reply::Count(1);
     assert_eq!(reply, Reply::Transaction(vec![done(), done(), done(), refused(), refused()]));
-    assert!(shard.state.copied_bytes() > 60 << 20);
+    assert!(shard.state.take_cost_bytes() > 60 << 20);
     assert_eq!(
         shard.apply(STAMP, &copy(b'f')),
         Reply::Count(1),
@@ -459,7 +459,7 @@ fn pending_entries_count_as_copied_bytes() {
     shard.apply(STAMP, &Command::Trim { key: key(), trim: trim(0, false) });
     let copy = Command::Copy { key: key(), to: Bytes::from_static(b"t"), replace: false };
     assert_eq!(shard.apply(STAMP, &copy), Reply::Count(1));
-    assert!(shard.state.copied_bytes() > 100_000);
+    assert!(shard.state.take_cost_bytes() > 100_000);
 }
 
 /// An entry of a megabyte of empty fields takes thirty times as much memory in a reply.

@@ -84,6 +84,16 @@ fn a_script_that_was_admitted_to_a_full_disk_adds_nothing() {
     assert_eq!(shard.state.keys_count(), 0);
 }
 
+/// A command that was meant for the shard before a split is refused without being applied. If it
+/// were charged for an earlier one, a replica that has just restarted would end its run elsewhere.
+#[test]
+fn the_cost_of_a_script_is_charged_to_no_later_command() {
+    let mut shard = Stored::default();
+    run(&mut shard, script("redis.call('line', 'xadd s * f v')"));
+    assert!(shard.state.take_cost_bytes() > 0);
+    assert_eq!(shard.state.take_cost_bytes(), 0);
+}
+
 #[test]
 fn a_program_that_does_not_decode_is_refused_and_stops_no_replica() {
     let damaged = Script { program: Bytes::from_static(&[0xff; 9]), ..script("return 1") };

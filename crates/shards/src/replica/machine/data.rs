@@ -295,7 +295,7 @@ impl Data {
             let reply = match self.state.admit(&run.origin, sequence, run.lowest_unanswered) {
                 Admit::Apply => {
                     let reply = self.apply_new(run, sequence, stamp, command, events)?;
-                    cost_bytes += self.state.copied_bytes() + self.state.script_bytes();
+                    cost_bytes += self.state.take_cost_bytes();
                     reply
                 }
                 // No caller waits for the reply any more.
