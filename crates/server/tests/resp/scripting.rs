@@ -81,3 +81,11 @@ async fn a_hash_in_a_transaction_counts_with_the_size_of_its_program() {
     assert!(last.starts_with("-ERR the transaction is too large"), "{last}");
     assert!(client.call("EXEC").await.starts_with("-EXECABORT"));
 }
+
+#[tokio::test]
+async fn no_status_or_error_of_a_script_begins_another_reply() {
+    let server = TestServer::open();
+    let mut client = server.client().await;
+    let echo = load(&mut client, "return {{ok = ARGV[1]}, {err = ARGV[1]}}").await;
+    assert_eq!(client.call(&format!("EVALSHA {echo} 0 A\r\n:1")).await, "*2[+A  :1, -A  :1]");
+}
