@@ -57,7 +57,12 @@ impl State {
     /// What the copies and scripts of the last command have cost, in bytes; a transaction counts as
     /// one command. No checkpoint has this number, so it must not count for a later command.
     pub fn take_cost_bytes(&mut self) -> u64 {
-        std::mem::take(&mut self.copied_bytes) + std::mem::take(&mut self.script_bytes)
+        let cost_bytes = self.copied_bytes + std::mem::take(&mut self.script_bytes);
+        // Programs with the lenient rules keep the cost of a copy, and all replicas must do the same.
+        if self.rules.are_strict() {
+            self.copied_bytes = 0;
+        }
+        cost_bytes
     }
 
     /// Answers a query, as of the greater of the shard clock and `stamp`. If streams may be
