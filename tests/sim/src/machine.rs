@@ -85,7 +85,7 @@ impl Machine {
         let pace =
             move || Duration::from_micros(entropy.below(pace_us.load(Ordering::Relaxed) + 1));
         let world = Environment {
-            dialect: Some(&server::resp::RedisDialect),
+            dialect: Some(&resp::RedisDialect),
             threads: Vec::new(),
             disk: Arc::new(self.disk.clone()),
             clock: self.clock.clone(),
