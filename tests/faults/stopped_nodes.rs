@@ -24,8 +24,13 @@ fn append(deployment: &Deployment, id: u64) {
 
 fn answers(deployment: &Deployment) -> Vec<String> {
     let ranges = (0..KEYS).map(|key| format!("XRANGE k{key} - +"));
-    let others =
-        ["XPENDING k0 g", "ACL LIST", "CONFIG GET stream-node-max-entries", "XDEFAULTS LIST"];
+    let others = [
+        "XPENDING k0 g",
+        "ACL LIST",
+        "CONFIG GET stream-node-max-entries",
+        "XDEFAULTS LIST",
+        "XSCHEDULED k3",
+    ];
     let mut client = client(deployment, 0);
     ranges.chain(others.map(String::from)).map(|line| client.text(&line)).collect()
 }
@@ -84,7 +89,13 @@ fn a_survivors_directory_gives_a_backup_with_its_log_and_says_what_it_may_lack()
     deployment.assert_refused("backup early --data-dir node-1/data", "another process uses");
     deployment.nodes[2].stop().unwrap();
     append(&deployment, 4);
-    let last = ["XGROUP CREATE k0 g 0", "XREADGROUP GROUP g c STREAMS k0 >", "XDEL k1 1-1"];
+    let last = [
+        "XGROUP CREATE k0 g 0",
+        "XREADGROUP GROUP g c STREAMS k0 >",
+        "XDEL k1 1-1",
+        "EVAL return(redis.call('XDEL',KEYS[1],'1-1')) 1 k2",
+        "XSCHEDULE k3 IN 3600000 f v",
+    ];
     client(&deployment, 0).ask_all(last.map(String::from)).unwrap();
     let want = answers(&deployment);
     deployment.nodes.iter_mut().for_each(|node| node.kill());
