@@ -175,6 +175,12 @@ fn compare_state(whole: &Shard, found: &Shard) -> Opened {
     match (&whole.state, &found.state) {
         (_, Err(_)) => Opened::ShardDamaged,
         (whole, found) if whole == found => Opened::Same,
+        // A checkpoint that only moves parts to the archive has the state of the one before it.
+        (Ok(Some((whole, whole_parts))), Ok(Some((found, found_parts))))
+            if whole.meta == found.meta && whole_parts == found_parts =>
+        {
+            Opened::Same
+        }
         (Ok(Some((whole, _))), Ok(Some((found, _)))) if found.number < whole.number => {
             Opened::Older
         }
