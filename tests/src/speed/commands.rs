@@ -18,6 +18,9 @@ const DELIVERED_TOGETHER: usize = 100;
 /// Size of each entry's value.
 const PAYLOAD_BYTES: usize = 100;
 
+/// The delay of scheduled entries: none falls due during a measurement.
+const HOUR_MS: u64 = 3_600_000;
+
 /// One form of a command.
 pub struct Form {
     pub name: &'static str,
@@ -34,6 +37,8 @@ enum Kind {
     Write,
     /// A write that Redis has since version 8.
     Newest,
+    /// A command that Redis doesn't have.
+    Own,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -48,6 +53,8 @@ enum There {
     Groups,
     /// A consumer for each turn.
     Consumers,
+    /// A scheduled entry for each turn, and some more.
+    Scheduled,
 }
 
 /// A connection's stream and turn.
@@ -73,7 +80,7 @@ const fn form(
     Form { name, kind, there, request, check }
 }
 
-use Kind::{Newest, Read, Write};
+use Kind::{Newest, Own, Read, Write};
 
 /// All measured forms of commands.
 #[rustfmt::skip]
@@ -91,7 +98,7 @@ pub const FORMS: &[Form] = &[
     form("XACKDEL", Newest, There::Pending, |at| format!("XACKDEL {} g IDS 1 {}", at.stream, at.id()), is_list_of_1),
     form("XNACK", Newest, There::Pending, |at| format!("XNACK {} g FAIL IDS 1 {}", at.stream, at.id()), is_1),
     form("XCLAIM", Write, There::Pending, |at| format!("XCLAIM {} g other 0 {}", at.stream, at.id()), has_some),
-    form("XAUTOCLAIM COUNT 10", Write, There::Pending, |at| format!("XAUTOCLAIM {} g other 0 {} COUNT 10", at.stream, at.id()), claims_10),
+    form("XAUTOCLAIM COUNT 10", Write, There::Pending, |at| format!("XAUTOCLAIM {} g other 0 {} COUNT 10", at.stream, at.id()), has_10_behind_cursor),
     form("XPENDING", Read, There::Pending, |at| format!("XPENDING {} g", at.stream), has_some),
     form("XPENDING - + 10", Read, There::Pending, |at| format!("XPENDING {} g - + 10", at.stream), has_10),
     form("XPENDING IDLE - + 10 c", Read, There::Pending, |at| format!("XPENDING {} g IDLE 0 - + 10 c", at.stream), has_10),
@@ -110,6 +117,12 @@ pub const FORMS: &[Form] = &[
     form("XTRIM MINID", Write, There::Entries, |at| format!("XTRIM {} MINID {}-0", at.stream, at.turn + 2), is_1),
     form("XSETID", Write, There::Entries, |at| format!("XSETID {} 9999999-{}", at.stream, at.turn), is_ok),
     form("XCFGSET", Newest, There::Entries, |at| format!("XCFGSET {} IDMP-MAXSIZE 100", at.stream), is_ok),
+    form("XADDALL of 2", Own, There::Nothing, |at| format!("XADDALL {0} FIELDS 1 data {1} FIELDS 1 data {1}", at.stream, payload()), has_some),
+    form("XEXTEND", Own, There::Pending, |at| format!("XEXTEND {} g c IDS 1 {}", at.stream, at.id()), has_some),
+    form("XSCHEDULE", Own, There::Nothing, |at| format!("XSCHEDULE {} IN {HOUR_MS} data {}", at.stream, payload()), is_text),
+    form("XSCHEDULED COUNT 10", Own, There::Scheduled, |at| format!("XSCHEDULED {} COUNT 10", at.stream), has_10_behind_cursor),
+    form("XUNSCHEDULE", Own, There::Scheduled, |at| format!("XUNSCHEDULE {} n{}", at.stream, at.turn), is_1),
+    form("XDEFAULTS LIST", Own, There::Nothing, |_| "XDEFAULTS LIST".to_owned(), is_list),
 ];
 
 fn payload() -> String {
@@ -134,6 +147,10 @@ fn is_1(reply: &Value) -> bool {
 
 pub(super) fn is_positive(reply: &Value) -> bool {
     reply.as_integer().is_some_and(|number| number > 0)
+}
+
+fn is_list(reply: &Value) -> bool {
+    reply.as_items().is_some()
 }
 
 fn is_list_of_1(reply: &Value) -> bool {
@@ -162,7 +179,7 @@ fn gives_10(reply: &Value) -> bool {
     read(reply).is_some_and(has_10)
 }
 
-fn claims_10(reply: &Value) -> bool {
+fn has_10_behind_cursor(reply: &Value) -> bool {
     reply.as_items().and_then(|items| items.get(1)).is_some_and(has_10)
 }
 
@@ -193,6 +210,11 @@ fn preparation(there: There, connection: usize, turns: usize) -> Vec<String> {
         There::Groups => {
             lines.extend((0..turns).map(|turn| format!("XGROUP CREATE {stream} g{turn} 0")));
         }
+        There::Scheduled => {
+            let schedule =
+                |turn| format!("XSCHEDULE {stream} IN {HOUR_MS} NAME n{turn} data {payload}");
+            lines.extend((0..entries).map(schedule));
+        }
         There::Consumers => {
             lines.push(format!("XGROUP CREATE {stream} g 0"));
             let make = |turn| format!("XGROUP CREATECONSUMER {stream} g c{turn}");
@@ -204,7 +226,12 @@ fn preparation(there: There, connection: usize, turns: usize) -> Vec<String> {
 
 /// Measures one form; `None` if the side lacks it.
 fn measure(plan: &Plan<'_>, side: &Side, form: &Form) -> anyhow::Result<Option<Measured>> {
-    if form.kind == Newest && !side.newest {
+    let is_known = match form.kind {
+        Read | Write => true,
+        Newest => side.newest,
+        Own => side.name == "weir",
+    };
+    if !is_known {
         return Ok(None);
     }
     for connection in 0..plan.connections {
@@ -214,7 +241,7 @@ fn measure(plan: &Plan<'_>, side: &Side, form: &Form) -> anyhow::Result<Option<M
         let words = (form.request)(&At { stream: &stream_of(connection), turn });
         Rc::new([match form.kind {
             Read => Step::default().read(&words, form.check),
-            Write | Newest => Step::default().write(side, &words, form.check),
+            Write | Newest | Own => Step::default().write(side, &words, form.check),
         }])
     };
     let measured = speed::measure(side, &side.load(plan.connections, plan.limit), &|index, at| {
