@@ -4,13 +4,17 @@ FROM rust:1.95-slim-bookworm AS program
 WORKDIR /weir
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/weir/target \
-    install -D "$(scripts/image --binary)" /image/weir && mkdir /image/data
+    install -D "$(scripts/image --binary)" /image/weir && mkdir /image/data && \
+    install -D -m 644 -t /image/certs /etc/ssl/certs/ca-certificates.crt
 
-# The image contains only the static program: no shell, no libraries, no root.
+# The image contains only the static program, and the authorities for backups to a bucket: no shell, no libraries, no root.
 # `scripts/image` builds only this stage, from a program that it has compiled outside of Docker.
 FROM scratch
 COPY --from=program --chown=65532:65532 /image/data /data
+# A volume takes its owner from the image. Nodes by name keep their record in this one.
+COPY --from=program --chown=65532:65532 /image/data /record
 COPY --from=program /image/weir /weir
+COPY --from=program /image/certs /etc/ssl/certs
 COPY cluster-config/*.toml /etc/weir/
 USER 65532:65532
 VOLUME /data

@@ -3,7 +3,7 @@ const assert = require("node:assert/strict");
 const { existsSync } = require("node:fs");
 const path = require("node:path");
 const axe = require("axe-core");
-const { chromium, errors } = require("playwright-core");
+const { chromium } = require("playwright-core");
 
 /** @typedef {import("playwright-core").Page} Page */
 /** @typedef {import("playwright-core").Locator} Locator */
@@ -144,14 +144,10 @@ function see(within, text) {
  */
 async function reloadUntil(target) {
   const deadline = Date.now() + WAIT_MS;
-  while (true) {
-    try {
-      return await target.waitFor({ timeout: RELOAD_PAUSE_MS });
-    } catch (error) {
-      if (!(error instanceof errors.TimeoutError) || Date.now() > deadline) {
-        throw error;
-      }
-    }
+  // The check has no timeout of its own: on a busy machine, the first query of a page takes seconds.
+  while (!(await target.isVisible())) {
+    assert.ok(Date.now() < deadline, `${target} is not visible after ${WAIT_MS} ms`);
+    await target.page().waitForTimeout(RELOAD_PAUSE_MS);
     await target.page().reload();
   }
 }

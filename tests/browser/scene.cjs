@@ -83,7 +83,8 @@ async function cancelAReview(page) {
   await follow(page, "emails");
   await follow(page, "Show all");
   await checkAccessibility(page);
-  await press(page, "Cancel");
+  // The first review may be due before the question is answered.
+  await press(page.getByRole("row").last(), "Cancel");
   await press(page, "Confirm");
   await see(page, "Cancelled the scheduled entry.");
 }

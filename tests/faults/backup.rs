@@ -1,5 +1,7 @@
 //! `weir backup` and `weir restore` on real nodes. `production.rs` does both under load.
 
+mod buckets;
+
 use std::io::Read;
 use std::path::Path;
 use std::process::Stdio;

@@ -12,6 +12,7 @@ fn under_faults_nothing_acknowledged_is_lost_duplicated_reordered_or_delivered_a
         length: Duration::from_secs(extent::of(20, 60)),
         kills: 0,
         kinds: Kind::ALL.to_vec(),
+        only_leaders: false,
         seed: 7,
         options: Options::default(),
         dev: None,

@@ -144,6 +144,7 @@ fn chaos_runs_on_this_cluster_and_leaves_it_running() {
         length: Duration::from_secs(5),
         kills: 1,
         kinds: vec![Kind::Kill, Kind::Pause],
+        only_leaders: false,
         seed: 1,
         options: Options::default(),
         dev: Some(data.clone()),

@@ -219,3 +219,12 @@ fn libraries_connect_with_tls_and_a_user_as_their_documentation_says() {
         );
     }
 }
+
+/// A command looks at the local nodes whenever a reply is late. Verifying all their certificates would take up its timeout.
+#[test]
+fn a_command_finds_the_ports_of_a_local_node_without_its_certificates() {
+    let deployment = Deployment::start(1, "--tls").unwrap();
+    std::fs::remove_file(deployment.path("node-1/peer.pem")).unwrap();
+    let line = format!("status --node {}", deployment.nodes[0].resp());
+    deployment.assert_refused(&line, "is the Redis port; gRPC is");
+}

@@ -1,7 +1,10 @@
 //! `weir node` on real nodes, and what clients get from a node without a replica.
 
+mod addresses;
 mod corrections;
+mod growth;
 mod newcomers;
+mod zones;
 
 use anyhow::ensure;
 use tests::cluster::{Deployment, READY_WAIT};

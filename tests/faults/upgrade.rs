@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{anyhow, ensure};
 use base::{Entropy, SeededEntropy};
-use tests::cluster::{Cluster, Login, Options, READY_WAIT, run, weir};
+use tests::cluster::{Cluster, Login, Options, READY_WAIT, edit, run, weir};
 use tests::grpc::{self, block_on};
 use tests::shell::printed;
 use tests::traffic::Traffic;
@@ -396,4 +396,28 @@ fn a_lost_node_is_replaced_before_the_upgrade_is_finished() {
     cluster.wait_ready(READY_WAIT).unwrap();
     assert_eq!(cluster.status().unwrap()["format"], 1);
     stored.check(&cluster);
+}
+
+#[test]
+fn zones_and_new_addresses_are_recorded_only_once_the_upgrade_is_finished() {
+    let stored = Stored::unpack(SECOND);
+    let mut cluster = stored.cluster();
+    let old = cluster.nodes[0].resp();
+    let new = old.replace("127.0.0.1", "localhost");
+    edit(&cluster.dir().join("cluster.toml"), |text| text.replace(&old, &new)).unwrap();
+    edit(&cluster.nodes[0].file, |text| text.replace("[node]\n", "[node]\nzone = 'a'\n")).unwrap();
+    cluster.start_all().unwrap();
+    let wait_for = |holds: &dyn Fn(&serde_json::Value) -> bool| {
+        tests::wait::until("the status", READY_WAIT, || {
+            let status = cluster.status()?;
+            ensure!(holds(&status), status);
+            Ok(status["nodes"][0].clone())
+        })
+        .unwrap()
+    };
+    let node = wait_for(&|status| status["problems"].to_string().contains("weir upgrade finish"));
+    assert!(node["resp"] == old && node["zone"].is_null(), "{node}");
+    let (done, said) = finish(&cluster);
+    assert!(done, "{said}");
+    wait_for(&|status| status["nodes"][0]["resp"] == new && status["nodes"][0]["zone"] == "a");
 }

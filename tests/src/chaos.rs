@@ -4,6 +4,7 @@ mod fault;
 mod finish;
 mod injector;
 mod load;
+mod producers;
 mod verdict;
 
 use std::path::PathBuf;
@@ -23,6 +24,7 @@ use checker::history::Op;
 use fault::{Choice, PastFault};
 use injector::Injector;
 use load::{Follower, Load};
+use producers::Producers;
 
 /// Clients that append, read, and are group consumers.
 const CLIENTS: usize = 8;
@@ -45,6 +47,8 @@ pub struct Plan {
     /// Processes to kill, at least.
     pub kills: usize,
     pub kinds: Vec<Kind>,
+    /// Every fault hits the leader of most shards alone, and producers measure their pauses.
+    pub only_leaders: bool,
     pub seed: u64,
     pub options: Options,
     /// Directory of a cluster that `weir dev --restart` runs; it is used instead of a cluster with these options.
@@ -72,7 +76,9 @@ pub fn run(plan: &Plan, progress: impl Fn(&str)) -> anyhow::Result<Verdict> {
     let followers = FOLLOWED.map(|stream| Follower::new(CLIENTS + stream, stream));
     let followers = Workers::start(&addresses, followers);
     let entropy = SeededEntropy::new(plan.seed);
+    let producers = plan.only_leaders.then(|| Producers::start(&addresses, plan.options.shards));
     let faults = inject(&mut injector, plan, &entropy, &progress);
+    let rounds = producers.map(Producers::finish).transpose()?.unwrap_or_default();
     let mut ops: Vec<Op> = clients.finish()?.into_iter().flat_map(Load::into_ops).collect();
     let faults = faults?;
     progress("faults are over; reading everything back");
@@ -83,6 +89,7 @@ pub fn run(plan: &Plan, progress: impl Fn(&str)) -> anyhow::Result<Verdict> {
     let end = finish::read_all(&injector.cluster, &addresses, &mut ops)?;
     ops.sort_by_key(|op| op.call);
     let mut verdict = Verdict::new(&ops, &end, &faults, checker::check(&ops, &end));
+    verdict.add_pauses(&faults, &rounds);
     verdict.skipped = injector.skipped.clone();
     if plan.dev.is_some() {
         load::remove(&addresses[0])?;
@@ -113,7 +120,10 @@ fn inject(
             leader: injector.cluster.leader_of_most(),
             methods: injector.methods,
         };
-        let fault = choice.choose(entropy);
+        let fault = match plan.only_leaders {
+            true => choice.choose_for_leader(entropy),
+            false => choice.choose(entropy),
+        };
         progress(&format!("{:>5} s  {fault}", (wait::now() - began).as_secs()));
         let at = wait::now();
         let had_effect = injector.inject(&fault).with_context(|| fault.to_string())?;

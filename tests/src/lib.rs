@@ -1,6 +1,7 @@
 //! What the tests of the whole product share: clusters of real processes, clients, load, faults, and the fault
 //! campaigns of `scripts/`. Nodes are observed as clients observe them, never from inside.
 
+pub mod bucket;
 pub mod chaos;
 pub mod client;
 pub mod cluster;

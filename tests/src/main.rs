@@ -1,6 +1,7 @@
 //! The tool behind `scripts/`: one subcommand for each benchmark and fault campaign.
 
 mod tool {
+    pub(crate) mod backup;
     pub(crate) mod bench;
     pub(crate) mod chaos;
     pub(crate) mod conformance;
@@ -16,7 +17,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use tests::{damage, power_cut};
-use tool::{bench, chaos, conformance, fuzz, memory, overload, soak, waiters};
+use tool::{backup, bench, chaos, conformance, fuzz, memory, overload, soak, waiters};
 
 /// As in `weir bench`. A load shares the machine with the servers that it measures, and parsing
 /// large replies is mostly allocation.
@@ -27,6 +28,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 #[derive(Parser)]
 #[command(name = "trials")]
 enum Command {
+    Backup(backup::Arguments),
     Bench(bench::Arguments),
     Chaos(chaos::Arguments),
     Conformance(conformance::Arguments),
@@ -41,6 +43,7 @@ enum Command {
 
 fn main() -> ExitCode {
     let done = match Command::parse() {
+        Command::Backup(arguments) => backup::run(&arguments),
         Command::Bench(arguments) => bench::run(&arguments),
         Command::Chaos(arguments) => chaos::run(arguments),
         Command::Conformance(arguments) => conformance::run(&arguments),

@@ -9,7 +9,7 @@ const LAYERS: &[&[&str]] = &[
     &["script"],
     &["streams", "topology", "resp", "journal", "store", "tls", "fuzz"],
     &["archive", "rpc", "weir-proto", "acl", "backup", "load", "checker"],
-    &["transport"],
+    &["transport", "repository"],
     &["shards"],
     &["server", "weir-client"],
     &["weir", "sim", "client"],
@@ -29,6 +29,7 @@ const NEVER: &[(&str, &[&str])] = &[("rpc", &["journal", "store", "resp"])];
 /// Libraries with a fence, and who is inside.
 const FENCED: &[(&str, &[&str])] = &[
     ("sled", &["store"]),
+    ("object_store", &["repository"]),
     ("zstd", &["archive"]),
     ("ottavino", &["script"]),
     ("openraft", &["shards"]),
@@ -37,7 +38,18 @@ const FENCED: &[(&str, &[&str])] = &[
     ("rustls", &["tls", "weir-client"]),
     (
         "tokio",
-        &["tls", "load", "transport", "shards", "server", "weir-client", "weir", "sim", "tests"],
+        &[
+            "tls",
+            "load",
+            "transport",
+            "repository",
+            "shards",
+            "server",
+            "weir-client",
+            "weir",
+            "sim",
+            "tests",
+        ],
     ),
     ("clap", &["weir", "sim", "tests"]),
 ];

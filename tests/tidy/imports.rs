@@ -51,6 +51,7 @@ const ORDERS: &[(&str, &[&str])] = &[
         &[
             "descriptors",
             "linger",
+            "memory",
             "number",
             "threads",
             "config",

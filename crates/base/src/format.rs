@@ -61,6 +61,14 @@ pub enum Feature {
     Defaults,
     /// Scripts are programs in the log.
     Scripts,
+    /// Followers that have lost their leader elect another before its lease ends.
+    QuickElections,
+    /// The meta group stores the zone of each node.
+    Zones,
+    /// The addresses of a node can change.
+    NewAddresses,
+    /// A node has a name, and asks the cluster for its id.
+    Enrolment,
 }
 
 impl Feature {
@@ -88,6 +96,9 @@ impl Feature {
             | Self::AtomicAppends
             | Self::Defaults
             | Self::Scripts => const { Format::supported(11) },
+            Self::QuickElections | Self::Zones | Self::NewAddresses | Self::Enrolment => {
+                const { Format::supported(12) }
+            }
         }
     }
 }
@@ -97,7 +108,7 @@ impl Format {
     pub const FIRST: Self = Self(1);
 
     /// The newest format that this program supports.
-    pub const NEWEST: Self = Self(11);
+    pub const NEWEST: Self = Self(12);
 
     /// A format up to [`Format::NEWEST`]. In a `const` block, a higher number fails the build: no
     /// cluster would ever reach its features.

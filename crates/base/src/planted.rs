@@ -61,6 +61,7 @@ bugs! {
     ScheduledTwice "scheduled-twice" "a scheduled entry that was appended stays scheduled"
     KeyNotBlocked "key-not-blocked" "an entry that is given back no longer blocks its key"
     AppendTorn "append-torn" "an atomic append whose condition fails adds all entries but the first"
+    LeasePassed "lease-passed" "followers elect at once although their leader reads under its lease"
 }
 
 #[cfg(feature = "planted")]

@@ -1,7 +1,7 @@
 //! Protects a node from serving data that is incomplete or belongs to another node. The files in
 //! the data directory are: `identity`, which node this is; `witness`, what it has promised; `lock`,
-//! which keeps other processes out; `ballast`, disk space that can be freed when the disk is full.
-//! Repairs nothing.
+//! which keeps other processes out; `ballast`, disk space that can be freed when the disk is full;
+//! `name`, for a node that is configured by name. Repairs nothing.
 //!
 //! Identity, witness and the list of damaged values are replaced atomically: a temporary file is
 //! written and synced, renamed over the old one, and the directory is synced. A crash leaves the
@@ -12,6 +12,7 @@ mod damaged;
 mod error;
 pub(crate) mod identity;
 mod lock;
+mod name;
 pub(crate) mod sealed;
 pub(crate) mod witness;
 
@@ -24,6 +25,7 @@ pub use damaged::{DamagedPart, damaged_parts, forget_damaged, note_damaged};
 pub use error::GuardError;
 pub use identity::{Forming, Identity};
 pub use lock::DataLock;
+pub use name::{Named, Stage};
 pub use witness::{Witness, load_witness, save_witness};
 
 /// The journal's directory in a node's data directory.

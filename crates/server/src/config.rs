@@ -4,6 +4,7 @@
 //! what is allowed. The process's environment is handed in, never read here.
 
 mod document;
+mod enrolment;
 pub(crate) mod files;
 #[cfg(test)]
 mod fuzz;
@@ -19,9 +20,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use base::NodeId;
+use topology::Zone;
 
 pub use document::{ConfigError, Environment};
 use document::{Document, Section, nearest, variable};
+pub use enrolment::{ByName, Enrolment, Kubernetes, RecordPlace};
 pub use files::TlsFiles;
 use keys::{CLUSTER_FILE, NODE_FILE};
 pub use keys::{FORMING_SHARDS_MAX, SHARDS_DEFAULT};
@@ -50,8 +53,10 @@ pub struct Cluster {
     pub heartbeat: Duration,
     /// The shortest and the longest election timeout.
     pub election: (Duration, Duration),
-    /// The nodes that form the cluster, sorted by id.
+    /// The nodes that form the cluster, sorted by id. Empty with `enrolment`.
     pub members: Vec<Member>,
+    /// Set if the nodes are configured by name.
+    pub enrolment: Option<Enrolment>,
 }
 
 /// A `[[node]]`: the addresses by which others reach a node.
@@ -77,7 +82,10 @@ pub struct Outside<A> {
 /// `node-N.toml`.
 #[derive(Clone, Debug)]
 pub struct Node {
+    /// [`tls::EVERY_NODE`] for a node by name, until it has learnt its id.
     pub id: NodeId,
+    pub by_name: Option<ByName>,
+    pub zone: Option<Zone>,
     pub data_dir: PathBuf,
     /// The threads for shards and connections.
     pub threads: usize,
@@ -173,7 +181,8 @@ impl Config {
         let base = path.parent().unwrap_or(Path::new(""));
         let cluster_path = document.section(&keys::NODE)?.get("cluster")?.path(base)?;
         let cluster = Cluster::load(&cluster_path, environment)?;
-        let node = Node::read(&document, base)?;
+        let by_name = ByName::read(&document, cluster.enrolment.as_ref(), environment, base)?;
+        let node = Node::read(&document, by_name, base)?;
         Ok(Self { cluster, node })
     }
 
@@ -192,12 +201,12 @@ impl Config {
         (!is_listed).then(|| ConfigError::new(self.cluster.file.display(), text))
     }
 
-    /// The addresses by which others reach this node: those of its `[[node]]`, or, where it is not
-    /// listed, those on which it listens.
+    /// The addresses by which others reach this node: those of its name or its `[[node]]`, or, where it
+    /// is not listed, those on which it listens.
     pub fn advertised(&self) -> Member {
         let listed = self.cluster.members.iter().find(|member| member.id == self.node.id);
         let listen = &self.node.listen;
-        listed.cloned().unwrap_or_else(|| Member {
+        self.advertised_by_name().or(listed.cloned()).unwrap_or_else(|| Member {
             id: self.node.id,
             peer: listen.peer.to_string(),
             resp: listen.resp.to_string(),
@@ -205,6 +214,14 @@ impl Config {
             grpc: listen.grpc.to_string(),
             outside: Outside::default(),
         })
+    }
+}
+
+impl Listen {
+    /// Reads only `[listen]` of a node's file, and none of the certificates that the file names.
+    pub fn load(path: &Path, environment: &Environment) -> Result<Self, ConfigError> {
+        let text = read(path)?;
+        listen(&Document::parse(path, &text, &NODE_FILE, environment)?.section(&keys::LISTEN)?)
     }
 }
 
@@ -244,6 +261,7 @@ impl Cluster {
             return Err(replicas.refuse("must be odd: one fewer survives as many failures"));
         }
         let shards = cluster.get("shards")?.number()?;
+        let enrolment = Enrolment::read(&document, path.parent().unwrap_or(Path::new("")))?;
         Ok(Self {
             file: path.to_owned(),
             name: name.text()?,
@@ -255,7 +273,8 @@ impl Cluster {
             shards: u16::try_from(shards).expect("the table's maximum fits"),
             heartbeat: Duration::from_millis(heartbeat_ms),
             election: (Duration::from_millis(election_ms.0), Duration::from_millis(election_ms.1)),
-            members: members(&document)?,
+            members: if enrolment.is_some() { Vec::new() } else { members(&document)? },
+            enrolment,
         })
     }
 
@@ -277,7 +296,11 @@ impl Cluster {
 }
 
 impl Node {
-    fn read(document: &Document<'_>, base: &Path) -> Result<Self, ConfigError> {
+    fn read(
+        document: &Document<'_>,
+        by_name: Option<ByName>,
+        base: &Path,
+    ) -> Result<Self, ConfigError> {
         let node = document.section(&keys::NODE)?;
         let listen = listen(&document.section(&keys::LISTEN)?)?;
         let checkpoint = document.section(&keys::CHECKPOINT)?;
@@ -285,9 +308,14 @@ impl Node {
         let archive_after_bytes = archive.get("after_bytes")?.bytes()?;
         let read = document.section(&keys::READ)?;
         let web = document.section(&keys::WEB)?;
-        let id = NodeId(node.get("id")?.number()?);
+        let id = match by_name {
+            Some(_) => tls::EVERY_NODE,
+            None => NodeId(node.get("id")?.number()?),
+        };
         Ok(Self {
             id,
+            by_name,
+            zone: zone(&node)?,
             data_dir: node.get("data_dir")?.path(base)?,
             threads: match node.given("threads") {
                 Some(found) => usize::try_from(found.number()?).expect("the table's maximum fits"),
@@ -314,6 +342,16 @@ impl Node {
             log: log(&document.section(&keys::LOG)?, base)?,
         })
     }
+}
+
+/// An empty text is no zone: that is what a container gets for a label that is missing.
+fn zone(section: &Section<'_>) -> Result<Option<Zone>, ConfigError> {
+    let Some(found) = section.given("zone") else { return Ok(None) };
+    let text = found.text()?;
+    if text.is_empty() {
+        return Ok(None);
+    }
+    text.parse::<Zone>().map(Some).map_err(|why| found.refuse(why.to_string()))
 }
 
 fn read(path: &Path) -> Result<String, ConfigError> {
@@ -412,7 +450,8 @@ fn listen(section: &Section<'_>) -> Result<Listen, ConfigError> {
 fn limits(section: &Section<'_>) -> Result<Limits, ConfigError> {
     let connections_max = section.get("connections_max")?.number()?;
     Ok(Limits {
-        memory: section.get("memory")?.bytes()?,
+        memory: bytes_if_given(section, "memory")?
+            .unwrap_or_else(|| crate::memory::default_bytes(crate::memory::limit())),
         move_bytes_per_second: section.get("move_bytes_per_second")?.bytes()?,
         entry_bytes_max: section.get("entry_bytes_max")?.bytes()?,
         disk_free_min: bytes_if_given(section, "disk_free_min")?,

@@ -20,6 +20,7 @@ mod groups;
 mod health;
 pub mod limits;
 mod list;
+mod lobby;
 mod newcomers;
 mod options;
 mod range;
@@ -55,6 +56,8 @@ pub use crate::service::members::{Members, NodeMembers, Progress, ReplaceError, 
 use cluster::ClusterService;
 use cut_off::CutOff;
 pub use groups::GroupsService;
+pub use lobby::NOT_ENROLLED;
+pub(crate) use lobby::serve_lobby;
 pub use options::Options;
 pub use streams::StreamsService;
 

@@ -14,6 +14,7 @@ mod listener;
 mod monitoring;
 mod pages;
 mod params;
+mod readiness;
 mod site;
 
 use std::convert::Infallible;
@@ -106,6 +107,8 @@ fn router(pages: Pages) -> Router {
     Router::new()
         .route("/healthz", get(|| async { "ok\n" }))
         .route("/readyz", get(monitoring::ready))
+        .route("/readyz/node", get(readiness::of_node))
+        .route("/readyz/stop", get(readiness::to_stop))
         .route("/metrics", get(monitoring::show_metrics))
         .fallback(web)
         .with_state(pages)

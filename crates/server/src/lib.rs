@@ -12,6 +12,7 @@ pub mod grpc;
 mod http;
 mod linger;
 pub mod logging;
+mod memory;
 pub mod metrics;
 pub mod node;
 mod number;

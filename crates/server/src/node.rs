@@ -2,6 +2,8 @@
 //! order.
 
 mod client_ports;
+mod enrolment;
+mod listeners;
 mod options;
 mod outside;
 mod rotation;
@@ -9,7 +11,6 @@ mod signals;
 mod stop_deadline;
 mod user_requests;
 
-use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ use tokio::runtime::Runtime;
 use transport::GrpcLink;
 
 use crate::access::Access;
-use crate::config::{Config, Listen, Outside};
+use crate::config::Config;
 use crate::descriptors;
 use crate::failure::{MachineError, ServerFailure};
 use crate::http::{self, Pages};
@@ -28,6 +29,8 @@ use crate::ports;
 use crate::threads::{self, BLOCKING, Threads};
 use crate::watchdog::Watchdog;
 use client_ports::ClientPorts;
+use enrolment::Enroller;
+use listeners::{ClientListeners, Listeners};
 use signals::Signals;
 use stop_deadline::StopDeadline;
 
@@ -101,24 +104,26 @@ async fn serve(
     let link =
         GrpcLink::bind(config.node.listen.peer, config.node.security.peers.policy.clone()).await;
     let link = link.map_err(|error| ports::refused("peer", config.node.listen.peer, error))?;
+    let link = Arc::new(link);
+    let enroller =
+        Enroller::new(config, &*world.disk, &*world.entropy, &link, &problems, &pages.obstacle);
     let threads = Threads::start(config.node.threads);
     let (threads, _workers) = threads.map_err(no_thread)?;
-    let world_of_shards =
-        options::world(world, Arc::new(link), config.node.limits.memory, &threads);
-    let node = tokio::select! {
-        opened = open(config, world_of_shards, problems) => opened?,
+    let world_of_shards = options::world(world, link, config.node.limits.memory, &threads);
+    let (config, node) = &tokio::select! {
+        opened = open(config, enroller.as_ref(), &listeners, world_of_shards, problems) => opened?,
         name = signals.next() => {
             tracing::info!(signal = name, "stopping before the data is open");
             return Ok(());
         }
     };
     node.end_on_panic();
-    pages.access.attach(Arc::clone(&node));
+    pages.access.attach(Arc::clone(node));
     warn_without_password(config, &pages.access);
     tokio::spawn(user_requests::serve(config.node.data_dir.clone(), Arc::clone(&pages.access)));
-    pages.open(&node);
+    pages.open(node);
     let _watchdog = Watchdog::start(threads.all()).map_err(no_thread)?;
-    let mut client_ports = ClientPorts::open(config, world, &node, pages, listeners, &threads)?;
+    let mut client_ports = ClientPorts::open(config, world, node, pages, listeners, &threads)?;
     tracing::info!(node = %config.node.id, resp = %config.node.listen.resp, "serving");
     let failed = tokio::select! {
         name = signals.next() => {
@@ -131,10 +136,7 @@ async fn serve(
             }
             failure
         }
-        () = node.removed() => {
-            tracing::info!("stopping: this node is removed, and its data directory may be deleted");
-            None
-        }
+        failure = removed(node, enroller.as_ref()) => failure,
         failure = node.failed() => Some(ServerFailure::from(failure)),
     };
     deadline.start(failed.as_ref());
@@ -142,27 +144,58 @@ async fn serve(
         // End without answering clients: the state may be wrong.
         return Err(failure);
     }
-    tokio::select! {
-        () = node.hand_over() => {}
-        () = no_successor(&node) => {
-            tracing::info!("no other node can take over this node's leaderships");
-        }
-    }
+    hand_over(node).await;
     client_ports.close(config.node.limits.request_timeout).await;
     node.stop().await;
-    stopped(config, &node)
+    stopped(config, node)
 }
 
-/// Opens the node's data. A node that `cluster.toml` does not list may only join a formed cluster.
+/// Opens the node's data, and returns the configuration with the node's id. A node that `cluster.toml`
+/// does not list may only join a formed cluster.
 async fn open(
     config: &Config,
+    enroller: Option<&Enroller<'_>>,
+    listeners: &ClientListeners,
     world: shards::Environment,
     problems: ProblemBoard,
-) -> Result<Arc<shards::ShardService>, ServerFailure> {
-    let node = shards::ShardService::start(options::for_shards(config, problems), world).await?;
+) -> Result<(Config, Arc<shards::ShardService>), ServerFailure> {
+    let start =
+        |config: &Config| shards::ShardService::start(options::for_shards(config, problems), world);
+    if let Some(enroller) = enroller {
+        let identified = enroller.identify(listeners).await?;
+        let node = start(&identified.config).await?;
+        return Ok((enroller.confirm(identified, &node).await?, node));
+    }
+    let node = start(config).await?;
     match config.unlisted() {
         Some(unlisted) if !node.may_join().await => Err(unlisted.into()),
-        _ => Ok(node),
+        _ => Ok((config.clone(), node)),
+    }
+}
+
+/// Returns once the node is removed from its cluster, with a failure if it cannot note that.
+async fn removed(
+    node: &shards::ShardService,
+    enroller: Option<&Enroller<'_>>,
+) -> Option<ServerFailure> {
+    let failure = match enroller {
+        Some(enroller) => enroller.until_removed(node).await.err(),
+        None => {
+            node.removed().await;
+            None
+        }
+    };
+    tracing::info!("stopping: this node is removed, and its data directory may be deleted");
+    failure
+}
+
+/// Transfers the node's leaderships, as long as another node can take them.
+async fn hand_over(node: &shards::ShardService) {
+    tokio::select! {
+        () = node.hand_over() => {}
+        () = no_successor(node) => {
+            tracing::info!("no other node can take over this node's leaderships");
+        }
     }
 }
 
@@ -188,49 +221,6 @@ async fn no_successor(node: &shards::ShardService) {
         }
         tokio::time::sleep(PEERS_CHECK_INTERVAL).await;
     }
-}
-
-/// The node's listeners. They are bound before any data is opened, so that a taken port is reported
-/// at once.
-struct Listeners {
-    http: TcpListener,
-    clients: ClientListeners,
-}
-
-/// The listeners for clients.
-struct ClientListeners {
-    resp: TcpListener,
-    resp_cluster: TcpListener,
-    grpc: TcpListener,
-    outside: Outside<TcpListener>,
-}
-
-impl Listeners {
-    fn bind(listen: &Listen) -> Result<Self, ServerFailure> {
-        Ok(Self {
-            clients: ClientListeners {
-                resp: ports::bind("resp", listen.resp)?,
-                resp_cluster: ports::bind("resp_cluster", listen.resp_cluster)?,
-                grpc: ports::bind("grpc", listen.grpc)?,
-                outside: Outside {
-                    resp: bind_optional("outside_resp", listen.outside.resp)?,
-                    resp_cluster: bind_optional(
-                        "outside_resp_cluster",
-                        listen.outside.resp_cluster,
-                    )?,
-                    grpc: bind_optional("outside_grpc", listen.outside.grpc)?,
-                },
-            },
-            http: ports::bind("http", listen.http)?,
-        })
-    }
-}
-
-fn bind_optional(
-    name: &str,
-    address: Option<SocketAddr>,
-) -> Result<Option<TcpListener>, ServerFailure> {
-    address.map(|address| ports::bind(name, address)).transpose()
 }
 
 fn runtime() -> Result<Runtime, ServerFailure> {

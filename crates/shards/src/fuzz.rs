@@ -14,6 +14,7 @@ use streams::query::Query;
 use streams::reply::Reply;
 use topology::{Addresses, Meta, MetaCommand, MetaReply};
 
+use crate::group::loss::Account;
 use crate::group::refills::RefillRequest;
 use crate::node::membership::forming::message;
 use crate::peers::wire;
@@ -31,7 +32,7 @@ use crate::runtime::types::{
 type Decode = fn(&Bytes) -> bool;
 
 /// The decoders. The first byte of an input selects one.
-const DECODERS: [Decode; 28] = [
+const DECODERS: [Decode; 29] = [
     |bytes| wire::decode_append(bytes, Vec::new()).is_ok(),
     |bytes| wire::decode_append(bytes, vec![Bytes::new(), bytes.clone()]).is_ok(),
     |bytes| wire::decode_appended(bytes).is_ok(),
@@ -60,6 +61,7 @@ const DECODERS: [Decode; 28] = [
     |bytes| codec::decode_read_reply(bytes.clone()).is_ok(),
     |bytes| RefillRequest::decode(bytes).is_ok(),
     |bytes| BlockRanges::decode(bytes).is_ok_and(|it| BlockRanges::decode(&it.encode()) == Ok(it)),
+    |bytes| Account::decode(bytes).is_ok(),
 ];
 
 /// Checks that a command can be decoded from its own encoding.
@@ -131,6 +133,7 @@ fn corpus() -> Vec<Vec<u8>> {
         ),
         (26, RefillRequest::Chunks { number: 1, at_least: 9, count: 4 }.encode()),
         (27, [&[2, 0, 0, 0][..], &[1; 24], &[1; 16], &[u8::MAX; 8]].concat().into()),
+        (28, Account { last_log_id: prev_log_id, ..Account::default() }.encode()),
     ];
     messages.iter().map(|(kind, bytes)| [&[*kind][..], bytes].concat()).collect()
 }

@@ -3,9 +3,11 @@
 pub(crate) mod append;
 pub(crate) mod commit_notice;
 pub(crate) mod copies;
+pub(crate) mod elections;
 pub(crate) mod error;
 pub(crate) mod feed;
 pub(crate) mod leadership;
+pub(crate) mod loss;
 pub(crate) mod network;
 pub(crate) mod refills;
 pub(crate) mod serve;

@@ -46,14 +46,15 @@ pub use archive::{Options as ArchiveOptions, Status as ArchiveStatus};
 pub use node::backup::{BackupError, ShardBackup};
 pub use node::environment::{DiskTime, Driver, Environment};
 pub use node::is_archivable;
+pub use node::membership::enrolment::{EnrolError, Enrolled};
 pub use node::service::{SIMULATED_PANIC, ShardService};
-pub use offline::{ArchiveReport, Finding, StoppedNodes, verify_archive};
+pub use offline::{ArchiveReport, Finding, StoppedNodes, open_archive, verify_archive};
 pub use replica::fork::is_unfinished_fork;
 pub use replica::repair::archived::archived_key_of;
 pub use replica::repair::{is_placed_elsewhere, lost_checkpoint};
 pub use requests::unavailable::Unavailable;
 pub use runtime::spawn;
-pub use topology::{MemberChange, NodeState, SplitStage};
+pub use topology::{InvalidZone, MemberChange, NodeState, SplitStage, Zone};
 
 /// Parts for simulations of whole nodes: gates around nodes, and seeded randomness.
 pub mod simulation {

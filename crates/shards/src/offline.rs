@@ -32,6 +32,7 @@ use crate::replica::machine::data::{BlockCache, Data, StreamsMemory};
 use crate::replica::meta::MetaMachine;
 use crate::runtime::types::DecodeError;
 use directory::Directory;
+pub use directory::open_archive;
 pub use finding::Finding;
 use slots::{ShardSlots, Sources};
 pub use verify::{ArchiveReport, verify_archive};

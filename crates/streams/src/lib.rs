@@ -48,6 +48,7 @@ pub use api::{
 };
 pub use checkpoint::export::{Exporter, names_dead_letter, remove_own_dead_letter};
 pub use checkpoint::fold::PageCheck;
+pub use checkpoint::increment::{IncrementExporter, StoredParts};
 pub use checkpoint::load::Loader;
 pub use checkpoint::write::{CheckpointParts, Released};
 pub use commands::story::ReadStory;

@@ -15,7 +15,7 @@ use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::ParsedExtension;
 
 use crate::error::{CredentialsError, SigningError};
-use crate::name::peer_name;
+use crate::name::certified_name;
 use crate::pem::{self, KeyedCertificate};
 use crate::verify::{self, Purpose};
 
@@ -41,7 +41,7 @@ pub enum Subject<'a> {
     /// A node, to its clients: under its host name or IP address, under the names that all nodes
     /// share, and on loopback.
     Server { host: &'a str, shared_names: &'a [String] },
-    /// A node, to its peers.
+    /// A node, or [`EVERY_NODE`](crate::EVERY_NODE), to its peers.
     Peer(NodeId),
     /// A client with this name.
     Client(&'a str),
@@ -114,7 +114,9 @@ impl Authority {
             Subject::Server { host, shared_names } => {
                 (host.to_owned(), server_names(host, shared_names), &[Purpose::Server])
             }
-            Subject::Peer(node) => (peer_name(node), vec![peer_name(node)], &Purpose::OF_PEER),
+            Subject::Peer(node) => {
+                (certified_name(node), vec![certified_name(node)], &Purpose::OF_PEER)
+            }
             Subject::Client(name) => (name.to_owned(), Vec::new(), &[Purpose::Client]),
         };
         let mut params = params(&name, hosts, validity)?;

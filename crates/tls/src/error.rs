@@ -6,7 +6,7 @@ use std::fmt;
 use base::NodeId;
 use rustls::server::VerifierBuilderError;
 
-use crate::name::{openssl_line, peer_name};
+use crate::name::{certified_name, described, openssl_line};
 
 /// A certificate, a key or the authorities cannot be used. The operator must correct the file.
 #[derive(Debug, thiserror::Error)]
@@ -18,8 +18,9 @@ pub enum CredentialsError {
     #[error("the key does not belong to the certificate")]
     ForeignKey,
     #[error(
-        "the certificate does not name node {node}: it needs the DNS name {}",
-        peer_name(*node)
+        "the certificate does not name {}: it needs the DNS name {}",
+        described(*node),
+        certified_name(*node)
     )]
     NodeNotNamed { node: NodeId },
     /// `node` is set for the certificate of a node for its peers.

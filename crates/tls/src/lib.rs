@@ -20,7 +20,7 @@ pub use connector::{Connector, is_plain_reply};
 pub use credentials::Credentials;
 pub use error::{CertificateFile, ChainError, CredentialsError, SigningError};
 pub use flaw::{Flaw, explain_handshake};
-pub use name::peer_name;
+pub use name::{EVERY_NODE, peer_name};
 pub use pem::{KeyedCertificate, without_mark};
 pub use policy::{Policy, Protocol, REFUSAL, failed_handshakes};
 pub use stream::{PeerCertificate, Stream};

@@ -9,15 +9,18 @@ mod map;
 pub mod meta;
 mod plan;
 mod users;
+mod zone;
 
 pub use base::{SLOTS_COUNT, SlotId, slot_of};
 pub use defaults::{
     ClusterDefaults, DEFAULTS_PREFIX_BYTES_MAX, DEFAULTS_PREFIXES_MAX, PrefixLimits,
 };
 pub use map::{SHARDS_MAX, ShardMap};
+pub use meta::enrolment::Arrival;
 pub use meta::members::{MemberChange, Nodes, Placement};
 pub use meta::refusal::NoMajority;
 pub use meta::splits::{Split, SplitChange, SplitStage};
 pub use meta::{Addresses, ClusterSettings, Meta, MetaCommand, MetaReply, NodeState};
 pub use plan::plan;
 pub use users::{StoredUser, UserChanges, Users};
+pub use zone::{InvalidZone, Zone};

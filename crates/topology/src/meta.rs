@@ -12,11 +12,14 @@ use base::{NodeId, ShardId};
 use crate::defaults::{ClusterDefaults, PrefixLimits};
 use crate::map::ShardMap;
 use crate::users::{UserChanges, Users};
+use crate::zone::Zone;
 
 mod encoding;
+pub(crate) mod enrolment;
 pub(crate) mod members;
 pub(crate) mod refusal;
 pub(crate) mod splits;
+mod zones;
 
 use members::{MemberChange, Placement};
 use refusal::Refusal;
@@ -101,6 +104,8 @@ pub struct Meta {
     /// The number of the last split that has begun.
     splits_begun: u64,
     split: Option<Split>,
+    /// The zones that nodes have reported.
+    zones: BTreeMap<NodeId, Zone>,
 }
 
 /// The settings that apply to all shards.

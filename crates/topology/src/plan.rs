@@ -1,7 +1,8 @@
-//! Decides which replicas move: off nodes that leave, onto nodes that have fewer than others. A
-//! node that is merely down keeps its replicas; only people declare it lost.
+//! Decides which replicas move: off nodes that leave, out of zones that have too many, onto nodes
+//! that have fewer than others. A node that is merely down keeps its replicas; only people declare
+//! it lost.
 
-use std::cmp::Reverse;
+use std::cmp::{Ordering, Reverse};
 use std::collections::BTreeMap;
 
 use base::{NodeId, ShardId};
@@ -11,6 +12,9 @@ use crate::meta::{Meta, NodeState};
 
 /// More voters would slow every change down. The other nodes are learners of the meta group.
 const META_VOTERS_MAX: usize = 5;
+
+/// Fewer voters survive no failure.
+const META_VOTERS_MIN: usize = 3;
 
 /// The shards whose wanted nodes should change, with the new ones. Only `connected` nodes get
 /// replicas.
@@ -26,11 +30,17 @@ pub fn plan(meta: &Meta, connected: &Nodes) -> BTreeMap<ShardId, Nodes> {
         plan.avoid_absent(shard);
     }
     // Moves that nothing forces wait for a healthy cluster.
-    let is_healthy = meta.nodes_that(|state| state == NodeState::Active).is_subset(connected)
+    let is_healthy = plan.active().is_subset(connected)
         && meta.nodes_that(|state| state.successor().is_some()).is_empty();
     if is_healthy {
         for &shard in &shards {
             plan.resize(shard);
+        }
+    }
+    // While only some nodes have a zone, any move might put two replicas into one.
+    if is_healthy && (plan.are_zones_known() || meta.count_by_zone(&plan.active()).is_empty()) {
+        for &shard in &shards {
+            plan.spread(shard);
         }
         if meta.split().is_none() {
             plan.balance();
@@ -63,13 +73,42 @@ impl Plan<'_> {
         self.shards_of(node).count()
     }
 
-    /// The node in this state that should get a further replica of a shard.
-    fn candidate(&self, shard: ShardId, state: NodeState) -> Option<NodeId> {
+    fn active(&self) -> Nodes {
+        self.meta.nodes_that(|state| state == NodeState::Active)
+    }
+
+    fn are_zones_known(&self) -> bool {
+        self.active().iter().all(|node| self.meta.zone_of(*node).is_some())
+    }
+
+    /// How many other replicas of a shard are in a node's zone, apart from the one that leaves. A
+    /// node without a zone has none beside it.
+    fn neighbours(&self, shard: ShardId, node: NodeId, leaving: Option<NodeId>) -> usize {
+        let Some(zone) = self.meta.zone_of(node) else { return 0 };
+        let others = self.wanted[&shard].iter().filter(|it| **it != node && Some(**it) != leaving);
+        others.filter(|other| self.meta.zone_of(**other) == Some(zone)).count()
+    }
+
+    /// Compares the [neighbours](Self::neighbours) of a replica after a move with those before it.
+    /// `Less` means that the move spreads the shard better.
+    fn compare_neighbours(&self, shard: ShardId, from: NodeId, to: NodeId) -> Ordering {
+        self.neighbours(shard, to, Some(from)).cmp(&self.neighbours(shard, from, None))
+    }
+
+    /// The node in this state that should get a replica of a shard: a further one, or the one that
+    /// leaves another node.
+    fn candidate(&self, shard: ShardId, state: NodeState, from: Option<NodeId>) -> Option<NodeId> {
         self.connected
             .difference(&self.wanted[&shard])
             .copied()
             .filter(|node| self.state(*node) == state)
-            .min_by_key(|node| self.load(*node))
+            .min_by_key(|node| (self.neighbours(shard, *node, from), self.load(*node)))
+    }
+
+    /// The node that should be the first to give up its replica of a shard.
+    fn most_dispensable(&self, shard: ShardId) -> Option<NodeId> {
+        let nodes = self.wanted[&shard].iter().copied();
+        nodes.max_by_key(|node| (self.neighbours(shard, *node, None), self.load(*node)))
     }
 
     fn exchange(&mut self, shard: ShardId, from: Option<NodeId>, to: Option<NodeId>) {
@@ -94,12 +133,14 @@ impl Plan<'_> {
                 self.meta.replicas()
             };
             let is_spare = staying.count() >= needed;
-            let mut to = successor
-                .filter(|it| self.state(*it).stays())
-                .or_else(|| self.candidate(shard, NodeState::Active));
+            // The successor comes first, unless another node is in a better zone.
+            let successor = successor.filter(|it| self.state(*it).stays());
+            let other = self.candidate(shard, NodeState::Active, Some(node));
+            let choices = successor.into_iter().chain(other);
+            let mut to = choices.min_by_key(|it| self.neighbours(shard, *it, Some(node)));
             // A drained node is the last resort for a replica that is needed and cannot stay.
             if to.is_none() && !state.stays() && !is_spare {
-                to = self.candidate(shard, NodeState::Draining);
+                to = self.candidate(shard, NodeState::Draining, Some(node));
             }
             if to.is_some() || is_spare {
                 self.exchange(shard, Some(node), to);
@@ -116,7 +157,7 @@ impl Plan<'_> {
         }
         let newcomers = &self.wanted[&shard] - voters;
         for absent in &newcomers - self.connected {
-            if let Some(to) = self.candidate(shard, NodeState::Active) {
+            if let Some(to) = self.candidate(shard, NodeState::Active, Some(absent)) {
                 self.exchange(shard, Some(absent), Some(to));
             }
         }
@@ -124,42 +165,76 @@ impl Plan<'_> {
 
     /// Gives a shard its number of replicas.
     fn resize(&mut self, shard: ShardId) {
-        let size = if shard.is_meta() { META_VOTERS_MAX } else { self.meta.replicas() };
+        let size = if shard.is_meta() { self.meta_voters_count() } else { self.meta.replicas() };
         while self.wanted[&shard].len() < size
-            && let Some(to) = self.candidate(shard, NodeState::Active)
+            && let Some(to) = self.candidate(shard, NodeState::Active, None)
         {
             self.exchange(shard, None, Some(to));
         }
         while self.wanted[&shard].len() > size {
-            let from = self.wanted[&shard].iter().copied().max_by_key(|node| self.load(*node));
-            self.exchange(shard, from, None);
+            self.exchange(shard, self.most_dispensable(shard), None);
         }
     }
 
-    /// Moves replicas from the fullest node to the emptiest, until they differ by at most one.
+    /// The number of the meta group's voters: the highest that keeps a majority without any one zone.
+    /// Of four nodes in three zones, for example, three vote. Zones never lower it below the number
+    /// of a shard's replicas, or the meta group would fail before the shards.
+    fn meta_voters_count(&self) -> usize {
+        if !self.are_zones_known() {
+            return META_VOTERS_MAX;
+        }
+        let zones = self.meta.count_by_zone(&self.active());
+        let survives = |voters: &usize| {
+            let in_one_zone_max = (voters - 1) / 2;
+            zones.values().map(|nodes| in_one_zone_max.min(*nodes)).sum::<usize>() >= *voters
+        };
+        let fewest = self.meta.replicas().clamp(META_VOTERS_MIN, META_VOTERS_MAX);
+        (fewest..=META_VOTERS_MAX).rev().find(survives).unwrap_or(META_VOTERS_MAX)
+    }
+
+    /// Moves a shard's replicas out of its fullest zone, while that makes its zones more even.
+    fn spread(&mut self, shard: ShardId) {
+        while let Some(from) = self.most_dispensable(shard)
+            && let Some(to) = self.candidate(shard, NodeState::Active, Some(from))
+            && self.compare_neighbours(shard, from, to).is_lt()
+        {
+            self.exchange(shard, Some(from), Some(to));
+        }
+    }
+
+    /// Moves replicas from full nodes to empty ones, until they differ by at most one or the zones
+    /// allow no more.
     fn balance(&mut self) {
         while let Some((shard, from, to)) = self.balancing_move() {
             self.exchange(shard, Some(from), Some(to));
         }
     }
 
-    /// The shard that should move next, the fullest node and the emptiest.
+    /// The shard that should move next, from the fullest node that has one to the emptiest that
+    /// can take it.
     fn balancing_move(&self) -> Option<(ShardId, NodeId, NodeId)> {
-        let active = self.meta.nodes_that(|state| state == NodeState::Active);
-        let loads = || active.iter().map(|node| (self.load(*node), *node));
-        let (least, to) = loads().min()?;
-        let (most, from) = loads().max()?;
-        if most <= least + 1 {
-            return None;
+        let mut loads: Vec<_> = self.active().iter().map(|it| (self.load(*it), *it)).collect();
+        loads.sort_unstable();
+        for &(most, from) in loads.iter().rev() {
+            let shards: Vec<ShardId> = self.shards_of(from).collect();
+            for &(_, to) in loads.iter().take_while(|(least, _)| least + 1 < most) {
+                if let Some(shard) = self.cheapest_to_move(&shards, from, to) {
+                    return Some((shard, from, to));
+                }
+            }
         }
-        let movable = self.shards_of(from).filter(|shard| !self.wanted[shard].contains(&to));
-        // Best is a replica that has not arrived yet, then a shard that otherwise stays where it
-        // is.
-        let shard = movable.min_by_key(|shard| {
+        None
+    }
+
+    /// Best is a replica that has not arrived yet, then a shard that otherwise stays where it is.
+    fn cheapest_to_move(&self, shards: &[ShardId], from: NodeId, to: NodeId) -> Option<ShardId> {
+        let may_move = |shard: &ShardId| {
+            !self.wanted[shard].contains(&to) && self.compare_neighbours(*shard, from, to).is_le()
+        };
+        shards.iter().copied().filter(may_move).min_by_key(|shard| {
             let voters = &self.meta.placements()[shard].voters;
             (voters.contains(&from), Reverse(voters.intersection(&self.wanted[shard]).count()))
-        })?;
-        Some((shard, from, to))
+        })
     }
 }
 

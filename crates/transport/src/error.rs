@@ -88,6 +88,10 @@ pub enum DialError {
     Rejected(#[from] Rejection),
     #[error("{with_tls}; without TLS: {without_tls}")]
     BothWays { with_tls: Box<DialError>, without_tls: Box<DialError> },
+    #[error("it is configured by id, so it enrols no node")]
+    NoEnrolment,
+    #[error("its answer is unknown to this version")]
+    UnknownAnswer,
     /// The link has no handler.
     #[error("stopping")]
     Stopping,

@@ -8,13 +8,18 @@ use rpc::peer::{Frame as WireFrame, Greeting as WireGreeting, Message as WireMes
 
 use crate::link::{Envelope, Frame, Greeting, Lane, Message};
 
+/// More than the longest host name with a port.
+const ADDRESS_BYTES_MAX: usize = 300;
+
 /// The first frame of a lane.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hello {
     pub lane: Lane,
     pub connection: u64,
     /// Whether the sender sends beats: empty frames that keep the urgent lane from falling silent.
     pub beats: bool,
+    /// Where the sender is reached now, if it says so.
+    pub address: Option<String>,
     pub greeting: Greeting,
 }
 
@@ -33,6 +38,7 @@ pub fn encode_hello(hello: &Hello) -> WireFrame {
             settings: cluster_checksum,
             format,
             beats: hello.beats,
+            address: hello.address.clone(),
         }),
         ..WireFrame::default()
     }
@@ -50,7 +56,8 @@ pub fn decode_hello(frame: WireFrame) -> Option<Hello> {
         cluster_checksum: wire.settings,
         format: wire.format,
     };
-    Some(Hello { lane, connection: wire.connection, beats: wire.beats, greeting })
+    let address = wire.address.filter(|it| it.len() <= ADDRESS_BYTES_MAX);
+    Some(Hello { lane, connection: wire.connection, beats: wire.beats, address, greeting })
 }
 
 /// Encodes a frame of messages.
@@ -103,11 +110,11 @@ pub fn decode(frame: WireFrame) -> Option<Frame> {
     Some(Frame { envelope, messages })
 }
 
-fn cluster_bytes(cluster: ClusterId) -> Bytes {
+pub(crate) fn cluster_bytes(cluster: ClusterId) -> Bytes {
     Bytes::copy_from_slice(&cluster.0.to_be_bytes())
 }
 
-fn cluster_of(bytes: &Bytes) -> Option<ClusterId> {
+pub(crate) fn cluster_of(bytes: &Bytes) -> Option<ClusterId> {
     Some(ClusterId(u128::from_be_bytes(bytes[..].try_into().ok()?)))
 }
 
@@ -151,7 +158,13 @@ mod tests {
             cluster_checksum: 7,
             format: 2,
         };
-        let first = Hello { lane: Lane::Bulk, connection: 8, beats: true, greeting };
+        let first = Hello {
+            lane: Lane::Bulk,
+            connection: 8,
+            beats: true,
+            address: Some("a:1".to_owned()),
+            greeting,
+        };
         let mut frame = encode_hello(&first);
         assert_eq!(decode_hello(frame.clone()), Some(first));
         frame.greeting.as_mut().unwrap().lane = 3;

@@ -22,12 +22,14 @@ use tokio::task::JoinHandle;
 use tonic::transport::Server;
 use tonic::{Request, Response, Status, Streaming};
 
+use crate::enrolment::{Answer, Answerer, Question};
 use crate::error::{DialError, ProbeError, Rejection, SendError};
 use crate::frames::{self, Hello};
 use crate::link::{Lane, Link, LinkHandler, Message};
 
 mod connection;
 mod dial;
+mod enrolment;
 mod limits;
 mod names;
 mod probe;
@@ -51,12 +53,15 @@ pub struct GrpcLink {
 /// The state that a link shares with its tasks.
 struct Shared {
     handler: OnceLock<Arc<dyn LinkHandler>>,
+    answerer: enrolment::AnswererSlot,
     names: Names,
     tls: Policy,
     connections: Mutex<BTreeMap<NodeId, Arc<Connection>>>,
     /// Accepted connections whose lanes are not all open yet.
     opening: Mutex<BTreeMap<(NodeId, u64), Arc<Connection>>>,
     dialling: Mutex<BTreeMap<NodeId, Dialling>>,
+    /// The address that greetings name.
+    own_address: Mutex<Option<String>>,
     server: Mutex<Option<JoinHandle<()>>>,
     /// Number of refused greetings.
     refused: AtomicU64,
@@ -69,6 +74,8 @@ struct Dialling {
     task: Option<JoinHandle<()>>,
     /// Why the last attempt failed.
     failure: Option<Arc<DialError>>,
+    /// Another address that the peer has named since the last attempt.
+    announced: Option<String>,
 }
 
 /// Why a lane has ended.
@@ -102,11 +109,13 @@ impl GrpcLink {
         let address = listener.local_addr()?;
         let shared = Shared {
             handler: OnceLock::new(),
+            answerer: Arc::default(),
             names: Names::new(names::system()),
             tls,
             connections: Mutex::default(),
             opening: Mutex::default(),
             dialling: Mutex::default(),
+            own_address: Mutex::default(),
             server: Mutex::default(),
             refused: AtomicU64::new(0),
             next_id: AtomicU64::new(1),
@@ -118,13 +127,26 @@ impl GrpcLink {
     pub fn address(&self) -> SocketAddr {
         self.address
     }
-}
 
-impl Link for GrpcLink {
-    fn start(&self, handler: Arc<dyn LinkHandler>) {
-        if self.shared.handler.set(handler).is_err() {
-            return;
+    /// Answers questions from now on, also before [`Link::start`]. Called once, inside a tokio
+    /// runtime.
+    pub fn answer_with(&self, answerer: Arc<dyn Answerer>) {
+        if self.shared.answerer.set(answerer).is_ok() {
+            self.listen();
         }
+    }
+
+    /// Asks the node at this address for peers. A node with a certificate never asks without TLS,
+    /// because the question has its password.
+    ///
+    /// # Errors
+    /// There is no valid answer in time.
+    pub async fn ask(&self, address: &str, question: Question) -> Result<Answer, DialError> {
+        enrolment::ask(&self.shared.names, &self.shared.tls, address, question).await
+    }
+
+    /// Accepts connections, unless it does so already.
+    fn listen(&self) {
         let Some(listener) = self.listener.lock().take() else { return };
         let incoming = sockets::incoming(listener, self.shared.tls.clone());
         let service = PeersServer::new(PeersService(self.shared.clone()))
@@ -137,6 +159,7 @@ impl Link for GrpcLink {
             .http2_keepalive_interval(Some(PING_EVERY))
             .http2_keepalive_timeout(Some(BUSY_PING_TIMEOUT))
             .add_service(service)
+            .add_service(enrolment::service(self.shared.answerer.clone()))
             .serve_with_incoming(incoming);
         let task = tokio::spawn(async move {
             if let Err(error) = serving.await {
@@ -144,7 +167,15 @@ impl Link for GrpcLink {
             }
         });
         *self.shared.server.lock() = Some(task);
-        self.shared.dial_all();
+    }
+}
+
+impl Link for GrpcLink {
+    fn start(&self, handler: Arc<dyn LinkHandler>) {
+        if self.shared.handler.set(handler).is_ok() {
+            self.listen();
+            self.shared.dial_all();
+        }
     }
 
     fn send(&self, to: NodeId, lane: Lane, message: Message) -> Result<(), SendError> {
@@ -170,10 +201,15 @@ impl Link for GrpcLink {
                 stays
             });
             for (peer, address) in peers {
-                dialling.entry(peer).or_insert(Dialling { address, task: None, failure: None });
+                let dial = Dialling { address, task: None, failure: None, announced: None };
+                dialling.entry(peer).or_insert(dial);
             }
         }
         self.shared.dial_all();
+    }
+
+    fn set_own_address(&self, address: Option<String>) {
+        *self.shared.own_address.lock() = address;
     }
 
     fn failure(&self, peer: NodeId) -> Option<Arc<DialError>> {
@@ -186,6 +222,14 @@ impl Link for GrpcLink {
         peer: Option<NodeId>,
     ) -> BoxFuture<'a, Result<(), ProbeError>> {
         Box::pin(probe::run(&self.shared, address, peer))
+    }
+
+    fn greet(&self, peer: NodeId) -> BoxFuture<'_, bool> {
+        let address = self.shared.dialling.lock().get(&peer).map(|dial| dial.address.clone());
+        Box::pin(async move {
+            let Some(address) = address else { return false };
+            probe::run(&self.shared, &address, Some(peer)).await.is_ok()
+        })
     }
 
     fn stop(&self) {
@@ -261,7 +305,8 @@ impl Shared {
     fn outgoing(&self, connection: &Arc<Connection>, lane: Lane) -> Option<Outgoing> {
         let handler = self.handler()?.clone();
         let greeting = handler.greeting(connection.peer);
-        let hello = Hello { lane, connection: connection.id, beats: true, greeting };
+        let address = self.own_address.lock().clone();
+        let hello = Hello { lane, connection: connection.id, beats: true, address, greeting };
         Some(Outgoing::new(connection.clone(), lane, handler, frames::encode_hello(&hello)))
     }
 
@@ -331,6 +376,9 @@ impl Shared {
             return Err(Status::failed_precondition(why));
         }
         let peer = hello.greeting.from;
+        if let Some(dial) = self.dialling.lock().get_mut(&peer) {
+            dial.announced = hello.address.clone().filter(|it| *it != dial.address);
+        }
         let key = (peer, hello.connection);
         let connection = self
             .opening

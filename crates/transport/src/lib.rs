@@ -11,6 +11,7 @@
 //! entries. Within a lane messages arrive in order, or the connection closes; after that no message
 //! of the old connection arrives.
 
+pub mod enrolment;
 mod error;
 pub mod frames;
 mod grpc;

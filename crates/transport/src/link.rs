@@ -127,6 +127,10 @@ pub trait Link: Send + Sync + 'static {
     /// Sets the peers to connect to, and their addresses.
     fn set_peers(&self, peers: BTreeMap<NodeId, String>);
 
+    /// Sets the address that this node's greetings name, those of probes too. A peer that dials this
+    /// node in vain tries that address next.
+    fn set_own_address(&self, _address: Option<String>) {}
+
     /// Why the last attempt to dial a peer failed. `None` after a success, and for a peer that dials
     /// this node.
     fn failure(&self, _peer: NodeId) -> Option<Arc<DialError>> {
@@ -141,6 +145,12 @@ pub trait Link: Send + Sync + 'static {
         _peer: Option<NodeId>,
     ) -> BoxFuture<'a, Result<(), ProbeError>> {
         Box::pin(std::future::ready(Ok(())))
+    }
+
+    /// Exchanges greetings with a peer over a new connection, whichever of the two dials otherwise.
+    /// Returns whether that succeeded. A link without addresses always succeeds.
+    fn greet(&self, _peer: NodeId) -> BoxFuture<'_, bool> {
+        Box::pin(std::future::ready(true))
     }
 
     /// Closes all connections for good.

@@ -3,8 +3,12 @@
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use tonic::Streaming;
 use weir_proto::v1;
-pub use weir_proto::v1::{ClusterData, Part, Piece, RestoreRequest, Setting};
+pub use weir_proto::v1::{
+    BackupIncrementRequest, BackupItem, BackupSpan, ClusterData, Part, Piece, RestoreRequest,
+    Setting, backup_item,
+};
 
 use crate::call::method;
 use crate::cluster::{FORMAT_OPERATIONS, next_message};
@@ -13,6 +17,9 @@ use crate::{Client, Detail, Error};
 
 /// Room for a block with the largest entry that a node can be configured for.
 const MESSAGE_BYTES_MAX: usize = 256 << 20;
+
+/// The most fingerprints in a [`BackupIncrementRequest`].
+pub const KNOWN_SPANS_MAX: usize = 1_000_000;
 
 impl Client {
     /// The cluster's users and settings.
@@ -57,14 +64,22 @@ impl Client {
                 node.cluster().max_decoding_message_size(MESSAGE_BYTES_MAX).backup(request).await
             },
         );
-        let pieces = futures::stream::try_unfold(Some(responses.await?), |responses| async {
-            let Some(responses) = responses else { return Ok(None) };
-            let (response, rest) = next_message(responses, Effect::Read)
-                .await?
-                .ok_or_else(|| Error::Unavailable(Detail::new("the node ended the call early")))?;
-            Ok(Some((response.pieces, (!response.complete).then_some(rest))))
+        Ok(until_complete(responses.await?, |it| (it.pieces, it.complete)))
+    }
+
+    /// [`Client::back_up_one_of`] without the history that the caller has from an earlier backup.
+    ///
+    /// # Errors
+    /// The call fails: with [`Error::Unexpected`] if the node is too old for it.
+    pub async fn back_up_increment(
+        &self,
+        request: BackupIncrementRequest,
+    ) -> Result<BoxStream<'static, Result<Vec<BackupItem>, Error>>, Error> {
+        let responses = self.unary(Effect::Read, request, |node, request| async move {
+            let mut cluster = node.cluster().max_decoding_message_size(MESSAGE_BYTES_MAX);
+            cluster.backup_increment(request).await
         });
-        Ok(pieces.boxed())
+        Ok(until_complete(responses.await?, |it| (it.items, it.complete)))
     }
 
     /// Restores pieces, users and settings. Returns the keys that were left out because they exist.
@@ -75,4 +90,20 @@ impl Client {
         self.require_format(FORMAT_OPERATIONS).await?;
         Ok(self.unary(Effect::Write, request, method!(cluster, restore)).await?.existing)
     }
+}
+
+/// The contents of responses, up to the one that `split` finds to be complete.
+fn until_complete<R: Send + 'static, T: Send + 'static>(
+    responses: Streaming<R>,
+    split: fn(R) -> (T, bool),
+) -> BoxStream<'static, Result<T, Error>> {
+    let contents = futures::stream::try_unfold(Some(responses), move |responses| async move {
+        let Some(responses) = responses else { return Ok(None) };
+        let (response, rest) = next_message(responses, Effect::Read)
+            .await?
+            .ok_or_else(|| Error::Unavailable(Detail::new("the node ended the call early")))?;
+        let (content, is_complete) = split(response);
+        Ok(Some((content, (!is_complete).then_some(rest))))
+    });
+    contents.boxed()
 }

@@ -140,6 +140,8 @@ pub(crate) struct Retries {
     round_pause: Duration,
     /// How long one node may take for a read; then the read is repeated at the next node.
     read_timeout: Duration,
+    /// The last reason that a node gave for being unavailable. It explains a timeout that follows.
+    last_refusal: Option<Detail>,
 }
 
 impl Retries {
@@ -152,6 +154,7 @@ impl Retries {
                 .max(client.0.timeout / u32::try_from(nodes_count).unwrap_or(u32::MAX)),
             attempts: 0,
             round_pause: limits::PAUSE_FIRST,
+            last_refusal: None,
         }
     }
 
@@ -172,6 +175,12 @@ impl Retries {
         if until >= self.deadline {
             return Err(error);
         }
+        // A failed connection has no reason.
+        if let Error::Unavailable(detail) = error
+            && !detail.reason.is_empty()
+        {
+            self.last_refusal = Some(detail);
+        }
         sleep_until(until).await;
         Ok(())
     }
@@ -189,7 +198,9 @@ impl Retries {
         let detail = || Detail::new("no reply before the timeout");
         match effect {
             Effect::Write => Err(Error::Unknown(detail())),
-            Effect::Read if Instant::now() >= self.deadline => Err(Error::Unavailable(detail())),
+            Effect::Read if Instant::now() >= self.deadline => {
+                Err(Error::Unavailable(self.last_refusal.clone().unwrap_or_else(detail)))
+            }
             Effect::Read => Ok(()),
         }
     }

@@ -1,7 +1,7 @@
 //! The problems that a node sees, and the copies of shards that it is receiving.
 
 use weir_proto::v1;
-pub use weir_proto::v1::{ArchiveStatus, Diagnosis, Problem, ShardCopy};
+pub use weir_proto::v1::{ArchiveStatus, Diagnosis, NodeZone, Problem, ShardCopy};
 
 use crate::call::method;
 use crate::error::Effect;

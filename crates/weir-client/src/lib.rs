@@ -41,7 +41,7 @@ pub use consumer::{Consumer, ConsumerOptions};
 pub use controls::{BlockingKey, Controls, Holds, Pause};
 pub use defaults::Defaults;
 pub use delivery::{Delivery, Settled, Settling, Verdict};
-pub use diagnosis::{ArchiveStatus, Diagnosis, Problem, ShardCopy};
+pub use diagnosis::{ArchiveStatus, Diagnosis, NodeZone, Problem, ShardCopy};
 pub use entry::{Append, Description, Entry, Group, IdChoice, Trim};
 pub use error::{Detail, Error};
 pub use groups::{ConsumerGroup, GroupStatus, PendingEntry, Redriven};

@@ -127,6 +127,17 @@ async fn a_timeout_is_unknown_for_a_write_and_unavailable_for_a_read() {
 }
 
 #[tokio::test]
+async fn a_read_whose_last_attempt_is_cut_short_reports_the_refusal_before_it() {
+    let node = FakeNode::start();
+    node.script(Reply::nothing_happened("NO_LEADER"));
+    node.script(Reply::Silence);
+    // One node gets the whole timeout for an attempt, so the second one is the last.
+    let client = Client::builder([&node.address]).timeout(Duration::from_secs(2)).build().unwrap();
+    let error = in_time(client.describe("s")).await.unwrap_err();
+    assert!(matches!(&error, Error::Unavailable(it) if it.reason == "NO_LEADER"), "{error:?}");
+}
+
+#[tokio::test]
 async fn without_any_node_a_write_is_unavailable_before_its_timeout() {
     let one = FakeNode::start();
     let two = FakeNode::start();

@@ -7,6 +7,7 @@ mod connection;
 pub(crate) mod defaults;
 mod error;
 pub(crate) mod group;
+mod health;
 mod import;
 pub(crate) mod node;
 pub(crate) mod setup;
@@ -23,6 +24,7 @@ use encoding_rs::Encoding;
 pub(crate) use bench::{Bench, Protocol};
 pub(crate) use connection::{Cluster, Common, Login, Tls};
 use error::ValueError;
+pub(crate) use health::{Check, Health};
 pub(crate) use import::{Import, SourceLogin};
 
 /// Redis-style streams on a replicated cluster. A write is acknowledged when it is on disk on a
@@ -69,6 +71,9 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Shards(shards::Command),
     Backup(backup::Backup),
+    /// List, check and prune the backups in a bucket or another repository.
+    #[command(subcommand)]
+    Backups(backup::Command),
     Restore(backup::Restore),
     Import(Import),
     Upgrade(Upgrade),
@@ -76,7 +81,7 @@ pub(crate) enum Command {
     /// Check every checksum and reference in the data of a stopped node, without changing it.
     Verify(Verify),
     Repair(Repair),
-    /// Exit with 0 if a node is ready and has disk space, for health checks of containers.
+    /// Exit with 0 if a node is ready, or safe to stop: for health checks and rolling restarts.
     Health(Health),
     /// Print a completion script for a shell, for example `weir completions bash`.
     Completions(Completions),
@@ -326,15 +331,6 @@ pub(crate) struct Repair {
     /// The data directory of another node, or a copy of it. It is not changed.
     #[arg(long, value_name = "DIR", required = true)]
     pub(crate) from: Vec<PathBuf>,
-}
-
-#[derive(Args, Debug)]
-pub(crate) struct Health {
-    /// The node's HTTP address.
-    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:6383")]
-    pub(crate) http: String,
-    #[command(flatten)]
-    pub(crate) tls: Tls,
 }
 
 #[derive(Args, Debug)]

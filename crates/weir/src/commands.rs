@@ -4,7 +4,10 @@ mod append;
 mod backup;
 mod backup_dir;
 mod backup_files;
+mod backup_replicas;
+mod backup_repository;
 mod backup_stopped;
+mod backups;
 mod bench;
 mod certs;
 mod cluster;
@@ -22,6 +25,7 @@ mod progress;
 mod read;
 mod repair;
 mod restore;
+mod restore_input;
 mod server;
 mod shards;
 mod status;
@@ -54,6 +58,7 @@ pub(crate) fn run(command: Command) -> Result<(), CommandError> {
             UpgradeCommand::Finish(args) => upgrade::finish(&args),
         },
         Command::Backup(args) => backup::run(&args),
+        Command::Backups(command) => backups::run(&command),
         Command::Restore(args) => restore::run(&args),
         Command::Import(args) => import::run(&args),
         Command::Bench(args) => bench::run(&args),

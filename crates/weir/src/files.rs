@@ -3,7 +3,9 @@
 use std::fs::Permissions;
 use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+
+use base::NodeId;
 
 use crate::command_error::CommandError;
 
@@ -12,6 +14,11 @@ use crate::command_error::CommandError;
 pub(crate) enum Readers {
     All = 0o644,
     Owner = 0o600,
+}
+
+/// The directory of a node's configuration and certificates, within that of its cluster.
+pub(crate) fn node_dir(within: &Path, node: NodeId) -> PathBuf {
+    within.join(format!("node-{node}"))
 }
 
 pub(crate) fn read(path: &Path) -> Result<Vec<u8>, CommandError> {

@@ -94,6 +94,7 @@ impl Cluster {
     fn options_of(&self, id: NodeId) -> shards::Options {
         shards::Options {
             node: id,
+            zone: self.options.zone_of(id),
             data_dir: "/data".into(),
             members: self.members.clone(),
             shards: self.options.shards,
@@ -202,6 +203,15 @@ impl Cluster {
     /// All nodes that have a machine.
     pub(crate) fn all(&self) -> Vec<NodeId> {
         self.machines.keys().copied().collect()
+    }
+
+    /// The nodes in the zone of one, with itself. A node without a zone is alone.
+    pub(crate) fn zone_with(&self, one: NodeId) -> Vec<NodeId> {
+        let Some(zone) = self.options.zone_of(one) else { return vec![one] };
+        self.all()
+            .into_iter()
+            .filter(|id| self.options.zone_of(*id).as_ref() == Some(&zone))
+            .collect()
     }
 
     /// All nodes whose process runs.

@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::clients::Shared;
 use crate::cluster::Cluster;
+use crate::cluster::network::Refusal;
 use crate::commits::CommitChecks;
 use crate::durability::DurabilityChecks;
 use crate::invariants::{Invariants, Statuses};
@@ -44,6 +45,8 @@ enum Recovery {
     Start(NodeId),
     /// Ends the network partition with this number.
     Heal(u64),
+    /// Ends the refusal of a node's connections.
+    Admit(NodeId),
     Continue(NodeId),
     FastLink(NodeId),
     InOrder,
@@ -249,6 +252,7 @@ impl Faults {
                     process.gate.open();
                 }
             }
+            Recovery::Admit(id) => cluster.net.admit(id),
             Recovery::FastLink(id) => cluster.net.slow_down(id, Duration::ZERO),
             Recovery::InOrder => cluster.net.set_delay(cluster.options.delay),
             Recovery::FastDisk(id) => cluster.set_pace(id, cluster.options.disk),
@@ -300,6 +304,7 @@ impl Faults {
         match kind {
             Kind::Crash
             | Kind::CrashAll
+            | Kind::CrashZone
             | Kind::Torn
             | Kind::Kill
             | Kind::Restart
@@ -307,9 +312,12 @@ impl Faults {
             | Kind::Pause
             | Kind::Panic => self.disturb_process(cluster, kind, one, &up).await,
             Kind::Isolate
+            | Kind::IsolateZone
             | Kind::Partition
             | Kind::OneWay
             | Kind::Cut
+            | Kind::Proxy
+            | Kind::Reject
             | Kind::CutClients
             | Kind::CutTransfer
             | Kind::SlowLink
@@ -356,12 +364,11 @@ impl Faults {
         up: &[NodeId],
     ) {
         match kind {
-            Kind::CrashAll => {
-                cluster.trace.fault("power cut on all nodes");
-                for id in up {
-                    cluster.crash(*id);
-                    self.schedule(cluster.below(2_000), Recovery::Start(*id));
-                }
+            Kind::CrashAll => self.crash_together(cluster, up, Duration::ZERO),
+            Kind::CrashZone => {
+                let mut zone = cluster.zone_with(one);
+                zone.retain(|id| up.contains(id));
+                self.crash_together(cluster, &zone, down_time(cluster));
             }
             Kind::Torn => {
                 let steps = 1 + cluster.entropy.below(40);
@@ -416,6 +423,23 @@ impl Faults {
         }
     }
 
+    /// Cuts the power of several machines. They return one by one, after `outage` or a little later.
+    fn crash_together(&mut self, cluster: &mut Cluster, nodes: &[NodeId], outage: Duration) {
+        cluster.trace.fault(format!("power cut on {nodes:?}"));
+        for id in nodes {
+            cluster.crash(*id);
+            self.schedule(outage + cluster.below(2_000), Recovery::Start(*id));
+        }
+    }
+
+    fn partition(&mut self, cluster: &mut Cluster, side: &[NodeId]) {
+        cluster.trace.fault(format!("{side:?} are isolated from the others"));
+        let rest = cluster.all().into_iter().filter(|id| !side.contains(id));
+        let both = rest
+            .flat_map(|there| side.iter().flat_map(move |here| [(*here, there), (there, *here)]));
+        self.block(cluster, both.collect());
+    }
+
     /// Faults of the network.
     fn break_network(&mut self, cluster: &mut Cluster, kind: Kind, one: NodeId) {
         let others: Vec<NodeId> = cluster.all().into_iter().filter(|id| *id != one).collect();
@@ -431,18 +455,15 @@ impl Faults {
                 let draw =
                     |id: &NodeId| *id == one || *id != other && cluster.entropy.below(2) == 0;
                 let side: Vec<NodeId> = cluster.all().into_iter().filter(draw).collect();
-                cluster.trace.fault(format!("{side:?} are isolated from the others"));
-                let all = cluster.all();
-                let rest = all.iter().copied().filter(|id| !side.contains(id));
-                let both = rest.flat_map(|there| {
-                    side.iter().flat_map(move |here| [(*here, there), (there, *here)])
-                });
-                self.block(cluster, both.collect());
+                self.partition(cluster, &side);
             }
+            Kind::IsolateZone => self.partition(cluster, &cluster.zone_with(one)),
             Kind::OneWay => {
                 cluster.trace.fault(format!("{other} doesn't receive messages of {one}"));
                 self.block(cluster, vec![(one, other)]);
             }
+            Kind::Proxy => self.refuse(cluster, one, Refusal::Incoming),
+            Kind::Reject => self.refuse(cluster, one, Refusal::All),
             Kind::CutClients => {
                 let count = cluster.process(one).cut_clients();
                 cluster.trace.fault(format!("{count} client connections of {one} are cut"));
@@ -483,6 +504,12 @@ impl Faults {
         pairs.iter().for_each(|(from, to)| cluster.net.block(*from, *to));
         self.schedule(cluster.below(8_000), Recovery::Heal(self.numbered + 1));
         self.blocked_links.insert(self.numbered, pairs);
+    }
+
+    fn refuse(&mut self, cluster: &Cluster, one: NodeId, refusal: Refusal) {
+        cluster.trace.fault(format!("connections of {one} are refused: {refusal:?}"));
+        cluster.net.refuse(one, refusal);
+        self.schedule(down_time(cluster), Recovery::Admit(one));
     }
 
     fn cut_again(&mut self, cluster: &Cluster, one: NodeId, times: u32) {

@@ -3,8 +3,8 @@
 use std::fmt;
 use std::time::Duration;
 
-use base::Entropy;
-use shards::Reads;
+use base::{Entropy, NodeId};
+use shards::{Reads, Zone};
 
 use crate::faults::Kind;
 
@@ -17,6 +17,8 @@ pub(crate) struct Options {
     pub(crate) nodes: u64,
     /// The replicas of each data shard.
     pub(crate) replicas: u64,
+    /// The number of zones; 0 if the nodes have none.
+    pub(crate) zones: u64,
     pub(crate) shards: u16,
     pub(crate) clients: usize,
     /// Number of streams, each with its own workload.
@@ -73,6 +75,7 @@ impl Options {
             seed,
             nodes,
             replicas: if nodes >= 5 { one_of(&[3, 5]) } else { 3 },
+            zones: [0, 3, 3, 2, 4][(seed % 5) as usize],
             shards: one_of(&[1, 2, 2, 3]) as u16,
             clients: clients as usize,
             streams: 7 + entropy.below(4) as usize,
@@ -92,6 +95,12 @@ impl Options {
             kinds: chosen.kinds.clone().unwrap_or(kinds),
         }
     }
+
+    /// Two consecutive ids share a zone, so that a plan which goes by ids alone is a bad one.
+    pub(crate) fn zone_of(&self, node: NodeId) -> Option<Zone> {
+        let number = ((node.0 - 1) / 2).checked_rem(self.zones)?;
+        Some(format!("zone-{number}").parse().expect("the name is valid"))
+    }
 }
 
 impl fmt::Display for Options {
@@ -99,13 +108,14 @@ impl fmt::Display for Options {
         let kinds: Vec<&str> = self.kinds.iter().map(|kind| kind.name()).collect();
         write!(
             f,
-            "seed {}: {} nodes, {} replicas, {} shards, {} clients on {} streams, each with a request every \
+            "seed {}: {} nodes in {} zones, {} replicas, {} shards, {} clients on {} streams, each with a request every \
              {:?} or \
              sooner, entries up to {} B; messages take {:?} to {:?}, syncs up to {:?}; {} KiB \
               of journal \
              kept, checkpoints at {} KiB, archive after {:?} B; reads = {:?}; faults for {:?}, every {:?} or sooner: {}",
             self.seed,
             self.nodes,
+            self.zones,
             self.replicas,
             self.shards,
             self.clients,

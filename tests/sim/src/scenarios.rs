@@ -10,6 +10,8 @@ mod costs;
 mod damage;
 mod defaults;
 mod distance;
+mod elections;
+mod enrolment;
 mod failover;
 mod full_disks;
 mod idempotence;
@@ -28,11 +30,12 @@ mod splits;
 mod transfers;
 mod users;
 mod waits;
+mod zones;
 
 use std::panic::resume_unwind;
 use std::time::Duration;
 
-use base::{EntryId, NodeId, ShardId};
+use base::{EntryId, Feature, Format, NodeId, ShardId};
 use bytes::Bytes;
 use shards::{AdminError, ClusterView, NodeError, Reads, ShardService, ShardStatus, Shards};
 use streams::Texts;
@@ -51,6 +54,7 @@ fn options(seed: u64) -> Options {
         seed,
         nodes: 3,
         replicas: 3,
+        zones: 0,
         shards: 2,
         padding_max: 500,
         delay: (Duration::from_micros(100), Duration::from_millis(3)),
@@ -69,6 +73,11 @@ fn options(seed: u64) -> Options {
         faults_every: Duration::ZERO,
         kinds: Vec::new(),
     }
+}
+
+/// The last format that lacks a feature.
+fn format_before(feature: Feature) -> Format {
+    Format::of(feature.since().number() - 1)
 }
 
 /// Makes nodes keep so little of the journal that a node which was away for seconds needs a
@@ -179,6 +188,14 @@ impl Cluster {
     async fn call<T>(&self, id: NodeId, call: impl AsyncFnOnce(&ShardService) -> T) -> T {
         let process = self.process(id);
         process.gate.run(call(&process.node)).await
+    }
+
+    /// Sets the format, and waits until every node has adopted and reported it.
+    async fn use_format(&self, format: Format) {
+        assert!(self.call(NodeId(1), async |node| node.force_format(format).await).await);
+        let has_it = |it: &Cluster| it.processes().all(|process| process.node.format() == format);
+        self.until("in that format", Duration::from_secs(5), has_it).await;
+        sleep(Duration::from_secs(1)).await;
     }
 
     async fn hand_over(&self, id: NodeId) {

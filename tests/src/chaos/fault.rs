@@ -12,6 +12,8 @@ pub enum Kind {
     Kill,
     /// A node that is paused with SIGSTOP.
     Pause,
+    /// A node that is stopped with SIGTERM.
+    Stop,
     /// A node without links to the others, or two nodes without a link between them.
     Partition,
     /// A node that receives nothing, or whose packets are dropped.
@@ -47,7 +49,7 @@ pub(super) struct Fault {
     pub(super) node: usize,
     /// Whether the node leads most shards at that time.
     pub(super) leads: bool,
-    /// Length of the fault, or time until a killed node is started again.
+    /// Length of the fault, or time until a killed or stopped node is started again.
     pub(super) length: Duration,
     /// A second node that is killed during the fault and started after it.
     pub(super) killed: Option<usize>,
@@ -58,6 +60,7 @@ pub(super) enum Action {
     Kill,
     KillAll,
     Pause,
+    Stop,
     Isolate,
     Split { other: usize },
     DropIncoming,
@@ -88,9 +91,10 @@ pub(super) struct PastFault {
 
 impl Kind {
     /// All kinds.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::Kill,
         Self::Pause,
+        Self::Stop,
         Self::Partition,
         Self::OneWay,
         Self::Delay,
@@ -105,6 +109,7 @@ impl Kind {
         match self {
             Self::Kill => "kill",
             Self::Pause => "pause",
+            Self::Stop => "stop",
             Self::Partition => "partition",
             Self::OneWay => "one-way",
             Self::Delay => "delay",
@@ -127,7 +132,12 @@ impl Action {
     /// Number of nodes that are unavailable during the fault; none if it has no length.
     fn takes(self) -> Option<usize> {
         match self {
-            Self::Kill | Self::KillAll | Self::FailSync | Self::BreakDisk | Self::FillDisk => None,
+            Self::Kill
+            | Self::KillAll
+            | Self::Stop
+            | Self::FailSync
+            | Self::BreakDisk
+            | Self::FillDisk => None,
             Self::Delay { .. } | Self::ThrottleLinks | Self::SlowSyncs | Self::ThrottleDisk => {
                 Some(0)
             }
@@ -145,6 +155,7 @@ impl Action {
         match self {
             Self::Kill | Self::KillAll => Kind::Kill,
             Self::Pause => Kind::Pause,
+            Self::Stop => Kind::Stop,
             Self::Isolate | Self::Split { .. } => Kind::Partition,
             Self::DropIncoming | Self::DropOutgoing => Kind::OneWay,
             Self::Delay { .. } | Self::ThrottleLinks => Kind::Delay,
@@ -186,7 +197,8 @@ impl Fault {
         match self.action {
             Action::Kill => write!(f, "kill -9 {node}, away {length:.1} s"),
             Action::KillAll => f.write_str("kill -9 all nodes"),
-            Action::Pause => write!(f, "stop {node} for {length:.1} s"),
+            Action::Pause => write!(f, "freeze {node} for {length:.1} s"),
+            Action::Stop => write!(f, "stop {node}, away {length:.1} s"),
             Action::Isolate => write!(f, "cut {node} off from the others for {length:.1} s"),
             Action::Split { other } => {
                 write!(f, "cut the way between {node} and node {} for {length:.1} s", other + 1)
@@ -249,11 +261,22 @@ impl Choice<'_> {
         let lasts = LASTS_MS.0 + entropy.below(LASTS_MS.1 - LASTS_MS.0);
         let away = entropy.below(AWAY_MS_MAX);
         let action = self.action(kind, other, entropy);
-        let length = Duration::from_millis(if action == Action::Kill { away } else { lasts });
+        let has_ended = matches!(action, Action::Kill | Action::Stop);
+        let length = Duration::from_millis(if has_ended { away } else { lasts });
         let overlaps = entropy.below(OVERLAP_EVERY) == 0;
         let killed =
             overlaps.then(|| self.killed_beside(action, node, below(self.nodes))).flatten();
         Fault { action, node, leads: self.leader == Some(node), length, killed }
+    }
+
+    /// Chooses a fault that hits the leader of most shards, and no other node.
+    pub(super) fn choose_for_leader(&self, entropy: &SeededEntropy) -> Fault {
+        loop {
+            let fault = self.choose(entropy);
+            if (fault.leads || self.leader.is_none()) && fault.action != Action::KillAll {
+                return Fault { killed: None, ..fault };
+            }
+        }
     }
 
     /// A second node that can be killed during a fault of `node` while a majority remains; `random` if possible.
@@ -277,6 +300,7 @@ impl Choice<'_> {
             Kind::Kill if dice == 0 => Action::KillAll,
             Kind::Kill => Action::Kill,
             Kind::Pause => Action::Pause,
+            Kind::Stop => Action::Stop,
             Kind::Partition if dice < 7 => Action::Isolate,
             Kind::Partition => Action::Split { other },
             Kind::OneWay if dice < 5 => Action::DropIncoming,

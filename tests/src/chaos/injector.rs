@@ -212,6 +212,11 @@ impl Injector {
                 wait::pause(fault.length);
                 self.cluster.nodes[index].start()?;
             }
+            Action::Stop => {
+                self.cluster.nodes[index].stop()?;
+                wait::pause(fault.length);
+                self.cluster.nodes[index].start()?;
+            }
             Action::KillAll => {
                 self.cluster.nodes.iter_mut().for_each(|node| node.kill());
                 self.cluster.nodes.iter_mut().try_for_each(|node| node.start())?;

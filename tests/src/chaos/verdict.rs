@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
-use super::fault::{Kind, PastFault};
+use super::fault::{Action, Kind, PastFault};
+use super::producers::{Rounds, pause_of};
 use checker::Violation;
 use checker::history::{Final, Op, OpKind, Outcome, RequestId, Stream};
 
@@ -12,6 +13,10 @@ use checker::history::{Final, Op, OpKind, Outcome, RequestId, Stream};
 const LONGEST_SHOWN: usize = 5;
 /// Promised limit of 99 of 100 failovers after a kill.
 const FAILOVER_P99_LIMIT: Duration = Duration::from_secs(4);
+
+/// The ways to lose a leader whose failovers are listed on their own.
+const LOSSES: [(Action, &str); 3] =
+    [(Action::Kill, "killed"), (Action::Pause, "frozen"), (Action::Stop, "stopped")];
 
 /// Failover times after faults of one kind: the longest time in which a stream acknowledged no append.
 #[derive(Clone, Copy, Debug, Default)]
@@ -28,6 +33,8 @@ pub struct Verdict {
     /// Processes killed.
     pub kills: usize,
     pub kinds: BTreeMap<Kind, FailoverTimes>,
+    /// Pauses of a producer after the leader of most shards was killed, frozen or stopped.
+    pub leaders: Vec<(&'static str, FailoverTimes)>,
     /// Faults without a measured failover, since no append was acknowledged after them.
     pub unmeasured: usize,
     /// Disk faults without any failed write. They do not count as faults.
@@ -103,6 +110,20 @@ impl Verdict {
         verdict
     }
 
+    /// Adds the producers' pauses, for faults that hit only leaders.
+    pub(super) fn add_pauses(&mut self, faults: &[PastFault], rounds: &Rounds) {
+        let pause = |done: &PastFault| Some((pause_of(done, rounds)?, *done));
+        let mut pauses: Vec<_> = faults.iter().filter_map(pause).collect();
+        pauses.sort_by_key(|(time, _)| *time);
+        for (action, name) in LOSSES {
+            let waits =
+                FailoverTimes::of(&pauses, |done| done.fault.action == action && done.fault.leads);
+            if waits.faults > 0 {
+                self.leaders.push((name, waits));
+            }
+        }
+    }
+
     /// Number of violations of a check.
     fn count_of(&self, check: u8) -> usize {
         self.counts.get(&check).copied().unwrap_or(0)
@@ -151,6 +172,18 @@ impl Verdict {
         let only_kills = self.kinds.keys().all(|kind| *kind == Kind::Kill);
         let was_killed = only_kills && self.kills > 0;
         was_killed.then_some(self.unmeasured == 0 && self.failover.p99 < FAILOVER_P99_LIMIT)
+    }
+
+    /// The lines about lost leaders.
+    fn leader_lines(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if !self.leaders.is_empty() {
+            let pause = "a producer's pause: median, p99 in ms";
+            writeln!(f, "{:<32}{:>12}    {pause}", "the leader was", "how often")?;
+        }
+        for (name, FailoverTimes { faults, p50, p99, .. }) in &self.leaders {
+            writeln!(f, "  {name:<30}{faults:>12}{:>10}{:>10}", p50.as_millis(), p99.as_millis())?;
+        }
+        Ok(())
     }
 
     /// The line about failover times.
@@ -244,6 +277,7 @@ impl fmt::Display for Verdict {
         for (kind, why) in &self.skipped {
             writeln!(f, "  {kind:<30}{:>12}    {why}", "SKIPPED")?;
         }
+        self.leader_lines(f)?;
         let rows = [
             ("kinds skipped, whole or in part", self.skipped.len().to_string()),
             ("processes killed", self.kills.to_string()),
@@ -285,7 +319,7 @@ impl fmt::Display for Verdict {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fault::{Action, Fault};
+    use super::super::fault::Fault;
     use super::*;
 
     #[test]

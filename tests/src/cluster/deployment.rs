@@ -94,16 +94,18 @@ impl Deployment {
             ids.iter().map(|id| format!("127.0.0.1:{}", self.ports.first_of(*id))).collect();
         self.run(&format!("config {command} --dir . --hosts {}", hosts.join(",")))?;
         for id in ids {
-            let mut node = Node::new(
-                id,
-                self.path(&format!("node-{id}/node.toml")),
-                self.ports.first_of(id),
-                Environment::default(),
-            );
-            edit(&node.file, with_small_ballast)?;
-            node.start()?;
-            self.nodes.push(node);
+            let file = self.path(&format!("node-{id}/node.toml"));
+            self.start_node(file, self.ports.first_of(id), Environment::default())?;
         }
+        Ok(())
+    }
+
+    /// Starts the node with the next id from a file that exists. `port` is its first.
+    pub fn start_node(&mut self, file: PathBuf, port: u16, environment: Environment) -> Result<()> {
+        let mut node = Node::new(self.nodes.len() as u64 + 1, file, port, environment);
+        edit(&node.file, with_small_ballast)?;
+        node.start()?;
+        self.nodes.push(node);
         Ok(())
     }
 
@@ -161,9 +163,13 @@ impl Deployment {
 
     /// Waits until `weir status --json` meets a condition, and returns it.
     pub fn wait_status(&self, what: &str, holds: impl Fn(&Value) -> bool) -> Result<Value> {
+        let began = wait::now();
         wait::until(what, WAIT, || {
-            let text =
-                self.run("status --json --timeout 1").unwrap_or_else(|error| error.to_string());
+            // Short at first, since a node that is down delays each status by that. On a busy
+            // machine, the TLS handshakes with all nodes take longer.
+            let timeout = 1 + (wait::now() - began).as_secs() / 4;
+            let line = format!("status --json --timeout {timeout}");
+            let text = self.run(&line).unwrap_or_else(|error| error.to_string());
             let logs = || self.nodes.iter().map(Node::log_end).collect::<Vec<_>>().join("\n");
             serde_json::from_str(&text)
                 .ok()

@@ -66,6 +66,11 @@ impl Node {
         std::fs::write(&self.file, text)
     }
 
+    /// Says where the node is from its next start on. Its files are not changed.
+    pub fn set_host(&mut self, host: &str) {
+        host.clone_into(&mut self.environment.host);
+    }
+
     /// From the next start on, the node runs as a child of this program, such as strace.
     pub fn run_under(&mut self, program: &[&str]) {
         self.under = program.iter().map(|&word| word.to_owned()).collect();

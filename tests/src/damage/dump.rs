@@ -6,7 +6,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use archive::Archive;
 use base::{RealDisk, ShardId};
 use bytes::Bytes;
 use journal::{LogState, Record, guard};
@@ -81,12 +80,8 @@ fn read(dir: &Path) -> Result<Dump> {
         Err(error @ store::Error::Newer { .. }) => return Err(error).context("store"),
         opened => opened,
     };
-    let archive_dir = dir.join(guard::ARCHIVE_DIR);
-    let is_in_series =
-        |key: &[u8]| streams::is_block_part(key) || streams::page_of_part(key).is_some();
-    let store = store.and_then(|store| {
-        Archive::open_read_only(Arc::new(store), Arc::new(RealDisk), &archive_dir, is_in_series)
-    });
+    // With all the layers of a node's store: a block must look the same in a bundle and in the archive.
+    let store = store.and_then(|store| shards::open_archive(Arc::new(store), dir));
     let mut dump = Dump { is_storeless: store.is_err(), ..Dump::default() };
     for shard in [ShardId(0), ShardId(1), ShardId(2), ShardId::META] {
         let log = journal.log_state(shard);
@@ -107,7 +102,7 @@ fn read(dir: &Path) -> Result<Dump> {
     Ok(dump)
 }
 
-fn state(store: &Archive, shard: ShardId) -> Result<Option<State>, store::Error> {
+fn state(store: &dyn Store, shard: ShardId) -> Result<Option<State>, store::Error> {
     let Some(root) = store.root(shard)? else { return Ok(None) };
     let mut parts = BTreeMap::new();
     for key in store.keys(shard, b"", None, usize::MAX)? {

@@ -26,6 +26,9 @@ pub(crate) struct Arguments {
     /// Kinds of faults, separated by commas [default: all]
     #[arg(long, value_name = "KINDS", value_delimiter = ',')]
     faults: Vec<Kind>,
+    /// Let every fault hit the leader of most shards and no other node, and measure the pause of producers at the others
+    #[arg(long, conflicts_with = "dev")]
+    leaders: bool,
     /// Minutes of faults
     #[arg(long, value_name = "MINUTES", default_value_t = 10.0)]
     minutes: f64,
@@ -70,6 +73,7 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<()> {
         length: Duration::from_secs_f64(arguments.minutes * 60.0),
         kills: arguments.kills,
         kinds,
+        only_leaders: arguments.leaders,
         seed,
         options: Options { nodes, forming: nodes, shards, extra: String::new() },
         dev: arguments.dev,

@@ -7,6 +7,7 @@
 //! ```
 
 use std::path::Path;
+use std::sync::{Mutex, PoisonError};
 
 use base::{Disk, ShardId};
 use bytes::Bytes;
@@ -17,6 +18,9 @@ use crate::error::{DiskError, IoContext};
 
 const FILE: &str = "damaged";
 const KIND: Kind = Kind { magic: *b"WEIRDAMG", version: 1 };
+
+/// Several threads may find the same damage at once. They would overwrite each other's temporary file.
+static WRITING: Mutex<()> = Mutex::new(());
 
 /// A value that differs from what was written.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,6 +51,7 @@ pub fn damaged_parts(disk: &dyn Disk, dir: &Path) -> Result<Vec<DamagedPart>, Gu
 /// # Errors
 /// As [`damaged_parts`], or the file can't be written.
 pub fn note_damaged(disk: &dyn Disk, dir: &Path, part: DamagedPart) -> Result<(), GuardError> {
+    let _writing = WRITING.lock().unwrap_or_else(PoisonError::into_inner);
     let mut parts = damaged_parts(disk, dir)?;
     if parts.contains(&part) {
         return Ok(());
@@ -72,4 +77,26 @@ pub fn forget_damaged(disk: &dyn Disk, dir: &Path) -> Result<(), DiskError> {
         disk.sync_dir(dir).syncing(dir)?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use base::RealDisk;
+
+    use super::*;
+
+    #[test]
+    fn damage_that_several_threads_find_at_once_is_all_recorded() {
+        let dir = tempfile::tempdir().unwrap();
+        let part = |shard| DamagedPart { shard: ShardId(shard), key: "key".into() };
+        let all: Vec<_> = (0..8).map(part).collect();
+        std::thread::scope(|scope| {
+            for part in &all {
+                scope.spawn(|| note_damaged(&RealDisk, dir.path(), part.clone()).unwrap());
+            }
+        });
+        let mut recorded = damaged_parts(&RealDisk, dir.path()).unwrap();
+        recorded.sort();
+        assert_eq!(recorded, all);
+    }
 }

@@ -42,7 +42,7 @@ fn takes(input: &[u8]) -> bool {
 
 fn node(path: &Path, text: &str, variables: &Environment) -> Result<(), ConfigError> {
     let document = Document::parse(path, text, &NODE_FILE, variables)?;
-    Node::read(&document, Path::new("x")).map(|node| assert!(node.limits.memory > 0))
+    Node::read(&document, None, Path::new("x")).map(|node| assert!(node.limits.memory > 0))
 }
 
 fn corpus() -> Vec<Vec<u8>> {

@@ -2,6 +2,10 @@
 //! The parser, its error messages and docs/configuration.md read this table, so a key cannot exist
 //! without its line on that page.
 
+mod by_name;
+
+pub(super) use by_name::{ENROLMENT, KUBERNETES};
+
 use Allowed::{
     Choice, Flag, Id, ListenAddress, Names, Number, NumberPair, Path, PublicAddress, Size, Text,
 };
@@ -27,7 +31,7 @@ pub(super) struct FileSpec {
 }
 
 /// A section of a configuration file.
-pub(super) struct SectionSpec {
+pub(crate) struct SectionSpec {
     pub(super) name: &'static str,
     /// Written `[[name]]`: it may appear several times, and no variable can set its keys.
     pub(super) is_list: bool,
@@ -87,7 +91,7 @@ const fn key(
 }
 
 pub(super) static CLUSTER_FILE: FileSpec =
-    FileSpec { name: "cluster.toml", sections: &[&CLUSTER, &RAFT, &MEMBER] };
+    FileSpec { name: "cluster.toml", sections: &[&CLUSTER, &RAFT, &MEMBER, &ENROLMENT] };
 
 pub(super) static NODE_FILE: FileSpec = FileSpec {
     name: "node-N.toml",
@@ -102,6 +106,7 @@ pub(super) static NODE_FILE: FileSpec = FileSpec {
         &WEB,
         &SECURITY,
         &LOG,
+        &KUBERNETES,
     ],
 };
 
@@ -166,9 +171,9 @@ pub(super) static RAFT: SectionSpec = SectionSpec {
 pub(super) static MEMBER: SectionSpec = SectionSpec {
     name: "node",
     is_list: true,
-    doc: "One for each node that forms the cluster. Read when the cluster forms, and by a node \
-          that joins later. The addresses are those by which other nodes and clients reach the \
-          node; they cannot change after the node has joined, so use host names.",
+    doc: "One for each node that forms the cluster, and for each that joins later. The addresses \
+          are those by which other nodes and clients reach the node. A member whose own entry has \
+          [other addresses](operations.md#change-a-nodes-addresses) than before tells the cluster.",
     keys: &[
         key("id", Id, Required, "Unique in the cluster, and never used again."),
         key("peer", PublicAddress, Required, "For the other nodes."),
@@ -202,7 +207,15 @@ pub(super) static NODE: SectionSpec = SectionSpec {
     is_list: false,
     doc: "The identity of this node, and its threads.",
     keys: &[
-        key("id", Id, Required, "The id of this node's `[[node]]`."),
+        key("id", Id, Required, "The id of this node's `[[node]]`. Not with `[enrolment]`."),
+        key("name", Text, Computed("the host name"), "With `[enrolment]`: this node's name."),
+        key(
+            "zone",
+            Text,
+            Computed("none"),
+            "The machines that may fail together with this one, such as `eu-west-1a` or `rack-7`. \
+             The replicas of a shard are [spread over zones](operations.md#spread-over-zones).",
+        ),
         key("cluster", Path, Default("cluster.toml"), "The cluster's file."),
         key(
             "data_dir",
@@ -271,8 +284,8 @@ pub(super) static LIMITS: SectionSpec = SectionSpec {
     keys: &[
         key(
             "memory",
-            Size(64 * MIB, TIB),
-            Default("1GiB"),
+            Size(crate::memory::BYTES_MIN, crate::memory::BYTES_MAX),
+            Computed("half of a container's limit, or else 1 GiB"),
             "Caches, buffers and queues together. The process takes more: see \
              [limits](limits.md#memory).",
         ),
@@ -451,7 +464,7 @@ pub(super) static SECURITY: SectionSpec = SectionSpec {
             Path,
             Computed("no TLS"),
             "The certificate that this node shows to its peers, as a server and as a client. For \
-             node 3 it has the DNS name `node-3.peer.weir`.",
+             node 3 it has the DNS name `node-3.peer.weir`, for nodes by name `*.peer.weir`.",
         ),
         key(
             "peer_key",

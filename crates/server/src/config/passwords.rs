@@ -4,7 +4,7 @@
 mod lines;
 
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::RwLock;
@@ -82,6 +82,10 @@ impl PasswordFile {
         Self(path)
     }
 
+    pub fn path(&self) -> &Path {
+        &self.0
+    }
+
     pub(crate) fn read(&self) -> Result<Password, SecurityFileError> {
         let path = self.0.clone();
         let bytes = read_secret(&path)?;
@@ -148,7 +152,7 @@ mod tests {
     #[test]
     fn a_file_that_others_may_read_is_accepted_on_tmpfs_alone() {
         // A machine without this directory skips the second case.
-        let memory = std::path::Path::new("/dev/shm");
+        let memory = Path::new("/dev/shm");
         let on_disk = std::env::current_exe().unwrap();
         let dirs = [on_disk.parent().unwrap(), memory].map(tempfile::tempdir_in);
         for dir in dirs.into_iter().flatten() {

@@ -1,9 +1,11 @@
 //! A valid configuration, and the error of each way to get it wrong.
 
+mod by_name;
+
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use super::keys::{GIB, MIB};
+use super::keys::MIB;
 use super::*;
 
 const CLUSTER: &str = r#"[cluster]
@@ -56,7 +58,7 @@ fn defaults_are_those_of_the_documents() {
     assert_eq!(config.cluster.shards, 8);
     assert_eq!(config.cluster.election.1.as_millis(), 1600);
     assert_eq!(config.node.listen.http.to_string(), "127.0.0.1:6383");
-    assert_eq!(config.node.limits.memory, GIB);
+    assert_eq!(config.node.limits.memory, crate::memory::default_bytes(crate::memory::limit()));
     assert_eq!(config.node.reads, Reads::Quorum);
     assert!(config.node.data_dir.ends_with("node-1"));
     assert_eq!(config.advertised().grpc, "127.0.0.1:6381");
@@ -81,7 +83,7 @@ fn an_unknown_key_names_the_nearest_known_one() {
     refused(
         &format!("zzzzzzzzzz = 1\n{NODE}"),
         "node-1.toml:1: zzzzzzzzzz: unknown key outside of any section; known here: node, listen, \
-         limits, journal, checkpoint, archive, read, web, security, log",
+         limits, journal, checkpoint, archive, read, web, security, log, kubernetes",
     );
     cluster_refused(
         &CLUSTER.replace("shards", "shard"),

@@ -60,6 +60,7 @@ pub(super) const METHODS: &[(&str, Operation)] = &[
     ("Cluster/CancelSplit", Operation::ChangeNodes),
     ("Cluster/Backup", Operation::Backup),
     ("Cluster/BackupCluster", Operation::ListUsers),
+    ("Cluster/BackupIncrement", Operation::Backup),
     ("Cluster/Restore", Operation::Restore),
     ("Cluster/FinishUpgrade", Operation::FinishUpgrade),
     ("Cluster/SetUser", Operation::SetUser),

@@ -6,16 +6,19 @@ use std::time::Duration;
 use acl::{Object, Permission};
 use base::ShardId;
 use bytes::Bytes;
-use shards::ShardBackup;
-use streams::restore::Piece;
+use shards::{BackupError, ShardBackup};
+use streams::IncrementExporter;
+use streams::restore::{Fingerprint, Item, Piece};
 use tokio::sync::{Semaphore, mpsc};
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 use topology::Meta;
 use weir_proto::v1;
+use weir_proto::v1::backup_item::Content;
 
-use super::limits::{BACKUP_STALL, BACKUPS_MAX};
+use super::limits::{BACKUP_STALL, BACKUPS_MAX, KNOWN_SPANS_MAX};
 use super::streams::Responses;
 use crate::access::audit;
 use crate::metrics;
@@ -26,7 +29,65 @@ use crate::service::rights::Operation;
 /// How often a backup whose client is slow checks whether it may go on.
 const CHECK_EVERY: Duration = Duration::from_millis(250);
 
-type Sender = mpsc::Sender<Result<v1::BackupResponse, Status>>;
+/// A pinned shard, which is read as responses.
+trait Source: Send + 'static {
+    type Response: Send + 'static;
+
+    /// Whether the backup may go on.
+    fn may_go_on(&self) -> Result<(), BackupError>;
+
+    /// `None` at the end. Blocks on the disk.
+    fn next_response(&mut self) -> Result<Option<Self::Response>, BackupError>;
+
+    /// The final response.
+    fn complete() -> Self::Response;
+}
+
+impl Source for ShardBackup {
+    type Response = v1::BackupResponse;
+
+    fn may_go_on(&self) -> Result<(), BackupError> {
+        self.check()
+    }
+
+    fn next_response(&mut self) -> Result<Option<Self::Response>, BackupError> {
+        Ok(self.read()?.map(|pieces| v1::BackupResponse {
+            pieces: pieces.into_iter().map(piece_message).collect(),
+            complete: false,
+        }))
+    }
+
+    fn complete() -> Self::Response {
+        v1::BackupResponse { pieces: Vec::new(), complete: true }
+    }
+}
+
+/// A shard without the spans that the client has.
+struct Increment {
+    backup: ShardBackup,
+    exporter: IncrementExporter,
+}
+
+impl Source for Increment {
+    type Response = v1::BackupIncrementResponse;
+
+    fn may_go_on(&self) -> Result<(), BackupError> {
+        self.backup.check()
+    }
+
+    fn next_response(&mut self) -> Result<Option<Self::Response>, BackupError> {
+        Ok(self.backup.read_increment(&mut self.exporter)?.map(|items| {
+            v1::BackupIncrementResponse {
+                items: items.into_iter().map(item_message).collect(),
+                complete: false,
+            }
+        }))
+    }
+
+    fn complete() -> Self::Response {
+        v1::BackupIncrementResponse { items: Vec::new(), complete: true }
+    }
+}
 
 pub(super) struct Backups {
     node: Option<Arc<shards::ShardService>>,
@@ -59,13 +120,44 @@ impl Backups {
         })
     }
 
-    /// Reads a shard on a task of its own, which can release the checkpoint while the client is
-    /// stuck.
     pub(super) fn shard(
         &self,
         backend: Backend,
         request: v1::BackupRequest,
     ) -> Result<Responses<v1::BackupResponse>, CallFailure> {
+        self.serve(backend, request, |backup| backup)
+    }
+
+    pub(super) fn increment(
+        &self,
+        backend: Backend,
+        request: v1::BackupIncrementRequest,
+    ) -> Result<Responses<v1::BackupIncrementResponse>, CallFailure> {
+        let v1::BackupIncrementRequest { shard, mut streams, streams_text, shards_count, known } =
+            request;
+        streams.extend(streams_text.into_iter().map(Bytes::from));
+        let (fingerprints, rest) = known.as_chunks::<16>();
+        if !rest.is_empty() || fingerprints.len() > KNOWN_SPANS_MAX {
+            let why = format!("`known` has at most {KNOWN_SPANS_MAX} fingerprints of 16 bytes");
+            return Err(CallFailure::invalid("MALFORMED", why));
+        }
+        let known = fingerprints.iter().copied().map(Fingerprint).collect();
+        let only = streams.iter().cloned().collect();
+        let request = v1::BackupRequest { shard, streams, shards_count, ..Default::default() };
+        self.serve(backend, request, |backup| Increment {
+            backup,
+            exporter: IncrementExporter::new(only, known),
+        })
+    }
+
+    /// Reads a shard on a task of its own, which can release the checkpoint while the client is
+    /// stuck. `prepare` may compute for a while.
+    fn serve<S: Source>(
+        &self,
+        backend: Backend,
+        request: v1::BackupRequest,
+        prepare: impl FnOnce(ShardBackup) -> S + Send + 'static,
+    ) -> Result<Responses<S::Response>, CallFailure> {
         let v1::BackupRequest { shard, mut streams, streams_text, shards_count } = request;
         streams.extend(streams_text.into_iter().map(Bytes::from));
         check_permission(&backend, &streams)?;
@@ -84,7 +176,8 @@ impl Backups {
                 // checkpoint was pinned, no key had left the checkpoint.
                 check_shards(&*node.current_meta().await.map_err(given_up)?, shards_count)?;
                 let backup = pinned.map_err(given_up)?;
-                send(backup, &sender, || check_permission(&backend, &streams)).await
+                let source = spawn_blocking(|| prepare(backup)).await.map_err(given_up)?;
+                send(source, &sender, || check_permission(&backend, &streams)).await
             };
             let work = async {
                 backend
@@ -99,9 +192,7 @@ impl Backups {
             if ended.is_ok() && streams.is_empty() {
                 metrics::observe_backup(shard);
             }
-            let last = ended
-                .map_err(Status::from)
-                .map(|()| v1::BackupResponse { pieces: Vec::new(), complete: true });
+            let last = ended.map_err(Status::from).map(|()| S::complete());
             drop(sender.send(last).await);
         });
         Ok(Box::pin(ReceiverStream::new(receiver)))
@@ -145,37 +236,45 @@ fn check_shards(meta: &Meta, listed: u32) -> Result<(), CallFailure> {
     }
 }
 
-async fn send(
-    mut backup: ShardBackup,
-    sender: &Sender,
+async fn send<S: Source>(
+    mut source: S,
+    sender: &mpsc::Sender<Result<S::Response, Status>>,
     is_permitted: impl Fn() -> Result<(), CallFailure>,
 ) -> Result<(), CallFailure> {
     let mut sent_at = Instant::now();
     while sent_at.elapsed() < BACKUP_STALL {
         is_permitted()?;
-        backup.check().map_err(given_up)?;
+        source.may_go_on().map_err(given_up)?;
         let Ok(room) = timeout(CHECK_EVERY, sender.reserve()).await else { continue };
         let room = room.map_err(|_| given_up("the client has disconnected"))?;
-        let reading = tokio::task::spawn_blocking(move || (backup.read(), backup));
+        let reading = spawn_blocking(move || (source.next_response(), source));
         let read;
-        (read, backup) = reading.await.map_err(given_up)?;
-        let Some(pieces) = read.map_err(given_up)? else { return Ok(()) };
-        room.send(Ok(v1::BackupResponse {
-            pieces: pieces.into_iter().map(message).collect(),
-            complete: false,
-        }));
+        (read, source) = reading.await.map_err(given_up)?;
+        let Some(response) = read.map_err(given_up)? else { return Ok(()) };
+        room.send(Ok(response));
         sent_at = Instant::now();
     }
     Err(given_up("the client has stopped reading"))
 }
 
-fn message(Piece { key, number, is_last, parts }: Piece) -> v1::Piece {
-    v1::Piece {
-        key,
-        number,
-        last: is_last,
-        parts: parts.into_iter().map(|(name, value)| v1::Part { name, value }).collect(),
-    }
+fn piece_message(Piece { key, number, is_last, parts }: Piece) -> v1::Piece {
+    v1::Piece { key, number, last: is_last, parts: part_messages(parts) }
+}
+
+fn item_message(item: Item) -> v1::BackupItem {
+    let content = match item {
+        Item::Key(key) => Content::Key(key),
+        Item::Part(name, value) => Content::Part(v1::Part { name, value }),
+        Item::Span(fingerprint, parts) => Content::Span(v1::BackupSpan {
+            fingerprint: Bytes::copy_from_slice(&fingerprint.0),
+            parts: part_messages(parts),
+        }),
+    };
+    v1::BackupItem { content: Some(content) }
+}
+
+fn part_messages(parts: Vec<(Bytes, Bytes)>) -> Vec<v1::Part> {
+    parts.into_iter().map(|(name, value)| v1::Part { name, value }).collect()
 }
 
 fn given_up(why: impl ToString) -> CallFailure {

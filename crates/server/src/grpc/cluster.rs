@@ -205,6 +205,15 @@ impl Cluster for ClusterService {
         Ok(Response::new(self.backups.shard(self.backend.of(&request), request.into_inner())?))
     }
 
+    type BackupIncrementStream = Responses<v1::BackupIncrementResponse>;
+
+    async fn backup_increment(
+        &self,
+        request: Request<v1::BackupIncrementRequest>,
+    ) -> Answer<Self::BackupIncrementStream> {
+        Ok(Response::new(self.backups.increment(self.backend.of(&request), request.into_inner())?))
+    }
+
     async fn restore(&self, request: Request<v1::RestoreRequest>) -> Answer<v1::RestoreResponse> {
         let backend = self.backend.of(&request);
         let action = restore::action(request.get_ref());

@@ -1,5 +1,7 @@
 //! The messages of `Diagnose`.
 
+use base::NodeId;
+use shards::Zone;
 use shards::problem::{CopyStatus, Diagnosis, Problem};
 use weir_proto::v1;
 
@@ -14,7 +16,12 @@ pub(super) fn message(diagnosis: Diagnosis) -> v1::Diagnosis {
             entries_bytes: diagnosis.archive.parts_bytes,
             to_move_bytes: diagnosis.archive.to_move_bytes,
         }),
+        zones: diagnosis.zones.iter().map(zone_message).collect(),
     }
+}
+
+fn zone_message((node, zone): (&NodeId, &Zone)) -> v1::NodeZone {
+    v1::NodeZone { node_id: node.0, zone: zone.to_string() }
 }
 
 fn problem_message(problem: Problem) -> v1::Problem {

@@ -127,6 +127,10 @@ pub const BACKUPS_MAX: usize = 4;
 /// long.
 pub const BACKUP_STALL: Duration = Duration::from_secs(600);
 
+/// The fingerprints in a request for an incremental backup. They fit into [`RESTORE_ROOM_BYTES`], and
+/// cover about 500 GB of a shard.
+pub const KNOWN_SPANS_MAX: usize = 1_000_000;
+
 /// Pieces in a request to restore. Each is a command.
 pub const RESTORE_PIECES_MAX: usize = 1000;
 

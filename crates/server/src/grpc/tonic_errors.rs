@@ -26,6 +26,7 @@ const READS: &[&str] = &[
     "/weir.v1.Cluster/Status",
     "/weir.v1.Cluster/Backup",
     "/weir.v1.Cluster/BackupCluster",
+    "/weir.v1.Cluster/BackupIncrement",
     "/weir.v1.Cluster/ListUsers",
 ];
 

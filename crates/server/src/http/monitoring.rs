@@ -20,7 +20,7 @@ const OPENING: (StatusCode, &str) =
 
 pub(super) async fn ready(State(pages): State<Pages>) -> Response {
     match pages.status().await {
-        None => OPENING.into_response(),
+        None => not_open(&pages),
         Some(status) if status.ready => {
             serving_text(&pages.diagnosis().await.unwrap_or_default()).into_response()
         }
@@ -28,6 +28,14 @@ pub(super) async fn ready(State(pages): State<Pages>) -> Response {
             (StatusCode::SERVICE_UNAVAILABLE, format!("{}\n", not_ready_reason(&status)))
                 .into_response()
         }
+    }
+}
+
+/// What a node says whose data is not open yet.
+pub(super) fn not_open(pages: &Pages) -> Response {
+    match &*pages.obstacle.borrow() {
+        Some(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("waiting: {why}\n")).into_response(),
+        None => OPENING.into_response(),
     }
 }
 
@@ -47,7 +55,7 @@ fn serving_text(diagnosis: &Diagnosis) -> String {
 }
 
 /// Why the node is not ready, in one line.
-fn not_ready_reason(status: &NodeStatus) -> String {
+pub(super) fn not_ready_reason(status: &NodeStatus) -> String {
     let leaderless: Vec<_> = status
         .all_shards()
         .iter()

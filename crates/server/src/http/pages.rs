@@ -1,13 +1,15 @@
 //! `Pages`: the sources of all that the HTTP port serves. Most exist only once the node has opened its
 //! data.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
-use base::Clock;
+use base::{Clock, NodeId};
 use shards::problem::Diagnosis;
 use shards::{ClusterView, NodeStatus, ShardService, Shards};
-use tokio::sync::watch;
+use tokio::sync::{Mutex, watch};
 use tokio_util::sync::CancellationToken;
+use transport::enrolment::Obstacle;
 
 use super::console::Console;
 use super::site::{Settings, Site};
@@ -23,10 +25,15 @@ pub(crate) struct Pages {
     pub(super) groups: Arc<Groups>,
     busiest: Arc<Busiest>,
     pub(crate) access: Arc<Access>,
+    /// Why a node by name waits, before it has opened its data.
+    pub(crate) obstacle: watch::Sender<Option<Obstacle>>,
     /// Cancelled when the ports for clients close.
     pub(crate) stopping: CancellationToken,
     /// Has a receiver for each running request of the API and the console.
     running: watch::Sender<()>,
+    /// Held while the peers are asked for a probe. Probes need no login, so that bounds the work
+    /// that strangers can cause on other nodes.
+    asking_peers: Arc<Mutex<()>>,
     pub(super) connections_max: usize,
     /// Whether `/metrics` needs no password as long as the cluster has no users. Monitoring that
     /// was set up with only a password file relies on this.
@@ -53,8 +60,10 @@ impl Pages {
             groups: Arc::default(),
             busiest: Arc::default(),
             access: Arc::new(Access::new(security.password.clone(), Arc::clone(&clock))),
+            obstacle: watch::Sender::default(),
             stopping: CancellationToken::new(),
             running: watch::Sender::default(),
+            asking_peers: Arc::default(),
             connections_max: config.node.limits.connections_max,
             is_trusted,
             web: config.node.web.is_enabled.then(|| Settings::of(config)),
@@ -70,7 +79,9 @@ impl Pages {
         let figures = self.figures_source(node);
         let for_peers = figures.clone();
         node.serve_figures(move || for_peers().map(|it| it.encode()));
-        let console = self.web.clone().map(|settings| {
+        let console = self.web.clone().map(|mut settings| {
+            // A node by name has learnt its id only now.
+            settings.node = node.outline().node;
             let site = Site::new(
                 settings,
                 node.clone(),
@@ -123,6 +134,14 @@ impl Pages {
 
     pub(super) async fn diagnosis(&self) -> Option<Diagnosis> {
         self.ask(|node| node.diagnosis()).await
+    }
+
+    /// The figures of the peers that answer in time.
+    pub(super) async fn figures_of_peers(&self) -> BTreeMap<NodeId, Figures> {
+        let Some(Opened { node, .. }) = self.opened.get() else { return BTreeMap::new() };
+        let _turn = self.asking_peers.lock().await;
+        let answers = node.figures_of_peers().await.into_iter();
+        answers.filter_map(|(peer, bytes)| Some((peer, Figures::decode(&bytes)?))).collect()
     }
 
     pub(super) async fn facts(&self) -> Option<Facts> {

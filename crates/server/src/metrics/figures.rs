@@ -23,6 +23,8 @@ const GROUPS_MAX: usize = 20;
 pub(crate) struct Figures {
     pub(crate) version: String,
     pub(crate) is_ready: bool,
+    /// The shards whose replica on the node has caught up; `None` from an older version.
+    pub(crate) caught_up: Option<Vec<u16>>,
     pub(crate) disk_free_bytes: u64,
     pub(crate) disk_size_bytes: u64,
     pub(crate) journal_bytes: u64,
@@ -82,9 +84,11 @@ impl Figures {
     pub(crate) fn of(facts: &Facts, groups: &Groups, busiest: &Busiest, now: Duration) -> Self {
         let Facts { status, diagnosis, disk, .. } = facts;
         let copies = diagnosis.copies.iter();
+        let caught_up = status.shards.iter().filter(|it| it.is_caught_up());
         Self {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             is_ready: status.ready,
+            caught_up: Some(caught_up.map(|it| it.shard.0).collect()),
             disk_free_bytes: disk.free_bytes,
             disk_size_bytes: disk.size_bytes,
             journal_bytes: disk.journal_bytes,

@@ -50,6 +50,11 @@ pub(super) fn elections(facts: &Facts) -> Series {
     facts.status.shards.iter().map(|it| (it.shard.to_string(), it.term.into())).collect()
 }
 
+pub(super) fn quick_elections(facts: &Facts) -> Series {
+    let count = |it: &ShardStatus| (it.shard.to_string(), it.quick_elections_count.into());
+    facts.status.shards.iter().map(count).collect()
+}
+
 pub(super) fn replicas_wanted(facts: &Facts) -> Series {
     data_shards(facts, |it| it.moving_to.as_ref().unwrap_or(&it.voters).len() as i128)
 }

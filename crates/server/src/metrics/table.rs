@@ -316,6 +316,11 @@ pub(super) static METRICS: &[Metric] = &[
         source: Source::Counters("shard", series::elections),
     },
     Metric {
+        name: "weir_shard_quick_elections_total",
+        help: "Elections that this node has started before the lease ended, because the leader was gone.",
+        source: Source::Counters("shard", series::quick_elections),
+    },
+    Metric {
         name: "weir_shard_term",
         help: "Raft term of this node's replica.",
         source: Source::Shard(|shard| shard.term),

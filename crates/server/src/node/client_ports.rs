@@ -10,8 +10,9 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
+use super::World;
+use super::listeners::ClientListeners;
 use super::outside::OutsideAddresses;
-use super::{ClientListeners, World};
 use crate::access::Access;
 use crate::config::Config;
 use crate::failure::{MachineError, ServerFailure};

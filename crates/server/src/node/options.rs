@@ -46,6 +46,7 @@ pub(super) fn for_shards(config: &Config, problems: ProblemBoard) -> Options {
     };
     Options {
         node: node.id,
+        zone: node.zone.clone(),
         data_dir: node.data_dir.clone(),
         members,
         shards: config.cluster.shards,

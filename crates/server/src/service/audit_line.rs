@@ -81,6 +81,9 @@ fn of_change(change: &MemberChange) -> String {
         MemberChange::Replicas(count) => format!("node replicas {count}"),
         MemberChange::Move { shard, .. } => format!("shard move {shard}"),
         MemberChange::Moved { shard, .. } => format!("shard moved {shard}"),
+        MemberChange::SetZone { node, .. } => format!("node zone {node}"),
+        MemberChange::SetAddresses { node, .. } => format!("node addresses {node}"),
+        MemberChange::Renew(node) => format!("node replace {node}"),
     }
 }
 

@@ -219,7 +219,7 @@ impl<R: Roster> Replacement<R> {
         } else if is_connected {
             format!("node {} is catching up", self.id)
         } else {
-            format!("waiting for node {}: start it with `weir server`", self.id)
+            format!("waiting for node {}: start it with `weir server`, unless it runs", self.id)
         };
         Progress { shards_done: done, shards_count: shards.len(), message }
     }

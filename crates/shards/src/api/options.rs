@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use base::NodeId;
-use topology::Addresses;
+use topology::{Addresses, Zone};
 
 use crate::api::problem::ProblemBoard;
 
@@ -24,10 +24,11 @@ pub struct Member {
 #[derive(Clone, Debug)]
 pub struct Options {
     pub node: NodeId,
+    pub zone: Option<Zone>,
     pub data_dir: PathBuf,
-    /// The `[[node]]` list. It is used when the cluster forms; after that only to find peers, until
-    /// the node has received the members from the meta group. A node that is not listed can't form
-    /// a cluster: see [`may_join`](crate::ShardService::may_join).
+    /// The `[[node]]` list. It is used when the cluster forms; after that to find peers, and for
+    /// this node's own addresses. A node that is not listed can't form a cluster: see
+    /// [`may_join`](crate::ShardService::may_join).
     pub members: BTreeMap<NodeId, Member>,
     /// Number of data shards that a new cluster gets.
     pub shards: u16,
@@ -85,11 +86,19 @@ pub enum Reads {
     Lease,
 }
 
+impl Options {
+    /// The address for peers of each listed node.
+    pub(crate) fn peer_addresses(&self) -> BTreeMap<NodeId, String> {
+        self.members.iter().map(|(id, member)| (*id, member.peer.clone())).collect()
+    }
+}
+
 impl Default for Options {
     /// The documented defaults. The caller must set `node`, `data_dir` and `members`.
     fn default() -> Self {
         Self {
             node: NodeId(0),
+            zone: None,
             data_dir: PathBuf::new(),
             members: BTreeMap::new(),
             shards: 1,

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use base::{NodeId, ShardId};
 use parking_lot::Mutex;
+use topology::Zone;
 
 use crate::api::limits::CLOCK_OFFSET_MAX_MS;
 
@@ -26,6 +27,8 @@ pub struct Diagnosis {
     pub problems: Vec<Problem>,
     pub copies: Vec<CopyStatus>,
     pub archive: archive::Status,
+    /// The zones of the nodes that have one.
+    pub zones: BTreeMap<NodeId, Zone>,
 }
 
 /// A shard's checkpoint that this node is receiving.
@@ -56,6 +59,8 @@ pub enum ProblemKind {
     Unreachable,
     /// Two nodes cannot connect because one refuses the other's certificate.
     PeerCertificate,
+    /// A node by name waits, or the record that the cluster has formed cannot be kept.
+    Enrolment,
     /// An address of a node does not lead to it.
     Address,
     /// A certificate file was refused, or a certificate expires.
@@ -78,12 +83,15 @@ pub enum ProblemKind {
     MoveStuck,
     SplitStuck,
     FewReplicas,
+    /// A shard would stop with one zone, or a node lacks the zone that others have.
+    Zone,
 }
 
 impl ProblemKind {
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 20] = [
         Self::Unreachable,
         Self::PeerCertificate,
+        Self::Enrolment,
         Self::Address,
         Self::Certificate,
         Self::PasswordFile,
@@ -100,6 +108,7 @@ impl ProblemKind {
         Self::MoveStuck,
         Self::SplitStuck,
         Self::FewReplicas,
+        Self::Zone,
     ];
 
     /// The name in the gRPC API and in JSON.
@@ -107,6 +116,7 @@ impl ProblemKind {
         match self {
             Self::Unreachable => "unreachable",
             Self::PeerCertificate => "peer_certificate",
+            Self::Enrolment => "enrolment",
             Self::Address => "address",
             Self::Certificate => "certificate",
             Self::PasswordFile => "password_file",
@@ -123,6 +133,7 @@ impl ProblemKind {
             Self::MoveStuck => "move_stuck",
             Self::SplitStuck => "split_stuck",
             Self::FewReplicas => "few_replicas",
+            Self::Zone => "zone",
         }
     }
 
@@ -141,13 +152,19 @@ impl ProblemKind {
 /// them.
 #[derive(Clone, Debug, Default)]
 pub struct ProblemBoard {
-    by_key: Arc<Mutex<BTreeMap<String, Problem>>>,
+    /// Each problem, and whether this node is at fault.
+    by_key: Arc<Mutex<BTreeMap<String, (Problem, bool)>>>,
 }
 
 impl ProblemBoard {
     /// Lists a problem until [`ProblemBoard::clear`]. It replaces the one with the same key.
     pub fn set(&self, key: &str, kind: ProblemKind, cause: String, next_step: String) {
-        self.by_key.lock().insert(key.to_owned(), kind.at(None, cause, next_step));
+        self.by_key.lock().insert(key.to_owned(), (kind.at(None, cause, next_step), true));
+    }
+
+    /// As [`ProblemBoard::set`], for a problem at which no member is at fault.
+    pub fn set_for_cluster(&self, key: &str, kind: ProblemKind, cause: String, next_step: String) {
+        self.by_key.lock().insert(key.to_owned(), (kind.at(None, cause, next_step), false));
     }
 
     /// Removes the problem with this key, if there is one.
@@ -155,9 +172,13 @@ impl ProblemBoard {
         self.by_key.lock().remove(key);
     }
 
-    /// The listed problems, as those of `node`.
+    /// The listed problems. This node is `node`.
     pub fn of(&self, node: NodeId) -> Vec<Problem> {
-        self.by_key.lock().values().map(|it| Problem { node: Some(node), ..it.clone() }).collect()
+        let blamed = |(problem, is_own): &(Problem, bool)| Problem {
+            node: is_own.then_some(node),
+            ..problem.clone()
+        };
+        self.by_key.lock().values().map(blamed).collect()
     }
 }
 
@@ -272,8 +293,8 @@ pub fn of_link(node: NodeId, cause: String) -> Problem {
 /// The next step for a node that is registered with a wrong address.
 pub fn new_address_step(node: NodeId) -> String {
     format!(
-        "an address cannot change: start a new node with the right one, on the same machine if \
-         need be, and run `weir node replace {node} --living`"
+        "write the right addresses into its [[node]] in cluster.toml, by hand or with `weir config \
+         move {node}`, and restart it"
     )
 }
 

@@ -6,6 +6,10 @@ use base::{ClusterId, Format, NodeId, ShardId, SlotId};
 use streams::Activity;
 use topology::{NodeState, ShardMap, SplitStage};
 
+/// A replica counts as caught up if it has fewer than this many committed log entries left to
+/// apply: log entries are batches, and some are always in flight.
+const BEHIND_MAX: u64 = 64;
+
 /// A node's view of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeStatus {
@@ -14,6 +18,9 @@ pub struct NodeStatus {
     /// Every local shard has a leader, this replica is caught up, and a majority of the nodes is
     /// connected. Without a majority, what the node knows about leaders is outdated.
     pub ready: bool,
+    /// The readiness of this node alone: as `ready`, but a shard that has no leader on any node
+    /// doesn't count against it.
+    pub is_in_service: bool,
     /// Replaced nodes are not listed.
     pub peers: Vec<PeerStatus>,
     /// This node's replicas, that of the meta group included.
@@ -173,6 +180,8 @@ pub struct ShardStatus {
     /// The node elected in this term, even if it is unreachable.
     pub elected: Option<NodeId>,
     pub term: u64,
+    /// How often this replica has campaigned, since it started, because its leader was gone.
+    pub quick_elections_count: u64,
     pub last_index: u64,
     pub committed_index: u64,
     pub applied_index: u64,
@@ -207,9 +216,30 @@ pub struct ShardStatus {
     pub state_hash: u64,
 }
 
+impl ShardStatus {
+    /// Whether this replica has a leader, and has applied nearly all that is committed. A replica
+    /// that has just started remembers a leader, but knows no commit index until it hears from one.
+    pub fn is_caught_up(&self) -> bool {
+        let behind = self.committed_index.saturating_sub(self.applied_index);
+        self.leader.is_some() && self.committed_index > 0 && behind < BEHIND_MAX
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_replica_has_not_caught_up_before_a_leader_has_told_it_what_is_committed() {
+        let leader = Some(NodeId(1));
+        let of = |committed_index| ShardStatus {
+            leader,
+            committed_index,
+            applied_index: 9,
+            ..ShardStatus::default()
+        };
+        assert_eq!([0, 9, 72, 73].map(|it| of(it).is_caught_up()), [false, true, true, false]);
+    }
 
     #[test]
     fn a_node_says_which_others_it_waits_for() {

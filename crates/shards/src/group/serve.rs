@@ -24,6 +24,7 @@ pub(crate) async fn serve(group: Group, snapshots: Arc<IncomingSnapshots>, call:
         Method::Vote => vote(&group, &head).await,
         Method::PreVote => pre_vote(&group, &head).await,
         Method::Transfer => transfer_leadership(&group, &head).await,
+        Method::Loss => group.elector.answer(&group, &head).await,
         Method::SnapshotBegin => snapshots.begin(&group.replica, from, &content).await,
         Method::SnapshotChunk => snapshots.accept(group.shard, from, content).await,
         Method::SnapshotEnd => snapshots.finish(&group, from, &head).await,

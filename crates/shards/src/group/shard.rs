@@ -10,10 +10,12 @@ use journal::Journal;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::Fatal;
 use openraft::{Config, ServerState, SnapshotPolicy};
+use openraft_rt::Instant as _;
 use tokio::time::Instant;
 use topology::ShardMap;
 
 use crate::api::status::ShardStatus;
+use crate::group::elections::Elector;
 use crate::group::error::StartError;
 use crate::group::feed::Feed;
 use crate::group::leadership::Leadership;
@@ -67,6 +69,7 @@ pub(crate) struct Group {
     /// The keys that the shard serves.
     pub(crate) slots: Slots,
     pub(crate) leadership: Leadership,
+    pub(crate) elector: Elector,
     /// The thread on which the group was started. Tasks that serve it run there.
     pub(crate) thread: Thread,
 }
@@ -118,6 +121,7 @@ impl Group {
         let shard = replica.shard();
         let config = config(shard, times, quiet).validate()?;
         let leadership = Leadership::new(router.clone(), times.election.1);
+        let elector = Elector::new(router.clone(), times);
         let timeout = times.election.1;
         let eager = EagerFollowers::default();
         let network = Network { router, replica: replica.clone(), timeout, eager };
@@ -138,7 +142,30 @@ impl Group {
         let lease = times.lease();
         let feed = Feed::default();
         let thread = Thread(tokio::runtime::Handle::current());
-        Ok(Self { shard, raft, replica, quiet_until, lease, feed, slots, leadership, thread })
+        Ok(Self {
+            shard,
+            raft,
+            replica,
+            quiet_until,
+            lease,
+            feed,
+            slots,
+            leadership,
+            elector,
+            thread,
+        })
+    }
+
+    /// Waits until this node leads and a majority has answered it lately, or the group has ended.
+    pub(crate) async fn lease_renewed(&self) {
+        let mut metrics = self.raft.metrics();
+        loop {
+            let answered = metrics.borrow_and_update().last_quorum_acked;
+            let has_lease = answered.is_some_and(|at| at.into_inner().elapsed() < self.lease);
+            if has_lease || metrics.changed().await.is_err() {
+                return;
+            }
+        }
     }
 
     /// openraft's metrics, as a copy: a long borrow would block its core.
@@ -246,6 +273,7 @@ impl Group {
             leaderless,
             elected: metrics.current_leader.map(NodeId),
             term: metrics.current_term,
+            quick_elections_count: self.elector.quick_count(),
             last_index,
             committed_index: index(metrics.cluster_committed),
             applied_index: index(applied),

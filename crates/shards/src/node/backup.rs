@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use base::{NodeId, ShardId};
 use bytes::Bytes;
-use streams::Exporter;
 use streams::limits::PIECE_BYTES;
-use streams::restore::Piece;
+use streams::restore::{Item, Piece};
+use streams::{Exporter, IncrementExporter, StoredParts};
 use tokio::time::timeout;
 
 use crate::api::options::Options;
@@ -131,6 +131,18 @@ impl ShardBackup {
         self.read_some().map_err(|broken| BackupError::Broken(self.replica.break_with(&broken)))
     }
 
+    /// As [`ShardBackup::read`], for an incremental backup. The exporter chooses the keys.
+    ///
+    /// # Errors
+    /// The store is damaged, which ends the node.
+    pub fn read_increment(
+        &self,
+        exporter: &mut IncrementExporter,
+    ) -> Result<Option<Vec<Item>>, BackupError> {
+        let read = exporter.read(&Pinned(&*self.pin));
+        read.map_err(|broken| BackupError::Broken(self.replica.break_with(&broken)))
+    }
+
     fn read_some(&mut self) -> Result<Option<Vec<Piece>>, Broken> {
         if self.listed.as_slice().is_empty() {
             let keys = self.pin.keys(self.after.as_deref(), READ_KEYS)?;
@@ -145,14 +157,26 @@ impl ShardBackup {
         while bytes < PIECE_BYTES
             && let Some(key) = self.listed.find(|key| self.exporter.wants(key))
         {
-            let value = self
-                .pin
-                .get(&key)?
-                .ok_or(DecodeError { what: "checkpoint", detail: "a part is missing" })?;
+            let value = Pinned(&*self.pin).value(&key)?;
             bytes += value.len();
             pieces.extend(self.exporter.add(&key, value)?);
         }
         Ok(Some(pieces))
+    }
+}
+
+struct Pinned<'a>(&'a dyn store::Pin);
+
+impl StoredParts for Pinned<'_> {
+    type Error = Broken;
+
+    fn keys(&self, after: Option<&[u8]>, limit: usize) -> Result<Vec<Bytes>, Broken> {
+        Ok(self.0.keys(after, limit)?)
+    }
+
+    fn value(&self, key: &[u8]) -> Result<Bytes, Broken> {
+        let missing = DecodeError { what: "checkpoint", detail: "a part is missing" };
+        Ok(self.0.get(key)?.ok_or(missing)?)
     }
 }
 

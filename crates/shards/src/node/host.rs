@@ -69,6 +69,7 @@ impl Host for PeerRequests {
             Method::Vote
             | Method::PreVote
             | Method::Transfer
+            | Method::Loss
             | Method::SnapshotBegin
             | Method::SnapshotChunk
             | Method::SnapshotEnd => self.call_group(call),
@@ -98,6 +99,7 @@ impl Host for PeerRequests {
             tracing::info!(%peer, "disconnected from a peer");
             self.snapshots.forget(peer);
             self.refills.forget(peer);
+            crate::runtime::spawn(self.router.clone().check_liveness(peer));
         }
     }
 }

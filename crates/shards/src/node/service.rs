@@ -38,6 +38,7 @@ use crate::requests::unavailable::Unavailable;
 
 mod build;
 mod clients;
+mod enrolment;
 mod monitoring;
 mod simulation;
 

@@ -148,7 +148,10 @@ fn copy_store(
 }
 
 /// The archive of a data directory, over a copy of its store. Like sled's files, it is on the real disk.
-pub(super) fn open_archive(copy: Arc<Sled>, dir: &Path) -> Result<Archive, store::Error> {
+///
+/// # Errors
+/// The archive's directory or the store cannot be read.
+pub fn open_archive(copy: Arc<Sled>, dir: &Path) -> Result<Archive, store::Error> {
     let store = Arc::new(Bundled::new(copy, InUse::default()));
     Archive::open_read_only(store, Arc::new(RealDisk), &dir.join(ARCHIVE_DIR), is_archivable)
 }

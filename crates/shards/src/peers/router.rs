@@ -5,6 +5,7 @@
 pub(crate) mod call;
 pub(crate) mod host;
 pub(crate) mod kind;
+mod liveness;
 mod notice;
 pub(crate) mod peer;
 pub(crate) mod report;
@@ -18,7 +19,7 @@ use std::time::Duration;
 use base::{Clock, ClusterId, Feature, Format, Incarnation, NodeId, ShardId};
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 use topology::{Meta, Nodes};
 use transport::{
     Envelope, Frame, Greeting, Lane, Link, LinkHandler, Message, Rejection, SendError,
@@ -76,6 +77,10 @@ pub(crate) struct Router {
     peers: Mutex<BTreeMap<NodeId, Peer>>,
     /// The last report of each peer. Counts as changed, too, when a peer connects or disconnects.
     pub(crate) reports: watch::Sender<BTreeMap<NodeId, Report>>,
+    /// Notified when a leadership of this node may have changed.
+    pub(crate) report_outdated: Notify,
+    /// Changes when a peer is found to be [gone](Peer::is_gone).
+    pub(crate) gone: watch::Sender<()>,
     /// The report that each peer has received on its current connection.
     reported: Mutex<BTreeMap<NodeId, Bytes>>,
     /// Nodes that were replaced or are being replaced. Their frames are refused.
@@ -109,6 +114,8 @@ impl Router {
             related_checksums: OnceLock::new(),
             peers: Mutex::default(),
             reports: watch::Sender::default(),
+            report_outdated: Notify::new(),
+            gone: watch::Sender::default(),
             reported: Mutex::default(),
             replaced: Mutex::default(),
             next: AtomicU64::new(first_number(me.incarnation)),
@@ -511,7 +518,7 @@ impl LinkHandler for Router {
             return Err(Rejection::OtherSettings { peer: from, this: me.node });
         }
         let known = Format::of(greeting.format);
-        self.peers.lock().entry(from).or_default().format = known;
+        self.peers.lock().entry(from).or_default().record_greeting(known, self.clock.monotonic());
         let used = self.format.get();
         if known < used {
             return Err(Rejection::OldProgram { peer: from, used, known });
@@ -541,7 +548,11 @@ impl LinkHandler for Router {
         // A replaced node keeps reconnecting and is refused each time. It doesn't count as
         // connected, and its clock is ignored.
         let counts = !self.replaced.lock().contains(&peer);
-        self.peers.lock().entry(peer).or_default().connected = counts;
+        self.peers
+            .lock()
+            .entry(peer)
+            .or_default()
+            .record_connection(counts, self.clock.monotonic());
         self.reported.lock().remove(&peer);
         self.reports.send_modify(|_| ());
         if let Some(host) = self.host() {

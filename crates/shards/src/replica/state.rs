@@ -9,8 +9,7 @@
 
 use std::any::Any;
 use std::io;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Once};
 
 use base::{NodeId, ShardId};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -65,7 +64,7 @@ pub(crate) struct Replica {
     fork_status: Mutex<Option<ForkStatus>>,
     state: Mutex<ReplicaState>,
     fatal: OnBroken,
-    broken: AtomicBool,
+    broken: Once,
     report_dirty: Box<dyn Fn(usize) + Send + Sync>,
     positions: watch::Sender<Positions>,
 }
@@ -176,7 +175,7 @@ impl Replica {
             fork_status: Mutex::default(),
             state: Mutex::new(state),
             fatal: setup.fatal,
-            broken: AtomicBool::new(false),
+            broken: Once::new(),
             report_dirty: setup.dirty,
             positions: watch::Sender::new(Positions::default()),
         };
@@ -316,11 +315,11 @@ impl Replica {
         );
         let is_late_read = is_missing && self.is_closed();
         if !is_late_read {
-            let was_broken = self.broken.swap(true, Ordering::SeqCst);
-            if !was_broken {
+            // Later callers wait here. Their errors could end the node before the damage is recorded.
+            self.broken.call_once(|| {
                 tracing::error!(shard = %self.shard, error = %broken, "this node can't be trusted");
                 (self.fatal)(self.shard, broken);
-            }
+            });
         }
         io::Error::other(broken.to_string())
     }

@@ -123,7 +123,11 @@ pub(crate) fn check_lost(router: &Router, node: NodeId) -> Result<(), Harm> {
 
 /// The node that a command would replace, unless it is already declared lost.
 fn node_to_replace(group: &Group, command: &MetaCommand) -> Option<NodeId> {
-    let MetaCommand::Replace { lost, .. } = command else { return None };
+    let (MetaCommand::Replace { lost, .. } | MetaCommand::Members(MemberChange::Renew(lost))) =
+        command
+    else {
+        return None;
+    };
     let meta = view(&group.replica);
     let is_lost = meta.nodes().get(lost).is_some_and(|node| node.state.is_lost());
     (!is_lost).then_some(*lost)
@@ -160,6 +164,18 @@ async fn check_joining(
     newcomer::check_ports(router, &meta, *id, &node.addresses).await
 }
 
+/// Refuses new addresses that do not lead to their node.
+async fn check_relocation(
+    router: &Router,
+    group: &Group,
+    command: &MetaCommand,
+) -> Result<(), Unreached> {
+    let MetaCommand::Members(MemberChange::SetAddresses { node, addresses }) = command else {
+        return Ok(());
+    };
+    newcomer::check_moved(router, &view(&group.replica), *node, addresses).await
+}
+
 /// Runs on the leader: checks what the meta group's state cannot tell, such as who is connected.
 /// `lost` is the node that the command would replace.
 async fn check_harmless(
@@ -173,6 +189,7 @@ async fn check_harmless(
         view(&group.replica).check_loss(lost, &router.connected())?;
     }
     check_joining(router, group, command).await?;
+    check_relocation(router, group, command).await?;
     check_majority(router, group, command)?;
     if let Some(format) = format::raised_by(command) {
         check_format_known(router, format::members(&view(&group.replica)), format)?;

@@ -1,4 +1,4 @@
-//! Checks that a new node and the members reach each other at the addresses that the meta group
+//! Checks that a new or moved node and the members reach each other at the addresses that the meta group
 //! has, or is about to get. A connection proves too little: only the node with the higher id dials,
 //! at first by its own configuration.
 //!
@@ -145,8 +145,8 @@ fn loopback_member(members: &[Target], address: &str) -> Option<String> {
     }
     let (member, at) = members.iter().find(|(_, at)| is_loopback(at))?;
     Some(format!(
-        "node {member} is registered as {at}, which works only on its own machine; first move it \
-         to a new node there, with a reachable address: `weir node replace {member} --living`"
+        "node {member} is registered as {at}, which works only on its own machine; first give it \
+         a host name, with `weir config grow` or `weir config move {member}`, and restart it"
     ))
 }
 
@@ -159,13 +159,14 @@ pub(crate) async fn check_ports(
     at: &Addresses,
 ) -> Result<(), Unreached> {
     let members = members(router, meta);
-    let ports: [Port; 3] = [|it| &it.resp, |it| &it.resp_cluster, |it| &it.grpc];
-    let checks = ports.map(|port| check_port(router, &members, new, at, port));
+    let checks = CLIENT_PORTS.map(|port| check_port(router, &members, new, at, port));
     join_all(checks).await.into_iter().collect()
 }
 
 /// Selects one of a node's addresses for clients.
 type Port = fn(&Addresses) -> &String;
+
+const CLIENT_PORTS: [Port; 3] = [|it| &it.resp, |it| &it.resp_cluster, |it| &it.grpc];
 
 async fn check_port(
     router: &Router,
@@ -192,14 +193,39 @@ async fn check_port(
     if do_others_work { refused(&error.to_string()) } else { Ok(()) }
 }
 
+/// Runs on the meta group's leader: checks that every other member reaches a member at its new
+/// addresses. A single node can only tell that something listens there.
+pub(crate) async fn check_moved(
+    router: &Router,
+    meta: &Meta,
+    moved: NodeId,
+    at: &Addresses,
+) -> Result<(), Unreached> {
+    let target = [(moved, at.peer.clone())];
+    let mut others = members(router, meta);
+    others.retain(|(member, _)| *member != moved);
+    if others.is_empty() {
+        check_listening(router, moved, &at.peer).await?;
+    }
+    let calls = others.iter().map(|&(member, _)| find(router, member, member, &target));
+    for found in join_all(calls).await.into_iter().flatten() {
+        found.probed.map_err(|error| Unreached::Refused(error.to_string()))?;
+    }
+    let ports = CLIENT_PORTS.map(|port| check_port(router, &others, moved, at, port));
+    join_all(ports).await.into_iter().collect()
+}
+
+async fn check_listening(router: &Router, node: NodeId, address: &str) -> Result<(), Unreached> {
+    router.link.probe(address, None).await.map_err(|error| {
+        Unreached::Refused(format!("node {node} is not reached at {address}: {error}"))
+    })
+}
+
 /// Runs on a new node, before the format has probes: tries the members, and its own address.
 pub(crate) async fn check_self(router: &Router, meta: &Meta) -> Result<(), Unreached> {
     let me = router.me().node;
     if let Some(address) = meta.nodes().get(&me).map(|it| &it.addresses.peer) {
-        let probed = router.link.probe(address, None).await;
-        probed.map_err(|error| {
-            Unreached::Refused(format!("node {me} is not reached at {address}: {error}"))
-        })?;
+        check_listening(router, me, address).await?;
     }
     let found = probe(router, &targets(&members(router, meta))).await;
     found.probed.map_err(|error| Unreached::Refused(error.to_string()))

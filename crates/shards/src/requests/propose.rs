@@ -35,8 +35,7 @@ const ENTRIES_IN_FLIGHT_MAX: usize = 3;
 /// may exceed it.
 const ENTRY_BYTES: usize = 1 << 20;
 
-/// Pause before the next attempt after an expired lease or a missed quorum, or while checkpoints
-/// are behind.
+/// Longest pause before the next attempt, without a lease or while checkpoints are behind.
 const RETRY: Duration = Duration::from_millis(20);
 
 /// How often refused log entries are proposed again before their gateways look for another leader.
@@ -230,7 +229,8 @@ impl Proposer {
     async fn put_back(&mut self, refused: Vec<QueuedRun>) {
         self.refusals += 1;
         refused.into_iter().rev().for_each(|one| self.waiting.push_front(one));
-        tokio::time::sleep(RETRY).await;
+        // A new leader has no lease until the first replies arrive, usually within milliseconds.
+        drop(tokio::time::timeout(RETRY, self.group.lease_renewed()).await);
     }
 }
 

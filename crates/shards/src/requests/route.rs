@@ -49,12 +49,15 @@ pub(crate) struct Route {
     reports: watch::Receiver<BTreeMap<NodeId, Report>>,
     reported: Option<(u64, NodeId)>,
     leaders: Option<Leaders>,
+    /// The leader by the replica or by reports, when the target was last determined.
+    known: Option<NodeId>,
     target: Option<NodeId>,
     /// The leader that a refusal named. Used while the replica on this node knows none.
     hint: Option<NodeId>,
     router: Arc<Router>,
-    /// No request is sent before this time.
-    not_before: Instant,
+    /// The end of the current pause. Only [`Route::update_target`] compares it with the clock, so that
+    /// a caller that was given no target also gets a time to try again.
+    paused_until: Option<Instant>,
     /// When the connections to a majority were last checked, and whether they existed.
     majority: Option<(Instant, bool)>,
 }
@@ -75,16 +78,19 @@ impl Route {
             reported: router.reported_leader(shard),
             here: None,
             leaders: None,
+            known: None,
             target: None,
             hint: None,
             router,
-            not_before: Instant::now(),
+            paused_until: None,
             majority: None,
         }
     }
 
-    /// Determines the current leader. Returns `true` if it has changed.
+    /// Determines the current leader, and ends a pause that is over. Returns `true` if the leader has
+    /// changed.
     pub(crate) fn update_target(&mut self) -> bool {
+        self.paused_until.take_if(|until| *until <= Instant::now());
         if self.here.is_none() && self.reported.is_none() && self.hint.is_none() {
             // This node has no replica of the shard. Any peer may know the leader.
             self.hint = self.next_peer();
@@ -93,6 +99,11 @@ impl Route {
             }
         }
         let known = Group::leader_or(self.here.as_ref().map(|here| &here.group), self.reported);
+        if known.is_some() && known != self.known {
+            // The refusals before an election say nothing about its winner.
+            self.paused_until = None;
+        }
+        self.known = known;
         if known == Some(self.node) && !self.reaches_majority() {
             // A leader without a majority commits nothing now, but the entries in its log may be
             // committed later. A request that waits here instead is certainly not executed.
@@ -127,7 +138,7 @@ impl Route {
 
     /// The node to send requests to; `None` during a pause or without a known leader.
     pub(crate) fn target(&self) -> Option<NodeId> {
-        self.target.filter(|_| self.retry_at().is_none())
+        self.target.filter(|_| self.paused_until.is_none())
     }
 
     /// The group on this node, if this node is the target.
@@ -142,7 +153,7 @@ impl Route {
 
     /// The end of the current pause, if there is one.
     pub(crate) fn retry_at(&self) -> Option<Instant> {
-        (self.not_before > Instant::now()).then_some(self.not_before)
+        self.paused_until
     }
 
     /// The target doesn't lead the shard; `leader` may.
@@ -152,7 +163,7 @@ impl Route {
 
     /// Sends no requests for [`RETRY`].
     pub(crate) fn pause(&mut self) {
-        self.not_before = Instant::now() + RETRY;
+        self.paused_until = Some(Instant::now() + RETRY);
     }
 
     /// Waits for the next change. Cancel safe.
@@ -210,5 +221,20 @@ mod tests {
         route.refused(Some(NodeId(5)));
         assert!(route.update_target());
         assert_eq!(route.target(), Some(NodeId(5)));
+    }
+
+    /// Otherwise the request would wait for its timeout, and a blocked reader for ever.
+    #[tokio::test(start_paused = true)]
+    async fn a_request_that_is_held_back_at_the_end_of_a_pause_is_retried() {
+        let (_here, current) = watch::channel(None);
+        let router = crate::rig::router_connected_to(Arc::default(), [2, 3]);
+        let mut route = Route::new(ShardId(0), current, router);
+        route.pause();
+        route.update_target();
+        assert_eq!(route.target(), None);
+        tokio::time::advance(RETRY).await;
+        assert_eq!(route.retry_at(), Some(Instant::now()));
+        route.update_target();
+        assert_eq!((route.target(), route.retry_at()), (Some(NodeId(2)), None));
     }
 }

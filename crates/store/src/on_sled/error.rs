@@ -30,11 +30,44 @@ pub(super) fn read_error(error: sled::Error) -> Error {
     }
 }
 
-/// Converts sled's error from a write.
+/// Converts sled's error from a write. A write also reads pages, to change or to move them, and may
+/// be the first to find that the file ends before one.
 pub(super) fn write_error(error: sled::Error) -> Error {
     match error {
-        sled::Error::Io(error) => io_error(&error),
+        sled::Error::Io(error) if error.kind() != ErrorKind::UnexpectedEof => io_error(&error),
         other => Error::Unreadable(other.to_string()),
+    }
+}
+
+/// The cause of a write after which no other may follow. The caller of that write got the error
+/// itself, so only its text is left.
+#[derive(Debug)]
+pub(super) enum FailedWrite {
+    Damage(String),
+    Machine(String),
+}
+
+impl FailedWrite {
+    /// `None` if the error has left the store as it was.
+    pub(super) fn of(error: &Error) -> Option<Self> {
+        match error {
+            Error::Misuse(_) => None,
+            Error::Unreadable(why) => Some(Self::Damage(why.clone())),
+            Error::Damaged { .. } | Error::ArchiveDamaged { .. } => {
+                Some(Self::Damage(error.to_string()))
+            }
+            Error::Io(_) | Error::Newer { .. } => Some(Self::Machine(error.to_string())),
+        }
+    }
+
+    /// The error for a later write. Its caller may be the first to end the node, and damage is
+    /// repaired only if the node ends because of damage.
+    pub(super) fn refusal(&self) -> Error {
+        let text = |why| format!("an earlier write failed: {why}");
+        match self {
+            Self::Damage(why) => Error::Unreadable(text(why)),
+            Self::Machine(why) => Error::Io(std::io::Error::other(text(why))),
+        }
     }
 }
 

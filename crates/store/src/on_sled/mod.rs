@@ -42,7 +42,7 @@ use crate::limits::FILE_BYTES_PER_STORED_MAX;
 use crate::shrinking::{ShrinkStep, ShrinkTerms};
 pub(crate) use check::deep as check_deep;
 use contents::{Contents, load};
-use error::{catching_panic, read_error};
+use error::{FailedWrite, catching_panic, read_error};
 use file::SledFile;
 pub use make::Options;
 pub(crate) use make::{beside, check_format, parent};
@@ -73,9 +73,8 @@ enum ShardState {
 struct Writer {
     contents: Contents,
     shrinker: Shrinker,
-    /// Set once a write has failed; every later one is refused. The caller of that write got the
-    /// error itself, so only its text is left for the refusals.
-    broken: Option<String>,
+    /// Set once a write has failed; every later one is refused.
+    broken: Option<FailedWrite>,
     dir: PathBuf,
     options: Options,
     /// The version to which this process has raised the store's format.
@@ -225,17 +224,14 @@ impl Writer {
     fn check(&self) -> Result<(), Error> {
         match &self.broken {
             None => Ok(()),
-            Some(why) => {
-                Err(Error::Io(std::io::Error::other(format!("an earlier write failed: {why}"))))
-            }
+            Some(failed) => Err(failed.refusal()),
         }
     }
 
     /// Remembers an error after which no write may follow.
     fn latch<T>(&mut self, result: Result<T, Error>) -> Result<T, Error> {
-        match &result {
-            Ok(_) | Err(Error::Misuse(_)) => {}
-            Err(error) => self.broken = Some(error.to_string()),
+        if let Some(failed) = result.as_ref().err().and_then(FailedWrite::of) {
+            self.broken = Some(failed);
         }
         result
     }

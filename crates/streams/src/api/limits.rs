@@ -178,6 +178,14 @@ pub const PAGE_NAMES_BYTES: usize = 256 << 10;
 /// without delaying other commands; only a single part can exceed this.
 pub const PIECE_BYTES: usize = 256 << 10;
 
+/// The most bytes of blocks in a span of a backup; only a single block can exceed this. A span is sent
+/// in one message, and sent again as a whole if one of its blocks goes.
+pub const SPAN_BYTES_MAX: u64 = 8 << 20;
+
+/// A page that lacks blocks is cut into spans at every multiple of this block number. Trimming costs
+/// the next backup at most one such span.
+pub const SHORT_SPAN_BLOCKS: u64 = 16;
+
 /// How long the pieces of an interrupted restore are kept. A stream with dead letters waits for the
 /// rest of its shard, so this exceeds the time that the largest shard takes.
 pub const RESTORE_KEPT_MS: u64 = 24 * 3_600_000;

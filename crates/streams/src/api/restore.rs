@@ -26,3 +26,41 @@ impl Piece {
         HEAD_BYTES + self.key.len() + parts.sum::<usize>()
     }
 }
+
+/// Identifies the content of a span, whatever its key, shard or cluster. It is derived from the index
+/// of a stream, so it costs no read of the span. Repositories store it: its definition must not change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Fingerprint(pub [u8; 16]);
+
+/// An element of an incremental backup. Each key is followed by its parts, in the order of their names.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Item {
+    Key(Bytes),
+    /// A part that may change: its name, as in a [`Piece`], and its value.
+    Part(Bytes, Bytes),
+    /// Consecutive parts that never change: sealed blocks, or a page of the index. The list is empty if
+    /// the receiver has the span already.
+    Span(Fingerprint, Vec<(Bytes, Bytes)>),
+}
+
+impl Item {
+    /// The size of its key, fingerprint, names and values.
+    pub fn bytes(&self) -> usize {
+        match self {
+            Self::Key(key) => key.len(),
+            Self::Part(name, value) => name.len() + value.len(),
+            Self::Span(fingerprint, parts) => {
+                let sizes = parts.iter().map(|(name, value)| name.len() + value.len());
+                fingerprint.0.len() + sizes.sum::<usize>()
+            }
+        }
+    }
+}
+
+impl Piece {
+    /// The piece as items without spans, for a source that cannot tell what is unchanged.
+    pub fn into_items(self) -> impl Iterator<Item = Item> {
+        let key = (self.number == 0).then_some(Item::Key(self.key));
+        key.into_iter().chain(self.parts.into_iter().map(|(name, value)| Item::Part(name, value)))
+    }
+}

@@ -35,10 +35,7 @@ impl Exporter {
     pub fn wants(&self, key: &[u8]) -> bool {
         match PartKey::decode(key) {
             Some(PartKey::Stream(_)) => true,
-            Some(PartKey::Watch(_) | PartKey::Touched(_) | PartKey::SummaryChunk(..)) => false,
-            Some(PartKey::Timetable(_, part)) if !matches!(part, TimetablePart::Fetched(_)) => {
-                false
-            }
+            Some(part) if stays_behind(part) => false,
             _ => self.open.as_ref().is_some_and(|(prefix, _)| key.starts_with(prefix)),
         }
     }
@@ -70,6 +67,14 @@ impl Exporter {
     pub fn finish(&mut self) -> Option<Piece> {
         self.open_bytes = 0;
         self.open.take().map(|(_, piece)| Piece { is_last: true, ..piece })
+    }
+}
+
+/// Whether backups leave out this part of a stream.
+pub(super) fn stays_behind(part: PartKey) -> bool {
+    match part {
+        PartKey::Timetable(_, part) => !matches!(part, TimetablePart::Fetched(_)),
+        _ => matches!(part, PartKey::Watch(_) | PartKey::Touched(_) | PartKey::SummaryChunk(..)),
     }
 }
 

@@ -8,6 +8,7 @@ mod costs;
 mod defaults;
 mod encodings;
 mod eviction;
+mod increments;
 mod ordering;
 mod paged_sequences;
 mod paging;

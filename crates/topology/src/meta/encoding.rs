@@ -2,13 +2,14 @@
 //! fails with [`Malformed`].
 //!
 //! ```text
-//! state    1 to 5, shards at forming u16, next node u64, count u32, nodes by id: id u64, node, addresses
+//! state    1 to 6, shards at forming u16, next node u64, count u32, nodes by id: id u64, node, addresses
 //!          from 2 on: revision u64, count u32, settings by name: text, u64
 //!          from 3 on: users, count u32, placements by shard: shard u16, revision u64, voters,
 //!          wanted and holders as ids, term u64, index u64
 //!          from 4 on: splits begun u64, count u32, each: cut u16; the split under way: 0 none
 //!          | 1 copying | 2 cancelling | 3 finishing, each with shard u16, new u16, cut u16
 //!          in 5: defaults
+//!          in 6: 0 | 1 and defaults; count u32, zones by node: id u64, text
 //! node     1 active | 2 joining, replaces u64 | 3 leaving, replaced by u64 | 4 gone | 5 added
 //!          | 6 draining | 7 removing, successor u64 or 0
 //! ids      count u32, each: id u64
@@ -24,6 +25,8 @@
 //!                  15 split, number u64: 1 begin, shard u16, cut u16 | 2 cancel | 3 cut | 4 ended
 //!                  16 skip to, id u64
 //!                  17 defaults, based on u64, prefix as text, 0 | 1 and limits
+//!                  18 zone, id u64, 0 | 1 and text · 19 addresses, id u64, addresses
+//!                  20 renew, lost u64
 //! reply    1, tag: 1 done · 2 node, id u64 · 3 refused, text · 4 configured, revision u64
 //!                  5 outdated
 //! ```
@@ -42,9 +45,15 @@ use crate::map::ShardMap;
 use crate::users::{StoredUser, Users};
 
 mod defaults;
+mod fields;
 mod splits;
+mod zones;
 
-const VERSION: u8 = 1;
+use fields::{
+    Reader, VERSION, Writer, finish, open, read_all, read_bytes, read_node, read_optional,
+    read_text,
+};
+
 /// The version of a state that has settings.
 const VERSION_SETTINGS: u8 = 2;
 /// The version of a state that has users or placements.
@@ -53,15 +62,8 @@ const VERSION_USERS: u8 = 3;
 const VERSION_SPLITS: u8 = 4;
 /// The version of a state whose defaults were ever changed.
 const VERSION_DEFAULTS: u8 = 5;
-
-/// Appends fields to a buffer that begins with the version.
-struct Writer(Vec<u8>);
-
-impl Default for Writer {
-    fn default() -> Self {
-        Self(vec![VERSION])
-    }
-}
+/// The version of a state in which a node has a zone.
+const VERSION_ZONES: u8 = 6;
 
 impl Writer {
     fn settings(&mut self, values: &BTreeMap<String, u64>) {
@@ -70,28 +72,6 @@ impl Writer {
             self.text(name);
             self.u64(*value);
         }
-    }
-
-    fn u8(&mut self, value: u8) {
-        self.0.push(value);
-    }
-
-    fn u16(&mut self, value: u16) {
-        self.0.extend_from_slice(&value.to_le_bytes());
-    }
-
-    fn u64(&mut self, value: u64) {
-        self.0.extend_from_slice(&value.to_le_bytes());
-    }
-
-    fn count(&mut self, count: usize) {
-        let count = u32::try_from(count).expect("nodes and texts are far fewer");
-        self.0.extend_from_slice(&count.to_le_bytes());
-    }
-
-    fn text(&mut self, text: impl AsRef<[u8]>) {
-        self.count(text.as_ref().len());
-        self.0.extend_from_slice(text.as_ref());
     }
 
     fn users(&mut self, users: &Users) {
@@ -129,11 +109,6 @@ impl Writer {
         }
     }
 
-    fn tagged(&mut self, tag: u8, number: u64) {
-        self.u8(tag);
-        self.u64(number);
-    }
-
     fn nodes(&mut self, nodes: &Nodes) {
         self.count(nodes.len());
         for node in nodes {
@@ -154,7 +129,16 @@ impl Writer {
             MemberChange::Remove(node) => self.tagged(10, node.0),
             MemberChange::Gone(node) => self.tagged(11, node.0),
             MemberChange::SkipTo(node) => self.tagged(16, node.0),
+            MemberChange::Renew(node) => self.tagged(20, node.0),
             MemberChange::Replicas(count) => self.tagged(12, *count),
+            MemberChange::SetZone { node, zone } => {
+                self.tagged(18, node.0);
+                self.optional_zone(zone.as_ref());
+            }
+            MemberChange::SetAddresses { node, addresses } => {
+                self.tagged(19, node.0);
+                self.addresses(addresses);
+            }
             MemberChange::Move { shard, revision, wanted } => {
                 self.u8(13);
                 self.u16(shard.0);
@@ -172,46 +156,6 @@ impl Writer {
     }
 }
 
-type Reader<'a> = Fields<'a, Malformed>;
-
-/// A reader behind the version of a command or reply; `what` names it in the error.
-fn open<'a>(bytes: &'a [u8], what: &'static str) -> Result<Reader<'a>, Malformed> {
-    let mut reader = Fields::new(bytes, Malformed(what));
-    if reader.u8()? == VERSION { Ok(reader) } else { Err(Malformed(what)) }
-}
-
-/// Fails if bytes are left.
-fn finish(from: &Reader<'_>) -> Result<(), Malformed> {
-    if from.rest().is_empty() { Ok(()) } else { Err(from.end_error()) }
-}
-
-/// Reads a count, and as many items.
-fn read_all<T, C: FromIterator<T>>(
-    from: &mut Reader<'_>,
-    item: impl Fn(&mut Reader<'_>) -> Result<T, Malformed>,
-) -> Result<C, Malformed> {
-    (0..from.u32()?).map(|_| item(from)).collect()
-}
-
-fn read_flag(from: &mut Reader<'_>) -> Result<bool, Malformed> {
-    match from.u8()? {
-        0 => Ok(false),
-        1 => Ok(true),
-        _ => Err(from.end_error()),
-    }
-}
-
-fn read_optional<T>(
-    from: &mut Reader<'_>,
-    item: impl Fn(&mut Reader<'_>) -> Result<T, Malformed>,
-) -> Result<Option<T>, Malformed> {
-    read_flag(from)?.then(|| item(from)).transpose()
-}
-
-fn read_bytes(from: &mut Reader<'_>) -> Result<Vec<u8>, Malformed> {
-    from.bytes().map(<[u8]>::to_vec)
-}
-
 fn read_settings(from: &mut Reader<'_>) -> Result<BTreeMap<String, u64>, Malformed> {
     read_all(from, |from| Ok((read_text(from)?, from.u64()?)))
 }
@@ -224,10 +168,6 @@ fn read_users(from: &mut Reader<'_>) -> Result<Users, Malformed> {
     Ok(Users { revision, by_name })
 }
 
-fn read_text(from: &mut Reader<'_>) -> Result<String, Malformed> {
-    String::from_utf8(from.bytes()?.to_vec()).map_err(|_| from.end_error())
-}
-
 fn read_addresses(from: &mut Reader<'_>) -> Result<Addresses, Malformed> {
     Ok(Addresses {
         peer: read_text(from)?,
@@ -235,10 +175,6 @@ fn read_addresses(from: &mut Reader<'_>) -> Result<Addresses, Malformed> {
         resp_cluster: read_text(from)?,
         grpc: read_text(from)?,
     })
-}
-
-fn read_node(from: &mut Reader<'_>) -> Result<NodeId, Malformed> {
-    from.u64().map(NodeId)
 }
 
 fn read_node_or_none(from: &mut Reader<'_>) -> Result<Option<NodeId>, Malformed> {
@@ -279,6 +215,14 @@ fn read_member_change(tag: u8, from: &mut Reader<'_>) -> Result<MemberChange, Ma
             since: (from.u64()?, from.u64()?),
         },
         16 => MemberChange::SkipTo(read_node(from)?),
+        20 => MemberChange::Renew(read_node(from)?),
+        18 => MemberChange::SetZone {
+            node: read_node(from)?,
+            zone: read_optional(from, zones::read_zone)?,
+        },
+        19 => {
+            MemberChange::SetAddresses { node: read_node(from)?, addresses: read_addresses(from)? }
+        }
         _ => return Err(from.end_error()),
     })
 }
@@ -300,7 +244,9 @@ impl Meta {
     /// Encodes the state.
     pub fn encode(&self) -> Vec<u8> {
         let ClusterSettings { revision, values } = &self.settings;
-        let version = if self.defaults.revision > 0 {
+        let version = if !self.zones.is_empty() {
+            VERSION_ZONES
+        } else if self.defaults.revision > 0 {
             VERSION_DEFAULTS
         } else if self.splits_begun > 0 {
             VERSION_SPLITS
@@ -340,8 +286,15 @@ impl Meta {
         if version >= VERSION_SPLITS {
             out.splits(self);
         }
-        if version >= VERSION_DEFAULTS {
+        let has_defaults = self.defaults.revision > 0;
+        if version >= VERSION_ZONES {
+            out.u8(has_defaults.into());
+        }
+        if has_defaults {
             out.defaults(&self.defaults);
+        }
+        if version >= VERSION_ZONES {
+            out.zones(&self.zones);
         }
         out.0
     }
@@ -352,7 +305,7 @@ impl Meta {
     /// The bytes are anything else.
     pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         let mut from = Fields::new(bytes, Malformed("the state"));
-        let version @ VERSION..=VERSION_DEFAULTS = from.u8()? else { return Err(from.end_error()) };
+        let version @ VERSION..=VERSION_ZONES = from.u8()? else { return Err(from.end_error()) };
         let shards = from.u16()?;
         let node_next = from.u64()?;
         let mut meta = Self { map: ShardMap::new(shards), node_next, ..Self::default() };
@@ -377,8 +330,12 @@ impl Meta {
         if version >= VERSION_SPLITS {
             splits::read_splits(&mut from, &mut meta)?;
         }
-        if version >= VERSION_DEFAULTS {
+        if version == VERSION_DEFAULTS {
             meta.defaults = defaults::read_defaults(&mut from)?;
+        }
+        if version >= VERSION_ZONES {
+            meta.defaults = read_optional(&mut from, defaults::read_defaults)?.unwrap_or_default();
+            meta.zones = zones::read_zones(&mut from)?;
         }
         if meta.splits_begun == 0 && (version == VERSION_SPLITS || meta.split.is_some()) {
             return Err(from.end_error());

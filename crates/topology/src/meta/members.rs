@@ -7,6 +7,7 @@ use base::{Feature, Format, NodeId, ShardId};
 
 use super::refusal::{NoMajority, Refusal};
 use super::{Addresses, FORMAT_SETTING, Meta, Node, NodeState, REPLICAS_MAX, REPLICAS_SETTING};
+use crate::zone::Zone;
 
 /// Every node has a connection to every other one.
 const NODES_MAX: usize = 100;
@@ -60,6 +61,9 @@ pub enum MemberChange {
     Remove(NodeId),
     /// A node that is on its way out holds no replica any more.
     Gone(NodeId),
+    /// A member has come back with an empty data directory. It is lost, and a new id takes its place
+    /// at its addresses. Refused while another node is being replaced.
+    Renew(NodeId),
     /// Sets the number of replicas of each data shard.
     Replicas(u64),
     /// Begins a move, if the placement still has this revision.
@@ -74,6 +78,17 @@ pub enum MemberChange {
         revision: u64,
         since: (u64, u64),
     },
+    /// A node reports the zone in its configuration.
+    SetZone {
+        node: NodeId,
+        zone: Option<Zone>,
+    },
+    /// A node reports the addresses in its configuration. The leader has checked that they lead to
+    /// it, so they may be those that another node has left.
+    SetAddresses {
+        node: NodeId,
+        addresses: Addresses,
+    },
 }
 
 impl MemberChange {
@@ -81,6 +96,9 @@ impl MemberChange {
     pub fn feature(&self) -> Feature {
         match self {
             Self::SkipTo(_) => Feature::SkippedIds,
+            Self::Renew(_) => Feature::Enrolment,
+            Self::SetZone { .. } => Feature::Zones,
+            Self::SetAddresses { .. } => Feature::NewAddresses,
             Self::Add { .. }
             | Self::Joined(_)
             | Self::Drain(_)
@@ -108,6 +126,12 @@ impl Meta {
     /// The nodes whose state meets a condition.
     pub fn nodes_that(&self, meet: impl Fn(NodeState) -> bool) -> Nodes {
         self.nodes.iter().filter(|(_, node)| meet(node.state)).map(|(id, _)| *id).collect()
+    }
+
+    /// The address for peers of each node that is not lost.
+    pub fn peer_addresses(&self) -> BTreeMap<NodeId, String> {
+        let present = self.nodes.iter().filter(|(_, node)| !node.state.is_lost());
+        present.map(|(id, node)| (*id, node.addresses.peer.clone())).collect()
     }
 
     /// The replicas that a data shard gets if there are enough nodes.
@@ -193,6 +217,7 @@ impl Meta {
             MemberChange::Drain(node) => self.change_staying(node, NodeState::Draining)?,
             MemberChange::Undrain(node) => self.change_staying(node, NodeState::Active)?,
             MemberChange::Remove(node) => self.remove(node)?,
+            MemberChange::Renew(node) => self.renew(node)?,
             MemberChange::Replicas(count) if count % 2 == 0 || count > REPLICAS_MAX => {
                 return Err(Refusal::InvalidReplicas { max: REPLICAS_MAX });
             }
@@ -203,15 +228,7 @@ impl Meta {
                 return Err(Refusal::MoveDuringSplit(shard));
             }
             MemberChange::Move { shard, revision, wanted } => {
-                let staying = self.nodes_that(NodeState::stays);
-                let placement = self.placement_at(shard, revision)?;
-                let added = &wanted - &placement.wanted;
-                if wanted.is_empty() || !added.is_subset(&staying) {
-                    return Err(Refusal::NodesChanged);
-                }
-                placement.holders.extend(&wanted);
-                placement.wanted = wanted;
-                placement.revision = revision + 1;
+                self.begin_move(shard, revision, wanted)?
             }
             MemberChange::Moved { shard, revision, since } => {
                 let placement = self.placement_at(shard, revision)?;
@@ -219,8 +236,37 @@ impl Meta {
                 placement.holders = placement.wanted.clone();
                 placement.since = since.max(placement.since);
             }
+            MemberChange::SetZone { node, zone } => {
+                self.present(node)?;
+                match zone {
+                    Some(zone) => self.zones.insert(node, zone),
+                    None => self.zones.remove(&node),
+                };
+            }
+            MemberChange::SetAddresses { node, addresses } => {
+                self.present(node)?.addresses = addresses
+            }
         }
         Ok(())
+    }
+
+    fn begin_move(&mut self, shard: ShardId, revision: u64, wanted: Nodes) -> Result<(), Refusal> {
+        let staying = self.nodes_that(NodeState::stays);
+        let placement = self.placement_at(shard, revision)?;
+        let added = &wanted - &placement.wanted;
+        if wanted.is_empty() || !added.is_subset(&staying) {
+            return Err(Refusal::NodesChanged);
+        }
+        placement.holders.extend(&wanted);
+        placement.wanted = wanted;
+        placement.revision = revision + 1;
+        Ok(())
+    }
+
+    /// A node that is neither lost nor gone.
+    fn present(&mut self, id: NodeId) -> Result<&mut Node, Refusal> {
+        let node = self.nodes.get_mut(&id).ok_or(Refusal::NoNode(id))?;
+        if node.state.is_lost() { Err(Refusal::Removed(id)) } else { Ok(node) }
     }
 
     /// Whether a node is on its way out, and nothing is left to hand over.

@@ -204,3 +204,47 @@ fn the_bytes_of_defaults_do_not_change() {
     assert_eq!(Meta::decode(&bytes), Ok(meta));
     (0..bytes.len()).for_each(|cut| assert!(Meta::decode(&bytes[..cut]).is_err(), "{cut}"));
 }
+
+#[test]
+fn the_bytes_of_zones_and_new_addresses_do_not_change() {
+    let node = NodeId(2);
+    let id = node.0.to_le_bytes();
+    let name = [1, 0, 0, 0, b'z'];
+    let set = MetaCommand::Members(MemberChange::SetZone { node, zone: "z".parse().ok() });
+    let unset = MetaCommand::Members(MemberChange::SetZone { node, zone: None });
+    let addresses = Addresses { peer: "z".into(), ..Addresses::default() };
+    let moved = MetaCommand::Members(MemberChange::SetAddresses { node, addresses });
+    assert_eq!(set.encode(), [&[1, 18][..], &id, &[1], &name].concat());
+    assert_eq!(unset.encode(), [&[1, 18][..], &id, &[0]].concat());
+    assert_eq!(moved.encode(), [&[1, 19][..], &id, &name, &[0; 12]].concat());
+    assert_eq!(MetaCommand::decode(&moved.encode()), Ok(moved));
+
+    let mut meta = formed();
+    meta.apply(MetaCommand::Configure { values: values(&[(FORMAT_SETTING, 12)]) });
+    let before = meta.encode();
+    assert_eq!(meta.apply(set.clone()), MetaReply::Done);
+    let no_splits_or_defaults = [0; 14];
+    let added = [&no_splits_or_defaults[..], &[1, 0, 0, 0], &id, &name].concat();
+    assert!(meta.encode().starts_with(&[&[6], &before[1..], &added].concat()));
+    meta.apply(unset);
+    assert_eq!(meta.encode(), before);
+
+    meta.apply(set);
+    meta.apply(change_defaults(0, b"c", Some(9)));
+    let bytes = meta.encode();
+    assert_eq!(Meta::decode(&bytes), Ok(meta));
+    (0..bytes.len()).for_each(|cut| assert!(Meta::decode(&bytes[..cut]).is_err(), "{cut}"));
+}
+
+#[test]
+fn a_replaced_node_cannot_change_its_addresses() {
+    let mut meta = formed();
+    meta.apply(MetaCommand::Configure { values: values(&[(FORMAT_SETTING, 12)]) });
+    meta.apply(MetaCommand::Replace { lost: NodeId(2), addresses: addresses("n4") });
+    for (id, is_accepted) in [(1, true), (2, false), (9, false)] {
+        let change = MemberChange::SetAddresses { node: NodeId(id), addresses: addresses("new") };
+        assert_eq!(meta.apply(MetaCommand::Members(change)) == MetaReply::Done, is_accepted);
+    }
+    assert_eq!(meta.nodes()[&NodeId(1)].addresses, addresses("new"));
+    assert_eq!(meta.nodes()[&NodeId(2)].addresses, addresses("n2"));
+}

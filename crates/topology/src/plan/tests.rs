@@ -1,5 +1,7 @@
 //! Plans and changes of members together, as a cluster carries them out.
 
+mod zones;
+
 use base::{Entropy, SeededEntropy};
 
 use super::*;

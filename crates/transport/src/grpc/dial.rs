@@ -35,9 +35,14 @@ pub(super) enum Purpose {
 
 /// Connects to a peer, and again whenever the connection closes. Logs each error once.
 pub(super) async fn keep_connected(shared: Arc<Shared>, peer: NodeId, address: String) {
+    // The connection stays in use when the peer's address changes.
+    let open = shared.connections.lock().get(&peer).cloned();
+    if let Some(open) = open {
+        open.closed().await;
+    }
     let mut logged = None;
     loop {
-        match reach(&shared, peer, &address).await {
+        match reach_anywhere(&shared, peer, &address).await {
             Ok(connection) => {
                 set_failure(&shared, peer, None);
                 logged = None;
@@ -59,6 +64,24 @@ pub(super) async fn keep_connected(shared: Arc<Shared>, peer: NodeId, address: S
 fn set_failure(shared: &Shared, peer: NodeId, failure: Option<DialError>) {
     if let Some(dialling) = shared.dialling.lock().get_mut(&peer) {
         dialling.failure = failure.map(Arc::new);
+    }
+}
+
+/// Connects to a peer at its known address, or else at one that it has announced. The known one comes
+/// first, so that this node never prefers a copy of a running peer. The error is that of the known one.
+async fn reach_anywhere(
+    shared: &Arc<Shared>,
+    peer: NodeId,
+    address: &str,
+) -> Result<Arc<Connection>, DialError> {
+    let error = match reach(shared, peer, address).await {
+        Ok(connection) => return Ok(connection),
+        Err(error) => error,
+    };
+    let announced = shared.dialling.lock().get_mut(&peer).and_then(|dial| dial.announced.take());
+    match announced {
+        Some(announced) => reach(shared, peer, &announced).await.map_err(|_| error),
+        None => Err(error),
     }
 }
 

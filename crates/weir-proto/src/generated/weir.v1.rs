@@ -65,6 +65,16 @@ pub struct Diagnosis {
     pub copies: ::prost::alloc::vec::Vec<ShardCopy>,
     #[prost(message, optional, tag = "4")]
     pub archive: ::core::option::Option<ArchiveStatus>,
+    /// The nodes that have a zone.
+    #[prost(message, repeated, tag = "5")]
+    pub zones: ::prost::alloc::vec::Vec<NodeZone>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeZone {
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    #[prost(string, tag = "2")]
+    pub zone: ::prost::alloc::string::String,
 }
 /// The files in which the answering node keeps its older entries.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -427,6 +437,59 @@ pub struct BackupResponse {
     /// Set in the final message. Without it the shard is incomplete.
     #[prost(bool, tag = "2")]
     pub complete: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupIncrementRequest {
+    #[prost(uint32, tag = "1")]
+    pub shard: u32,
+    /// The keys to return; empty for all.
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub streams: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// More keys, as text.
+    #[prost(string, repeated, tag = "5")]
+    pub streams_text: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// As in BackupRequest.
+    #[prost(uint32, tag = "3")]
+    pub shards_count: u32,
+    /// The fingerprints of the spans that the client has, one after the other. At most 1,000,000.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub known: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BackupIncrementResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub items: ::prost::alloc::vec::Vec<BackupItem>,
+    /// Set in the final message. Without it the shard is incomplete.
+    #[prost(bool, tag = "2")]
+    pub complete: bool,
+}
+/// Each key is followed by its parts, single or in spans. In this order, they make its pieces.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BackupItem {
+    #[prost(oneof = "backup_item::Content", tags = "1, 2, 3")]
+    pub content: ::core::option::Option<backup_item::Content>,
+}
+/// Nested message and enum types in `BackupItem`.
+pub mod backup_item {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Content {
+        #[prost(bytes, tag = "1")]
+        Key(::prost::bytes::Bytes),
+        #[prost(message, tag = "2")]
+        Part(super::Part),
+        #[prost(message, tag = "3")]
+        Span(super::BackupSpan),
+    }
+}
+/// Consecutive parts that never change.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BackupSpan {
+    /// 16 bytes. Equal fingerprints mean equal parts, under any key and in any cluster.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub fingerprint: ::prost::bytes::Bytes,
+    /// Empty if the request named the fingerprint.
+    #[prost(message, repeated, tag = "2")]
+    pub parts: ::prost::alloc::vec::Vec<Part>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RestoreRequest {
@@ -920,6 +983,31 @@ pub mod cluster_client {
             req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "Backup"));
             self.inner.server_streaming(req, path, codec).await
         }
+        /// As Backup, but history that the client has from an earlier call is neither read nor sent.
+        pub async fn backup_increment(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BackupIncrementRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::BackupIncrementResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/BackupIncrement",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Cluster", "BackupIncrement"));
+            self.inner.server_streaming(req, path, codec).await
+        }
         /// Restores pieces in order, then users and settings. A key appears with its last piece, and never
         /// replaces one that exists. After an error, some of the pieces may have been restored.
         pub async fn restore(
@@ -1090,6 +1178,20 @@ pub mod cluster_server {
             &self,
             request: tonic::Request<super::BackupRequest>,
         ) -> std::result::Result<tonic::Response<Self::BackupStream>, tonic::Status>;
+        /// Server streaming response type for the BackupIncrement method.
+        type BackupIncrementStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::BackupIncrementResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// As Backup, but history that the client has from an earlier call is neither read nor sent.
+        async fn backup_increment(
+            &self,
+            request: tonic::Request<super::BackupIncrementRequest>,
+        ) -> std::result::Result<
+            tonic::Response<Self::BackupIncrementStream>,
+            tonic::Status,
+        >;
         /// Restores pieces in order, then users and settings. A key appears with its last piece, and never
         /// replaces one that exists. After an error, some of the pieces may have been restored.
         async fn restore(
@@ -1866,6 +1968,53 @@ pub mod cluster_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = BackupSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/BackupIncrement" => {
+                    #[allow(non_camel_case_types)]
+                    struct BackupIncrementSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::ServerStreamingService<
+                        super::BackupIncrementRequest,
+                    > for BackupIncrementSvc<T> {
+                        type Response = super::BackupIncrementResponse;
+                        type ResponseStream = T::BackupIncrementStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BackupIncrementRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::backup_increment(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = BackupIncrementSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -1,25 +1,42 @@
-//! The arguments of `weir backup` and `weir restore`.
+//! The arguments of `weir backup`, `weir backups` and `weir restore`.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
-use clap::{Args, value_parser};
+use clap::{ArgGroup, Args, Subcommand, value_parser};
+use repository::Location;
 
 use super::connection::Cluster;
+use super::values;
 
 /// Back up a cluster while writes go on.
 ///
 /// The backup has each shard as of one moment, with every write that was acknowledged before it
-/// began, and the users and settings. After an interruption, the same command continues with the
-/// shards that DIR lacks. A backup is refused while a shard is being split, and must begin anew
-/// after a split.
+/// began, and the users and settings. A backup is refused while a shard is being split, and must
+/// begin anew after a split.
+///
+/// A repository, s3://BUCKET/PATH or file:///DIRECTORY, holds many backups, and each adds only what
+/// is new. A bucket needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY or a role, and AWS_REGION or
+/// AWS_ENDPOINT_URL. `weir backups` lists, checks and prunes a repository.
+///
+/// A plain directory holds one backup. After an interruption, the same command continues with the
+/// shards that it lacks.
 ///
 /// With --data-dir it needs no running cluster: it reads the directories of stopped nodes, and says
 /// what may be missing. Exit code 2: those directories lack data.
 #[derive(Debug, Args)]
 pub(crate) struct Backup {
-    /// A directory for this backup alone, or - for standard output.
-    #[arg(value_name = "DIR")]
+    /// The URL of a repository, a directory for this backup alone, or - for standard output.
+    #[arg(value_name = "URL|DIR")]
     pub(crate) to: PathBuf,
+    /// Always refused, with a hint for the slip `weir backup list URL`.
+    #[arg(hide = true)]
+    pub(crate) surplus: Vec<String>,
+    #[command(flatten)]
+    pub(crate) keep: Keep,
+    /// Read and upload everything, and rely on no data that the repository has.
+    #[arg(long)]
+    pub(crate) full: bool,
     /// Back up only this key, without users and settings. May be repeated.
     #[arg(long, short, value_name = "KEY")]
     pub(crate) stream: Vec<String>,
@@ -28,7 +45,7 @@ pub(crate) struct Backup {
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Vec<PathBuf>,
     /// Back up the rest if the directories lack a shard, or the end of its log.
-    #[arg(long, requires = "data_dir")]
+    #[arg(long, requires = "data_dir", conflicts_with_all = ["keep_last", "keep_within"])]
     pub(crate) partial: bool,
     /// A directory with room for copies of the nodes' stores [default: the temporary directory].
     #[arg(long, value_name = "DIR", requires = "data_dir")]
@@ -46,9 +63,13 @@ pub(crate) struct Backup {
 /// Exit code 2: the backup is damaged or incomplete.
 #[derive(Debug, Args)]
 pub(crate) struct Restore {
-    /// The backup: a directory, a file, or - for standard input.
-    #[arg(value_name = "BACKUP")]
+    /// A repository, s3://BUCKET/PATH or file:///DIRECTORY, or one backup: a directory, a file,
+    /// or - for standard input.
+    #[arg(value_name = "URL|BACKUP")]
     pub(crate) from: PathBuf,
+    /// The backup in the repository, as `weir backups list` names it [default: the newest].
+    #[arg(value_name = "NAME")]
+    pub(crate) name: Option<String>,
     /// Restore only this key, without users and settings. May be repeated.
     #[arg(long, short, value_name = "KEY")]
     pub(crate) stream: Vec<String>,
@@ -78,4 +99,65 @@ pub(crate) struct Restore {
     pub(crate) base_port: Option<u16>,
     #[command(flatten)]
     pub(crate) cluster: Cluster,
+}
+
+/// Which backups a prune keeps.
+#[derive(Debug, Args)]
+pub(crate) struct Keep {
+    /// Prune the repository, and keep the newest N backups of the cluster.
+    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..))]
+    pub(crate) keep_last: Option<u32>,
+    /// Prune the repository, and keep the backups from this time before the cluster's newest, such
+    /// as 30d.
+    #[arg(long, value_name = "TIME", value_parser = values::duration)]
+    pub(crate) keep_within: Option<Duration>,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// List the backups, the oldest first.
+    #[command(visible_alias = "ls")]
+    List {
+        #[command(flatten)]
+        repository: Url,
+        /// Print a line of JSON for each backup.
+        #[arg(long)]
+        json: bool,
+    },
+    /// Read the backups and verify their checksums. Exit code 2: one is damaged.
+    Check {
+        #[command(flatten)]
+        repository: Url,
+        /// Check only this backup.
+        name: Option<String>,
+    },
+    /// Delete old backups, and the data that only they need.
+    ///
+    /// The rules apply to each cluster separately, and to each choice of --stream. A backup stays if
+    /// either rule keeps it, and the newest always does. A prune may be interrupted, and may run
+    /// beside a backup.
+    #[command(group = ArgGroup::new("rules").args(["keep_last", "keep_within"]).required(true).multiple(true))]
+    Prune {
+        #[command(flatten)]
+        repository: Url,
+        #[command(flatten)]
+        keep: Keep,
+        /// Only print what would be deleted.
+        #[arg(long)]
+        dry_run: bool,
+    },
+    /// Delete one backup, such as a damaged one or the last of a former cluster.
+    Rm {
+        #[command(flatten)]
+        repository: Url,
+        /// The backup, as `weir backups list` names it.
+        name: String,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Url {
+    /// The repository: s3://BUCKET/PATH or file:///DIRECTORY.
+    #[arg(value_name = "URL")]
+    pub(crate) location: Location,
 }

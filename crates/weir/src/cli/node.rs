@@ -1,6 +1,8 @@
 //! The arguments of `weir node`.
 
+use std::convert::Infallible;
 use std::path::PathBuf;
+use std::str::FromStr;
 
 use clap::{Args, Subcommand};
 
@@ -35,9 +37,26 @@ pub(crate) enum Command {
     /// 4. Run this command with --node and the address of a running node.
     ///
     /// Writes continue meanwhile. After an interruption, run the command again.
+    ///
+    /// A node by name that waits with an empty volume needs only `weir node replace NAME`.
     Replace(Replace),
     /// Set on how many nodes each shard is kept.
     Replicas(Replicas),
+}
+
+/// A member, as an operator names it.
+#[derive(Clone, Debug)]
+pub(crate) enum IdOrName {
+    Id(u64),
+    Name(String),
+}
+
+impl FromStr for IdOrName {
+    type Err = Infallible;
+
+    fn from_str(text: &str) -> Result<Self, Infallible> {
+        Ok(text.parse().map_or_else(|_| Self::Name(text.to_owned()), Self::Id))
+    }
 }
 
 #[derive(Debug, Args)]
@@ -51,8 +70,8 @@ pub(crate) struct Add {
 
 #[derive(Debug, Args)]
 pub(crate) struct Drain {
-    /// The node's id.
-    pub(crate) id: u64,
+    /// The node's id or host name.
+    pub(crate) id: IdOrName,
     /// Wait until everything has moved.
     #[arg(long)]
     pub(crate) wait: bool,
@@ -65,22 +84,22 @@ pub(crate) struct Drain {
 
 #[derive(Debug, Args)]
 pub(crate) struct Remove {
-    /// The node's id.
-    pub(crate) id: u64,
+    /// The node's id or host name.
+    pub(crate) id: IdOrName,
     #[command(flatten)]
     pub(crate) cluster: Cluster,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Replace {
-    /// The id of the old node.
+    /// The id or the host name of the old node.
     #[arg(value_name = "OLD")]
-    pub(crate) old: u64,
-    /// The new node's configuration file.
+    pub(crate) old: IdOrName,
+    /// The new node's configuration file. Not for nodes by name.
     #[arg(long, value_name = "FILE")]
-    pub(crate) config: PathBuf,
+    pub(crate) config: Option<PathBuf>,
     /// The old node runs. It votes until the new one has its replicas, and then stops by itself.
-    #[arg(long)]
+    #[arg(long, requires = "config")]
     pub(crate) living: bool,
     #[command(flatten)]
     pub(crate) cluster: Cluster,

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, value_parser};
+use shards::Zone;
 
 use super::error::ValueError;
 
@@ -32,12 +33,46 @@ pub(crate) enum ConfigCommand {
         #[arg(long, value_name = "ID", value_parser = value_parser!(u64).range(1..1 << 32))]
         id: Option<u64>,
     },
+    /// Write the files that turn a single node into a cluster of several machines.
+    ///
+    /// Run it on the node's machine, which is the first of --hosts. The node keeps its data and its
+    /// settings, and gets a host name and a password. Nothing changes until you copy the files.
+    Grow(Grow),
+    /// Give a node another host or other ports, in the files of `weir config init`.
+    ///
+    /// The node keeps its id and its data. Started with the new files, it tells the cluster its
+    /// addresses; the other nodes need no restart.
+    Move(Move),
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct Init {
+pub(crate) struct Grow {
     #[command(flatten)]
     pub(crate) machines: Machines,
+    #[command(flatten)]
+    pub(crate) encryption: Encryption,
+    /// The configuration file of the single node.
+    #[arg(long, value_name = "FILE", default_value = "/etc/weir/node.toml")]
+    pub(crate) config: PathBuf,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Move {
+    /// The node's id.
+    pub(crate) id: u64,
+    /// The name under which nodes and clients will reach it. Without PORT it keeps its first port.
+    #[arg(long, value_name = "HOST[:PORT]", value_parser = host)]
+    pub(crate) host: Host,
+    /// Its new zone [default: the one that it has].
+    #[arg(long)]
+    pub(crate) zone: Option<Zone>,
+    /// The directory of `weir config init`.
+    #[arg(long, value_name = "DIR", default_value = "weir-config")]
+    pub(crate) dir: PathBuf,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Encryption {
     /// Create certificates, and require TLS on every port.
     #[arg(long)]
     pub(crate) tls: bool,
@@ -45,6 +80,14 @@ pub(crate) struct Init {
     /// name. May be repeated.
     #[arg(long, value_name = "NAME", requires = "tls", value_parser = shared_name)]
     pub(crate) shared_name: Vec<String>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Init {
+    #[command(flatten)]
+    pub(crate) machines: Machines,
+    #[command(flatten)]
+    pub(crate) encryption: Encryption,
     /// The cluster's name.
     #[arg(long, default_value = "weir")]
     #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
@@ -59,13 +102,16 @@ pub(crate) struct Init {
     pub(crate) replicas: String,
 }
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub(crate) struct Machines {
     /// The names under which nodes and clients reach the machines, separated by commas. A node uses
     /// five ports, from 6379 or PORT on.
     #[arg(long, value_name = "HOST[:PORT]", required = true, value_delimiter = ',')]
     #[arg(value_parser = host)]
     pub(crate) hosts: Vec<Host>,
+    /// The zone of each host, in the same order. A shard's replicas are spread over the zones.
+    #[arg(long, value_name = "ZONE", value_delimiter = ',')]
+    pub(crate) zones: Vec<Zone>,
     /// The directory for the files.
     #[arg(long, value_name = "DIR", default_value = "weir-config")]
     pub(crate) dir: PathBuf,
@@ -86,6 +132,9 @@ pub(crate) struct Create {
     /// commas [default: those in DIR/cluster.toml].
     #[arg(long, value_name = "HOST", value_delimiter = ',', value_parser = host)]
     pub(crate) hosts: Vec<Host>,
+    /// Create one set of files, in DIR/nodes, for all nodes by name. It is valid for every id.
+    #[arg(long, requires = "hosts", conflicts_with = "first_id")]
+    pub(crate) by_name: bool,
     /// The id of the first host's node.
     #[arg(long, value_name = "ID", default_value_t = 1)]
     #[arg(value_parser = value_parser!(u32).range(1..))]

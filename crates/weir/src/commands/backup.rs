@@ -2,28 +2,32 @@
 
 use std::io::{self, BufWriter, IsTerminal, Write};
 use std::path::Path;
-use std::time::Duration;
 
-use backup::{Manifest, Piece, ShardWriter};
-use base::{Clock, Entropy, OsEntropy, SystemClock};
+use backup::{Manifest, ShardWriter};
+use clap::Subcommand;
 use futures::TryStreamExt;
-use weir_client::{Client, Error, NodeStatus};
+use weir_client::{Client, Error};
 
 use super::backup_dir::{BackupDir, check_room};
 use super::backup_files::{MANIFEST_FILE, Source, Tally, began, is_pipe, shard_file};
-use super::{backup_stopped, cluster};
-use crate::cli::backup::Backup;
+use super::backup_replicas::{Stop, connect, from_any_replica, piece_of};
+use super::{backup_repository, backup_stopped, backups, cluster};
+use crate::cli::backup::{Backup, Command};
 use crate::command_error::CommandError;
 use crate::files::cannot_write;
 use crate::out;
 use crate::runtime::block_on_with_io;
 
-/// How often the replicas of a shard are tried in turn, and the pause in between: a failover fits
-/// in.
-const ROUNDS: u32 = 3;
-const ROUND_PAUSE: Duration = Duration::from_secs(2);
-
 pub(super) fn run(args: &Backup) -> Result<(), CommandError> {
+    check_destination(args)?;
+    if let Some(location) = backups::location_of(&args.to)? {
+        return backup_repository::run(args, &location);
+    }
+    if args.keep.keep_last.is_some() || args.keep.keep_within.is_some() {
+        return Err(CommandError::request(
+            "only a repository is pruned: name s3://BUCKET/PATH or file:///DIRECTORY",
+        ));
+    }
     if is_pipe(&args.to) && io::stdout().is_terminal() {
         return Err(CommandError::request(
             "a backup is not text: redirect it, or name a directory",
@@ -33,47 +37,28 @@ pub(super) fn run(args: &Backup) -> Result<(), CommandError> {
         return backup_stopped::run(args);
     }
     block_on_with_io(async {
-        let client = cluster::connect(&args.cluster).await?;
-        let manifest = cluster::report_delay(manifest(args, &client), cluster::obstacle(&client))
-            .await
-            .map_err(|error| cluster::failed(&args.cluster, &error))?;
+        let (client, manifest) = connect(args).await?;
         let tally = Tally::new("copied", &args.stream);
         let copier = Copier { args, client, manifest, tally, is_outdated: false };
         if is_pipe(&args.to) { copier.into_pipe().await } else { copier.into_directory().await }
     })
 }
 
-async fn manifest(args: &Backup, client: &Client) -> Result<Manifest, Error> {
-    let began_ms = SystemClock.wall_ms();
-    let data =
-        if args.stream.is_empty() { client.back_up_cluster().await? } else { Default::default() };
-    let status = client.status().await?;
-    // Without placements, only a ready node is sure to list every shard.
-    if status.placements.is_empty() && !status.ready {
-        return Err(Error::Unavailable(weir_client::Detail {
-            message: format!("node {} is not ready", status.node_id),
-            ..Default::default()
-        }));
+/// Catches the slip `weir backup list`, meant as `weir backups list`. Without a further argument it
+/// only prints a hint, because `list` is a valid name for a directory.
+fn check_destination(args: &Backup) -> Result<(), CommandError> {
+    let command = args.to.to_str().filter(|word| Command::has_subcommand(word));
+    let hint = command.map(|word| format!("did you mean `weir backups {word} URL`?"));
+    if let Some(surplus) = args.surplus.first() {
+        let hint = hint.as_deref().unwrap_or("name keys with --stream");
+        return Err(CommandError::request(format!(
+            "unexpected argument '{surplus}' found; {hint}"
+        )));
     }
-    if let Some(split) = &status.split {
-        return Err(Error::Refused(weir_client::Detail {
-            message: format!("shard {} is being split; back up when that has ended", split.shard),
-            ..Default::default()
-        }));
+    if let Some(hint) = hint {
+        out::note(format!("backing up to the directory {}; {hint}", args.to.display()));
     }
-    // The groups are the shards and the meta group.
-    let groups = status.placements.len().max(status.shards.len());
-    Ok(Manifest {
-        id: OsEntropy.next_u64(),
-        began_ms,
-        cluster: status.cluster_id.into(),
-        format: status.format,
-        shards: u32::try_from(groups - 1).unwrap_or(u32::MAX),
-        streams: args.stream.iter().cloned().map(Into::into).collect(),
-        settings: data.settings.into_iter().map(|it| (it.name.into(), it.value)).collect(),
-        users: data.users.into_iter().map(|it| (it.name, it.value)).collect(),
-        defaults: data.defaults.into_iter().map(|it| (it.name, it.value)).collect(),
-    })
+    Ok(())
 }
 
 struct Copier<'a> {
@@ -83,13 +68,6 @@ struct Copier<'a> {
     tally: Tally,
     /// A node has refused a shard because of a split, so this backup cannot be continued.
     is_outdated: bool,
-}
-
-/// Why a shard was not copied.
-enum Stop {
-    /// Another replica may do better.
-    Node(Error),
-    Final(CommandError),
 }
 
 impl Copier<'_> {
@@ -173,59 +151,21 @@ impl Copier<'_> {
         Ok(true)
     }
 
-    /// Copies a shard from the first replica that delivers all of it.
     async fn copy<W: Write>(
         &mut self,
         shard: u32,
         open: impl Fn() -> io::Result<W>,
     ) -> Result<(), CommandError> {
-        let mut last = CommandError::machine("no node with a replica answers");
-        for round in 0..ROUNDS {
-            if round > 0 {
-                tokio::time::sleep(ROUND_PAUSE).await;
-            }
-            let status = self.client.status().await.map_err(|error| self.failed(&error))?;
-            for replica in self.replicas(&status, shard) {
-                match self.copy_from(&replica, shard, &open).await {
-                    Ok(()) => {
-                        self.tally.note(format!(
-                            "{} of {} shards",
-                            shard + 1,
-                            self.manifest.shards
-                        ));
-                        return Ok(());
-                    }
-                    Err(Stop::Final(failed)) => return Err(failed),
-                    Err(Stop::Node(error @ (Error::Denied(_) | Error::Refused(_)))) => {
-                        self.is_outdated = matches!(error, Error::Refused(_));
-                        return Err(self.failed(&error));
-                    }
-                    Err(Stop::Node(error)) => last = self.failed(&error),
-                }
-            }
-        }
-        Err(last.with_context(&format!("shard {shard}")))
-    }
-
-    /// Clients for the nodes with a replica. The answering node comes first: it is known to be
-    /// reachable.
-    fn replicas(&self, status: &NodeStatus, shard: u32) -> Vec<Client> {
-        let placed = status.placements.iter().find(|it| it.shard == shard);
-        let has_it = |node| placed.is_none_or(|it| it.voters.contains(&node));
-        let mut replicas = Vec::new();
-        if has_it(status.node_id) {
-            replicas.push(self.client.clone());
-        }
-        for node in &status.nodes {
-            if node.connected
-                && node.id != status.node_id
-                && has_it(node.id)
-                && let Ok(client) = self.client.only(&node.grpc)
-            {
-                replicas.push(client);
-            }
-        }
-        replicas
+        let client = self.client.clone();
+        let args = self.args;
+        let attempt = async |replica: &Client| {
+            let copied = self.copy_from(replica, shard, &open).await;
+            self.is_outdated = matches!(copied, Err(Stop::Node(Error::Refused(_))));
+            copied
+        };
+        from_any_replica(&client, &args.cluster, shard, attempt).await?;
+        self.tally.note(format!("{} of {} shards", shard + 1, self.manifest.shards));
+        Ok(())
     }
 
     async fn copy_from<W: Write>(
@@ -264,13 +204,7 @@ impl Copier<'_> {
         if !is_pipe(&self.args.to) {
             check_room(&self.args.to)?;
         }
-        for it in pieces {
-            let piece = Piece {
-                key: it.key,
-                number: it.number,
-                is_last: it.last,
-                parts: it.parts.into_iter().map(|it| (it.name, it.value)).collect(),
-            };
+        for piece in pieces.into_iter().map(piece_of) {
             self.tally.add(&piece);
             writer.add(piece)?;
         }

@@ -8,8 +8,9 @@ use std::path::{Path, PathBuf};
 
 use backup::Manifest;
 use base::{Disk, RealDisk};
+use repository::Repository;
 
-use super::backup_files::MANIFEST_FILE;
+use super::backup_files::{MANIFEST_FILE, repository_without_url};
 use crate::command_error::CommandError;
 use crate::files::cannot_write;
 use crate::out;
@@ -30,6 +31,9 @@ pub(super) struct BackupDir {
 impl BackupDir {
     /// Creates the directory if it is missing.
     pub(super) fn lock(path: &Path) -> Result<Self, CommandError> {
+        if Repository::is_in(path) {
+            return Err(repository_without_url(path));
+        }
         let cannot = |error| cannot_write(path, &error);
         RealDisk.create_dir_all(path).map_err(cannot)?;
         let lock = File::open(path).map_err(cannot)?;

@@ -12,6 +12,7 @@ use backup::{Manifest, Piece, Reader};
 use bytes::Bytes;
 use bytesize::ByteSize;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use repository::{Item, Repository};
 
 use crate::command_error::CommandError;
 use crate::out;
@@ -42,6 +43,12 @@ pub(super) struct Source {
     reader: Reader<BufReader<Box<dyn Read>>>,
 }
 
+/// The error for a repository that is named as a plain directory.
+pub(super) fn repository_without_url(path: &Path) -> CommandError {
+    let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    CommandError::request(format!("this is a repository: name it as file://{}", path.display()))
+}
+
 impl Source {
     pub(super) fn open(path: &Path) -> Result<Self, CommandError> {
         let open = |path: &Path| {
@@ -50,6 +57,9 @@ impl Source {
         };
         let input: Box<dyn Read> = match path {
             _ if is_pipe(path) => Box::new(io::stdin()),
+            _ if Repository::is_in(path) && !path.join(MANIFEST_FILE).exists() => {
+                return Err(repository_without_url(path));
+            }
             _ if path.is_dir() => Box::new(Files {
                 dir: path.to_owned(),
                 open: open(&path.join(MANIFEST_FILE))?,
@@ -126,13 +136,24 @@ pub(super) struct Tally {
 impl Tally {
     /// `wanted` are keys that must turn up.
     pub(super) fn new(verb: &'static str, wanted: &[String]) -> Self {
-        let style = ProgressStyle::with_template("{bytes} {msg}, {bytes_per_sec}")
-            .expect("the template is valid");
-        let bar = ProgressBar::no_length()
-            .with_style(style)
-            .with_message(verb)
-            .with_finish(ProgressFinish::AndClear);
-        Self { keys: 0, missing: wanted.iter().cloned().map(Bytes::from).collect(), bar }
+        let missing = wanted.iter().cloned().map(Bytes::from).collect();
+        Self { keys: 0, missing, bar: bytes_bar(verb) }
+    }
+
+    pub(super) fn add_item(&mut self, item: &Item) {
+        if let Item::Key(key) = item {
+            self.keys += 1;
+            self.missing.remove(key);
+        }
+        self.bar.inc(item.bytes() as u64);
+    }
+
+    pub(super) fn keys(&self) -> u64 {
+        self.keys
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.bar.position()
     }
 
     pub(super) fn add(&mut self, piece: &Piece) {
@@ -154,12 +175,22 @@ impl Tally {
             Some(key) => {
                 Err(CommandError::request(format!("the backup has no key {}", out::word(key))))
             }
-            None => Ok(format!(
-                "{} {}, {}",
-                self.keys,
-                if self.keys == 1 { "key" } else { "keys" },
-                ByteSize(self.bar.position())
-            )),
+            None => Ok(totals(self.keys, self.bytes())),
         }
     }
+}
+
+/// The size of a backup, for people.
+pub(super) fn totals(keys: u64, bytes: u64) -> String {
+    format!("{keys} {}, {}", if keys == 1 { "key" } else { "keys" }, ByteSize(bytes))
+}
+
+/// Shows a growing number of bytes on a terminal.
+pub(super) fn bytes_bar(verb: &'static str) -> ProgressBar {
+    let style = ProgressStyle::with_template("{bytes} {msg}, {bytes_per_sec}")
+        .expect("the template is valid");
+    ProgressBar::no_length()
+        .with_style(style)
+        .with_message(verb)
+        .with_finish(ProgressFinish::AndClear)
 }

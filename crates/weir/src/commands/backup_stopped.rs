@@ -26,6 +26,26 @@ const CHECK_EVERY_BYTES: usize = 1 << 20;
 
 pub(super) fn run(args: &Backup) -> Result<(), CommandError> {
     refuse_used(&args.to)?;
+    with_nodes(args, |nodes, manifest, verdict| {
+        let mut copier =
+            Copier { args, nodes, manifest, tally: Tally::new("copied", &args.stream) };
+        if is_pipe(&args.to) {
+            copier.write_to_pipe()?;
+            out::note(format!("backed up {}; {verdict}", copier.tally.finish()?));
+        } else {
+            let totals = copier.write_to_directory()?;
+            out::print(format!("backed up {totals} to {}; {verdict}", args.to.display()));
+        }
+        Ok(())
+    })
+}
+
+/// Reads the directories and reports on them. `copy` gets the nodes, the manifest, and a verdict for
+/// the last line.
+pub(super) fn with_nodes(
+    args: &Backup,
+    copy: impl FnOnce(&StoppedNodes, Manifest, &str) -> Result<(), CommandError>,
+) -> Result<(), CommandError> {
     let parent = args.scratch.clone().unwrap_or_else(std::env::temp_dir);
     let scratch = tempfile::Builder::new()
         .prefix("weir-backup-")
@@ -45,21 +65,7 @@ pub(super) fn run(args: &Backup) -> Result<(), CommandError> {
              --data-dir, or back up the rest with --partial",
         ));
     }
-    let mut copier = Copier {
-        args,
-        nodes: &nodes,
-        manifest: manifest(args, &nodes),
-        tally: Tally::new("copied", &args.stream),
-    };
-    let verdict = verdict(nodes.findings());
-    if is_pipe(&args.to) {
-        copier.write_to_pipe()?;
-        out::note(format!("backed up {}; {verdict}", copier.tally.finish()?));
-    } else {
-        let totals = copier.write_to_directory()?;
-        out::print(format!("backed up {totals} to {}; {verdict}", args.to.display()));
-    }
-    Ok(())
+    copy(&nodes, manifest(args, &nodes), verdict(nodes.findings()))
 }
 
 /// Such a backup is never continued: other directories may be named the next time.

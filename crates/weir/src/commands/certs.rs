@@ -23,7 +23,7 @@ pub(super) const SETTINGS: &str = "client_cert = \"server.pem\"\nclient_key = \"
 const SHARED_NAMES: &str = "shared-names";
 
 pub(super) fn run(CertsCommand::Create(args): &CertsCommand) -> Result<(), CommandError> {
-    let nodes = nodes(args)?;
+    let nodes = if args.by_name { BTreeMap::new() } else { nodes(args)? };
     let is_new = !args.dir.join("ca.pem").exists();
     let mut issuer = Issuer::open(&args.dir, args.days, &args.shared_name)?;
     if is_new {
@@ -39,6 +39,15 @@ pub(super) fn run(CertsCommand::Create(args): &CertsCommand) -> Result<(), Comma
         let dir = issuer.sign_node(NodeId(id), host)?;
         lines.push(format!("{}: certificates of node {id} at {host}{also}", dir.display()));
     }
+    if args.by_name {
+        let hosts: Vec<String> = args.hosts.iter().map(|host| host.name.clone()).collect();
+        let dir = issuer.sign_every_node(&hosts)?;
+        lines.push(format!(
+            "{}: certificates of all nodes at {}{also}",
+            dir.display(),
+            hosts.join(", ")
+        ));
+    }
     for name in &args.client {
         issuer.sign(&args.dir, &format!("client-{name}"), Subject::Client(name))?;
         lines
@@ -51,7 +60,7 @@ pub(super) fn run(CertsCommand::Create(args): &CertsCommand) -> Result<(), Comma
         args.days,
         args.dir.join("ca.pem").display()
     ));
-    if !nodes.is_empty() {
+    if args.by_name || !nodes.is_empty() {
         out::print(format!(
             "Put a node's files beside its configuration, which names them:\n\n[security]\n{SETTINGS}"
         ));
@@ -150,10 +159,25 @@ impl Issuer {
 
     /// Prepares the files that [`SETTINGS`] names. Returns their directory.
     pub(super) fn sign_node(&mut self, node: NodeId, host: &str) -> Result<PathBuf, CommandError> {
-        let dir = self.dir.join(format!("node-{node}"));
+        self.sign_both(files::node_dir(&self.dir, node), node, host, &[])
+    }
+
+    /// As [`Issuer::sign_node`], for nodes by name, which share their files.
+    fn sign_every_node(&mut self, hosts: &[String]) -> Result<PathBuf, CommandError> {
+        let (first, others) = hosts.split_first().expect("--by-name requires --hosts");
+        self.sign_both(self.dir.join("nodes"), tls::EVERY_NODE, first, others)
+    }
+
+    fn sign_both(
+        &mut self,
+        dir: PathBuf,
+        node: NodeId,
+        host: &str,
+        other_hosts: &[String],
+    ) -> Result<PathBuf, CommandError> {
         let content = self.trusted.clone();
         self.unwritten.push(File { path: dir.join("ca.pem"), content, readers: Readers::All });
-        let shared_names = &self.shared_names.clone();
+        let shared_names = &[other_hosts, &self.shared_names].concat();
         self.sign(&dir, "server", Subject::Server { host, shared_names })?;
         self.sign(&dir, "peer", Subject::Peer(node))?;
         Ok(dir)

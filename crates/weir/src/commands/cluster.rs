@@ -28,10 +28,14 @@ pub(super) async fn connect(args: &Cluster) -> Result<Client, CommandError> {
     let answered = match timeout(PORT_CHECK_DELAY, &mut answer).await {
         Ok(answered) => answered,
         Err(_) => {
-            check_ports(args, args.nodes.len()).await?;
             let nodes = args.nodes.join(", ");
             let delay = format!("waiting up to {} s for a reply from {nodes}", args.timeout.max(1));
-            report_delay(&mut answer, async { delay }).await
+            // The call continues during the check, so that a slow check cannot make it time out.
+            tokio::select! {
+                biased;
+                answered = report_delay(&mut answer, async { delay }) => answered,
+                Err(wrong) = check_ports(args, args.nodes.len()) => return Err(wrong),
+            }
         }
     };
     match answered {
@@ -181,7 +185,16 @@ pub(super) fn client(
     args: &Cluster,
     nodes: impl Iterator<Item = String>,
 ) -> Result<Client, CommandError> {
-    let builder = Client::builder(nodes).timeout(Duration::from_secs(args.timeout.max(1)));
+    client_within(Duration::from_secs(args.timeout.max(1)), args, nodes)
+}
+
+/// As [`client`], with another timeout than that of the arguments.
+pub(super) fn client_within(
+    limit: Duration,
+    args: &Cluster,
+    nodes: impl Iterator<Item = String>,
+) -> Result<Client, CommandError> {
+    let builder = Client::builder(nodes).timeout(limit);
     args.login.apply(builder)?.build().map_err(|error| failed(args, &error))
 }
 

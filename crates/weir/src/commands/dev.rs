@@ -33,7 +33,8 @@ pub(crate) fn run(args: &Dev) -> Result<(), CommandError> {
     let ports: Vec<u16> = match found.is_empty() {
         true => plan.ports().collect(),
         false => {
-            let addresses = found.iter().flat_map(|(_, config)| files::addresses_of(config));
+            let addresses =
+                found.iter().flat_map(|(_, config)| files::addresses_of(&config.node.listen));
             addresses.map(|address| address.port()).collect()
         }
     };
@@ -125,11 +126,12 @@ fn port_taken(
     exists: bool,
     running: &[Running],
 ) -> CommandError {
-    let node = running.iter().find(|node| {
-        files::addresses_of(&node.config).iter().any(|address| address.port() == port)
-    });
-    let holder = match node {
-        Some(Running { pid, file, config, .. }) => {
+    let has_port = |node: &&Running| {
+        files::addresses_of(&node.listen).iter().any(|address| address.port() == port)
+    };
+    let node = running.iter().filter(has_port).find_map(|node| Some((node, node.config()?)));
+    let holder = match &node {
+        Some((Running { pid, file, .. }, config)) => {
             let dir = file.parent().unwrap_or(file).display();
             format!("in use by node {} of the cluster in {dir} (pid {pid})", config.node.id)
         }
@@ -186,7 +188,7 @@ fn show(args: &Dev, cluster: &Cluster) {
         .nodes
         .iter()
         .map(|node| {
-            let addresses = files::addresses_of(&node.config);
+            let addresses = files::addresses_of(&node.config.node.listen);
             let mut row = vec![node.config.node.id.to_string(), node.pid().to_string()];
             row.extend(addresses.iter().map(ToString::to_string));
             row

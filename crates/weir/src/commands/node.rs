@@ -1,8 +1,10 @@
 //! `weir node`: records a change of the nodes, and shows how the shards follow.
 
 mod arrivals;
+mod named;
 mod newcomer;
 
+use std::path::Path;
 use std::time::Duration;
 
 use futures::TryStreamExt;
@@ -14,7 +16,7 @@ use self::newcomer::{Newcomer, wait_until_reached};
 use super::cluster;
 use super::status::survey::state_of;
 use crate::cli::Cluster;
-use crate::cli::node::{Add, Command, Drain, Replace};
+use crate::cli::node::{Add, Command, Drain, IdOrName, Replace};
 use crate::command_error::CommandError;
 use crate::out;
 use crate::runtime::block_on;
@@ -29,11 +31,21 @@ pub(super) fn run(command: &Command) -> Result<(), CommandError> {
     match command {
         Command::Add(args) => add(args),
         Command::Drain(args) => drain(args),
-        Command::Replace(args) => replace(args),
+        Command::Replace(args) => match (&args.config, &args.old) {
+            (Some(config), _) => replace(args, config),
+            (None, IdOrName::Name(name)) => change(&args.cluster, async |client| {
+                replace_lost(client, named::renewal(client, name).await?).await
+            }),
+            (None, IdOrName::Id(id)) => Err(CommandError::request(format!(
+                "name the new node's file with --config FILE; if node {id} is a node by name, give \
+                 its name instead of its id"
+            ))),
+        },
         Command::Remove(args) => change(&args.cluster, async |client| {
-            client.remove_node(args.id).await?;
-            watch(client, |status| leaving(status, args.id)).await?;
-            Ok(format!("node {} is removed; its data directory may be deleted", args.id))
+            let id = named::id_of(client, &args.id).await?;
+            client.remove_node(id).await?;
+            watch(client, |status| leaving(status, id)).await?;
+            Ok(format!("node {id} is removed; its data directory may be deleted"))
         }),
         Command::Replicas(args) => change(&args.cluster, async |client| {
             client.set_replicas(args.count).await?;
@@ -65,6 +77,12 @@ fn change(
             Error::Unknown(detail) => CommandError::machine(format!(
                 "interrupted: {detail}; run the same command again to continue"
             )),
+            Error::Unavailable(detail) if detail.reason.is_empty() => {
+                CommandError::machine(format!(
+                    "no member answers at {}: {detail}; `weir status` says which nodes are down",
+                    args.nodes.join(", ")
+                ))
+            }
             error => cluster::failed(args, &error),
         })
     })
@@ -110,9 +128,9 @@ fn add(args: &Add) -> Result<(), CommandError> {
 }
 
 fn drain(args: &Drain) -> Result<(), CommandError> {
-    let id = args.id;
     let state = if args.undo { "active" } else { "drained" };
     change(&args.cluster, async |client| {
+        let id = named::id_of(client, &args.id).await?;
         client.set_drained(id, !args.undo).await?;
         if !args.wait {
             return Ok(format!(
@@ -130,31 +148,40 @@ fn drain(args: &Drain) -> Result<(), CommandError> {
     })
 }
 
-fn replace(args: &Replace) -> Result<(), CommandError> {
-    let newcomer = Newcomer::load(&args.config)?;
+fn replace(args: &Replace, config: &Path) -> Result<(), CommandError> {
+    let newcomer = Newcomer::load(config)?;
     let new = newcomer.node.clone();
-    let old = args.old;
     let id = new.id;
     change(&args.cluster, async |client| {
+        let old = named::id_of(client, &args.old).await?;
         // Any other request is refused, or repeats one that was recorded.
         let nodes = client.status().await?.nodes;
         if nodes.iter().any(|node| node.id == old && (args.living || !node.connected)) {
             newcomer.check_skipped_ids(client).await?;
             wait_until_reached(client, &args.cluster, &new).await?;
         }
-        if args.living {
-            client.add_node(new, Some(old)).await?;
-            watch(client, |status| joining(status, id).or_else(|| leaving(status, old))).await?;
-        } else {
-            let mut steps = client.replace_node(Replacement { old, new }).await?;
-            let bar = bar();
-            while let Some(step) = steps.try_next().await? {
-                show(&bar, &step);
-            }
-            bar.finish_and_clear();
+        if !args.living {
+            return replace_lost(client, Replacement { old, new }).await;
         }
-        Ok(format!("node {id} has replaced node {old} in every shard"))
+        client.add_node(new, Some(old)).await?;
+        watch(client, |status| joining(status, id).or_else(|| leaving(status, old))).await?;
+        Ok(replaced(old, id))
     })
+}
+
+async fn replace_lost(client: &Client, replacement: Replacement) -> Result<String, Error> {
+    let done = replaced(replacement.old, replacement.new.id);
+    let mut steps = client.replace_node(replacement).await?;
+    let bar = bar();
+    while let Some(step) = steps.try_next().await? {
+        show(&bar, &step);
+    }
+    bar.finish_and_clear();
+    Ok(done)
+}
+
+fn replaced(old: u64, new: u64) -> String {
+    format!("node {new} has replaced node {old} in every shard")
 }
 
 /// Shows the progress until no shard moves and `waits_for` names nothing. Returns the last status.

@@ -10,8 +10,9 @@ use server::config::FORMING_SHARDS_MAX;
 use weir_client::backup::{self as message, ClusterData, RestoreRequest};
 use weir_client::{Client, Error};
 
-use super::backup_files::{Source, Tally, began, is_pipe};
+use super::backup_files::{Tally, began};
 use super::cluster;
+use super::restore_input::Input;
 use crate::cli::backup::Restore;
 use crate::cli::{Cluster, Login};
 use crate::command_error::CommandError;
@@ -27,17 +28,14 @@ pub(super) fn run(args: &Restore) -> Result<(), CommandError> {
     if args.rename.is_some() && args.stream.len() > 1 {
         return Err(CommandError::request("--as needs exactly one --stream"));
     }
-    let mut source = Source::open(&args.from)?;
-    // Damage is found before anything is changed, where the input can be read twice.
-    if args.check || (!is_pipe(&args.from) && (args.from.is_dir() || args.from.is_file())) {
-        let totals = source.verify(&args.stream)?;
+    block_on_with_io(async {
+        let mut source = Input::open(args).await?;
         if args.check {
+            let totals = source.verify(&args.stream).await?;
             out::print(format!("the backup from {} is intact: {totals}", began(source.manifest())));
             return Ok(());
         }
-        source = Source::open(&args.from)?;
-    }
-    block_on_with_io(async {
+        let source = source.verified(args).await?;
         match &args.data_dir {
             Some(dir) => into_new_cluster(args, source, dir).await,
             None => restore(args, source, &args.cluster).await,
@@ -45,7 +43,7 @@ pub(super) fn run(args: &Restore) -> Result<(), CommandError> {
     })
 }
 
-async fn into_new_cluster(args: &Restore, source: Source, dir: &Path) -> Result<(), CommandError> {
+async fn into_new_cluster(args: &Restore, source: Input, dir: &Path) -> Result<(), CommandError> {
     if dir.read_dir().is_ok_and(|mut names| names.next().is_some()) {
         return Err(CommandError::request(format!(
             "{} is not empty: name a new --data-dir",
@@ -89,7 +87,7 @@ async fn into_new_cluster(args: &Restore, source: Source, dir: &Path) -> Result<
     Ok(())
 }
 
-async fn restore(args: &Restore, mut source: Source, target: &Cluster) -> Result<(), CommandError> {
+async fn restore(args: &Restore, mut source: Input, target: &Cluster) -> Result<(), CommandError> {
     let client = cluster::connect(target).await?;
     let manifest = source.manifest().clone();
     let failed = |error| match error {
@@ -187,7 +185,7 @@ struct Sender<'a> {
 
 impl Sender<'_> {
     /// Sends the wanted keys, and returns their totals.
-    async fn send_all(&mut self, source: &mut Source) -> Result<String, CommandError> {
+    async fn send_all(&mut self, source: &mut Input) -> Result<String, CommandError> {
         let Restore { stream: only, rename, .. } = self.args;
         let mut tally = Tally::new("restored", only);
         // A stream that sends dead letters gets its last piece at the end of its shard. Otherwise a
@@ -196,7 +194,7 @@ impl Sender<'_> {
         let mut is_deferred = false;
         let mut current_shard = None;
         loop {
-            let next = source.next_piece().map_err(|failed| failed.with_hint(RESUME))?;
+            let next = source.next_piece().await.map_err(|failed| failed.with_hint(RESUME))?;
             let shard = next.as_ref().map(|(shard, _)| *shard);
             if shard != current_shard {
                 current_shard = shard;
@@ -234,7 +232,7 @@ impl Sender<'_> {
             self.push(piece).await?;
         }
         self.flush().await?;
-        tally.finish()
+        source.totals(tally, only)
     }
 
     async fn push(&mut self, piece: Piece) -> Result<(), CommandError> {

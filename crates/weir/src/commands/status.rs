@@ -28,7 +28,12 @@ pub(crate) fn run(args: &cli::Status) -> Result<(), CommandError> {
         let client = cluster::connect(&args.cluster).await?;
         let survey = Survey::of(&client).await;
         let mut survey = survey.map_err(|error| cluster::failed(&args.cluster, &error))?;
-        survey.deepen(&client, args.cluster.login.tls.connector()?.as_ref()).await;
+        let brief = cluster::client_within(
+            survey::BRIEF_TIMEOUT,
+            &args.cluster,
+            args.cluster.nodes.iter().cloned(),
+        )?;
+        survey.deepen(&client, &brief, args.cluster.login.tls.connector()?.as_ref()).await;
         Ok(View::new(&survey))
     })?;
     if args.json {
@@ -100,6 +105,7 @@ struct NodeView {
     resp_cluster: String,
     grpc: String,
     peer: String,
+    zone: Option<String>,
     answered: bool,
     refuses_password: bool,
     /// The node says that it is ready, and its disk is not full.
@@ -219,6 +225,7 @@ impl View {
                 resp_cluster: node.resp_cluster.clone(),
                 grpc: node.grpc.clone(),
                 peer: node.peer.clone(),
+                zone: survey.zone_of(node.id).map(str::to_owned),
                 answered: answer.is_some(),
                 refuses_password: survey.silent.get(&node.id) == Some(&Silence::Password),
                 membership: state_of(first, node.id).unwrap_or("active").to_owned(),
@@ -262,9 +269,7 @@ impl View {
             "cluster {}: {state}; the next node id is {}\n",
             self.cluster, self.node_id_next
         ));
-        let rows: Vec<Vec<String>> = self.nodes.iter().map(NodeView::row).collect();
-        let head = ["node", "resp", "grpc", "peer", "state", "leads", "clock", "version"];
-        out::print(format!("{}\n", out::table(&head, &rows)));
+        out::print(format!("{}\n", self.nodes_table()));
         let rows: Vec<Vec<String>> = self.shards.iter().flat_map(ShardView::rows).collect();
         let head = ["shard", "leader", "term", "node", "applied", "synced", "behind", "state hash"];
         out::print(out::table(&head, &rows));
@@ -284,6 +289,19 @@ impl View {
 }
 
 impl View {
+    /// The last column is there only if a node has a zone.
+    fn nodes_table(&self) -> String {
+        let mut head = vec!["node", "resp", "grpc", "peer", "state", "leads", "clock", "version"];
+        let mut rows: Vec<Vec<String>> = self.nodes.iter().map(NodeView::row).collect();
+        if self.nodes.iter().any(|node| node.zone.is_some()) {
+            head.push("zone");
+            for (row, node) in rows.iter_mut().zip(&self.nodes) {
+                row.push(node.zone.as_deref().unwrap_or("-").to_owned());
+            }
+        }
+        out::table(&head, &rows)
+    }
+
     /// Lines about shards without a leader, moves, a split, nodes that wait for others, and an
     /// unfinished upgrade.
     fn notes(&self) -> Vec<String> {

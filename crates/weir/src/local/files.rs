@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use server::config::Config;
+use server::config::{Config, Listen};
 
 use crate::command_error::CommandError;
 
@@ -15,7 +15,7 @@ pub(crate) const PORTS_OF_NODE: u16 = 10;
 pub(crate) const OFFSET_MAX: u16 = 4;
 
 /// The keys of a node's ports, in the order of their numbers.
-const PORT_KEYS: [&str; 5] = ["resp", "resp_cluster", "grpc", "peer", "http"];
+pub(crate) const PORT_KEYS: [&str; 5] = ["resp", "resp_cluster", "grpc", "peer", "http"];
 
 /// Turns on the console and the HTTP API in a node's file.
 pub(crate) const WEB_SECTION: &str =
@@ -101,8 +101,7 @@ pub(crate) fn base_port(config: &Config) -> u16 {
 }
 
 /// The addresses that a node listens at.
-pub(crate) fn addresses_of(config: &Config) -> [SocketAddr; 5] {
-    let listen = &config.node.listen;
+pub(crate) fn addresses_of(listen: &Listen) -> [SocketAddr; 5] {
     [listen.resp, listen.resp_cluster, listen.grpc, listen.peer, listen.http]
 }
 
@@ -194,8 +193,10 @@ mod tests {
             .map(|(_, config)| base_port(config))
             .collect::<Vec<_>>();
         assert_eq!(ports, [6379, 6379]);
-        let last =
-            read(dir.path()).unwrap().last().map(|(_, it)| addresses_of(it).map(|at| at.port()));
+        let last = read(dir.path())
+            .unwrap()
+            .last()
+            .map(|(_, it)| addresses_of(&it.node.listen).map(|at| at.port()));
         assert_eq!(
             last,
             Some([6399, 6400, 6401, 6402, 6403]),

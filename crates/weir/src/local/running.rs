@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 
 use server::config::{Config, Listen};
 
+use super::files::addresses_of;
+
 /// A running `weir server`.
 pub(crate) struct Running {
     pub(crate) pid: u32,
@@ -12,7 +14,15 @@ pub(crate) struct Running {
     pub(crate) parent: Option<u32>,
     /// The configuration file, as an absolute path without symbolic links.
     pub(crate) file: PathBuf,
-    pub(crate) config: Config,
+    pub(crate) listen: Listen,
+    environment: Vec<(String, String)>,
+}
+
+impl Running {
+    /// The node's whole configuration. Slow: it verifies the node's certificates.
+    pub(crate) fn config(&self) -> Option<Config> {
+        Config::load(&self.file, &self.environment).ok()
+    }
 }
 
 /// The running nodes that this user may inspect and that share this process's network namespace.
@@ -24,10 +34,12 @@ pub(crate) fn nodes() -> Vec<Running> {
         .filter_map(|process| {
             let pid = process.file_name().to_str()?.parse().ok()?;
             let (file, parent) = node_of(&process.path())?;
-            let same_network = std::fs::read_link(process.path().join("ns/net")).ok() == network;
-            let config = Config::load(&file, &environment(&process.path())).ok();
-            let config = config.filter(|_| same_network)?;
-            Some(Running { pid, parent, file, config })
+            if std::fs::read_link(process.path().join("ns/net")).ok() != network {
+                return None;
+            }
+            let environment = environment(&process.path());
+            let listen = Listen::load(&file, &environment).ok()?;
+            Some(Running { pid, parent, file, listen, environment })
         })
         .collect()
 }
@@ -67,11 +79,8 @@ pub(crate) fn listening_at(address: &str) -> Option<Listen> {
         host => host.parse().ok()?,
     };
     let address = SocketAddr::new(host, port.parse().ok()?);
-    let mut found = nodes().into_iter().map(|node| node.config.node.listen);
-    found.find(|listen| {
-        let all = [listen.resp, listen.resp_cluster, listen.grpc, listen.peer, listen.http];
-        all.iter().any(|bound| reaches(address, *bound))
-    })
+    let mut found = nodes().into_iter().map(|node| node.listen);
+    found.find(|listen| addresses_of(listen).iter().any(|bound| reaches(address, *bound)))
 }
 
 /// Whether a connection to `address` reaches a listener bound to `bound`.

@@ -1,6 +1,6 @@
 //! An in-memory network for simulations, on tokio's (pausable) time, and deterministic for its
-//! seed. It simulates delays, partitions in one or both directions, cut connections, and nodes that
-//! are gone.
+//! seed. It simulates delays, partitions in one or both directions, cut and refused connections,
+//! and nodes that are gone.
 //!
 //! As with TCP, nothing is lost within a connection. Messages that a partition delays arrive when
 //! it heals; or the connection times out, and all of them are lost.
@@ -11,10 +11,11 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use base::{Entropy, NodeId};
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use shards::simulation::Gate;
 use tokio::sync::{mpsc, watch};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 use transport::{Frame, Lane, Link, LinkHandler, Message, SendError};
 
 /// How long a connection survives a partition.
@@ -22,6 +23,16 @@ const KEEPALIVE: Duration = Duration::from_secs(4);
 
 /// Interval between attempts to connect.
 const DIAL_AGAIN: Duration = Duration::from_millis(100);
+
+/// Which connections of a running node are closed and refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Refusal {
+    /// Those that others dial, as when a proxy in front of the node is down.
+    Incoming,
+    /// All, as by a firewall that answers the peers with resets. To them the node looks dead, while
+    /// it takes its connections for open.
+    All,
+}
 
 /// The network between a simulation's nodes.
 #[derive(Clone)]
@@ -35,6 +46,9 @@ struct Net {
     nodes: Mutex<BTreeMap<NodeId, Arc<SimLink>>>,
     pairs: Mutex<BTreeMap<(NodeId, NodeId), Arc<Wire>>>,
     blocked: watch::Sender<BTreeSet<(NodeId, NodeId)>>,
+    refusals: Mutex<BTreeMap<NodeId, Refusal>>,
+    /// Closed connections (node, peer) that the node takes for open.
+    unnoticed: Mutex<BTreeSet<(NodeId, NodeId)>>,
     /// Number of snapshot messages until the one that is lost with its connection; 0 disables this.
     transfer_cut: AtomicU64,
     frames_sent: AtomicU64,
@@ -96,6 +110,8 @@ impl SimNet {
             nodes: Mutex::default(),
             pairs: Mutex::default(),
             blocked: watch::Sender::default(),
+            refusals: Mutex::default(),
+            unnoticed: Mutex::default(),
             transfer_cut: AtomicU64::new(0),
             frames_sent: AtomicU64::new(0),
             bulk_bytes: AtomicU64::new(0),
@@ -181,6 +197,26 @@ impl SimNet {
         self.0.close(pair(one, other));
     }
 
+    /// Closes connections of a node, and refuses new ones until [`SimNet::admit`].
+    pub(crate) fn refuse(&self, node: NodeId, refusal: Refusal) {
+        self.admit(node);
+        self.0.refusals.lock().insert(node, refusal);
+        let open: Vec<_> = self.0.pairs.lock().keys().copied().collect();
+        for (low, high) in open.into_iter().filter(|(low, high)| self.0.is_refused(*high, *low)) {
+            if refusal == Refusal::All {
+                self.0.unnoticed.lock().insert((node, if low == node { high } else { low }));
+            }
+            self.0.close((low, high));
+        }
+    }
+
+    /// Ends the refusal of a node's connections. It now notices those that have closed.
+    pub(crate) fn admit(&self, node: NodeId) {
+        self.0.refusals.lock().remove(&node);
+        let closed: Vec<_> = self.0.unnoticed.lock().extract_if(.., |it| it.0 == node).collect();
+        closed.into_iter().for_each(|(here, there)| self.0.report_down(here, there));
+    }
+
     /// Closes the connection that carries the `nth` snapshot message from now on (1 is the next).
     /// The message is lost.
     pub(crate) fn cut_transfer(&self, nth: u64) {
@@ -198,6 +234,12 @@ impl Net {
     fn is_blocked(&self, one: NodeId, other: NodeId) -> bool {
         let blocked = self.blocked.borrow();
         blocked.contains(&(one, other)) || blocked.contains(&(other, one))
+    }
+
+    /// Whether a connection that `from` dials is refused.
+    fn is_refused(&self, from: NodeId, to: NodeId) -> bool {
+        let refusals = self.refusals.lock();
+        refusals.contains_key(&to) || refusals.get(&from) == Some(&Refusal::All)
     }
 
     /// Whether one of the nodes is paused: its machine is up, but it doesn't respond.
@@ -226,27 +268,40 @@ impl Net {
         let Some(wire) = wire else { return };
         wire.closed.send_replace(true);
         for (here, there) in [ends, (ends.1, ends.0)] {
-            if let Some(handler) = self.handler(here) {
-                handler.with(|handler| handler.down(there));
+            if !self.unnoticed.lock().contains(&(here, there)) {
+                self.report_down(here, there);
             }
         }
     }
 
-    /// Opens a connection if both nodes want it.
-    fn open(self: &Arc<Self>, ends: (NodeId, NodeId)) {
-        let (Some(low), Some(high)) = (self.node(ends.0), self.node(ends.1)) else { return };
-        let (Some(one), Some(other)) = (low.handler.get(), high.handler.get()) else { return };
-        if *low.stopped.borrow() || *high.stopped.borrow() || self.is_blocked(ends.0, ends.1) {
-            return;
+    fn report_down(&self, here: NodeId, there: NodeId) {
+        if let Some(handler) = self.handler(here) {
+            handler.with(|handler| handler.down(there));
         }
-        let greeting = one.with(|handler| handler.greeting(ends.1));
-        let answer = other
-            .with(|handler| handler.check_greeting(&greeting).map(|_| handler.greeting(ends.0)));
+    }
+
+    /// Has two nodes exchange greetings. Returns their handlers if both accept.
+    fn greet(&self, from: NodeId, to: NodeId) -> Option<(GatedHandler, GatedHandler)> {
+        let running = |node| self.node(node).filter(|link| !*link.stopped.borrow());
+        let one = running(from)?.handler.get()?.clone();
+        let other = running(to)?.handler.get()?.clone();
+        if self.is_blocked(from, to) || self.is_refused(from, to) {
+            return None;
+        }
+        let greeting = one.with(|handler| handler.greeting(to));
+        let answer =
+            other.with(|handler| handler.check_greeting(&greeting).map(|_| handler.greeting(from)));
         let welcome = answer.and_then(|answer| one.with(|handler| handler.check_greeting(&answer)));
         if let Err(why) = welcome {
-            tracing::info!(?ends, %why, "refused a peer");
-            return;
+            tracing::info!(%from, %to, %why, "refused a peer");
+            return None;
         }
+        Some((one, other))
+    }
+
+    /// Opens a connection if both nodes want it.
+    fn open(self: &Arc<Self>, ends: (NodeId, NodeId)) {
+        let Some((other, one)) = self.greet(ends.1, ends.0) else { return };
         let closed = watch::Sender::new(false);
         let mut pipes = BTreeMap::new();
         for (from, to) in [ends, (ends.1, ends.0)] {
@@ -324,7 +379,7 @@ async fn keep_connected(net: Weak<Net>, link: Arc<SimLink>, peer: NodeId) {
         tokio::select! {
             biased;
             _ = stopped.wait_for(|stopped| *stopped) => return,
-            () = tokio::time::sleep(wait) => {}
+            () = sleep(wait) => {}
         }
     }
 }
@@ -387,6 +442,18 @@ impl Link for SimLink {
             new
         };
         self.dial(new);
+    }
+
+    fn greet(&self, peer: NodeId) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            let Some(net) = self.net.upgrade() else { return false };
+            sleep(net.delay(self.node, peer) + net.delay(peer, self.node)).await;
+            if net.is_blocked(self.node, peer) || net.is_stopped(self.node, peer) {
+                sleep(KEEPALIVE).await;
+                return false;
+            }
+            !*self.stopped.borrow() && net.greet(self.node, peer).is_some()
+        })
     }
 
     fn stop(&self) {

@@ -10,7 +10,7 @@ use crate::cluster::Cluster;
 
 impl Cluster {
     /// Changes a user through a node. Returns the new revision if the change was acknowledged.
-    async fn change_user(&self, on: NodeId) -> Option<u64> {
+    pub(super) async fn change_user(&self, on: NodeId) -> Option<u64> {
         self.call(on, async |node| {
             let based_on = node.users().revision();
             let changes = [(b"user".to_vec(), Some(format!("~{based_on}").into_bytes()))].into();

@@ -8,6 +8,7 @@ use tokio::time::timeout;
 use topology::{MemberChange, Meta, MetaCommand, MetaReply};
 
 use crate::api::answer::{AdminError, ProposeError};
+use crate::api::options::Reads;
 use crate::group::shard::Group;
 use crate::node::common::CommonParts;
 use crate::node::local::shards::LocalShards;
@@ -26,6 +27,8 @@ pub(crate) struct Groups {
     shards: OnceLock<LocalShards>,
     router: Arc<Router>,
     request_timeout: Duration,
+    /// How this node confirms reads as a leader.
+    pub(crate) reads: Reads,
 }
 
 impl Groups {
@@ -34,6 +37,7 @@ impl Groups {
             shards: OnceLock::new(),
             router: parts.router.clone(),
             request_timeout: parts.options.request_timeout,
+            reads: parts.options.reads,
         }
     }
 

@@ -148,6 +148,7 @@ impl GroupStarter {
             .await
             .map_err(|error| FatalCause::unlocated(NodeError::Untrusted(error.to_string())))?;
         tasks.spawn(state_machine::follow(group.raft.clone(), group.replica.positions()));
+        tasks.spawn(group.elector.clone().run(group.clone()));
 
         let (proposer, runs) = mpsc::unbounded_channel();
         let barrier = Arc::new(Barrier::new(group.clone(), router.clone(), options.reads));

@@ -13,6 +13,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::api::status::DiskSpace;
 use crate::node::common::{CommonParts, saturating_usize};
+use crate::node::disk::data_dir::DataDir;
 use crate::node::disk::gauge::DiskGauge;
 use crate::node::environment::Driver;
 use crate::node::fatal::FatalCause;
@@ -49,6 +50,7 @@ pub(crate) struct Storage {
     gauge: Arc<DiskGauge>,
     clock: Arc<dyn Clock>,
     dialect: Option<&'static dyn Dialect>,
+    data_dir: Arc<DataDir>,
     on_broken: OnBroken,
     had_damage_notes: bool,
 }
@@ -94,6 +96,7 @@ impl Storage {
             gauge: gauge.clone(),
             clock: environment.clock.clone(),
             dialect: environment.dialect,
+            data_dir: data_dir.clone(),
             on_broken: data_dir.on_broken(fatal),
             had_damage_notes: !notes.is_empty(),
         };
@@ -197,9 +200,15 @@ impl Storage {
     /// Deletes what the store has of a shard whose group does not run.
     pub(crate) async fn forget(&self, shard: ShardId) -> Result<(), FatalCause> {
         let store = self.store.clone();
-        self.offload.run(move || store.forget(shard)).await?;
+        let forgotten = self.offload.run(move || store.forget(shard)).await;
+        forgotten.map_err(|error| self.failed(shard, error))?;
         self.free_forgotten(shard);
         Ok(())
+    }
+
+    /// Why the node ends after an error of the store. Damage is recorded for the next start.
+    pub(crate) fn failed(&self, shard: ShardId, error: store::Error) -> FatalCause {
+        self.data_dir.record_damage(shard, &error.into())
     }
 
     /// Frees the memory and the disk space of a shard whose state the store has forgotten.

@@ -1,6 +1,5 @@
 //! Where this node's peers are reached. It opens no connection itself.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -41,20 +40,13 @@ impl AddressBook {
     /// Gives the link the peers' addresses, and the router the replaced nodes, which it ignores.
     /// Returns all nodes that aren't lost, including this one.
     pub(crate) fn update(&self) -> Vec<NodeId> {
-        let mut addresses = BTreeMap::new();
-        match self.best_meta() {
+        let mut addresses = match self.best_meta() {
             Some(meta) if meta.map().is_some() => {
                 self.router.set_replaced(meta.nodes_that(NodeState::is_lost));
-                for (id, node) in meta.nodes().iter().filter(|(_, it)| !it.state.is_lost()) {
-                    addresses.insert(*id, node.addresses.peer.clone());
-                }
+                meta.peer_addresses()
             }
-            Some(_) | None => {
-                for (id, member) in &self.options.members {
-                    addresses.insert(*id, member.peer.clone());
-                }
-            }
-        }
+            Some(_) | None => self.options.peer_addresses(),
+        };
         let members = addresses.keys().copied().collect();
         addresses.remove(&self.me);
         self.router.link.set_peers(addresses);

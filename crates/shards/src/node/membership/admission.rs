@@ -10,9 +10,11 @@ use tokio::time::{Instant, sleep};
 use topology::{Addresses, MemberChange, Meta};
 
 use crate::api::answer::AdminError;
+use crate::api::options::Options;
 use crate::api::reach::Unreached;
 use crate::node::common::CommonParts;
 use crate::node::local::groups::Groups;
+use crate::node::membership::relocation;
 use crate::peers::router::Router;
 use crate::requests::newcomer;
 
@@ -31,7 +33,7 @@ enum JoinError {
 
 /// Checks new nodes, and asks for this node's own admission.
 pub(crate) struct Admission {
-    me: NodeId,
+    options: Arc<Options>,
     groups: Arc<Groups>,
     router: Arc<Router>,
     last_error: Mutex<Option<String>>,
@@ -39,7 +41,12 @@ pub(crate) struct Admission {
 
 impl Admission {
     pub(crate) fn new(parts: &CommonParts, groups: Arc<Groups>) -> Self {
-        Self { me: parts.me, groups, router: parts.router.clone(), last_error: Mutex::default() }
+        Self {
+            options: parts.options.clone(),
+            groups,
+            router: parts.router.clone(),
+            last_error: Mutex::default(),
+        }
     }
 
     /// Checks a node that is about to be admitted. A request that the meta group will refuse, or has
@@ -56,6 +63,17 @@ impl Admission {
                 Ok(()) => return newcomer::check_ports(&self.router, &meta, new, at).await,
                 Err(Unreached::Unconnected(_)) if Instant::now() < deadline => {
                     sleep(CHECK_EVERY).await
+                }
+                // A single node that grows gets its host name seconds before the others are added.
+                Err(Unreached::Refused(_))
+                    if relocation::is_pending(&self.options, &meta)
+                        && meta.format().has(Feature::NewAddresses) =>
+                {
+                    return Err(Unreached::NotYet(format!(
+                        "the cluster has not accepted the new addresses of node {}; if that lasts, \
+                         `weir status` says why",
+                        self.options.node
+                    )));
                 }
                 Err(unreached) => return Err(unreached),
             }
@@ -80,7 +98,7 @@ impl Admission {
         if !meta.format().has(Feature::Probes) {
             newcomer::check_self(&self.router, meta).await?;
         }
-        Ok(self.groups.change_members(MemberChange::Joined(self.me)).await?)
+        Ok(self.groups.change_members(MemberChange::Joined(self.options.node)).await?)
     }
 
     /// Why the other nodes refuse to let this one join.

@@ -21,7 +21,7 @@ use journal::{Witness, guard};
 use openraft::errors::{InitializeError, RaftError};
 use tokio::time::sleep;
 use topology::meta::{FORMAT_SETTING, REPLICAS_SETTING};
-use topology::{Meta, MetaCommand, ShardMap};
+use topology::{MetaCommand, ShardMap};
 
 use crate::api::options::Options;
 use crate::group::shard::Group;
@@ -324,26 +324,9 @@ impl Formation {
                 && let Some(meta) = shards.meta()
                 && meta.map().is_some()
             {
-                self.warn_if_moved(&meta);
                 return self.intake.open(shards);
             }
             sleep(MAP_EVERY).await;
-        }
-    }
-
-    /// Logs an error if this node's configured address isn't the one with which it joined. The other
-    /// nodes use the latter and ignore this node's configuration.
-    fn warn_if_moved(&self, meta: &Meta) {
-        let me = self.me;
-        let known = meta.nodes().get(&me).map(|node| &node.addresses.peer);
-        let listed = self.options.members.get(&me).map(|member| &member.peer);
-        if let (Some(known), Some(listed)) = (known, listed)
-            && known != listed
-        {
-            tracing::error!(
-                "the other nodes reach this node at {known}, with which it joined, and ignore {listed} in its configuration: \
-             restore the old address, or replace this node under a new id with `weir node replace {me} --config FILE --node HOST:PORT`"
-            );
         }
     }
 

@@ -1,14 +1,14 @@
-//! Carries out changes of the cluster's nodes, in rounds: this node's own joining, the moves of the
-//! shards that it leads, and, on the meta group's leader, the plan and the end of removals.
+//! Carries out changes of the cluster's nodes, in rounds: this node's own zone and joining, the moves
+//! of the shards that it leads, and, on the meta group's leader, the plan and the end of removals.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::{NodeId, ShardId};
+use base::{Feature, NodeId, ShardId};
 use futures::future::join_all;
 use tokio::sync::watch;
 use tokio::time::sleep;
-use topology::{MemberChange, Meta, MetaCommand, NodeState};
+use topology::{MemberChange, Meta, MetaCommand, NodeState, Zone};
 
 use crate::group::shard::Group;
 use crate::node::common::CommonParts;
@@ -30,6 +30,7 @@ const RECORD_TIMEOUT: Duration = Duration::from_secs(4);
 /// Takes this node's part in the changes of members that the meta group has recorded.
 pub(crate) struct MemberRounds {
     me: NodeId,
+    zone: Option<Zone>,
     groups: Arc<Groups>,
     router: Arc<Router>,
     data_dir: Arc<DataDir>,
@@ -49,6 +50,7 @@ impl MemberRounds {
     ) -> Self {
         Self {
             me: parts.me,
+            zone: parts.options.zone.clone(),
             mover: Mover::new(parts, groups.clone()),
             groups,
             router: parts.router.clone(),
@@ -81,6 +83,15 @@ impl MemberRounds {
         let has_placements = !meta.placements().is_empty();
         match meta.state_of(self.me) {
             None => self.addresses.ask_peers().await,
+            // A new node reports its zone before it joins, so that its first replicas are right.
+            Some(
+                NodeState::Joining { .. }
+                | NodeState::Added
+                | NodeState::Active
+                | NodeState::Draining,
+            ) if has_placements && self.has_new_zone(&meta) => {
+                self.record(MemberChange::SetZone { node: self.me, zone: self.zone.clone() }).await;
+            }
             Some(state) if state.is_new() && has_placements => self.admission.join(&meta).await,
             Some(NodeState::Removing { .. }) if meta.has_left(self.me) => {
                 self.is_removed.send_replace(true);
@@ -95,6 +106,10 @@ impl MemberRounds {
         }
         let meta = shards.meta().unwrap_or(meta);
         join_all(shards.groups().iter().map(|group| self.mover.step(group, &meta))).await;
+    }
+
+    fn has_new_zone(&self, meta: &Meta) -> bool {
+        meta.format().has(Feature::Zones) && meta.zone_of(self.me) != self.zone.as_ref()
     }
 
     /// Runs on the meta group's leader: begins moves, and records the nodes that have left.

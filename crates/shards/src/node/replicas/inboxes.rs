@@ -56,7 +56,8 @@ impl InboxCleaner<'_> {
         let has_caught_up = applied.is_some_and(|applied| applied.index >= needed_until);
         // A full disk also stops the shards that this node has.
         if has_caught_up || !meta.holds(self.me, shard) || self.gauge.is_full(self.me) {
-            storage.offload().bulk().run(move || inbox.delete(&*store)).await?;
+            let deleted = storage.offload().bulk().run(move || inbox.delete(&*store)).await;
+            deleted.map_err(|error| storage.failed(shard, error))?;
         }
         Ok(())
     }

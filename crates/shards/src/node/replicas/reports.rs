@@ -8,12 +8,13 @@ use base::{Feature, NodeId};
 use tokio::time::sleep;
 
 use crate::api::bus::Bus;
+use crate::api::options::Reads;
 use crate::node::local::groups::Groups;
 use crate::peers::router::Router;
 use crate::peers::router::report::Report;
 
-/// How often this node looks for something to report while some node lacks a replica. It adds to
-/// the time of a failover for the clients of such a node.
+/// How often this node looks for something to report while some node lacks a replica. A new
+/// leadership is reported at once.
 const SPREAD_EVERY: Duration = Duration::from_millis(50);
 
 /// How often it looks while every node has every shard.
@@ -26,7 +27,10 @@ pub(crate) async fn run(groups: Arc<Groups>, router: Arc<Router>, bus: Arc<Bus>)
         let is_spread = groups.meta().is_some_and(|meta| meta.is_spread());
         if groups.shards().is_some() && router.format.has(Feature::Members) {
             let replicas = groups.all().iter().map(|it| (it.shard, it.leading_term())).collect();
-            router.report(&Report { wants_events: bus.listeners_want_events(), replicas });
+            let wants_events = bus.listeners_want_events();
+            let reads_by_quorum =
+                groups.reads == Reads::Quorum && router.format.has(Feature::QuickElections);
+            router.report(&Report { wants_events, reads_by_quorum, replicas });
         }
         let peers_want_events =
             is_spread && any_wants_events(&router, &reports.borrow_and_update());
@@ -34,6 +38,7 @@ pub(crate) async fn run(groups: Arc<Groups>, router: Arc<Router>, bus: Arc<Bus>)
         tokio::select! {
             biased;
             () = bus.refreshed.notified() => {}
+            () = router.report_outdated.notified() => {}
             Ok(()) = reports.changed() => {}
             () = sleep(if is_spread { SPREAD_EVERY } else { EVERY }) => {}
         }

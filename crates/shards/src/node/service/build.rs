@@ -21,6 +21,7 @@ use crate::node::local::intake::Intake;
 use crate::node::membership::addresses::AddressBook;
 use crate::node::membership::admission::Admission;
 use crate::node::membership::forming::Formation;
+use crate::node::membership::relocation::Relocation;
 use crate::node::membership::rounds::MemberRounds;
 use crate::node::replicas::keeper::ReplicaKeeper;
 use crate::node::replicas::reports;
@@ -155,6 +156,9 @@ impl ShardService {
         self.spawn_vital(self.formation.clone().run());
         self.spawn_vital(keeper.run());
         self.tasks.spawn(self.members.clone().run());
+        if let Some(relocation) = Relocation::new(&self.common, self.groups.clone()) {
+            self.tasks.spawn(relocation.run());
+        }
         self.tasks.spawn(reports::run(self.groups.clone(), router.clone(), bus.clone()));
         self.spawn_vital(Supervisor::new(&self.common, self.groups.clone(), checked).run());
         self.tasks.spawn(self.users.clone().run());

@@ -1,9 +1,10 @@
 //! Faults that a simulation injects into a node, and what it checks in the journal. The program
 //! calls none of this.
 
-use base::ShardId;
+use base::{Format, ShardId};
 
 use super::ShardService;
+use crate::api::format;
 
 /// What [`ShardService::panic_core`] panics with.
 pub const SIMULATED_PANIC: &str = "a simulated error in the core";
@@ -15,6 +16,11 @@ impl ShardService {
             let panicked = group.raft.with_raft_state(|_| panic!("{SIMULATED_PANIC}"));
             let _: Result<(), _> = panicked.await;
         }
+    }
+
+    /// Sets the cluster's format, even to an earlier one. Returns whether that was committed.
+    pub async fn force_format(&self, format: Format) -> bool {
+        self.groups.propose(format::command(format)).await.is_ok()
     }
 
     /// Pauses or resumes checkpoints, as if the disk accepted no writes. It only works with

@@ -21,6 +21,7 @@ use crate::node::membership::admission::Admission;
 use crate::node::replicas::keeper::{ReplicaKeeper, all_shards};
 use crate::node::split::state::fork_of;
 use crate::node::status::delays::Delays;
+use crate::node::status::zones;
 
 const FREE_SPACE: &str = "enlarge its volume, or delete data with XTRIM or DEL";
 
@@ -79,8 +80,9 @@ impl Diagnoser {
         problems.extend(clocks(status));
         problems.extend(archive_damage(status));
         problems.extend(archive_backlog(status));
+        let meta = self.groups.meta().unwrap_or_default();
+        problems.extend(zones::problems(&meta));
         if let Some(shards) = self.groups.shards() {
-            let meta = shards.meta().unwrap_or_default();
             let placements = status.all_shards();
             problems.extend(few_replicas(status, &placements));
             problems.extend(leaderless(&placements));
@@ -92,7 +94,13 @@ impl Diagnoser {
         }
         problems.sort();
         let copies = self.keeper.copies();
-        Diagnosis { node: self.me, problems, copies, archive: status.archive.clone() }
+        Diagnosis {
+            node: self.me,
+            problems,
+            copies,
+            archive: status.archive.clone(),
+            zones: zones::of_nodes(&meta),
+        }
     }
 
     /// A member without a connection. Only the node that dials knows why.

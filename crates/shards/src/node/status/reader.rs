@@ -24,9 +24,9 @@ use crate::peers::clock::LeaderClock;
 use crate::peers::router::Router;
 use crate::replica::machine::data::Data;
 
-/// A replica counts as caught up if it has fewer than this many committed log entries left to
-/// apply: log entries are batches, and some are always in flight.
-const BEHIND_MAX: u64 = 64;
+/// How long a replica that has just started waits for a leader before it concludes that its shard
+/// has none. Several elections fit into it.
+const FIRST_LEADER_WAIT: Duration = Duration::from_secs(5);
 
 /// Gathers what this node knows about itself, its peers and the shards.
 pub(crate) struct StatusReader {
@@ -84,7 +84,14 @@ impl StatusReader {
         }
         status.split = meta.split().map(|split| split_status(shards, split));
         status.placements = self.placements(&meta, &status.shards, is_full);
-        status.ready = shards.is_whole() && self.is_ready(&status, &meta);
+        let takes_part = shards.is_whole() && self.takes_part(&status, &meta);
+        let votes = |it: &&ShardStatus| it.shard.is_meta() || meta.keeps_vote(self.me, it.shard);
+        let voting = || status.shards.iter().filter(votes);
+        status.is_in_service =
+            takes_part && voting().all(|it| it.is_caught_up() || self.has_no_leader_anywhere(it));
+        status.ready = takes_part
+            && voting().all(ShardStatus::is_caught_up)
+            && status.placements.iter().all(|it| it.leader.is_some());
         status
     }
 
@@ -99,20 +106,25 @@ impl StatusReader {
         status
     }
 
-    fn is_ready(&self, status: &NodeStatus, meta: &Meta) -> bool {
+    /// Whether this node is a full member that accepts requests and reaches a majority.
+    fn takes_part(&self, status: &NodeStatus, meta: &Meta) -> bool {
         let me = self.me;
         let is_new = meta.state_of(me).is_none_or(NodeState::is_new);
         let is_replacing = meta.replacements().any(|(lost, new)| new == me && meta.needs(lost));
         let is_joining = !meta.placements().is_empty() && (is_new || is_replacing);
-        let mut voting =
-            status.shards.iter().filter(|it| it.shard.is_meta() || meta.keeps_vote(me, it.shard));
         self.intake.is_open()
             && !is_joining
             && status.format == self.router.format.get()
             && self.users.known().is_current()
-            && voting.all(is_caught_up)
-            && status.placements.iter().all(|it| it.leader.is_some())
             && reaches_majority(&status.peers)
+    }
+
+    /// Whether a replica lacks a leader because its shard has none, and not because it has yet to
+    /// hear from one.
+    fn has_no_leader_anywhere(&self, replica: &ShardStatus) -> bool {
+        let Some(leaderless) = replica.leaderless else { return false };
+        let has_waited = replica.committed_index > 0 || leaderless >= FIRST_LEADER_WAIT;
+        has_waited && self.router.reported_leader(replica.shard).is_none()
     }
 
     /// The status without shards and readiness.
@@ -197,10 +209,6 @@ impl StatusReader {
         let counts = !meta.keeps_vote(self.me, shard) && self.router.reaches_majority(voters);
         counts.then_some(leader)
     }
-}
-
-fn is_caught_up(shard: &ShardStatus) -> bool {
-    shard.leader.is_some() && shard.committed_index.saturating_sub(shard.applied_index) < BEHIND_MAX
 }
 
 fn split_status(shards: &LocalShards, split: Split) -> SplitStatus {

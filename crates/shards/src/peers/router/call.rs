@@ -60,9 +60,11 @@ pub(crate) enum Method {
     Parts,
     /// Asks a node for its figures, for the console.
     Figures,
+    /// Asks a voter whether it has lost its leader, too.
+    Loss,
 }
 
-const METHODS: [Method; 22] = [
+const METHODS: [Method; 23] = [
     Method::Vote,
     Method::PreVote,
     Method::Transfer,
@@ -85,6 +87,7 @@ const METHODS: [Method; 22] = [
     Method::Probe,
     Method::Parts,
     Method::Figures,
+    Method::Loss,
 ];
 
 impl Method {
@@ -118,6 +121,7 @@ impl Method {
             | Method::Term
             | Method::FollowerRead
             | Method::Fork
+            | Method::Loss
             | Method::Probe => Lane::Urgent,
         }
     }

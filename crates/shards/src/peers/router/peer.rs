@@ -14,6 +14,13 @@ const CLOCK_KEPT: Duration = Duration::from_secs(5);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Peer {
     pub(crate) connected: bool,
+    /// When its last connection opened.
+    pub(super) connected_at: Duration,
+    /// When its last greeting arrived.
+    pub(super) greeted_at: Duration,
+    /// Its connection has closed, and it has neither taken nor sent a greeting since. Its process
+    /// has probably ended.
+    pub(crate) is_gone: bool,
     /// The peer's wall clock minus this node's monotonic clock, in milliseconds, from the fastest
     /// frame. Jumps of this node's wall clock don't affect it.
     clock_ahead_ms: Option<i64>,
@@ -32,6 +39,19 @@ pub(crate) struct Peer {
 }
 
 impl Peer {
+    pub(super) fn record_greeting(&mut self, format: Format, at: Duration) {
+        self.format = format;
+        self.greeted_at = at;
+        self.is_gone = false;
+    }
+
+    /// Records a new connection. One that doesn't count leaves the peer disconnected.
+    pub(super) fn record_connection(&mut self, counts: bool, at: Duration) {
+        self.connected = counts;
+        self.connected_at = at;
+        self.is_gone = false;
+    }
+
     /// Records the header of a frame that arrived at `at` on this node's monotonic clock.
     pub(super) fn record(&mut self, envelope: &Envelope, at: Duration, disk_free_min: Option<u64>) {
         let clock_ms = i64::try_from(envelope.clock_ms).ok();

@@ -116,6 +116,33 @@ fn a_cut_file_is_never_a_silent_loss() {
     eprintln!("cuts: whole, unreadable, damaged shard, short: {counts:?}");
 }
 
+/// A node that took this for a failure of its machine would end at each start, and never be repaired.
+#[test]
+fn a_page_beyond_the_end_of_the_file_is_damage_for_a_write_too() {
+    let short_read = tempfile::tempfile().unwrap().read_exact_at(&mut [0], 0).unwrap_err();
+    let error = sled::Error::Io(short_read);
+    // Sled answers later calls with copies.
+    for error in [error.clone(), error] {
+        assert!(matches!(write_error(error), Error::Unreadable(_)));
+    }
+}
+
+#[test]
+fn a_write_after_a_failed_one_reports_damage_exactly_if_that_one_did() {
+    for (first, is_damage) in [
+        (Error::Unreadable("the cause".to_owned()), true),
+        (error::damaged(SHARD, b"key", "the cause"), true),
+        (Error::Io(std::io::Error::other("the cause")), false),
+    ] {
+        let place = Place::new();
+        let store = place.open();
+        store.write::<()>(SHARD, |_, _| Err(first)).unwrap_err();
+        let later = store.put(ShardId::META, CheckpointNumber(1), &[part("a", "b")]).unwrap_err();
+        assert_eq!(matches!(later, Error::Unreadable(_)), is_damage, "{later}");
+        assert!(later.to_string().ends_with("the cause"), "{later}");
+    }
+}
+
 /// Removes single records with sled itself, as if sled had lost them silently.
 #[test]
 fn every_lost_record_is_noticed() {

@@ -5,8 +5,9 @@
 //! limits    age ms, bytes, entries, idle ms; each 0 | 1 and u64
 //! ```
 
-use super::{Malformed, Reader, Writer, finish, open, read_all, read_bytes, read_optional};
+use super::fields::{Reader, Writer, finish, open, read_all, read_bytes, read_optional};
 use crate::defaults::{ClusterDefaults, PrefixLimits};
+use crate::meta::Malformed;
 
 impl PrefixLimits {
     /// Encodes the limits alone, behind a version: a backup has them so.

@@ -2,9 +2,10 @@
 
 use base::{ShardId, SlotId};
 
-use super::{Malformed, Meta, Reader, Writer};
+use super::fields::{Reader, Writer};
 use crate::map::ShardMap;
 use crate::meta::splits::{Split, SplitChange, SplitStage};
+use crate::meta::{Malformed, Meta};
 
 impl Writer {
     pub(super) fn splits(&mut self, meta: &Meta) {

@@ -32,6 +32,12 @@ impl Newcomer {
             ..Node::default()
         };
         let config = crate::commands::server::load(config)?;
+        if config.node.by_name.is_some() {
+            return Err(CommandError::request(
+                "that file is of a node by name, which enrols itself: just start it. If it has lost \
+                 its data, run `weir node replace NAME` without --config",
+            ));
+        }
         let own = config.advertised();
         let earlier = config.cluster.members.into_iter().filter(|it| it.id < own.id);
         Ok(Self { earlier: earlier.map(node).collect(), node: node(own) })

@@ -101,6 +101,10 @@ fn silent(survey: &Survey, node: &Node) -> Option<Problem> {
             "it refuses the password that other nodes accept",
             "compare its security.password_file with theirs",
         ),
+        Silence::Waiting { .. } if state_of(&survey.first, *id) == Some("lost") => return None,
+        Silence::Waiting { cause, next_step } => {
+            ProblemKind::Enrolment.at(at, format!("it waits: {cause}"), next_step)
+        }
         Silence::Handshake(why) => ProblemKind::Certificate.at(
             at,
             format!("clients cannot connect: {why}"),

@@ -14,6 +14,9 @@ use crate::local::ports::{self, Port};
 /// A node that does not answer within this time is shown as `no answer`.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// A client shows why a node refuses it only when it stops retrying.
+pub(super) const BRIEF_TIMEOUT: Duration = Duration::from_millis(500);
+
 /// What the nodes have said, by node id.
 #[derive(Debug, Default)]
 pub(crate) struct Survey {
@@ -31,6 +34,11 @@ pub(super) enum Silence {
     Password,
     /// The TLS handshake fails, or the port has another protocol.
     Handshake(String),
+    /// A node by name waits for its enrolment there.
+    Waiting {
+        cause: String,
+        next_step: String,
+    },
     /// The address leads to this other node.
     OtherNode(u64),
     /// No connection, or no reply on it.
@@ -38,6 +46,12 @@ pub(super) enum Silence {
 }
 
 impl Survey {
+    /// A node's zone, as the first node that knows one has it.
+    pub(crate) fn zone_of(&self, node: u64) -> Option<&str> {
+        let mut zones = self.diagnoses.values().flat_map(|diagnosis| &diagnosis.zones);
+        zones.find(|it| it.node_id == node).map(|it| it.zone.as_str())
+    }
+
     /// Gets the status of every node.
     pub(crate) async fn of(client: &Client) -> Result<Self, Error> {
         let first = client.status().await?;
@@ -54,7 +68,13 @@ impl Survey {
     }
 
     /// Adds the problems that the answering nodes see, and the reasons why the others are silent.
-    pub(super) async fn deepen(&mut self, client: &Client, tls: Option<&tls::Connector>) {
+    /// `brief` is a client with the timeout [`BRIEF_TIMEOUT`].
+    pub(super) async fn deepen(
+        &mut self,
+        client: &Client,
+        brief: &Client,
+        tls: Option<&tls::Connector>,
+    ) {
         let first = &self.first;
         let answering = first.nodes.iter().filter(|node| !self.silent.contains_key(&node.id));
         let diagnoses = answering.map(async |node| match node.id == first.node_id {
@@ -65,7 +85,8 @@ impl Survey {
         let is_unexplained =
             |node: &&Node| matches!(self.silent.get(&node.id), Some(Silence::Other(_)));
         let reasons = first.nodes.iter().filter(is_unexplained);
-        let reasons = reasons.map(async |node| Some((node.id, explain(&node.grpc, tls).await?)));
+        let reasons =
+            reasons.map(async |node| Some((node.id, explain(brief, &node.grpc, tls).await?)));
         let (diagnoses, reasons) = tokio::join!(join_all(diagnoses), join_all(reasons));
         self.diagnoses.extend(diagnoses.into_iter().flatten().map(|it| (it.node_id, it)));
         self.silent.extend(reasons.into_iter().flatten());
@@ -94,11 +115,25 @@ pub(crate) async fn diagnosis_of(client: &Client, node: &Node) -> Option<Diagnos
 }
 
 /// The error that the client has hidden behind its retries, if there is one.
-async fn explain(address: &str, tls: Option<&tls::Connector>) -> Option<Silence> {
+async fn explain(brief: &Client, address: &str, tls: Option<&tls::Connector>) -> Option<Silence> {
     let connected = timeout(REPLY_TIMEOUT / 4, tokio::net::TcpStream::connect(address)).await;
     match connected.ok()? {
-        Ok(_) => ports::obstacle(address, Port::Grpc, tls).await.map(Silence::Handshake),
+        Ok(_) => {
+            let (obstacle, waiting) =
+                tokio::join!(ports::obstacle(address, Port::Grpc, tls), waiting_at(brief, address));
+            waiting.or(obstacle.map(Silence::Handshake))
+        }
         Err(error) => Some(Silence::Other(error.to_string())),
+    }
+}
+
+async fn waiting_at(brief: &Client, address: &str) -> Option<Silence> {
+    match brief.only(address).ok()?.status().await {
+        Err(Error::Unavailable(mut detail)) if detail.reason == server::grpc::NOT_ENROLLED => {
+            let cause = detail.metadata.remove("cause")?;
+            Some(Silence::Waiting { cause, next_step: detail.metadata.remove("next_step")? })
+        }
+        _ => None,
     }
 }
 

@@ -1,0 +1,44 @@
+//! A repository of backups in a bucket or a directory. It knows nothing of clusters, never changes a
+//! chunk or a manifest, and needs no conditional put and no lock.
+//!
+//! ```text
+//! backups/NAME        the manifest of a backup, which is written last
+//! chunks/SUM-WRITER   spans, or a stretch of an outline or of a list of spans. SUM is its SHA-256,
+//!                     WRITER the id of the backup that uploaded it
+//! running/WRITER      a backup is running; `WRITER.alive` is written again while it makes progress
+//! doomed/ID           the chunks that a prune is deleting
+//! clock               empty; a prune writes it to learn the store's time
+//! ```
+//!
+//! A shard is stored as its *outline*, which has its keys, the parts that may change and the
+//! fingerprints of its spans, and as a list that says where each span is. `manifest` and `records`
+//! describe the bytes. `guard` explains why a prune harms no backup.
+
+mod bucket;
+mod check;
+mod chunk;
+mod error;
+mod guard;
+mod location;
+mod manifest;
+mod objects;
+mod prune;
+mod read;
+mod records;
+mod repository;
+mod retention;
+#[cfg(test)]
+mod tests;
+mod usage;
+mod write;
+
+pub use check::Checked;
+pub use error::{Damage, Error, SetupError};
+pub use location::{Location, LocationError};
+pub use manifest::{Backup, Totals};
+pub use prune::Swept;
+pub use read::Reader;
+pub use repository::{Listing, Repository};
+pub use retention::Retention;
+pub use streams::restore::{Fingerprint, Item};
+pub use write::{Reuse, ShardWriter, Writer};

@@ -1,0 +1,133 @@
+//! The manifest of a backup in a repository, and its name.
+//!
+//! ```text
+//! manifest   "WEIRREPO", version 1 u8, number u64, keys u64, bytes u64, uploaded bytes u64,
+//!            the first section of a backup in a file: text, shard ..., SHA-256 of all before [32]
+//! shard      the chunks of its outline: list, the chunks with the places of its spans: list
+//! ```
+//! A list is its count as u32 and its items. `records` describes texts and the names of chunks, the
+//! crate `backup` the section.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use backup::Manifest;
+use base::Fields;
+use bytes::{BufMut, Bytes};
+
+use crate::chunk::{ChunkId, sum_of};
+use crate::error::Damage;
+use crate::records::{count, put_text, read_all};
+
+pub(crate) const BACKUPS: &str = "backups";
+
+const MAGIC: [u8; 8] = *b"WEIRREPO";
+const VERSION: u8 = 1;
+
+/// The form of a name; each 0 stands for a hexadecimal digit.
+const NAME_PATTERN: &str = "0000-00-00T000000Z-00000000";
+
+/// A complete backup.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Backup {
+    pub name: String,
+    /// Above that of every backup that was complete when this one began. Clocks decide no order.
+    pub number: u64,
+    pub manifest: Manifest,
+    pub totals: Totals,
+    pub(crate) shards: Vec<ShardChunks>,
+}
+
+/// The size of a backup.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Totals {
+    pub keys: u64,
+    /// All its data, also what it shares with other backups.
+    pub bytes: u64,
+    /// The chunks that it has added to the repository.
+    pub uploaded_bytes: u64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ShardChunks {
+    pub(crate) outline: Vec<ChunkId>,
+    pub(crate) places: Vec<ChunkId>,
+}
+
+/// The time at which a backup began, and the end of its id.
+pub(crate) fn name_of(manifest: &Manifest) -> String {
+    let began = UNIX_EPOCH + Duration::from_millis(manifest.began_ms);
+    let time = humantime::format_rfc3339_seconds(began).to_string().replace(':', "");
+    format!("{time}-{:08x}", manifest.id & u64::from(u32::MAX))
+}
+
+/// Whether an object in [`BACKUPS`] is a manifest, and not a foreign one.
+pub(crate) fn is_name(name: &str) -> bool {
+    let fits =
+        |(found, form): (char, char)| found == form || (form == '0' && found.is_ascii_hexdigit());
+    name.len() == NAME_PATTERN.len() && name.chars().zip(NAME_PATTERN.chars()).all(fits)
+}
+
+pub(crate) fn object_of(name: &str) -> String {
+    format!("{BACKUPS}/{name}")
+}
+
+impl Backup {
+    /// Whether a backup with this manifest has the same keys of the same cluster. Only then does one
+    /// replace the other.
+    pub fn is_in_series_of(&self, manifest: &Manifest) -> bool {
+        self.manifest.cluster == manifest.cluster && self.has_keys_of(manifest)
+    }
+
+    pub(crate) fn has_keys_of(&self, manifest: &Manifest) -> bool {
+        let [own, other] = [&self.manifest.streams, &manifest.streams];
+        own.iter().all(|key| other.contains(key)) && other.iter().all(|key| own.contains(key))
+    }
+
+    pub(crate) fn encode(&self) -> Bytes {
+        let mut out = MAGIC.to_vec();
+        out.put_u8(VERSION);
+        let Totals { keys, bytes, uploaded_bytes } = self.totals;
+        [self.number, keys, bytes, uploaded_bytes].into_iter().for_each(|it| out.put_u64_le(it));
+        let mut section = Vec::new();
+        backup::write_manifest(&mut section, &self.manifest).expect("a vector takes all bytes");
+        put_text(&mut out, &section);
+        for list in self.shards.iter().flat_map(|shard| [&shard.outline, &shard.places]) {
+            out.put_u32_le(count(list.len()));
+            list.iter().for_each(|chunk| chunk.put(&mut out));
+        }
+        out.extend(sum_of(&out));
+        out.into()
+    }
+
+    pub(crate) fn decode(name: &str, bytes: &[u8]) -> Result<Self, Damage> {
+        let (content, sum) = bytes.split_last_chunk().ok_or(Damage::Malformed)?;
+        if sum_of(content) != *sum {
+            return Err(Damage::Checksum);
+        }
+        let mut from = Fields::new(content, Damage::Malformed);
+        match (from.array()?, from.u8()?) {
+            (MAGIC, VERSION) => {}
+            (MAGIC, version) => return Err(Damage::Newer(version)),
+            _ => return Err(Damage::Malformed),
+        }
+        let number = from.u64()?;
+        let totals = Totals { keys: from.u64()?, bytes: from.u64()?, uploaded_bytes: from.u64()? };
+        let manifest = match backup::Reader::open(from.bytes()?) {
+            Ok(reader) => reader.manifest().clone(),
+            Err(backup::Error::Newer(version)) => return Err(Damage::Newer(version)),
+            Err(_) => return Err(Damage::Malformed),
+        };
+        let shard = |from: &mut Fields<'_, ()>| {
+            Ok(ShardChunks { outline: read_list(from)?, places: read_list(from)? })
+        };
+        let shards = read_all(from.rest(), shard).map_err(|()| Damage::Malformed)?;
+        if shards.len() != manifest.shards as usize {
+            return Err(Damage::Malformed);
+        }
+        Ok(Self { name: name.to_owned(), number, manifest, totals, shards })
+    }
+}
+
+fn read_list(from: &mut Fields<'_, ()>) -> Result<Vec<ChunkId>, ()> {
+    (0..from.u32()?).map(|_| ChunkId::read(from)).collect()
+}

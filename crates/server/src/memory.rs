@@ -1,0 +1,94 @@
+//! The default of `limits.memory`, which follows the limit of the process's control group: that of a
+//! container, or systemd's `MemoryMax`. It is read once; nothing here watches memory.
+
+use std::path::Path;
+
+const MIB: u64 = 1 << 20;
+
+/// The default where nothing limits the process.
+const UNLIMITED_DEFAULT: u64 = 1024 * MIB;
+
+/// The least that a node works with.
+pub(crate) const BYTES_MIN: u64 = 64 * MIB;
+pub(crate) const BYTES_MAX: u64 = 1 << 40;
+
+/// What an overloaded node takes beyond `limits.memory`: see docs/limits.md.
+const OVERHEAD_BYTES: u64 = 384 * MIB;
+
+/// Version 1 of control groups has no word for "no limit", and shows a number close to 2^63.
+const NO_LIMIT_MIN: u64 = 1 << 60;
+
+/// The default for a process with this limit. The other half is for the overhead, and for the
+/// kernel's socket buffers and page cache, which count towards the limit.
+pub(crate) fn default_bytes(limit: Option<u64>) -> u64 {
+    let Some(limit) = limit else { return UNLIMITED_DEFAULT };
+    (limit / 2).min(limit.saturating_sub(OVERHEAD_BYTES)).clamp(BYTES_MIN, BYTES_MAX)
+}
+
+/// The bytes that this process's control group may use, or the machine's memory if that is less.
+/// `None` if the group has no limit.
+pub(crate) fn limit() -> Option<u64> {
+    let groups = std::fs::read_to_string("/proc/self/cgroup").ok()?;
+    let limit = limit_in(Path::new("/sys/fs/cgroup"), &groups)?;
+    let machine = rustix::system::sysinfo();
+    Some(limit.min(machine.totalram.saturating_mul(machine.mem_unit.into())))
+}
+
+/// The lowest limit of the groups and their ancestors. `groups` has lines `ID:CONTROLLERS:PATH`.
+///
+/// A container may see the host's path, and its own group at `root`. The walk then ends there.
+fn limit_in(root: &Path, groups: &str) -> Option<u64> {
+    let of_line = |line: &str| {
+        let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
+        let (mount, file) = match controllers {
+            "" => ("", "memory.max"),
+            "memory" => ("memory", "memory.limit_in_bytes"),
+            _ => return None,
+        };
+        let of_group = |group: &Path| {
+            let text = std::fs::read_to_string(root.join(mount).join(group).join(file)).ok()?;
+            text.trim().parse::<u64>().ok()
+        };
+        Path::new(path.trim_start_matches('/')).ancestors().filter_map(of_group).min()
+    };
+    groups.lines().filter_map(of_line).min().filter(|bytes| *bytes < NO_LIMIT_MIN)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn limit_with(groups: &str, files: &[(&str, &str)]) -> Option<u64> {
+        let root = tempfile::tempdir().unwrap();
+        for (path, text) in files {
+            let path = root.path().join(path);
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(path, format!("{text}\n")).unwrap();
+        }
+        limit_in(root.path(), groups)
+    }
+
+    #[test]
+    fn the_lowest_limit_of_a_group_and_its_ancestors_counts() {
+        assert_eq!(limit_with("0::/\n", &[("memory.max", "500")]), Some(500));
+        let nested = [("a/b/memory.max", "max"), ("a/memory.max", "700"), ("c/memory.max", "1")];
+        assert_eq!(limit_with("0::/a/b\n", &nested), Some(700));
+        let version_1 = "5:cpu,cpuacct:/docker/1\n4:memory:/docker/1\n0::/\n";
+        assert_eq!(limit_with(version_1, &[("memory/memory.limit_in_bytes", "900")]), Some(900));
+    }
+
+    #[test]
+    fn a_group_without_a_limit_has_none_in_either_version() {
+        assert_eq!(limit_with("0::/\n", &[("memory.max", "max")]), None);
+        let unlimited = [("memory/memory.limit_in_bytes", "9223372036854771712")];
+        assert_eq!(limit_with("4:memory:/\n", &unlimited), None);
+        assert_eq!(limit_with("0::/a\n", &[]), None);
+    }
+
+    #[test]
+    fn the_default_leaves_room_for_the_overhead_and_the_page_cache() {
+        let of = |limit_mib: u64| default_bytes(Some(limit_mib * MIB)) / MIB;
+        assert_eq!([128, 512, 768, 2048, 65_536].map(of), [64, 128, 384, 1024, 32_768]);
+        assert_eq!(default_bytes(None), 1024 * MIB);
+    }
+}

@@ -1,0 +1,34 @@
+//! The zones of the nodes, and what the loss of one would cost. Where replicas go is decided by
+//! [`plan`](crate::plan).
+
+use std::collections::BTreeMap;
+
+use base::NodeId;
+
+use super::Meta;
+use crate::zone::Zone;
+
+impl Meta {
+    /// The zone that a node has reported.
+    pub fn zone_of(&self, node: NodeId) -> Option<&Zone> {
+        self.zones.get(&node)
+    }
+
+    /// How many of these nodes each zone has. Nodes without a zone are left out.
+    pub(crate) fn count_by_zone<'a>(
+        &self,
+        nodes: impl IntoIterator<Item = &'a NodeId>,
+    ) -> BTreeMap<&Zone, usize> {
+        let mut counts = BTreeMap::new();
+        for zone in nodes.into_iter().filter_map(|node| self.zone_of(*node)) {
+            *counts.entry(zone).or_default() += 1;
+        }
+        counts
+    }
+
+    /// A zone without which these voters have no majority.
+    pub fn indispensable_zone(&self, voters: &[NodeId]) -> Option<&Zone> {
+        let mut counts = self.count_by_zone(voters).into_iter();
+        counts.find(|(_, count)| count * 2 >= voters.len()).map(|(zone, _)| zone)
+    }
+}

@@ -1,0 +1,173 @@
+//! The questions of [`enrolment`](crate::enrolment) as gRPC calls. Each has a connection of its own.
+
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use base::NodeId;
+use futures::TryFutureExt;
+use hyper_util::rt::TokioIo;
+use rpc::peer::enrolment_client::EnrolmentClient;
+use rpc::peer::enrolment_server::{Enrolment, EnrolmentServer};
+use rpc::peer::{self as wire, answer, question};
+use tls::{Credentials, EVERY_NODE, PeerCertificate, Policy};
+use tokio::time::timeout;
+use tonic::transport::{Endpoint, Uri};
+use tonic::{Request, Response, Status};
+
+use super::limits::DIAL_TIMEOUT;
+use super::names::Names;
+use super::sockets;
+use crate::enrolment::{Answer, Answerer, Applicant, Obstacle, Purpose, Question};
+use crate::error::DialError;
+use crate::frames::{cluster_bytes, cluster_of};
+
+/// Enough for the addresses of the largest cluster.
+const MESSAGE_BYTES_MAX: usize = 64 << 10;
+
+/// A member that is asked for an id calls the applicant back, catches up with the meta group, and
+/// commits a change. The question is repeated after this time, which does no harm.
+const ENROL_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The node's answerer, once it has one.
+pub(super) type AnswererSlot = Arc<OnceLock<Arc<dyn Answerer>>>;
+
+/// Asks at the first IP address of `address` that answers.
+pub(super) async fn ask(
+    names: &Names,
+    tls: &Policy,
+    address: &str,
+    question: Question,
+) -> Result<Answer, DialError> {
+    let limit = match question.purpose {
+        Purpose::Enrol(_) => ENROL_TIMEOUT,
+        Purpose::Stage { .. } | Purpose::Removal { .. } => DIAL_TIMEOUT,
+    };
+    let asking = async {
+        let mut last_error = DialError::TimedOut;
+        for at in names.find(address).await? {
+            match ask_at(tls, at, question.clone()).await {
+                Ok(answer) => return Ok(answer),
+                Err(error) => last_error = error,
+            }
+        }
+        Err(last_error)
+    };
+    timeout(limit, asking).await.unwrap_or(Err(DialError::TimedOut))
+}
+
+async fn ask_at(tls: &Policy, at: SocketAddr, question: Question) -> Result<Answer, DialError> {
+    let tls = tls.credentials().and_then(Credentials::connector);
+    let connector =
+        tower::service_fn(move |_| sockets::dial(EVERY_NODE, at, tls.clone()).map_ok(TokioIo::new));
+    let endpoint = Endpoint::from(format!("http://{at}").parse::<Uri>()?);
+    let channel = endpoint.connect_with_connector(connector).await?;
+    let mut client = EnrolmentClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let answer =
+        client.ask(encode_question(question)).await.map_err(|status| match status.code() {
+            tonic::Code::Unimplemented => DialError::NoEnrolment,
+            _ => DialError::LaneRefused(status),
+        })?;
+    decode_answer(answer.into_inner()).ok_or(DialError::UnknownAnswer)
+}
+
+/// The gRPC service that nodes ask.
+pub(super) struct EnrolmentService(AnswererSlot);
+
+pub(super) fn service(answerer: AnswererSlot) -> EnrolmentServer<EnrolmentService> {
+    EnrolmentServer::new(EnrolmentService(answerer)).max_decoding_message_size(MESSAGE_BYTES_MAX)
+}
+
+#[tonic::async_trait]
+impl Enrolment for EnrolmentService {
+    async fn ask(
+        &self,
+        request: Request<wire::Question>,
+    ) -> Result<Response<wire::Answer>, Status> {
+        let answerer = self.0.get().ok_or_else(|| Status::unimplemented("no enrolment"))?;
+        let certificate = request.extensions().get::<Option<PeerCertificate>>().cloned().flatten();
+        if certificate.is_some_and(|certificate| !certificate.names(EVERY_NODE)) {
+            return Err(Status::permission_denied("the certificate does not name every node"));
+        }
+        let question = decode_question(request.into_inner());
+        let question = question.ok_or_else(|| Status::invalid_argument("an unknown question"))?;
+        Ok(Response::new(encode_answer(answerer.answer(question).await)))
+    }
+}
+
+fn encode_question(Question { cluster_name, password, purpose }: Question) -> wire::Question {
+    let purpose = match purpose {
+        Purpose::Stage { peer, obstacle } => {
+            let obstacle = obstacle.map(encode_obstacle);
+            question::Purpose::Stage(wire::StageQuestion { peer, obstacle })
+        }
+        Purpose::Enrol(Applicant { peer, resp, resp_cluster, grpc, token, may_replace }) => {
+            let asked = wire::EnrolQuestion { peer, resp, resp_cluster, grpc, token, may_replace };
+            question::Purpose::Enrol(asked)
+        }
+        Purpose::Removal { cluster, node } => {
+            let cluster = cluster_bytes(cluster);
+            question::Purpose::Removal(wire::RemovalQuestion { cluster, node: node.0 })
+        }
+    };
+    wire::Question { cluster_name, password: password.into(), purpose: Some(purpose) }
+}
+
+fn decode_question(question: wire::Question) -> Option<Question> {
+    let purpose = match question.purpose? {
+        question::Purpose::Stage(wire::StageQuestion { peer, obstacle }) => {
+            Purpose::Stage { peer, obstacle: obstacle.map(decode_obstacle) }
+        }
+        question::Purpose::Enrol(asked) => {
+            let wire::EnrolQuestion { peer, resp, resp_cluster, grpc, token, may_replace } = asked;
+            Purpose::Enrol(Applicant { peer, resp, resp_cluster, grpc, token, may_replace })
+        }
+        question::Purpose::Removal(wire::RemovalQuestion { cluster, node }) => {
+            Purpose::Removal { cluster: cluster_of(&cluster)?, node: NodeId(node) }
+        }
+    };
+    Some(Question {
+        cluster_name: question.cluster_name,
+        password: question.password.into(),
+        purpose,
+    })
+}
+
+fn encode_answer(answer: Answer) -> wire::Answer {
+    let kind = match answer {
+        Answer::Unformed { peers, token } => {
+            answer::Kind::Unformed(wire::Unformed { peers, token })
+        }
+        Answer::Formed => answer::Kind::Formed(wire::Formed {}),
+        Answer::Admitted { node, members } => {
+            let members = members.into_iter().map(|(id, address)| (id.0, address)).collect();
+            answer::Kind::Admitted(wire::Admitted { node: node.0, members })
+        }
+        Answer::Refused(obstacle) => answer::Kind::Refused(encode_obstacle(obstacle)),
+        Answer::Removed => answer::Kind::Removed(wire::Removed {}),
+    };
+    wire::Answer { kind: Some(kind) }
+}
+
+fn decode_answer(answer: wire::Answer) -> Option<Answer> {
+    Some(match answer.kind? {
+        answer::Kind::Unformed(wire::Unformed { peers, token }) => {
+            Answer::Unformed { peers, token }
+        }
+        answer::Kind::Formed(wire::Formed {}) => Answer::Formed,
+        answer::Kind::Admitted(wire::Admitted { node, members }) => {
+            let members = members.into_iter().map(|(id, address)| (NodeId(id), address)).collect();
+            Answer::Admitted { node: NodeId(node), members }
+        }
+        answer::Kind::Refused(obstacle) => Answer::Refused(decode_obstacle(obstacle)),
+        answer::Kind::Removed(wire::Removed {}) => Answer::Removed,
+    })
+}
+
+fn encode_obstacle(Obstacle { cause, next_step }: Obstacle) -> wire::Obstacle {
+    wire::Obstacle { cause, next_step }
+}
+
+fn decode_obstacle(wire::Obstacle { cause, next_step }: wire::Obstacle) -> Obstacle {
+    Obstacle { cause, next_step }
+}

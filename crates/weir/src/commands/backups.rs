@@ -1,0 +1,211 @@
+//! `weir backups`: lists, checks and prunes a repository. It needs no cluster.
+
+use std::path::Path;
+
+use backup::Manifest;
+use base::{Clock, OsEntropy, SystemClock};
+use bytesize::ByteSize;
+use repository::{Backup, Damage, Error, Listing, Location, Repository, Retention, Swept};
+use serde_json::json;
+
+use super::backup_files::{MANIFEST_FILE, began, bytes_bar};
+use crate::cli::backup::{Command, Keep};
+use crate::command_error::CommandError;
+use crate::out;
+use crate::runtime::block_on;
+
+pub(super) fn run(command: &Command) -> Result<(), CommandError> {
+    let (Command::List { repository, .. }
+    | Command::Check { repository, .. }
+    | Command::Prune { repository, .. }
+    | Command::Rm { repository, .. }) = command;
+    let opened = Opened::open(&repository.location)?;
+    block_on(async {
+        match command {
+            Command::List { json, .. } => opened.print_list(*json).await,
+            Command::Check { name, .. } => opened.check(name.as_deref()).await,
+            Command::Prune { keep, dry_run: false, .. } => opened.prune(keep, None).await,
+            Command::Prune { keep, dry_run: true, .. } => opened.print_expired(keep).await,
+            Command::Rm { name, .. } => opened.remove(name).await,
+        }
+    })
+}
+
+/// The repository that an argument names; `None` if it names a file or a pipe.
+pub(super) fn location_of(argument: &Path) -> Result<Option<Location>, CommandError> {
+    let url = argument.to_str().filter(|text| Location::is_meant_by(text));
+    let parsed = url.map(str::parse).transpose();
+    parsed.map_err(|error| CommandError::request(format!("{}: {error}", argument.display())))
+}
+
+/// A repository, with its URL for messages.
+pub(super) struct Opened {
+    pub(super) repository: Repository,
+    pub(super) location: Location,
+}
+
+impl Opened {
+    pub(super) fn open(location: &Location) -> Result<Self, CommandError> {
+        if let Some(dir) = location.directory().filter(|dir| dir.join(MANIFEST_FILE).exists()) {
+            return Err(CommandError::request(format!(
+                "{} has a single backup, and is no repository: name it without file://",
+                dir.display()
+            )));
+        }
+        let variables = std::env::vars_os()
+            .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+        let opened = Repository::open(location, variables, |line| out::note(line));
+        let repository = opened.map_err(|error| failed(location, error))?;
+        Ok(Self { repository, location: location.clone() })
+    }
+
+    pub(super) fn failed(&self, error: Error) -> CommandError {
+        failed(&self.location, error)
+    }
+
+    /// Fails if there is no backup, as with a mistyped URL.
+    pub(super) async fn list_some(&self) -> Result<Listing, CommandError> {
+        let listing = self.repository.list().await.map_err(|error| self.failed(error))?;
+        if listing.backups.is_empty() && listing.unreadable.is_empty() {
+            return Err(CommandError::request(format!("{} has no backups", self.location)));
+        }
+        Ok(listing)
+    }
+
+    async fn print_list(&self, as_json: bool) -> Result<(), CommandError> {
+        let listing = self.repository.list().await.map_err(|error| self.failed(error))?;
+        if as_json {
+            listing.backups.iter().map(json_of).for_each(out::print);
+        } else if listing.backups.is_empty() {
+            out::note(format!("{} has no backups", self.location));
+        } else {
+            let rows: Vec<_> = listing.backups.iter().map(row_of).collect();
+            out::print(out::table(&["name", "cluster", "keys", "size", "uploaded", "only"], &rows));
+        }
+        match listing.unreadable.iter().map(unreadable).inspect(|line| out::note(line)).count() {
+            0 => Ok(()),
+            count => Err(CommandError::data(format!("{} cannot be read", counted(count)))),
+        }
+    }
+
+    async fn check(&self, name: Option<&str>) -> Result<(), CommandError> {
+        let listing = match name {
+            Some(name) => {
+                let backup = self.repository.backup(name).await.map_err(|it| self.failed(it))?;
+                Listing { backups: vec![backup], unreadable: Vec::new() }
+            }
+            None => self.list_some().await?,
+        };
+        let bar = bytes_bar("verified");
+        let checked = self.repository.check(&listing.backups, |bytes| bar.inc(bytes as u64)).await;
+        let checked = checked.map_err(|error| self.failed(error))?;
+        let read = ByteSize(bar.position());
+        drop(bar);
+        let damaged = checked.damaged.iter().map(|(name, error)| format!("{name}: {error}"));
+        let lines: Vec<_> = damaged.chain(listing.unreadable.iter().map(unreadable)).collect();
+        lines.iter().for_each(out::print);
+        out::print(format!("{} intact; read {read}", counted(checked.intact_count)));
+        match lines.len() {
+            0 => Ok(()),
+            count => Err(CommandError::data(format!(
+                "{} damaged: run `weir backup --full`, then `weir backups rm` for each",
+                counted(count)
+            ))),
+        }
+    }
+
+    async fn print_expired(&self, keep: &Keep) -> Result<(), CommandError> {
+        let listing = self.list_some().await?;
+        let expired = expired(&listing, keep);
+        expired.iter().for_each(|backup| out::print(format!("would delete {}", backup.name)));
+        out::print(format!("would keep {}", counted(listing.backups.len() - expired.len())));
+        Ok(())
+    }
+
+    /// After a backup, only its own series is pruned, and that backup stays.
+    pub(super) async fn prune(
+        &self,
+        keep: &Keep,
+        after: Option<&Backup>,
+    ) -> Result<(), CommandError> {
+        let listing = self.list_some().await?;
+        let mut expired = expired(&listing, keep);
+        expired.retain(|it| {
+            after.is_none_or(|own| it.is_in_series_of(&own.manifest) && it.name != own.name)
+        });
+        self.repository.forget(&listing, &expired).await.map_err(|error| self.failed(error))?;
+        expired.iter().for_each(|backup| out::print(format!("deleted {}", backup.name)));
+        self.sweep(&format!("kept {}", counted(listing.backups.len() - expired.len()))).await
+    }
+
+    async fn remove(&self, name: &str) -> Result<(), CommandError> {
+        self.repository.remove(name).await.map_err(|error| self.failed(error))?;
+        let done = format!("deleted {name}");
+        self.sweep(&done).await.map_err(|failed| failed.with_context(&done))
+    }
+
+    async fn sweep(&self, done: &str) -> Result<(), CommandError> {
+        match self.repository.sweep(&OsEntropy).await.map_err(|error| self.failed(error))? {
+            Swept::Freed { bytes } => out::print(format!("{done}; freed {}", ByteSize(bytes))),
+            Swept::Deferred => out::print(format!(
+                "{done}; a later prune frees the space, because a backup is running or was within \
+                 the last hour"
+            )),
+        }
+        Ok(())
+    }
+}
+
+fn expired<'a>(listing: &'a Listing, keep: &Keep) -> Vec<&'a Backup> {
+    let last = keep.keep_last.unwrap_or(0) as usize;
+    Retention { last, within: keep.keep_within }.expired(&listing.backups, SystemClock.wall_ms())
+}
+
+fn failed(location: &Location, error: Error) -> CommandError {
+    let text = format!("{location}: {error}");
+    match error {
+        Error::Setup(_) | Error::Refused { .. } | Error::OnlyBackup(_) => {
+            CommandError::request(text)
+        }
+        Error::NoSuchBackup(_) => CommandError::request(text).with_hint("see `weir backups list`"),
+        Error::Failed { .. } | Error::Abandoned | Error::UnknownSpan => CommandError::machine(text),
+        Error::Damaged { .. } => CommandError::data(text),
+        Error::InTheWay { .. } => CommandError::data(text).with_hint("see `weir backups check`"),
+    }
+}
+
+fn counted(count: usize) -> String {
+    format!("{count} {}", if count == 1 { "backup" } else { "backups" })
+}
+
+fn unreadable((name, damage): &(String, Damage)) -> String {
+    format!("{name}: its manifest {damage}")
+}
+
+fn keys_of(manifest: &Manifest) -> Vec<String> {
+    manifest.streams.iter().map(|key| out::word(key)).collect()
+}
+
+fn row_of(Backup { name, manifest, totals, .. }: &Backup) -> Vec<String> {
+    vec![
+        name.clone(),
+        out::word(&manifest.cluster),
+        totals.keys.to_string(),
+        ByteSize(totals.bytes).to_string(),
+        ByteSize(totals.uploaded_bytes).to_string(),
+        keys_of(manifest).join(" "),
+    ]
+}
+
+fn json_of(Backup { name, manifest, totals, .. }: &Backup) -> serde_json::Value {
+    let only: Vec<_> = manifest.streams.iter().map(|key| String::from_utf8_lossy(key)).collect();
+    json!({
+        "name": name,
+        "began": began(manifest).to_string(),
+        "cluster": String::from_utf8_lossy(&manifest.cluster),
+        "keys": totals.keys,
+        "bytes": totals.bytes,
+        "uploaded_bytes": totals.uploaded_bytes,
+        "only": only,
+    })
+}

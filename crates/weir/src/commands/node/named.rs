@@ -1,0 +1,72 @@
+//! Finds members by name. A node's name is the host of its address for peers, with or without the
+//! domain.
+
+use weir_client::{Client, Detail, Error, Node, NodeStatus, Replacement};
+
+use crate::cli::node::IdOrName;
+
+/// The id of a member.
+pub(super) async fn id_of(client: &Client, node: &IdOrName) -> Result<u64, Error> {
+    match node {
+        IdOrName::Id(id) => Ok(*id),
+        IdOrName::Name(name) => Ok(with_name(&client.status().await?, name)?.1.id),
+    }
+}
+
+/// The replacement of an emptied node by itself: the one that is under way, or else a new one.
+pub(super) async fn renewal(client: &Client, name: &str) -> Result<Replacement, Error> {
+    let status = client.status().await?;
+    let (oldest, newest) = with_name(&status, name)?;
+    if oldest.id != newest.id {
+        return Ok(Replacement { old: oldest.id, new: newest.clone() });
+    }
+    let new = Node { id: status.node_id_next, ..oldest.clone() };
+    // A node that is merely down may come back with its data.
+    if !oldest.connected && client.check_node(new.clone()).await?.is_silent {
+        let peer = &new.peer;
+        return Err(refused(format!(
+            "nothing runs at {peer}: first start {name} with an empty volume"
+        )));
+    }
+    Ok(Replacement { old: oldest.id, new })
+}
+
+/// The first and the last id of a name. They differ while a node replaces its former self.
+fn with_name<'a>(status: &'a NodeStatus, name: &str) -> Result<(&'a Node, &'a Node), Error> {
+    let named = || status.nodes.iter().filter(|node| has_name(node, name));
+    let Some((oldest, newest)) = named().min_by_key(|it| it.id).zip(named().max_by_key(|it| it.id))
+    else {
+        return Err(refused(format!("no member has the name {name}; `weir status` lists them")));
+    };
+    if named().any(|node| node.peer != oldest.peer) {
+        return Err(refused(format!("several members have the name {name}: give an id")));
+    }
+    Ok((oldest, newest))
+}
+
+fn has_name(node: &Node, name: &str) -> bool {
+    let host = node.peer.rsplit_once(':').map_or(&*node.peer, |(host, _)| host);
+    let is_it = |text: &str| text.eq_ignore_ascii_case(name);
+    is_it(host) || host.match_indices('.').any(|(dot, _)| is_it(&host[..dot]))
+}
+
+fn refused(message: String) -> Error {
+    Error::Refused(Detail { message, ..Detail::default() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_matches_whole_labels_of_one_address() {
+        let peers = ["weir-1.peers:1", "weir-10.peers:1", "weir-1.peers:1", "a:1", "a:2"];
+        let node = |(id, peer): (u64, &str)| Node { id, peer: peer.to_owned(), ..Node::default() };
+        let nodes = (1..).zip(peers).map(node).collect();
+        let status = NodeStatus { nodes, ..NodeStatus::default() };
+        let ids = |name| with_name(&status, name).ok().map(|(old, new)| (old.id, new.id));
+        assert_eq!(ids("Weir-1"), Some((1, 3)));
+        assert_eq!(ids("weir-10.peers"), Some((2, 2)));
+        assert_eq!([ids("weir"), ids("a"), ids("")], [None; 3]);
+    }
+}
