@@ -16,6 +16,7 @@ mod sim_disk;
 mod slot;
 pub mod sum;
 mod threads;
+mod timeout_scale;
 
 pub use clock::{Clock, ManualClock, SystemClock, thread_time};
 pub use disk::{Access, Disk, DiskFile, RealDisk, is_full};
@@ -26,3 +27,4 @@ pub use ids::{ClusterId, EntryId, Incarnation, NodeId, ShardId};
 pub use sim_disk::{SECTOR_BYTES, SimDisk};
 pub use slot::{SLOTS_COUNT, SlotId, slot_of};
 pub use threads::threads_of;
+pub use timeout_scale::TimeoutScale;

@@ -6,6 +6,7 @@ mod enrolment;
 mod listeners;
 mod options;
 mod outside;
+mod predecessor;
 mod rotation;
 mod signals;
 mod stop_deadline;
@@ -50,6 +51,7 @@ pub struct World {
 
 /// Runs a node until SIGTERM, SIGINT, a client's SHUTDOWN or a failure.
 pub fn run(config: &Config, world: &World) -> Result<(), ServerFailure> {
+    predecessor::wait_for_end(config, &*world.disk);
     let listeners = Listeners::bind(&config.node.listen)?;
 
     descriptors::raise(config.node.limits.connections_max);
@@ -101,8 +103,9 @@ async fn serve(
     let hangup = signals::hangup(security.has_files()).map_err(cannot_listen)?;
     let problems = ProblemBoard::default();
     tokio::spawn(rotation::follow(security, Arc::clone(&world.clock), hangup, problems.clone()));
-    let link =
-        GrpcLink::bind(config.node.listen.peer, config.node.security.peers.policy.clone()).await;
+    let tls = config.node.security.peers.policy.clone();
+    let scale = shards::timeout_scale(config.cluster.election.1);
+    let link = GrpcLink::bind(config.node.listen.peer, tls, scale).await;
     let link = link.map_err(|error| ports::refused("peer", config.node.listen.peer, error))?;
     let link = Arc::new(link);
     let enroller =

@@ -32,7 +32,18 @@ pub fn refused(name: &str, address: SocketAddr, error: std::io::Error) -> Server
     MachineError::Bind { name: name.to_owned(), address, reason, source: error }.into()
 }
 
+/// Whether another socket listens at an address. It accepts no connection meanwhile.
+pub(crate) fn is_in_use(address: SocketAddr) -> bool {
+    bound(address).is_err_and(|error| error.kind() == ErrorKind::AddrInUse)
+}
+
 fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
+    let socket = bound(address)?;
+    socket.listen(BACKLOG)?;
+    Ok(socket.into())
+}
+
+fn bound(address: SocketAddr) -> std::io::Result<socket2::Socket> {
     let socket = socket2::Socket::new(
         socket2::Domain::for_address(address),
         socket2::Type::STREAM,
@@ -43,8 +54,7 @@ fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
     // Accepted connections inherit this.
     socket.set_send_buffer_size(SEND_BUFFER_BYTES)?;
     socket.bind(&address.into())?;
-    socket.listen(BACKLOG)?;
-    Ok(socket.into())
+    Ok(socket)
 }
 
 /// Describes who uses a port, for example `in use by redis-server (pid 12)`.

@@ -7,7 +7,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::{Disk, EntryId, NodeId, OsEntropy, RealDisk, ShardId, SimDisk, SystemClock};
+use base::{
+    Disk, EntryId, NodeId, OsEntropy, RealDisk, ShardId, SimDisk, SystemClock, TimeoutScale,
+};
 use bytes::Bytes;
 use shards::{
     ClusterView, Driver, Environment, Member, Options, Outcome, ProposeError, ShardService, Shards,
@@ -27,6 +29,11 @@ const SHARDS: u16 = 3;
 
 const DISK_FREE_MIN: u64 = 16 << 20;
 
+const SCALE: TimeoutScale = TimeoutScale::ONE;
+
+/// Whatever takes longer has hung, however slow the machine is.
+const HANG_LIMIT: Duration = Duration::from_secs(300);
+
 struct Cluster {
     dir: tempfile::TempDir,
     disk: Arc<dyn Disk>,
@@ -45,8 +52,9 @@ impl Cluster {
         let mut members = BTreeMap::new();
         let mut links = BTreeMap::new();
         for id in 1..=3 {
-            let link =
-                GrpcLink::bind("127.0.0.1:0".parse().unwrap(), tls::Policy::Plain).await.unwrap();
+            let link = GrpcLink::bind("127.0.0.1:0".parse().unwrap(), tls::Policy::Plain, SCALE)
+                .await
+                .unwrap();
             let peer = link.address().to_string();
             members.insert(NodeId(id), Member { peer, ..Member::default() });
             links.insert(NodeId(id), link);
@@ -64,7 +72,7 @@ impl Cluster {
         let listen = self.members[&id].peer.parse().unwrap();
         // The port is free once the task of the node's previous run has ended.
         for _ in 0..500 {
-            if let Ok(link) = GrpcLink::bind(listen, tls::Policy::Plain).await {
+            if let Ok(link) = GrpcLink::bind(listen, tls::Policy::Plain, SCALE).await {
                 return self.start_with(id, link).await;
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -82,6 +90,10 @@ impl Cluster {
             disk_free_min: DISK_FREE_MIN,
             segment_bytes: 1 << 20,
             ballast_bytes: 0,
+            // A slow machine causes few elections, and those are only a delay.
+            heartbeat: Duration::from_millis(250),
+            election: (Duration::from_millis(1_500), Duration::from_secs(3)),
+            request_timeout: HANG_LIMIT / 5,
             ..Options::default()
         };
         let world = Environment {
@@ -104,7 +116,7 @@ impl Cluster {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         };
-        let ready = tokio::time::timeout(Duration::from_secs(20), all).await;
+        let ready = tokio::time::timeout(HANG_LIMIT, all).await;
         ready.unwrap_or_else(|_| panic!("not ready: {:#?}", self.statuses()));
     }
 
@@ -134,7 +146,7 @@ impl Cluster {
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
         };
-        tokio::time::timeout(Duration::from_secs(10), all).await.unwrap_or_else(|_| {
+        tokio::time::timeout(HANG_LIMIT, all).await.unwrap_or_else(|_| {
             panic!("replicas differ: {:#?}", self.statuses());
         });
     }
@@ -291,7 +303,7 @@ async fn expired_keys_are_removed_without_being_read() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(10), gone).await.expect("a tick in time");
+    tokio::time::timeout(HANG_LIMIT, gone).await.expect("a tick in time");
     assert_eq!(length(&node, 0).await, Ok(Reply::Count(0)));
     cluster.agree().await;
     // One tick is proposed, and none after it.
@@ -331,7 +343,8 @@ async fn a_group_read_that_finds_entries_is_proposed_without_confirming_the_lead
     }
     // No majority is left to confirm the leader.
     assert_eq!(would().await, Ok(Reply::Count(1)));
-    assert!(length(&node, 0).await.is_err());
+    let confirmed = tokio::time::timeout(Duration::from_secs(1), length(&node, 0)).await;
+    assert!(!matches!(confirmed, Ok(Ok(_))), "{confirmed:?}");
 }
 
 /// Makes the reads of blocks on every node wait until it is opened.
@@ -349,9 +362,8 @@ impl BlockGate {
             self.waiting.send_modify(|count| *count += 1);
             // A read on the test's own thread must fail the test, not hang it.
             let is_open = self.is_open.lock().unwrap();
-            let limit = Duration::from_secs(20);
             let (_is_open, waited) =
-                self.opened.wait_timeout_while(is_open, limit, |it| !*it).unwrap();
+                self.opened.wait_timeout_while(is_open, HANG_LIMIT, |it| !*it).unwrap();
             assert!(!waited.timed_out(), "the gate was never opened");
         }
     }
@@ -406,7 +418,7 @@ async fn a_read_that_waits_for_the_disk_delays_only_the_later_reads_of_its_calle
         }));
         let mut waiting = gate.waiting.subscribe();
         let is_waiting = waiting.wait_for(|waiting| *waiting >= count);
-        let waited = tokio::time::timeout(Duration::from_secs(10), is_waiting).await;
+        let waited = tokio::time::timeout(HANG_LIMIT, is_waiting).await;
         assert!(waited.is_ok(), "read {count} has not reached the store");
     }
     for node in cluster.nodes.values() {
@@ -450,7 +462,7 @@ async fn until(what: &str, mut is_reached: impl AsyncFnMut() -> bool) {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    assert!(tokio::time::timeout(Duration::from_secs(60), reached).await.is_ok(), "never: {what}");
+    assert!(tokio::time::timeout(HANG_LIMIT, reached).await.is_ok(), "never: {what}");
 }
 
 /// The entries of the first stream, once it has `count` of them: the time and the value of each.

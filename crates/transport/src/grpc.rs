@@ -10,7 +10,7 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use base::NodeId;
+use base::{NodeId, TimeoutScale};
 use futures::future::BoxFuture;
 use futures::{Stream, StreamExt};
 use parking_lot::Mutex;
@@ -56,6 +56,7 @@ struct Shared {
     answerer: enrolment::AnswererSlot,
     names: Names,
     tls: Policy,
+    scale: TimeoutScale,
     connections: Mutex<BTreeMap<NodeId, Arc<Connection>>>,
     /// Accepted connections whose lanes are not all open yet.
     opening: Mutex<BTreeMap<(NodeId, u64), Arc<Connection>>>,
@@ -104,7 +105,7 @@ impl GrpcLink {
     ///
     /// # Errors
     /// The port is in use, or the address is not one of this machine.
-    pub async fn bind(listen: SocketAddr, tls: Policy) -> io::Result<Self> {
+    pub async fn bind(listen: SocketAddr, tls: Policy, scale: TimeoutScale) -> io::Result<Self> {
         let listener = TcpListener::bind(listen).await?;
         let address = listener.local_addr()?;
         let shared = Shared {
@@ -112,6 +113,7 @@ impl GrpcLink {
             answerer: Arc::default(),
             names: Names::new(names::system()),
             tls,
+            scale,
             connections: Mutex::default(),
             opening: Mutex::default(),
             dialling: Mutex::default(),
@@ -142,13 +144,14 @@ impl GrpcLink {
     /// # Errors
     /// There is no valid answer in time.
     pub async fn ask(&self, address: &str, question: Question) -> Result<Answer, DialError> {
-        enrolment::ask(&self.shared.names, &self.shared.tls, address, question).await
+        let Shared { names, tls, scale, .. } = &*self.shared;
+        enrolment::ask(names, tls, *scale, address, question).await
     }
 
     /// Accepts connections, unless it does so already.
     fn listen(&self) {
         let Some(listener) = self.listener.lock().take() else { return };
-        let incoming = sockets::incoming(listener, self.shared.tls.clone());
+        let incoming = sockets::incoming(listener, self.shared.tls.clone(), self.shared.scale);
         let service = PeersServer::new(PeersService(self.shared.clone()))
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
@@ -157,7 +160,7 @@ impl GrpcLink {
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .http2_keepalive_interval(Some(PING_EVERY))
-            .http2_keepalive_timeout(Some(BUSY_PING_TIMEOUT))
+            .http2_keepalive_timeout(Some(self.shared.scale.apply(BUSY_PING_TIMEOUT)))
             .add_service(service)
             .add_service(enrolment::service(self.shared.answerer.clone()))
             .serve_with_incoming(incoming);
@@ -337,7 +340,7 @@ impl Shared {
     ) -> LaneEnd {
         loop {
             let received = match beats {
-                true => next_before_silence(frames).await,
+                true => next_before_silence(frames, self.scale).await,
                 false => Some(frames.message().await),
             };
             let frame = match received {
@@ -402,9 +405,11 @@ impl Shared {
 /// timeout: a node that was itself paused misses one beat, not all.
 async fn next_before_silence(
     frames: &mut Streaming<WireFrame>,
+    scale: TimeoutScale,
 ) -> Option<Result<Option<WireFrame>, Status>> {
     for _ in 0..BEATS_MISSED_MAX {
-        if let Ok(received) = tokio::time::timeout(BEAT_EVERY, frames.message()).await {
+        if let Ok(received) = tokio::time::timeout(scale.apply(BEAT_EVERY), frames.message()).await
+        {
             return Some(received);
         }
     }
@@ -424,7 +429,7 @@ impl Peers for PeersService {
     ) -> Result<Response<Self::TalkStream>, Status> {
         let certificate = request.extensions().get::<Option<PeerCertificate>>().cloned().flatten();
         let mut frames = request.into_inner();
-        let first = tokio::time::timeout(DIAL_TIMEOUT, frames.message()).await;
+        let first = tokio::time::timeout(self.0.scale.apply(DIAL_TIMEOUT), frames.message()).await;
         let first = first.map_err(|_| Status::deadline_exceeded("no greeting"))??;
         let hello = first.and_then(frames::decode_hello);
         let hello = hello

@@ -150,8 +150,7 @@ impl Retries {
         Self {
             deadline: Instant::now() + client.0.timeout,
             nodes_count,
-            read_timeout: limits::TURN_MIN
-                .max(client.0.timeout / u32::try_from(nodes_count).unwrap_or(u32::MAX)),
+            read_timeout: limits::turn(client.0.timeout, nodes_count),
             attempts: 0,
             round_pause: limits::PAUSE_FIRST,
             last_refusal: None,

@@ -123,10 +123,12 @@ impl Builder {
     /// If there is no address, an address is not `host:port`, or the password contains control
     /// characters, which an HTTP header can't hold.
     pub fn build(self) -> Result<Client, Error> {
+        let timeout = self.timeout.unwrap_or(limits::TIMEOUT);
+        let turn = limits::turn(timeout, self.addresses.len());
         let known = self
             .addresses
             .iter()
-            .map(|address| Node::new(address, self.tls.as_ref()))
+            .map(|address| Node::new(address, self.tls.as_ref(), turn))
             .collect::<Result<Vec<_>, _>>()?;
         if known.is_empty() {
             return Err(Error::Address(String::new()));
@@ -139,7 +141,6 @@ impl Builder {
             (None, password) => password.map(|password| format!("Bearer {password}")),
         };
         let authorization = authorization.as_deref().map(secret_header).transpose()?;
-        let timeout = self.timeout.unwrap_or(limits::TIMEOUT);
         let nodes = Mutex::new(Nodes { known, current: 0 });
         Ok(Client(Arc::new(Inner {
             nodes,
@@ -160,13 +161,13 @@ fn secret_header(text: &str) -> Result<MetadataValue<Ascii>, Error> {
 }
 
 impl Node {
-    fn new(address: &str, tls: Option<&tls::Settings>) -> Result<Self, Error> {
+    /// `turn` is the node's share of a call's timeout.
+    fn new(address: &str, tls: Option<&tls::Settings>, turn: Duration) -> Result<Self, Error> {
         let invalid = || Error::Address(address.to_owned());
         let port = address.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
         port.ok_or_else(invalid)?;
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(|_| invalid())?
-            .connect_timeout(limits::CONNECT_TIMEOUT)
             .tcp_nodelay(true)
             .http2_keep_alive_interval(limits::KEEPALIVE_INTERVAL)
             .keep_alive_timeout(limits::KEEPALIVE_TIMEOUT)
@@ -176,13 +177,18 @@ impl Node {
             // closes the connection after 1,024 of them by default.
             .http2_max_local_error_reset_streams(None::<usize>);
         let channel = match tls {
-            None => endpoint.connect_lazy(),
+            None => endpoint.connect_timeout(limits::CONNECT_TIMEOUT).connect_lazy(),
             Some(tls) => {
                 let host = endpoint.uri().host().unwrap_or_default().trim_matches(['[', ']']);
                 let connector = tls.connector(host)?;
                 // The endpoint itself says `http`, so that tonic adds no TLS of its own.
                 let origin = format!("https://{address}").parse().map_err(|_| invalid())?;
-                endpoint.origin(origin).connect_with_connector_lazy(connector)
+                // With a connector of our own, tonic's timeout includes the handshake.
+                let limit = limits::CONNECT_TIMEOUT + turn.min(limits::HANDSHAKE_TIMEOUT_MAX);
+                endpoint
+                    .origin(origin)
+                    .connect_timeout(limit)
+                    .connect_with_connector_lazy(connector)
             }
         };
         Ok(Self { address: address.to_owned(), channel })

@@ -6,8 +6,12 @@ use std::time::Duration;
 /// so that the node gives up first and reports whether the write may have happened.
 pub const TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The timeout of connecting to a node. Then the client tries the next node.
+/// The timeout of opening a TCP connection to a node. Then the client tries the next node.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The longest timeout of a TLS handshake: as long as a node waits for one. Up to this, a handshake
+/// gets the node's share of the call's timeout, because a busy node is slow at it.
+pub const HANDSHAKE_TIMEOUT_MAX: Duration = Duration::from_secs(10);
 
 /// The minimum timeout of a read at one node. The nodes share the call's timeout in equal parts,
 /// but a distant node needs at least this long.
@@ -76,3 +80,9 @@ pub const REASON_BYTES: usize = 1024;
 /// How long a worker waits for its handlers at shutdown by default: within the 30 s that Kubernetes
 /// gives a pod.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(25);
+
+/// One node's share of a call's timeout.
+pub(crate) fn turn(timeout: Duration, nodes_count: usize) -> Duration {
+    let share = timeout.checked_div(u32::try_from(nodes_count).unwrap_or(u32::MAX));
+    TURN_MIN.max(share.unwrap_or(timeout))
+}

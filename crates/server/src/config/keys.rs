@@ -163,7 +163,8 @@ pub(super) static RAFT: SectionSpec = SectionSpec {
             Computed("4 and 8 times `heartbeat_ms`"),
             "Shortest and longest election timeout. The shortest must be at least twice \
              `heartbeat_ms`; the longest must exceed twice the round trip plus 1.2 times \
-             `heartbeat_ms`.",
+             `heartbeat_ms`. Above 800, the longest also lengthens the limits for stalls and for \
+             connections between nodes in proportion.",
         ),
     ],
 };

@@ -4,10 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use base::NodeId;
+use base::{NodeId, TimeoutScale};
 use topology::{Addresses, Zone};
 
 use crate::api::problem::ProblemBoard;
+
+/// The shortest and the longest election timeout by default.
+const ELECTION: (Duration, Duration) = (Duration::from_millis(400), Duration::from_millis(800));
+
+/// The scale of a node's timeouts for stalls and connections. An operator who raises the longest
+/// election timeout expects longer pauses, and no other timeout may take those for a fault.
+pub fn timeout_scale(election_max: Duration) -> TimeoutScale {
+    TimeoutScale::of_setting(election_max, ELECTION.1)
+}
 
 /// A node in the `[[node]]` list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -107,7 +116,7 @@ impl Default for Options {
             cluster_checksum: 0,
             related_checksums: BTreeSet::new(),
             heartbeat: Duration::from_millis(100),
-            election: (Duration::from_millis(400), Duration::from_millis(800)),
+            election: ELECTION,
             request_timeout: Duration::from_secs(10),
             memory_bytes: 1 << 30,
             evictable_bytes: 64 << 20,

@@ -9,7 +9,8 @@ use topology::Users;
 
 /// How long a node serves clients after the meta group's leader has confirmed its users. It covers
 /// a failover of that group, and is as long as a change waits for a node that has just been lost.
-/// All nodes must agree on it.
+/// All nodes must agree on it, so it follows no setting: `[raft]` may differ between nodes, and one
+/// with a longer lease would serve clients by users whose change was already answered.
 pub(crate) const LEASE: Duration = Duration::from_secs(4);
 
 /// The users as this node knows them.

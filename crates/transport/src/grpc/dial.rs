@@ -116,7 +116,7 @@ pub(super) async fn connect(
         let id = shared.next_id.fetch_add(1, Ordering::Relaxed);
         let connection = Arc::new(Connection::new(peer, id));
         let opening = open_lanes(shared, &connection, address, at, tls, purpose);
-        let opened = tokio::time::timeout(DIAL_TIMEOUT, opening).await;
+        let opened = tokio::time::timeout(shared.scale.apply(DIAL_TIMEOUT), opening).await;
         if let Err(error) = opened.unwrap_or(Err(DialError::TimedOut)) {
             shared.close(&connection);
             return Err(error);
@@ -129,7 +129,7 @@ pub(super) async fn connect(
         return first;
     }
     // The peer may have started just now. It must be there before a failure counts against TLS.
-    sockets::open(at).await?;
+    sockets::open(at, shared.scale).await?;
     let with_tls = match encrypted().await {
         Ok(connection) => return Ok(connection),
         Err(error) => Box::new(error),
@@ -152,8 +152,10 @@ async fn open_lanes(
     purpose: Purpose,
 ) -> Result<(), DialError> {
     let peer = connection.peer;
-    let connector =
-        tower::service_fn(move |_| sockets::dial(peer, at, tls.clone()).map_ok(TokioIo::new));
+    let scale = shared.scale;
+    let connector = tower::service_fn(move |_| {
+        sockets::dial(peer, at, tls.clone(), scale).map_ok(TokioIo::new)
+    });
     let uri = |address: &str| format!("http://{address}").parse::<Uri>();
     let endpoint = Endpoint::from(uri(&at.to_string())?)
         .origin(uri(address)?)
@@ -163,7 +165,7 @@ async fn open_lanes(
         .http2_keep_alive_interval(PING_EVERY)
         .keep_alive_while_idle(true);
     let connect = async |ping_timeout| {
-        let endpoint = endpoint.clone().keep_alive_timeout(ping_timeout);
+        let endpoint = endpoint.clone().keep_alive_timeout(scale.apply(ping_timeout));
         let channel = endpoint.connect_with_connector(connector.clone()).await?;
         let client = PeersClient::new(channel)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)

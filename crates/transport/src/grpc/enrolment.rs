@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use base::NodeId;
+use base::{NodeId, TimeoutScale};
 use futures::TryFutureExt;
 use hyper_util::rt::TokioIo;
 use rpc::peer::enrolment_client::EnrolmentClient;
@@ -36,6 +36,7 @@ pub(super) type AnswererSlot = Arc<OnceLock<Arc<dyn Answerer>>>;
 pub(super) async fn ask(
     names: &Names,
     tls: &Policy,
+    scale: TimeoutScale,
     address: &str,
     question: Question,
 ) -> Result<Answer, DialError> {
@@ -46,20 +47,26 @@ pub(super) async fn ask(
     let asking = async {
         let mut last_error = DialError::TimedOut;
         for at in names.find(address).await? {
-            match ask_at(tls, at, question.clone()).await {
+            match ask_at(tls, scale, at, question.clone()).await {
                 Ok(answer) => return Ok(answer),
                 Err(error) => last_error = error,
             }
         }
         Err(last_error)
     };
-    timeout(limit, asking).await.unwrap_or(Err(DialError::TimedOut))
+    timeout(scale.apply(limit), asking).await.unwrap_or(Err(DialError::TimedOut))
 }
 
-async fn ask_at(tls: &Policy, at: SocketAddr, question: Question) -> Result<Answer, DialError> {
+async fn ask_at(
+    tls: &Policy,
+    scale: TimeoutScale,
+    at: SocketAddr,
+    question: Question,
+) -> Result<Answer, DialError> {
     let tls = tls.credentials().and_then(Credentials::connector);
-    let connector =
-        tower::service_fn(move |_| sockets::dial(EVERY_NODE, at, tls.clone()).map_ok(TokioIo::new));
+    let connector = tower::service_fn(move |_| {
+        sockets::dial(EVERY_NODE, at, tls.clone(), scale).map_ok(TokioIo::new)
+    });
     let endpoint = Endpoint::from(format!("http://{at}").parse::<Uri>()?);
     let channel = endpoint.connect_with_connector(connector).await?;
     let mut client = EnrolmentClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);

@@ -1,4 +1,6 @@
-//! The sizes and timeouts that both sides of a connection use, each with its reason.
+//! The sizes and timeouts that both sides of a connection use, each with its reason. The timeouts
+//! are defaults, which the link's `TimeoutScale` lengthens. The intervals are fixed, because peers with
+//! another scale count on them.
 
 use std::time::Duration;
 

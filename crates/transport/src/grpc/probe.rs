@@ -1,12 +1,13 @@
 //! Tries an address once, to learn whether a node is reached there. A probe opens only one lane, so
 //! the other node never takes it for a connection. Nodes of every version answer it.
+//! Its timeouts are not scaled: the node that has asked for a probe waits for a fixed time.
 
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::NodeId;
+use base::{NodeId, TimeoutScale};
 use futures::stream::{FuturesUnordered, StreamExt};
 use tokio::time::timeout;
 
@@ -48,7 +49,7 @@ async fn try_one(
     at: SocketAddr,
     peer: Option<NodeId>,
 ) -> Result<(), ProbeError> {
-    let socket = sockets::open(at).await.map_err(ProbeError::Silent)?;
+    let socket = sockets::open(at, TimeoutScale::ONE).await.map_err(ProbeError::Silent)?;
     drop(socket);
     let Some(peer) = peer else { return Ok(()) };
     let greeted = timeout(DIAL_TIMEOUT, connect(shared, peer, address, at, Purpose::Probe)).await;

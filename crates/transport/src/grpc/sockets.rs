@@ -8,7 +8,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use base::NodeId;
+use base::{NodeId, TimeoutScale};
 use futures::{Stream, StreamExt};
 use socket2::SockRef;
 use tls::{Connector, PeerCertificate, Policy, Protocol};
@@ -33,9 +33,9 @@ const HANDSHAKES_MAX: usize = 256;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Opens a TCP connection.
-pub(super) async fn open(at: SocketAddr) -> io::Result<TcpStream> {
-    let socket = timeout(CONNECT_TIMEOUT, TcpStream::connect(at)).await??;
-    prepare(&socket)?;
+pub(super) async fn open(at: SocketAddr, scale: TimeoutScale) -> io::Result<TcpStream> {
+    let socket = timeout(scale.apply(CONNECT_TIMEOUT), TcpStream::connect(at)).await??;
+    prepare(&socket, scale)?;
     Ok(socket)
 }
 
@@ -44,8 +44,9 @@ pub(super) async fn dial(
     peer: NodeId,
     at: SocketAddr,
     tls: Option<Connector>,
+    scale: TimeoutScale,
 ) -> io::Result<tls::Stream> {
-    let socket = open(at).await?;
+    let socket = open(at, scale).await?;
     match tls {
         Some(tls) => tls.connect(&tls::peer_name(peer), socket).await,
         None => Ok(tls::Stream::plain(socket)),
@@ -56,6 +57,7 @@ pub(super) async fn dial(
 pub(super) fn incoming(
     listener: TcpListener,
     policy: Policy,
+    scale: TimeoutScale,
 ) -> impl Stream<Item = io::Result<Accepted>> {
     let sockets = TcpIncoming::from(listener).filter_map(|accepted| async {
         if accepted.is_err() {
@@ -64,7 +66,7 @@ pub(super) fn incoming(
         }
         accepted.ok()
     });
-    let handshakes = sockets.map(move |socket| accept(socket, policy.clone()));
+    let handshakes = sockets.map(move |socket| accept(socket, policy.clone(), scale));
     run_newest(handshakes).filter_map(|accepted| async {
         match accepted {
             Ok(connection) => Some(Ok(connection)),
@@ -95,14 +97,15 @@ fn run_newest<F: Future>(handshakes: impl Stream<Item = F>) -> impl Stream<Item 
         .filter_map(|ended| std::future::ready(ended.ok()))
 }
 
-async fn accept(socket: TcpStream, policy: Policy) -> io::Result<Accepted> {
-    prepare(&socket)?;
-    timeout(HANDSHAKE_TIMEOUT, policy.accept(socket, Protocol::Grpc)).await?.map(Accepted)
+async fn accept(socket: TcpStream, policy: Policy, scale: TimeoutScale) -> io::Result<Accepted> {
+    prepare(&socket, scale)?;
+    let handshake = policy.accept(socket, Protocol::Grpc);
+    timeout(scale.apply(HANDSHAKE_TIMEOUT), handshake).await?.map(Accepted)
 }
 
-fn prepare(socket: &TcpStream) -> io::Result<()> {
+fn prepare(socket: &TcpStream, scale: TimeoutScale) -> io::Result<()> {
     socket.set_nodelay(true)?;
-    SockRef::from(socket).set_tcp_user_timeout(Some(UNACKNOWLEDGED_MAX))
+    SockRef::from(socket).set_tcp_user_timeout(Some(scale.apply(UNACKNOWLEDGED_MAX)))
 }
 
 /// An accepted connection. tonic attaches its certificate to each call.

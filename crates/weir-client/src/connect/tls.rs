@@ -18,7 +18,7 @@ use tonic::codegen::{Service, StdError};
 use tonic::transport::Uri;
 
 use super::provider;
-use crate::{Detail, Error};
+use crate::{Detail, Error, limits};
 
 /// HTTP/2's name in the handshake.
 const HTTP_2: &[u8] = b"h2";
@@ -67,6 +67,7 @@ impl Settings {
         let name = ServerName::try_from(host.to_owned()).map_err(|why| invalid(why.into()))?;
         let mut tcp = HttpConnector::new();
         tcp.set_nodelay(true);
+        tcp.set_connect_timeout(Some(limits::CONNECT_TIMEOUT));
         Ok(Connector { tcp, tls, name })
     }
 

@@ -1,6 +1,7 @@
 //! The arguments with which a command reaches a cluster, authenticates and encrypts.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::Args;
 
@@ -45,8 +46,15 @@ pub(crate) struct Cluster {
     #[command(flatten)]
     pub(crate) login: Login,
     /// The timeout in seconds, retries included.
-    #[arg(long, value_name = "SECONDS", default_value_t = 15)]
+    #[arg(long, value_name = "SECONDS", env = "WEIR_TIMEOUT", default_value_t = 15)]
     pub(crate) timeout: u64,
+}
+
+impl Cluster {
+    /// The timeout of a call.
+    pub(crate) fn limit(&self) -> Duration {
+        Duration::from_secs(self.timeout.max(1))
+    }
 }
 
 /// The arguments of commands that connect to a cluster and print a table or lines of JSON.

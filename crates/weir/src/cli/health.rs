@@ -17,6 +17,9 @@ pub(crate) struct Health {
     /// Repeat the check until it passes, at most for this long, such as 90s or 10m.
     #[arg(long, value_name = "DURATION", value_parser = values::duration)]
     pub(crate) wait: Option<Duration>,
+    /// How long the node may take for one reply, in seconds.
+    #[arg(long, value_name = "SECONDS", env = "WEIR_TIMEOUT", default_value_t = 2)]
+    pub(crate) timeout: u64,
     #[command(flatten)]
     pub(crate) tls: Tls,
 }

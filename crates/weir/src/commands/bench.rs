@@ -23,7 +23,9 @@ pub(crate) fn run(args: &Bench) -> Result<(), CommandError> {
     };
     block_on(async {
         for address in &load.addresses {
-            if let Some(text) = ports::obstacle(address, wanted, load.tls.as_ref()).await {
+            let obstacle =
+                ports::obstacle(address, wanted, load.tls.as_ref(), weir_client::limits::TIMEOUT);
+            if let Some(text) = obstacle.await {
                 return Err(CommandError::request(text));
             }
         }

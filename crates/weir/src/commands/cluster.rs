@@ -14,7 +14,7 @@ use crate::local::ports::{self, Port};
 use crate::out;
 
 /// If no node has answered after this time, the addresses are checked for wrong ports.
-const PORT_CHECK_DELAY: Duration = Duration::from_millis(250);
+pub(super) const PORT_CHECK_DELAY: Duration = Duration::from_millis(250);
 
 /// If a call takes longer, the command reports what it is waiting for.
 pub(super) const DELAY_REPORTED: Duration = Duration::from_secs(2);
@@ -29,7 +29,8 @@ pub(super) async fn connect(args: &Cluster) -> Result<Client, CommandError> {
         Ok(answered) => answered,
         Err(_) => {
             let nodes = args.nodes.join(", ");
-            let delay = format!("waiting up to {} s for a reply from {nodes}", args.timeout.max(1));
+            let delay =
+                format!("waiting up to {} s for a reply from {nodes}", args.limit().as_secs());
             // The call continues during the check, so that a slow check cannot make it time out.
             tokio::select! {
                 biased;
@@ -92,7 +93,8 @@ pub(super) fn has_host_and_port(address: &str) -> bool {
 /// Fails if at least this many of the addresses have the wrong protocol or the wrong TLS.
 async fn check_ports(args: &Cluster, at_least: usize) -> Result<(), CommandError> {
     let tls = args.login.tls.connector()?;
-    let checks = args.nodes.iter().map(|node| ports::obstacle(node, Port::Grpc, tls.as_ref()));
+    let checks =
+        args.nodes.iter().map(|node| ports::obstacle(node, Port::Grpc, tls.as_ref(), args.limit()));
     let found: Vec<String> = join_all(checks).await.into_iter().flatten().collect();
     if found.len() < at_least { Ok(()) } else { Err(CommandError::request(found.join("; "))) }
 }
@@ -185,7 +187,7 @@ pub(super) fn client(
     args: &Cluster,
     nodes: impl Iterator<Item = String>,
 ) -> Result<Client, CommandError> {
-    client_within(Duration::from_secs(args.timeout.max(1)), args, nodes)
+    client_within(args.limit(), args, nodes)
 }
 
 /// As [`client`], with another timeout than that of the arguments.

@@ -13,7 +13,6 @@ use crate::local::ports::{self, Port};
 use crate::out;
 use crate::runtime::block_on;
 
-const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 const REPEAT_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Why a check has not passed.
@@ -57,9 +56,10 @@ async fn check(args: &Health, tls: Option<&Connector>) -> Result<(), Failure> {
         Check::Node => ("/readyz/node", "ready", "not ready"),
         Check::Stop => ("/readyz/stop", "safe to stop", "not safe to stop"),
     };
-    let response = timeout(REPLY_TIMEOUT, http::get(address, path, tls)).await;
+    let limit = Duration::from_secs(args.timeout.max(1));
+    let response = timeout(limit, http::get(address, path, tls)).await;
     if !matches!(&response, Ok(Ok(response)) if response.status != 400)
-        && let Some(text) = ports::obstacle(address, Port::Http, tls).await
+        && let Some(text) = ports::obstacle(address, Port::Http, tls, limit).await
     {
         return Err(Failure::Final(CommandError::request(text)));
     }
@@ -74,7 +74,9 @@ async fn check(args: &Health, tls: Option<&Connector>) -> Result<(), Failure> {
             (_, text) => CommandError::request(format!("{address}: {failed}: {text}")),
         },
         Ok(Err(error)) => CommandError::machine(format!("{address}: {error}")),
-        Err(_) => CommandError::machine(format!("{address}: no reply within 2 s")),
+        Err(_) => {
+            CommandError::machine(format!("{address}: no reply within {} s", limit.as_secs()))
+        }
     };
     Err(Failure::NotYet(error))
 }

@@ -109,7 +109,8 @@ async fn obstacle(error: &ImportError, target: &Endpoint) -> Option<String> {
     else {
         return None;
     };
-    ports::obstacle(&target.address, Port::Redis, target.tls.as_ref()).await
+    ports::obstacle(&target.address, Port::Redis, target.tls.as_ref(), weir_client::limits::TIMEOUT)
+        .await
 }
 
 /// Gives an error its exit code, and adds what to do next.

@@ -6,16 +6,18 @@ use serde_json::{Value, json};
 use weir_client::{NodeStatus, ShardSlots};
 
 use super::listing::{Row, or_dash, print_rows};
+use super::status;
 use super::status::survey::Survey;
-use super::{cluster, status};
+use super::status::surveyor::Surveyor;
 use crate::cli::shards::Command;
 use crate::command_error::CommandError;
 
 pub(super) fn run(command: &Command) -> Result<(), CommandError> {
     match command {
         Command::Split(args) => split::run(args),
-        Command::List(args) => cluster::with_client(&args.cluster, async |client| {
-            let Survey { first, others, .. } = Survey::of(client).await?;
+        Command::List(args) => crate::runtime::block_on(async {
+            let surveyor = Surveyor::connect(&args.cluster).await?;
+            let Survey { first, others, .. } = surveyor.survey().await?;
             print_rows(&rows(&first, &others), args.json);
             first.split.iter().map(status::split_note).for_each(crate::out::note);
             Ok(())

@@ -2,6 +2,7 @@
 
 mod problems;
 pub(super) mod survey;
+pub(super) mod surveyor;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +15,7 @@ use weir_client::{Node, Shard, ShardCopy, Split};
 
 use self::problems::ProblemView;
 use self::survey::{Silence, Survey, copy_note, shard_id, state_of};
-use super::cluster;
+use self::surveyor::Surveyor;
 use crate::cli;
 use crate::command_error::CommandError;
 use crate::out;
@@ -25,15 +26,9 @@ const FORMAT_FIRST: u32 = 1;
 
 pub(crate) fn run(args: &cli::Status) -> Result<(), CommandError> {
     let view = block_on(async {
-        let client = cluster::connect(&args.cluster).await?;
-        let survey = Survey::of(&client).await;
-        let mut survey = survey.map_err(|error| cluster::failed(&args.cluster, &error))?;
-        let brief = cluster::client_within(
-            survey::BRIEF_TIMEOUT,
-            &args.cluster,
-            args.cluster.nodes.iter().cloned(),
-        )?;
-        survey.deepen(&client, &brief, args.cluster.login.tls.connector()?.as_ref()).await;
+        let surveyor = Surveyor::connect(&args.cluster).await?;
+        let mut survey = surveyor.survey().await?;
+        surveyor.diagnose(&mut survey).await;
         Ok(View::new(&survey))
     })?;
     if args.json {

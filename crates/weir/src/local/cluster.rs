@@ -16,11 +16,8 @@ use crate::command_error::CommandError;
 const READY_INTERVAL: Duration = Duration::from_millis(50);
 /// How often a node that is not ready is reported.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
-/// How long a node may take to say whether it is ready.
-const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a node may take to stop after SIGTERM before it is killed: its request timeout and a
-/// sync, with a margin.
-const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a node may take beyond its request timeout to stop after SIGTERM. Then it is killed.
+const STOP_MARGIN: Duration = Duration::from_secs(20);
 
 /// The search for free ports tries base ports this far apart, and gives up after this many steps.
 const BASE_STEP: u16 = 1000;
@@ -106,8 +103,9 @@ impl Cluster {
         for node in &self.nodes {
             node.terminate();
         }
-        let deadline = Instant::now() + STOP_TIMEOUT;
+        let began = Instant::now();
         for node in &mut self.nodes {
+            let deadline = began + node.config.node.limits.request_timeout + STOP_MARGIN;
             if tokio::time::timeout_at(deadline, node.ended()).await.is_err() {
                 node.kill();
                 node.ended().await;
@@ -119,7 +117,7 @@ impl Cluster {
 /// Why a node is not ready; `None` if it is.
 pub(crate) async fn not_ready(config: &Config) -> Option<String> {
     let address = config.node.listen.http.to_string();
-    match timeout(REPLY_TIMEOUT, http::get(&address, "/readyz", None)).await {
+    match timeout(config.node.limits.request_timeout, http::get(&address, "/readyz", None)).await {
         Ok(Ok(response)) if response.status == 200 => None,
         Ok(Ok(response)) => Some(response.body.trim().to_owned()),
         Ok(Err(_)) => {

@@ -13,8 +13,10 @@ use tokio::time::timeout;
 
 use super::{http, running};
 
-/// How long a port may take to answer. The protocol of a slower one stays unknown.
-const REPLY_TIMEOUT: Duration = Duration::from_millis(300);
+/// A port may take a command's timeout divided by this to answer a probe, and at least
+/// [`REPLY_TIMEOUT_MIN`]. The protocol of a slower one stays unknown.
+const TIMEOUT_PART: u32 = 16;
+const REPLY_TIMEOUT_MIN: Duration = Duration::from_millis(300);
 
 /// The first bytes of a gRPC connection: HTTP/2's preface and an empty SETTINGS frame.
 const GRPC_OPENING: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
@@ -50,13 +52,16 @@ impl fmt::Display for Port {
 }
 
 /// Says why a server at `address` cannot be used: its protocol or its TLS is not the expected one.
+/// `command_timeout` is the time that the command would wait for that server.
 pub(crate) async fn obstacle(
     address: &str,
     wanted: Port,
     tls: Option<&Connector>,
+    command_timeout: Duration,
 ) -> Option<String> {
-    match wrong_port(address, wanted).await {
-        None => timeout(REPLY_TIMEOUT, wrong_tls(address, tls)).await.ok()?,
+    let limit = REPLY_TIMEOUT_MIN.max(command_timeout / TIMEOUT_PART);
+    match wrong_port(address, wanted, limit).await {
+        None => timeout(limit, wrong_tls(address, tls)).await.ok()?,
         found => found,
     }
 }
@@ -89,7 +94,7 @@ async fn wrong_tls(address: &str, tls: Option<&Connector>) -> Option<String> {
 
 /// Returns an error text such as `127.0.0.1:6379 is the Redis port; gRPC is 6381` if `address` is
 /// known to be a port for another protocol.
-async fn wrong_port(address: &str, wanted: Port) -> Option<String> {
+async fn wrong_port(address: &str, wanted: Port, limit: Duration) -> Option<String> {
     if let Some(listen) = running::listening_at(address) {
         let port = address.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok())?;
         let listeners = ports_of(&listen);
@@ -98,7 +103,7 @@ async fn wrong_port(address: &str, wanted: Port) -> Option<String> {
         return (!actual.serves(wanted))
             .then(|| format!("{address} is the {actual} port; {wanted} is {right}"));
     }
-    let actual = probe(address).await.filter(|actual| !actual.serves(wanted))?;
+    let actual = probe(address, limit).await.filter(|actual| !actual.serves(wanted))?;
     Some(format!(
         "{address} is a port for {actual}, not for {wanted}: see [listen] in the node's configuration"
     ))
@@ -116,19 +121,19 @@ fn ports_of(listen: &Listen) -> [(Port, SocketAddr); 5] {
 
 /// Detects the protocol of a port by its reply to a gRPC client. The port for peers also looks like
 /// gRPC.
-async fn probe(address: &str) -> Option<Port> {
+async fn probe(address: &str, limit: Duration) -> Option<Port> {
     let opening = async {
         let mut stream = TcpStream::connect(address).await?;
         stream.write_all(GRPC_OPENING).await?;
         let mut first = [0; 4];
         stream.read_exact(&mut first).await.map(|_| first)
     };
-    match timeout(REPLY_TIMEOUT, opening).await.ok()?.ok()? {
+    match timeout(limit, opening).await.ok()?.ok()? {
         [b'-' | b'+', ..] => Some(Port::Redis),
         [b'H', b'T', b'T', b'P'] => Some(Port::Http),
         // A SETTINGS frame. A node's HTTP port speaks HTTP/2, too, but only that port has
         // `/healthz`. A proxy in front of gRPC may answer HTTP/1.1 requests, but not this one.
-        [0, _, _, 4] => match timeout(REPLY_TIMEOUT, http::get(address, "/healthz", None)).await {
+        [0, _, _, 4] => match timeout(limit, http::get(address, "/healthz", None)).await {
             Ok(Ok(response)) if response.status == 200 => Some(Port::Http),
             _ => Some(Port::Grpc),
         },
@@ -155,7 +160,7 @@ mod tests {
         };
         tokio::select! {
             () = serve => None,
-            text = wrong_port(&address, Port::Grpc) => {
+            text = wrong_port(&address, Port::Grpc, Duration::MAX) => {
                 text.map(|text| text.replace(&address, "here"))
             }
         }

@@ -1,12 +1,14 @@
 //! Notices groups that this node leads and that make no progress, and transfers their leaderships.
+//! The limits here are the defaults, which grow with the election timeout.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use base::ShardId;
+use base::{ShardId, TimeoutScale};
 use tokio::time::Instant;
 
 use crate::api::limits::time_on_slowest_line;
+use crate::api::options::timeout_scale;
 use crate::api::status::ShardStatus;
 use crate::group::shard::Group;
 use crate::node::common::CommonParts;
@@ -31,6 +33,7 @@ const STORE_STALL: Duration = Duration::from_secs(15);
 /// doesn't accept.
 pub(crate) struct Stalls {
     successors: Successors,
+    scale: TimeoutScale,
     commits: Progress,
     syncs: Progress,
     checkpoints: Progress,
@@ -40,6 +43,7 @@ impl Stalls {
     pub(crate) fn new(parts: &CommonParts) -> Self {
         Self {
             successors: Successors::new(parts),
+            scale: timeout_scale(parts.options.election.1),
             commits: Progress::default(),
             syncs: Progress::default(),
             checkpoints: Progress::default(),
@@ -64,18 +68,19 @@ impl Stalls {
         let ShardStatus { shard, committed_index, synced_index, checkpoint_index, .. } = status;
         let has_entries_after = |index| group.leads() && status.last_index > index;
 
-        let limit = STALL + transit_time(storage, group, &status);
+        let limit = self.scale.apply(STALL) + transit_time(storage, group, &status);
         let commits_stall = self.commits.is_stuck(
             shard,
             committed_index,
             has_entries_after(committed_index),
             limit,
         );
+        let limit = self.scale.apply(SYNC_STALL);
         let syncs_stall =
-            self.syncs.is_stuck(shard, synced_index, has_entries_after(synced_index), SYNC_STALL);
+            self.syncs.is_stuck(shard, synced_index, has_entries_after(synced_index), limit);
         let is_pressed = group.leads() && storage.is_pressed();
-        let store_stalls =
-            self.checkpoints.is_stuck(shard, checkpoint_index, is_pressed, STORE_STALL);
+        let limit = self.scale.apply(STORE_STALL);
+        let store_stalls = self.checkpoints.is_stuck(shard, checkpoint_index, is_pressed, limit);
 
         if commits_stall {
             Some("commits stall")

@@ -2,9 +2,11 @@
 
 use futures::future::join_all;
 use shards::problem::ProblemKind;
+use tokio::time::timeout;
 use weir_client::{Client, Diagnosis, Node, NodeStatus};
 
-use crate::commands::status::survey::{copy_note, diagnosis_of, state_of};
+use crate::commands::cluster::DELAY_REPORTED;
+use crate::commands::status::survey::{copy_note, state_of};
 
 /// A line about their copies and about what is stuck; `None` if there is nothing to say.
 pub(super) async fn describe(client: &Client, status: &NodeStatus) -> Option<String> {
@@ -17,6 +19,11 @@ pub(super) async fn describe(client: &Client, status: &NodeStatus) -> Option<Str
     let diagnoses = join_all(asked.map(|node| diagnosis_of(client, node))).await;
     let notes: Vec<String> = diagnoses.iter().flatten().flat_map(notes).collect();
     (!notes.is_empty()).then(|| notes.join("; "))
+}
+
+/// A slow node is left out of this line of progress: the next line asks it again.
+async fn diagnosis_of(client: &Client, node: &Node) -> Option<Diagnosis> {
+    timeout(DELAY_REPORTED, client.only(&node.grpc).ok()?.diagnose()).await.ok()?.ok()
 }
 
 fn notes(diagnosis: &Diagnosis) -> Vec<String> {

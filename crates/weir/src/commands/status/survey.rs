@@ -1,21 +1,10 @@
-//! Asks every node for its status and its problems, and finds out why a node does not answer.
+//! `Survey`: what every node says about its status and its problems. It sends no request.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use base::ShardId;
 use bytesize::ByteSize;
-use futures::future::join_all;
-use tokio::time::timeout;
-use weir_client::{Client, Diagnosis, Error, Node, NodeStatus, ShardCopy};
-
-use crate::local::ports::{self, Port};
-
-/// A node that does not answer within this time is shown as `no answer`.
-const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// A client shows why a node refuses it only when it stops retrying.
-pub(super) const BRIEF_TIMEOUT: Duration = Duration::from_millis(500);
+use weir_client::{Diagnosis, NodeStatus, ShardCopy};
 
 /// What the nodes have said, by node id.
 #[derive(Debug, Default)]
@@ -52,88 +41,9 @@ impl Survey {
         zones.find(|it| it.node_id == node).map(|it| it.zone.as_str())
     }
 
-    /// Gets the status of every node.
-    pub(crate) async fn of(client: &Client) -> Result<Self, Error> {
-        let first = client.status().await?;
-        let asked = first.nodes.iter().filter(|node| node.id != first.node_id);
-        let asked = asked.map(async |node| (node.id, status_of(client, node).await));
-        let mut survey = Self::default();
-        for (node, answer) in join_all(asked).await {
-            match answer {
-                Ok(status) => survey.others.push(status),
-                Err(silence) => drop(survey.silent.insert(node, silence)),
-            }
-        }
-        Ok(Self { first, ..survey })
-    }
-
-    /// Adds the problems that the answering nodes see, and the reasons why the others are silent.
-    /// `brief` is a client with the timeout [`BRIEF_TIMEOUT`].
-    pub(super) async fn deepen(
-        &mut self,
-        client: &Client,
-        brief: &Client,
-        tls: Option<&tls::Connector>,
-    ) {
-        let first = &self.first;
-        let answering = first.nodes.iter().filter(|node| !self.silent.contains_key(&node.id));
-        let diagnoses = answering.map(async |node| match node.id == first.node_id {
-            // The command may reach this node only at the address that it was given.
-            true => timeout(REPLY_TIMEOUT, client.diagnose()).await.ok()?.ok(),
-            false => diagnosis_of(client, node).await,
-        });
-        let is_unexplained =
-            |node: &&Node| matches!(self.silent.get(&node.id), Some(Silence::Other(_)));
-        let reasons = first.nodes.iter().filter(is_unexplained);
-        let reasons =
-            reasons.map(async |node| Some((node.id, explain(brief, &node.grpc, tls).await?)));
-        let (diagnoses, reasons) = tokio::join!(join_all(diagnoses), join_all(reasons));
-        self.diagnoses.extend(diagnoses.into_iter().flatten().map(|it| (it.node_id, it)));
-        self.silent.extend(reasons.into_iter().flatten());
-    }
-
     /// The status of each answering node.
     pub(super) fn answers(&self) -> BTreeMap<u64, &NodeStatus> {
         self.others.iter().chain([&self.first]).map(|status| (status.node_id, status)).collect()
-    }
-}
-
-async fn status_of(client: &Client, node: &Node) -> Result<NodeStatus, Silence> {
-    let client = client.only(&node.grpc).map_err(|error| Silence::Other(error.to_string()))?;
-    match timeout(REPLY_TIMEOUT, client.status()).await {
-        Ok(Ok(status)) if status.node_id == node.id => Ok(status),
-        Ok(Ok(status)) => Err(Silence::OtherNode(status.node_id)),
-        Ok(Err(Error::Unauthenticated(_))) => Err(Silence::Password),
-        Ok(Err(error)) => Err(Silence::Other(error.to_string())),
-        Err(_) => Err(Silence::Other(format!("no reply within {REPLY_TIMEOUT:?}"))),
-    }
-}
-
-/// One node's diagnosis, if it answers in time.
-pub(crate) async fn diagnosis_of(client: &Client, node: &Node) -> Option<Diagnosis> {
-    timeout(REPLY_TIMEOUT, client.only(&node.grpc).ok()?.diagnose()).await.ok()?.ok()
-}
-
-/// The error that the client has hidden behind its retries, if there is one.
-async fn explain(brief: &Client, address: &str, tls: Option<&tls::Connector>) -> Option<Silence> {
-    let connected = timeout(REPLY_TIMEOUT / 4, tokio::net::TcpStream::connect(address)).await;
-    match connected.ok()? {
-        Ok(_) => {
-            let (obstacle, waiting) =
-                tokio::join!(ports::obstacle(address, Port::Grpc, tls), waiting_at(brief, address));
-            waiting.or(obstacle.map(Silence::Handshake))
-        }
-        Err(error) => Some(Silence::Other(error.to_string())),
-    }
-}
-
-async fn waiting_at(brief: &Client, address: &str) -> Option<Silence> {
-    match brief.only(address).ok()?.status().await {
-        Err(Error::Unavailable(mut detail)) if detail.reason == server::grpc::NOT_ENROLLED => {
-            let cause = detail.metadata.remove("cause")?;
-            Some(Silence::Waiting { cause, next_step: detail.metadata.remove("next_step")? })
-        }
-        _ => None,
     }
 }
 

@@ -1,0 +1,163 @@
+//! `Surveyor`: asks every node for its status and its problems, and finds out why a node does not answer.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
+use weir_client::{Client, Error, Node, NodeStatus};
+
+use super::survey::{Silence, Survey};
+use crate::cli;
+use crate::command_error::CommandError;
+use crate::commands::cluster::{self, DELAY_REPORTED, PORT_CHECK_DELAY};
+use crate::local::ports::{self, Port};
+
+/// A node that its peers have lost, too, gets the command's timeout divided by this, and at least
+/// [`LOST_TIMEOUT_MIN`]. It will hardly answer, and the operator needs the status of the others.
+const LOST_TIMEOUT_PART: u32 = 8;
+const LOST_TIMEOUT_MIN: Duration = Duration::from_secs(2);
+
+/// A client shows why a node refuses it only when it stops retrying.
+const BRIEF_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The pause between two searches for the cause of a node's silence.
+const EXPLAIN_EVERY: Duration = Duration::from_secs(1);
+
+/// A connection to a cluster, from which all nodes are asked.
+pub(crate) struct Surveyor<'a> {
+    args: &'a cli::Cluster,
+    client: Client,
+    /// A client with the timeout [`BRIEF_TIMEOUT`].
+    brief: Client,
+    tls: Option<tls::Connector>,
+}
+
+impl<'a> Surveyor<'a> {
+    pub(crate) async fn connect(args: &'a cli::Cluster) -> Result<Self, CommandError> {
+        let client = cluster::connect(args).await?;
+        let brief = cluster::client_within(BRIEF_TIMEOUT, args, args.nodes.iter().cloned())?;
+        Ok(Self { args, client, brief, tls: args.login.tls.connector()? })
+    }
+
+    /// Gets the status of every node.
+    pub(crate) async fn survey(&self) -> Result<Survey, CommandError> {
+        let first = self.client.status().await;
+        let first = first.map_err(|error| cluster::failed(self.args, &error))?;
+        let asked = first.nodes.iter().filter(|node| node.id != first.node_id);
+        let asked = asked.map(async |node| (node.id, self.status_of(node).await));
+        let mut survey = Survey::default();
+        for (node, answer) in join_all(asked).await {
+            match answer {
+                Ok(status) => survey.others.push(status),
+                Err(silence) => drop(survey.silent.insert(node, silence)),
+            }
+        }
+        Ok(Survey { first, ..survey })
+    }
+
+    /// Adds the problems that the answering nodes see.
+    pub(super) async fn diagnose(&self, survey: &mut Survey) {
+        let first = &survey.first;
+        let answering = first.nodes.iter().filter(|node| !survey.silent.contains_key(&node.id));
+        let diagnoses = answering.map(async |node| match node.id == first.node_id {
+            // The command may reach this node only at the address that it was given.
+            true => self.client.diagnose().await.ok(),
+            false => self.ask(node, Client::diagnose).await.ok(),
+        });
+        let diagnoses = join_all(diagnoses).await;
+        survey.diagnoses.extend(diagnoses.into_iter().flatten().map(|it| (it.node_id, it)));
+    }
+
+    async fn status_of(&self, node: &Node) -> Result<NodeStatus, Silence> {
+        match self.ask(node, Client::status).await? {
+            status if status.node_id == node.id => Ok(status),
+            status => Err(Silence::OtherNode(status.node_id)),
+        }
+    }
+
+    /// Waits for a node's reply until its time is over, or until it is known why none will come.
+    async fn ask<T>(
+        &self,
+        node: &Node,
+        call: impl AsyncFnOnce(&Client) -> Result<T, Error>,
+    ) -> Result<T, Silence> {
+        let client = self.client.only(&node.grpc).map_err(silence_of)?;
+        let limit = reply_timeout(self.args.limit(), node.connected);
+        let reply = async {
+            tokio::select! {
+                biased;
+                reply = timeout(limit, call(&client)) => match reply {
+                    Ok(reply) => reply.map_err(silence_of),
+                    Err(_) => Err(Silence::Other(format!("no reply within {limit:?}"))),
+                },
+                silence = self.until_explained(&node.grpc) => Err(silence),
+            }
+        };
+        if limit <= DELAY_REPORTED {
+            return reply.await;
+        }
+        let delay = format!("waiting up to {} s for node {}", limit.as_secs(), node.id);
+        cluster::report_delay(reply, async { delay }).await
+    }
+
+    /// Never returns for a node that is only slow.
+    async fn until_explained(&self, address: &str) -> Silence {
+        sleep(PORT_CHECK_DELAY).await;
+        loop {
+            if let Some(silence) = self.explain(address).await {
+                return silence;
+            }
+            sleep(EXPLAIN_EVERY).await;
+        }
+    }
+
+    /// The error that the client hides behind its retries, if there is one.
+    async fn explain(&self, address: &str) -> Option<Silence> {
+        if let Err(error) = TcpStream::connect(address).await {
+            return Some(Silence::Other(error.to_string()));
+        }
+        let obstacle = ports::obstacle(address, Port::Grpc, self.tls.as_ref(), self.args.limit());
+        let (obstacle, waiting) = tokio::join!(obstacle, self.waiting_at(address));
+        waiting.or(obstacle.map(Silence::Handshake))
+    }
+
+    async fn waiting_at(&self, address: &str) -> Option<Silence> {
+        let error = self.brief.only(address).ok()?.status().await.err()?;
+        Some(silence_of(error)).filter(|it| matches!(it, Silence::Waiting { .. }))
+    }
+}
+
+/// How long one node may take for a reply.
+fn reply_timeout(command_timeout: Duration, is_connected: bool) -> Duration {
+    if is_connected {
+        return command_timeout;
+    }
+    LOST_TIMEOUT_MIN.max(command_timeout / LOST_TIMEOUT_PART).min(command_timeout)
+}
+
+fn silence_of(error: Error) -> Silence {
+    match error {
+        Error::Unauthenticated(_) => Silence::Password,
+        Error::Unavailable(mut detail) if detail.reason == server::grpc::NOT_ENROLLED => {
+            let cause = detail.metadata.remove("cause").unwrap_or_default();
+            let next_step = detail.metadata.remove("next_step").unwrap_or_default();
+            Silence::Waiting { cause, next_step }
+        }
+        error => Silence::Other(error.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_gets_the_whole_timeout_unless_its_peers_have_lost_it_too() {
+        let seconds = |timeout, is_connected| {
+            reply_timeout(Duration::from_secs(timeout), is_connected).as_secs()
+        };
+        assert_eq!([1, 15, 80].map(|timeout| seconds(timeout, true)), [1, 15, 80]);
+        assert_eq!([1, 15, 80].map(|timeout| seconds(timeout, false)), [1, 2, 10]);
+    }
+}
