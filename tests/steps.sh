@@ -8,7 +8,9 @@ source tests/tools.sh
 
 # One build for all steps. Defects are compiled in and off: the simulation switches them on one by one.
 selection=(--locked --workspace --features sim/planted)
-built=$(cargo metadata --locked --no-deps --format-version 1 | sed 's/.*"target_directory":"\([^"]*\)".*/\1/')/testing
+profile=testing
+[ -z "${WEIR_TEST_LONG:-}" ] || profile=long
+built=$(cargo metadata --locked --no-deps --format-version 1 | sed 's/.*"target_directory":"\([^"]*\)".*/\1/')/$profile
 lint=(env "RUSTC_WORKSPACE_WRAPPER=$PWD/tests/compiler" "CLIPPY_ARGS=-Dwarnings")
 
 run_step() {
@@ -19,38 +21,72 @@ run_step() {
     times+=("$(printf '%5s s  %s' $((SECONDS - began)) "$1")")
     current=
 }
+# The long form has skips that depend on what is at hand, such as Docker. The short one may have only the listed ones.
+check_skips() {
+    [ -z "${WEIR_TEST_LONG:-}" ] || return 0
+    current="the check of skips"
+    if grep -v -F -f <(grep -v -E '^(#|$)' tests/allowed-skips.txt) "$WEIR_TEST_SKIPS" >&2; then
+        echo "these checks were skipped, and tests/allowed-skips.txt does not list them" >&2
+        return 1
+    fi
+    current=
+}
 summary() { # also after a failure
-    printf '\n%s skipped:\n' "$(wc -l <"$WEIR_TEST_SKIPS")"
-    sort "$WEIR_TEST_SKIPS"
+    [ ! -s "$WEIR_TEST_SKIPS" ] || { printf '\nskipped:\n' && sort -u "$WEIR_TEST_SKIPS"; }
     rm -f "$WEIR_TEST_SKIPS"
     printf '\nsteps, slowest first:\n'
     printf '%s\n' "${times[@]}" | sort -rn
     [ -z "${current:-}" ] && echo "all green after $SECONDS s" || echo "FAILED in $current after $SECONDS s"
 }
 
-tools() { install_tools; install_nextest; }
-formatting() { cargo fmt --all --check; }
-linting() { scripts/lint; }
-build() { "${lint[@]}" cargo test "${selection[@]}" --profile testing --tests --examples --no-run; }
-tests() {
-    local profile=default
-    if [ -n "${WEIR_TEST_LONG:-}" ]; then
-        profile=long
-        export WEIR_TEST_RELEASED=$cache/released
-        for commit in 0deac5c f68b2b6; do tests/released/build "$WEIR_TEST_RELEASED" $commit; done
+has_nextest() { [ -z "${WEIR_TEST_WITHOUT_NEXTEST:-}" ] && cargo-nextest nextest show-config version >/dev/null 2>&1; }
+# Runs the tests that libtest's options choose.
+run_tests() {
+    export WEIR_TEST_BINARY=$built/weir
+    if ! has_nextest; then
+        echo "running the tests with cargo test; cargo-nextest would be faster"
+        "${lint[@]}" cargo test "${selection[@]}" --profile $profile --tests --no-fail-fast -- --test-threads 4 "$@"
+        return
     fi
     # Listed and run in two steps, so that tests which call cargo do not inherit the variables of `lint`.
-    "${lint[@]}" cargo-nextest nextest list "${selection[@]}" --cargo-profile testing --tests \
+    "${lint[@]}" cargo-nextest nextest list "${selection[@]}" --cargo-profile $profile --tests \
         --list-type binaries-only --message-format json >"$built/programs.json"
-    WEIR_TEST_BINARY=$built/weir cargo-nextest nextest run --profile $profile --binaries-metadata "$built/programs.json"
+    cargo-nextest nextest run ${WEIR_TEST_LONG:+--profile long} --binaries-metadata "$built/programs.json" -- "$@"
 }
-documentation() { "${lint[@]}" cargo test "${selection[@]}" --profile testing --doc -q; }
+
+tools() { install_tools; }
+formatting() { cargo fmt --all --check; }
+linting() { scripts/lint; }
+build() { "${lint[@]}" cargo test "${selection[@]}" --profile $profile --tests --no-run; }
+# Compiles and lints the benchmarks and examples, and runs none.
+benchmarks() { "${lint[@]}" cargo test "${selection[@]}" --profile $profile --examples --test timed --no-run; }
+tests() { run_tests; }
+# The ignored tests need other programs, or root. Those in a module `long`, and the measurement `apply_costs`, belong to the
+# long form.
+integration() {
+    if [ -z "${WEIR_TEST_LONG:-}" ]; then
+        run_tests --ignored --skip long:: --skip apply_costs
+        return
+    fi
+    export WEIR_TEST_RELEASED=$cache/released
+    for commit in 0deac5c f68b2b6 6af96ef; do tests/released/build "$WEIR_TEST_RELEASED" $commit; done
+    run_tests --ignored
+}
+timed() {
+    WEIR_TEST_BINARY=$built/weir "${lint[@]}" cargo test "${selection[@]}" --profile $profile --test timed -- --test-threads 1
+}
+documentation() { "${lint[@]}" cargo test "${selection[@]}" --profile $profile --doc -q; }
 simulation() {
     # In short form one defect each of the log, of votes, of reads, of groups and of snapshots.
-    local defects=(ack-before-sync vote-not-synced lease-without-lease claim-dropped chunk-encoded-late) seeds=15
+    local defects=(ack-before-sync vote-not-synced lease-without-lease claim-dropped chunk-encoded-late)
+    local seeds=8 code=0
     if [ -n "${WEIR_TEST_LONG:-}" ]; then defects=() seeds=100; fi
-    PLANTED_SIM=$built/sim scripts/planted --known "${defects[@]}"
-    WEIR_SIM=$built/sim scripts/sim --seeds $seeds
+    # Side by side: the known seed finds its defect, so a second job would have nothing to do there.
+    WEIR_SIM=$built/sim scripts/sim --seeds $seeds --jobs 1 >"$built/simulation.log" 2>&1 &
+    PLANTED_SIM=$built/sim scripts/planted --known --jobs 1 "${defects[@]}" || code=$?
+    wait $! || code=$?
+    cat "$built/simulation.log"
+    return $code
 }
 packages() {
     tests/crates

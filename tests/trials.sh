@@ -13,7 +13,7 @@ become_root() {
     [ "$(id -u)" != 0 ] || return 0
     command -v sudo >/dev/null && { sudo -n true 2>/dev/null || { [ -t 0 ] && sudo -v; }; } || return 1
     exec sudo "WEIR_TRIALS=$WEIR_TRIALS" ${WEIR_TEST_BINARY:+"WEIR_TEST_BINARY=$WEIR_TEST_BINARY"} \
-        ${WEIR_TEST_INSTALLS_NOTHING:+"WEIR_TEST_INSTALLS_NOTHING=1"} "scripts/$(basename "$0")" "$@"
+        ${WEIR_TRIALS_AS_TEST:+"WEIR_TRIALS_AS_TEST=1"} ${WEIR_TEST_INSTALLS_NOTHING:+"WEIR_TEST_INSTALLS_NOTHING=1"} "scripts/$(basename "$0")" "$@"
 }
 
 # Runs `trials` in the background, so that `clean`, the caller's own, runs also when the script is interrupted.

@@ -8,8 +8,8 @@ const { chromium } = require("playwright-core");
 /** @typedef {import("playwright-core").Page} Page */
 /** @typedef {import("playwright-core").Locator} Locator */
 
-/** Long enough for a failover on a busy machine. */
-const WAIT_MS = 60_000;
+/** Whatever takes longer has hung, however slow the machine is. */
+const WAIT_MS = 300_000;
 
 /** Between two loads of a page that does not refresh itself. */
 const RELOAD_PAUSE_MS = 500;

@@ -25,6 +25,7 @@ fn is_valid_for(deployment: &Deployment, node: u64, name: &str) -> bool {
 }
 
 #[test]
+#[ignore = "needs OpenSSL"]
 fn shared_names_stay_in_the_certificates_of_new_nodes_and_renewals() {
     let deployment = Deployment::empty().unwrap();
     deployment.assert_refused("config init --dir . --hosts a --shared-name all", "--tls");
@@ -43,6 +44,7 @@ fn shared_names_stay_in_the_certificates_of_new_nodes_and_renewals() {
 }
 
 #[test]
+#[ignore = "needs OpenSSL"]
 fn nothing_is_signed_with_the_key_of_a_replaced_authority() {
     let deployment = Deployment::empty().unwrap();
     deployment.run("config init --dir . --hosts a --tls").unwrap();
@@ -63,6 +65,7 @@ fn nothing_is_signed_with_the_key_of_a_replaced_authority() {
 }
 
 #[test]
+#[ignore = "needs OpenSSL"]
 fn an_authority_of_any_name_signs_certificates_that_verify() {
     let deployment = Deployment::empty().unwrap();
     for options in [
@@ -80,6 +83,7 @@ fn an_authority_of_any_name_signs_certificates_that_verify() {
 }
 
 #[test]
+#[ignore = "needs OpenSSL"]
 fn no_certificate_is_written_unless_all_verify() {
     let deployment = Deployment::empty().unwrap();
     let key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256";

@@ -2,7 +2,8 @@
 
 use std::net::TcpListener;
 
-use tests::cluster::{Cluster, Options, READY_WAIT, edit, run};
+use tests::cluster::{Cluster, Options, edit, run};
+use tests::patience::HANG_LIMIT;
 
 fn prepared() -> Cluster {
     Cluster::prepare(&Options::default()).unwrap()
@@ -68,7 +69,7 @@ fn a_node_that_replaced_another_starts_with_the_old_cluster_file() {
     let node = cluster.nodes[0].grpc();
     let replaced = run(&["node", "replace", "3", "--config", &file, "--node", &node]).unwrap();
     assert!(replaced.status.success(), "{}", String::from_utf8_lossy(&replaced.stderr));
-    cluster.wait_ready(READY_WAIT).unwrap();
+    cluster.wait_ready(HANG_LIMIT).unwrap();
     cluster.restart(2).unwrap();
 }
 
@@ -80,7 +81,7 @@ fn a_security_key_without_an_implementation_is_refused() {
 
 #[test]
 fn a_port_in_use_is_named_with_the_process_that_has_it() {
-    let mut cluster = prepared();
+    let mut cluster = Cluster::prepare(&Options::one_node().with_configured_elections()).unwrap();
     let address = cluster.nodes[0].resp();
     let _taken = TcpListener::bind(&address).unwrap();
     let process = format!("(pid {})", std::process::id());

@@ -2,10 +2,10 @@
 //! them with one clear line and the right exit code, and loses nothing that was acknowledged.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use anyhow::{anyhow, ensure};
-use tests::cluster::{Cluster, Node, Options, READY_WAIT, edit, run, weir};
+use tests::cluster::{Cluster, Node, Options, edit, run, weir_command};
+use tests::patience::HANG_LIMIT;
 use tests::wait;
 
 fn add(cluster: &Cluster, index: usize, key: &str) {
@@ -43,18 +43,18 @@ fn data_that_is_locked_foreign_damaged_or_missing_is_refused() {
 /// A journal that ends behind a whole batch looks complete; only the witness knows that more was synced.
 #[test]
 fn a_journal_without_its_synced_end_is_refused() {
-    let mut cluster = Cluster::start(&Options::default()).unwrap();
-    let segment = cluster.segments(2).unwrap().pop().unwrap();
+    let mut cluster = Cluster::start(&Options::one_node()).unwrap();
+    let segment = cluster.segments(0).unwrap().pop().unwrap();
     let before = std::fs::read(&segment).unwrap();
-    (0..20).for_each(|_| add(&cluster, 2, "kept"));
-    cluster.nodes[2].stop().unwrap();
-    assert_eq!(cluster.segments(2).unwrap().pop().unwrap(), segment, "the same segment goes on");
+    (0..20).for_each(|_| add(&cluster, 0, "kept"));
+    cluster.nodes[0].stop().unwrap();
+    assert_eq!(cluster.segments(0).unwrap().pop().unwrap(), segment, "the same segment goes on");
     let whole = std::fs::read(&segment).unwrap();
     std::fs::write(&segment, before).unwrap();
-    cluster.refuses(2, 2, &[segment.to_str().unwrap(), "was synced"]).unwrap();
+    cluster.refuses(0, 2, &[segment.to_str().unwrap(), "was synced"]).unwrap();
     std::fs::write(&segment, whole).unwrap();
     cluster.start_all().unwrap();
-    assert_eq!(length(&cluster, 2, "kept"), 20);
+    assert_eq!(length(&cluster, 0, "kept"), 20);
 }
 
 /// Changes the version in a file's bytes, and the checksum with it.
@@ -62,11 +62,11 @@ type MakeNewer = fn(&mut [u8]);
 
 #[test]
 fn files_of_a_newer_version_are_refused_and_left_unchanged() {
-    let mut cluster = Cluster::start(&Options::default()).unwrap();
-    add(&cluster, 2, "kept");
-    cluster.nodes[2].stop().unwrap();
-    let dir = cluster.data_dir(2);
-    let segment = cluster.segments(2).unwrap().pop().unwrap();
+    let mut cluster = Cluster::start(&Options::one_node()).unwrap();
+    add(&cluster, 0, "kept");
+    cluster.nodes[0].stop().unwrap();
+    let dir = cluster.data_dir(0);
+    let segment = cluster.segments(0).unwrap().pop().unwrap();
     let newer: [(PathBuf, MakeNewer); 4] = [
         (dir.join("identity"), newer_file),
         (dir.join("witness"), newer_file),
@@ -79,7 +79,7 @@ fn files_of_a_newer_version_are_refused_and_left_unchanged() {
         make_newer(&mut bytes);
         std::fs::write(&file, &bytes).unwrap();
         let words = format!("{} has format version 99, newer than this program", file.display());
-        cluster.refuses(2, 2, &[&words]).unwrap();
+        cluster.refuses(0, 2, &[&words]).unwrap();
         let verify = run(&["verify", dir.to_str().unwrap()]).unwrap();
         let said = String::from_utf8_lossy(&verify.stderr).into_owned();
         assert_eq!((verify.status.code(), said.contains(&words)), (Some(2), true), "{said}");
@@ -87,8 +87,8 @@ fn files_of_a_newer_version_are_refused_and_left_unchanged() {
         std::fs::write(&file, whole).unwrap();
     }
     cluster.start_all().unwrap();
-    assert_eq!(length(&cluster, 2, "kept"), 1);
-    assert!(!cluster.nodes[2].log_text().contains("damaged"), "a newer version is no damage");
+    assert_eq!(length(&cluster, 0, "kept"), 1);
+    assert!(!cluster.nodes[0].log_text().contains("damaged"), "a newer version is no damage");
 }
 
 /// `magic 8 | crc 4 | version 4 | ..`: the checksum covers everything behind it.
@@ -123,10 +123,10 @@ fn another_number_of_shards_in_the_file_of_a_formed_cluster_hides_no_key() {
     let file = cluster.dir().join("cluster.toml");
     cluster.nodes[0].start().unwrap();
     // The first node has read the old number once it listens.
-    wait::until("the first node", READY_WAIT, || Ok(cluster.nodes[0].client()?)).unwrap();
+    wait::until("the first node", HANG_LIMIT, || Ok(cluster.nodes[0].client()?)).unwrap();
     edit(&file, |text| text.replace("shards = 8", "shards = 4")).unwrap();
     cluster.nodes[1..].iter_mut().for_each(|node| node.start().unwrap());
-    cluster.wait_ready(READY_WAIT).unwrap();
+    cluster.wait_ready(HANG_LIMIT).unwrap();
     let log = cluster.nodes[1].log_text();
     assert!(log.contains("the cluster has 8 shards; `shards = 4` in cluster.toml"), "{log}");
     keys.iter().for_each(|key| assert_eq!(length(&cluster, 1, key), 1, "{key}"));
@@ -134,7 +134,7 @@ fn another_number_of_shards_in_the_file_of_a_formed_cluster_hides_no_key() {
 
 /// A second process on the first node's data directory, with ports of its own.
 fn refuses_a_directory_in_use(cluster: &Cluster) {
-    let mut second = Command::new(weir().unwrap());
+    let mut second = weir_command().unwrap();
     second.args(["server", "--config"]).arg(&cluster.nodes[0].file);
     let free = Cluster::prepare(&Options::default()).unwrap();
     let port = |offset: u16| {
@@ -170,13 +170,13 @@ fn refuses_data_of_another_cluster(cluster: &mut Cluster) {
     std::fs::write(cluster.dir().join("other.toml"), renamed).unwrap();
     edit(&file, |text| text.replace("\"cluster.toml\"", "\"other.toml\"")).unwrap();
     cluster.nodes[2].start().unwrap();
-    wait::until("the node to log the difference", READY_WAIT, || {
+    wait::until("the node to log the difference", HANG_LIMIT, || {
         let log = cluster.nodes[2].log_text();
         ensure!(log.contains("[cluster]"), cluster.nodes[2].log_end());
         Ok(())
     })
     .unwrap();
-    wait::until("it to be not ready", READY_WAIT, || match cluster.nodes[2].ready() {
+    wait::until("it to be not ready", HANG_LIMIT, || match cluster.nodes[2].ready() {
         Ok(()) => Err(anyhow!("it is")),
         Err(_) => Ok(()),
     })

@@ -3,9 +3,9 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::time::Duration;
 
 use tests::cluster::{Cluster, Options};
+use tests::patience::HANG_LIMIT;
 
 /// A node that takes entries up to 64 KiB.
 fn small_entries() -> Cluster {
@@ -15,7 +15,7 @@ fn small_entries() -> Cluster {
 
 fn connect(cluster: &Cluster) -> TcpStream {
     let stream = TcpStream::connect(cluster.nodes[0].resp()).unwrap();
-    stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+    stream.set_read_timeout(Some(HANG_LIMIT)).unwrap();
     stream
 }
 

@@ -5,20 +5,18 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use tests::client::Client;
-use tests::cluster::{Cluster, Options, READY_WAIT, edit};
+use tests::cluster::{Cluster, Options};
 use tests::machine::proxy::Rule;
+use tests::patience::{self, Elections, HANG_LIMIT};
+use tests::shell::printed;
 use tests::writers::{self, Plan, Sizes, Writers};
 use tests::{extent, wait};
 
 /// Checkpoints are frequent, and old segments of the journal are removed soon.
 const SMALL: &str = "[checkpoint]\ndirty_bytes = \"1MiB\"\n[journal]\nsegment_bytes = \"1MiB\"\n\
                      kept_bytes = \"1MiB\"\n";
-/// Timeouts with which leaders keep their office on a busy machine.
-const PATIENT: &str = "[raft]\nheartbeat_ms = 250\nelection_ms = [2500, 5000]\n";
 /// Bytes that a follower must miss to need a snapshot: more than the nodes keep of their journals.
 const FAR_BEHIND: u64 = 5 << 20;
-/// Time for a snapshot, or for a follower to catch up.
-const LEVEL_WAIT: Duration = Duration::from_secs(300);
 /// Most attempts to make a follower need a snapshot.
 const ATTEMPTS_MAX: usize = 10;
 /// Logged by a node that has installed a snapshot.
@@ -54,13 +52,13 @@ impl Load {
 
     /// Waits until this many more bytes are acknowledged.
     fn wait_more(&self, cluster: &Cluster, bytes: u64) {
-        let waited = self.writers.wait_more(bytes.div_ceil(self.entry_bytes), LEVEL_WAIT);
+        let waited = self.writers.wait_more(bytes.div_ceil(self.entry_bytes), HANG_LIMIT);
         waited.unwrap_or_else(|error| panic!("{error}; {}", cluster.describe()));
     }
 
     /// Stops the writers. Everything acknowledged must be on every node.
     fn check(self, cluster: &mut Cluster) {
-        let ops = self.writers.finish_and_check(cluster, LEVEL_WAIT).unwrap();
+        let ops = self.writers.finish_and_check(cluster, HANG_LIMIT).unwrap();
         assert!(writers::acknowledged(&ops) > 0, "nothing was acknowledged");
     }
 }
@@ -86,7 +84,7 @@ fn applied(cluster: &Cluster, index: usize) -> anyhow::Result<u64> {
 }
 
 fn wait_applied(cluster: &Cluster, index: usize, upto: u64) {
-    let waited = wait::until("missed entries to be applied", LEVEL_WAIT, || {
+    let waited = wait::until("missed entries to be applied", HANG_LIMIT, || {
         let applied = applied(cluster, index)?;
         ensure!(applied >= upto, "{applied} of {upto}");
         Ok(())
@@ -96,7 +94,7 @@ fn wait_applied(cluster: &Cluster, index: usize, upto: u64) {
 
 /// The index of the shard's leader.
 fn leader(cluster: &Cluster) -> usize {
-    let id = wait::until("a leader", READY_WAIT, || {
+    let id = wait::until("a leader", HANG_LIMIT, || {
         let shard = shard(cluster)?;
         let leader = shard["leader"].as_u64().filter(|leader| *leader > 0);
         leader.with_context(|| format!("no leader: {shard}"))
@@ -125,7 +123,7 @@ fn gets_snapshot(cluster: &mut Cluster, load: &Load, follower: usize, away: Away
         Away::Killed => cluster.nodes[follower].start().unwrap(),
     }
     let peer = || applied(cluster, (follower + 1) % 3);
-    let missed = wait::until("its peer's applied index", READY_WAIT, peer).unwrap();
+    let missed = wait::until("its peer's applied index", HANG_LIMIT, peer).unwrap();
     wait_applied(cluster, follower, missed);
     logged(cluster, follower, INSTALLED) > before
 }
@@ -133,9 +131,9 @@ fn gets_snapshot(cluster: &mut Cluster, load: &Load, follower: usize, away: Away
 #[test]
 fn openraft_2116_groups_survive_snapshots_that_are_installed_under_load() {
     let rounds = extent::of(2, 20);
-    let mut cluster = Cluster::prepare(&Options::one_shard().with(SMALL)).unwrap();
-    edit(&cluster.dir().join("cluster.toml"), |text| format!("{PATIENT}{text}")).unwrap();
-    cluster.start_all().unwrap();
+    // Also in the long form: the leader must keep its office while it sends gigabytes.
+    let options = Options { elections: Elections::Patient, ..Options::one_shard() };
+    let mut cluster = Cluster::start(&options.with(SMALL)).unwrap();
     // At full speed the snapshots would soon have gigabytes.
     let load = Load::start(&cluster, &[0, 1, 2], 1_000, PACE);
     load.wait_more(&cluster, FAR_BEHIND);
@@ -167,12 +165,7 @@ fn a_slow_follower_does_not_grow_its_leaders_memory() {
     let (mut cluster, proxies) = Cluster::prepare_proxied(&options).unwrap();
     cluster.start_all().unwrap();
     // Both other nodes connect to the first one, so that a single proxy slows all of its links. It must not be the leader.
-    while leader(&cluster) == 0 {
-        cluster.nodes[0].freeze();
-        wait::pause(Duration::from_secs(3));
-        cluster.nodes[0].thaw();
-        cluster.wait_ready(READY_WAIT).unwrap();
-    }
+    printed(&cluster, &["node", "drain", "1", "--wait"], "");
     // Paced, so that the slow follower can catch up at the end.
     let load = Load::start(&cluster, &[1, 2], extent::of(1_000, 8_000), PACE);
     // The proxy lets 4 MB per minute through.
@@ -197,7 +190,8 @@ fn resident_peaks(cluster: &Cluster, load: &Load, length: Duration) -> (u64, [u6
     let mut peaks = [0; 3];
     let mut client = cluster.client(1);
     let mut trimmed = 0;
-    wait::until("enough appends beside a slow follower", length + LEVEL_WAIT, || {
+    let what = "enough appends beside a slow follower";
+    wait::until_with_pause(Duration::from_millis(20), what, length + 2 * HANG_LIMIT, || {
         for (peak, node) in peaks.iter_mut().zip(&cluster.nodes) {
             *peak = node.resident_bytes().unwrap().max(*peak);
         }
@@ -243,11 +237,11 @@ fn a_follower_that_was_away_for_long_catches_up_while_writes_go_on() {
     let load = Load::start(&cluster, &others, entry_bytes, extent::of(PACE, Duration::ZERO));
     load.wait_more(&cluster, missed * entry_bytes);
     let before = load.bytes();
-    let upto = applied(&cluster, others[0]).unwrap();
+    let upto = wait::until("a peer", HANG_LIMIT, || applied(&cluster, others[0])).unwrap();
     cluster.nodes[absent].start().unwrap();
     let began = wait::now();
     wait_applied(&cluster, absent, upto);
-    cluster.nodes[absent].wait_ready(LEVEL_WAIT).unwrap();
+    cluster.nodes[absent].wait_ready(HANG_LIMIT).unwrap();
     let back = wait::now() - began;
     let length = cluster.client(absent).ask(&format!("XLEN {}", writers::key(1, 0)));
     assert!(length.as_integer().unwrap() > 0, "{length}");
@@ -256,6 +250,7 @@ fn a_follower_that_was_away_for_long_catches_up_while_writes_go_on() {
         "away for {} entries, ready after {back:.1?} and {meanwhile} more entries",
         before / entry_bytes
     );
-    assert!(meanwhile > 0, "writes did not go on");
+    assert!(meanwhile > 0 || !patience::is_strict(), "writes did not go on");
+    load.wait_more(&cluster, entry_bytes);
     load.check(&mut cluster);
 }

@@ -9,10 +9,9 @@ use bytes::BytesMut;
 use resp::write_request;
 use tests::client::Client;
 use tests::cluster::{Cluster, Options};
+use tests::patience::HANG_LIMIT;
 use tests::speed::wake::check_blocked;
-use tests::wait;
-
-const WOKEN_WITHIN: Duration = Duration::from_secs(20);
+use tests::{patience, wait};
 
 fn send(client: &mut Client, line: &str) {
     let mut bytes = BytesMut::new();
@@ -24,7 +23,7 @@ fn send(client: &mut Client, line: &str) {
 fn until_blocked(cluster: &Cluster, counts: &[(usize, usize)]) {
     for (index, count) in counts {
         let mut client = cluster.client(*index);
-        wait::until("clients to be blocked", WOKEN_WITHIN, || {
+        wait::until("clients to be blocked", HANG_LIMIT, || {
             check_blocked(&mut client, *count)
                 .with_context(|| format!("not {count} on node {}", index + 1))
         })
@@ -38,7 +37,7 @@ fn consumer(address: String, name: String) -> JoinHandle<Vec<String>> {
         let mut client = Client::open(&address).unwrap();
         let mut values = Vec::new();
         loop {
-            let read = format!("XREADGROUP GROUP g {name} COUNT 1 BLOCK 20000 STREAMS jobs >");
+            let read = format!("XREADGROUP GROUP g {name} COUNT 1 BLOCK 0 STREAMS jobs >");
             let reply = client.ask(&read);
             let streams = reply.as_items().unwrap_or_else(|| panic!("{name} received nothing"));
             let entry = streams[0].as_items().unwrap()[1].as_items().unwrap()[0].clone();
@@ -75,13 +74,13 @@ fn each_entry_wakes_all_plain_readers_and_the_first_reader_of_a_group() {
     let mut writer = cluster.client(0);
     writer.ask("XGROUP CREATE jobs g $ MKSTREAM");
     let mut plain: Vec<Client> = (0..3).map(|index| cluster.client(index)).collect();
-    plain.iter_mut().for_each(|client| send(client, "XREAD BLOCK 20000 STREAMS jobs $"));
+    plain.iter_mut().for_each(|client| send(client, "XREAD BLOCK 0 STREAMS jobs $"));
     until_blocked(&cluster, &[(0, 1), (1, 1), (2, 1)]);
     let mut members = Vec::new();
     for turn in 0..6 {
         let index = turn % 3;
         let mut client = cluster.client(index);
-        send(&mut client, &format!("XREADGROUP GROUP g c{turn} BLOCK 20000 STREAMS jobs >"));
+        send(&mut client, &format!("XREADGROUP GROUP g c{turn} BLOCK 0 STREAMS jobs >"));
         until_blocked(&cluster, &[(index, 2 + turn / 3)]);
         members.push(client);
     }
@@ -108,7 +107,7 @@ fn blocked_readers_do_not_notice_a_new_leader() {
     let address = |number: usize| cluster.nodes[others[number % 2]].resp();
     let consumers = (0..8).map(|number| consumer(address(number), format!("c{number}"))).collect();
     let mut plain = cluster.client(others[1]);
-    send(&mut plain, "XREAD BLOCK 20000 STREAMS jobs $");
+    send(&mut plain, "XREAD BLOCK 0 STREAMS jobs $");
     until_blocked(&cluster, &[(others[0], 4), (others[1], 5)]);
     cluster.nodes[victim].kill();
     for number in 0..100 {
@@ -128,13 +127,10 @@ fn a_blocked_reader_claims_the_entries_of_a_dead_consumer_once_they_are_idle() {
     writer.ask("XADD jobs 1-1 v lost");
     let began = wait::now();
     writer.ask("XREADGROUP GROUP g dead STREAMS jobs >");
-    let read = "XREADGROUP GROUP g alive BLOCK 20000 CLAIM 700 STREAMS jobs >";
+    let read = "XREADGROUP GROUP g alive BLOCK 0 CLAIM 700 STREAMS jobs >";
     let reply = cluster.client(1).ask(read).to_string();
     let took = wait::now() - began;
     assert!(reply.contains("'1-1'"), "{reply}");
     assert!(took > Duration::from_millis(500), "the entry was not idle yet after {took:?}");
-    assert!(
-        took < Duration::from_secs(15),
-        "it waited for its timeout, not for the entry: {took:?}"
-    );
+    assert!(took < patience::bound(Duration::from_secs(15)), "it was woken after {took:?}");
 }

@@ -43,6 +43,7 @@ fn restore(deployment: &Deployment, text: &str, name: &str) {
 }
 
 #[test]
+#[ignore = "needs OpenSSL"]
 fn a_certificate_that_would_be_refused_never_replaces_a_good_one() {
     let mut deployment = Deployment::start(1, "--tls").unwrap();
     deployment.run("certs create --dir other --hosts a").unwrap();

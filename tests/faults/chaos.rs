@@ -1,4 +1,4 @@
-//! A short form of `scripts/chaos`, with every kind of fault that the machine allows.
+//! Short forms of `scripts/chaos`.
 
 use std::time::Duration;
 
@@ -6,17 +6,18 @@ use tests::chaos::{Kind, Plan, run};
 use tests::cluster::Options;
 use tests::{extent, skips};
 
-#[test]
-fn under_faults_nothing_acknowledged_is_lost_duplicated_reordered_or_delivered_again() {
+#[expect(clippy::print_stdout, reason = "a failed test shows its faults and its verdict")]
+fn survive(kinds: &[Kind]) {
     let plan = Plan {
-        length: Duration::from_secs(extent::of(20, 60)),
+        length: Duration::from_secs(extent::of(15, 60)),
         kills: 0,
-        kinds: Kind::ALL.to_vec(),
+        needs_coverage: true,
+        kinds: kinds.to_vec(),
         only_leaders: false,
         seed: 7,
-        options: Options::default(),
+        options: Options::default().with_configured_elections(),
         dev: None,
-        rate: 200,
+        rate: extent::of(50, 200),
     };
     let verdict = run(&plan, |line| println!("{line}")).unwrap();
     let skip =
@@ -28,4 +29,15 @@ fn under_faults_nothing_acknowledged_is_lost_duplicated_reordered_or_delivered_a
     assert!(verdict.asked_again > 0, "no append was repeated");
     assert!(verdict.taken_over > 0, "no pending entry was claimed");
     assert!(verdict.removed > 0, "no entry was removed");
+}
+
+#[test]
+fn under_faults_of_processes_and_links_nothing_acknowledged_is_lost_duplicated_or_reordered() {
+    survive(&[Kind::Kill, Kind::Pause, Kind::Stop, Kind::Delay, Kind::Cut]);
+}
+
+#[test]
+#[ignore = "needs root"]
+fn under_faults_nothing_acknowledged_is_lost_duplicated_reordered_or_delivered_again() {
+    survive(&Kind::ALL);
 }

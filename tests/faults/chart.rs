@@ -5,6 +5,6 @@ mod container;
 mod control_plane;
 mod helm;
 mod kubelet;
-mod life;
+mod long;
 mod release;
 mod rendering;

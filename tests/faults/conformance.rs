@@ -16,6 +16,7 @@ fn recorded_replies_are_given_in_both_protocols_through_every_node() {
 }
 
 #[test]
+#[ignore = "needs Redis and Valkey"]
 fn random_commands_get_the_replies_of_redis_and_valkey() {
     let cluster = Cluster::start(&Options::default()).unwrap();
     let mut servers = vec![Server::start(Kind::Redis).unwrap()];
@@ -31,6 +32,7 @@ fn random_commands_get_the_replies_of_redis_and_valkey() {
 }
 
 #[test]
+#[ignore = "needs redis-py's tests"]
 fn the_published_tests_of_redis_py_pass_as_listed() {
     let Some(dir) = std::env::var_os("WEIR_TEST_SUITES") else {
         skips::skip(

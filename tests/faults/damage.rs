@@ -10,6 +10,7 @@ fn a_damaged_file_is_found_and_never_answers_wrong_bytes() {
         .args(["damage", "--flips", extent::of("10", "120"), "--others", extent::of("2", "15")])
         .args(["--starts", extent::of("2", "10"), "--helix", extent::of("1", "3")])
         .env("WEIR_TEST_BINARY", tests::cluster::weir().unwrap())
+        .env(tests::patience::AS_TEST, "1")
         .output()
         .unwrap();
     let text = String::from_utf8_lossy(&output.stdout);

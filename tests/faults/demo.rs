@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::{Command, Output};
 
-use tests::cluster::weir;
+use tests::cluster::weir_command;
 
 fn git(dir: &Path, arguments: &[&str]) {
     let identity = ["-c", "user.name=a", "-c", "user.email=a@example.org"];
@@ -25,10 +25,11 @@ fn history(dir: &Path, commits: usize) {
 }
 
 fn demo(from: &Path) -> Output {
-    Command::new(weir().unwrap()).arg("demo").arg("--from").arg(from).output().unwrap()
+    weir_command().unwrap().arg("demo").arg("--from").arg(from).output().unwrap()
 }
 
 #[test]
+#[ignore = "needs git"]
 fn the_demo_loses_nothing_while_it_kills_a_leader() {
     let dir = tempfile::tempdir().unwrap();
     history(dir.path(), 40);
@@ -46,7 +47,7 @@ fn the_demo_loses_nothing_while_it_kills_a_leader() {
 #[test]
 fn without_a_repository_the_demo_says_that_its_events_are_made_up() {
     let dir = tempfile::tempdir().unwrap();
-    let mut demo = Command::new(weir().unwrap());
+    let mut demo = weir_command().unwrap();
     let output = demo.arg("demo").current_dir(dir.path()).output().unwrap();
     let said = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{said}");

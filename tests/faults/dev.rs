@@ -1,17 +1,20 @@
 //! `weir dev`: it prints when the cluster is ready, keeps its data, restarts dead nodes on request, and leaves no process
 //! behind.
 
-use std::io::{BufRead, BufReader, Write};
+use std::fs::File;
+use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use anyhow::{anyhow, ensure};
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use tests::chaos::{self, Kind, Plan};
 use tests::client::Client;
-use tests::cluster::{Options, Ports, READY_WAIT, weir};
-use tests::wait;
+use tests::cluster::{Options, Ports, weir_command};
+use tests::grpc::{self, block_on};
+use tests::patience::HANG_LIMIT;
+use tests::{patience, wait};
 
 pub(crate) struct Dev {
     child: Child,
@@ -20,7 +23,8 @@ pub(crate) struct Dev {
 
 impl Dev {
     pub(crate) fn start(dir: &Path, ports: &Ports, more: &[&str]) -> Self {
-        let mut child = Command::new(weir().unwrap())
+        let mut child = weir_command()
+            .unwrap()
             .args(["dev", "--json", "--base-port", &ports.first_of(1).to_string(), "--data-dir"])
             .arg(dir)
             .args(more)
@@ -49,7 +53,7 @@ impl Dev {
     }
 
     fn end(&mut self) -> Option<i32> {
-        let ended = wait::until("weir dev to end", READY_WAIT, || match self.child.try_wait() {
+        let ended = wait::until("weir dev to end", HANG_LIMIT, || match self.child.try_wait() {
             Ok(Some(status)) => Ok(status),
             other => Err(anyhow!("{other:?}")),
         });
@@ -65,7 +69,7 @@ impl Drop for Dev {
 }
 
 fn gone(pids: &[Pid]) {
-    wait::until("the nodes to be gone", READY_WAIT, || {
+    wait::until("the nodes to be gone", HANG_LIMIT, || {
         let left = pids.iter().filter(|pid| test_kill_process(**pid).is_ok()).count();
         ensure!(left == 0, "{left} still run");
         Ok(())
@@ -89,7 +93,7 @@ fn it_keeps_its_data_and_stops_with_exit_code_0() {
         Client::open(&dev.node(index, "resp")).unwrap().ask("XADD s * f v");
     }
     let health = |address: &str| {
-        let mut health = Command::new(weir().unwrap());
+        let mut health = weir_command().unwrap();
         health.args(["health", "--http", address]).stderr(Stdio::null()).status().unwrap().code()
     };
     assert_eq!(health(&dev.node(1, "http")), Some(0));
@@ -114,7 +118,7 @@ fn with_restart_a_dead_node_is_started_again() {
     Client::open(&dev.node(0, "resp")).unwrap().ask("XADD s * f v");
     kill_process(dev.pids()[2], Signal::KILL).unwrap();
     let third = dev.node(2, "resp");
-    wait::until("the node to answer again", READY_WAIT, || match length(&third) {
+    wait::until("the node to answer again", HANG_LIMIT, || match length(&third) {
         Some(1) => Ok(()),
         other => Err(anyhow!("{other:?}")),
     })
@@ -129,7 +133,6 @@ fn the_nodes_end_when_it_is_killed() {
     let ports = Ports::take(3).unwrap();
     let mut dev = Dev::start(&dir.path().join("data"), &ports, &[]);
     let pids = dev.pids();
-    wait::pause(Duration::from_millis(100));
     dev.signal(Signal::KILL);
     dev.end();
     gone(&pids);
@@ -143,6 +146,7 @@ fn chaos_runs_on_this_cluster_and_leaves_it_running() {
     let plan = Plan {
         length: Duration::from_secs(5),
         kills: 1,
+        needs_coverage: false,
         kinds: vec![Kind::Kill, Kind::Pause],
         only_leaders: false,
         seed: 1,
@@ -170,7 +174,7 @@ fn chaos_runs_on_this_cluster_and_leaves_it_running() {
 /// Runs a command that must fail. Returns its exit code, its error message, and how long it took.
 fn refused(args: &[&str]) -> (Option<i32>, String, Duration) {
     let began = wait::now();
-    let output = Command::new(weir().unwrap()).args(args).output().unwrap();
+    let output = weir_command().unwrap().args(args).output().unwrap();
     let error = String::from_utf8(output.stderr).unwrap();
     assert!(!output.status.success(), "{args:?}");
     (output.status.code(), error, wait::now() - began)
@@ -180,19 +184,20 @@ fn refused(args: &[&str]) -> (Option<i32>, String, Duration) {
 fn commands_at_a_port_of_another_protocol_fail_at_once_and_name_the_right_port() {
     let dir = tempfile::tempdir().unwrap();
     let ports = Ports::take(3).unwrap();
-    let mut dev = Dev::start(&dir.path().join("data"), &ports, &[]);
-    let grpc = dev.node(1, "grpc");
+    let mut dev = Dev::start(&dir.path().join("data"), &ports, &["--nodes", "1"]);
+    let grpc = dev.node(0, "grpc");
     let grpc_port = grpc.rsplit_once(':').unwrap().1;
     let names =
         [("resp", "Redis"), ("resp_cluster", "Redis Cluster"), ("peer", "peer"), ("http", "HTTP")];
     for (key, name) in names {
-        let address = dev.node(1, key);
+        let address = dev.node(0, key);
         for command in [&["status"][..], &["read", "-s", "s"], &["append", "-s", "s", "a", "1"]] {
-            let (code, error, took) = refused(&[command, &["--node", &address]].concat());
+            let (code, error, took) =
+                refused(&[command, &["--node", &address, "--timeout", "400"]].concat());
             let expected = format!("weir: {address} is the {name} port; gRPC is {grpc_port}\n");
             assert_eq!((code, error), (Some(1), expected));
-            // It takes a second; without the check the command would retry for 15 s.
-            assert!(took < Duration::from_secs(12), "{command:?} took {took:?}");
+            // Without the check the command would retry until its timeout.
+            assert!(took < patience::bound(Duration::from_secs(12)), "{command:?} took {took:?}");
         }
     }
     let (_, error, _) = refused(&["status", "--node", &format!("http://{grpc}")]);
@@ -210,16 +215,27 @@ fn a_command_that_waits_says_which_nodes_are_missing() {
     let mut dev = Dev::start(&dir.path().join("data"), &ports, &[]);
     let node = dev.node(0, "grpc");
     dev.pids()[1..].iter().for_each(|pid| kill_process(*pid, Signal::KILL).unwrap());
-    for stdin in [&["a", "1"][..], &[]] {
-        let append = ["append", "-s", "s", "--timeout", "6", "--node", &node];
-        let mut command = Command::new(weir().unwrap());
-        command.args(append).args(stdin).stdin(Stdio::piped()).stderr(Stdio::piped());
+    wait::until("node 1 to miss both", HANG_LIMIT, || {
+        let status = block_on(async { grpc::connect([&node]).status().await })?;
+        ensure!(status.nodes.iter().filter(|it| it.connected).count() == 1, "{status:?}");
+        Ok(())
+    })
+    .unwrap();
+    let input = dir.path().join("input");
+    std::fs::write(&input, "a line\n").unwrap();
+    for fields in [&["a", "1"][..], &[]] {
+        let mut command = weir_command().unwrap();
+        command.args(["append", "-s", "s", "--node", &node]).args(fields);
+        command.stdin(File::open(&input).unwrap()).stderr(Stdio::piped());
         let mut child = command.spawn().unwrap();
-        child.stdin.take().unwrap().write_all(b"a line\n").unwrap();
-        let error = String::from_utf8(child.wait_with_output().unwrap().stderr).unwrap();
-        let expected = "waiting for the cluster: node 1 cannot reach nodes 2, 3\n";
-        assert!(error.starts_with(expected), "{error}");
+        let mut notes = BufReader::new(child.stderr.take().unwrap()).lines().map(Result::unwrap);
+        let note = notes.find(|note| note.starts_with("waiting for the cluster"));
+        child.kill().unwrap();
+        child.wait().unwrap();
+        assert_eq!(note.unwrap(), "waiting for the cluster: node 1 cannot reach nodes 2, 3");
     }
+    // A node that is stopped would first wait for the pending appends.
+    kill_process(dev.pids()[0], Signal::KILL).unwrap();
     dev.signal(Signal::TERM);
     dev.end();
 }

@@ -8,8 +8,8 @@ use tests::client::{Client, http_get};
 use tests::cluster::{Deployment, edit};
 use tests::grpc::block_on;
 use tests::shell::clients_dir;
+use tests::skips;
 use tests::traffic::Traffic;
-use tests::{extent, skips};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 const HOSTS: &str = "--dir . --hosts 127.0.0.1,127.0.0.1,127.0.0.1";
@@ -171,12 +171,10 @@ fn peers_connect_with_the_certificates_that_they_have_read_on_sighup() {
 }
 
 #[test]
+#[ignore = "needs client libraries"]
 fn libraries_connect_with_tls_and_a_user_as_their_documentation_says() {
     let here = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients");
     let installed = clients_dir();
-    if extent::is_long() {
-        assert!(Command::new(here.join("install")).arg(&installed).status().unwrap().success());
-    }
     let deployment = Deployment::start(1, "--tls").unwrap();
     let password = deployment.add_user("billing", "--write billing.*").unwrap().password.unwrap();
     let port = |address: String| address.rsplit_once(':').unwrap().1.to_owned();

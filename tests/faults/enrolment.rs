@@ -8,7 +8,6 @@ use std::fs;
 use pods::{Pods, is_settled, list, name, text};
 use serde_json::json;
 use tests::cluster::{Cluster, Options};
-use tests::extent;
 
 const MAY_REPLACE: (&str, &str) = ("WEIR_ENROLMENT__REPLACE_EMPTY", "true");
 
@@ -168,31 +167,33 @@ fn a_node_by_name_takes_neither_the_cluster_nor_the_data_of_nodes_by_id() {
     assert!(log.contains("has the data of node 1, which is configured by id"), "{log}");
 }
 
-#[test]
-fn a_single_node_grows_and_two_emptied_nodes_of_five_both_come_back() {
-    if !extent::is_long() {
-        return;
-    }
-    let mut pods = Pods::new();
-    pods.variables.push(("WEIR_CLUSTER__REPLICAS", "5".to_owned()));
-    pods.start_with(1, &[("WEIR_ENROLMENT__PEERS", &name(1))]);
-    pods.wait_for_members(&[(1, 1)]);
-    pods.add_entries();
-    pods.start_all(&[2, 3, 4, 5]);
-    let is_whole = |status: &serde_json::Value, next: u64| {
-        is_settled(status)
-            && status["node_id_next"] == next
-            && list(&status["nodes"]).count() == 5
-            && list(&status["shards"]).all(|shard| list(&shard["voters"]).count() == 5)
-    };
-    pods.wait_for_status("five replicas", |status| is_whole(status, 6));
+mod long {
+    use super::*;
 
-    for pod in [1, 4] {
-        pods.lose_volume(pod);
+    #[test]
+    #[ignore = "only in the long form"]
+    fn a_single_node_grows_and_two_emptied_nodes_of_five_both_come_back() {
+        let mut pods = Pods::new();
+        pods.variables.push(("WEIR_CLUSTER__REPLICAS", "5".to_owned()));
+        pods.start_with(1, &[("WEIR_ENROLMENT__PEERS", &name(1))]);
+        pods.wait_for_members(&[(1, 1)]);
+        pods.add_entries();
+        pods.start_all(&[2, 3, 4, 5]);
+        let is_whole = |status: &serde_json::Value, next: u64| {
+            is_settled(status)
+                && status["node_id_next"] == next
+                && list(&status["nodes"]).count() == 5
+                && list(&status["shards"]).all(|shard| list(&shard["voters"]).count() == 5)
+        };
+        pods.wait_for_status("five replicas", |status| is_whole(status, 6));
+
+        for pod in [1, 4] {
+            pods.lose_volume(pod);
+        }
+        for pod in [1, 4] {
+            pods.start_with(pod, &[MAY_REPLACE]);
+        }
+        pods.wait_for_status("two replacements", |status| is_whole(status, 8));
+        pods.assert_has_entries(1);
     }
-    for pod in [1, 4] {
-        pods.start_with(pod, &[MAY_REPLACE]);
-    }
-    pods.wait_for_status("two replacements", |status| is_whole(status, 8));
-    pods.assert_has_entries(1);
 }

@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
-use checker::history::{Op, OpKind};
-use tests::cluster::{Cluster, Options, READY_WAIT, run};
-use tests::wait;
-use tests::writers::{Plan, Writers};
+use tests::cluster::{Cluster, Options, run};
+use tests::patience::HANG_LIMIT;
+use tests::writers::{self, Plan, Writers};
+use tests::{extent, patience};
 
-/// The nodes' request timeout.
+/// The nodes' default request timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Starts two writers for each of these nodes.
@@ -17,27 +17,30 @@ fn write(cluster: &Cluster, nodes: &[usize]) -> Writers {
     Writers::start(&Plan { addresses, writers: 2 * nodes.len(), ..Plan::default() })
 }
 
-/// Every append must have succeeded in less than `slowest`, and be stored once on every node.
+fn go_on(writers: &Writers) {
+    writers.wait_more(extent::of(100, 1_000), HANG_LIMIT).unwrap();
+}
+
+/// Every acknowledged append must be stored once on every node. In a strict run, all must have succeeded in less than
+/// `slowest`.
 fn check(cluster: &mut Cluster, writers: Writers, slowest: Duration) {
-    writers.wait_more(101, READY_WAIT).unwrap();
-    let ops = writers.finish_and_check(cluster, READY_WAIT).unwrap();
-    let failed = |op: &&Op| matches!(&op.what, OpKind::Add { outcome, .. } if !outcome.is_done());
-    let failed: Vec<&Op> = ops.iter().filter(failed).collect();
-    assert!(failed.is_empty(), "{} of {} appends failed: {:?}", failed.len(), ops.len(), failed[0]);
+    go_on(&writers);
+    let ops = writers.finish_and_check(cluster, HANG_LIMIT).unwrap();
+    writers::check_no_errors(&ops).unwrap();
     let took = ops.iter().map(|op| op.ret - op.call).max().unwrap();
-    assert!(took < slowest, "the slowest append took {took:?}");
+    assert!(took < patience::bound(slowest), "the slowest append took {took:?}");
 }
 
 #[test]
 fn a_killed_leader_is_only_a_delay_for_clients_of_the_other_nodes() {
-    let mut cluster = Cluster::start(&Options::default()).unwrap();
+    let mut cluster = Cluster::start(&Options::default().with_configured_elections()).unwrap();
     let victim = cluster.leader_of_most().unwrap();
     let writers = write(&cluster, &[(victim + 1) % 3, (victim + 2) % 3]);
-    wait::pause(Duration::from_secs(1));
+    go_on(&writers);
     cluster.nodes[victim].kill();
-    wait::pause(Duration::from_secs(6));
+    go_on(&writers);
+    cluster.wait_ready(HANG_LIMIT).unwrap();
     cluster.start_all().unwrap();
-    wait::pause(Duration::from_secs(1));
     check(&mut cluster, writers, REQUEST_TIMEOUT);
 }
 
@@ -46,10 +49,10 @@ fn a_rolling_restart_shows_no_client_an_error() {
     let mut cluster = Cluster::start(&Options::default()).unwrap();
     let writers = write(&cluster, &[0, 1, 2]);
     for index in 0..3 {
-        wait::pause(Duration::from_secs(1));
+        go_on(&writers);
         cluster.restart(index).unwrap();
     }
-    check(&mut cluster, writers, READY_WAIT);
+    check(&mut cluster, writers, Duration::from_secs(60));
 }
 
 #[test]
@@ -67,7 +70,7 @@ fn nodes_that_stop_together_do_not_transfer_leaderships_to_each_other() {
 fn a_lost_node_is_replaced_while_writes_go_on() {
     let mut cluster = Cluster::start(&Options { nodes: 4, ..Options::default() }).unwrap();
     let writers = write(&cluster, &[0, 1]);
-    wait::pause(Duration::from_secs(1));
+    go_on(&writers);
     cluster.nodes[2].kill();
     std::fs::remove_dir_all(cluster.data_dir(2)).unwrap();
     cluster.nodes[3].start().unwrap();
@@ -75,7 +78,7 @@ fn a_lost_node_is_replaced_while_writes_go_on() {
     let node = cluster.nodes[0].grpc();
     let output = run(&["node", "replace", "3", "--config", &file, "--node", &node]).unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    cluster.wait_ready(READY_WAIT).unwrap();
+    cluster.wait_ready(HANG_LIMIT).unwrap();
     let status = cluster.status().unwrap();
     for shard in status["shards"].as_array().unwrap() {
         assert_eq!(shard["voters"], serde_json::json!([1, 2, 4]), "{shard}");

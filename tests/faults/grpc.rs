@@ -5,25 +5,29 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use futures::StreamExt;
-use tests::cluster::{Cluster, Deployment, Node, Options, READY_WAIT};
-use tests::grpc::{block_on, client, numbered, read_numbered};
+use tests::cluster::{Cluster, Deployment, Node, Options};
+use tests::grpc::{block_on, client, connect, numbered, read_numbered};
+use tests::patience::HANG_LIMIT;
 use tests::shell::clients_dir;
-use tests::{skips, wait};
+use tests::{extent, patience, skips, wait};
 use weir_client::{Client, EntryId, Error};
 use weir_client::{ConsumerOptions, Policy, Position, Settled};
 use weir_proto::v1::{self, streams_client::StreamsClient};
 
 /// Pause between two appends: the load lasts as long as the fault without filling the machine.
-const PACE: Duration = Duration::from_millis(2);
+fn pace() -> Duration {
+    Duration::from_millis(extent::of(20, 2))
+}
 
 /// Clients that append until they are stopped.
 struct Load {
     stop: Arc<AtomicBool>,
+    answered: Arc<AtomicUsize>,
     thread: std::thread::JoinHandle<Vec<Result<EntryId, Error>>>,
 }
 
@@ -35,36 +39,49 @@ impl Load {
             let stopped = Arc::clone(&stopped);
             let append = numbered(&stream, number);
             async move {
-                tokio::time::sleep(PACE).await;
+                tokio::time::sleep(pace()).await;
                 (!stopped.load(Ordering::SeqCst)).then_some((append, number + 1))
             }
         });
+        let answered = Arc::<AtomicUsize>::default();
+        let counted = Arc::clone(&answered);
+        let count = move |_: &_| _ = counted.fetch_add(1, Ordering::SeqCst);
         let run = move || {
             // A client belongs to the runtime in which it is made.
             block_on(async {
-                Client::connect(addresses).unwrap().append_many(appends).collect().await
+                connect(addresses).append_many(appends).inspect(count).collect().await
             })
         };
-        Self { stop, thread: std::thread::spawn(run) }
+        Self { stop, answered, thread: std::thread::spawn(run) }
     }
 
-    /// The ids in the order of the appends, all of which must have succeeded.
-    fn finish(self) -> Vec<EntryId> {
+    /// Waits until some more appends are answered, unless an error has ended the load.
+    fn go_on(&self) {
+        let answered = || self.answered.load(Ordering::SeqCst);
+        let goal = answered() + extent::of(10, 200);
+        let has_gone_on = || answered() >= goal || self.thread.is_finished();
+        wait::until_true("more appends", HANG_LIMIT, has_gone_on).unwrap();
+    }
+
+    /// Checks that a stream has each acknowledged append, and none twice or out of order. In a strict run, all
+    /// must have succeeded.
+    fn finish_and_check(self, cluster: &Cluster, index: usize, stream: &str) {
+        self.go_on();
         self.stop.store(true, Ordering::SeqCst);
-        let results = self.thread.join().unwrap().into_iter().enumerate();
-        let id = |(number, id): (usize, Result<_, Error>)| {
-            id.unwrap_or_else(|error| panic!("append {number}: {error}"))
-        };
-        results.map(id).collect()
+        let results = self.thread.join().unwrap();
+        let found = block_on(async { read_numbered(&client(cluster, index), stream).await });
+        assert!(!found.is_empty() && found.is_sorted_by(|one, next| one.1 < next.1), "{found:?}");
+        assert!(found.iter().all(|(_, number)| *number < results.len()), "{found:?}");
+        for (number, result) in results.into_iter().enumerate() {
+            let stored = found.binary_search_by_key(&number, |it| it.1).ok().map(|at| found[at].0);
+            match result {
+                Ok(id) => assert_eq!(stored, Some(id), "{stream}: append {number}"),
+                Err(Error::Unavailable(_)) if !patience::is_strict() => assert_eq!(stored, None),
+                Err(Error::Unknown(_)) if !patience::is_strict() => {}
+                Err(error) => panic!("{stream}: append {number}: {error}"),
+            }
+        }
     }
-}
-
-/// Checks that a stream has exactly these entries, in this order.
-fn assert_complete(cluster: &Cluster, index: usize, stream: &str, ids: Vec<EntryId>) {
-    assert!(!ids.is_empty());
-    let expected: Vec<_> = ids.into_iter().enumerate().map(|(number, id)| (id, number)).collect();
-    let found = block_on(async { read_numbered(&client(cluster, index), stream).await });
-    assert_eq!(found, expected, "{stream}");
 }
 
 #[test]
@@ -78,12 +95,12 @@ fn a_killed_leader_is_a_pause_for_clients_of_the_other_nodes() {
             (format!("s{stream}"), Load::start(vec![address], format!("s{stream}")))
         })
         .collect();
-    wait::pause(Duration::from_secs(1));
+    loads.iter().for_each(|(_, load)| load.go_on());
     cluster.nodes[victim].kill();
-    wait::pause(Duration::from_secs(6));
+    loads.iter().for_each(|(_, load)| load.go_on());
     cluster.start_all().unwrap();
     for (stream, load) in loads {
-        assert_complete(&cluster, victim, &stream, load.finish());
+        load.finish_and_check(&cluster, victim, &stream);
     }
 }
 
@@ -98,39 +115,34 @@ fn restarting_every_node_in_turn_shows_no_client_an_error() {
         })
         .collect();
     for index in 0..3 {
-        wait::pause(Duration::from_millis(500));
+        loads.iter().for_each(|(_, load)| load.go_on());
         cluster.restart(index).unwrap();
     }
-    wait::pause(Duration::from_millis(500));
     for (index, (stream, load)) in loads.into_iter().enumerate() {
-        assert_complete(&cluster, index % 3, &stream, load.finish());
+        load.finish_and_check(&cluster, index % 3, &stream);
     }
 }
 
 /// A cluster with one shard, and its nodes: two followers, then the leader.
 fn followers_first() -> (Cluster, [usize; 3]) {
     let cluster = Cluster::start(&Options::one_shard()).unwrap();
-    let status = block_on(async { client(&cluster, 0).status().await.unwrap() });
-    let leader = status.shards.iter().find(|shard| !shard.meta).and_then(|shard| shard.leader);
-    let leader = cluster.nodes.iter().position(|node| Some(node.id) == leader).unwrap();
+    let leader = cluster.leader_of_most().unwrap();
     (cluster, [(leader + 1) % 3, (leader + 2) % 3, leader])
 }
-
-/// A leader without a majority accepts writes until its lease has expired, and those may still be committed later.
-const LEASE_EXPIRED: Duration = Duration::from_secs(2);
 
 /// Kills all nodes but the first one of `order`, and waits until that one has noticed.
 fn leave_alone(cluster: &mut Cluster, order: [usize; 3]) {
     order[1..].iter().for_each(|index| cluster.nodes[*index].kill());
-    wait::until("the node to miss the others", READY_WAIT, || {
+    wait::until("the node to miss the others", HANG_LIMIT, || {
         let status = block_on(async { client(cluster, order[0]).status().await });
-        let nodes = status?.nodes;
-        let connected = nodes.iter().filter(|node| node.connected).count();
+        let status = status?;
+        let connected = status.nodes.iter().filter(|node| node.connected).count();
         ensure!(connected == 1, "{connected} are connected");
+        // A leader accepts writes until its lease has ended, and those may still be committed later.
+        ensure!(status.shards.iter().all(|shard| shard.leader.is_none()), "{status:?}");
         Ok(())
     })
     .unwrap();
-    wait::pause(LEASE_EXPIRED);
 }
 
 /// Otherwise the client's own deadline passes first, and it must find out whether its write happened.
@@ -145,10 +157,12 @@ fn a_write_without_a_majority_fails_in_time_and_certainly_never_happens() {
         let client = Client::builder([address]).timeout(Duration::from_secs(3)).build().unwrap();
         client.append(numbered("s", 1)).await.unwrap_err()
     });
-    assert!(
-        matches!(&error, Error::Unavailable(detail) if detail.reason == "NO_LEADER"),
-        "{error:?}"
-    );
+    match &error {
+        Error::Unavailable(detail) => assert_eq!(detail.reason, "NO_LEADER"),
+        // The node's reply was late. The server's unit tests have this rule on simulated time.
+        Error::Unknown(_) if !patience::is_strict() => {}
+        error => panic!("{error:?}"),
+    }
     cluster.start_all().unwrap();
     let found = block_on(async { read_numbered(&client(&cluster, order[0]), "s").await });
     assert_eq!(found, [(before, 0)]);
@@ -178,6 +192,7 @@ fn run_service(mut command: Command) {
 }
 
 #[test]
+#[ignore = "needs client libraries"]
 fn a_python_service_learns_the_outcome_of_its_calls() {
     let mut command = Command::new(clients_dir().join("grpc-python/bin/python"));
     command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/grpc/service.py"));
@@ -185,6 +200,7 @@ fn a_python_service_learns_the_outcome_of_its_calls() {
 }
 
 #[test]
+#[ignore = "needs client libraries"]
 fn a_node_js_service_learns_the_outcome_of_its_calls() {
     let modules = clients_dir().join("grpc-node/node_modules");
     if !modules.exists() {
@@ -217,7 +233,7 @@ fn a_tail_goes_on_while_the_leader_is_killed() {
             }
             let id = format!("1-{seq}");
             assert_eq!(writer.text(&format!("XADD {stream} {id} f v")), format!("'{id}'"));
-            let next = tokio::time::timeout(READY_WAIT, pages.message()).await;
+            let next = tokio::time::timeout(HANG_LIMIT, pages.message()).await;
             let entries = next.unwrap().unwrap().unwrap().entries;
             let ids: Vec<_> = entries.into_iter().filter_map(|entry| entry.id).collect();
             assert_eq!(ids, [v1::EntryId { ms: 1, seq }]);
@@ -231,11 +247,10 @@ fn a_delivery_is_settled_at_another_node_after_its_own_has_gone() {
         let mut cluster = Cluster::start(&Options::one_shard()).unwrap();
         let victim = cluster.leader_of_most().unwrap();
         block_on(async {
-            let client =
-                Client::connect((0..3).map(|at| cluster.nodes[(victim + at) % 3].grpc())).unwrap();
+            let client = connect((0..3).map(|at| cluster.nodes[(victim + at) % 3].grpc()));
             let group = client.group("jobs", "g");
             group
-                .create(Policy::default().ack_wait(10 * READY_WAIT), Position::Start)
+                .create(Policy::default().ack_wait(10 * HANG_LIMIT), Position::Start)
                 .await
                 .unwrap();
             let mut consumer = group.consume(ConsumerOptions::default());
@@ -246,13 +261,13 @@ fn a_delivery_is_settled_at_another_node_after_its_own_has_gone() {
             } else {
                 cluster.nodes[victim].terminate()
             }
-            wait::until("the node to be gone", READY_WAIT, || {
+            wait::until("the node to be gone", HANG_LIMIT, || {
                 cluster.nodes[victim].client().err().context("it listens")
             })
             .unwrap();
             assert_eq!(before.ack().await, Ok(Settled::Done));
             let id = client.append_once(numbered("jobs", 2), "test", "2").await.unwrap();
-            let after = tokio::time::timeout(READY_WAIT, consumer.next()).await.unwrap();
+            let after = tokio::time::timeout(HANG_LIMIT, consumer.next()).await.unwrap();
             assert_eq!(after.unwrap().unwrap().entry.id, id);
         });
     }

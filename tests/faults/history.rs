@@ -9,7 +9,8 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use base::{Entropy, SeededEntropy};
 use tests::client::texts;
-use tests::cluster::{Cluster, Options, READY_WAIT, edit, run};
+use tests::cluster::{Cluster, Options, edit, run};
+use tests::patience::HANG_LIMIT;
 use tests::shell::printed;
 use tests::{extent, wait};
 
@@ -110,6 +111,7 @@ fn kill_when(cluster: &mut Cluster, what: &str, holds: impl Fn(&Path) -> bool) {
 }
 
 #[test]
+#[ignore = "needs Python and libfaketime"]
 fn history_leaves_a_released_store_despite_kills_and_every_tool_reads_the_archive() {
     let stored = Stored::unpack(SECOND);
     let mut cluster = stored.cluster();
@@ -121,7 +123,7 @@ fn history_leaves_a_released_store_despite_kills_and_every_tool_reads_the_archiv
     let append = |number| format!("XADD history {number}-1 f {}", value(number));
     cluster.client(0).ask_all((1..=entries_count()).map(append)).unwrap();
     let are_large = || dirs.iter().all(|dir| store_bytes(dir) > entries_count() * ENTRY_BYTES);
-    wait::until_true("the history in every store", READY_WAIT, are_large).unwrap();
+    wait::until_true("the history in every store", HANG_LIMIT, are_large).unwrap();
     assert!(dirs.iter().all(|dir| archive_files(dir).is_empty()), "the old format has no archive");
 
     let nodes = cluster.nodes.iter().map(|node| format!("--node={}", node.grpc()));
@@ -134,7 +136,7 @@ fn history_leaves_a_released_store_despite_kills_and_every_tool_reads_the_archiv
     wait::until_true("small stores", MOVE_WAIT, are_small).unwrap();
     cluster.restart(0).unwrap();
     assert_history_is_whole(&cluster, 0);
-    cluster.wait_equal(READY_WAIT).unwrap();
+    cluster.wait_equal(HANG_LIMIT).unwrap();
 
     let online = cluster.dir().join("online");
     printed(&cluster, &["backup", online.to_str().unwrap()], "");

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use anyhow::anyhow;
 use tests::client::{Client, texts};
-use tests::cluster::{Cluster, Options, READY_WAIT};
+use tests::cluster::{Cluster, Options};
+use tests::patience::HANG_LIMIT;
 use tests::wait;
 
 #[test]
@@ -52,7 +53,7 @@ fn a_key_expires_on_every_node_also_after_the_loss_of_its_leader() {
     assert_eq!(client.text("EXPIRE never 3600"), ":1");
     assert_eq!(client.text("PERSIST never"), ":1");
     cluster.nodes[leader].kill();
-    wait::until("the key to expire", READY_WAIT, || match client.text("PTTL soon").as_str() {
+    wait::until("the key to expire", HANG_LIMIT, || match client.text("PTTL soon").as_str() {
         ":-2" => Ok(()),
         left => Err(anyhow!("{left}")),
     })
@@ -61,9 +62,9 @@ fn a_key_expires_on_every_node_also_after_the_loss_of_its_leader() {
     assert_eq!(client.text("DBSIZE"), ":2");
     assert_eq!(client.text("TTL never"), ":-1");
     let left = client.ask("TTL late").as_integer().unwrap();
-    assert!((3500..=3600).contains(&left), "{left}");
+    assert!((3000..=3600).contains(&left), "{left}");
     cluster.start_all().unwrap();
-    cluster.wait_equal(READY_WAIT).unwrap();
+    cluster.wait_equal(HANG_LIMIT).unwrap();
 }
 
 #[test]

@@ -1,5 +1,4 @@
-//! Tests with clusters of their own, side by side: faults, restarts, damage, bad input, and everything else that other
-//! tests on the same cluster would notice.
+//! Tests that configure, kill or damage their nodes: faults, restarts, damage and bad input.
 #![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
 
 mod authority;
@@ -8,13 +7,14 @@ mod bad_config;
 mod bad_data;
 mod bad_input;
 mod behind;
-mod bench;
 mod blocking;
 mod certificates;
 mod chaos;
 mod chart;
 mod clients;
 mod conformance;
+mod connections;
+mod costs;
 mod damage;
 mod demo;
 mod dev;
@@ -30,6 +30,7 @@ mod known_bugs;
 mod locked_out;
 mod members;
 mod outside;
+mod overload;
 mod policies;
 mod power_cut;
 mod probes;
@@ -39,6 +40,7 @@ mod repair;
 mod replace;
 mod scripts;
 mod settings;
+mod slow_machine;
 mod splits;
 mod status;
 mod stopped_nodes;

@@ -7,7 +7,8 @@ mod newcomers;
 mod zones;
 
 use anyhow::ensure;
-use tests::cluster::{Deployment, READY_WAIT};
+use tests::cluster::Deployment;
+use tests::patience::HANG_LIMIT;
 use tests::traffic::Traffic;
 use tests::wait;
 
@@ -42,7 +43,7 @@ fn nodes_are_drained_moved_and_removed_while_every_client_goes_on() {
         traffic.wait_more().unwrap();
     }
     for node in &mut deployment.nodes[..2] {
-        assert_eq!(node.wait_end(READY_WAIT).unwrap(), Some(0), "{}", node.log_end());
+        assert_eq!(node.wait_end(HANG_LIMIT).unwrap(), Some(0), "{}", node.log_end());
     }
     let written = traffic.finish().unwrap();
     deployment.nodes[2].kill();
@@ -63,7 +64,7 @@ fn a_node_without_a_replica_serves_everything() {
     assert_eq!(client.text("WAIT 2 0"), ":2");
     assert!(reader.reply().unwrap().to_string().contains("1-1"));
     let mut aware = open(deployment.nodes[3].resp_cluster());
-    wait::until("the leader's report", READY_WAIT, || {
+    wait::until("the leader's report", HANG_LIMIT, || {
         let reply = aware.text("XLEN s");
         ensure!(reply.starts_with("-MOVED"), reply);
         Ok(())

@@ -2,7 +2,8 @@
 
 use anyhow::ensure;
 use tests::client::Client;
-use tests::cluster::{Cluster, Options, READY_WAIT, edit, run};
+use tests::cluster::{Cluster, Options, edit, run};
+use tests::patience::HANG_LIMIT;
 use tests::wait;
 
 /// Settings of the outside ports, with offsets among a node's ten ports that are otherwise unused.
@@ -47,15 +48,20 @@ fn clients_from_outside_learn_outside_addresses() {
     cluster.start_all().unwrap();
     sentinel_names_the_address_of_the_port_that_was_asked(&cluster);
 
-    let leader = cluster.leader_of_most().unwrap();
+    let redirects = |leader: usize| {
+        let follower = (leader + 1) % 3;
+        let length = |address: &str| Client::open(address).unwrap().text("XLEN s");
+        let inside = length(&cluster.nodes[follower].resp_cluster());
+        ensure!(inside == format!("-MOVED 3828 {}", cluster.nodes[leader].resp_cluster()), inside);
+        let published = port(&cluster, leader, 5, "localhost");
+        let outside = length(&port(&cluster, follower, 5, "127.0.0.1"));
+        ensure!(outside == format!("-MOVED 3828 {published}"), outside);
+        let served = Client::open(&published)?.text("XADD other * f v");
+        ensure!(!served.starts_with('-'), served);
+        Ok(leader)
+    };
+    let leader = cluster.under_one_leader(redirects).unwrap();
     let follower = (leader + 1) % 3;
-    let moved = |address: &str| Client::open(address).unwrap().text("XADD s * f v");
-    let inside = moved(&cluster.nodes[follower].resp_cluster());
-    assert_eq!(inside, format!("-MOVED 3828 {}", cluster.nodes[leader].resp_cluster()));
-    let outside = moved(&port(&cluster, follower, 5, "127.0.0.1"));
-    assert_eq!(outside, format!("-MOVED 3828 {}", port(&cluster, leader, 5, "localhost")));
-    let mut client = Client::open(&port(&cluster, leader, 5, "localhost")).unwrap();
-    assert_eq!(client.text("XADD s 1-1 f v"), "'1-1'");
 
     let at = port(&cluster, follower, 6, "127.0.0.1");
     let status = |at: &str| {
@@ -72,6 +78,6 @@ fn clients_from_outside_learn_outside_addresses() {
         Ok(())
     };
     let inside = cluster.nodes[follower].grpc();
-    wait::until("a node to learn the format", READY_WAIT, || has_newest(&inside)).unwrap();
+    wait::until("a node to learn the format", HANG_LIMIT, || has_newest(&inside)).unwrap();
     has_newest(&at).unwrap();
 }

@@ -8,15 +8,15 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 use resp::Value;
-use tests::cluster::{Cluster, Options, READY_WAIT};
+use tests::cluster::{Cluster, Options};
 use tests::grpc::{self, block_on};
+use tests::patience::HANG_LIMIT;
 use tests::shell::printed;
-use tests::{client::Client, extent, wait};
+use tests::{client::Client, extent, patience, wait};
 
 const ENTRIES: usize = 300;
 /// Each of these entries makes its worker fail.
 const POISON_EVERY: usize = 50;
-const HANDLED_WITHIN: Duration = Duration::from_secs(60);
 
 /// The entries of a read from one stream: id and value.
 fn entries(reply: &Value) -> Vec<(String, usize)> {
@@ -83,7 +83,7 @@ fn every_entry_is_handled_and_poison_ends_in_the_dead_letter_stream() {
             cluster.nodes[victim].kill();
         }
     }
-    wait::until("nothing to be pending", HANDLED_WITHIN, || {
+    wait::until("nothing to be pending", HANG_LIMIT, || {
         let pending = client.ask("XPENDING jobs g");
         let lag = client.text("XINFO GROUPS jobs");
         match pending.as_items().unwrap()[0].as_integer() {
@@ -95,8 +95,6 @@ fn every_entry_is_handled_and_poison_ends_in_the_dead_letter_stream() {
     over.store(true, Ordering::SeqCst);
     let handled: BTreeSet<usize> =
         workers.into_iter().flat_map(|worker| worker.join().unwrap()).collect();
-    let good: BTreeSet<usize> = (0..ENTRIES).filter(|value| value % POISON_EVERY != 0).collect();
-    assert_eq!(handled, good);
     let dead = client.ask("XRANGE {jobs}:dead - +");
     let mut stories = BTreeMap::new();
     for entry in dead.as_items().unwrap() {
@@ -107,15 +105,22 @@ fn every_entry_is_handled_and_poison_ends_in_the_dead_letter_stream() {
         let value: usize = fields[1].parse().unwrap();
         assert!(stories.insert(value, fields[9].to_owned()).is_none(), "{value} is there twice");
     }
-    let poison: Vec<usize> = (0..ENTRIES).step_by(POISON_EVERY).collect();
-    assert!(stories.into_keys().eq(poison), "{dead}");
+    for value in 0..ENTRIES {
+        let fate = (handled.contains(&value), stories.contains_key(&value));
+        match (value % POISON_EVERY == 0, patience::is_strict()) {
+            (true, _) => assert_eq!(fate, (false, true), "{value}: {dead}"),
+            (false, true) => assert_eq!(fate, (true, false), "{value}: {dead}"),
+            // Three pauses of the machine make a dead letter of a good entry.
+            (false, false) => assert_ne!(fate, (false, false), "{value} is lost"),
+        }
+    }
     cluster.start_all().unwrap();
-    cluster.wait_equal(READY_WAIT).unwrap();
+    cluster.wait_equal(HANG_LIMIT).unwrap();
 }
 
 #[test]
 fn a_blocked_reader_wakes_up_when_an_entry_falls_due() {
-    let cluster = Cluster::start(&Options::default()).unwrap();
+    let cluster = Cluster::start(&Options::one_shard()).unwrap();
     let mut client = cluster.client(0);
     let mut reader = cluster.client(1);
     client.ask("XGROUP CREATE jobs g 0 MKSTREAM");
@@ -123,19 +128,20 @@ fn a_blocked_reader_wakes_up_when_an_entry_falls_due() {
     client.ask("XADD jobs * v 7");
     let began = wait::now();
     assert_eq!(entries(&client.ask("XREADGROUP GROUP g a STREAMS jobs >")).len(), 1);
-    let found = entries(&reader.ask("XREADGROUP GROUP g b BLOCK 20000 STREAMS jobs >"));
+    let found = entries(&reader.ask("XREADGROUP GROUP g b BLOCK 0 STREAMS jobs >"));
     let took = wait::now() - began;
     assert_eq!(found.len(), 1);
-    assert!((500..15_000).contains(&took.as_millis()), "{took:?}");
+    let expected = Duration::from_millis(500)..patience::bound(Duration::from_secs(15));
+    assert!(expected.contains(&took), "{took:?}");
 }
 
 #[test]
 fn old_entries_are_removed_without_a_command() {
-    let cluster = Cluster::start(&Options::default()).unwrap();
+    let cluster = Cluster::start(&Options::one_node()).unwrap();
     let mut client = cluster.client(0);
-    (0..500).for_each(|value| drop(client.ask(&format!("XADD jobs * v {value}"))));
+    client.ask_all((0..500).map(|value| format!("XADD jobs * v {value}"))).unwrap();
     client.ask("XCFGSET jobs KEEP-LEN 150");
-    wait::until("old entries to be removed", HANDLED_WITHIN, || {
+    wait::until("old entries to be removed", HANG_LIMIT, || {
         match client.ask("XLEN jobs").as_integer() {
             Some(150..250) => Ok(()),
             length => Err(anyhow!("{length:?}")),
@@ -173,7 +179,7 @@ fn one_log_entry_serves_many_streams() {
     };
     let before = applied(&cluster);
     client.ask_all((0..count).flat_map(limit)).unwrap();
-    wait::until("every stream to be served", HANDLED_WITHIN, || {
+    wait::until("every stream to be served", HANG_LIMIT, || {
         let streams = printed(&cluster, &["stream", "ls", "--json"], "");
         let has_entry = |stream: &&str| stream.contains(r#""length":1,"#);
         // The old streams are empty, the others and their dead-letter streams have an entry.

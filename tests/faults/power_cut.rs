@@ -13,6 +13,7 @@ fn power_cut(arguments: &[&str], done: &str) {
         .args(arguments)
         .env("WEIR_TRIALS", env!("CARGO_BIN_EXE_trials"))
         .env("WEIR_TEST_BINARY", tests::cluster::weir().expect("weir is built"))
+        .env(tests::patience::AS_TEST, "1")
         .output()
         .expect("the script runs");
     let text = String::from_utf8_lossy(&output.stdout);
@@ -27,6 +28,7 @@ fn power_cut(arguments: &[&str], done: &str) {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn nothing_acknowledged_is_lost_in_power_cuts() {
     match extent::is_long() {
         true => power_cut(&["--cuts", "5"], "5 cuts"),
@@ -35,6 +37,7 @@ fn nothing_acknowledged_is_lost_in_power_cuts() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn nothing_acknowledged_is_lost_in_power_cuts_of_whole_clusters() {
     let one = extent::of("1", "2");
     let fs = extent::of("ext4", "ext4,xfs");
@@ -42,6 +45,7 @@ fn nothing_acknowledged_is_lost_in_power_cuts_of_whole_clusters() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn nothing_is_acknowledged_after_a_sync_that_failed() {
     power_cut(&["--failing", "--last", extent::of("3", "10")], "went on, lost, or told nothing");
 }

@@ -5,7 +5,8 @@ use std::process::Output;
 
 use anyhow::ensure;
 use tests::client::http_get;
-use tests::cluster::{Cluster, Environment, Node, Options, READY_WAIT, run};
+use tests::cluster::{Cluster, Environment, Node, Options, run};
+use tests::patience::HANG_LIMIT;
 use tests::skips::skip;
 use tests::wait::{until, until_true};
 
@@ -15,7 +16,7 @@ fn health(node: &Node, args: &[&str]) -> Output {
 
 #[track_caller]
 fn wait_for(node: &Node, check: &str) {
-    let output = health(node, &["--check", check, "--wait", "1m"]);
+    let output = health(node, &["--check", check, "--wait", "5m"]);
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
 
@@ -24,7 +25,7 @@ fn wait_refusal(node: &Node, path: &str, words: &str) {
     let refuses = || {
         http_get(&node.http(), path).is_ok_and(|(code, text)| code == 503 && text.contains(words))
     };
-    until_true(&format!("{path} says: {words}"), READY_WAIT, refuses).unwrap();
+    until_true(&format!("{path} says: {words}"), HANG_LIMIT, refuses).unwrap();
 }
 
 #[test]
@@ -62,7 +63,7 @@ fn a_shard_without_a_leader_leaves_nodes_in_service_and_a_lost_majority_does_not
     let options = Options { nodes: 5, forming: 5, shards: 2, ..Options::default() };
     let mut cluster = Cluster::start(&options).unwrap();
     // All nodes vote in a shard that has just formed.
-    let [first, second, last] = until("shard 0 to have its three replicas", READY_WAIT, || {
+    let [first, second, last] = until("shard 0 to have its three replicas", HANG_LIMIT, || {
         let status = cluster.status()?;
         let shard = status["shards"].as_array().unwrap().iter().find(|it| it["shard"] == "0");
         let is_settled = status["shards"].to_string().matches("\"moving_to\":[]").count() == 3;
@@ -88,6 +89,7 @@ fn a_shard_without_a_leader_leaves_nodes_in_service_and_a_lost_majority_does_not
 }
 
 #[test]
+#[ignore = "needs root"]
 fn memory_follows_the_limit_of_a_container_unless_it_is_set() {
     let may_mount = std::process::Command::new("unshare").args(["--mount", "true"]).output();
     if !may_mount.is_ok_and(|it| it.status.success()) {
@@ -104,7 +106,7 @@ fn memory_follows_the_limit_of_a_container_unless_it_is_set() {
     for (lines, mib) in [("", 512), ("[limits]\nmemory = \"700MiB\"\n", 700)] {
         let mut cluster = Cluster::prepare_with(&Options::one_node().with(lines), limited).unwrap();
         cluster.start_all().unwrap();
-        cluster.wait_ready(READY_WAIT).unwrap();
+        cluster.wait_ready(HANG_LIMIT).unwrap();
         let info = cluster.client(0).text("INFO memory");
         assert!(info.contains(&format!("maxmemory:{}", mib << 20)), "{info}");
     }

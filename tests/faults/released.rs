@@ -10,7 +10,6 @@ use tests::client::Client;
 use tests::cluster::{Cluster, Options, Ports, run};
 use tests::machine::clock::Clocks;
 use tests::shell::printed;
-use tests::skips::skip;
 
 /// The first port of the stored clusters, whose addresses are part of their data.
 const STORED_PORT: u16 = 26_000;
@@ -27,17 +26,14 @@ pub(crate) struct Release {
 pub(crate) const FIRST: Release = Release { commit: "0deac5c", stored_at_seconds: 1_797_899_400 };
 /// Format 7.
 pub(crate) const SECOND: Release = Release { commit: "f68b2b6", stored_at_seconds: 1_798_361_400 };
+/// Format 11.
+pub(crate) const THIRD: Release = Release { commit: "6af96ef", stored_at_seconds: 1_798_550_400 };
 
 impl Release {
-    /// The program, if `scripts/test --all` has built it into the directory `WEIR_TEST_RELEASED`.
-    pub(crate) fn program(self) -> Option<PathBuf> {
-        let dir = std::env::var_os("WEIR_TEST_RELEASED").map(PathBuf::from);
-        if dir.is_none() {
-            skip(
-                "released and new nodes in one cluster: `scripts/test --all` builds the released versions",
-            );
-        }
-        Some(dir?.join(self.commit).join("weir"))
+    /// The program, which `scripts/test --all` builds into the directory `WEIR_TEST_RELEASED`.
+    pub(crate) fn program(self) -> PathBuf {
+        let dir = std::env::var_os("WEIR_TEST_RELEASED").expect("`scripts/test --all` sets it");
+        Path::new(&dir).join(self.commit).join("weir")
     }
 }
 
@@ -71,6 +67,9 @@ fn reply_to(client: &mut Client, name: &str) -> Json {
             Json::from([b"GET".as_slice(), b"PEXPIRETIME"].map(|name| call(client, &[name, &key])))
         }
         b"policy" => call(client, &[b"XGROUP", b"GETPOLICY", &key, &words[2]]),
+        b"holds" => call(client, &[b"XGROUP", b"HOLDS", &key, &words[2]]),
+        b"scheduled" => call(client, &[b"XSCHEDULED", &key, b"COUNT", b"1000"]),
+        b"defaults" => call(client, &[b"XDEFAULTS", b"LIST"]),
         b"users" => call(client, &[b"ACL", b"LIST"]),
         b"config" => call(client, &[b"CONFIG", b"GET", &key]),
         b"full" => {

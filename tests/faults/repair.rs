@@ -2,11 +2,11 @@
 //! and then serves as before.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use anyhow::ensure;
 use tests::client::Client;
-use tests::cluster::{Cluster, Options, READY_WAIT};
+use tests::cluster::{Cluster, Options};
+use tests::patience::HANG_LIMIT;
 use tests::wait;
 
 /// Together more than the nodes keep of their journals, so that the node needs checkpoints of its peers.
@@ -44,7 +44,7 @@ fn a_store_that_cannot_be_opened_is_set_aside_restored_from_peers_and_removed() 
     // have everything that it acknowledged.
     cluster.nodes[1].kill();
     cluster.nodes[2].start().unwrap();
-    cluster.wait_ready(READY_WAIT).unwrap();
+    cluster.wait_ready(HANG_LIMIT).unwrap();
     let log = cluster.nodes[2].log_text();
     assert!(log.contains("the store is damaged and set aside"), "{log}");
     assert!(log.contains("the shard is refilled and started"), "{log}");
@@ -53,7 +53,7 @@ fn a_store_that_cannot_be_opened_is_set_aside_restored_from_peers_and_removed() 
         let each = APPENDS / keys.len() + 1;
         assert_eq!(client.text(&format!("XLEN {key}")), format!(":{each}"), "{key}");
     }
-    wait::until("the damaged store to be removed", Duration::from_secs(10), || {
+    wait::until("the damaged store to be removed", HANG_LIMIT, || {
         let left = set_aside(&cluster, 2);
         ensure!(left.is_empty(), "{left:?}");
         Ok(())
@@ -61,10 +61,10 @@ fn a_store_that_cannot_be_opened_is_set_aside_restored_from_peers_and_removed() 
     .unwrap();
 
     cluster.start_all().unwrap();
-    cluster.wait_equal(READY_WAIT).unwrap();
+    cluster.wait_equal(HANG_LIMIT).unwrap();
     append(&mut client, "after");
     cluster.stop().unwrap();
     cluster.start_all().unwrap();
-    cluster.wait_equal(READY_WAIT).unwrap();
+    cluster.wait_equal(HANG_LIMIT).unwrap();
     assert_eq!(cluster.client(2).text("XLEN after"), ":1");
 }

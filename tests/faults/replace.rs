@@ -1,9 +1,8 @@
 //! `weir node replace`, and commands on a cluster with a password.
 
-use std::time::Duration;
-
 use anyhow::{Context, anyhow};
-use tests::cluster::{Cluster, Options, READY_WAIT};
+use tests::cluster::{Cluster, Options};
+use tests::patience::HANG_LIMIT;
 use tests::shell::{printed, refused};
 use tests::wait;
 
@@ -15,7 +14,7 @@ fn commands_read_the_password_from_its_file_and_name_the_option_if_it_is_missing
     let mode = std::os::unix::fs::PermissionsExt::from_mode(0o600);
     std::fs::set_permissions(&file, mode).unwrap();
     let extra = format!("[security]\npassword_file = \"{}\"\n", file.display());
-    let cluster = Cluster::start(&Options::default().with(extra)).unwrap();
+    let cluster = Cluster::start(&Options::one_node().with(extra)).unwrap();
     let (code, error) = refused(&cluster, &["status"], b"");
     assert_eq!(code, 1, "{error}");
     assert!(error.contains("--password-file"), "{error}");
@@ -39,15 +38,14 @@ fn a_lost_node_is_replaced_while_appends_go_on() {
     let file = cluster.nodes[2].file.to_str().unwrap().to_owned();
     printed(&cluster, &["node", "replace", "3", "--config", &file], "");
     printed(&cluster, &["append", "-s", "after"], &lines);
-    cluster.wait_ready(READY_WAIT).unwrap();
+    cluster.wait_ready(HANG_LIMIT).unwrap();
 
-    let status =
-        wait::until("node 4 to be a voter of every shard", Duration::from_secs(30), || {
-            let status = cluster.status()?;
-            let shards = status["shards"].as_array().context("no shards")?.clone();
-            let moved = |shard: &serde_json::Value| shard["voters"] == serde_json::json!([1, 2, 4]);
-            if shards.iter().all(moved) { Ok(status) } else { Err(anyhow!("{status}")) }
-        });
+    let status = wait::until("node 4 to be a voter of every shard", HANG_LIMIT, || {
+        let status = cluster.status()?;
+        let shards = status["shards"].as_array().context("no shards")?.clone();
+        let moved = |shard: &serde_json::Value| shard["voters"] == serde_json::json!([1, 2, 4]);
+        if shards.iter().all(moved) { Ok(status) } else { Err(anyhow!("{status}")) }
+    });
     assert!(status.unwrap()["shards"].as_array().unwrap().len() > 1);
     // Without node 2, the majority needs the new node, so it must have everything.
     cluster.nodes[1].kill();

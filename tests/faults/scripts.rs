@@ -7,8 +7,9 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use resp::Value;
 use tests::client::Client;
-use tests::cluster::{Cluster, Options, READY_WAIT};
+use tests::cluster::{Cluster, Options};
 use tests::conformance::{Kind, Server};
+use tests::patience::HANG_LIMIT;
 use tests::{shell, skips, wait};
 
 /// Sends EVAL. `arguments` begins with the number of keys.
@@ -94,9 +95,10 @@ fn contents(client: &mut Client) -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "needs Redis and client libraries"]
 fn the_scripts_of_libraries_do_what_they_do_in_redis() {
     let Some(packages) = python_packages() else {
-        return skips::skip("scripts of libraries: scripts/test installs them");
+        return skips::skip("scripts of libraries: `scripts/test tools` installs them");
     };
     let mut files = Vec::from(PYTHON_LIBRARIES.map(|(file, calls)| (packages.join(file), calls)));
     files.push((shell::clients_dir().join(REDLOCK.0), REDLOCK.1));
@@ -192,7 +194,7 @@ fn a_script_runs_once_and_whole_while_its_leader_is_killed() {
     let answered = AtomicUsize::new(0);
     let wait_for_more = || {
         let wanted = answered.load(Ordering::SeqCst) + BETWEEN_FAULTS;
-        wait::until_true("replies", READY_WAIT, || answered.load(Ordering::SeqCst) >= wanted)
+        wait::until_true("replies", HANG_LIMIT, || answered.load(Ordering::SeqCst) >= wanted)
     };
     let numbers = std::thread::scope(|scope| {
         let counting = scope.spawn(|| count_until(&stop, &mut client, &answered));
@@ -205,7 +207,7 @@ fn a_script_runs_once_and_whole_while_its_leader_is_killed() {
     });
     // The killed node runs the scripts of its log again.
     cluster.start_all().unwrap();
-    cluster.wait_equal(READY_WAIT).unwrap();
+    cluster.wait_equal(HANG_LIMIT).unwrap();
 
     let known: Vec<i64> = numbers.iter().copied().filter(|it| *it != UNKNOWN).collect();
     assert!(known.is_sorted_by(|one, next| one < next), "{known:?}");

@@ -1,7 +1,8 @@
 //! Settings of the whole cluster: any node can change them, all nodes follow, and they survive restarts.
 
 use anyhow::anyhow;
-use tests::cluster::{Cluster, Options, READY_WAIT};
+use tests::cluster::{Cluster, Options};
+use tests::patience::HANG_LIMIT;
 use tests::wait;
 
 /// Waits until every node shows this value of a setting.
@@ -9,7 +10,7 @@ fn shown_everywhere(cluster: &Cluster, name: &str, value: &str) {
     for index in 0..cluster.nodes.len() {
         let mut client = cluster.client(index);
         let expected = format!("*2['{name}', '{value}']");
-        wait::until("a setting to be shown", READY_WAIT, || {
+        wait::until("a setting to be shown", HANG_LIMIT, || {
             match client.text(&format!("CONFIG GET {name}")) {
                 shown if shown == expected => Ok(()),
                 shown => Err(anyhow!(shown)),
@@ -40,7 +41,7 @@ fn a_setting_made_at_one_node_holds_on_all_nodes_and_after_restarts() {
     assert_eq!(client.text("CONFIG SET stream-idmp-maxsize 7"), "+OK");
     assert_eq!(client.text("XTRIM key-0 MAXLEN ~ 0 LIMIT 3"), ":3");
     cluster.start_all().unwrap();
-    cluster.wait_equal(READY_WAIT).unwrap();
+    cluster.wait_equal(HANG_LIMIT).unwrap();
     cluster.stop().unwrap();
     cluster.start_all().unwrap();
     shown_everywhere(&cluster, "stream-idmp-maxsize", "7");

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::io::{self, Read};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::ensure;
@@ -12,7 +12,8 @@ use futures::TryStreamExt;
 use resp::Value;
 use serde_json::json;
 use tests::client::{Client, texts};
-use tests::cluster::{Cluster, Deployment, Login, Node, Options, READY_WAIT, edit, run, weir};
+use tests::cluster::{Cluster, Deployment, Login, Node, Options, edit, run, weir_command};
+use tests::patience::HANG_LIMIT;
 use tests::shell::printed;
 use tests::speed::wake::until_blocked;
 use tests::traffic::Traffic;
@@ -135,7 +136,7 @@ fn wait_ranges(client: &mut Client, expected: &[(i64, i64)]) {
         let [first, last, ..] = it.as_items().unwrap() else { panic!("{it}") };
         (first.as_integer().unwrap(), last.as_integer().unwrap())
     };
-    wait::until("the new slots", READY_WAIT, || {
+    wait::until("the new slots", HANG_LIMIT, || {
         let reply = client.ask("CLUSTER SLOTS");
         let mut ranges: Vec<_> = reply.as_items().unwrap().iter().map(range).collect();
         ranges.sort_unstable();
@@ -166,20 +167,20 @@ fn a_split_under_load_loses_nothing_and_gives_no_client_an_error() {
     let writers = Writers::start(&Plan { addresses, pipeline_max: 16, ..Plan::default() });
     let traffic = Traffic::start(&cluster.nodes, &Login::default(), "s");
     let readers = block_readers(&cluster);
-    writers.wait_more(1_000, READY_WAIT).unwrap();
+    writers.wait_more(1_000, HANG_LIMIT).unwrap();
     traffic.wait_more().unwrap();
     let mut keys = BTreeSet::from_iter(texts(&client.ask("KEYS *")));
 
     let began = wait::now();
     let slots = printed(&cluster, &["shards", "split"], "");
     assert_eq!(slots, "shard 0 has slots 0-8191\nshard 1 has slots 8192-16383\n");
-    writers.wait_more(1_000, READY_WAIT).unwrap();
+    writers.wait_more(1_000, HANG_LIMIT).unwrap();
     assert!(consumers.finish().unwrap().iter().all(|it| it.count > 0));
     let written = traffic.finish().unwrap();
-    let ops = writers.finish_and_check(&mut cluster, READY_WAIT).unwrap();
+    let ops = writers.finish_and_check(&mut cluster, HANG_LIMIT).unwrap();
     let pauses = ops.iter().filter(|op| op.ret >= began).map(|op| op.ret - op.call);
     println!("longest pause: {:.2?}", pauses.max().unwrap());
-    assert_eq!(writers::acknowledged(&ops), ops.len() as u64, "a client got an error");
+    writers::check_no_errors(&ops).unwrap();
     assert_eq!(answers(&mut client), before);
     for (mut reader, (line, key)) in readers.into_iter().zip(READS) {
         client.ask(&format!("XADD {key} 5-1 f v"));
@@ -212,12 +213,12 @@ fn a_node_that_was_down_during_a_split_gets_the_new_shard() {
     let mut cluster = Cluster::start(&Options::one_shard()).unwrap();
     let before = fill(&mut cluster.client(0));
     cluster.nodes[2].kill();
-    cluster.wait_ready(READY_WAIT).unwrap();
+    cluster.wait_ready(HANG_LIMIT).unwrap();
     printed(&cluster, &["shards", "split"], "");
     cluster.client(0).ask("XADD {a}later 1-1 f v");
     cluster.start_all().unwrap();
-    cluster.wait_equal(READY_WAIT).unwrap();
-    assert_eq!(cluster.wait_level(READY_WAIT).unwrap().len(), 3, "two shards and the meta group");
+    cluster.wait_equal(HANG_LIMIT).unwrap();
+    assert_eq!(cluster.wait_level(HANG_LIMIT).unwrap().len(), 3, "two shards and the meta group");
     // From here on, no majority is without the node that was down.
     cluster.nodes[0].stop().unwrap();
     let mut client = cluster.client(2);
@@ -303,9 +304,9 @@ fn a_split_waits_for_disk_space_refuses_backups_and_is_cancelled() {
     let short = "[limits]\ndisk_free_min = \"64TiB\"\n";
     edit(&cluster.nodes[0].file, |text| format!("{text}{short}")).unwrap();
     cluster.restart(0).unwrap();
-    let mut split = Command::new(weir().unwrap());
+    let mut split = weir_command().unwrap();
     let split = split.args(["shards", "split", "--node", &node]).stderr(Stdio::piped()).spawn();
-    wait::until("the split to begin", READY_WAIT, || {
+    wait::until("the split to begin", HANG_LIMIT, || {
         let status = printed(&cluster, &["status"], "");
         ensure!(status.contains("shard 0 is being split at slot 8192"), status);
         Ok(())

@@ -7,9 +7,8 @@ use std::time::Duration;
 use anyhow::anyhow;
 use tests::client::http_get;
 use tests::cluster::{Cluster, Node, Options};
+use tests::patience::HANG_LIMIT;
 use tests::wait;
-
-const NOTICED_WITHIN: Duration = Duration::from_secs(30);
 
 #[test]
 fn wait_counts_the_followers_that_have_synced_a_write_also_when_one_is_missing() {
@@ -17,24 +16,25 @@ fn wait_counts_the_followers_that_have_synced_a_write_also_when_one_is_missing()
     for index in 0..3 {
         let mut client = cluster.client(index);
         client.ask("XADD s * f v");
-        assert_eq!(client.text("WAIT 2 30000"), ":2");
-        assert_eq!(client.text("WAITAOF 1 2 30000"), "*2[:1, :2]");
+        assert_eq!(client.text("WAIT 2 0"), ":2");
+        assert_eq!(client.text("WAITAOF 1 2 0"), "*2[:1, :2]");
     }
     let lost = (cluster.leader_of_most().unwrap() + 1) % 3;
     cluster.nodes[lost].kill();
     let mut client = cluster.client((lost + 1) % 3);
-    wait::until("a write without the lost node", NOTICED_WITHIN, || {
+    wait::until("a write without the lost node", HANG_LIMIT, || {
         match client.text("XADD s * f v") {
             error if error.starts_with('-') => Err(anyhow!(error)),
             _ => Ok(()),
         }
     })
     .unwrap();
+    assert_eq!(client.text("WAIT 1 0"), ":1");
     let began = wait::now();
     assert_eq!(client.text("WAIT 2 300"), ":1", "the lost node can't have the write");
     assert!(wait::now() - began >= Duration::from_millis(300), "there was no wait for it");
     cluster.nodes[lost].start().unwrap();
-    assert_eq!(client.text("WAIT 2 60000"), ":2", "it counts once it has everything");
+    assert_eq!(client.text("WAIT 2 0"), ":2", "it counts once it has everything");
 }
 
 /// Otherwise a group that was read through two nodes would be counted twice, and one that nobody reads not at all.
@@ -49,7 +49,7 @@ fn only_the_leader_reports_the_lag_of_a_group() {
     let reports =
         |node: &Node| http_get(&node.http(), "/metrics").is_ok_and(|(_, page)| page.contains(line));
     let reporter = |cluster: &Cluster, before: Option<usize>| {
-        wait::until("one node to report the lag", NOTICED_WITHIN, || {
+        wait::until("one node to report the lag", HANG_LIMIT, || {
             let reporters: Vec<usize> =
                 (0..3).filter(|index| reports(&cluster.nodes[*index])).collect();
             match reporters[..] {
@@ -83,5 +83,5 @@ fn shutdown_stops_a_node_with_exit_code_0() {
     client.ask("XADD s 5-1 f v");
     // The reply is the end of the connection.
     assert!(client.call(&["SHUTDOWN", "NOSAVE"]).is_err());
-    assert_eq!(cluster.nodes[0].wait_end(NOTICED_WITHIN).unwrap(), Some(0));
+    assert_eq!(cluster.nodes[0].wait_end(HANG_LIMIT).unwrap(), Some(0));
 }

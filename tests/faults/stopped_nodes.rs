@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::ensure;
 use base::RealDisk;
 use journal::guard::load_witness;
-use tests::client::Client;
-use tests::cluster::Deployment;
+use tests::client::{Client, http_get};
+use tests::cluster::{Deployment, Node};
+use tests::patience::HANG_LIMIT;
 use tests::wait;
 
 const KEYS: usize = 40;
@@ -51,7 +51,7 @@ fn restored(deployment: &Deployment, backup: &str) -> Deployment {
 
 /// Waits until node 1 has a checkpoint of this many shards, the meta group included.
 fn wait_for_checkpoints(deployment: &Deployment, count: usize) {
-    wait::until("checkpoints in the witness", Duration::from_secs(60), || {
+    wait::until("checkpoints in the witness", HANG_LIMIT, || {
         let witness = load_witness(&RealDisk, &deployment.path("node-1/data")).unwrap();
         let checkpoints = witness.unwrap_or_default().checkpoints;
         ensure!(checkpoints.len() == count, "{checkpoints:?}");
@@ -152,27 +152,41 @@ fn a_write_that_only_the_leader_has_is_included_and_reported() {
     // After a large batch, a single write would wait behind any log entry that is in flight, such as
     // the one with which a new shard gets its settings. That one can't commit once the peers are frozen.
     assert_eq!(client(&deployment, 0).text("XADD acknowledged 1-1 f v"), "'1-1'");
-    // The meta group comes first in the list.
-    let status =
-        deployment.wait_status("a leader", |it| it["shards"][1]["leader"].is_u64()).unwrap();
-    let leader = status["shards"][1]["leader"].as_u64().unwrap();
-    let index = usize::try_from(leader - 1).unwrap();
-    let mut writer = client(&deployment, index);
-    (0..3).filter(|it| *it != index).for_each(|it| deployment.nodes[it].freeze());
-    writer.send_line("XADD lonely 1-1 f never-acknowledged").unwrap();
-    let journal = deployment.path(&format!("node-{leader}/data/journal"));
-    wait::until("the write in the journal", Duration::from_secs(60), || {
-        let mut files = journal.read_dir().unwrap().map(|it| std::fs::read(it.unwrap().path()));
-        let has_it = |bytes: Vec<u8>| bytes.windows(18).any(|it| it == b"never-acknowledged");
-        ensure!(files.any(|it| it.is_ok_and(has_it)), "no file has it");
-        Ok(())
-    })
-    .unwrap();
+    let attempt = |number| write_at_lone_leader(&deployment, &format!("lonely-{number}"));
+    let (leader, key) = (0..10).find_map(attempt).unwrap();
     deployment.nodes.iter_mut().for_each(|node| node.kill());
     let report = back_up(&deployment, &format!("saved --data-dir node-{leader}/data"));
     assert!(report.contains("may never have been acknowledged; among the keys:"), "{report}");
-    assert!(report.contains(" lonely"), "{report}");
-    assert_eq!(client(&restored(&deployment, "saved"), 0).text("XLEN lonely"), ":1");
+    assert!(report.contains(&format!(" {key}")), "{report}");
+    assert_eq!(client(&restored(&deployment, "saved"), 0).text(&format!("XLEN {key}")), ":1");
+}
+
+/// Freezes the followers, and appends to `key` at the leader. Returns its id and the key once its journal has the
+/// write. If it has lost its office before that, the followers are thawed.
+fn write_at_lone_leader(deployment: &Deployment, key: &str) -> Option<(u64, String)> {
+    // The meta group comes first in the list.
+    let status =
+        deployment.wait_status("a leader", |it| it["shards"][1]["leader"].is_u64()).unwrap();
+    let id = status["shards"][1]["leader"].as_u64().unwrap();
+    let (leaders, followers): (Vec<&Node>, _) = deployment.nodes.iter().partition(|it| it.id == id);
+    let mut writer = deployment.client(&leaders[0].resp()).unwrap();
+    followers.iter().for_each(|node| node.freeze());
+    writer.send_line(&format!("XADD {key} 1-1 f v")).unwrap();
+    let journal = deployment.path(&format!("node-{id}/data/journal"));
+    let is_written = wait::until("the write in the journal", HANG_LIMIT, || {
+        let (_, metrics) = http_get(&leaders[0].http(), "/metrics")?;
+        let leads = metrics.contains(&format!("weir_shard_leader{{shard=\"0\"}} {id}\n"));
+        let mut files = journal.read_dir()?.map(|it| std::fs::read(it?.path()));
+        let has_it = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).contains(key);
+        let is_written = files.any(|it| it.is_ok_and(has_it));
+        ensure!(is_written || !leads, "no file has it");
+        Ok(is_written)
+    });
+    if is_written.unwrap() {
+        return Some((id, key.to_owned()));
+    }
+    followers.iter().for_each(|node| node.thaw());
+    None
 }
 
 #[test]

@@ -7,13 +7,15 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use anyhow::ensure;
-use tests::cluster::{Cluster, Environment, Node, Options, READY_WAIT};
+use tests::cluster::{Cluster, Environment, Node, Options};
 use tests::machine::syscalls;
-use tests::skips;
-use tests::wait;
+use tests::patience::HANG_LIMIT;
+use tests::{patience, skips, wait};
 
-/// The sum of a node's own limits with this configuration, and some room for a busy machine.
-const STOP_WAIT: Duration = Duration::from_secs(45);
+/// The sum of a node's own limits with this configuration, and some room.
+fn stop_limit() -> Duration {
+    patience::bound(Duration::from_secs(45))
+}
 
 /// Requests time out after 5 s, and a shard writes a checkpoint early.
 const EXTRA: &str = "[limits]\nrequest_timeout_ms = 5000\n[checkpoint]\ndirty_bytes = \"64KiB\"\n";
@@ -22,8 +24,9 @@ const EXTRA: &str = "[limits]\nrequest_timeout_ms = 5000\n[checkpoint]\ndirty_by
 const STILL: Duration = Duration::from_secs(3);
 
 /// Runs a command with a network and a `resolv.conf` of its own, whose only name server never answers.
-const SILENT_NAMES: &str = "ip link add silent type dummy && ip address add 192.0.2.1/24 dev silent && \
-     ip link set silent up && ip link set lo up && mount --bind \"$0\" /etc/resolv.conf && exec \"$@\"";
+const SILENT_NAMES: &str = "ip link add silent type veth peer name deaf && \
+     ip address add 192.0.2.1/24 dev silent && ip link set silent arp off up && ip link set deaf up && \
+     ip link set lo up && mount --bind \"$0\" /etc/resolv.conf && exec \"$@\"";
 
 fn one_node() -> Cluster {
     Cluster::start(&Options::one_node().with(EXTRA)).unwrap()
@@ -43,7 +46,7 @@ impl Hanging {
             strace.arg("-P").arg(file);
         }
         let hanging = Self(strace.stderr(Stdio::null()).stdin(Stdio::null()).spawn().unwrap());
-        wait::until("the process to be traced", READY_WAIT, || {
+        wait::until("the process to be traced", HANG_LIMIT, || {
             let tasks = std::fs::read_dir(format!("/proc/{pid}/task")).unwrap();
             let traced = format!("TracerPid:\t{}\n", hanging.0.id());
             let is_traced = |path: std::path::PathBuf| {
@@ -68,7 +71,7 @@ impl Drop for Hanging {
 /// Waits until a node has logged `logged` and ends. Returns its exit code. strace delays the end of the process until it is
 /// killed itself.
 fn end_of(node: &mut Node, hanging: Hanging, logged: &str) -> Option<i32> {
-    wait::until("the node to end", STOP_WAIT, || {
+    wait::until("the node to end", stop_limit(), || {
         let log = node.log_text();
         let threads = node.threads();
         ensure!(log.contains(logged) && !threads.contains("deadline "), threads);
@@ -76,7 +79,7 @@ fn end_of(node: &mut Node, hanging: Hanging, logged: &str) -> Option<i32> {
     })
     .unwrap();
     drop(hanging);
-    node.wait_end(STOP_WAIT).unwrap()
+    node.wait_end(stop_limit()).unwrap()
 }
 
 /// Whether a node accepts connections and doesn't reply.
@@ -88,6 +91,7 @@ fn hangs(node: &Node) -> bool {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_node_stops_while_a_name_lookup_hangs() {
     let names = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&names, "nameserver 192.0.2.2\noptions timeout:30 attempts:5\n").unwrap();
@@ -107,7 +111,7 @@ fn a_node_stops_while_a_name_lookup_hangs() {
     // The node with the highest id connects to the others.
     let node = &mut cluster.nodes[2];
     node.start().unwrap();
-    wait::until("a lookup to hang", READY_WAIT, || {
+    wait::until("a lookup to hang", HANG_LIMIT, || {
         let threads = node.threads();
         let looks_up = ["blocking ", "tokio-rt"].iter().any(|name| threads.contains(name));
         ensure!(looks_up && node.log_text().contains("serving"), threads);
@@ -115,11 +119,12 @@ fn a_node_stops_while_a_name_lookup_hangs() {
     })
     .unwrap();
     node.terminate();
-    assert_eq!(node.wait_end(STOP_WAIT).unwrap(), Some(0), "{}", node.log_end());
+    assert_eq!(node.wait_end(stop_limit()).unwrap(), Some(0), "{}", node.log_end());
     assert!(node.log_text().contains("without waiting for blocking calls"), "{}", node.log_end());
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_node_stops_while_a_write_of_the_store_hangs() {
     if let Err(why) = syscalls::check() {
         return skips::skip(&format!("a write that hangs: {why:#}"));
@@ -141,6 +146,7 @@ fn a_node_stops_while_a_write_of_the_store_hangs() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_node_stops_while_its_main_thread_hangs() {
     if let Err(why) = syscalls::check() {
         return skips::skip(&format!("a thread that hangs: {why:#}"));
@@ -149,7 +155,7 @@ fn a_node_stops_while_its_main_thread_hangs() {
     let node = &mut cluster.nodes[0];
     // The main thread measures free disk space several times per second.
     let hanging = Hanging::start(node, "statfs", None);
-    wait::until("the node to hang", READY_WAIT, || {
+    wait::until("the node to hang", HANG_LIMIT, || {
         ensure!(hangs(node), "it answers");
         Ok(())
     })

@@ -1,6 +1,7 @@
 //! Nodes with several threads for shards and connections, however few cores the machine has.
 
-use tests::cluster::{Cluster, Environment, Node, Options, READY_WAIT};
+use tests::cluster::{Cluster, Environment, Node, Options};
+use tests::patience::HANG_LIMIT;
 use tests::shell::printed;
 use tests::speed::wake::until_blocked;
 use tests::writers::{Plan, Writers};
@@ -16,7 +17,7 @@ fn start(shards: u16) -> Cluster {
     let options = Options { shards, ..Options::default() };
     let mut cluster = Cluster::prepare_with(&options, environment).unwrap();
     cluster.start_all().unwrap();
-    cluster.wait_ready(READY_WAIT).unwrap();
+    cluster.wait_ready(HANG_LIMIT).unwrap();
     cluster
 }
 
@@ -27,16 +28,16 @@ fn shards_on_several_threads_lose_and_reorder_nothing_in_splits_and_failovers() 
     assert_eq!(cluster.nodes.iter().map(workers).collect::<Vec<_>>(), [1, 3, 5]);
     let addresses = cluster.nodes.iter().map(Node::resp).collect();
     let writers = Writers::start(&Plan { addresses, ..Plan::default() });
-    writers.wait_more(500, READY_WAIT).unwrap();
+    writers.wait_more(500, HANG_LIMIT).unwrap();
     let node = cluster.nodes[1].grpc();
     printed(&cluster, &["shards", "split", "0", "--into", "3", "--node", &node], "");
     let leader = cluster.leader_of_most().unwrap();
     cluster.nodes[leader].kill();
-    writers.wait_more(500, READY_WAIT).unwrap();
+    writers.wait_more(500, HANG_LIMIT).unwrap();
     cluster.nodes[leader].start().unwrap();
-    cluster.wait_ready(READY_WAIT).unwrap();
-    writers.wait_more(500, READY_WAIT).unwrap();
-    writers.finish_and_check(&mut cluster, READY_WAIT).unwrap();
+    cluster.wait_ready(HANG_LIMIT).unwrap();
+    writers.wait_more(500, HANG_LIMIT).unwrap();
+    writers.finish_and_check(&mut cluster, HANG_LIMIT).unwrap();
     cluster.stop().unwrap();
 }
 

@@ -8,7 +8,8 @@ use std::thread::JoinHandle;
 use anyhow::{Context, anyhow, ensure};
 use resp::Value;
 use tests::client::Client;
-use tests::cluster::{Cluster, Options, READY_WAIT};
+use tests::cluster::{Cluster, Options};
+use tests::patience::HANG_LIMIT;
 use tests::wait;
 
 const JOBS: usize = 120;
@@ -45,7 +46,7 @@ fn consumer(address: String, name: &'static str, stop: Arc<AtomicBool>) -> JoinH
 }
 
 fn connect(address: &str) -> Client {
-    let opened = wait::until("a connection", READY_WAIT, || Ok(Client::open(address)?));
+    let opened = wait::until("a connection", HANG_LIMIT, || Ok(Client::open(address)?));
     opened.unwrap()
 }
 
@@ -110,11 +111,11 @@ fn a_job_is_acknowledged_and_forwarded_in_one_step_while_leaders_are_killed() {
     assert_eq!(jobs.into_iter().collect::<BTreeSet<_>>().len(), JOBS);
     let pending = client.text("XPENDING {q}jobs g");
     assert!(pending.starts_with("*4[:0,"), "{pending}");
-    cluster.wait_equal(READY_WAIT).unwrap();
+    cluster.wait_equal(HANG_LIMIT).unwrap();
 }
 
 fn wait_done(client: &mut Client, count: usize) {
-    let done = wait::until("jobs to be done", READY_WAIT, || {
+    let done = wait::until("jobs to be done", HANG_LIMIT, || {
         // An error is a reply as well: the leader may just have died.
         let length = client.text("XLEN {q}done");
         let done = length.strip_prefix(':').and_then(|length| length.parse().ok());
@@ -188,8 +189,8 @@ fn least(cluster: &Cluster, what: &str) -> anyhow::Result<u64> {
 #[test]
 fn a_transaction_with_a_large_reply_does_not_end_any_node() {
     const ENTRIES: usize = 75;
-    // The reply takes about a second of processor time, which a busy machine can stretch beyond the default timeout.
-    let extra = "[checkpoint]\ndirty_bytes = \"1MiB\"\n[limits]\nrequest_timeout_ms = 30000\n";
+    // The reply takes about a second of processor time, which a busy machine stretches.
+    let extra = "[checkpoint]\ndirty_bytes = \"1MiB\"\n[limits]\nrequest_timeout_ms = 120000\n";
     let mut cluster = Cluster::start(&Options::one_shard().with(extra)).unwrap();
     let mut client = cluster.client(0);
     let mut other = cluster.client(1);
@@ -204,18 +205,18 @@ fn a_transaction_with_a_large_reply_does_not_end_any_node() {
     let replies = executed.as_items().unwrap_or_else(|| panic!("{executed}"));
     assert!(ids(&replies[0]).len() > 60, "{} entries", ids(&replies[0]).len());
     // The reply came from one node: the others may still be applying the transaction.
-    cluster.wait_level(READY_WAIT).unwrap();
-    let applied = wait::until("all nodes", READY_WAIT, || least(&cluster, "applied")).unwrap();
+    cluster.wait_level(HANG_LIMIT).unwrap();
+    let applied = wait::until("all nodes", HANG_LIMIT, || least(&cluster, "applied")).unwrap();
     // Through another node, since the next request of the same client would release its kept reply.
     for _ in 0..4 {
         other.ask(&format!("XADD after * f {value}"));
     }
-    wait::until("checkpoints after it", READY_WAIT, || match least(&cluster, "checkpoint")? {
+    wait::until("checkpoints after it", HANG_LIMIT, || match least(&cluster, "checkpoint")? {
         now if now > applied => Ok(()),
         now => Err(anyhow!("at {now} of {applied}")),
     })
     .unwrap();
     assert!(cluster.nodes.iter_mut().all(|node| node.is_running()), "a node ended");
-    cluster.wait_ready(READY_WAIT).unwrap();
+    cluster.wait_ready(HANG_LIMIT).unwrap();
     assert_eq!(other.text("XLEN after"), ":4");
 }

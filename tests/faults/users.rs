@@ -7,9 +7,10 @@ use anyhow::ensure;
 use base::{Entropy, SeededEntropy};
 use futures::StreamExt;
 use tests::client::{Client, http_get};
-use tests::cluster::{Cluster, Deployment, Login, Options, READY_WAIT};
+use tests::cluster::{Cluster, Deployment, Login, Options};
 use tests::conformance::{Kind, Server};
 use tests::grpc::{block_on, numbered};
+use tests::patience::HANG_LIMIT;
 use tests::speed::wake::check_blocked;
 use tests::{extent, skips, wait};
 use weir_client::{Error, Policy, Position};
@@ -29,9 +30,10 @@ const REQUESTS: &str = "XADD a1 * f v,XADD b * f v,XLEN a1,XRANGE b - +,XREAD ST
     SPUBLISH b m,UNSUBSCRIBE c,ACL LIST,ACL WHOAMI,GET,NONE";
 
 #[test]
+#[ignore = "needs Valkey"]
 fn random_rules_allow_and_deny_what_they_do_in_a_reference_server() {
     if Kind::Valkey.program().is_none() {
-        return skips::skip("ACL beside Valkey: scripts/test installs it");
+        return skips::skip("ACL beside Valkey: `scripts/test tools` installs it");
     }
     let reference = Server::start(Kind::Valkey).unwrap();
     let cluster = Cluster::start(&Options::one_node()).unwrap();
@@ -59,7 +61,7 @@ fn random_rules_allow_and_deny_what_they_do_in_a_reference_server() {
 }
 
 fn wait_for_blocked(cluster: &Cluster, index: usize) {
-    wait::until("a blocked reader", READY_WAIT, || check_blocked(&mut cluster.client(index), 1))
+    wait::until("a blocked reader", HANG_LIMIT, || check_blocked(&mut cluster.client(index), 1))
         .unwrap();
 }
 
@@ -75,7 +77,7 @@ fn a_change_holds_on_every_node_when_it_is_answered() {
     cluster.nodes[2].kill();
     assert_eq!(cluster.client(0).text("ACL SETUSER u on >secret +@all"), "+OK");
     cluster.nodes[2].start().unwrap();
-    wait::until("the port", READY_WAIT, || Ok(cluster.nodes[2].client()?)).unwrap();
+    wait::until("the port", HANG_LIMIT, || Ok(cluster.nodes[2].client()?)).unwrap();
     let mut users = [2, 1, 0].map(|index| log_in(&cluster, index, "u"));
     for round in 0..30 {
         assert_eq!(
@@ -93,7 +95,7 @@ fn a_change_holds_on_every_node_when_it_is_answered() {
     // The request is in the socket before the node can hear of the change.
     cluster.nodes[2].freeze();
     users[0].send_line("XADD k30 * f v").unwrap();
-    wait::until("the change", READY_WAIT, || {
+    wait::until("the change", HANG_LIMIT, || {
         let reply = cluster.client(0).text("ACL SETUSER u -xadd");
         ensure!(reply == "+OK", reply);
         Ok(())
@@ -116,7 +118,7 @@ fn a_node_that_cannot_confirm_its_users_serves_no_client() {
     wait_for_blocked(&cluster, 0);
     cluster.nodes[1..].iter_mut().for_each(|node| node.kill());
     let refusal = "-CLUSTERDOWN this node cannot confirm the cluster's users, nothing was done";
-    wait::until("the lease to end", READY_WAIT, || {
+    wait::until("the lease to end", HANG_LIMIT, || {
         let reply = cluster.client(0).text("AUTH u secret");
         ensure!(reply == refusal, reply);
         Ok(())
@@ -130,7 +132,7 @@ fn a_node_that_cannot_confirm_its_users_serves_no_client() {
     assert_eq!(cluster.status().unwrap()["ready"], false, "the node can be inspected");
     assert_eq!(cluster.client(0).text("PING"), refusal);
     cluster.nodes[1].start().unwrap();
-    cluster.nodes[0].wait_ready(READY_WAIT).unwrap();
+    cluster.nodes[0].wait_ready(HANG_LIMIT).unwrap();
     log_in(&cluster, 0, "u");
 }
 

@@ -3,7 +3,12 @@
 use std::path::{Path, PathBuf};
 use std::process::Output;
 
+use anyhow::ensure;
+use base::{RealDisk, ShardId};
+use journal::guard::load_witness;
 use tests::cluster::{Cluster, Options, run};
+use tests::patience::HANG_LIMIT;
+use tests::wait;
 
 /// Reported for a store whose newest checkpoints are missing. sled treats a damaged end of its log as never written, so a
 /// flipped bit may show only here.
@@ -39,6 +44,7 @@ fn weir_repair_restores_three_damaged_journals_from_each_other() {
         client.ask(&format!("XADD key * {number} {}", "x".repeat(10_000)));
     }
     let whole = client.ask("XRANGE key - +");
+    assert_eq!(client.text("WAIT 2 0"), ":2");
     cluster.stop().unwrap();
     let dirs: Vec<String> =
         (0..3).map(|node| cluster.data_dir(node).display().to_string()).collect();
@@ -83,13 +89,20 @@ fn flip(file: &Path, places_max: usize) -> Vec<u8> {
 #[test]
 fn weir_verify_finds_a_flipped_bit_in_journal_and_store_and_changes_nothing() {
     let extra = "[checkpoint]\ndirty_bytes = \"64KiB\"\n";
-    let options = Options { shards: 2, ..Options::default() }.with(extra);
+    let options = Options { shards: 2, ..Options::one_node() }.with(extra);
     let mut cluster = Cluster::start(&options).unwrap();
     let mut client = cluster.client(0);
     for number in 0..100 {
         client.ask(&format!("XADD key-{} * f {}", number % 10, "x".repeat(10_000)));
     }
-    let dir = cluster.data_dir(2);
+    let dir = cluster.data_dir(0);
+    wait::until("checkpoints of both shards", HANG_LIMIT, || {
+        let checkpoints = load_witness(&RealDisk, &dir)?.unwrap_or_default().checkpoints;
+        let is_saved = |shard| checkpoints.contains_key(&ShardId(shard));
+        ensure!(is_saved(0) && is_saved(1), "{checkpoints:?}");
+        Ok(())
+    })
+    .unwrap();
     let (code, _, error) = verify(&dir);
     assert_eq!(code, Some(3), "a running node is not verified: {error}");
     assert!(error.contains("locked"), "{error}");
@@ -101,7 +114,7 @@ fn weir_verify_finds_a_flipped_bit_in_journal_and_store_and_changes_nothing() {
     assert!(said.contains("intact: every checksum and every reference"), "{said}");
     assert!(said.contains("shard 1: checkpoint"), "{said}");
 
-    let segment = cluster.segments(2).unwrap().remove(0);
+    let segment = cluster.segments(0).unwrap().remove(0);
     let whole = flip(&segment, 1);
     let (code, _, error) = verify(&dir);
     assert_eq!(code, Some(2), "{error}");

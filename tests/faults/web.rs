@@ -54,7 +54,7 @@ impl Drop for Running {
 
 fn curl_command(args: &[&str]) -> Command {
     let mut command = Command::new("curl");
-    command.args(["--silent", "--globoff", "--noproxy", "*", "--max-time", "60"]).args(args);
+    command.args(["--silent", "--globoff", "--noproxy", "*", "--max-time", "300"]).args(args);
     command
 }
 

@@ -6,7 +6,6 @@ use std::process::Command;
 
 use serde_json::Value;
 use tests::cluster::Deployment;
-use tests::extent;
 use tests::shell::clients_dir;
 
 use crate::top;
@@ -93,35 +92,36 @@ fn the_rust_client_admits_no_library_older_than_the_tested_one() {
     assert!(untested.is_empty(), "give Cargo.toml the versions of Cargo.lock: {untested:#?}");
 }
 
-#[test]
-fn applications_with_and_without_rustls_on_ring_reach_a_node_with_tls() {
-    // It compiles for minutes.
-    if !extent::is_long() {
-        return;
-    }
-    let mut deployment = Deployment::start(1, "--shards 1 --tls").unwrap();
-    deployment.run("certs create --dir . --client app").unwrap();
-    let node = &mut deployment.nodes[0];
-    let settings = std::fs::read_to_string(&node.file).unwrap() + "client_ca = \"../ca.pem\"\n";
-    std::fs::write(&node.file, settings).unwrap();
-    node.stop().unwrap();
-    node.start().unwrap();
-    let dir = tempfile::tempdir().unwrap();
-    for (package, options, others) in [
-        ("client", "", ""),
-        ("weir-client", "", ""),
-        ("weir-client", "", OWN_TLS),
-        ("weir-client", r#", default-features = false, features = ["ring"]"#, OWN_TLS),
-    ] {
-        application(dir.path(), package, options, others);
-        cargo(dir.path(), if others.is_empty() { "build" } else { "build --features own-tls" });
-        let mut program = Command::new(target().join("debug/dependent"));
-        program
-            .arg(deployment.nodes[0].grpc())
-            .args(deployment.login().password)
-            .arg(deployment.path(""));
-        let output = program.output().unwrap();
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "{package}{options} with {others:?}: {said}");
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "only in the long form"]
+    fn applications_with_and_without_rustls_on_ring_reach_a_node_with_tls() {
+        let mut deployment = Deployment::start(1, "--shards 1 --tls").unwrap();
+        deployment.run("certs create --dir . --client app").unwrap();
+        let node = &mut deployment.nodes[0];
+        let settings = std::fs::read_to_string(&node.file).unwrap() + "client_ca = \"../ca.pem\"\n";
+        std::fs::write(&node.file, settings).unwrap();
+        node.stop().unwrap();
+        node.start().unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        for (package, options, others) in [
+            ("client", "", ""),
+            ("weir-client", "", ""),
+            ("weir-client", "", OWN_TLS),
+            ("weir-client", r#", default-features = false, features = ["ring"]"#, OWN_TLS),
+        ] {
+            application(dir.path(), package, options, others);
+            cargo(dir.path(), if others.is_empty() { "build" } else { "build --features own-tls" });
+            let mut program = Command::new(target().join("debug/dependent"));
+            program
+                .arg(deployment.nodes[0].grpc())
+                .args(deployment.login().password)
+                .arg(deployment.path(""));
+            let output = program.output().unwrap();
+            let said = String::from_utf8_lossy(&output.stderr);
+            assert!(output.status.success(), "{package}{options} with {others:?}: {said}");
+        }
     }
 }

@@ -27,6 +27,7 @@ fn run(line: &str, port: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn the_examples_of_groups_reply_what_is_printed() {
     let cluster = Cluster::start(&Options::one_node()).unwrap();
     let address = cluster.nodes[0].resp();

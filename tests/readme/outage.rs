@@ -7,11 +7,12 @@ use anyhow::anyhow;
 use tests::cluster::{Cluster, Deployment, Login, Node, Options};
 use tests::grpc::block_on;
 use tests::machine::proxy::{Direction, Rule};
-use tests::wait;
+use tests::patience::HANG_LIMIT;
+use tests::{patience, wait};
 use weir_client::Append;
 
 use crate::queue::{billed, has_libraries, start_grpc_workers};
-use crate::{PATIENCE, Printed, Program};
+use crate::{Printed, Program};
 
 /// Twice what the page promises, for a busy machine. A program that notices nothing waits for ever.
 const GOES_ON_WITHIN: Duration = Duration::from_secs(20);
@@ -58,12 +59,13 @@ fn survive(nodes: &[Node], login: Login, variables: &[(&str, String)], fault: im
     let printed = Printed::unchanged("docs/grpc.md");
     let workers = start_grpc_workers(&printed, &[variables, &[by_name]].concat());
     let mut shop = Shop { login, nodes: addresses[1..].to_vec(), item: 10 };
-    shop.feed(&workers, PATIENCE);
+    shop.feed(&workers, HANG_LIMIT);
     fault();
-    shop.feed(&workers, GOES_ON_WITHIN);
+    shop.feed(&workers, patience::bound(GOES_ON_WITHIN));
 }
 
 #[test]
+#[ignore = "needs client libraries"]
 fn the_grpc_programs_go_on_with_tls_and_host_names_while_their_node_is_frozen() {
     if !has_libraries() {
         return;
@@ -78,11 +80,13 @@ fn the_grpc_programs_go_on_with_tls_and_host_names_while_their_node_is_frozen() 
 }
 
 #[test]
+#[ignore = "needs client libraries"]
 fn the_grpc_programs_go_on_while_their_node_is_cut_off_from_the_others() {
     if !has_libraries() {
         return;
     }
-    let (mut cluster, proxies) = Cluster::prepare_proxied(&Options::one_shard()).unwrap();
+    let options = Options::one_shard().with_configured_elections();
+    let (mut cluster, proxies) = Cluster::prepare_proxied(&options).unwrap();
     cluster.start_all().unwrap();
     // Both other nodes dial the first one, so its proxy carries all of its links.
     let cut_off = || proxies[0].set(Rule { hold: Some(Direction::Both), ..Rule::default() });

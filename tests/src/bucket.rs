@@ -7,12 +7,12 @@ pub mod proxy;
 use std::io::{ErrorKind, Write};
 use std::net::TcpStream;
 use std::process::Command;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use tempfile::TempDir;
 
 use crate::cluster::Ports;
+use crate::patience::HANG_LIMIT;
 use crate::program::Program;
 use crate::skips::skip;
 use crate::wait;
@@ -22,8 +22,6 @@ pub const URL: &str = "s3://backups/weir";
 
 const KEY: &str = "test-key";
 const SECRET: &str = "test-secret";
-
-const START_WAIT: Duration = Duration::from_secs(120);
 
 /// The parts of the server, in the order of their ports. Each has one for HTTP, then one for gRPC.
 const PARTS: [&str; 4] = ["master", "volume", "filer", "s3"];
@@ -77,7 +75,7 @@ impl Bucket {
             Self { server: Program::start(command, dir.path().join("log")), ports, _dir: dir };
         // The port of the S3 API opens last.
         let listens = || Ok(TcpStream::connect(bucket.address())?);
-        let started = wait::until("SeaweedFS", START_WAIT, listens).and_then(|_| bucket.create());
+        let started = wait::until("SeaweedFS", HANG_LIMIT, listens).and_then(|_| bucket.create());
         started.with_context(|| bucket.server.output())?;
         Ok(Some(bucket))
     }
@@ -85,7 +83,7 @@ impl Bucket {
     /// A bucket is a directory of the filer, which asks for no signature.
     fn create(&self) -> Result<()> {
         let mut filer = TcpStream::connect(("127.0.0.1", self.ports.first_of(1) + 4))?;
-        filer.set_read_timeout(Some(START_WAIT))?;
+        filer.set_read_timeout(Some(HANG_LIMIT))?;
         filer.write_all(
             b"POST /buckets/backups/ HTTP/1.1\r\nHost: filer\r\nContent-Length: 0\r\n\r\n",
         )?;

@@ -1,5 +1,6 @@
 //! Faults under load on a cluster of real processes, judged by the checker.
 
+mod coverage;
 mod fault;
 mod finish;
 mod injector;
@@ -8,6 +9,7 @@ mod producers;
 mod verdict;
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
@@ -18,9 +20,11 @@ pub use injector::PANICKED;
 pub use verdict::{FailoverTimes, Verdict};
 
 use crate::cluster::{Cluster, Options};
-use crate::wait;
+use crate::patience::HANG_LIMIT;
 use crate::workers::Workers;
+use crate::{patience, wait};
 use checker::history::Op;
+use coverage::Coverage;
 use fault::{Choice, PastFault};
 use injector::Injector;
 use load::{Follower, Load};
@@ -46,6 +50,8 @@ pub struct Plan {
     pub length: Duration,
     /// Processes to kill, at least.
     pub kills: usize,
+    /// The faults also go on until an append was repeated, an entry claimed and one removed.
+    pub needs_coverage: bool,
     pub kinds: Vec<Kind>,
     /// Every fault hits the leader of most shards alone, and producers measure their pauses.
     pub only_leaders: bool,
@@ -70,19 +76,22 @@ pub fn run(plan: &Plan, progress: impl Fn(&str)) -> anyhow::Result<Verdict> {
         progress(&format!("SKIPPED: {kind}: {why}"));
     }
     let addresses: Vec<String> = injector.cluster.nodes.iter().map(|node| node.resp()).collect();
-    wait::until("groups to be made", HEAL_WAIT, || load::make_groups(&addresses[0]))?;
-    let clients = (0..CLIENTS).map(|index| Load::new(index, plan.seed, plan.rate));
+    wait::until("groups to be made", patience::bound(HEAL_WAIT), || {
+        load::make_groups(&addresses[0])
+    })?;
+    let coverage = Arc::<Coverage>::default();
+    let clients = (0..CLIENTS).map(|at| Load::new(at, plan.seed, plan.rate, coverage.clone()));
     let clients = Workers::start(&addresses, clients);
     let followers = FOLLOWED.map(|stream| Follower::new(CLIENTS + stream, stream));
     let followers = Workers::start(&addresses, followers);
     let entropy = SeededEntropy::new(plan.seed);
     let producers = plan.only_leaders.then(|| Producers::start(&addresses, plan.options.shards));
-    let faults = inject(&mut injector, plan, &entropy, &progress);
+    let faults = inject(&mut injector, plan, &entropy, &coverage, &progress);
     let rounds = producers.map(Producers::finish).transpose()?.unwrap_or_default();
     let mut ops: Vec<Op> = clients.finish()?.into_iter().flat_map(Load::into_ops).collect();
     let faults = faults?;
     progress("faults are over; reading everything back");
-    injector.cluster.wait_ready(HEAL_WAIT)?;
+    injector.cluster.wait_ready(patience::bound(HEAL_WAIT))?;
     for (follower, address) in followers.finish()?.into_iter().zip(&addresses) {
         ops.extend(follower.read_rest(address)?);
     }
@@ -104,6 +113,7 @@ fn inject(
     injector: &mut Injector,
     plan: &Plan,
     entropy: &SeededEntropy,
+    coverage: &Coverage,
     progress: &impl Fn(&str),
 ) -> anyhow::Result<Vec<PastFault>> {
     let began = wait::now();
@@ -111,13 +121,15 @@ fn inject(
     let mut kills = 0;
     loop {
         wait::pause(PAUSE_BETWEEN_FAULTS);
-        if wait::now() - began >= plan.length && kills >= plan.kills {
+        let passed = wait::now() - began;
+        let is_covered = !plan.needs_coverage || coverage.is_complete() || passed > HANG_LIMIT;
+        if passed >= plan.length && kills >= plan.kills && is_covered {
             return Ok(faults);
         }
         let choice = Choice {
             kinds: &injector.kinds,
             nodes: injector.cluster.nodes.len(),
-            leader: injector.cluster.leader_of_most(),
+            leader: injector.cluster.leader_now(),
             methods: injector.methods,
         };
         let fault = match plan.only_leaders {
@@ -139,7 +151,7 @@ fn inject(
 /// Waits until every node is ready, and reports the reason if that takes long.
 fn heal(cluster: &mut Cluster, progress: &impl Fn(&str)) -> anyhow::Result<()> {
     let mut reported = wait::now();
-    wait::until("every node to be ready", HEAL_WAIT, || {
+    wait::until("every node to be ready", patience::bound(HEAL_WAIT), || {
         let Err(why) = cluster.check_ready() else { return Ok(()) };
         if wait::now() - reported >= PROGRESS_EVERY {
             reported = wait::now();

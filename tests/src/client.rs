@@ -8,7 +8,9 @@ use anyhow::{Context, ensure};
 use bytes::BytesMut;
 use resp::{ReplyParser, Value, write_request};
 
-/// Longer than a node's request timeout: only a node that is gone doesn't reply in this time.
+use crate::patience;
+
+/// Longer than a node's default request timeout: only a node that is gone doesn't reply in this time.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
 const READ_BYTES: usize = 64 * 1024;
 /// Requests of [`Client::ask_all`] that are sent together.
@@ -29,7 +31,7 @@ impl Client {
     pub fn open(address: &str) -> io::Result<Self> {
         let stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(REPLY_TIMEOUT))?;
+        stream.set_read_timeout(Some(patience::bound(REPLY_TIMEOUT)))?;
         Ok(Self { stream, input: BytesMut::new(), parser: ReplyParser::new() })
     }
 
@@ -178,7 +180,7 @@ pub fn texts(reply: &Value) -> Vec<String> {
 /// # Errors
 /// Nothing answers there, or the answer is not HTTP.
 pub fn http_get(address: &str, path: &str) -> io::Result<(u16, String)> {
-    http_get_within(REPLY_TIMEOUT, address, path)
+    http_get_within(patience::bound(REPLY_TIMEOUT), address, path)
 }
 
 /// As [`http_get`], for a node that may hang. It gives up so soon that a busy machine can make it fail, so the caller must

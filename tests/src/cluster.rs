@@ -6,6 +6,7 @@ mod deployment;
 mod environment;
 mod node;
 mod ports;
+mod slot;
 mod supervised;
 
 use std::path::{Path, PathBuf};
@@ -14,7 +15,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use tempfile::TempDir;
 
-pub use binary::{run, weir};
+pub use binary::{run, weir, weir_command};
 pub use deployment::{Deployment, Login};
 pub use environment::Environment;
 pub use node::{Node, resident_bytes};
@@ -23,19 +24,11 @@ pub use ports::Ports;
 
 use crate::client::{Client, http_probe};
 use crate::machine::proxy::Proxy;
+use crate::patience::{Elections, HANG_LIMIT};
 use crate::wait;
-
-/// A whole cluster is ready within this time, even on a busy machine.
-pub const READY_WAIT: Duration = Duration::from_secs(60);
-
-/// A majority has a leader within this time, even on a busy machine.
-const ELECTION_WAIT: Duration = Duration::from_secs(20);
 
 /// Offset of the peer port among a node's ports.
 const PEER: u16 = 3;
-
-/// A node with a bad configuration or bad data ends within this time.
-const REFUSAL_WAIT: Duration = Duration::from_secs(20);
 
 /// Configuration of a cluster.
 #[derive(Clone, Debug)]
@@ -46,11 +39,13 @@ pub struct Options {
     pub shards: u16,
     /// More lines for the end of every node's configuration file, with their sections.
     pub extra: String,
+    pub elections: Elections,
 }
 
 impl Default for Options {
     fn default() -> Self {
-        Self { nodes: 3, forming: 3, shards: 8, extra: String::new() }
+        let elections = Elections::of_this_run();
+        Self { nodes: 3, forming: 3, shards: 8, extra: String::new(), elections }
     }
 }
 
@@ -65,7 +60,12 @@ impl Options {
         Self { nodes: 1, forming: 1, ..Self::one_shard() }
     }
 
-    /// The same with more lines for every node's configuration file.
+    /// These options without patient elections, for a test that is about them.
+    pub fn with_configured_elections(self) -> Self {
+        Self { elections: Elections::AsConfigured, ..self }
+    }
+
+    /// These options with more lines for every node's configuration file.
     pub fn with(self, extra: impl Into<String>) -> Self {
         Self { extra: extra.into(), ..self }
     }
@@ -90,7 +90,7 @@ impl Cluster {
         for node in cluster.nodes.iter_mut().take(forming) {
             node.start()?;
         }
-        cluster.wait_ready(READY_WAIT)?;
+        cluster.wait_ready(HANG_LIMIT)?;
         Ok(cluster)
     }
 
@@ -133,7 +133,9 @@ impl Cluster {
             let environment = environment(nodes.len(), port + PEER)?;
             let file = dir.path().join(format!("node-{id}.toml"));
             std::fs::write(&file, node_toml(options, &environment, port, id))?;
-            nodes.push(Node::new(id, file, port, environment));
+            let mut node = Node::new(id, file, port, environment);
+            node.elections = options.elections;
+            nodes.push(node);
         }
         std::fs::write(dir.path().join("cluster.toml"), cluster_toml(options, &nodes))?;
         Ok(Self { nodes, dir: dir.path().to_owned(), _own: Some((dir, ports)) })
@@ -210,7 +212,7 @@ impl Cluster {
         for node in self.nodes.iter_mut().filter_map(|node| (!node.is_running()).then_some(node)) {
             node.start()?;
         }
-        self.wait_ready(READY_WAIT)
+        self.wait_ready(HANG_LIMIT)
     }
 
     /// Waits until every running node is ready.
@@ -237,15 +239,17 @@ impl Cluster {
         Ok(())
     }
 
-    /// The index of the node that leads most shards, according to the first node that answers. It waits for a leader,
+    /// The index of the node that leads most shards of keys, according to the first node that answers. It waits for a leader,
     /// since a busy machine can cause an election at any time.
     pub fn leader_of_most(&self) -> Option<usize> {
-        wait::until("a leader", ELECTION_WAIT, || self.leader_now().context("there is none")).ok()
+        wait::until("a leader", HANG_LIMIT, || self.leader_now().context("there is none")).ok()
     }
 
-    fn leader_now(&self) -> Option<usize> {
+    /// As [`Self::leader_of_most`] without the wait, for moments at which there need not be a leader.
+    pub fn leader_now(&self) -> Option<usize> {
         let mut counts = vec![0usize; self.nodes.len()];
-        for leader in self.leaders() {
+        for (_, leader) in self.leaders_by_shard().into_iter().filter(|(shard, _)| shard != "meta")
+        {
             if let Some(index) = self.nodes.iter().position(|node| node.id == leader) {
                 counts[index] += 1;
             }
@@ -256,21 +260,58 @@ impl Cluster {
 
     /// The id of each shard's leader, according to the first node that answers; 0 if it knows none.
     pub fn leaders(&self) -> Vec<u64> {
+        self.leaders_by_shard().into_iter().map(|(_, leader)| leader).collect()
+    }
+
+    fn leaders_by_shard(&self) -> Vec<(String, u64)> {
         let page = self.nodes.iter().find_map(|node| {
             http_probe(&node.http(), "/metrics").ok().filter(|(status, _)| *status == 200)
         });
         let Some((_, page)) = page else { return Vec::new() };
-        let lines = page.lines().filter_map(|line| line.strip_prefix("weir_shard_leader{"));
-        lines.filter_map(|line| line.rsplit_once(' ')?.1.parse().ok()).collect()
+        let lines = page.lines().filter_map(|line| line.strip_prefix("weir_shard_leader{shard=\""));
+        let parse = |line: &str| {
+            let (shard, leader) = line.split_once("\"} ")?;
+            Some((shard.to_owned(), leader.parse().ok()?))
+        };
+        lines.filter_map(parse).collect()
     }
 
-    /// The output of `weir status --json`. It lacks the replicas of a node that took 2 s to answer, as a healthy one can on
-    /// a busy machine: wait for what you expect of them.
+    /// Runs a check that needs to know who leads shard 0; it gets that node's index. The check is
+    /// repeated only if it has failed and the shard has had an election meanwhile.
+    ///
+    /// # Errors
+    /// The check has failed under one leader.
+    pub fn under_one_leader<T>(
+        &self,
+        mut check: impl FnMut(usize) -> anyhow::Result<T>,
+    ) -> anyhow::Result<T> {
+        let settled = || wait::until("a settled leader", HANG_LIMIT, || self.leader_and_term());
+        wait::until("a check without an election", HANG_LIMIT, || {
+            let before = settled()?;
+            let checked = check(before.0);
+            anyhow::ensure!(checked.is_ok() || settled()? == before, "elections go on");
+            Ok(checked)
+        })?
+    }
+
+    /// The index of the leader of shard 0, and its term, once all nodes have the leader's log.
+    fn leader_and_term(&self) -> anyhow::Result<(usize, u64)> {
+        let status = self.status()?;
+        let mut shards = status["shards"].as_array().into_iter().flatten();
+        let shard = shards.find(|it| it["shard"] == "0").context("no shard 0")?;
+        let replicas = shard["replicas"].as_array().into_iter().flatten();
+        let level = replicas.filter(|it| it["term"] == shard["term"] && it["behind"] == 0);
+        anyhow::ensure!(level.count() == self.nodes.len(), "{shard}");
+        let leader = self.nodes.iter().position(|node| shard["leader"] == node.id);
+        leader.zip(shard["term"].as_u64()).with_context(|| shard.to_string())
+    }
+
+    /// The output of `weir status --json`. It lacks the replicas of a node that does not answer.
     ///
     /// # Errors
     /// The command failed, or printed no JSON.
     pub fn status(&self) -> anyhow::Result<serde_json::Value> {
-        let mut command = std::process::Command::new(weir()?);
+        let mut command = weir_command()?;
         command.args(["status", "--json"]);
         for node in &self.nodes {
             command.args(["--node", &node.grpc()]);
@@ -360,7 +401,7 @@ impl Cluster {
     pub fn refuses(&mut self, index: usize, code: i32, words: &[&str]) -> anyhow::Result<()> {
         let node = &mut self.nodes[index];
         node.start()?;
-        let ended = node.wait_end(REFUSAL_WAIT)?;
+        let ended = node.wait_end(HANG_LIMIT)?;
         let line = node.last_line();
         anyhow::ensure!(ended == Some(code), "{ended:?}, not {code}: {line}");
         anyhow::ensure!(line.starts_with("weir: "), "not the program's own message: {line}");
@@ -375,7 +416,7 @@ impl Cluster {
     /// # Errors
     /// The node ended with an error, or a node is not ready in time.
     pub fn restart(&mut self, index: usize) -> anyhow::Result<()> {
-        self.time_restart(index, READY_WAIT).map(drop)
+        self.time_restart(index, HANG_LIMIT).map(drop)
     }
 
     /// As [`Cluster::restart`]. Returns the time from the node's start until all are ready.

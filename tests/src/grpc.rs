@@ -1,9 +1,10 @@
 //! The Rust client in tests that are otherwise blocking.
 
 use futures::TryStreamExt;
-use weir_client::{Append, Client, Entry, EntryId, Range};
+use weir_client::{Append, Builder, Client, Entry, EntryId, Range, limits};
 
 use crate::cluster::Cluster;
+use crate::patience;
 
 /// Runs a future to its end.
 ///
@@ -14,12 +15,24 @@ pub fn block_on<T>(work: impl Future<Output = T>) -> T {
     runtime.expect("a runtime can be made").block_on(work)
 }
 
-/// A client of one node.
+/// The builder of a client with the timeout of this run.
+pub fn builder<A: Into<String>>(addresses: impl IntoIterator<Item = A>) -> Builder {
+    let builder = Client::builder(addresses);
+    // A node's share of the timeout is how long a read waits at a frozen one.
+    if patience::is_strict() { builder } else { builder.timeout(4 * limits::TIMEOUT) }
+}
+
+/// A client of these nodes.
 ///
 /// # Panics
-/// Never: the address is well-formed, and connecting happens later.
+/// An address is malformed.
+pub fn connect<A: Into<String>>(addresses: impl IntoIterator<Item = A>) -> Client {
+    builder(addresses).build().expect("the addresses are well-formed")
+}
+
+/// A client of one node.
 pub fn client(cluster: &Cluster, index: usize) -> Client {
-    Client::connect([cluster.nodes[index].grpc()]).expect("a node's address is well-formed")
+    connect([cluster.nodes[index].grpc()])
 }
 
 /// An append of a numbered entry.

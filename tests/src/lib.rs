@@ -14,6 +14,7 @@ mod lock;
 pub mod machine;
 pub mod mounted;
 pub mod overload;
+pub mod patience;
 pub mod power_cut;
 pub mod program;
 pub mod shell;

@@ -1,4 +1,4 @@
-//! Locks by name for all tests on this machine, since each test is a process of its own.
+//! Locks by name for all tests of this user, whether they are threads or processes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,8 @@ pub(crate) struct Lock {
 impl Lock {
     /// Takes the lock, unless another test has it.
     pub(crate) fn try_take(name: &str) -> anyhow::Result<Option<Self>> {
-        let dir = std::env::temp_dir().join("weir-test-ports");
+        let user = rustix::process::geteuid().as_raw();
+        let dir = std::env::temp_dir().join(format!("weir-test-locks-{user}"));
         RealDisk.create_dir_all(&dir)?;
         let file = RealDisk.open(&dir.join(name), Access::Create)?;
         Ok(file.try_lock()?.then_some(Self { _file: file }))

@@ -1,7 +1,6 @@
 //! Faults of a machine: networks that are cut, slow links and disks, failing system calls, clocks that jump. Each module
 //! reports why the machine doesn't allow its fault. None of them knows about clusters.
 
-pub mod busy;
 pub mod clock;
 pub mod descriptors;
 pub mod disk;

@@ -19,6 +19,7 @@ pub use table::{Row, Table};
 
 use crate::cluster::{Cluster, Options};
 use crate::grpc::block_on;
+use crate::patience::HANG_LIMIT;
 use flood::{busy, flood, median, samples, slowest_texts};
 
 /// Memory that a node may use beside its `memory` setting, as documented: threads, buffers of sockets, HTTP/2, sled, and the
@@ -83,7 +84,7 @@ pub fn run(plan: &Plan, progress: &dyn Fn(&str)) -> anyhow::Result<Table> {
     if plan.rounds > 0 {
         slow::measure(&mut cluster, plan, progress, &mut table)?;
     }
-    cluster.wait_equal(Duration::from_secs(60)).context("after the overload")?;
+    cluster.wait_equal(HANG_LIMIT).context("after the overload")?;
     table.add("replicas equal at the end", "yes", "yes".to_owned(), true);
     cluster.stop()?;
     Ok(table)

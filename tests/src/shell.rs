@@ -2,13 +2,13 @@
 
 use std::io::Write;
 use std::path::PathBuf;
-use std::process::{Command, Output, Stdio};
+use std::process::{Output, Stdio};
 
-use crate::cluster::{Cluster, weir};
+use crate::cluster::{Cluster, weir_command};
 
 /// Runs a command with this input. `WEIR_NODE` names the cluster's first node.
 fn run(cluster: &Cluster, args: &[&str], stdin: &[u8]) -> anyhow::Result<Output> {
-    let mut command = Command::new(weir()?);
+    let mut command = weir_command()?;
     command.args(args).env("WEIR_NODE", cluster.nodes[0].grpc());
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn()?;

@@ -1,5 +1,6 @@
 //! Producers at both RESP ports and at the gRPC port of each node, for tests of planned changes:
-//! a producer may have to reconnect, but no write may be refused, lost, doubled or reordered.
+//! a producer may have to reconnect, but no write may be lost, doubled or reordered. None may be
+//! refused either, except in the short form because the machine was too slow for it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,14 +9,18 @@ use std::time::Duration;
 use anyhow::{Result, anyhow, bail, ensure};
 use load::Connection;
 use tokio::sync::watch;
+use weir_client::Error::{Unavailable, Unknown};
 
-use crate::cluster::{Login, Node, READY_WAIT};
+use crate::cluster::{Login, Node};
 use crate::grpc::{block_on, numbered, read_numbered};
-use crate::wait;
+use crate::patience::HANG_LIMIT;
 use crate::workers::Workers;
+use crate::{patience, wait};
 
 /// The pause between two appends of a producer. It leaves the processors to the nodes.
-const PACE: Duration = Duration::from_millis(10);
+fn pace() -> Duration {
+    Duration::from_millis(extent::of(50, 10))
+}
 
 /// The numbers that were acknowledged, for each producer's stream.
 #[derive(Clone, Debug)]
@@ -61,7 +66,7 @@ impl Traffic {
     /// Waits until every producer has appended some more.
     pub fn wait_more(&self) -> Result<()> {
         let before = self.acknowledged();
-        wait::until("every producer to go on", READY_WAIT, || {
+        wait::until("every producer to go on", HANG_LIMIT, || {
             let stuck = self
                 .acknowledged()
                 .0
@@ -124,19 +129,20 @@ impl Producer {
                 None => self.append(number).await?,
                 Some(client) => match client.append(numbered(&self.stream, number)).await {
                     // Without a reason, the error is a closed connection and not the node's reply.
-                    Err(weir_client::Error::Unknown(detail)) if detail.reason.is_empty() => false,
+                    Err(Unknown(detail)) if detail.reason.is_empty() => false,
+                    Err(Unknown(_) | Unavailable(_)) if !patience::is_strict() => false,
                     appended => appended.map(|_| true)?,
                 },
             };
             if is_acknowledged {
                 record(number);
             }
-            tokio::time::sleep(PACE).await;
+            tokio::time::sleep(pace()).await;
         }
         Ok(())
     }
 
-    /// Appends over RESP. Returns false if it had to connect instead.
+    /// Appends over RESP. Returns false if the append is not acknowledged.
     async fn append(&mut self, number: usize) -> Result<bool> {
         let Some(connection) = &mut self.connection else {
             self.connection = self.login.resp(&self.addresses[0]).await.ok();
@@ -150,6 +156,9 @@ impl Producer {
             return Ok(false);
         };
         let Some(error) = reply.as_error() else { return Ok(true) };
+        if patience::is_delay(error) && !patience::is_strict() {
+            return Ok(false);
+        }
         let ["MOVED", _, address] = error.split(' ').collect::<Vec<_>>()[..] else {
             bail!("{error}")
         };

@@ -5,8 +5,11 @@ use std::time::Duration;
 use anyhow::Context;
 use base::Clock;
 
-/// Pause between two checks of a condition.
-const CHECK_EVERY: Duration = Duration::from_millis(20);
+/// The pause between two checks of a condition is this many times as long as the last check, within
+/// these bounds. A check that starts a program thus leaves the processors to what it waits for.
+const PAUSE_FACTOR: u32 = 4;
+const PAUSE_MIN: Duration = Duration::from_millis(20);
+const PAUSE_MAX: Duration = Duration::from_millis(300);
 
 /// Time since a fixed moment, which is the same for all threads.
 pub fn now() -> Duration {
@@ -27,7 +30,7 @@ pub fn until<T>(
     limit: Duration,
     check: impl FnMut() -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
-    until_with_pause(CHECK_EVERY, what, limit, check)
+    repeat(|took| (took * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX), what, limit, check)
 }
 
 /// As [`until`], for a condition that needs no explanation.
@@ -50,16 +53,27 @@ pub fn until_with_pause<T>(
     between: Duration,
     what: &str,
     limit: Duration,
+    check: impl FnMut() -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    repeat(|_| between, what, limit, check)
+}
+
+/// `pause_after` gets the length of the failed check.
+fn repeat<T>(
+    pause_after: impl Fn(Duration) -> Duration,
+    what: &str,
+    limit: Duration,
     mut check: impl FnMut() -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
     let end = now() + limit;
     loop {
+        let began = now();
         match check() {
             Ok(found) => return Ok(found),
             Err(why) if now() >= end => {
                 anyhow::bail!("waited {} s for {what}: {why:#}", limit.as_secs());
             }
-            Err(_) => pause(between),
+            Err(_) => pause(pause_after(now() - began)),
         }
     }
 }

@@ -117,17 +117,19 @@ fn work_at(
 mod tests {
     use std::io::{Read, Write};
     use std::net::TcpListener;
+    use std::sync::mpsc;
 
     use super::*;
+    use crate::patience::HANG_LIMIT;
 
     /// Asks for the name of each node that it reaches.
-    struct Asks(Vec<String>);
+    struct Asks(mpsc::Sender<String>);
 
     impl Work for Asks {
         const HOME_AFTER: Option<Duration> = Some(Duration::from_millis(100));
 
         fn turn(&mut self, client: &mut Client) -> io::Result<Duration> {
-            self.0.push(client.call(&["NAME"])?.to_string());
+            self.0.send(client.call(&["NAME"])?.to_string()).unwrap();
             Ok(Duration::from_millis(1))
         }
     }
@@ -151,9 +153,13 @@ mod tests {
     #[test]
     fn a_client_goes_on_at_the_next_node_and_returns_home() {
         let addresses = [serve("home", true), serve("next", false)];
-        let workers = Workers::start(&addresses, [Asks(Vec::new())]);
-        wait::pause(Duration::from_millis(500));
-        let mut names = workers.finish().unwrap().remove(0).0;
+        let (sender, receiver) = mpsc::channel();
+        let workers = Workers::start(&addresses, [Asks(sender)]);
+        let mut names = Vec::new();
+        while names.last().is_none_or(|name| name != "+home") {
+            names.push(receiver.recv_timeout(HANG_LIMIT).unwrap());
+        }
+        workers.finish().unwrap();
         names.dedup();
         assert_eq!(names, ["+next", "+home"]);
     }

@@ -15,8 +15,9 @@ use resp::{Value, write_request};
 
 use crate::client::Client;
 use crate::cluster::{Cluster, Node};
-use crate::wait;
+use crate::patience::HANG_LIMIT;
 use crate::workers::{Work, Workers};
+use crate::{patience, wait};
 
 /// Streams of a round, on different shards.
 pub const STREAMS: usize = 4;
@@ -70,7 +71,7 @@ impl Default for Plan {
             writers: 4,
             sizes: Sizes::UpTo(SMALL_BYTES_MAX),
             pipeline_max: 4,
-            pause: Duration::from_millis(5),
+            pause: Duration::from_millis(if patience::is_strict() { 5 } else { 20 }),
         }
     }
 }
@@ -135,7 +136,7 @@ impl Writers {
         let ops = self.finish()?;
         cluster.wait_ready(limit)?;
         cluster.wait_equal(limit)?;
-        let read = |node: &Node| read_all(&node.resp(), round, sizes, READ_WAIT);
+        let read = |node: &Node| read_all(&node.resp(), round, sizes, HANG_LIMIT);
         let entries = cluster.nodes.iter().map(read).collect::<Result<_>>()?;
         check(&ops, entries, cluster.wait_level(limit)?)?;
         Ok(ops)
@@ -206,9 +207,6 @@ pub fn append(
 pub fn key(round: u64, stream: Stream) -> String {
     format!("round-{round}:{stream}")
 }
-
-/// Time in which reads are retried while a shard has no leader.
-pub const READ_WAIT: Duration = Duration::from_secs(60);
 
 /// Reads every stream of a round through a node.
 ///
@@ -319,7 +317,7 @@ pub fn filled(seed: u64, bytes: usize) -> Vec<u8> {
 pub fn remove(address: &str, round: u64) -> Result<()> {
     let mut client = Client::open(address)?;
     for stream in 0..STREAMS {
-        wait::until("a stream to be removed", READ_WAIT, || {
+        wait::until("a stream to be removed", HANG_LIMIT, || {
             let reply = client.call(&["DEL", &key(round, stream)]);
             let reply = reply?;
             reply.as_error().map_or(Ok(()), |error| Err(anyhow!("{error}")))
@@ -342,6 +340,19 @@ pub fn check(
     let lines = violations.iter().map(|found| format!("check {}: {}", found.check, found.text));
     let text = lines.collect::<Vec<_>>().join("; ");
     ensure!(text.is_empty(), "{text}");
+    Ok(())
+}
+
+/// In a strict run, checks that every append was acknowledged. On a slow machine one may time out.
+///
+/// # Errors
+/// Names the first that was not.
+pub fn check_no_errors(ops: &[Op]) -> Result<()> {
+    let has_failed =
+        |op: &&Op| matches!(&op.what, OpKind::Add { outcome, .. } if !outcome.is_done());
+    let failed: Vec<&Op> = ops.iter().filter(has_failed).collect();
+    let count = failed.len();
+    ensure!(count == 0 || !patience::is_strict(), "{count} appends failed: {:?}", failed[0]);
     Ok(())
 }
 

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use tests::client::Client as RespClient;
-use tests::cluster::{Cluster, Options, READY_WAIT, edit};
+use tests::cluster::{Cluster, Options, edit};
 use tests::grpc::{block_on, client, numbered};
-use tests::machine::busy;
 use tests::machine::proxy::Rule;
+use tests::patience::HANG_LIMIT;
 use tests::wait;
 use tokio::time::timeout;
 use weir_client::{Client, ConsumerOptions, EntryId, Policy, Position};
@@ -24,7 +24,7 @@ const ANNOUNCED_AFTER: Duration = Duration::from_secs(1);
 const QUICK_ELECTION: &str = "a majority says that the leader is gone";
 
 fn start_with_long_lease() -> Cluster {
-    let mut cluster = Cluster::prepare(&Options::one_shard()).unwrap();
+    let mut cluster = Cluster::prepare(&Options::one_shard().with_configured_elections()).unwrap();
     let raft = format!("\n[raft]\nelection_ms = [1000, {}]\n", LONG_LEASE.as_millis());
     edit(&cluster.dir().join("cluster.toml"), |text| format!("{text}{raft}")).unwrap();
     cluster.start_all().unwrap();
@@ -55,7 +55,7 @@ fn a_killed_leader_is_replaced_before_its_lease_ends() {
 fn consume_and_tail_resume_as_soon_as_a_killed_leader_is_replaced() {
     let mut cluster = start_with_long_lease();
     let victim = cluster.leader_of_most().unwrap();
-    let bound = Duration::from_secs(1).mul_f64(busy::slowdown());
+    let bound = Duration::from_secs(1);
     block_on(async {
         let producer = client(&cluster, (victim + 1) % 3);
         let mut readers = Vec::new();
@@ -63,7 +63,7 @@ fn consume_and_tail_resume_as_soon_as_a_killed_leader_is_replaced() {
             let nodes = (0..3).map(|at| cluster.nodes[(first + at) % 3].grpc());
             let client = Client::connect(nodes).unwrap();
             let group = client.group("jobs", format!("at-{first}"));
-            group.create(Policy::default().ack_wait(READY_WAIT), Position::Start).await.unwrap();
+            group.create(Policy::default().ack_wait(HANG_LIMIT), Position::Start).await.unwrap();
             readers.push((
                 group.consume(ConsumerOptions::default()),
                 client.tail("jobs", Some(EntryId::default())),
@@ -78,7 +78,7 @@ fn consume_and_tail_resume_as_soon_as_a_killed_leader_is_replaced() {
                 assert_eq!(tail.next().await.unwrap().unwrap().id, id);
             }
         };
-        timeout(READY_WAIT, pass_one(1)).await.unwrap();
+        timeout(HANG_LIMIT, pass_one(1)).await.unwrap();
         cluster.nodes[victim].kill();
         timeout(bound, pass_one(2)).await.expect("the readers resume at once");
     });
@@ -87,7 +87,8 @@ fn consume_and_tail_resume_as_soon_as_a_killed_leader_is_replaced() {
 /// Node 1 is dialled by both of its peers, so its proxy carries all its connections.
 #[test]
 fn a_node_behind_a_proxy_that_is_down_is_not_taken_for_gone() {
-    let (mut cluster, proxies) = Cluster::prepare_proxied(&Options::one_shard()).unwrap();
+    let (mut cluster, proxies) =
+        Cluster::prepare_proxied(&Options::one_shard().with_configured_elections()).unwrap();
     cluster.start_all().unwrap();
     let verdicts = |cluster: &Cluster| {
         [1, 2].map(|index| cluster.nodes[index].log_text().matches("a peer is gone").count())
@@ -96,11 +97,11 @@ fn a_node_behind_a_proxy_that_is_down_is_not_taken_for_gone() {
     proxies[0].set(Rule { shut: true, ..Rule::default() });
     wait::pause(Duration::from_millis(700));
     proxies[0].set(Rule::default());
-    cluster.wait_ready(READY_WAIT).unwrap();
+    cluster.wait_ready(HANG_LIMIT).unwrap();
     assert_eq!(verdicts(&cluster), [0, 0], "{}", cluster.nodes[1].log_end());
 
     wait::pause(ANNOUNCED_AFTER);
     cluster.nodes[0].kill();
     let have_noticed = || !verdicts(&cluster).contains(&0);
-    wait::until_true("both peers to notice the kill", READY_WAIT, have_noticed).unwrap();
+    wait::until_true("both peers to notice the kill", HANG_LIMIT, have_noticed).unwrap();
 }

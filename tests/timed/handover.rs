@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use anyhow::anyhow;
-use tests::cluster::{Cluster, Options, READY_WAIT};
+use tests::cluster::{Cluster, Options};
 use tests::machine::syscalls::{self, Injected};
+use tests::patience::HANG_LIMIT;
 use tests::writers::{Plan, Writers};
 use tests::{skips, wait};
 
@@ -23,12 +24,12 @@ fn a_leader_that_can_not_commit_hands_over_within_15_seconds() {
     if let Err(why) = syscalls::check() {
         return skips::skip(&format!("a leader whose disk hangs: {why:#}"));
     }
-    let mut cluster = Cluster::start(&Options::one_shard()).unwrap();
+    let mut cluster = Cluster::start(&Options::one_shard().with_configured_elections()).unwrap();
     let addresses = cluster.nodes.iter().map(|node| node.resp()).collect();
     let writers = Writers::start(&Plan { addresses, ..Plan::default() });
-    writers.wait_more(1_000, READY_WAIT).unwrap();
+    writers.wait_more(1_000, HANG_LIMIT).unwrap();
     let old = leader(&cluster).unwrap();
-    let stuck = Injected::delay_syncs(cluster.nodes[old].pid().unwrap(), READY_WAIT).unwrap();
+    let stuck = Injected::delay_syncs(cluster.nodes[old].pid().unwrap(), HANG_LIMIT).unwrap();
     let began = wait::now();
     let new = wait::until("another leader", HANDOVER_MAX, || match leader(&cluster) {
         Some(now) if now != old => Ok(now),
@@ -40,5 +41,5 @@ fn a_leader_that_can_not_commit_hands_over_within_15_seconds() {
     println!("an append after {accepted:.1?}");
     assert!(accepted < HANDOVER_MAX, "{accepted:?}");
     drop(stuck);
-    writers.finish_and_check(&mut cluster, READY_WAIT).unwrap();
+    writers.finish_and_check(&mut cluster, HANG_LIMIT).unwrap();
 }

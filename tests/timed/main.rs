@@ -1,9 +1,9 @@
-//! Tests that measure time or memory. They run one at a time, and nothing else runs beside them.
+//! Bounds on real time, and the benchmarks in their shortest form. They need a quiet machine, so only
+//! `scripts/test --all` runs them, one at a time.
 #![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
 
+mod bench;
 mod elections;
 mod handover;
-mod idle;
-mod overload;
 mod speed;
 mod split;

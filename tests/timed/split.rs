@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use tests::cluster::{Cluster, Node, Options, READY_WAIT};
-use tests::machine::busy;
+use tests::cluster::{Cluster, Node, Options};
+use tests::patience::HANG_LIMIT;
 use tests::shell::printed;
 use tests::writers::{self, Plan, Writers};
 use tests::{extent, wait};
@@ -15,7 +15,7 @@ const STREAM_BYTES: usize = 3_000;
 
 #[test]
 fn a_split_pauses_no_client_for_a_second() {
-    let mut cluster = Cluster::start(&Options::one_shard()).unwrap();
+    let mut cluster = Cluster::start(&Options::one_shard().with_configured_elections()).unwrap();
     let streams = extent::of(2_000, 100_000);
     let append = |number: usize| {
         let letters = writers::filled(number as u64, STREAM_BYTES).into_iter();
@@ -23,18 +23,16 @@ fn a_split_pauses_no_client_for_a_second() {
         format!("XADD stream-{number} * f {value}")
     };
     cluster.client(0).ask_all((0..streams).map(append)).unwrap();
-    let slowdown = busy::slowdown();
     let addresses = cluster.nodes.iter().map(Node::resp).collect();
     let writers = Writers::start(&Plan { addresses, ..Plan::default() });
-    writers.wait_more(1_000, READY_WAIT).unwrap();
+    writers.wait_more(1_000, HANG_LIMIT).unwrap();
 
     let began = wait::now();
     printed(&cluster, &["shards", "split"], "");
     let duration = wait::now() - began;
-    writers.wait_more(1_000, READY_WAIT).unwrap();
+    writers.wait_more(1_000, HANG_LIMIT).unwrap();
 
-    let ops = writers.finish_and_check(&mut cluster, READY_WAIT).unwrap();
-    let slowdown = slowdown.max(busy::slowdown());
+    let ops = writers.finish_and_check(&mut cluster, HANG_LIMIT).unwrap();
     let longest = |is_after: bool| {
         let ops = ops.iter().filter(|op| (op.ret >= began) == is_after);
         ops.map(|op| op.ret - op.call).max().unwrap()
@@ -48,5 +46,5 @@ fn a_split_pauses_no_client_for_a_second() {
     );
     assert_eq!(writers::acknowledged(&ops), ops.len() as u64, "a client got an error");
     assert_eq!(cluster.client(1).text("DBSIZE"), format!(":{}", streams + writers::STREAMS));
-    assert!(pause < PAUSE_MAX.mul_f64(slowdown), "{pause:?}, slowed down {slowdown:.1} times");
+    assert!(pause < PAUSE_MAX, "{pause:?}");
 }

@@ -6,8 +6,9 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use base::ShardId;
+use shuttle::scheduler::{PctScheduler, RandomScheduler};
 use shuttle::sync::{Arc, Mutex};
-use shuttle::thread;
+use shuttle::{Config, Runner, thread};
 
 use crate::error::WriteError;
 use crate::format::{Kind, RecordHead, get_record};
@@ -143,18 +144,27 @@ fn check(results: &[(u16, u64, bool)], fail_at: usize) {
     }
 }
 
+fn check_random(test: fn()) {
+    Runner::new(RandomScheduler::new_from_seed(extent::seed(), SCHEDULES), Config::new()).run(test);
+}
+
+/// Finds bugs that need up to three switches at the right moments.
+fn check_pct(test: fn()) {
+    Runner::new(PctScheduler::new_from_seed(extent::seed(), 3, SCHEDULES), Config::new()).run(test);
+}
+
 #[test]
 fn no_wake_up_is_lost_and_callbacks_keep_their_order() {
-    shuttle::check_random(|| run(4096, usize::MAX), SCHEDULES);
+    check_random(|| run(4096, usize::MAX));
 }
 
 #[test]
 fn batches_that_fill_up_keep_their_order() {
-    shuttle::check_pct(|| run(150, usize::MAX), SCHEDULES, 3);
+    check_pct(|| run(150, usize::MAX));
 }
 
 #[test]
 fn after_a_failure_every_callback_receives_the_error() {
-    shuttle::check_random(|| run(150, 1), SCHEDULES);
-    shuttle::check_pct(|| run(150, 2), SCHEDULES, 3);
+    check_random(|| run(150, 1));
+    check_pct(|| run(150, 2));
 }

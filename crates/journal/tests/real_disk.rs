@@ -27,7 +27,7 @@ fn done() -> (Done, impl FnOnce()) {
     let (sender, receiver) = mpsc::channel();
     let done: Done = Box::new(move |result| sender.send(result).expect("the test waits"));
     (done, move || {
-        receiver.recv_timeout(Duration::from_secs(10)).expect("called").expect("durable")
+        receiver.recv_timeout(Duration::from_secs(300)).expect("called").expect("durable")
     })
 }
 

@@ -12,12 +12,13 @@ use std::time::Duration;
 use fake::{FakeNode, Reply};
 use futures::{StreamExt, TryStreamExt};
 use tokio::sync::mpsc;
+use tokio::time::advance;
 use tokio_stream::wrappers::ReceiverStream;
 
 use crate::{Append, Client, Entry, EntryId, Error, Range, limits};
 
 /// A test that waits longer for one step has hung.
-const STEP_MAX: Duration = Duration::from_secs(20);
+const STEP_MAX: Duration = Duration::from_secs(300);
 
 async fn in_time<T>(work: impl Future<Output = T>) -> T {
     tokio::time::timeout(STEP_MAX, work).await.expect("the step hangs")
@@ -34,9 +35,29 @@ fn client_of_newest(addresses: &[&str]) -> Client {
     client
 }
 
+/// Shorter than the first pause, so a call tries each node once.
+const SHORT_TIMEOUT: Duration = Duration::from_millis(40);
+
 fn client_with_short_timeout(nodes: &[&FakeNode]) -> Client {
     let addresses = nodes.iter().map(|node| node.address.clone());
-    Client::builder(addresses).timeout(Duration::from_millis(300)).build().unwrap()
+    Client::builder(addresses).timeout(SHORT_TIMEOUT).build().unwrap()
+}
+
+/// Keeps a paused clock from jumping while the test waits for a socket: tokio leaves it alone for as
+/// long as a blocking task runs. Time then passes only by `advance`, unless the test hangs.
+fn hold_clock() -> std::sync::mpsc::Sender<()> {
+    let (holder, released) = std::sync::mpsc::channel();
+    tokio::task::spawn_blocking(move || released.recv_timeout(STEP_MAX));
+    holder
+}
+
+/// Runs a call, and lets its timeout pass once the node has received this many calls.
+async fn timing_out<T>(call: impl Future<Output = T>, node: &FakeNode, received: usize) -> T {
+    let time_passes = async {
+        node.received(received).await;
+        advance(SHORT_TIMEOUT).await;
+    };
+    in_time(async { tokio::join!(call, time_passes).0 }).await
 }
 
 fn entry(value: usize) -> Append {
@@ -115,30 +136,43 @@ async fn a_read_whose_node_dies_is_repeated() {
     assert_eq!(in_time(describe).await.unwrap().unwrap().shard, 7);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_timeout_is_unknown_for_a_write_and_unavailable_for_a_read() {
+    let _clock = hold_clock();
     let node = FakeNode::start();
     node.script(Reply::Silence);
     node.script(Reply::Silence);
-    let error = in_time(client_with_short_timeout(&[&node]).append(entry(1))).await.unwrap_err();
+    let client = client_with_short_timeout(&[&node]);
+    let error = timing_out(client.append(entry(1)), &node, 1).await.unwrap_err();
     assert!(matches!(error, Error::Unknown(_)), "{error:?}");
-    let error = in_time(client_with_short_timeout(&[&node]).describe("s")).await.unwrap_err();
+    let error = timing_out(client.describe("s"), &node, 2).await.unwrap_err();
     assert!(matches!(error, Error::Unavailable(_)), "{error:?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_read_whose_last_attempt_is_cut_short_reports_the_refusal_before_it() {
+    let _clock = hold_clock();
     let node = FakeNode::start();
     node.script(Reply::nothing_happened("NO_LEADER"));
     node.script(Reply::Silence);
     // One node gets the whole timeout for an attempt, so the second one is the last.
-    let client = Client::builder([&node.address]).timeout(Duration::from_secs(2)).build().unwrap();
-    let error = in_time(client.describe("s")).await.unwrap_err();
+    let client = client_of(&[&node]);
+    let time_passes = async {
+        node.received(1).await;
+        // The refusal is still on its way. Some time after it the client asks again.
+        while node.passwords().len() < 2 {
+            advance(Duration::from_millis(1)).await;
+            std::thread::sleep(Duration::from_millis(1));
+        }
+        advance(limits::TIMEOUT).await;
+    };
+    let error = tokio::join!(client.describe("s"), time_passes).0.unwrap_err();
     assert!(matches!(&error, Error::Unavailable(it) if it.reason == "NO_LEADER"), "{error:?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn without_any_node_a_write_is_unavailable_before_its_timeout() {
+    let _clock = hold_clock();
     let one = FakeNode::start();
     let two = FakeNode::start();
     one.kill();
@@ -265,8 +299,9 @@ async fn append_many_survives_a_node_that_dies_while_no_append_is_unanswered() {
     assert_eq!(two.values(), ["1"]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn append_many_without_any_node_returns_one_error_for_each_append() {
+    let _clock = hold_clock();
     let gone = FakeNode::start();
     gone.kill();
     let appends = futures::stream::iter((0..1).map(entry));
@@ -330,13 +365,17 @@ async fn a_tail_continues_at_another_node_without_a_gap() {
 }
 
 /// A node that lost power closes no connection, so only a timeout tells.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_read_continues_at_another_node_when_its_node_falls_silent() {
+    let _clock = hold_clock();
     let one = FakeNode::start();
     let two = FakeNode::start();
     one.silent_after(2);
     let client = client_with_short_timeout(&[&one, &two]);
-    let entries: Vec<Entry> = in_time(client.range(Range::of("s")).try_collect()).await.unwrap();
+    let mut range = client.range(Range::of("s"));
+    let mut entries: Vec<Entry> = in_time(range.by_ref().take(10).try_collect()).await.unwrap();
+    let (rest, ()) = tokio::join!(biased; range.try_collect::<Vec<_>>(), advance(SHORT_TIMEOUT));
+    entries.extend(rest.unwrap());
     assert_eq!(
         entries.iter().map(|entry| entry.id.seq).collect::<Vec<_>>(),
         (1..=20).collect::<Vec<_>>()
@@ -345,8 +384,9 @@ async fn a_read_continues_at_another_node_when_its_node_falls_silent() {
 }
 
 /// The producer is idle for longer than the timeout before its node dies.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_timeout_of_append_many_starts_anew_after_an_idle_time() {
+    let _clock = hold_clock();
     let one = FakeNode::start();
     let two = FakeNode::start();
     let (sender, receiver) = mpsc::channel(16);
@@ -354,7 +394,7 @@ async fn the_timeout_of_append_many_starts_anew_after_an_idle_time() {
     let mut results = client.append_many(ReceiverStream::new(receiver));
     sender.send(entry(0)).await.unwrap();
     in_time(results.next()).await.unwrap().unwrap();
-    tokio::time::sleep(Duration::from_millis(400)).await;
+    advance(2 * SHORT_TIMEOUT).await;
     one.kill();
     in_time(client.describe("s")).await.unwrap();
     sender.send(entry(1)).await.unwrap();
@@ -363,13 +403,14 @@ async fn the_timeout_of_append_many_starts_anew_after_an_idle_time() {
 }
 
 /// The kernel still accepts connections for a frozen process, so connecting again proves nothing.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn after_a_timeout_the_next_call_uses_another_node() {
+    let _clock = hold_clock();
     let one = FakeNode::start();
     let two = FakeNode::start();
     one.script(Reply::Silence);
     let client = client_with_short_timeout(&[&one, &two]);
-    let error = in_time(client.append(entry(1))).await.unwrap_err();
+    let error = timing_out(client.append(entry(1)), &one, 1).await.unwrap_err();
     assert!(matches!(error, Error::Unknown(_)), "{error:?}");
     in_time(client.append(entry(2))).await.unwrap();
     assert_eq!((one.values().len(), two.values().len()), (0, 1));

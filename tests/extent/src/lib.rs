@@ -9,3 +9,8 @@ pub fn is_long() -> bool {
 pub fn of<T>(short: T, long: T) -> T {
     if is_long() { long } else { short }
 }
+
+/// The seed of a test with random inputs: `WEIR_TEST_SEED`, or else always the same.
+pub fn seed() -> u64 {
+    std::env::var("WEIR_TEST_SEED").ok().and_then(|text| text.parse().ok()).unwrap_or(1)
+}

@@ -10,13 +10,12 @@ use tests::bucket::cost::{append, measure};
 use tests::bucket::proxy::{Fate, Proxy};
 use tests::bucket::{Bucket, URL, point_at};
 use tests::client::{Client, texts};
-use tests::cluster::{Cluster, Deployment, Options, weir};
+use tests::cluster::{Cluster, Deployment, Options, weir_command};
 use tests::extent;
+use tests::patience::HANG_LIMIT;
 use tests::program::Program;
 
 use crate::released::SECOND;
-
-const WAIT: Duration = Duration::from_secs(120);
 
 fn client(deployment: &Deployment) -> Client {
     deployment.client(&deployment.nodes[0].resp()).unwrap()
@@ -63,6 +62,7 @@ fn state(deployment: &Deployment) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs SeaweedFS"]
 fn a_second_backup_reads_and_sends_what_is_new() {
     const APPENDED: u64 = 300_000;
     /// The page of blocks that the appends may complete, and the rest of the stream.
@@ -90,6 +90,7 @@ fn a_second_backup_reads_and_sends_what_is_new() {
 }
 
 #[test]
+#[ignore = "needs SeaweedFS"]
 fn errors_and_delays_of_the_bucket_are_outlasted_and_refusals_are_not_repeated() {
     let Some(bucket) = Bucket::start().unwrap() else { return };
     let deployment = Deployment::start(1, "--shards 2").unwrap();
@@ -158,7 +159,7 @@ impl Held {
         let proxy = Proxy::of_http(bucket.address(), fate).unwrap();
         let program =
             Program::start(command(deployment, &proxy.address(), line), deployment.path("output"));
-        assert!(is_reached.recv_timeout(WAIT).is_ok(), "{}", program.output());
+        assert!(is_reached.recv_timeout(HANG_LIMIT).is_ok(), "{}", program.output());
         Self { program, release, _proxy: proxy }
     }
 
@@ -169,6 +170,7 @@ impl Held {
 }
 
 #[test]
+#[ignore = "needs SeaweedFS"]
 fn a_backup_or_a_prune_that_stalls_or_is_killed_harms_no_backup() {
     const MANIFEST: &str = "PUT /backups/weir/backups/";
     const DELETE: &str = "POST /backups?delete";
@@ -239,7 +241,7 @@ fn change(client: &mut Client, random: &SeededEntropy) {
 
 #[test]
 fn each_backup_of_two_clusters_in_one_repository_restores_the_state_of_its_time() {
-    let seed = std::env::var("WEIR_TEST_SEED").map_or(1, |text| text.parse().unwrap());
+    let seed = extent::seed();
     let random = SeededEntropy::new(seed);
     let clusters =
         [1, 2].map(|shards| Deployment::start(1, &format!("--shards {shards}")).unwrap());
@@ -343,28 +345,6 @@ fn a_slip_with_a_repository_is_refused_and_loses_nothing() {
     assert!(checked.contains(&format!("{first}: chunks/")), "{checked}");
 }
 
-#[test]
-fn a_released_node_is_read_whole_and_little_of_it_is_uploaded_again() {
-    let Some(old) = SECOND.program() else { return };
-    let mut cluster = Cluster::prepare(&Options::one_node()).unwrap();
-    cluster.nodes[0].set_program(old);
-    cluster.start_all().unwrap();
-    let other = Deployment::start(1, "").unwrap();
-    let url = directory(&other);
-    let mut back_up = Command::new(weir().unwrap());
-    back_up.args(["backup", &url, "--node", &cluster.nodes[0].grpc()]);
-    for count in [5000, 10] {
-        let adds = (0..count).map(|number| format!("XADD s * f {number:01000}"));
-        cluster.client(0).ask_all(adds).unwrap();
-        assert!(printed(&mut back_up, 0).contains("its node has an older version"));
-    }
-    let listed = other.run(&format!("backups list {url} --json")).unwrap();
-    let second: serde_json::Value = serde_json::from_str(listed.lines().last().unwrap()).unwrap();
-    assert!(second["uploaded_bytes"].as_u64().unwrap() < 2_000_000, "{second}");
-    other.run(&format!("restore {url}")).unwrap();
-    assert!(client(&other).text("XRANGE s - +") == cluster.client(0).text("XRANGE s - +"));
-}
-
 /// The endpoint and the metadata service are a proxy that counts, and passes nothing on.
 #[test]
 fn without_keys_no_request_is_sent() {
@@ -405,4 +385,32 @@ fn backup_list_is_refused_with_the_command_that_was_meant() {
     let deployment = Deployment::empty().unwrap();
     let line = format!("backup list {}", directory(&deployment));
     deployment.assert_refused(&line, "did you mean `weir backups list URL`?");
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "only in the long form"]
+    fn a_released_node_is_read_whole_and_little_of_it_is_uploaded_again() {
+        let old = SECOND.program();
+        let mut cluster = Cluster::prepare(&Options::one_node()).unwrap();
+        cluster.nodes[0].set_program(old);
+        cluster.start_all().unwrap();
+        let other = Deployment::start(1, "").unwrap();
+        let url = directory(&other);
+        let mut back_up = weir_command().unwrap();
+        back_up.args(["backup", &url, "--node", &cluster.nodes[0].grpc()]);
+        for count in [5000, 10] {
+            let adds = (0..count).map(|number| format!("XADD s * f {number:01000}"));
+            cluster.client(0).ask_all(adds).unwrap();
+            assert!(printed(&mut back_up, 0).contains("its node has an older version"));
+        }
+        let listed = other.run(&format!("backups list {url} --json")).unwrap();
+        let second: serde_json::Value =
+            serde_json::from_str(listed.lines().last().unwrap()).unwrap();
+        assert!(second["uploaded_bytes"].as_u64().unwrap() < 2_000_000, "{second}");
+        other.run(&format!("restore {url}")).unwrap();
+        assert!(client(&other).text("XRANGE s - +") == cluster.client(0).text("XRANGE s - +"));
+    }
 }

@@ -36,9 +36,9 @@ pub(super) struct Release {
 }
 
 impl Release {
-    /// Starts Kubernetes, and installs nothing yet. `None` in the short form, and after a reported skip.
+    /// Starts Kubernetes, and installs nothing yet. `None` after a reported skip.
     pub(super) fn prepare() -> Option<Self> {
-        let helm = extent::is_long().then(Helm::find)??;
+        let helm = Helm::find()?;
         let network = Namespaces::make(1 + ADDRESSES_COUNT)
             .inspect_err(|why| skip(&format!("nodes from the Helm chart: {why}")))
             .ok()?;

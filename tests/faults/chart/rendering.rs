@@ -46,6 +46,7 @@ fn of_kind<'a>(objects: &'a [Value], kind: &str) -> Vec<&'a Value> {
 }
 
 #[test]
+#[ignore = "needs helm"]
 fn with_every_option_the_objects_are_valid_and_fit_together() {
     let Some(objects) = render(EVERY_OPTION) else { return };
     let pod = &of_kind(&objects, "StatefulSet")[0]["spec"]["template"]["spec"];
@@ -100,6 +101,7 @@ fn assert_alerts_fire_for_this_release_alone(rules: &Value) {
 }
 
 #[test]
+#[ignore = "needs helm"]
 fn with_secrets_of_the_user_nothing_is_generated_and_no_right_leaves_the_namespace() {
     let Some(objects) = render(OWN_SECRETS) else { return };
     assert!(of_kind(&objects, "Secret").is_empty());
@@ -107,6 +109,7 @@ fn with_secrets_of_the_user_nothing_is_generated_and_no_right_leaves_the_namespa
 }
 
 #[test]
+#[ignore = "needs helm"]
 fn without_values_the_only_key_is_that_of_the_nodes() {
     let Some(objects) = render("") else { return };
     let secrets = of_kind(&objects, "Secret");
@@ -115,6 +118,7 @@ fn without_values_the_only_key_is_that_of_the_nodes() {
 }
 
 #[test]
+#[ignore = "needs helm"]
 fn a_slip_in_the_values_is_refused_by_name() {
     let Some(helm) = Helm::find() else { return };
     let slips = [

@@ -4,7 +4,8 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::ensure;
-use tests::cluster::{Deployment, Login, READY_WAIT};
+use tests::cluster::{Deployment, Login};
+use tests::patience::HANG_LIMIT;
 use tests::program::Program;
 use tests::shell::clients_dir;
 use tests::wait;
@@ -41,7 +42,7 @@ fn acknowledged(program: &Program) -> Vec<String> {
 fn wait_for_appends(programs: &mut [Program]) {
     for (library, program) in LIBRARIES.iter().zip(programs) {
         let wanted = acknowledged(program).len() + 3;
-        wait::until(&format!("{library} to append"), READY_WAIT, || {
+        wait::until(&format!("{library} to append"), HANG_LIMIT, || {
             assert!(program.child.try_wait().unwrap().is_none(), "{library}: {}", program.output());
             ensure!(acknowledged(program).len() >= wanted, program.output());
             Ok(())
@@ -51,6 +52,7 @@ fn wait_for_appends(programs: &mut [Program]) {
 }
 
 #[test]
+#[ignore = "needs client libraries"]
 fn sentinel_clients_go_on_by_themselves_when_their_node_dies() {
     let mut deployment = Deployment::start(3, "--tls").unwrap();
     let login = deployment.add_user("shop", "--write *").unwrap();

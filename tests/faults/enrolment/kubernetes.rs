@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use anyhow::{Context, Result};
 use base::Clock;
 use serde_json::{Value, json};
-use tests::cluster::READY_WAIT;
+use tests::patience::HANG_LIMIT;
 use tests::wait;
 use tls::{Authority, Credentials, Policy, Protocol, Subject, Validity};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
@@ -143,7 +143,7 @@ fn no_client_is_served_before_the_config_map_has_the_cluster_and_no_restart_need
     // A deployment tool replaces the ConfigMap by its empty manifest.
     *api.objects() = Objects { data: Some(Value::Null), may_patch: true, is_down: false };
     start(&mut pods, 1);
-    wait::until_true("the record to be back", READY_WAIT, || api.objects().data == record).unwrap();
+    wait::until_true("the record to be back", HANG_LIMIT, || api.objects().data == record).unwrap();
 
     (1..=3).for_each(|pod| pods.lose_volume(pod));
     (1..=3).for_each(|pod| start(&mut pods, pod));

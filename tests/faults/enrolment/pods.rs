@@ -12,7 +12,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
 use tests::client::{Client, http_get};
-use tests::cluster::{Ports, READY_WAIT, weir};
+use tests::cluster::{Ports, weir};
+use tests::patience::{self, Elections, HANG_LIMIT};
 use tests::program::Program;
 use tests::wait;
 
@@ -90,7 +91,8 @@ impl Pods {
     /// `weir`, without the variables of the test, which may itself run in a pod.
     fn command(&self, line: &str) -> Command {
         let mut command = Command::new(weir().unwrap());
-        command.env_clear().current_dir(self.dir.path()).args(line.split_whitespace());
+        command.env_clear().envs(patience::variables(Elections::of_this_run()));
+        command.current_dir(self.dir.path()).args(line.split_whitespace());
         command
     }
 
@@ -128,7 +130,7 @@ impl Pods {
     #[track_caller]
     pub(super) fn wait_for_exit(&mut self, pod: u8, code: i32) -> String {
         let mut program = self.running.remove(&pod).unwrap();
-        let status = wait::until("the pod to end", READY_WAIT, || {
+        let status = wait::until("the pod to end", HANG_LIMIT, || {
             program.child.try_wait()?.with_context(|| program.output())
         });
         assert_eq!(status.unwrap().code(), Some(code), "{}", program.output());
@@ -151,8 +153,8 @@ impl Pods {
 
     #[track_caller]
     pub(super) fn wait_for_status(&self, what: &str, holds: impl Fn(&Value) -> bool) -> Value {
-        let status = wait::until(what, READY_WAIT, || {
-            let status: Value = serde_json::from_str(&self.run("status --json --timeout 1")?)?;
+        let status = wait::until(what, HANG_LIMIT, || {
+            let status: Value = serde_json::from_str(&self.run("status --json")?)?;
             if holds(&status) { Ok(status) } else { Err(anyhow!("{status}")) }
         });
         status.unwrap_or_else(|error| panic!("{error}{}", self.logs()))
@@ -182,7 +184,7 @@ impl Pods {
     #[track_caller]
     pub(super) fn wait_until_waiting(&self, pod: u8, words: &str) {
         let http = self.address(pod, 4);
-        let waited = wait::until(words, READY_WAIT, || {
+        let waited = wait::until(words, HANG_LIMIT, || {
             let (code, body) = http_get(&http, "/readyz")?;
             ensure!(code == 503 && body.contains(words), "{code} {body}");
             ensure!(self.running[&pod].output().contains(words), "not logged");

@@ -5,8 +5,9 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::json;
-use tests::cluster::{Deployment, Environment, READY_WAIT, edit, weir};
+use tests::cluster::{Deployment, Environment, edit, weir};
 use tests::machine::namespaces::Namespaces;
+use tests::patience::HANG_LIMIT;
 use tests::skips::skip;
 
 /// Each machine has its own ports.
@@ -24,6 +25,7 @@ fn install(from: &Path, to: &Path) {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn the_packaged_node_grows_to_three_machines_and_its_data_then_survives_its_loss() {
     let net = match Namespaces::make(3) {
         Ok(net) => net,
@@ -68,6 +70,6 @@ fn the_packaged_node_grows_to_three_machines_and_its_data_then_survives_its_loss
     assert!(kept.contains("# /readyz"), "the comments stay: {kept}");
 
     deployment.nodes[0].terminate();
-    deployment.nodes[0].wait_end(READY_WAIT).unwrap();
+    deployment.nodes[0].wait_end(HANG_LIMIT).unwrap();
     assert_eq!(deployment.run("read -s s --field a").unwrap(), "b\n");
 }

@@ -4,9 +4,10 @@ use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
 use serde_json::{Value, json};
-use tests::cluster::{Cluster, Deployment, Environment, Options, READY_WAIT, edit};
+use tests::cluster::{Cluster, Deployment, Environment, Options, edit};
 use tests::grpc::block_on;
 use tests::machine::namespaces::Namespaces;
+use tests::patience::HANG_LIMIT;
 use tests::shell::refused;
 use tests::skips::skip;
 
@@ -104,6 +105,7 @@ fn a_node_may_start_after_the_command_but_gets_no_vote_if_its_address_is_wrong()
 /// The new node's own file has the right address of the member, so it does connect. After its next
 /// start it would dial the registered one.
 #[test]
+#[ignore = "needs root"]
 fn a_remote_node_is_refused_beside_a_member_that_is_registered_as_loopback() {
     let net = match Namespaces::make(2) {
         Ok(net) => net,
@@ -129,7 +131,7 @@ fn a_remote_node_is_refused_beside_a_member_that_is_registered_as_loopback() {
     std::fs::write(cluster.dir().join("corrected.toml"), corrected).unwrap();
     edit(&cluster.nodes[1].file, |text| text.replace("cluster.toml", "corrected.toml")).unwrap();
     cluster.nodes[0].start().unwrap();
-    cluster.nodes[0].wait_ready(READY_WAIT).unwrap();
+    cluster.nodes[0].wait_ready(HANG_LIMIT).unwrap();
     cluster.nodes[1].start().unwrap();
 
     let file = cluster.nodes[1].file.to_str().unwrap();

@@ -44,6 +44,7 @@ fn a_node_whose_peer_certificate_is_refused_is_blamed_whether_it_dials_or_is_dia
 }
 
 #[test]
+#[ignore = "needs libfaketime"]
 fn the_node_that_is_asked_is_blamed_for_its_own_wrong_clock() {
     let clocks = match Clocks::find() {
         Ok(clocks) => clocks,

@@ -5,7 +5,8 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::json;
-use tests::cluster::{Cluster, Options, READY_WAIT};
+use tests::cluster::{Cluster, Options};
+use tests::patience::HANG_LIMIT;
 use tests::wait;
 
 use super::described::{Api, ENTRIES};
@@ -15,6 +16,7 @@ const ENTRY: &str = r#"{"f": "v"}"#;
 const ONCE: [&str; 2] = ["-H", "Idempotency-Key: 7"];
 
 #[test]
+#[ignore = "needs curl"]
 fn entries_are_read_back_unchanged_and_page_by_page() {
     let (_cluster, api) = one_node("");
     let list =
@@ -34,6 +36,7 @@ fn entries_are_read_back_unchanged_and_page_by_page() {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn a_request_that_is_repeated_at_other_nodes_appends_once() {
     let cluster = Cluster::start(&Options::one_shard().with(ENABLED)).unwrap();
     let mut replies = Vec::new();
@@ -44,13 +47,14 @@ fn a_request_that_is_repeated_at_other_nodes_appends_once() {
             anyhow::ensure!(reply.status == 200, "{reply:?}");
             Ok(reply)
         };
-        replies.push(wait::until("an append", READY_WAIT, append).unwrap());
+        replies.push(wait::until("an append", HANG_LIMIT, append).unwrap());
     }
     assert!(replies.iter().all(|reply| *reply == replies[0]), "{replies:?}");
     assert_eq!(cluster.client(0).text("XLEN a/b"), ":2");
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn a_list_of_another_length_is_not_taken_for_a_repetition() {
     let (cluster, api) = one_node("");
     api.append(r#"[{"f": 1}]"#, &ONCE).ok();
@@ -59,6 +63,7 @@ fn a_list_of_another_length_is_not_taken_for_a_repetition() {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn a_slip_is_refused_with_its_reason_and_appends_nothing() {
     let (cluster, api) = one_node("");
     let large = cluster.dir().join("large");
@@ -77,6 +82,7 @@ fn a_slip_is_refused_with_its_reason_and_appends_nothing() {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn a_key_of_another_type_is_a_conflict_in_every_request() {
     let (cluster, api) = one_node("");
     assert_eq!(cluster.client(0).text("SET a/b text"), "+OK");
@@ -86,6 +92,7 @@ fn a_key_of_another_type_is_a_conflict_in_every_request() {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn other_sites_neither_read_nor_append() {
     let (cluster, api) = one_node("");
     api.get(ENTRIES, &["-H", "Host: other.test"]).assert_refused(403, "UNKNOWN_HOST");
@@ -94,12 +101,13 @@ fn other_sites_neither_read_nor_append() {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn users_log_in_under_any_host_name_and_keep_to_their_rights() {
     let (cluster, api) = one_node("");
     let users = ["ACL SETUSER ann on >a %R~a/* +@read", "ACL SETUSER default resetpass >d"];
     cluster.client(0).ask_all(users.map(str::to_owned)).unwrap();
     let needs_login = || api.get("/v1/status", &[]).status == 401;
-    wait::until_true("the new password", READY_WAIT, needs_login).unwrap();
+    wait::until_true("the new password", HANG_LIMIT, needs_login).unwrap();
 
     api.get(ENTRIES, &[]).assert_refused(401, "UNAUTHENTICATED");
     api.get(ENTRIES, &["-u", "ann:wrong"]).assert_refused(401, "UNAUTHENTICATED");
@@ -109,6 +117,7 @@ fn users_log_in_under_any_host_name_and_keep_to_their_rights() {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn the_examples_of_the_manual_print_what_it_shows() {
     const SHOWN_ADDRESS: &str = "127.0.0.1:6383";
     const SHOWN_ID: &str = "1798437020302-0";
@@ -122,7 +131,7 @@ fn the_examples_of_the_manual_print_what_it_shows() {
         let script = script.replace(SHOWN_ADDRESS, &cluster.nodes[0].http());
         let mut shell = Command::new("sh");
         shell
-            .args(["-c", &format!("exec {} --max-time 60", script.trim_end())])
+            .args(["-c", &format!("exec {} --max-time 300", script.trim_end())])
             .env("no_proxy", "*");
         let mut running = Running::start(&mut shell);
         let printed: Vec<String> = shown.lines().map(|_| running.line().unwrap()).collect();

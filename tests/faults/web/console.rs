@@ -21,6 +21,7 @@ fn browse(script: &str, args: [&str; 2]) {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn a_newcomer_sees_entries_flow_kills_a_node_and_redrives_a_failed_order() {
     let dir = tempfile::tempdir().unwrap();
     let ports = Ports::take(3).unwrap();
@@ -29,6 +30,7 @@ fn a_newcomer_sees_entries_flow_kills_a_node_and_redrives_a_failed_order() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn names_stay_text_users_keep_to_their_rights_and_other_sites_change_nothing() {
     let deployment = Deployment::start(1, "").unwrap();
     let node = &deployment.nodes[0];

@@ -2,7 +2,8 @@
 
 use anyhow::{Context, ensure};
 use serde_json::{Value, json};
-use tests::cluster::{Cluster, Options, READY_WAIT};
+use tests::cluster::{Cluster, Options};
+use tests::patience::HANG_LIMIT;
 use tests::wait;
 
 use super::{ENABLED, Running, curl_command, one_node};
@@ -25,7 +26,7 @@ impl Follower {
             let after = curl.line().context("no id")?.replace("id: ", "");
             Ok(Self { curl, after })
         };
-        wait::until("events", READY_WAIT, connect).unwrap()
+        wait::until("events", HANG_LIMIT, connect).unwrap()
     }
 
     /// The line before the next data, which has its id or its event's name, and the data.
@@ -60,6 +61,7 @@ fn send(cluster: &Cluster, index: usize, lines: &[&str]) {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn without_a_position_only_new_entries_come() {
     let (cluster, _) = one_node("");
     send(&cluster, 0, &["XADD s 1-0 f old"]);
@@ -70,6 +72,7 @@ fn without_a_position_only_new_entries_come() {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn a_position_that_was_trimmed_away_continues_with_the_oldest_entry() {
     let (cluster, _) = one_node("");
     send(&cluster, 0, &["XADD s 1-0 f a", "XADD s 2-0 f b", "XADD s MAXLEN 1 3-0 f c"]);
@@ -78,6 +81,7 @@ fn a_position_that_was_trimmed_away_continues_with_the_oldest_entry() {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn line_ends_in_a_field_forge_no_event() {
     let (cluster, _) = one_node("");
     let forged = "\n\nid: 9-0\rdata: {}\r\n\r\n";
@@ -86,21 +90,23 @@ fn line_ends_in_a_field_forge_no_event() {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn a_user_who_loses_the_right_gets_no_further_entry() {
     let (cluster, api) = one_node("");
     send(&cluster, 0, &["ACL SETUSER ann on >a ~* +@read"]);
     // A node that knows no users yet would take Ann for `default`.
     let knows_users = || api.get("/v1/status", &["-u", "ann:wrong"]).status == 401;
-    wait::until_true("the new user", READY_WAIT, knows_users).unwrap();
+    wait::until_true("the new user", HANG_LIMIT, knows_users).unwrap();
     let mut follower = Follower::start(&cluster.nodes[0].http(), "", &["-u", "ann:a"]);
     send(&cluster, 0, &["ACL SETUSER ann -@read"]);
     let is_denied = || api.get("/v1/streams/s/entries", &["-u", "ann:a"]).status == 403;
-    wait::until_true("the new rules", READY_WAIT, is_denied).unwrap();
+    wait::until_true("the new rules", HANG_LIMIT, is_denied).unwrap();
     send(&cluster, 0, &["XADD s 1-0 f secret"]);
     follower.assert_ends_with("NO_PERMISSION");
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn a_follower_that_has_gone_frees_its_place() {
     let (cluster, _) = one_node("[limits]\nconnections_max = 3\n");
     for _ in 0..5 {
@@ -109,6 +115,7 @@ fn a_follower_that_has_gone_frees_its_place() {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn events_resume_at_another_node() {
     let mut cluster = Cluster::start(&Options::one_shard().with(ENABLED)).unwrap();
     let mut first = Follower::start(&cluster.nodes[0].http(), "?after=1", &[]);

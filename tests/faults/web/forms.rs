@@ -1,7 +1,8 @@
 //! The console's forms, as a browser sends them after a slip, twice, or too late.
 
 use tests::client::Client;
-use tests::cluster::{Cluster, Options, READY_WAIT};
+use tests::cluster::{Cluster, Options};
+use tests::patience::HANG_LIMIT;
 use tests::wait;
 
 use super::{ENABLED, curl};
@@ -56,7 +57,7 @@ impl Console {
             anyhow::ensure!(node.log_text().contains(&line), node.log_end());
             Ok(())
         };
-        wait::until(&line, READY_WAIT, is_logged).unwrap();
+        wait::until(&line, HANG_LIMIT, is_logged).unwrap();
     }
 }
 
@@ -71,6 +72,7 @@ fn confirmed(page: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn a_slip_is_named_and_changes_nothing() {
     let mut console = Console::start();
     console.client.ask("XGROUP CREATE empty g 0 MKSTREAM");
@@ -112,6 +114,7 @@ fn a_slip_is_named_and_changes_nothing() {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn a_form_that_is_sent_twice_appends_once() {
     let mut console = Console::start();
     let question = console.assert_says("action=resend&key=s&id=1-0", 202, "Append a copy");
@@ -125,6 +128,7 @@ fn a_form_that_is_sent_twice_appends_once() {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn what_is_confirmed_is_what_was_asked_and_is_audited_in_plain_words() {
     let console = Console::start();
     let question = console.assert_says("action=trim&key=s&before=1h", 202, "Are you sure?");
@@ -144,6 +148,7 @@ fn what_is_confirmed_is_what_was_asked_and_is_audited_in_plain_words() {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn an_entry_is_scheduled_once_and_can_be_cancelled() {
     let mut console = Console::start();
     let schedule = r#"action=append&key=s&once=7&due=in+3h&fields={"n":3}"#;
@@ -161,6 +166,7 @@ fn an_entry_is_scheduled_once_and_can_be_cancelled() {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn a_group_shows_what_holds_it_back_and_keeps_its_controls() {
     let mut console = Console::start();
     let lines = [
@@ -189,11 +195,12 @@ fn a_group_shows_what_holds_it_back_and_keeps_its_controls() {
         }
         Ok(())
     };
-    wait::until("the holds in the metrics", READY_WAIT, is_measured).unwrap();
+    wait::until("the holds in the metrics", HANG_LIMIT, is_measured).unwrap();
     assert!(!console.assert_says("action=resume&key=o&group=g", 200, "Saved.").contains("Paused"));
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn defaults_are_confirmed_and_audited() {
     let console = Console::start();
     let set = "action=defaults&prefix=chat:&length=9&idle=30d";

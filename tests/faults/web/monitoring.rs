@@ -6,8 +6,9 @@ use std::process::Command;
 
 use anyhow::ensure;
 use serde_json::{Value, json};
-use tests::cluster::{Deployment, Ports, READY_WAIT};
+use tests::cluster::{Deployment, Ports};
 use tests::grpc::block_on;
+use tests::patience::HANG_LIMIT;
 use tests::wait;
 use weir_client::{Policy, Position};
 
@@ -81,11 +82,13 @@ fn start_prometheus(deployment: &Deployment, address: &str) -> Running {
 }
 
 #[test]
+#[ignore = "needs Prometheus"]
 fn the_configuration_of_prometheus_is_valid() {
     assert_promtool_passes(["check", "config"], "prometheus.yml");
 }
 
 #[test]
+#[ignore = "needs Prometheus"]
 fn every_alert_has_a_passing_test() {
     assert_promtool_passes(["test", "rules"], "alerts.test.yml");
     let tests = text_of("alerts.test.yml");
@@ -120,6 +123,7 @@ fn the_dashboard_never_adds_up_what_two_leaders_have_counted() {
 }
 
 #[test]
+#[ignore = "needs Prometheus"]
 fn every_query_of_the_rules_and_the_dashboard_has_a_result() {
     let deployment = Deployment::start(3, "--tls").unwrap();
     let create_group = async {
@@ -139,6 +143,6 @@ fn every_query_of_the_rules_and_the_dashboard_has_a_result() {
             ensure!(reply.contains("\"result\":[{"), reply);
             Ok(())
         };
-        wait::until(&query, READY_WAIT, has_result).unwrap();
+        wait::until(&query, HANG_LIMIT, has_result).unwrap();
     }
 }

@@ -4,7 +4,8 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 
 use anyhow::ensure;
-use tests::cluster::{Cluster, Options, READY_WAIT};
+use tests::cluster::{Cluster, Options};
+use tests::patience::HANG_LIMIT;
 use tests::wait;
 
 use super::described::{Api, ENTRIES};
@@ -13,12 +14,13 @@ use super::{ENABLED, curl, one_node};
 /// A connection on which `text` was sent.
 fn connect(address: &str, text: &str) -> TcpStream {
     let mut stream = TcpStream::connect(address).unwrap();
-    stream.set_read_timeout(Some(READY_WAIT)).unwrap();
+    stream.set_read_timeout(Some(HANG_LIMIT)).unwrap();
     stream.write_all(text.as_bytes()).unwrap();
     stream
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn nothing_is_opened_until_the_setting_says_so() {
     let cluster = Cluster::start(&Options::one_node()).unwrap();
     let url = |path| format!("http://{}{path}", cluster.nodes[0].http());
@@ -31,13 +33,14 @@ fn nothing_is_opened_until_the_setting_says_so() {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn a_port_that_is_full_of_slow_clients_refuses_others_and_is_still_monitored() {
     let (cluster, api) = one_node("[limits]\nconnections_max = 8\n");
     let address = cluster.nodes[0].http();
     let slow_client = || connect(&address, "GET /v1/sta");
     // More than the port has room for, its spare connections included.
     let mut slow: Vec<TcpStream> = (0..100).map(|_| slow_client()).collect();
-    let refused = wait::until("a full port", READY_WAIT, || {
+    let refused = wait::until("a full port", HANG_LIMIT, || {
         // An earlier client may have left its place only now.
         slow.push(slow_client());
         let reply = api.get("/v1/status", &[]);
@@ -51,10 +54,11 @@ fn a_port_that_is_full_of_slow_clients_refuses_others_and_is_still_monitored() {
 
     drop(slow);
     let is_served = || api.get("/v1/status", &[]).status == 200;
-    wait::until_true("a free place", READY_WAIT, is_served).unwrap();
+    wait::until_true("a free place", HANG_LIMIT, is_served).unwrap();
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn a_stopping_node_answers_running_appends_and_refuses_new_ones() {
     let (mut cluster, api) = one_node("[limits]\nrequest_timeout_ms = 60000\n");
     let body = r#"{"f": 1}"#;
@@ -70,7 +74,7 @@ fn a_stopping_node_answers_running_appends_and_refuses_new_ones() {
 
     cluster.nodes[0].terminate();
     let is_stopping = || api.get("/v1/status", &[]).status == 503;
-    wait::until_true("the stop", READY_WAIT, is_stopping).unwrap();
+    wait::until_true("the stop", HANG_LIMIT, is_stopping).unwrap();
     api.append(body, &[]).assert_refused(503, "STOPPING");
 
     running.get_mut().write_all(body.as_bytes()).unwrap();
@@ -80,6 +84,7 @@ fn a_stopping_node_answers_running_appends_and_refuses_new_ones() {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn without_a_majority_the_status_and_the_console_say_why() {
     let mut cluster = Cluster::start(&Options::one_shard().with(ENABLED)).unwrap();
     let address = cluster.nodes[1].http();
@@ -94,7 +99,7 @@ fn without_a_majority_the_status_and_the_console_say_why() {
         ensure!(unreachable.count() == 2, "{status}");
         Ok(())
     };
-    wait::until("both dead nodes among the problems", READY_WAIT, names_both).unwrap();
+    wait::until("both dead nodes among the problems", HANG_LIMIT, names_both).unwrap();
     for (page, expected) in [("/", 200), ("/streams", 503)] {
         let says_why = || {
             let (status, text) = curl(&[&format!("http://{address}{page}")]);
@@ -102,6 +107,6 @@ fn without_a_majority_the_status_and_the_console_say_why() {
             ensure!(text.contains("waits for 1 of the nodes 1, 3"), text);
             Ok(())
         };
-        wait::until(page, READY_WAIT, says_why).unwrap();
+        wait::until(page, HANG_LIMIT, says_why).unwrap();
     }
 }

@@ -1,8 +1,9 @@
 //! The console during an upgrade: it asks older nodes nothing that they don't know, and says what waits.
 
 use anyhow::ensure;
-use tests::cluster::{Cluster, READY_WAIT, edit, weir};
-use tests::wait;
+use tests::cluster::{Cluster, edit, weir};
+use tests::patience::HANG_LIMIT;
+use tests::{extent, wait};
 
 use super::{ENABLED, curl};
 use crate::released::{SECOND, Stored};
@@ -14,7 +15,7 @@ const ADVICE: &str = "weir upgrade finish";
 /// Waits until a page of the first node has `text`, and returns that page.
 fn wait_for_page(cluster: &Cluster, page: &str, text: &str) -> String {
     let url = format!("http://{}/{page}", cluster.nodes[0].http());
-    let found = wait::until(&format!("{text:?} at {url}"), READY_WAIT, || {
+    let found = wait::until(&format!("{text:?} at {url}"), HANG_LIMIT, || {
         let (code, html) = curl(&[&url]);
         ensure!(code == 200 && html.contains(text), "{code}: {html}");
         Ok(html)
@@ -23,11 +24,12 @@ fn wait_for_page(cluster: &Cluster, page: &str, text: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs curl, Python and libfaketime"]
 fn the_console_opens_during_an_upgrade_and_is_complete_after_it() {
     let stored = Stored::unpack(SECOND);
     let mut cluster = stored.cluster();
     edit(&cluster.nodes[0].file, |text| format!("{text}{ENABLED}")).unwrap();
-    let released = SECOND.program();
+    let released = extent::is_long().then(|| SECOND.program());
     if let Some(program) = &released {
         cluster.nodes[1..].iter_mut().for_each(|node| node.set_program(program.clone()));
     }

@@ -41,6 +41,8 @@ pub(crate) struct Options {
     pub(crate) disk_free_min: u64,
     pub(crate) ballast_bytes: u64,
     pub(crate) reads: Reads,
+    /// The nodes up to this id have three times the default election timeouts.
+    pub(crate) patient_nodes: u64,
     /// Longest time between two faults.
     pub(crate) faults_every: Duration,
     /// Kinds of faults to inject.
@@ -92,6 +94,7 @@ impl Options {
             faults_every: ms(one_of(&[400, 800, 2_500])),
             faults_for: Duration::from_secs(chosen.seconds.unwrap_or(60)),
             reads: chosen.reads.unwrap_or_default(),
+            patient_nodes: 0,
             kinds: chosen.kinds.clone().unwrap_or(kinds),
         }
     }

@@ -66,6 +66,7 @@ fn options(seed: u64) -> Options {
         disk_free_min: 0,
         ballast_bytes: 0,
         reads: Reads::default(),
+        patient_nodes: 0,
         clients: 0,
         streams: 0,
         think_max: Duration::ZERO,

@@ -1,20 +1,17 @@
 //! After the faults: consumers read all remaining entries of their groups, then every stream is read through every node.
 
-use std::time::Duration;
-
 use anyhow::Context;
 
 use super::load::{GROUP, GROUPED, Load, THINNED, entries_of, ids_of, key};
 use super::{CLIENTS, STREAMS};
 use crate::client::Client;
 use crate::cluster::Cluster;
+use crate::patience::HANG_LIMIT;
 use checker::history::{Final, Group, Op, Pending, ReadEntry, Stream};
 use checker::replies::{group_of, pending_of};
 
 /// Entries per request.
 const PAGE: usize = 5_000;
-/// Time for followers to apply all committed entries.
-const EQUAL_WAIT: Duration = Duration::from_secs(30);
 
 pub(super) fn read_all(
     cluster: &Cluster,
@@ -40,7 +37,7 @@ pub(super) fn read_all(
             _ => Some(pending(&mut client, stream)?),
         });
     }
-    end.hashes = cluster.wait_level(EQUAL_WAIT)?;
+    end.hashes = cluster.wait_level(HANG_LIMIT)?;
     Ok(end)
 }
 
@@ -59,7 +56,7 @@ fn takes_appends(address: &str) -> anyhow::Result<()> {
 fn drain(addresses: &[String], ops: &mut Vec<Op>) -> anyhow::Result<()> {
     for index in 0..CLIENTS {
         let mut client = Client::open(&addresses[index % addresses.len()])?;
-        let mut load = Load::new(index, 0, 1);
+        let mut load = Load::new(index, 0, 1, Default::default());
         for (stream, new) in GROUPED.flat_map(|stream| [(stream, false), (stream, true)]) {
             loop {
                 let entries = load.deliver(&mut client, stream, new)?;

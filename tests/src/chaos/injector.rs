@@ -11,12 +11,13 @@ use resp::Value;
 
 use super::fault::{Action, DiskMethods, Fault, Kind};
 use super::load;
-use crate::cluster::{Cluster, Environment, Options, READY_WAIT};
+use crate::cluster::{Cluster, Environment, Options};
 use crate::machine::clock::Clocks;
 use crate::machine::disk::Disk;
 use crate::machine::namespaces::Namespaces;
 use crate::machine::proxy::{Direction, Proxy, Rule};
 use crate::machine::syscalls::{self, Injected};
+use crate::patience::HANG_LIMIT;
 use crate::wait;
 
 /// Size of a node's disk: enough for an hour.
@@ -117,7 +118,7 @@ impl Injector {
         injector.add_disks();
         anyhow::ensure!(!injector.kinds.is_empty(), "none of these faults can be done here");
         injector.cluster.nodes.iter_mut().try_for_each(|node| node.start())?;
-        injector.cluster.wait_ready(READY_WAIT)?;
+        injector.cluster.wait_ready(HANG_LIMIT)?;
         Ok(injector)
     }
 
@@ -133,7 +134,7 @@ impl Injector {
         );
         let why = "not on a cluster that runs already";
         let skipped = others.into_iter().map(|kind| (kind, why.to_owned())).collect();
-        cluster.wait_ready(READY_WAIT)?;
+        cluster.wait_ready(HANG_LIMIT)?;
         load::remove(&cluster.nodes[0].resp())?;
         Ok(Self {
             cluster,
@@ -322,7 +323,7 @@ impl Injector {
         let pid = node.pid().unwrap_or_default();
         let ended = if fault.action == Action::FailSync {
             let injected = Injected::fail_sync(pid)?;
-            let code = node.wait_end(END_WAIT);
+            let code = node.wait_end(crate::patience::bound(END_WAIT));
             drop(injected);
             Some(code?)
         } else {

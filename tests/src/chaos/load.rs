@@ -6,6 +6,7 @@ mod follower;
 mod trimmer;
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use base::{Entropy, SeededEntropy};
@@ -15,6 +16,7 @@ pub(super) use follower::Follower;
 use resp::{Value, write_request};
 
 use super::STREAMS;
+use super::coverage::Coverage;
 use crate::client::Client;
 use crate::workers::Work;
 use crate::{wait, writers};
@@ -70,6 +72,7 @@ pub(super) struct Load {
     /// The append with a producer id that must be settled before any other append.
     open: Option<IdempotentAppend>,
     ops: Vec<Op>,
+    coverage: Arc<Coverage>,
 }
 
 /// An append with a producer id, which may be repeated.
@@ -105,9 +108,18 @@ impl Work for Load {
 }
 
 impl Load {
-    pub(super) fn new(index: usize, seed: u64, rate: u32) -> Self {
+    pub(super) fn new(index: usize, seed: u64, rate: u32, coverage: Arc<Coverage>) -> Self {
         let entropy = SeededEntropy::new((seed << 8) + index as u64);
-        Self { index, rate, entropy, counter: 0, produced: 0, open: None, ops: Vec::new() }
+        Self {
+            index,
+            rate,
+            entropy,
+            counter: 0,
+            produced: 0,
+            open: None,
+            ops: Vec::new(),
+            coverage,
+        }
     }
 
     /// Sends a pipeline of appends.
@@ -138,6 +150,9 @@ impl Load {
     fn settle(&mut self, client: &mut Client) -> io::Result<()> {
         while let Some(open) = self.open.as_mut().filter(|open| open.asked < PRODUCE_TRIES) {
             open.asked += 1;
+            if open.asked > 1 {
+                self.coverage.note_repetition();
+            }
             let stream = open.stream;
             let value = open.value;
             let once = open.once;
@@ -194,6 +209,7 @@ impl Load {
     }
 
     fn note(&mut self, stream: Stream, call: Duration, what: OpKind) {
+        self.coverage.note(&what);
         self.ops.push(Op { client: self.index, stream, call, ret: wait::now(), what });
     }
 }

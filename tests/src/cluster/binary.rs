@@ -4,6 +4,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::OnceLock;
 
+use crate::patience::{self, Elections};
+
 /// The path of `weir`: `WEIR_TEST_BINARY`, or else what cargo builds from this tree.
 ///
 /// # Errors
@@ -16,12 +18,22 @@ pub fn weir() -> anyhow::Result<PathBuf> {
     }
 }
 
+/// A command of `weir`, with the timeouts of this run.
+///
+/// # Errors
+/// It cannot be built.
+pub fn weir_command() -> anyhow::Result<Command> {
+    let mut command = Command::new(weir()?);
+    command.envs(patience::variables(Elections::of_this_run()));
+    Ok(command)
+}
+
 /// Runs `weir` with these arguments to its end.
 ///
 /// # Errors
 /// It cannot be built or started.
 pub fn run(args: &[&str]) -> anyhow::Result<Output> {
-    Ok(Command::new(weir()?).args(args).output()?)
+    Ok(weir_command()?.args(args).output()?)
 }
 
 fn find() -> anyhow::Result<PathBuf> {

@@ -8,18 +8,17 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::binary::weir;
+use super::binary::weir_command;
 use super::environment::Environment;
 use super::node::Node;
 use super::ports::Ports;
 use super::{edit, with_small_ballast};
 use crate::client::Client;
+use crate::patience::HANG_LIMIT;
 use crate::wait;
 
 /// The most nodes that a deployment gets, removed ones included.
 const NODES_MAX: u64 = 6;
-
-const WAIT: std::time::Duration = std::time::Duration::from_secs(60);
 
 /// How a client authenticates and encrypts.
 #[derive(Clone, Debug, Default)]
@@ -32,7 +31,7 @@ pub struct Login {
 impl Login {
     /// A gRPC client. Needs a runtime.
     pub fn grpc(&self, addresses: &[String]) -> weir_client::Client {
-        let mut builder = weir_client::Client::builder(addresses);
+        let mut builder = crate::grpc::builder(addresses);
         if let Some(user) = &self.user {
             builder = builder.user(user);
         }
@@ -138,7 +137,7 @@ impl Deployment {
 
     /// A `weir` command with the variables that `weir config init` prints.
     pub fn command(&self, line: &str) -> Result<Command> {
-        let mut command = Command::new(weir()?);
+        let mut command = weir_command()?;
         command.current_dir(self.dir.path()).args(line.split_whitespace());
         command.env("WEIR_NODE", self.nodes.iter().map(Node::grpc).collect::<Vec<_>>().join(","));
         command
@@ -163,13 +162,8 @@ impl Deployment {
 
     /// Waits until `weir status --json` meets a condition, and returns it.
     pub fn wait_status(&self, what: &str, holds: impl Fn(&Value) -> bool) -> Result<Value> {
-        let began = wait::now();
-        wait::until(what, WAIT, || {
-            // Short at first, since a node that is down delays each status by that. On a busy
-            // machine, the TLS handshakes with all nodes take longer.
-            let timeout = 1 + (wait::now() - began).as_secs() / 4;
-            let line = format!("status --json --timeout {timeout}");
-            let text = self.run(&line).unwrap_or_else(|error| error.to_string());
+        wait::until(what, HANG_LIMIT, || {
+            let text = self.run("status --json").unwrap_or_else(|error| error.to_string());
             let logs = || self.nodes.iter().map(Node::log_end).collect::<Vec<_>>().join("\n");
             serde_json::from_str(&text)
                 .ok()
@@ -184,10 +178,7 @@ impl Deployment {
 
     /// Waits until a node has logged a text.
     pub fn wait_logged(&self, index: usize, text: &str) -> Result<()> {
-        let node = &self.nodes[index];
-        wait::until(text, WAIT, || {
-            node.log_text().contains(text).then_some(()).with_context(|| node.log_end())
-        })
+        self.nodes[index].wait_logged(text)
     }
 
     /// Adds lines to the end of a node's file, which is in `[security]`, and restarts the node.

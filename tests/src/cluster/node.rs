@@ -11,8 +11,9 @@ use anyhow::anyhow;
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
 use super::binary::weir;
-use super::{Environment, PEER, READY_WAIT, supervised};
+use super::{Environment, PEER, supervised};
 use crate::client::{Client, http_probe};
+use crate::patience::{self, Elections, HANG_LIMIT};
 use crate::wait;
 
 /// A node, running or not.
@@ -29,6 +30,8 @@ pub struct Node {
     under: Vec<String>,
     /// A program that is started in place of the `weir` under test.
     program: Option<PathBuf>,
+    /// A change applies from its next start on.
+    pub elections: Elections,
 }
 
 impl Node {
@@ -42,6 +45,7 @@ impl Node {
             is_supervised: false,
             under: Vec::new(),
             program: None,
+            elections: Elections::of_this_run(),
         }
     }
 
@@ -100,6 +104,11 @@ impl Node {
                 command
             }
         };
+        command.envs(patience::variables(self.elections));
+        // A variable would override the test's own choice.
+        if std::fs::read_to_string(&self.file)?.contains("\nrequest_timeout_ms") {
+            command.env_remove(patience::REQUEST_TIMEOUT);
+        }
         let child = command
             .args(["server", "--config"])
             .arg(&self.file)
@@ -213,7 +222,7 @@ impl Node {
         let Some(pid) = self.pid() else { return };
         self.signal(Signal::KILL);
         let gone = || self.pid() != Some(pid);
-        drop(wait::until_true("a killed node to be gone", READY_WAIT, gone));
+        drop(wait::until_true("a killed node to be gone", HANG_LIMIT, gone));
     }
 
     /// Kills the process if it still runs, and collects its exit status.
@@ -243,7 +252,7 @@ impl Node {
     /// If some thread does not stop.
     pub fn freeze(&self) {
         self.signal(Signal::STOP);
-        let stopped = wait::until("all threads to stop", READY_WAIT, || {
+        let stopped = wait::until("all threads to stop", HANG_LIMIT, || {
             let threads = self.threads();
             if threads.contains(" R ") || threads.contains(" S ") {
                 Err(anyhow!(threads))
@@ -290,7 +299,7 @@ impl Node {
     /// # Errors
     /// It still runs, or ended with another exit code.
     pub fn wait_stopped(&mut self) -> anyhow::Result<()> {
-        let code = self.wait_end(READY_WAIT)?;
+        let code = self.wait_end(HANG_LIMIT)?;
         anyhow::ensure!(code == Some(0), "node {}: {code:?}; {}", self.id, self.log_end());
         Ok(())
     }
@@ -302,6 +311,17 @@ impl Node {
     pub fn stop(&mut self) -> anyhow::Result<()> {
         self.terminate();
         self.wait_stopped()
+    }
+
+    /// Waits until it has logged a text.
+    ///
+    /// # Errors
+    /// It hangs; contains the end of its log.
+    pub fn wait_logged(&self, text: &str) -> anyhow::Result<()> {
+        wait::until(text, HANG_LIMIT, || match self.log_text().contains(text) {
+            true => Ok(()),
+            false => Err(anyhow!(self.log_end())),
+        })
     }
 
     /// Its whole log, over all starts.

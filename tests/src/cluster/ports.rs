@@ -1,9 +1,9 @@
 //! Ports for clusters. Each cluster locks a block of ports while it lives, so that tests in several processes never use the
-//! same one.
+//! same one. Every server of a test needs ports, so they come with a [`Slot`].
 
 use std::net::{Ipv4Addr, TcpListener};
-use std::time::Duration;
 
+use super::slot::{QUEUE_LIMIT, Slot};
 use crate::lock::Lock;
 
 /// The same distance as between the nodes of `weir dev`.
@@ -12,27 +12,27 @@ const PORTS_OF_CLUSTER: u16 = 60;
 /// Kernels take the ports of outgoing connections from 32768 up.
 const FIRST: u16 = 12_000;
 const LAST: u16 = 32_000;
-/// Longer than any test keeps its ports.
-const BLOCK_WAIT: Duration = Duration::from_secs(300);
 
 /// A locked block of ports.
 pub struct Ports {
     first: u16,
     _lock: Lock,
+    _slot: Slot,
 }
 
 impl Ports {
-    /// Locks a free block for this many nodes.
+    /// Waits for a slot, and locks a free block for this many nodes.
     ///
     /// # Errors
-    /// All blocks are in use.
+    /// All blocks are in use, or the disk is nearly full.
     pub fn take(nodes: u64) -> anyhow::Result<Self> {
         let needed = u16::try_from(nodes)? * PORTS_OF_NODE;
         anyhow::ensure!(needed <= PORTS_OF_CLUSTER, "too many nodes for one block of ports");
+        let slot = Slot::take()?;
         for first in (FIRST..LAST).step_by(usize::from(PORTS_OF_CLUSTER)) {
             let Some(lock) = Lock::try_take(&first.to_string())? else { continue };
             if (first..first + needed).all(is_free) {
-                return Ok(Self { first, _lock: lock });
+                return Ok(Self { first, _lock: lock, _slot: slot });
             }
         }
         anyhow::bail!("no free ports from {FIRST} to {LAST}")
@@ -44,8 +44,9 @@ impl Ports {
     /// Another test keeps the block.
     pub fn take_at(port: u16) -> anyhow::Result<Self> {
         let block = port - (port - FIRST) % PORTS_OF_CLUSTER;
-        let lock = Lock::take(&block.to_string(), BLOCK_WAIT)?;
-        Ok(Self { first: port, _lock: lock })
+        let lock = Lock::take(&block.to_string(), QUEUE_LIMIT)?;
+        // The slot comes second, so that a test in the queue for the block keeps no other from running.
+        Ok(Self { first: port, _lock: lock, _slot: Slot::take()? })
     }
 
     /// The first port of node `id`; ids start at 1.

@@ -7,11 +7,10 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 
-use crate::cluster::{Cluster, Node, READY_WAIT};
+use crate::cluster::{Cluster, Node};
+use crate::patience::HANG_LIMIT;
 use crate::wait;
 
-/// Longer than a program tries before it gives up.
-const END_WAIT: Duration = Duration::from_secs(120);
 /// Seconds that a program works against each node, and while the leader is killed.
 const SECONDS: (&str, &str) = ("1", "5");
 /// Time before the leader is killed, and until it is started again.
@@ -126,7 +125,7 @@ impl Program {
         wait::pause(AWAY);
         cluster.nodes[leader].start()?;
         let said = finish(child);
-        cluster.wait_ready(READY_WAIT)?;
+        cluster.wait_ready(HANG_LIMIT)?;
         said
     }
 
@@ -138,7 +137,7 @@ impl Program {
         let mut command = self.command(dir);
         command.arg(self.name.replace(' ', "-")).args(cluster.nodes.iter().map(cluster_port));
         let (said, ended) = through_a_death(cluster, command)?;
-        cluster.wait_ready(READY_WAIT)?;
+        cluster.wait_ready(HANG_LIMIT)?;
         anyhow::ensure!(ended, "{said}");
         Ok(said.trim_end().lines().last().unwrap_or_default().to_owned())
     }
@@ -168,7 +167,7 @@ pub fn through_a_death(
         cluster.nodes[leader].kill();
         let dead = cluster.nodes[leader].id;
         // The node stays away until all shards have new leaders, since it may lead again after its return.
-        wait::until("others to lead", READY_WAIT, || match cluster.leaders() {
+        wait::until("others to lead", HANG_LIMIT, || match cluster.leaders() {
             leaders if leaders.iter().any(|it| *it == dead || *it == 0) => {
                 Err(anyhow!("{leaders:?}"))
             }
@@ -187,7 +186,7 @@ pub fn through_a_death(
 
 /// Waits for a program. Returns the last line of its output if it succeeded.
 fn finish(mut child: Child) -> anyhow::Result<String> {
-    let ended = wait::until("the program to end", END_WAIT, || match child.try_wait() {
+    let ended = wait::until("the program to end", HANG_LIMIT, || match child.try_wait() {
         Ok(Some(_)) => Ok(()),
         Ok(None) => Err(anyhow!("it runs")),
         Err(error) => Err(error.into()),

@@ -3,16 +3,14 @@
 use std::fmt;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
 use anyhow::Context;
 use tempfile::TempDir;
 
 use crate::client::Client;
 use crate::cluster::Ports;
+use crate::patience::HANG_LIMIT;
 use crate::wait;
-
-const READY_WAIT: Duration = Duration::from_secs(30);
 
 /// Kind of reference server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,7 +73,7 @@ impl Server {
                 format!("{} cannot be started: scripts/test tools", program.display())
             })?;
         let server = Self { kind, child, ports, _dir: dir };
-        wait::until(&kind.to_string(), READY_WAIT, || {
+        wait::until(&kind.to_string(), HANG_LIMIT, || {
             let mut client = Client::open(&server.address())?;
             client.call(&["PING"]).map_err(anyhow::Error::from)
         })?;

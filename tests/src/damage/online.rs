@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use crate::chaos::PANICKED;
 use crate::cluster::{Cluster, Node, Options};
+use crate::patience::HANG_LIMIT;
 use crate::wait;
-use crate::writers::{self, Plan, READ_WAIT, Writers, WrongBytes};
+use crate::writers::{self, Plan, Writers, WrongBytes};
 use anyhow::{Context, Result, bail, ensure};
 use base::{Entropy, SeededEntropy};
 use checker::history::{Op, ReadEntry};
@@ -29,7 +30,8 @@ const VICTIM: usize = 2;
 /// Small limits, for several segments, checkpoints and files of the archive, and fast copies.
 const EXTRA: &str = "[checkpoint]\ndirty_bytes = \"64KiB\"\n[journal]\nsegment_bytes = \"1MiB\"\n\
                      ballast_bytes = \"1MiB\"\nkept_bytes = \"2MiB\"\n[limits]\n\
-                     disk_free_min = \"64MiB\"\n[archive]\nafter_bytes = \"1MiB\"\n";
+                     disk_free_min = \"64MiB\"\nrequest_timeout_ms = 10000\n\
+                     [archive]\nafter_bytes = \"1MiB\"\n";
 pub(crate) const BYTES_MAX: u64 = 20_000;
 /// The round of entries that is written first and never changes.
 const FIRST_ROUND: u64 = 1;
@@ -38,7 +40,6 @@ const FIRST_APPENDS: u64 = 600;
 const CASE_APPENDS: u64 = 40;
 /// A damaged node with intact peers is ready or has ended within this.
 const DECIDE_WAIT: Duration = Duration::from_secs(60);
-const READY_WAIT: Duration = Duration::from_secs(300);
 /// Exit code of a node with damaged data.
 const UNTRUSTED: i32 = 2;
 /// Advice in the last message of a node that refuses to start, one of which must be there.
@@ -153,7 +154,7 @@ impl OnlineTest {
                 }
             }
             left -= 1;
-            let ready = self.cluster.wait_ready(READY_WAIT).and_then(|()| {
+            let ready = self.cluster.wait_ready(HANG_LIMIT).and_then(|()| {
                 ensure!(self.all_run(), "a node ended: {}", self.cluster.describe());
                 Ok(())
             });
@@ -197,7 +198,7 @@ impl OnlineTest {
         let plan =
             Plan { addresses, round: self.round, sizes: BYTES_MAX.into(), ..Plan::default() };
         let writers = Writers::start(&plan);
-        writers.wait_more(appends, READY_WAIT)?;
+        writers.wait_more(appends, HANG_LIMIT)?;
         let ops = writers.finish()?;
         self.wait_equal()?;
         let read = |node: usize| self.read(node, self.round);
@@ -207,7 +208,7 @@ impl OnlineTest {
 
     /// Waits until the replicas are equal. Ends early if a node has ended.
     fn wait_equal(&mut self) -> Result<()> {
-        let end = wait::now() + READY_WAIT;
+        let end = wait::now() + HANG_LIMIT;
         loop {
             match self.cluster.wait_equal(EQUAL_CHECK_EVERY) {
                 Err(_) if self.all_run() && wait::now() < end => {}
@@ -221,7 +222,7 @@ impl OnlineTest {
     }
 
     fn read(&self, node: usize, round: u64) -> Result<Entries> {
-        writers::read_all(&self.cluster.nodes[node].resp(), round, BYTES_MAX, READ_WAIT)
+        writers::read_all(&self.cluster.nodes[node].resp(), round, BYTES_MAX, HANG_LIMIT)
     }
 
     /// Runs a case with one damaged file of one node and two intact peers.
@@ -303,7 +304,8 @@ impl OnlineTest {
         let node = &mut self.cluster.nodes[VICTIM];
         let log_start = node.log_text().len();
         node.start()?;
-        let outcome = self.decided(VICTIM, log_start, DECIDE_WAIT, Some(case))?;
+        let outcome =
+            self.decided(VICTIM, log_start, crate::patience::bound(DECIDE_WAIT), Some(case))?;
         match outcome {
             Outcome::Harmless | Outcome::Repaired => {
                 self.same(VICTIM, FIRST_ROUND, &self.first)?;
@@ -343,7 +345,7 @@ impl OnlineTest {
             }
             Ok(true) => Ok(Outcome::Harmless),
             Ok(false) => {
-                let code = node.wait_end(READY_WAIT)?;
+                let code = node.wait_end(HANG_LIMIT)?;
                 let line = node.own_line();
                 ensure!(code == Some(UNTRUSTED), "exit code {code:?}: {line}");
                 ensure!(!line.contains(PANICKED), "{line}");

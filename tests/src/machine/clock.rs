@@ -77,6 +77,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs libfaketime"]
     fn a_process_sees_the_jump() {
         let clocks = match Clocks::find() {
             Ok(clocks) => clocks,

@@ -3,15 +3,12 @@
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 
 use super::{is_root, run};
+use crate::patience::HANG_LIMIT;
 use crate::wait;
-
-/// Free space can be filled within this, though processes write meanwhile.
-const FILL_WAIT: Duration = Duration::from_secs(20);
 
 /// Limit of writes per second to a device, for all processes. Only version 1 of control groups has it. Version 2 limits
 /// processes in groups of their own, and charges a file to the group that wrote to it first, so that a node that is moved to
@@ -62,7 +59,7 @@ impl Disk {
             let length = free.saturating_sub(left).to_string();
             run("fallocate", &["-l", &length, text(&filler)])
         };
-        let filled = wait::until("the disk to be full", FILL_WAIT, once);
+        let filled = wait::until("the disk to be full", HANG_LIMIT, once);
         filled.map(drop)
     }
 
@@ -86,7 +83,7 @@ impl Disk {
             self.resize(whole.saturating_sub(free))
         };
         // Resizing fails if more was written in between.
-        wait::until("the tmpfs to be full", FILL_WAIT, once)
+        wait::until("the tmpfs to be full", HANG_LIMIT, once)
     }
 
     /// Repairs a broken disk: gives the tmpfs its space back, checks the file system and mounts it again. No process may

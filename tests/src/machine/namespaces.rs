@@ -2,12 +2,12 @@
 //! value removes everything.
 
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 
 use super::{is_root, run};
 use crate::lock::Lock;
+use crate::patience::HANG_LIMIT;
 
 /// Last byte of the addresses: nodes from 1 up, gates for proxies from here up, then the bridge.
 const GATES: usize = 100;
@@ -25,9 +25,6 @@ pub struct Namespaces {
 
 static MADE: AtomicU32 = AtomicU32::new(0);
 
-/// Another test chooses and takes its subnet within this.
-const CHOOSING_WAIT: Duration = Duration::from_secs(60);
-
 impl Namespaces {
     /// Makes namespaces with one address each, reachable from the machine and from each other.
     ///
@@ -41,7 +38,7 @@ impl Namespaces {
         // Interface names have at most 15 characters.
         let number = MADE.fetch_add(1, Ordering::Relaxed);
         let name = format!("wr{}{}", std::process::id(), char::from(b'a' + (number % 26) as u8));
-        let choosing = Lock::take("subnets", CHOOSING_WAIT)?;
+        let choosing = Lock::take("subnets", HANG_LIMIT)?;
         let used = run("ip", &["-o", "-4", "addr"])?;
         let free = |subnet: &u8| !used.contains(&format!("10.217.{subnet}."));
         let subnet = SUBNETS.into_iter().find(free).context("no free subnet")?;

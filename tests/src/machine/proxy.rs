@@ -197,6 +197,7 @@ fn read(mut from: TcpStream, chunks: &SyncSender<Chunk>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::patience::HANG_LIMIT;
 
     /// A connection through a proxy to an echo server.
     fn echo() -> (Proxy, TcpStream) {
@@ -209,7 +210,7 @@ mod tests {
         });
         let proxy = Proxy::start("127.0.0.1", target).unwrap();
         let client = TcpStream::connect(proxy.address()).unwrap();
-        client.set_read_timeout(Some(Duration::from_millis(300))).unwrap();
+        client.set_read_timeout(Some(HANG_LIMIT)).unwrap();
         (proxy, client)
     }
 
@@ -233,7 +234,9 @@ mod tests {
     fn held_bytes_are_delivered_later() {
         let (proxy, mut client) = echo();
         proxy.set(Rule { hold: Some(Direction::FromNode), ..Rule::default() });
+        client.set_read_timeout(Some(Duration::from_millis(300))).unwrap();
         assert!(turn(&mut client).is_err(), "the answer is held");
+        client.set_read_timeout(Some(HANG_LIMIT)).unwrap();
         proxy.set(Rule::default());
         client.read_exact(&mut [0]).unwrap();
         turn(&mut client).unwrap();

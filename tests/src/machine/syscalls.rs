@@ -8,10 +8,8 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use rustix::process::{Pid, Signal, kill_process};
 
+use crate::patience::HANG_LIMIT;
 use crate::wait;
-
-/// strace attaches to a process within this, or not at all.
-const ATTACH_WAIT: Duration = Duration::from_secs(5);
 
 /// The system calls that make data durable.
 const SYNCS: &str = "fsync,fdatasync";
@@ -83,7 +81,7 @@ impl Injected {
         strace.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
         let child = strace.spawn().context("strace")?;
         let mut injected = Self(child);
-        let traced = wait::until("a process to be traced", ATTACH_WAIT, || {
+        let traced = wait::until("a process to be traced", HANG_LIMIT, || {
             // Checked before the process: if strace ended with it, the process is gone by the next check.
             let ended = !matches!(injected.0.try_wait(), Ok(None));
             match (ended, is_gone(pid)) {
@@ -143,6 +141,7 @@ mod tests {
     const DELAY: Duration = Duration::from_millis(1);
 
     #[test]
+    #[ignore = "needs strace"]
     fn a_fault_is_refused_if_strace_can_not_attach() {
         if let Err(why) = check() {
             return skips::skip(&format!("calls of a process that fail: {why:#}"));

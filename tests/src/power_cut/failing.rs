@@ -11,9 +11,10 @@ use std::time::Duration;
 
 use crate::cluster::{Cluster, Options, edit};
 use crate::mounted::{Mounted, ROOMY_BYTES, Skipped};
+use crate::patience::HANG_LIMIT;
 use crate::skips::NOTHING_DONE;
 use crate::wait;
-use crate::writers::{self, Plan, READ_WAIT, Writers};
+use crate::writers::{self, Plan, Writers};
 use anyhow::{Context, Result, bail, ensure};
 use base::Clock;
 use checker::history::{Op, OpKind};
@@ -29,9 +30,6 @@ const EXTRA: &str = "[checkpoint]\ndirty_bytes = \"64KiB\"\n[journal]\nsegment_b
 const WRITERS: usize = 4;
 const WRITER_PAUSE: Duration = Duration::from_millis(2);
 const BYTES_MAX: u64 = 50_000;
-/// Time until the sync fails and the node ends, and until it is ready again.
-const END_WAIT: Duration = Duration::from_secs(240);
-const READY_WAIT: Duration = Duration::from_secs(240);
 /// Tolerance between the clocks of strace and of this process.
 const CLOCKS_APART: Duration = Duration::from_millis(2);
 /// Exit code of a node after an error of the machine.
@@ -184,7 +182,7 @@ struct Case<'a> {
 impl<'a> Case<'a> {
     fn prepare(mounted: &'a Mounted, call: u64) -> Result<Self> {
         let extra = EXTRA.to_owned();
-        let cluster = Cluster::prepare(&Options { nodes: 1, forming: 1, shards: 3, extra })?;
+        let cluster = Cluster::prepare(&Options { shards: 3, extra, ..Options::one_node() })?;
         let data = mounted.dir().join(format!("data-{call}"));
         let named = format!("{data:?}");
         edit(&cluster.nodes[0].file, |text| text.replace("\"node-1\"", &named))?;
@@ -213,7 +211,7 @@ impl<'a> Case<'a> {
         };
         node.start()?;
         let writers = Writers::start(&plan);
-        let ended = node.wait_end(END_WAIT);
+        let ended = node.wait_end(HANG_LIMIT);
         let said = node.own_line();
         node.kill();
         self.mounted.cut()?;
@@ -270,8 +268,8 @@ impl<'a> Case<'a> {
         let node = &mut self.cluster.nodes[0];
         node.run_under(&[]);
         node.start()?;
-        node.wait_ready(READY_WAIT)?;
-        let entries = writers::read_all(&node.resp(), self.call, BYTES_MAX, READ_WAIT)?;
+        node.wait_ready(HANG_LIMIT)?;
+        let entries = writers::read_all(&node.resp(), self.call, BYTES_MAX, HANG_LIMIT)?;
         writers::check(ops, vec![entries], Vec::new())
     }
 }

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use crate::cluster::{Cluster, Options, edit};
 use crate::mounted::{Mounted, ROOMY_BYTES, Skipped};
+use crate::patience::HANG_LIMIT;
 use crate::wait;
-use crate::writers::{self, Plan, READ_WAIT, Writers};
+use crate::writers::{self, Plan, Writers};
 use anyhow::{Context, Result, ensure};
 use base::{Entropy, SeededEntropy};
 use checker::history::{Op, ReadEntry};
@@ -21,8 +22,6 @@ const WRITER_PAUSE: Duration = Duration::from_millis(10);
 const EXTRA: &str = "[checkpoint]\ndirty_bytes = \"64KiB\"\n[journal]\nsegment_bytes = \"1MiB\"\n\
                      ballast_bytes = \"16MiB\"\nkept_bytes = \"2MiB\"\n[limits]\n\
                      disk_free_min = \"64MiB\"\n[archive]\nafter_bytes = \"64KiB\"\n";
-/// Every node is ready within this after a cut, even on a busy machine.
-const HEAL_WAIT: Duration = Duration::from_secs(300);
 /// Appends before a cut.
 const SOME: u64 = 30;
 /// Appends that a node misses until it needs a snapshot: 6 MiB, more than its peers keep.
@@ -117,7 +116,7 @@ impl MountedCluster {
             let targets = self.targets(cut.all, entropy);
             match cut.moment {
                 Moment::Forming => self.start(&[0, 1, 2])?,
-                _ => writers.wait_more(SOME, HEAL_WAIT)?,
+                _ => writers.wait_more(SOME, HANG_LIMIT)?,
             }
             wait::pause(Duration::from_millis(entropy.below(1_500)));
             targets
@@ -132,16 +131,16 @@ impl MountedCluster {
             self.cut(&targets)?;
             self.start(&targets)?;
         }
-        writers.wait_more(SOME, HEAL_WAIT)?;
+        writers.wait_more(SOME, HANG_LIMIT)?;
         let ops = writers.finish()?;
-        self.cluster.wait_ready(HEAL_WAIT).with_context(|| self.cluster.describe())?;
+        self.cluster.wait_ready(HANG_LIMIT).with_context(|| self.cluster.describe())?;
         self.formed = true;
         self.judge(&ops, round)
     }
 
     /// Cuts a follower that has entries which node `behind` lacks, and keeps the leader away: the cut node must have them.
     fn alone(&mut self, writers: Writers, round: u64, entropy: &SeededEntropy) -> Result<u64> {
-        writers.wait_more(SOME, HEAL_WAIT)?;
+        writers.wait_more(SOME, HANG_LIMIT)?;
         let behind = usize::try_from(entropy.below(NODES as u64)).expect("few nodes");
         let cut = (behind + 1) % NODES;
         let away = (behind + 2) % NODES;
@@ -153,22 +152,22 @@ impl MountedCluster {
         self.start(&[cut])?;
         self.cluster.nodes[behind].thaw();
         for node in [behind, cut] {
-            self.cluster.nodes[node].wait_ready(HEAL_WAIT)?;
+            self.cluster.nodes[node].wait_ready(HANG_LIMIT)?;
         }
-        writers.wait_more(SOME, HEAL_WAIT)?;
+        writers.wait_more(SOME, HANG_LIMIT)?;
         let ops = writers.finish()?;
         let entries = [behind, cut].into_iter().map(|node| self.read(node, round));
         writers::check(&ops, entries.collect::<Result<_>>()?, Vec::new())
             .context("with the third node away")?;
         self.start(&[away])?;
-        self.cluster.wait_ready(HEAL_WAIT)?;
+        self.cluster.wait_ready(HANG_LIMIT)?;
         self.judge(&ops, round)
     }
 
     /// Kills a node until it needs a snapshot, and starts it again.
     fn miss(&mut self, node: usize, writers: &Writers) -> Result<()> {
         self.cluster.nodes[node].kill();
-        writers.wait_more(MISSED, HEAL_WAIT)?;
+        writers.wait_more(MISSED, HANG_LIMIT)?;
         self.start(&[node])
     }
 
@@ -201,7 +200,7 @@ impl MountedCluster {
 
     /// Waits until a node receives a snapshot. Returns false if it is ready without one.
     fn wait_installing(&mut self, node: usize) -> Result<bool> {
-        wait::until("a snapshot", HEAL_WAIT, || {
+        wait::until("a snapshot", HANG_LIMIT, || {
             let comes = is_installing(&self.log_since_start(node));
             if comes { Ok(true) } else { self.cluster.nodes[node].ready().map(|()| false) }
         })
@@ -218,7 +217,7 @@ impl MountedCluster {
             return (0..NODES).collect();
         }
         let random = usize::try_from(entropy.below(NODES as u64)).expect("few nodes");
-        let leader = self.cluster.leader_of_most().filter(|_| entropy.below(2) == 0);
+        let leader = self.cluster.leader_now().filter(|_| entropy.below(2) == 0);
         vec![leader.unwrap_or(random)]
     }
 
@@ -250,9 +249,9 @@ impl MountedCluster {
     /// Checks that all acknowledged entries are there once, in order and equal on all nodes, that the previous round is unchanged,
     /// and that deleted streams stay deleted.
     fn judge(&mut self, ops: &[Op], round: u64) -> Result<u64> {
-        self.cluster.wait_equal(HEAL_WAIT).with_context(|| self.cluster.describe())?;
+        self.cluster.wait_equal(HANG_LIMIT).with_context(|| self.cluster.describe())?;
         let entries = (0..NODES).map(|node| self.read(node, round)).collect::<Result<Vec<_>>>()?;
-        let hashes = self.cluster.wait_level(HEAL_WAIT)?;
+        let hashes = self.cluster.wait_level(HANG_LIMIT)?;
         writers::check(ops, entries.clone(), hashes)?;
         if let Some(removed) = self.removed {
             let back: usize = self.read(0, removed)?.iter().map(Vec::len).sum();
@@ -269,7 +268,7 @@ impl MountedCluster {
 
     fn read(&self, node: usize, round: u64) -> Result<Streams> {
         let node = &self.cluster.nodes[node];
-        let streams = writers::read_all(&node.resp(), round, self.bytes_max, READ_WAIT);
+        let streams = writers::read_all(&node.resp(), round, self.bytes_max, HANG_LIMIT);
         streams.with_context(|| format!("node {}", node.id))
     }
 

@@ -11,10 +11,10 @@ use resp::write_request;
 use super::table::ms;
 use super::{Measured, Plan, Side, Table, tell};
 use crate::client::Client;
+use crate::patience::HANG_LIMIT;
 use crate::wait;
 
 const STREAM: &str = "weir-wake";
-const BLOCKED_WAIT: Duration = Duration::from_secs(60);
 /// The blocking reads.
 pub const READS: [(&str, &str); 2] = [
     ("XREAD", "XREAD BLOCK 0 STREAMS weir-wake $"),
@@ -41,7 +41,7 @@ pub struct Woken {
 /// # Errors
 /// They are not, in time.
 pub fn until_blocked(client: &mut Client, count: usize) -> anyhow::Result<()> {
-    wait::until("readers to be blocked", BLOCKED_WAIT, || check_blocked(client, count))
+    wait::until("readers to be blocked", HANG_LIMIT, || check_blocked(client, count))
 }
 
 /// Checks that a node has exactly `count` blocked clients.
@@ -71,12 +71,9 @@ impl Pair<'_> {
             reader.send_line(read)?;
             // No pause between checks: the XADD after a pause is slower, because the machine was
             // idle. That would count only against the system whose reader takes longer to block.
-            wait::until_with_pause(
-                Duration::ZERO,
-                "the reader to be blocked",
-                BLOCKED_WAIT,
-                || check_blocked(&mut looker, 1),
-            )?;
+            wait::until_with_pause(Duration::ZERO, "the reader to be blocked", HANG_LIMIT, || {
+                check_blocked(&mut looker, 1)
+            })?;
             self.wake(&mut writer, &mut reader, &mut woken)?;
         }
         writer.ask(&format!("DEL {STREAM}"));

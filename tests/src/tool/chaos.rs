@@ -72,10 +72,11 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<()> {
     let plan = Plan {
         length: Duration::from_secs_f64(arguments.minutes * 60.0),
         kills: arguments.kills,
+        needs_coverage: false,
         kinds,
         only_leaders: arguments.leaders,
         seed,
-        options: Options { nodes, forming: nodes, shards, extra: String::new() },
+        options: Options { nodes, forming: nodes, shards, ..Options::default() },
         dev: arguments.dev,
         rate: arguments.rate,
     };

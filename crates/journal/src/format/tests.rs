@@ -107,7 +107,9 @@ fn every_kind_has_its_number() {
 
 #[test]
 fn arbitrary_bytes_are_refused_without_a_panic() {
-    proptest::proptest!(|(bytes in proptest::collection::vec(proptest::num::u8::ANY, 0..300))| {
+    let rng_seed = proptest::test_runner::RngSeed::Fixed(extent::seed());
+    let config = proptest::test_runner::Config { rng_seed, ..Default::default() };
+    proptest::proptest!(config, |(bytes in proptest::collection::vec(proptest::num::u8::ANY, 0..300))| {
         let _ = get_record(&bytes);
         let _ = get_segment_head(&bytes);
         proptest::prop_assert!(get_batch_head(&bytes, Seed::new(1, 1), 0).is_none());

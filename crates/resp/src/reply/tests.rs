@@ -92,6 +92,11 @@ fn emptied(value: &Value) -> Value {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig {
+        rng_seed: proptest::test_runner::RngSeed::Fixed(extent::seed()),
+        ..ProptestConfig::default()
+    })]
+
     #[test]
     fn written_replies_are_parsed_in_any_pieces(
         values in proptest::collection::vec(value(), 0..4),

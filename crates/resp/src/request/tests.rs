@@ -238,6 +238,11 @@ fn noise() -> impl Strategy<Value = Vec<u8>> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig {
+        rng_seed: proptest::test_runner::RngSeed::Fixed(extent::seed()),
+        ..ProptestConfig::default()
+    })]
+
     #[test]
     fn written_requests_are_parsed_in_any_pieces(
         requests in proptest::collection::vec(request(), 0..8),

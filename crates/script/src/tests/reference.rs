@@ -132,6 +132,7 @@ fn compare(source: &str, label: &str, servers: &mut [Server]) -> String {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn redis_gives_the_results_of_the_cases() {
     let mut servers = Server::all();
     for case in cases_of(AS_IN_REDIS) {
@@ -140,6 +141,7 @@ fn redis_gives_the_results_of_the_cases() {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn redis_gives_the_same_results_for_generated_scripts() {
     let mut servers = Server::all();
     let scripts_count = extent::of(1_000, 50_000);

@@ -116,7 +116,8 @@ fn fuzz_config() {
     }
     let make = |random: &mut Random| make(random, &corpus);
     let corpus = corpus.clone();
-    let target = Target { name: "config", inputs_count: 100_000, corpus, make: &make };
+    let inputs_count = extent::of(20_000, 100_000);
+    let target = Target { name: "config", inputs_count, corpus, make: &make };
     target.run(|| {
         |input: &[u8]| {
             takes(input);

@@ -35,7 +35,7 @@ use super::{Error, NodeMembers, Options, serve};
 use fake_shards::FakeShards;
 
 /// A test that waits longer for one step has hung.
-const STEP_MAX: Duration = Duration::from_secs(20);
+const STEP_MAX: Duration = Duration::from_secs(300);
 
 /// A gRPC server on a free loopback port.
 struct TestServer {

@@ -171,6 +171,11 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(ProptestConfig {
+            rng_seed: proptest::test_runner::RngSeed::Fixed(extent::seed()),
+            ..ProptestConfig::default()
+        })]
+
         #[test]
         fn bytes_are_ordered_as_names_then_newest_first(
             a in proptest::collection::vec(0u8..3, 0..5), a_number in 0u64..300,

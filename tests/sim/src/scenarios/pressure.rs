@@ -140,3 +140,27 @@ fn a_leader_whose_store_is_stalled_hands_over_and_writes_continue() {
         cluster.settle(&writes).await;
     });
 }
+
+#[test]
+fn longer_election_timeouts_give_a_stalled_leader_more_time() {
+    let change = |options: &mut Options| {
+        little_memory(options);
+        options.patient_nodes = options.nodes;
+    };
+    scenario_with(change, async |cluster| {
+        sleep(BALANCED).await;
+        let shard = ShardId(0);
+        let stalled = cluster.leader(shard);
+        cluster.hold_checkpoints(&[stalled], true);
+        let load = cluster.load_shard(shard, 40);
+        cluster.until_full(&[stalled]).await;
+        let began = Instant::now();
+        let moved = |cluster: &Cluster| cluster.leader(shard) != stalled;
+        cluster.until("led by another node", Duration::from_secs(55), moved).await;
+        // By default a commit may stall for 5 s, and the store for 15 s.
+        assert!(began.elapsed() > Duration::from_secs(40), "{:?}", began.elapsed());
+        cluster.hold_checkpoints(&[stalled], false);
+        let writes = load.end().await;
+        cluster.settle(&writes).await;
+    });
+}

@@ -65,6 +65,21 @@ fn once_a_change_is_answered_no_node_serves_clients_by_older_users() {
 }
 
 #[test]
+fn a_node_with_longer_election_timeouts_has_no_longer_lease() {
+    scenario_with(
+        |options| options.patient_nodes = 1,
+        async |cluster| {
+            let patient = NodeId(1);
+            cluster.change_user(patient).await.unwrap();
+            cluster.node(patient).users().current().await;
+            cluster.net.isolate(patient);
+            sleep(Duration::from_secs(4)).await;
+            assert!(!cluster.node(patient).users().is_current());
+        },
+    );
+}
+
+#[test]
 fn the_lease_outlasts_a_failover_of_the_meta_group() {
     scenario(async |cluster| {
         cluster.change_user(NodeId(1)).await.unwrap();

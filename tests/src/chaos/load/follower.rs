@@ -28,7 +28,7 @@ impl Work for Follower {
 
 impl Follower {
     pub(in crate::chaos) fn new(index: usize, stream: Stream) -> Self {
-        Self { load: Load::new(index, 0, 1), stream, after: (0, 0) }
+        Self { load: Load::new(index, 0, 1, Default::default()), stream, after: (0, 0) }
     }
 
     /// Waits for entries. Returns whether there were any.

@@ -4,6 +4,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use crate::patience::HANG_LIMIT;
 use crate::wait;
 use crate::writers::{self, WrongBytes};
 use anyhow::{Context, Result, bail, ensure};
@@ -11,8 +12,7 @@ use base::{SeededEntropy, ShardId};
 use checker::history::ReadEntry;
 
 use super::{
-    BYTES_MAX, CASE_APPENDS, Case, Entries, FIRST_ROUND, Lost, NODES, OnlineTest, Outcome,
-    READY_WAIT, Tallies,
+    BYTES_MAX, CASE_APPENDS, Case, Entries, FIRST_ROUND, Lost, NODES, OnlineTest, Outcome, Tallies,
 };
 use crate::damage::files;
 use crate::damage::say;
@@ -207,7 +207,7 @@ impl OnlineTest {
 
     /// Waits until a node returns all entries. Nodes that say to start them again are started again.
     fn all_is_answered(&mut self, written: &Written<'_>) -> Result<()> {
-        let end = wait::now() + READY_WAIT;
+        let end = wait::now() + HANG_LIMIT;
         loop {
             for node in 0..NODES {
                 if self.judge(node, Required::AllEntries, written)? {

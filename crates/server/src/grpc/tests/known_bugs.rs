@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedWriteHalf;
 use tokio::time::Instant;
 
-use super::{TestServer, append, in_time};
+use super::{STEP_MAX, TestServer, append, in_time};
 
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
@@ -17,9 +17,6 @@ const RST_STREAM: u8 = 3;
 const SETTINGS: u8 = 4;
 const CONTINUATION: u8 = 9;
 const END_HEADERS: u8 = 4;
-/// The node must close a flooding connection within this time. It still reads from a closing
-/// connection for half a second.
-const ENDED_WITHIN: Duration = Duration::from_secs(10);
 
 fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     let length = u32::try_from(payload.len()).unwrap().to_be_bytes();
@@ -67,7 +64,7 @@ async fn flood(server: &TestServer, next: impl Fn(u32) -> Vec<u8>) {
         if written.is_err() {
             break;
         }
-        assert!(began.elapsed() < ENDED_WITHIN, "the connection is still open");
+        assert!(began.elapsed() < STEP_MAX, "the connection is still open");
         if number % 64 == 0 {
             in_time(other.append(append("s", "v"))).await.unwrap();
         }

@@ -17,9 +17,9 @@ const REPLIES: &str = include_str!("../../../tests/golden/replies_named.txt");
 
 /// The newest released format, and the numbers of tags that its programs can decode. They change
 /// only when a further format is released.
-const RELEASED_FORMAT: u32 = 8;
-const RELEASED_COMMAND_TAGS: usize = 46;
-const RELEASED_QUERY_TAGS: usize = 29;
+const RELEASED_FORMAT: u32 = 11;
+const RELEASED_COMMAND_TAGS: usize = 56;
+const RELEASED_QUERY_TAGS: usize = 32;
 
 /// The position of the tag in a sample: behind the version.
 const TAG_AT: usize = 1;

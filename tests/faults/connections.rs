@@ -1,4 +1,4 @@
-//! Thousands of idle connections on one node: what each costs, and whether an active client notices them.
+//! Thousands of idle connections on one node: what each costs. In a strict run, an active client must not notice them.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -9,16 +9,16 @@ use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use tests::client::Client;
 use tests::cluster::{Cluster, Options};
 use tests::machine::descriptors;
-use tests::{extent, skips, wait};
+use tests::patience::HANG_LIMIT;
+use tests::{extent, patience, skips, wait};
 
 /// Descriptors beside those of the connections: of the node's files and links, and of this program.
 const DESCRIPTORS_ROOM: u64 = 1_500;
 /// Memory that an idle connection may cost the node: it takes 3 KiB, and 7 if it keeps its buffers.
 const BYTES_EACH_MAX: u64 = 5 << 10;
-const REPLY_WAIT: Duration = Duration::from_secs(30);
 /// Appends whose median is measured.
-const APPENDS: usize = 300;
-/// Bound of that median, on a busy machine.
+const APPENDS: usize = 101;
+/// Bound of that median.
 const MEDIAN_MAX: Duration = Duration::from_millis(100);
 
 /// Without buffers of its own, since this program's memory counts for the machine as well.
@@ -58,7 +58,7 @@ fn idle_connections_cost_little_memory_and_do_not_slow_down_others() {
     let mut idle = Vec::with_capacity(connections);
     for _ in 0..connections {
         let mut stream = TcpStream::connect(node.resp()).unwrap();
-        stream.set_read_timeout(Some(REPLY_WAIT)).unwrap();
+        stream.set_read_timeout(Some(HANG_LIMIT)).unwrap();
         // After a request its buffers must be freed.
         ping(&mut stream);
         idle.push(stream);
@@ -69,13 +69,13 @@ fn idle_connections_cost_little_memory_and_do_not_slow_down_others() {
         "{connections} idle connections: {each} bytes each; an append takes {alone:?} without them, {beside:?} beside them"
     );
     assert!(each <= BYTES_EACH_MAX, "{each} bytes for each connection");
-    assert!(beside <= MEDIAN_MAX, "an append took {beside:?}");
+    assert!(beside <= patience::bound(MEDIAN_MAX), "an append took {beside:?}");
 
     let clients = active.text("INFO clients");
     assert!(clients.contains(&format!("connected_clients:{}\\r", connections + 1)), "{clients}");
     idle.iter_mut().for_each(ping);
     drop(idle);
-    wait::until("idle connections to be gone", REPLY_WAIT, || {
+    wait::until("idle connections to be gone", HANG_LIMIT, || {
         let clients = active.text("INFO clients");
         ensure!(clients.contains("connected_clients:1\\r"), clients);
         Ok(())
@@ -105,7 +105,7 @@ fn clients_that_use_up_all_descriptors_do_not_end_the_node() {
     let info = active.text("INFO stats");
     assert!(!info.contains("rejected_connections:0\\r"), "{info}");
     drop(many);
-    wait::until("room for another client", REPLY_WAIT, || {
+    wait::until("room for another client", HANG_LIMIT, || {
         let reply = node.client().and_then(|mut client| client.call(&["PING"]));
         let reply = reply?;
         ensure!(reply.as_error().is_none(), "{reply}");

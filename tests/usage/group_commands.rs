@@ -3,11 +3,12 @@
 use anyhow::Context;
 use serde_json::{Value, json};
 use tests::client::http_get;
-use tests::cluster::{Cluster, READY_WAIT};
+use tests::cluster::Cluster;
+use tests::patience::HANG_LIMIT;
 use tests::shell::{printed, refused};
 use tests::wait;
 
-use crate::cluster;
+use crate::one_node;
 
 pub(crate) fn words(line: &str) -> Vec<&str> {
     line.split(' ').collect()
@@ -20,7 +21,7 @@ pub(crate) fn json_of(cluster: &Cluster, line: &str) -> Value {
 
 #[test]
 fn streams_are_listed_limited_and_trimmed() {
-    let cluster = cluster();
+    let cluster = one_node();
     let run = |line| json_of(&cluster, line);
     cluster
         .client(0)
@@ -48,7 +49,7 @@ fn streams_are_listed_limited_and_trimmed() {
 
 #[test]
 fn entries_of_a_group_are_inspected_requeued_and_redriven() {
-    let cluster = cluster();
+    let cluster = one_node();
     let run = |line: &str| json_of(&cluster, &format!("group {line} -s chores -g g"));
     let mut client = cluster.client(0);
     run("policy --create --max-deliver 3 --backoff 0,1s");
@@ -78,7 +79,7 @@ fn entries_of_a_group_are_inspected_requeued_and_redriven() {
 
 #[test]
 fn a_dead_letter_key_of_another_type_shows_in_the_list_and_in_a_metric() {
-    let cluster = cluster();
+    let cluster = one_node();
     json_of(&cluster, "group policy -s stuck -g g --create --max-deliver 1");
     // Metrics show the groups that are farthest behind.
     cluster
@@ -91,7 +92,7 @@ fn a_dead_letter_key_of_another_type_shows_in_the_list_and_in_a_metric() {
 
 #[test]
 fn entries_that_a_trim_takes_from_a_group_show_in_the_list_and_in_a_metric() {
-    let cluster = cluster();
+    let cluster = one_node();
     json_of(&cluster, "group policy -s trimmed -g g --create");
     let mut client = cluster.client(0);
     client.ask_all((1..=3).map(|id| format!("XADD trimmed {id} f v"))).unwrap();
@@ -103,7 +104,7 @@ fn entries_that_a_trim_takes_from_a_group_show_in_the_list_and_in_a_metric() {
 
 #[test]
 fn a_redrive_for_a_group_without_a_policy_is_refused_with_the_way_out() {
-    let cluster = cluster();
+    let cluster = one_node();
     json_of(&cluster, "group policy -s lapsed -g g --create --max-deliver 1");
     let mut client = cluster.client(0);
     client.ask("XADD lapsed 1 f v");
@@ -116,7 +117,7 @@ fn a_redrive_for_a_group_without_a_policy_is_refused_with_the_way_out() {
 }
 
 fn wait_for_metric(cluster: &Cluster, line: &str) {
-    wait::until("the metric", READY_WAIT, || {
+    wait::until("the metric", HANG_LIMIT, || {
         let mut pages =
             cluster.nodes.iter().map(|node| http_get(&node.http(), "/metrics").unwrap().1);
         pages.find(|page| page.contains(line)).context("no node has it")

@@ -8,8 +8,8 @@ use weir_client::{
     Settled, When,
 };
 
-use crate::cluster;
-use crate::groups::{HOUR, credit, next, patient, with_group};
+use crate::groups::{HOUR, credit, next, patient, with_group, with_group_in};
+use crate::{one_node, three_nodes};
 
 #[test]
 fn a_scheduled_entry_is_kept_replaced_cancelled_or_appended() {
@@ -37,9 +37,10 @@ fn a_scheduled_entry_is_kept_replaced_cancelled_or_appended() {
 #[test]
 fn the_list_of_scheduled_entries_is_complete_across_pages() {
     const COUNT: u64 = 1100;
-    with_group("backlog", 0, patient(), async |client, _| {
+    let cluster = one_node();
+    with_group_in(&cluster, "backlog", 0, patient(), async |client, _| {
         let line = |number| format!("XSCHEDULE backlog IN 3600000 NAME {number} f v");
-        cluster().client(0).ask_all((0..COUNT).map(line)).unwrap();
+        cluster.client(0).ask_all((0..COUNT).map(line)).unwrap();
         let names: Vec<_> = client.scheduled("backlog").map(|it| it.unwrap().name).collect().await;
         assert_eq!(names, (0..COUNT).map(|number| number.to_string()).collect::<Vec<_>>());
     });
@@ -77,8 +78,9 @@ fn a_program_that_knows_no_controls_leaves_them_as_they_are() {
 #[test]
 fn entries_of_one_key_come_one_at_a_time_and_a_pause_holds_them_back() {
     let ordered = patient().controls(Controls::default().order_by("name"));
-    with_group("ordered", 2, ordered, async |_, group| {
-        cluster().client(0).ask("XADD ordered 3 name other");
+    let cluster = three_nodes();
+    with_group_in(&cluster, "ordered", 2, ordered, async |_, group| {
+        cluster.client(0).ask("XADD ordered 3 name other");
         let mut consumer = group.consume(credit(10));
         let first = next(&mut consumer, 1, 1).await;
         let _other = next(&mut consumer, 3, 1).await;

@@ -3,7 +3,7 @@
 use tests::client::Client;
 use tests::cluster::{Cluster, Node};
 
-use crate::cluster;
+use crate::three_nodes;
 
 /// A client of each node, after it has sent these requests.
 fn clients(cluster: &Cluster, requests: &[&str]) -> Vec<Client> {
@@ -17,7 +17,7 @@ fn clients(cluster: &Cluster, requests: &[&str]) -> Vec<Client> {
 
 #[test]
 fn a_message_reaches_the_subscribers_of_every_node_in_order() {
-    let cluster = cluster();
+    let cluster = three_nodes();
     let mut subscribers = clients(&cluster, &["SUBSCRIBE c"]);
     for (at, publisher) in clients(&cluster, &[]).iter_mut().enumerate() {
         for number in 0..10 {
@@ -35,7 +35,7 @@ fn a_message_reaches_the_subscribers_of_every_node_in_order() {
 
 #[test]
 fn every_node_that_is_configured_so_notifies_of_changed_keys() {
-    let cluster = cluster();
+    let cluster = three_nodes();
     let subscribe = ["CONFIG SET notify-keyspace-events Kt", "SUBSCRIBE __keyspace@0__:notified"];
     let mut subscribers = clients(&cluster, &subscribe);
     let mut client = cluster.client(0);

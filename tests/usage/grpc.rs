@@ -1,23 +1,19 @@
 //! gRPC and RESP on the same streams, through any node.
 
-use std::time::Duration;
-
 use futures::{StreamExt, TryStreamExt};
 use tests::grpc::{block_on, client, numbered, read_numbered};
+use tests::patience::HANG_LIMIT;
 use tonic::Code;
 use weir_client::{Append, EntryId, Error};
 use weir_proto::v1::{self, groups_client::GroupsClient, streams_client::StreamsClient};
 
-use crate::cluster;
+use crate::{one_node, three_nodes};
 
 const ENTRIES: usize = 200;
 
-/// A test that waits longer for one step has hung.
-const STEP_MAX: Duration = Duration::from_secs(180);
-
 #[test]
 fn every_node_serves_every_stream_and_both_protocols_see_the_same() {
-    let cluster = cluster();
+    let cluster = three_nodes();
     block_on(async {
         let clients: Vec<_> = (0..3).map(|index| client(&cluster, index)).collect();
         // Enough streams for every shard.
@@ -52,7 +48,7 @@ fn every_node_serves_every_stream_and_both_protocols_see_the_same() {
 
 #[test]
 fn appends_over_grpc_are_made_once_and_only_after_the_expected_id() {
-    let cluster = cluster();
+    let cluster = three_nodes();
     let fields = vec![v1::Field { name: "n".into(), value: "v".into() }];
     let plain = v1::AppendRequest { stream: "once".into(), fields, ..Default::default() };
     let ids = block_on(async {
@@ -78,13 +74,13 @@ fn appends_over_grpc_are_made_once_and_only_after_the_expected_id() {
 
 #[test]
 fn entries_and_streams_are_removed_over_grpc() {
-    let cluster = cluster();
-    let mut client = cluster.client(1);
+    let cluster = one_node();
+    let mut client = cluster.client(0);
     for seq in 1..=6 {
         assert_eq!(client.text(&format!("XADD removed 1-{seq} f v")), format!("'1-{seq}'"));
     }
     block_on(async {
-        let address = format!("http://{}", cluster.nodes[2].grpc());
+        let address = format!("http://{}", cluster.nodes[0].grpc());
         let mut streams = StreamsClient::connect(address).await.unwrap();
         let trim = Some(v1::Trim { keep: Some(v1::trim::Keep::Newest(4)), ..Default::default() });
         let stream = "removed".to_owned();
@@ -105,7 +101,7 @@ fn entries_and_streams_are_removed_over_grpc() {
 
 #[test]
 fn a_stream_and_its_fields_can_be_named_as_text() {
-    let cluster = cluster();
+    let cluster = one_node();
     block_on(async {
         let address = format!("http://{}", cluster.nodes[0].grpc());
         let mut streams = StreamsClient::connect(address).await.unwrap();
@@ -118,7 +114,7 @@ fn a_stream_and_its_fields_can_be_named_as_text() {
                 ..Default::default()
             };
             streams.append(append).await.unwrap();
-            let stored = cluster.client(1).text(&format!("XRANGE {name} - +"));
+            let stored = cluster.client(0).text(&format!("XRANGE {name} - +"));
             assert!(stored.contains("'job'") && stored.contains("'7'"), "{stored}");
             let range = v1::RangeRequest { stream_text: name.clone(), ..Default::default() };
             let page = streams.range(range).await.unwrap().into_inner().message().await.unwrap();
@@ -132,7 +128,7 @@ fn a_stream_and_its_fields_can_be_named_as_text() {
 #[test]
 fn calls_above_the_limit_of_a_connection_are_refused_and_keep_no_other_waiting() {
     const STATED: usize = 2000;
-    let cluster = cluster();
+    let cluster = one_node();
     let steps = async {
         let address = format!("http://{}", cluster.nodes[0].grpc());
         let mut streams = StreamsClient::connect(address).await.unwrap();
@@ -154,12 +150,12 @@ fn calls_above_the_limit_of_a_connection_are_refused_and_keep_no_other_waiting()
         tails.pop();
         while tail().await.is_err() {}
     };
-    block_on(async { tokio::time::timeout(STEP_MAX, steps).await.unwrap() });
+    block_on(async { tokio::time::timeout(HANG_LIMIT, steps).await.unwrap() });
 }
 
 #[test]
 fn an_entry_that_is_too_large_for_a_worker_is_named_and_does_not_stop_its_group() {
-    let cluster = cluster();
+    let cluster = one_node();
     // 3 MB of names and values. In a message each field takes 6 bytes more.
     let count = extent::of(200_000, 500_000);
     let value = "v".repeat(3_000_000 / count - 1);

@@ -2,12 +2,13 @@
 
 use base::{Clock, SystemClock};
 use serde_json::json;
-use tests::cluster::{Cluster, READY_WAIT};
+use tests::cluster::Cluster;
+use tests::patience::HANG_LIMIT;
 use tests::shell::{printed, refused};
 use tests::wait;
 
-use crate::cluster;
 use crate::group_commands::{json_of, words};
+use crate::one_node;
 
 fn assert_refused(cluster: &Cluster, line: &str, input: &str, cause: &str) {
     let (code, error) = refused(cluster, &words(line), input.as_bytes());
@@ -16,7 +17,7 @@ fn assert_refused(cluster: &Cluster, line: &str, input: &str, cause: &str) {
 
 #[test]
 fn entries_are_scheduled_listed_and_cancelled() {
-    let cluster = cluster();
+    let cluster = one_node();
     let run = |line: &str, input| printed(&cluster, &words(line), input);
     let names = run("append -s later --in 2h", "one\ntwo\n");
     let tomorrow_ms = SystemClock.wall_ms() + 86_400_000;
@@ -35,7 +36,7 @@ fn entries_are_scheduled_listed_and_cancelled() {
 
     run("append -s later --in 1ms --name mail --replace", "now\n");
     let is_appended = || run("read -s later --field line", "") == "now\n";
-    wait::until_true("the entry", READY_WAIT, is_appended).unwrap();
+    wait::until_true("the entry", HANG_LIMIT, is_appended).unwrap();
     for (line, input, cause) in [
         ("stream unschedule -s later mail", "", "no scheduled entry named mail"),
         ("stream scheduled -s latre", "", "does not exist"),
@@ -51,7 +52,7 @@ fn entries_are_scheduled_listed_and_cancelled() {
 
 #[test]
 fn an_atomic_append_takes_the_whole_input_or_nothing() {
-    let cluster = cluster();
+    let cluster = one_node();
     let first = "append -s ledger --json --atomic --if-last 0-0";
     let two = "{\"a\": 1}\n{\"a\": 2}\n";
     assert_refused(&cluster, first, &format!("{two}{{\"a\"\n"), "line 3");
@@ -65,7 +66,7 @@ fn an_atomic_append_takes_the_whole_input_or_nothing() {
 
 #[test]
 fn a_policy_changes_only_the_controls_that_are_named() {
-    let cluster = cluster();
+    let cluster = one_node();
     for (options, expected) in [
         ("--create --order-by user --jitter 20%", json!(["user", null, 20])),
         ("--max-pending 5", json!(["user", 5, 20])),
@@ -81,7 +82,7 @@ fn a_policy_changes_only_the_controls_that_are_named() {
 
 #[test]
 fn a_pause_and_blocked_entries_show_in_the_list_of_groups() {
-    let cluster = cluster();
+    let cluster = one_node();
     let run = |line: &str| json_of(&cluster, &format!("group {line} -s held -g g"));
     let list = |line| printed(&cluster, &words(line), "");
     run("policy --create --ack-wait 1h --order-by user");
@@ -109,7 +110,7 @@ fn a_pause_and_blocked_entries_show_in_the_list_of_groups() {
 
 #[test]
 fn defaults_that_can_remove_data_are_set_only_when_confirmed() {
-    let cluster = cluster();
+    let cluster = one_node();
     let run = |line: &str| json_of(&cluster, &format!("stream defaults {line}"));
     let assert_asks = |line: &str| {
         assert_refused(&cluster, &format!("stream defaults {line}"), "", "add --yes");
@@ -132,7 +133,7 @@ fn defaults_that_can_remove_data_are_set_only_when_confirmed() {
     cluster.client(0).ask("XADD room:idle * f v");
     run("set room: --idle 1ms --yes");
     let is_gone = || cluster.client(0).text("EXISTS room:idle") == ":0";
-    wait::until_true("the idle stream to go", READY_WAIT, is_gone).unwrap();
+    wait::until_true("the idle stream to go", HANG_LIMIT, is_gone).unwrap();
     for prefix in ["room:", "room:kept:"] {
         assert_eq!(run(&format!("rm {prefix}")), json!({"removed": 1}));
     }

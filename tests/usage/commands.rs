@@ -2,16 +2,16 @@
 
 use std::fs::File;
 use std::io::{BufRead, BufReader};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
-use tests::cluster::weir;
+use tests::cluster::weir_command;
 use tests::shell::{printed, refused};
 
-use crate::cluster;
+use crate::one_node;
 
 #[test]
 fn what_is_appended_from_a_pipe_is_read_into_a_pipe() {
-    let cluster = cluster();
+    let cluster = one_node();
     let id =
         printed(&cluster, &["append", "-s", "commands:one", "item", "7", "colour", "dark red"], "");
     let line = printed(&cluster, &["read", "-s", "commands:one"], "");
@@ -49,7 +49,7 @@ fn what_is_appended_from_a_pipe_is_read_into_a_pipe() {
     assert_eq!(printed(&cluster, &["read", "-s", "commands:many", "--field", "line"], ""), many);
 
     // A full disk is an error, unlike a pipe whose reader has gone.
-    let mut read = Command::new(weir().unwrap());
+    let mut read = weir_command().unwrap();
     read.args(["read", "-s", "commands:many"]).env("WEIR_NODE", cluster.nodes[0].grpc());
     let full = File::options().write(true).open("/dev/full").unwrap();
     let output = read.stdout(full).output().unwrap();
@@ -60,9 +60,9 @@ fn what_is_appended_from_a_pipe_is_read_into_a_pipe() {
 
 #[test]
 fn weir_read_follows_a_stream() {
-    let cluster = cluster();
+    let cluster = one_node();
     printed(&cluster, &["append", "-s", "commands:followed"], "one");
-    let mut read = Command::new(weir().unwrap());
+    let mut read = weir_command().unwrap();
     read.args(["read", "-s", "commands:followed", "--follow", "-n", "3", "--field", "line"]);
     read.env("WEIR_NODE", cluster.nodes[0].grpc()).stdout(Stdio::piped());
     let mut read = read.spawn().unwrap();
@@ -78,7 +78,7 @@ fn weir_read_follows_a_stream() {
 
 #[test]
 fn errors_are_one_line_with_the_right_exit_code() {
-    let cluster = cluster();
+    let cluster = one_node();
     let wrong = [
         (&["append", "-s", "commands:s", "name"][..], &b""[..], "`name` has no value"),
         (&["append", "-s", "commands:s", "--json"], b"{\"fields\": {\"a\": \"1\"}}\n{", "line 2: "),
@@ -105,4 +105,18 @@ fn errors_are_one_line_with_the_right_exit_code() {
     let (code, error) = refused(&cluster, &gone, b"");
     assert_eq!(code, 3, "{error}");
     assert!(error.contains("no node answers at 127.0.0.1:1"), "{error}");
+}
+
+#[test]
+fn weir_bench_runs_over_both_protocols_never_above_its_rate_and_leaves_nothing() {
+    let cluster = one_node();
+    let node = &cluster.nodes[0];
+    for (protocol, address) in [("resp", node.resp()), ("grpc", node.grpc())] {
+        let load = ["--rate", "200", "--connections", "3", "--pipeline", "100", "--seconds", "2"];
+        let args = [&["bench", "--json", "--protocol", protocol, "--address", &address], &load[..]];
+        let text = printed(&cluster, &args.concat(), "");
+        let found: serde_json::Value = serde_json::from_str(&text).unwrap();
+        assert!(found["per_second"].as_f64().unwrap() <= 220.0, "{protocol}: {text}");
+        assert_eq!(cluster.client(0).text("DBSIZE"), ":0", "{protocol}: it leaves a stream");
+    }
 }

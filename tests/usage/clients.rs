@@ -4,15 +4,16 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::Context;
-use tests::cluster::READY_WAIT;
 use tests::conformance::clients::cluster_port;
+use tests::patience::HANG_LIMIT;
 use tests::wait;
 
-use crate::cluster;
+use crate::{one_node, three_nodes};
 
 #[test]
+#[ignore = "needs redis-py"]
 fn redis_py_works_unchanged_through_every_node() {
-    let cluster = cluster();
+    let cluster = three_nodes();
     let ports = cluster.nodes.iter().map(|node| {
         let address = node.resp();
         address.rsplit(':').next().unwrap().to_owned()
@@ -30,8 +31,9 @@ fn redis_py_works_unchanged_through_every_node() {
 }
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn redis_cli_follows_redirects_to_the_leader_from_every_node() {
-    let cluster = cluster();
+    let cluster = three_nodes();
     for node in &cluster.nodes {
         for key in 0..8 {
             let key = format!("redirected-{key}");
@@ -50,7 +52,7 @@ fn redis_cli_follows_redirects_to_the_leader_from_every_node() {
 
 #[test]
 fn settings_of_clients_that_cannot_work_are_named_in_the_log() {
-    let cluster = cluster();
+    let cluster = one_node();
     let mut client = cluster.client(0);
     let selected = client.text("SELECT 1");
     assert!(selected.contains("goes on reading and writing there"), "{selected}");
@@ -61,6 +63,6 @@ fn settings_of_clients_that_cannot_work_are_named_in_the_log() {
         let node = &cluster.nodes[0];
         let is_logged =
             || node.log_text().contains(words).then_some(()).with_context(|| node.log_end());
-        wait::until(words, READY_WAIT, is_logged).unwrap();
+        wait::until(words, HANG_LIMIT, is_logged).unwrap();
     }
 }

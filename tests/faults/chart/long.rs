@@ -47,6 +47,7 @@ fn lose_volume(release: &Release, name: &str) {
 }
 
 #[test]
+#[ignore = "only in the long form"]
 fn an_installation_without_values_forms_in_three_zones_and_an_upgrade_loses_nothing() {
     let Some(mut release) = Release::prepare() else { return };
     release.roll_out("");
@@ -81,6 +82,7 @@ fn an_installation_without_values_forms_in_three_zones_and_an_upgrade_loses_noth
 }
 
 #[test]
+#[ignore = "only in the long form"]
 fn a_rolling_update_waits_for_a_pod_that_is_down_for_another_reason() {
     let Some(mut release) = Release::prepare() else { return };
     release.roll_out("");
@@ -100,6 +102,7 @@ fn a_rolling_update_waits_for_a_pod_that_is_down_for_another_reason() {
 }
 
 #[test]
+#[ignore = "only in the long form"]
 fn growing_restarts_no_pod_and_shrinking_is_refused_until_the_nodes_are_removed() {
     let Some(mut release) = Release::prepare() else { return };
     release.roll_out("initialShards=3");
@@ -125,6 +128,7 @@ fn growing_restarts_no_pod_and_shrinking_is_refused_until_the_nodes_are_removed(
 }
 
 #[test]
+#[ignore = "only in the long form"]
 fn a_pod_with_an_empty_volume_replaces_its_former_self_only_when_allowed() {
     let Some(mut release) = Release::prepare() else { return };
     release.roll_out("");
@@ -142,6 +146,7 @@ fn a_pod_with_an_empty_volume_replaces_its_former_self_only_when_allowed() {
 }
 
 #[test]
+#[ignore = "only in the long form"]
 fn a_reinstallation_continues_the_cluster_and_empty_volumes_never_form_a_second_one() {
     let Some(mut release) = Release::prepare() else { return };
     let settings = "replaceEmptyVolumes=true stopWaitSeconds=1";
@@ -187,6 +192,7 @@ fn add_client_certificate(release: &mut Release) {
 }
 
 #[test]
+#[ignore = "only in the long form"]
 fn one_node_with_tls_for_clients_grows_to_three_and_is_backed_up_by_its_job() {
     let Some(mut release) = Release::prepare() else { return };
     add_client_certificate(&mut release);

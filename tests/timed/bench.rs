@@ -9,18 +9,14 @@ use tests::cluster::{self, Cluster, Options};
 use tests::compared::etcd::Etcd;
 use tests::compared::nats::Nats;
 use tests::compared::redis::Redis;
-use tests::machine::busy;
 use tests::speed::history::{self, History, Kind};
 use tests::speed::{self, Plan, Requests, Side, Table, prepare};
 use tests::speed::{
     commands, comparison, conditions, cycle, groups, long_stream, production, range, wake,
 };
 
-/// The length of a measurement, in which some replies must arrive. A second is enough beside the other tests, and on a
-/// machine that is three times as slow.
-fn limit() -> Duration {
-    Duration::from_secs_f64((busy::slowdown() / 3.0).max(1.0))
-}
+/// The length of a measurement, in which some replies must arrive.
+const LIMIT: Duration = Duration::from_secs(1);
 
 /// The values of a table's column.
 fn measured(table: &Table, column: &str) -> Vec<String> {
@@ -47,9 +43,15 @@ fn every_load_runs_on_both_servers_and_every_stream_command_is_measured() {
     let cluster = Cluster::start(&Options::one_shard()).unwrap();
     let redis = Redis::start().unwrap();
     let sides = [Side::redis(&redis), Side::weir(&cluster)];
-    let limit = limit();
-    let plan =
-        Plan { sides: &sides, rounds: 1, turns: 10, limit, connections: 2, groups: 12, streams: 2 };
+    let plan = Plan {
+        sides: &sides,
+        rounds: 1,
+        turns: 10,
+        limit: LIMIT,
+        connections: 2,
+        groups: 12,
+        streams: 2,
+    };
 
     let table = commands::run(&plan, &[]).unwrap();
     assert_figures(&table, "weir/s");
@@ -72,9 +74,15 @@ fn every_system_takes_part_in_the_comparison() {
     let nats = Nats::start().unwrap();
     let etcd = Etcd::start().unwrap();
     let sides = [Side::redis(&redis), Side::nats(&nats), Side::etcd(&etcd), Side::weir(&cluster)];
-    let limit = limit();
-    let plan =
-        Plan { sides: &sides, rounds: 1, turns: 10, limit, connections: 2, groups: 0, streams: 2 };
+    let plan = Plan {
+        sides: &sides,
+        rounds: 1,
+        turns: 10,
+        limit: LIMIT,
+        connections: 2,
+        groups: 0,
+        streams: 2,
+    };
     let table = comparison::run(&plan, &["1024 B".to_owned(), "range".to_owned()]).unwrap();
     assert_eq!(measured(&table, "system"), ["redis", "nats", "etcd", "weir", "redis", "weir"]);
     assert_figures(&table, "per second");
@@ -119,9 +127,15 @@ fn weir_bench_keeps_a_fixed_rate_over_both_protocols() {
 
 #[test]
 fn the_backup_that_is_measured_holds_entries() {
-    let limit = limit();
-    let plan =
-        Plan { sides: &[], rounds: 1, turns: 10, limit, connections: 8, groups: 0, streams: 2 };
+    let plan = Plan {
+        sides: &[],
+        rounds: 1,
+        turns: 10,
+        limit: LIMIT,
+        connections: 8,
+        groups: 0,
+        streams: 2,
+    };
     let table = production::backup(&plan).unwrap();
     // The first requests of all connections alone are 128 KiB.
     assert!(measured(&table, "MiB")[0].parse::<f64>().unwrap() > 0.1, "{}", table.text());
@@ -129,9 +143,15 @@ fn the_backup_that_is_measured_holds_entries() {
 
 #[test]
 fn a_long_stream_is_measured_beside_a_short_one() {
-    let limit = limit();
-    let plan =
-        Plan { sides: &[], rounds: 1, turns: 10, limit, connections: 2, groups: 0, streams: 1 };
+    let plan = Plan {
+        sides: &[],
+        rounds: 1,
+        turns: 10,
+        limit: LIMIT,
+        connections: 2,
+        groups: 0,
+        streams: 1,
+    };
     let table = long_stream::run(&plan, 100_000).unwrap();
     assert_eq!(measured(&table, "stream"), ["short", "long"].repeat(5));
     assert_figures(&table, "p50 ms");
@@ -139,9 +159,15 @@ fn a_long_stream_is_measured_beside_a_short_one() {
 
 #[test]
 fn a_history_is_filled_read_restarted_and_trimmed() {
-    let limit = limit();
-    let plan =
-        Plan { sides: &[], rounds: 1, turns: 10, limit, connections: 2, groups: 0, streams: 1 };
+    let plan = Plan {
+        sides: &[],
+        rounds: 1,
+        turns: 10,
+        limit: LIMIT,
+        connections: 2,
+        groups: 0,
+        streams: 1,
+    };
     let history = History { nodes: 1, bytes: 6_000_000, kind: Kind::Random };
     let table = history::run(&plan, history).unwrap();
     // A file system in memory reads nothing from a disk.

@@ -9,7 +9,7 @@ use tests::client::Client;
 use tests::cluster::{Cluster, Deployment, run, weir};
 use tests::conformance::{Kind, Server};
 
-use crate::cluster;
+use crate::{one_node, three_nodes};
 
 /// A Redis, and a connection to it.
 fn redis() -> (Server, Client) {
@@ -56,7 +56,7 @@ fn import_between(source: &str, target: &str, options: &[&str]) -> Ended {
 }
 
 fn import(source: &Server, target: &Cluster, options: &[&str]) -> Ended {
-    import_between(&source.address(), &target.nodes[1].resp(), options)
+    import_between(&source.address(), &target.nodes[0].resp(), options)
 }
 
 /// Imports through a relay to the source. `passes` sees each request first, and cuts the connection
@@ -83,7 +83,7 @@ fn import_relayed(
         }
         drop(from_client.shutdown(Shutdown::Both));
     });
-    import_between(&address, &target.nodes[1].resp(), &[])
+    import_between(&address, &target.nodes[0].resp(), &[])
 }
 
 /// Fills a Redis with streams as they look after some use: deleted and trimmed entries, groups at
@@ -108,8 +108,9 @@ fn fill(redis: &mut Client) {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn an_interrupted_import_continues_and_verifies_that_both_sides_are_equal() {
-    let cluster = cluster();
+    let cluster = one_node();
     let (source, mut redis) = redis();
     fill(&mut redis);
     let mut pages = 0;
@@ -146,8 +147,9 @@ fn an_interrupted_import_continues_and_verifies_that_both_sides_are_equal() {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn an_import_names_the_first_difference() {
-    let cluster = cluster();
+    let cluster = one_node();
     let (source, mut redis) = redis();
     ask(&mut redis, &["XADD differs 1-1 f v", "XADD differs 2-1 f v"]);
     ask(&mut cluster.client(0), &["XADD differs 1-1 f another", "XADD differs 2-1 f v"]);
@@ -157,8 +159,9 @@ fn an_import_names_the_first_difference() {
 
 /// Otherwise groups would move to the positions of the source, and lose their pending entries.
 #[test]
+#[ignore = "needs Redis"]
 fn an_import_changes_nothing_if_the_target_has_other_work_under_a_key() {
-    let cluster = cluster();
+    let cluster = one_node();
     let (source, mut redis) = redis();
     let mut weir = cluster.client(0);
     let keys = ["taken", "taken-before", "taken-emptied", "taken-read", "taken-trimmed"];
@@ -199,8 +202,9 @@ fn an_import_changes_nothing_if_the_target_has_other_work_under_a_key() {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn an_entry_that_the_target_refuses_leaves_no_gap() {
-    let cluster = cluster();
+    let cluster = one_node();
     let (source, mut redis) = redis();
     let large = format!("XADD gapless 2-1 f {}", "x".repeat(3_500_000));
     ask(&mut redis, &["XADD gapless 1-1 f v", &large, "XADD gapless 3-1 f v"]);
@@ -211,8 +215,9 @@ fn an_entry_that_the_target_refuses_leaves_no_gap() {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn entries_and_streams_that_are_added_during_an_import_fail_its_comparison() {
-    let cluster = cluster();
+    let cluster = one_node();
     let (source, mut redis) = redis();
     redis.ask("XADD grows 1-1 f v");
     for (write, key) in [("XADD grows 2-1 f v", "grows"), ("XADD is-new 1-1 f v", "is-new")] {
@@ -234,8 +239,9 @@ fn entries_and_streams_that_are_added_during_an_import_fail_its_comparison() {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn swapped_or_equal_addresses_are_refused() {
-    let cluster = cluster();
+    let cluster = three_nodes();
     let (source, mut redis) = redis();
     cluster.client(0).ask("XADD never-in-redis 1-1 f v");
     let node = cluster.nodes[0].resp();
@@ -250,6 +256,7 @@ fn swapped_or_equal_addresses_are_refused() {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn each_side_gets_its_own_login() {
     let target = Deployment::start(1, "--tls").unwrap();
     let (source, mut redis) = redis();
@@ -269,8 +276,9 @@ fn each_side_gets_its_own_login() {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn strings_that_match_are_imported_and_the_rest_is_named() {
-    let cluster = cluster();
+    let cluster = one_node();
     let (source, mut redis) = redis();
     let mut weir = cluster.client(0);
     let lines = [
@@ -301,8 +309,9 @@ fn strings_that_match_are_imported_and_the_rest_is_named() {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn the_script_keeps_its_options_its_output_and_its_exit_codes() {
-    let cluster = cluster();
+    let cluster = one_node();
     let (source, mut redis) = redis();
     ask(&mut redis, &["XADD scripted 1-1 f v", "SET scripted:1 new", "CONFIG SET requirepass a"]);
     cluster.client(0).ask("SET scripted:1 old");

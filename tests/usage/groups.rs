@@ -3,15 +3,16 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use futures::{StreamExt, TryStreamExt};
-use tests::cluster::READY_WAIT;
+use tests::cluster::Cluster;
 use tests::grpc::{block_on, client, numbered};
-use tokio::sync::{mpsc, oneshot};
+use tests::patience::{self, HANG_LIMIT};
+use tokio::sync::{mpsc, watch};
 use weir_client::{
-    Client, Conditions, Consumer, ConsumerGroup, ConsumerOptions, Delivery, EntryId, Error, Policy,
-    Position, Settled, Verdict,
+    Client, Conditions, Consumer, ConsumerGroup, ConsumerOptions, Delivery, EntryId, Error,
+    PendingEntry, Policy, Position, Settled, Verdict,
 };
 
-use crate::cluster;
+use crate::{one_node, three_nodes};
 
 /// Longer than any test, so that only a settlement makes an entry due.
 pub(crate) const HOUR: Duration = Duration::from_secs(3600);
@@ -23,14 +24,24 @@ pub(crate) fn with_group(
     policy: Policy,
     test: impl AsyncFnOnce(Client, ConsumerGroup),
 ) {
-    let cluster = cluster();
+    with_group_in(&one_node(), stream, entries, policy, test);
+}
+
+/// As [`with_group`], for a test that also has another client of the cluster.
+pub(crate) fn with_group_in(
+    cluster: &Cluster,
+    stream: &'static str,
+    entries: usize,
+    policy: Policy,
+    test: impl AsyncFnOnce(Client, ConsumerGroup),
+) {
     let lines = (1..=entries).map(|ms| format!("XADD {stream} {ms} name value!"));
     cluster.client(0).ask_all(lines).unwrap();
     block_on(async {
-        let client = client(&cluster, 1);
+        let client = client(cluster, cluster.nodes.len() - 1);
         let group = client.group(stream, "g");
         group.create(policy, Position::Start).await.unwrap();
-        tokio::time::timeout(READY_WAIT, test(client, group)).await.expect("the test hangs");
+        tokio::time::timeout(HANG_LIMIT, test(client, group)).await.expect("the test hangs");
     });
 }
 
@@ -129,22 +140,33 @@ fn a_former_owner_can_not_settle() {
 
 #[test]
 fn a_call_has_one_last_delivery_at_a_time() {
-    with_group("last", 3, patient().dead_letter(2, "{last}:dead"), async |client, group| {
-        let mut consumer = group.consume(credit(10));
-        let all: Vec<Delivery> = consumer.by_ref().take(3).try_collect().await.unwrap();
-        for delivery in all {
-            delivery.settle(Verdict::Retry).await.unwrap();
-        }
-        let first = next(&mut consumer, 1, 2).await;
-        // New entries pass those that wait for their last delivery.
-        let added = client.append(numbered("last", 4)).await.unwrap();
-        next(&mut consumer, added.ms, 1).await.ack().await.unwrap();
-        first.ack().await.unwrap();
-        let _second = next(&mut consumer, 2, 2).await;
-        // The call also notices a settlement that went past it.
-        cluster().client(0).ask("XACK last g 2-0");
-        next(&mut consumer, 3, 2).await;
-    });
+    let cluster = three_nodes();
+    with_group_in(
+        &cluster,
+        "last",
+        3,
+        patient().dead_letter(2, "{last}:dead"),
+        async |client, group| {
+            let mut consumer = group.consume(credit(10));
+            let all: Vec<Delivery> = consumer.by_ref().take(3).try_collect().await.unwrap();
+            for delivery in all {
+                delivery.settle(Verdict::Retry).await.unwrap();
+            }
+            let first = next(&mut consumer, 1, 2).await;
+            // New entries pass those that wait for their last delivery.
+            let added = client.append(numbered("last", 4)).await.unwrap();
+            next(&mut consumer, added.ms, 1).await.ack().await.unwrap();
+            first.ack().await.unwrap();
+            let _second = next(&mut consumer, 2, 2).await;
+            // The call also notices a settlement that went past it.
+            cluster.client(0).ask("XACK last g 2-0");
+            next(&mut consumer, 3, 2).await;
+        },
+    );
+}
+
+async fn first_pending(group: &ConsumerGroup) -> PendingEntry {
+    group.pending(None, Duration::ZERO).next().await.unwrap().unwrap()
 }
 
 #[test]
@@ -152,16 +174,30 @@ fn a_worker_extends_running_handlers_and_waits_for_them_at_shutdown() {
     let ack_wait = Duration::from_secs(3);
     with_group("slow", 2, patient().ack_wait(ack_wait), async |_, group| {
         let (starts, mut started) = mpsc::unbounded_channel();
-        let handler = |_, deliveries| {
-            let (finish, finished) = oneshot::channel();
-            starts.send((deliveries, finish)).unwrap();
-            async { finished.await.unwrap() }
+        let may_finish = watch::Sender::new(false);
+        let handler = |_, _| {
+            starts.send(()).unwrap();
+            let mut may_finish = may_finish.subscribe();
+            async move { may_finish.wait_for(|it| *it).await.map(|_| Verdict::Ack).unwrap() }
         };
         let shutdown = async {
-            let both = [started.recv().await.unwrap(), started.recv().await.unwrap()];
-            // The worker has credit left, so it would get an overdue entry.
-            assert!(tokio::time::timeout(ack_wait * 3 / 2, started.recv()).await.is_err());
-            both.into_iter().for_each(|(_, finish)| finish.send(Verdict::Ack).unwrap());
+            started.recv().await.unwrap();
+            started.recv().await.unwrap();
+            // Only an extension shortens the idle time of an entry that is not delivered again.
+            let mut before = first_pending(&group).await;
+            loop {
+                tokio::time::sleep(Duration::from_millis(50)).await;
+                let now = first_pending(&group).await;
+                if now.deliveries == before.deliveries && now.idle < before.idle {
+                    break;
+                }
+                before = now;
+            }
+            if patience::is_strict() {
+                // The worker has credit left, so it would get an overdue entry.
+                assert!(tokio::time::timeout(ack_wait * 3 / 2, started.recv()).await.is_err());
+            }
+            may_finish.send_replace(true);
         };
         group.worker().concurrency(3).run(handler, shutdown).await.unwrap();
         assert_eq!(group.status().await.unwrap().pending_count, 0);
@@ -203,7 +239,7 @@ fn many_entries_are_listed_given_up_and_redriven_in_steps() {
 
 #[test]
 fn lists_are_complete_and_ordered_across_pages_and_shards() {
-    let cluster = cluster();
+    let cluster = three_nodes();
     // The long names end the pages of single shards early.
     let name =
         |number| format!("listed:{number:04}{}", "x".repeat(if number < 100 { 40_000 } else { 0 }));

@@ -1,0 +1,35 @@
+//! A short form of `scripts/overload`, without the measurements of rates.
+
+use std::time::Duration;
+
+use tests::overload::{Plan, RECOVERED_AFTER, REQUEST_TIMEOUT, run};
+use tests::{extent, patience};
+
+#[test]
+fn an_overloaded_cluster_keeps_its_memory_limit_and_refuses_only_with_busy() {
+    let plan = Plan {
+        length: Duration::from_secs(5),
+        request_timeout: REQUEST_TIMEOUT,
+        // `scripts/overload` offers four times what the cluster can serve. With nodes that are not fully optimised a reply
+        // then takes up to 9.4 s, too close to the limit.
+        times: 2.0,
+        warm: Duration::from_secs(1),
+        measure: Duration::from_millis(extent::of(500, 2_000)),
+        recovery: extent::of(Duration::ZERO, RECOVERED_AFTER),
+        readers: 100,
+        memory_bytes: 128 << 20,
+        rounds: 0,
+    };
+    let table = run(&plan, &|line| println!("{line}")).unwrap();
+    println!("{table}");
+    assert!(table.answers > 0, "no request was answered");
+    let mut rows: Vec<_> = (1..=3).map(|node| format!("node {node}: resident memory")).collect();
+    rows.push("replicas equal at the end".to_owned());
+    if patience::is_strict() {
+        rows.push("longest answer, -BUSY included".to_owned());
+        rows.push("other refusals, broken connections".to_owned());
+    }
+    for name in rows {
+        assert!(table.row(&name).is_some_and(|row| row.good), "{name}:\n{table}");
+    }
+}
