@@ -3,9 +3,9 @@
 use std::fs::File;
 use std::path::Path;
 
+use tracing::subscriber::set_global_default;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt;
-use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, fmt};
 
 use crate::access::audit;
@@ -47,13 +47,14 @@ pub fn start(log: &Log) -> Result<(), ServerFailure> {
     let lines = fmt::layer().with_writer(std::io::stderr);
     let started = if log.json {
         let lines = lines.json().with_filter(targets);
-        registry.with(lines).try_init()
+        set_global_default(registry.with(lines))
     } else {
         let colors = std::io::IsTerminal::is_terminal(&std::io::stderr());
         let lines = lines.with_target(false).with_ansi(colors).with_filter(targets);
-        registry.with(lines).try_init()
+        set_global_default(registry.with(lines))
     };
     drop(started);
+    store::install_logger();
     Ok(())
 }
 

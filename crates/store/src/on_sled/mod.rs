@@ -9,12 +9,14 @@
 //! 4. `snap.*.generating` is removed before opening. An error or a panic of sled at open is damage.
 //! 5. Obsolete records are removed in small batches in the background ([`sweep`]).
 //! 6. A file that is mostly waste is replaced by a copy of what lives ([`shrink`]).
+//! 7. A merge of pages that never ends is damage ([`endless_merge`]).
 //!
 //! Damage is reported, never repaired here.
 
 mod batch;
 mod check;
 mod contents;
+mod endless_merge;
 mod error;
 mod file;
 mod make;
@@ -42,6 +44,7 @@ use crate::limits::FILE_BYTES_PER_STORED_MAX;
 use crate::shrinking::{ShrinkStep, ShrinkTerms};
 pub(crate) use check::deep as check_deep;
 use contents::{Contents, load};
+pub use endless_merge::install_logger;
 use error::{FailedWrite, catching_panic, read_error};
 use file::SledFile;
 pub use make::Options;
@@ -86,6 +89,7 @@ impl Sled {
     /// every small record, and all that was written since the store was last opened, which may take
     /// minutes. A damaged shard answers [`Error::Damaged`] from then on; the others work.
     pub fn open(dir: &Path, options: Options) -> Result<Self, Error> {
+        install_logger();
         catching_panic(|| {
             let file = make::open(dir, options)?;
             let mut contents =
