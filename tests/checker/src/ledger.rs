@@ -195,6 +195,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs git"]
     fn a_campaign_continues_after_its_last_case() {
         let dir = repository();
         let ledger = Ledger::find(&dir.path().join("tests")).unwrap();
@@ -215,6 +216,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs git"]
     fn an_interrupted_run_records_a_violation() {
         let dir = repository();
         let ledger = Ledger::find(dir.path()).unwrap();
@@ -230,6 +232,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs git"]
     fn a_run_is_recorded_under_the_commit_at_its_start() {
         let dir = repository();
         let ledger = Ledger::find(dir.path()).unwrap();
