@@ -51,7 +51,9 @@ fn application(dir: &Path, package: &str, options: &str, others: &str) {
         top = top().display()
     );
     std::fs::write(dir.join("Cargo.toml"), manifest).unwrap();
-    std::fs::copy(top().join("Cargo.lock"), dir.join("Cargo.lock")).unwrap();
+    for file in ["Cargo.lock", "rust-toolchain.toml"] {
+        std::fs::copy(top().join(file), dir.join(file)).unwrap();
+    }
 }
 
 #[test]
