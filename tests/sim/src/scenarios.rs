@@ -19,6 +19,7 @@ mod large_replies;
 mod load;
 mod members;
 mod moves;
+mod own_process;
 mod polls;
 mod pressure;
 mod problems;
@@ -47,6 +48,7 @@ use crate::cluster::{Cluster, replacement_of};
 use crate::options::Options;
 use crate::runtime;
 use crate::trace::Trace;
+use own_process::ran_in_child;
 
 /// Options of a cluster of three nodes with two shards, without random clients and faults.
 fn options(seed: u64) -> Options {
@@ -88,7 +90,14 @@ fn little_journal(options: &mut Options) {
 }
 
 /// Runs a test on machines on which nothing runs yet.
-fn run<T: Send>(options: Options, test: impl AsyncFnOnce(Cluster) -> T + Send) -> T {
+fn run(options: Options, test: impl AsyncFnOnce(Cluster) + Send) {
+    if !ran_in_child() {
+        run_here(options, test);
+    }
+}
+
+/// As [`run`], with a result. The calling test must return at its start if it [`ran_in_child`].
+fn run_here<T: Send>(options: Options, test: impl AsyncFnOnce(Cluster) -> T + Send) -> T {
     let seed = options.seed;
     let test = async |entropy| test(Cluster::new(options, entropy, Trace::new(false))).await;
     runtime::run(seed, test).unwrap_or_else(|panic| resume_unwind(panic))

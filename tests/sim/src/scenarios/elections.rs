@@ -13,7 +13,7 @@ use streams::reply::Reply;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::load::key;
-use super::{append, format_before, options, run, scenario_with};
+use super::{append, format_before, options, ran_in_child, run_here, scenario_with};
 use crate::cluster::Cluster;
 use crate::cluster::network::Refusal;
 use crate::options::Options;
@@ -236,7 +236,7 @@ impl Disturbance {
     fn elections(self, format: Format, times: u64) -> u64 {
         let mut options = options(1);
         among(3)(&mut options);
-        run(options, async |mut cluster| {
+        run_here(options, async |mut cluster| {
             cluster.form().await;
             cluster.use_format(format).await;
             // A node that led both groups would give one away for balance.
@@ -270,6 +270,9 @@ async fn refuse(cluster: &Cluster, nodes: &[NodeId], refusal: Refusal, time_ms: 
 /// frozen and a killed leader.
 #[test]
 fn needless_elections_are_only_those_that_no_follower_can_avoid() {
+    if ran_in_child() {
+        return;
+    }
     let times = extent::of(2, 20);
     println!("needless elections in {times} disturbances, before and with quick elections");
     for (disturbance, expected) in [

@@ -9,7 +9,7 @@ use journal::guard::{Forming, Identity};
 use shards::ClusterView;
 use tokio::time::sleep;
 
-use super::{options, run, scenario};
+use super::{options, ran_in_child, run, run_here, scenario};
 use crate::cluster::{Cluster, replacement_of};
 use crate::options::Options;
 
@@ -109,8 +109,11 @@ fn a_node_that_returns_before_it_is_replaced_stays_a_member() {
 /// its loss at that moment would make the others refuse every client, for ever.
 #[test]
 fn a_formed_cluster_becomes_ready_even_if_its_first_node_is_lost_at_once() {
+    if ran_in_child() {
+        return;
+    }
     let is_formed_in_time = |step: &u64| {
-        run(options(step + 1), async |mut cluster| {
+        run_here(options(step + 1), async |mut cluster| {
             cluster.start_all().await;
             sleep(Duration::from_millis(200 + 40 * step)).await;
             cluster.crash(NodeId(1));

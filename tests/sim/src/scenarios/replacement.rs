@@ -5,7 +5,7 @@ use std::time::Duration;
 use base::{NodeId, ShardId};
 use shards::{ClusterView, NodeStatus};
 
-use super::{options, run, scenario};
+use super::{options, ran_in_child, run, run_here, scenario};
 use crate::cluster::Cluster;
 
 impl Cluster {
@@ -51,6 +51,9 @@ fn a_lost_node_is_replaced_under_a_new_id_while_writes_continue() {
 /// never complete.
 #[test]
 fn a_lost_node_that_returns_leads_no_shard_and_its_place_is_taken() {
+    if ran_in_child() {
+        return;
+    }
     let lost = NodeId(3);
     let is_voter = |cluster: &Cluster, of_meta: bool| {
         let shards = cluster.node(NodeId(1)).outline().shards;
@@ -59,7 +62,7 @@ fn a_lost_node_that_returns_leads_no_shard_and_its_place_is_taken() {
     };
     // Whether the node returned while a shard still counted it as a voter.
     let returned_in_time = |seed: &u64| {
-        run(options(*seed), async |mut cluster| {
+        run_here(options(*seed), async |mut cluster| {
             let new = cluster.form_and_replace_one().await;
             // Only the leader of the meta group can bring the new node up to date.
             let other = NodeId(3 - cluster.leader(ShardId::META).0);
