@@ -57,6 +57,7 @@ fn without_a_repository_the_demo_says_that_its_events_are_made_up() {
 }
 
 #[test]
+#[ignore = "needs git"]
 fn a_directory_without_history_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let output = demo(dir.path());
