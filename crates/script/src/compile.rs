@@ -3,6 +3,7 @@
 
 mod builder;
 mod calls;
+mod comments;
 mod error;
 mod expressions;
 mod first_line;

@@ -9,6 +9,7 @@ use ottavino::compiler::lexer::{LexError, Lexer, Token};
 use ottavino::compiler::parser::Block;
 use ottavino::compiler::{LineNumber, ParseError, ParseErrorKind, StringInterner, parse_chunk};
 
+use super::comments;
 use super::error::{Cause, CompileError, Construct, quoted};
 use crate::limits::NESTING_MAX;
 
@@ -40,8 +41,9 @@ impl StringInterner for Words {
 }
 
 pub(super) fn parse(source: &[u8]) -> Result<Block<Word>, CompileError> {
-    let lines = lines_of_words(&with_new_escapes_invalid(source))?;
-    let chunk = parse_chunk(source, Words { lines: lines.into_iter() }).map_err(of_parser)?;
+    let source = comments::with_plain_short_comments(source);
+    let lines = lines_of_words(&with_new_escapes_invalid(&source))?;
+    let chunk = parse_chunk(&source[..], Words { lines: lines.into_iter() }).map_err(of_parser)?;
     Ok(chunk.block)
 }
 
