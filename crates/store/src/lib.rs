@@ -23,7 +23,7 @@ pub use aside::OnDisk;
 pub use durable::is_in_effect as sync_fence_in_effect;
 pub use limits::{PART_KEY_BYTES_MAX, PARTS_PER_SWEEP, PUT_PARTS_MAX};
 pub use memory::{Memory, SwitchFault};
-pub use on_sled::{Options, Sled, install_logger, locate};
+pub use on_sled::{Options, Sled, foreign_copy, install_logger, locate};
 pub use salvage::salvage;
 pub use shrinking::{Obstacle, ShrinkStep, ShrinkTerms, Shrinking};
 pub use verify::{Report, ShardReport, open_copy, verify};

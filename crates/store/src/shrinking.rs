@@ -52,6 +52,8 @@ pub enum Obstacle {
     Damage,
     /// The store's directory is a mount point or a link, so no other can take its place.
     Mounted,
+    /// See [`foreign_copy`](crate::foreign_copy).
+    NameTaken,
 }
 
 impl Shrinking {

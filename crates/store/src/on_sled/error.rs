@@ -73,8 +73,18 @@ impl FailedWrite {
 
 /// An error of the operating system. Sled doesn't say which call failed, and any call may sync.
 fn io_error(error: &std::io::Error) -> Error {
-    let said = format!("reading, writing or syncing it: {error}");
+    let said = format!("reading, writing or syncing it: {}", words_of(error));
     Error::Io(std::io::Error::new(error.kind(), said))
+}
+
+/// Sled's copy of an error has the debug form of the original as its text: `Os { code: 28, ..`.
+fn words_of(error: &std::io::Error) -> String {
+    let text = error.to_string();
+    let code = text.split_once("Os { code: ").and_then(|(_, rest)| rest.split_once(','));
+    match code.and_then(|(code, _)| code.parse().ok()) {
+        Some(code) => std::io::Error::from_raw_os_error(code).to_string(),
+        None => text,
+    }
 }
 
 /// A damage error with a readable key.
@@ -84,4 +94,19 @@ pub(super) fn damaged(shard: ShardId, name: &[u8], detail: impl ToString) -> Err
         None => format!("({})", name.escape_ascii()),
     };
     Error::Damaged { shard, key, detail: detail.to_string() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_disk_is_named_in_words_after_sled_has_copied_its_error() {
+        let original = sled::Error::Io(std::io::Error::from_raw_os_error(28));
+        let copy = original.clone();
+        for error in [copy.clone(), copy, original] {
+            let text = write_error(error).to_string();
+            assert!(text.ends_with("syncing it: No space left on device (os error 28)"), "{text}");
+        }
+    }
 }

@@ -85,7 +85,7 @@ fn creation_error(dir: &Path, error: Error) -> Error {
     Error::Io(io::Error::new(kind, format!("creating and syncing {}: {why}", dir.display())))
 }
 
-fn is_missing(dir: &Path) -> io::Result<bool> {
+pub(super) fn is_missing(dir: &Path) -> io::Result<bool> {
     match fs::read_dir(dir) {
         Ok(mut entries) => Ok(entries.next().is_none()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(true),

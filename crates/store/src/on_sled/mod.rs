@@ -52,7 +52,7 @@ pub(crate) use make::{beside, check_format, parent};
 use shard::{Observer, ShardReader};
 use shrink::Shrinker;
 pub(crate) use swap::finish as finish_swap;
-pub use swap::locate;
+pub use swap::{foreign_copy, locate};
 use write::ShardWriter;
 
 /// A store on disk. Only one may be open for a directory.

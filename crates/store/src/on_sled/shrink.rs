@@ -173,6 +173,9 @@ impl Sled {
             Need::Nothing => return Ok((Phase::Idle, Shrinking::Idle)),
             _ if writer.shrinker.is_mounted => return postponed(Obstacle::Mounted),
             _ if !terms.may_begin => return Ok((Phase::Idle, Shrinking::Idle)),
+            _ if swap::foreign_copy(&writer.dir).is_some() => {
+                return postponed(Obstacle::NameTaken);
+            }
             _ if self.has_damage() => return postponed(Obstacle::Damage),
             Need::Survey => return Ok((Phase::Surveying(Survey::default()), Shrinking::Measuring)),
             Need::Copy { live_bytes } => live_bytes,

@@ -8,13 +8,16 @@
 //! ```
 //!
 //! A copy is begun only when no old store is left, so both exist only between the renames.
+//!
+//! Operators give the same names to their own copies. The empty file `store.shrinking` therefore
+//! exists from before a copy begins until all is deleted, and nothing is deleted without it.
 
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use super::make::{beside, making, parent};
+use super::make::{beside, is_missing, making, parent};
 use crate::durable::sync_dir;
 use crate::limits::DELETE_STEP_BYTES;
 
@@ -26,8 +29,27 @@ pub(super) fn old_of(dir: &Path) -> PathBuf {
     beside(dir, "old")
 }
 
+/// While this file exists, the copy and the old store are the node's own.
+fn claim_of(dir: &Path) -> PathBuf {
+    beside(dir, "shrinking")
+}
+
+/// Makes the names of the copy and of the old store the node's own, durably.
+pub(super) fn claim_names(dir: &Path) -> io::Result<()> {
+    fs::File::create(claim_of(dir))?;
+    sync_dir(parent(dir))
+}
+
+/// A directory of somebody else under one of these names. No copy can begin while it is there.
+pub fn foreign_copy(dir: &Path) -> Option<PathBuf> {
+    let found = [old_of(dir), copy_of(dir)].into_iter().find(|it| it.exists());
+    found.filter(|_| !claim_of(dir).exists())
+}
+
 fn is_between_renames(dir: &Path) -> bool {
-    old_of(dir).exists() && copy_of(dir).exists()
+    // Versions up to format 11 claim no names.
+    let is_own = || claim_of(dir).exists() || is_missing(dir).is_ok_and(|is_missing| is_missing);
+    old_of(dir).exists() && copy_of(dir).exists() && is_own()
 }
 
 /// The directory that has the store of `dir`: another one if a crash has interrupted a swap. For
@@ -58,7 +80,11 @@ pub(crate) fn finish(dir: &Path) -> io::Result<()> {
         return Ok(());
     }
     sync_dir(parent(dir))?;
-    if is_between_renames(dir) { rename(&copy_of(dir), dir) } else { Ok(()) }
+    if !is_between_renames(dir) {
+        return Ok(());
+    }
+    claim_names(dir)?;
+    rename(&copy_of(dir), dir)
 }
 
 fn rename(from: &Path, to: &Path) -> io::Result<()> {
@@ -72,8 +98,15 @@ fn rename(from: &Path, to: &Path) -> io::Result<()> {
 /// Deletes some of an old store or an incomplete copy, which nobody may have open. Returns false if
 /// there is none.
 pub(super) fn delete_some(dir: &Path) -> io::Result<bool> {
+    if !claim_of(dir).exists() {
+        return Ok(false);
+    }
     let remains = [old_of(dir), copy_of(dir), making(&copy_of(dir))];
-    let Some(remains) = remains.iter().find(|it| it.exists()) else { return Ok(false) };
+    let Some(remains) = remains.iter().find(|it| it.exists()) else {
+        // A power cut must not bring back remains without their claim.
+        sync_dir(parent(dir))?;
+        return fs::remove_file(claim_of(dir)).map(|()| false);
+    };
     let named = |error: io::Error| {
         io::Error::new(error.kind(), format!("deleting {}: {error}", remains.display()))
     };

@@ -11,7 +11,7 @@ use base::ShardId;
 
 use super::shard_copy::{CopyError, ShardCopy};
 use crate::api::{Error, Switch};
-use crate::durable::{sync_dir, sync_made};
+use crate::durable::sync_made;
 use crate::layout::catalogue::{self, ShardRecord};
 use crate::layout::format;
 use crate::limits::COPY_CHANGES_MAX;
@@ -38,8 +38,8 @@ pub(super) struct StoreCopy {
 impl StoreCopy {
     /// Creates an empty store beside the one in `dir`. Nothing may be left of an earlier swap.
     pub(super) fn begin(dir: &Path, options: Options, live_bytes: u64) -> Result<Self, Error> {
-        // Together with an old store that a power cut brought back, the copy would pass for complete.
-        sync_dir(make::parent(dir))?;
+        // This also syncs the deletion of an old store, beside which the copy would pass for complete.
+        swap::claim_names(dir)?;
         let file = make::create(&swap::copy_of(dir), options)?;
         let catalogue = catching_panic(|| file.db.open_tree(catalogue::TREE).map_err(read_error))?;
         Ok(Self {

@@ -213,11 +213,11 @@ fn a_pin_keeps_the_old_file_and_staged_parts_delay_the_swap() {
     let snapshot = CheckpointNumber(1_000);
     store.put(SHARD, snapshot, &[part("staged", vec![1; 9_000])]).unwrap();
     assert_eq!(settle(&store, TERMS), Shrinking::Postponed(Obstacle::InUse));
-    assert_eq!(names(&place), ["store", "store.copy"]);
+    assert_eq!(names(&place), ["store", "store.copy", "store.shrinking"]);
 
     switch_to(&store, snapshot.0);
     assert_eq!(settle(&store, TERMS), Shrinking::Postponed(Obstacle::InUse));
-    assert_eq!(names(&place), ["store", "store.old"]);
+    assert_eq!(names(&place), ["store", "store.old", "store.shrinking"]);
     assert_eq!(store.get(SHARD, b"staged").unwrap().unwrap().len(), 9_000);
     remove(&store, 216..256);
     sweep_all(&store);
@@ -240,6 +240,31 @@ fn a_copy_does_not_wait_for_a_snapshot_for_ever() {
 }
 
 #[test]
+fn an_operators_copies_of_the_store_are_neither_deleted_nor_taken_for_the_store() {
+    let place = Place::new();
+    drop(place.open());
+    let copies = ["store.copy", "store.old"].map(|name| place.dir.path().join(name));
+    copies.iter().for_each(|copy| crate::verify::copy_dir(&place.path(), copy).unwrap());
+
+    assert_eq!(locate(&place.path()), place.path());
+    let store = place.open();
+    add(&store, 0..256);
+    sweep_all(&store);
+    remove(&store, 0..216);
+    sweep_all(&store);
+    let before = visible(&store);
+    assert_eq!(settle(&store, TERMS), Shrinking::Postponed(Obstacle::NameTaken));
+    assert_eq!(names(&place), ["store", "store.copy", "store.old"]);
+    assert_eq!(foreign_copy(&place.path()).as_ref(), copies.last());
+
+    copies.iter().for_each(|copy| fs::remove_dir_all(copy).unwrap());
+    let large = inode(&place);
+    settle(&store, TERMS);
+    assert_ne!(inode(&place), large);
+    assert!(visible(&store) == before);
+}
+
+#[test]
 fn after_a_crash_at_any_point_of_the_swap_readers_and_the_node_find_the_store() {
     // The directories that the old and the new store have after a crash.
     let crashes = [("store", "store.copy"), ("store.old", "store.copy"), ("store.old", "store")];
@@ -257,6 +282,10 @@ fn after_a_crash_at_any_point_of_the_swap_readers_and_the_node_find_the_store() 
         crate::verify::copy_dir(&done.path(), &place.dir.path().join(new_name)).unwrap();
         let unused = if old_name == "store" { new_name } else { old_name };
         fs::write(place.dir.path().join(unused).join("db"), "half written or deleted").unwrap();
+        // Between the renames, the swap of a version that claims no names is recognised, too.
+        if [old_name, new_name].contains(&"store") {
+            fs::write(place.dir.path().join("store.shrinking"), "").unwrap();
+        }
         let left = names(&place);
 
         let scratch = Place::new();
