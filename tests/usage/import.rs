@@ -1,7 +1,7 @@
 //! Moving from Redis: `weir import` copies streams, groups and pending entries from Debian's Redis.
 
 use std::io::{self, Read, Write};
-use std::net::{Shutdown, TcpListener, TcpStream};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Command, Output};
 
@@ -343,4 +343,88 @@ fn the_script_keeps_its_options_its_output_and_its_exit_codes() {
     assert_eq!(script("--help".to_owned()).code, 0);
     drop(source);
     script(format!("{from} --to {to}")).assert_says(1, "no source at");
+}
+
+#[test]
+#[ignore = "needs Redis"]
+fn what_the_source_has_dropped_is_named_and_strings_are_pruned_on_request() {
+    let cluster = one_node();
+    let (source, mut redis) = redis();
+    ask(&mut redis, &["MSET session:1 ann session:2 bob", "XADD dropped 1-1 f v"]);
+    assert_eq!(import(&source, &cluster, &["--strings", "session:*"]).code, 0);
+    redis.ask("DEL session:2 dropped");
+    let named = import(&source, &cluster, &["--prune", "--strings", "session:*"]);
+    assert!(named.stdout.ends_with("session:*; the target has 1 more\n"), "{named:?}");
+    named.assert_says(0, "until --prune-strings: strings: session:2\n");
+    named.assert_says(0, "only at the target: streams: dropped\n");
+    let pruned = import(&source, &cluster, &["--strings", "session:*", "--prune-strings"]);
+    assert!(pruned.stdout.ends_with("equal: 1 strings that match session:*\n"), "{pruned:?}");
+    assert_eq!(cluster.client(0).text("MGET session:1 session:2"), "*2['ann', nil]");
+}
+
+#[test]
+fn an_import_makes_no_dead_letter_and_copies_an_entry_that_was_given_back_as_such() {
+    // Debian's Redis has no XNACK.
+    let [source, target] = [(); 2].map(|()| one_node());
+    let read = "XREADGROUP GROUP g ann STREAMS s >";
+    let lines = ["XADD s 1-1 f v", "XADD s 2-1 f v", "XGROUP CREATE s g 0", read];
+    ask(&mut source.client(0), &lines);
+    let worn = "XCLAIM s g ann 0 1-1 IDLE 900000 RETRYCOUNT 7";
+    ask(&mut source.client(0), &[worn, "XNACK s g FAIL IDS 1 2-1"]);
+    let mut weir = target.client(0);
+    let policy = "XGROUP SETPOLICY s g ACKWAIT 1000 MAXDELIVER 3 DEADLETTER {s}:dead";
+    ask(&mut weir, &["XGROUP CREATE s g 0 MKSTREAM", policy]);
+    for _ in 0..2 {
+        let ended = import_between(&source.nodes[0].resp(), &target.nodes[0].resp(), &["--prune"]);
+        let lowered = "(1 have reached MAXDELIVER, and get one more delivery)";
+        ended.assert_equal(&format!("1 streams, 2 entries, 1 groups, 2 pending {lowered}"));
+    }
+    assert_eq!(weir.ask("XINFO CONSUMERS s g").as_items().unwrap().len(), 1);
+    let delivered = [weir.text(read), weir.text(read)].concat();
+    assert!(delivered.contains("1-1") && delivered.contains("2-1"), "{delivered}");
+    assert_eq!(weir.text("EXISTS {s}:dead"), ":0");
+}
+
+#[test]
+#[ignore = "needs Redis"]
+fn keys_that_the_user_may_not_read_are_named_and_too_many_entries_read_are_no_difference() {
+    let cluster = one_node();
+    let (source, mut redis) = redis();
+    let user = "ACL SETUSER shop on nopass ~shop:* %W~written +@read +@connection";
+    let group = "XGROUP CREATE shop:orders g 0 ENTRIESREAD 99";
+    let appends = ["XADD shop:orders 1-1 f v", "XADD foreign 1-1 f v", "XADD written 1-1 f v"];
+    ask(&mut redis, &[&appends[..], &[group, user, "SET secret 1"]].concat());
+    let ended = import(&source, &cluster, &["--from-user", "shop", "--strings", "*"]);
+    assert!(ended.stdout.starts_with("equal: 1 streams, 1 entries, 1 groups"), "{ended:?}");
+    ended.assert_says(0, "the user may not read: foreign, secret, written\n");
+
+    redis.ask("ACL SETUSER shop -type");
+    import(&source, &cluster, &["--from-user", "shop"]).assert_says(1, "NOPERM");
+}
+
+#[test]
+#[ignore = "needs Redis and OpenSSL"]
+fn a_self_signed_certificate_with_only_a_common_name_can_be_pinned() {
+    let cluster = one_node();
+    let (source, mut redis) = redis();
+    let [certificate, key, other] = ["redis.pem", "redis.key", "other.pem"]
+        .map(|name| cluster.dir().join(name).display().to_string());
+    for out in [&other, &certificate] {
+        let mut openssl = Command::new("openssl");
+        openssl.args("req -x509 -newkey rsa:2048 -nodes -subj /CN=redis".split(' '));
+        assert!(openssl.args(["-keyout", &key, "-out", out]).output().unwrap().status.success());
+    }
+    let port = source.address().parse::<SocketAddr>().unwrap().port() + 1;
+    let files = format!("tls-cert-file {certificate} tls-key-file {key} tls-auth-clients no");
+    ask(&mut redis, &["XADD s 1-1 f v", &format!("CONFIG SET {files} tls-port {port}")]);
+    let import = |option: &str, file: &str| {
+        import_between(&format!("127.0.0.1:{port}"), &cluster.nodes[0].resp(), &[option, file])
+    };
+    import("--from-tls-ca", &certificate).assert_says(3, "--from-tls-pin FILE");
+    for protocol in ["TLSv1.3", "TLSv1.2"] {
+        ask(&mut redis, &[&format!("CONFIG SET tls-protocols {protocol}")]);
+        import("--from-tls-pin", &other).assert_says(3, "not the pinned one");
+        import("--from-tls-pin", &certificate)
+            .assert_equal("1 streams, 1 entries, 0 groups, 0 pending");
+    }
 }

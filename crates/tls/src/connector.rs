@@ -3,18 +3,20 @@
 use std::io;
 use std::sync::Arc;
 
-use rustls::ClientConfig;
+use rustls::client::WantsClientCert;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::ServerName;
+use rustls::{ClientConfig, ConfigBuilder};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use crate::error::CredentialsError;
+use crate::error::{CertificateFile, CredentialsError};
 use crate::flaw;
 use crate::pem::{self, KeyedCertificate};
+use crate::pinned::Pinned;
 use crate::stream::Stream;
 
-/// Starts TLS with servers whose certificate one of some authorities has signed.
+/// Starts TLS with servers whose certificate one of some authorities has signed, or is pinned.
 #[derive(Clone, Debug)]
 pub struct Connector(Arc<ClientConfig>);
 
@@ -30,6 +32,32 @@ impl Connector {
         let builder = ClientConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()?
             .with_root_certificates(pem::roots(authorities)?);
+        Self::showing(own, builder)
+    }
+
+    /// Accepts only servers that show one of these certificates, under any name and at any time.
+    ///
+    /// # Errors
+    /// A file is invalid.
+    pub fn pinned(
+        certificates: &[u8],
+        own: Option<&KeyedCertificate>,
+    ) -> Result<Self, CredentialsError> {
+        let pinned = Pinned {
+            certificates: pem::certificates(certificates, CertificateFile::Own)?,
+            algorithms: provider().signature_verification_algorithms,
+        };
+        let builder = ClientConfig::builder_with_provider(provider())
+            .with_safe_default_protocol_versions()?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(pinned));
+        Self::showing(own, builder)
+    }
+
+    fn showing(
+        own: Option<&KeyedCertificate>,
+        builder: ConfigBuilder<ClientConfig, WantsClientCert>,
+    ) -> Result<Self, CredentialsError> {
         let config = match own.map(KeyedCertificate::parse).transpose()? {
             Some((chain, key)) => {
                 flaw::check_version(&chain[0], None)?;
@@ -75,5 +103,13 @@ pub fn is_plain_reply(error: &io::Error) -> bool {
     matches!(
         error.get_ref().and_then(|it| it.downcast_ref()),
         Some(rustls::Error::InvalidMessage(_))
+    )
+}
+
+/// Whether a handshake failed because this side refused the server's certificate.
+pub fn is_untrusted(error: &io::Error) -> bool {
+    matches!(
+        error.get_ref().and_then(|it| it.downcast_ref()),
+        Some(rustls::Error::InvalidCertificate(_))
     )
 }

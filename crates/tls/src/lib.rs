@@ -9,6 +9,7 @@ mod error;
 mod flaw;
 mod name;
 mod pem;
+mod pinned;
 mod policy;
 mod stream;
 #[cfg(test)]
@@ -16,7 +17,7 @@ mod tests;
 mod verify;
 
 pub use authority::{Authority, Subject, Validity};
-pub use connector::{Connector, is_plain_reply};
+pub use connector::{Connector, is_plain_reply, is_untrusted};
 pub use credentials::Credentials;
 pub use error::{CertificateFile, ChainError, CredentialsError, SigningError};
 pub use flaw::{Flaw, explain_handshake};

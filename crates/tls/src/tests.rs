@@ -47,6 +47,20 @@ async fn only_a_peers_certificate_names_a_node() {
 }
 
 #[tokio::test]
+async fn a_pinned_certificate_needs_neither_authority_nor_name_and_no_other_passes() {
+    let authority = Authority::create(validity()).unwrap();
+    let [shown, other] = [(); 2].map(|()| issue(&authority, Subject::Peer(NodeId(1))));
+    let policy = Policy::Required(Credentials::new(shown.clone(), None, None).unwrap());
+    for (pinned, passes) in [(&shown, true), (&other, false), (&authority, false)] {
+        let (dialled, accepted) = sockets().await;
+        let connector = Connector::pinned(&pinned.certificate, None).unwrap();
+        let dialling = connector.connect("elsewhere", dialled);
+        let opened = tokio::try_join!(dialling, policy.accept(accepted, Protocol::Resp));
+        assert_eq!(opened.is_ok(), passes);
+    }
+}
+
+#[tokio::test]
 async fn new_connections_use_the_replaced_credentials() {
     let [old, new] = [(); 2].map(|()| Authority::create(validity()).unwrap());
     let one = credentials(&old, Subject::Peer(NodeId(1)));

@@ -22,8 +22,8 @@ pub(crate) use compare::Summary;
 pub(crate) use error::{Cause, ImportError, Side};
 pub(crate) use progress::{Numbered, Observer, REPORTED_ENTRIES, Step};
 pub(crate) use server::{Endpoint, Server};
-pub(crate) use strings::copy_strings;
-pub(crate) use survey::{check_servers, left_behind};
+pub(crate) use strings::{copy_strings, delete_strings};
+pub(crate) use survey::{check_servers, left_behind, only_at_target};
 
 /// Copies every stream, and returns the totals if both sides are equal afterwards. With `prunes`,
 /// it also deletes the entries and consumers of an earlier copy that the source no longer has.
@@ -33,7 +33,7 @@ pub(crate) async fn copy_streams(
     prunes: bool,
     observer: Observer<'_>,
 ) -> Result<Summary, ImportError> {
-    let keys = source.keys("stream", "*").await?;
+    let keys = source.readable_keys("stream", "*").await?;
     let entries = survey::check_streams(source, target, &keys, observer).await?;
     observer(Step::Planned { entries });
     for stream in numbered(&keys) {
@@ -42,7 +42,7 @@ pub(crate) async fn copy_streams(
     drop(keys);
 
     // The keys are listed again, so that a stream that was created meanwhile is not overlooked.
-    let keys = source.keys("stream", "*").await?;
+    let keys = source.readable_keys("stream", "*").await?;
     let mut summary = Summary::default();
     for stream in numbered(&keys) {
         observer(Step::Comparing(stream));

@@ -45,6 +45,13 @@ impl Tls {
         })
     }
 
+    /// A connector that accepts only the certificate in this file.
+    pub(crate) fn pinned_connector(&self, path: &Path) -> Result<Connector, CommandError> {
+        Connector::pinned(&read_pem(path)?, self.own()?.as_ref()).map_err(|why| {
+            CommandError::request(format!("cannot use TLS with {}: {why}", path.display()))
+        })
+    }
+
     fn own(&self) -> Result<Option<KeyedCertificate>, CommandError> {
         let (Some(certificate), Some(key)) = (&self.certificate, &self.private_key) else {
             return Ok(None);

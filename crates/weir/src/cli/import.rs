@@ -35,6 +35,10 @@ pub(crate) struct Import {
     /// Delete the entries and consumers of an earlier import that the Redis no longer has.
     #[arg(long)]
     pub(crate) prune: bool,
+    /// Delete the strings in the cluster that match --strings and that the Redis lacks, whoever has
+    /// written them. Without it, they are named.
+    #[arg(long, requires = "strings")]
+    pub(crate) prune_strings: bool,
     /// Print a line for each step instead of a progress bar.
     #[arg(long, short)]
     pub(crate) verbose: bool,
@@ -59,10 +63,14 @@ pub(crate) struct SourceLogin {
     #[arg(long, value_name = "FILE")]
     pub(crate) from_password_file: Option<PathBuf>,
     /// Connect with TLS, and trust the authorities in this file.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", group = "from_tls")]
     pub(crate) from_tls_ca: Option<PathBuf>,
+    /// Connect with TLS, and accept only the certificate in this file, whoever has signed it and
+    /// whatever it names.
+    #[arg(long, value_name = "FILE", group = "from_tls")]
+    pub(crate) from_tls_pin: Option<PathBuf>,
     /// A certificate for a Redis that asks for one.
-    #[arg(long, value_name = "FILE", requires_all = ["from_tls_ca", "from_tls_key"])]
+    #[arg(long, value_name = "FILE", requires_all = ["from_tls", "from_tls_key"])]
     pub(crate) from_tls_cert: Option<PathBuf>,
     /// The key of --from-tls-cert.
     #[arg(long, value_name = "FILE", requires = "from_tls_cert")]

@@ -4,6 +4,8 @@ mod display;
 
 use std::collections::BTreeSet;
 
+use bytes::Bytes;
+
 use super::cluster;
 use crate::cli::{Import, Login, SourceLogin, Tls};
 use crate::command_error::CommandError;
@@ -13,8 +15,15 @@ use crate::out;
 use crate::runtime::block_on;
 use display::Display;
 
+/// The most keys that a line names without --verbose.
+const KEYS_NAMED_MAX: usize = 20;
+
 pub(crate) fn run(args: &Import) -> Result<(), CommandError> {
-    let source = endpoint(Side::Source, &args.from, &source_login(&args.source))?;
+    let login = source_login(&args.source);
+    let mut source = endpoint(Side::Source, &args.from, &login)?;
+    if let Some(path) = &args.source.from_tls_pin {
+        source.tls = Some(login.tls.pinned_connector(path)?);
+    }
     let target = endpoint(Side::Target, &args.to, &args.login)?;
     let result = block_on(async {
         let Err(error) = copy(args, &source, &target).await else { return Ok(()) };
@@ -42,6 +51,8 @@ async fn copy(args: &Import, source: &Endpoint, target: &Endpoint) -> Result<(),
     let summary = import::copy_streams(source, target, args.prune, &mut show).await?;
     display.finish();
     out::print(format!("equal: {summary}"));
+    let streams = import::only_at_target(source, target, "stream", "*").await?;
+    name_keys("only at the target: streams", streams.iter(), args);
 
     let replaces = args.replace_strings || args.as_script;
     // Patterns may overlap.
@@ -50,17 +61,56 @@ async fn copy(args: &Import, source: &Endpoint, target: &Endpoint) -> Result<(),
         let mut show = |step: Step<'_>| display.show(step);
         let copied = import::copy_strings(source, target, pattern, replaces, &mut show).await?;
         display.finish();
-        out::print(format!("equal: {} strings that match {pattern}", copied.len()));
+        settle_strings(args, source, target, pattern, copied.len()).await?;
         strings.extend(copied);
     }
 
-    let copied_keys = summary.streams + strings.len() as u64;
-    let mut rest = import::left_behind(source, copied_keys).await?;
+    let known_keys = summary.streams + (strings.len() + source.denied_keys.len()) as u64;
+    name_keys("not copied: keys that the user may not read", source.denied_keys.iter(), args);
+    let mut rest = import::left_behind(source, known_keys).await?;
     rest.extend(display.times_to_live());
     for line in rest {
         out::note(format!("not copied: {line}"));
     }
     Ok(())
+}
+
+/// Deletes or names the strings that only the target has, and prints the result for a pattern. Nothing
+/// tells those of an earlier import from those of the target's own clients.
+async fn settle_strings(
+    args: &Import,
+    source: &mut Server,
+    target: &mut Server,
+    pattern: &str,
+    copied_count: usize,
+) -> Result<(), ImportError> {
+    let dropped = import::only_at_target(source, target, "string", pattern).await?;
+    let totals = format!("{copied_count} strings that match {pattern}");
+    if args.prune_strings {
+        import::delete_strings(target, &dropped).await?;
+        name_keys("deleted: strings", dropped.iter(), args);
+    } else if !dropped.is_empty() {
+        let count = dropped.len();
+        out::print(format!("copied: {totals}; the target has {count} more"));
+        name_keys("only at the target, until --prune-strings: strings", dropped.iter(), args);
+        return Ok(());
+    }
+    out::print(format!("equal: {totals}"));
+    Ok(())
+}
+
+/// Prints a line with the first keys, or with --verbose all of them. Prints nothing without keys.
+fn name_keys<'a>(what: &str, keys: impl ExactSizeIterator<Item = &'a Bytes>, args: &Import) {
+    let count = keys.len();
+    let named_count = if args.verbose { count } else { count.min(KEYS_NAMED_MAX) };
+    let names: Vec<_> = keys.take(named_count).map(|key| out::word(key)).collect();
+    let rest = match count - named_count {
+        0 => String::new(),
+        more => format!(" and {more} more, which --verbose names"),
+    };
+    if count > 0 {
+        out::note(format!("{what}: {}{rest}", names.join(", ")));
+    }
 }
 
 fn source_login(args: &SourceLogin) -> Login {
@@ -118,6 +168,14 @@ fn explain(error: &ImportError) -> CommandError {
     let request = CommandError::request(error.to_string());
     let machine = CommandError::machine(error.to_string());
     match error {
+        ImportError::Unreachable { side: Side::Source, source, .. }
+            if tls::is_untrusted(source) =>
+        {
+            machine.with_hint(
+                "check the address and --from-tls-ca. If the certificate is self-signed or has only \
+                 a common name, name it with --from-tls-pin FILE instead",
+            )
+        }
         ImportError::Unreachable { side, .. } => {
             machine.with_hint(&format!("check the address and {}tls-ca", option_prefix(*side)))
         }
@@ -139,6 +197,10 @@ fn explain(error: &ImportError) -> CommandError {
             )),
             (Side::Target, "MOVED") => request
                 .with_hint("use the port that answers for any key, by default 6379, with --to"),
+            (Side::Source, "MOVED") => request.with_hint(
+                "import each primary of that cluster. For a replica, the user needs +info and \
+                 +readonly",
+            ),
             _ => request,
         },
         ImportError::SameServer | ImportError::TargetNotWeir => request.with_hint(

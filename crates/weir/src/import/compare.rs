@@ -22,16 +22,21 @@ pub(crate) struct Summary {
     /// Pending entries that the source has deleted. They are not copied, since there is nothing to
     /// deliver.
     pending_gone: u64,
+    /// Pending entries whose copy has fewer deliveries: see [`reply::Pending::below`].
+    pending_lowered: u64,
 }
 
 impl Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { streams, entries, groups, pending, pending_gone } = self;
+        let Self { streams, entries, groups, pending, pending_gone, pending_lowered } = self;
         write!(f, "{streams} streams, {entries} entries, {groups} groups, {pending} pending")?;
-        match pending_gone {
-            0 => Ok(()),
-            gone => write!(f, " ({gone} more are pending at the source, whose entries are gone)"),
+        if *pending_gone > 0 {
+            write!(f, " ({pending_gone} more are pending at the source, whose entries are gone)")?;
         }
+        if *pending_lowered > 0 {
+            write!(f, " ({pending_lowered} have reached MAXDELIVER, and get one more delivery)")?;
+        }
+        Ok(())
     }
 }
 
@@ -57,7 +62,12 @@ pub(super) async fn compare_stream(
     let copied_names = copies.keys().cloned().collect();
     comparison.names("groups", &original_names, &copied_names, Cause::SurplusGroup)?;
     for (name, original) in &originals {
-        comparison.group(name, *original, copies[name]).await?;
+        // Redis 7 accepts any number, and Weir none above the entries that were added.
+        let added = copy.entries_added.unwrap_or(i64::MAX);
+        let entries_read = original.entries_read.map(|read| read.min(added));
+        let copied = copies[name];
+        let copied = Group { entries_read: copied.entries_read.map(|it| it.min(added)), ..copied };
+        comparison.group(name, Group { entries_read, ..*original }, copied).await?;
     }
     summary.streams += 1;
     Ok(())
@@ -126,6 +136,7 @@ impl Comparison<'_> {
     }
 
     async fn pending(&mut self, group: &[u8], what: &str) -> Result<(), ImportError> {
+        let deliveries_max = self.target.deliveries_max(self.key, group).await?;
         let mut originals = Cursor::pending(self.key, group);
         let mut copies = Cursor::pending(self.key, group);
         while let Some(original) = originals.next(self.source).await? {
@@ -138,9 +149,11 @@ impl Comparison<'_> {
                 continue;
             }
             let copy = copies.next(self.target).await?;
-            if !copy.as_ref().is_some_and(|copy| copy.is_like(&original)) {
+            let expected = original.clone().below(deliveries_max);
+            if !copy.as_ref().is_some_and(|copy| copy.is_like(&expected)) {
                 return Err(self.differs(what, Some(original), copy, Cause::Changed));
             }
+            self.summary.pending_lowered += u64::from(expected.deliveries < original.deliveries);
             self.summary.pending += 1;
         }
         match copies.next(self.target).await? {

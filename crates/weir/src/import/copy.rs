@@ -163,6 +163,7 @@ impl Copier<'_> {
     }
 
     async fn copy_pending(&mut self, group: &[u8]) -> Result<(), ImportError> {
+        let deliveries_max = self.target.deliveries_max(self.key, group).await?;
         // First the entries that were acknowledged at the source since an earlier copy.
         let mut copies = Cursor::pending(self.key, group);
         let mut originals = Cursor::pending(self.key, group);
@@ -173,7 +174,7 @@ impl Copier<'_> {
         }
         let mut originals = Cursor::pending(self.key, group);
         while let Some(pending) = originals.next(self.source).await? {
-            self.queue(claim(self.key, group, &pending)).await?;
+            self.queue(claim(self.key, group, &pending.below(deliveries_max))).await?;
         }
         self.flush().await
     }
@@ -210,6 +211,11 @@ impl Copier<'_> {
 
 /// The request that makes an entry pending with its consumer, idle time and delivery count.
 fn claim(key: &[u8], group: &[u8], pending: &Pending) -> Request {
+    if pending.is_given_back() {
+        let mut nack = request(&[b"XNACK", key, group, b"SILENT", b"IDS", b"1", &word(pending.id)]);
+        nack.extend([word("RETRYCOUNT"), word(pending.deliveries), word("FORCE")]);
+        return nack;
+    }
     let mut claim = request(&[b"XCLAIM", key, group, &pending.consumer, b"0", &word(pending.id)]);
     claim.extend([word("IDLE"), word(pending.idle_ms)]);
     claim.extend([word("RETRYCOUNT"), word(pending.deliveries)]);

@@ -36,6 +36,11 @@ impl ErrorReply {
         Self { code: code.to_owned(), text: text.to_owned() }
     }
 
+    /// Whether the user lacks the right to a key, and not that to the command.
+    pub(super) fn denies_key(&self) -> bool {
+        self.code == "NOPERM" && self.text.contains("to access")
+    }
+
     /// Whether the server's state is the cause, so that the same request may succeed later.
     pub(crate) fn is_temporary(&self) -> bool {
         const CODES: [&str; 7] =

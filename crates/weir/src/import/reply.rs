@@ -89,6 +89,18 @@ pub(super) struct Pending {
 }
 
 impl Pending {
+    /// Whether XNACK has released it. Its consumer is empty then, but so may be a real one's name.
+    pub(super) fn is_given_back(&self) -> bool {
+        self.idle_ms < 0
+    }
+
+    /// The entry as it is copied into a group with this `MAXDELIVER`. With that many deliveries it
+    /// would become a dead letter at once, while a worker of the source may yet acknowledge it.
+    pub(super) fn below(mut self, deliveries_max: Option<i64>) -> Self {
+        self.deliveries = self.deliveries.min(deliveries_max.map_or(i64::MAX, |most| most - 1));
+        self
+    }
+
     /// Compares all but the idle times, which grow.
     pub(super) fn is_like(&self, other: &Self) -> bool {
         self.id == other.id

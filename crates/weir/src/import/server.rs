@@ -11,6 +11,7 @@ use load::Connection;
 use resp::Value;
 use tls::Connector;
 
+use super::cursor::PAGE_ITEMS_MAX;
 use super::error::{ErrorReply, ImportError, Side};
 use super::reply::{self, Entry, Groups, Item, Malformed, Stream};
 
@@ -52,6 +53,8 @@ pub(super) enum Key {
 pub(crate) struct Server {
     side: Side,
     connection: Connection,
+    /// The keys that [`Self::readable_keys`] has left out.
+    pub(crate) denied_keys: BTreeSet<Bytes>,
 }
 
 impl Server {
@@ -61,7 +64,7 @@ impl Server {
             in_time(Connection::open_with(address, tls.as_ref())).await.map_err(|source| {
                 ImportError::Unreachable { side, address: address.clone(), source }
             })?;
-        let mut server = Self { side, connection };
+        let mut server = Self { side, connection, denied_keys: BTreeSet::new() };
         if user.is_some() || password.is_some() {
             let mut login = vec!["AUTH"];
             login.extend(user.as_deref());
@@ -164,6 +167,42 @@ impl Server {
             }
             cursor = next;
         }
+    }
+
+    /// As [`Self::keys`], without those that the user may not read. Redis lists them all the same.
+    pub(super) async fn readable_keys(
+        &mut self,
+        of_type: &str,
+        pattern: &str,
+    ) -> Result<Vec<Bytes>, ImportError> {
+        let mut readable = Vec::new();
+        for page in self.keys(of_type, pattern).await?.chunks(PAGE_ITEMS_MAX) {
+            for key in page {
+                // TYPE would also pass with the right to write only.
+                match of_type {
+                    "stream" => self.connection.queue(&[b"XREVRANGE", &key[..], b"0-1", b"0-1"]),
+                    _ => self.connection.queue(&[b"GETRANGE", &key[..], b"0", b"0"]),
+                }
+            }
+            for key in page {
+                let error = self.reply().await?.as_error().map(ErrorReply::new);
+                match error.is_some_and(|error| error.denies_key()) {
+                    true => drop(self.denied_keys.insert(key.clone())),
+                    false => readable.push(key.clone()),
+                }
+            }
+        }
+        Ok(readable)
+    }
+
+    /// The `MAXDELIVER` of a group. A Redis has no such thing.
+    pub(super) async fn deliveries_max(
+        &mut self,
+        key: &[u8],
+        group: &[u8],
+    ) -> Result<Option<i64>, ImportError> {
+        let policy = self.try_call(&[b"XGROUP", b"GETPOLICY", key, group]).await?;
+        Ok(policy.and_then(|policy| reply::field(&policy, "max-deliver")?.as_integer()))
     }
 
     pub(super) async fn key(&mut self, key: &[u8]) -> Result<Key, ImportError> {

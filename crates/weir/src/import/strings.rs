@@ -21,7 +21,7 @@ pub(crate) async fn copy_strings(
     replaces: bool,
     observer: Observer<'_>,
 ) -> Result<Vec<Bytes>, ImportError> {
-    let keys = source.keys("string", pattern).await?;
+    let keys = source.readable_keys("string", pattern).await?;
     let mut copied = Vec::new();
     for page in keys.chunks(PAGE_ITEMS_MAX) {
         for key in page {
@@ -32,6 +32,14 @@ pub(crate) async fn copy_strings(
         observer(Step::Strings { copied: copied.len(), total: keys.len() });
     }
     Ok(copied)
+}
+
+pub(crate) async fn delete_strings(target: &mut Server, keys: &[Bytes]) -> Result<(), ImportError> {
+    for page in keys.chunks(PAGE_ITEMS_MAX) {
+        let deletions: Vec<_> = page.iter().map(|key| request(&[b"DEL", key])).collect();
+        target.call_all(&deletions).await?;
+    }
+    Ok(())
 }
 
 /// Returns `false` if the string has expired meanwhile.

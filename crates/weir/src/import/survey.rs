@@ -49,6 +49,10 @@ pub(crate) async fn check_servers(
     if is_same("run_id") || is_same("weir_cluster") {
         return Err(ImportError::SameServer);
     }
+    if of_source.get("cluster_enabled") == Some("1") && of_source.get("role") == Some("slave") {
+        // Otherwise a cluster's replica sends its clients to its primary.
+        source.call(&[b"READONLY"]).await?;
+    }
     if !needs_weir {
         return Ok(());
     }
@@ -125,6 +129,30 @@ async fn conflict(
     let copy = Version { stream: copy, groups: target.groups(key).await? };
     let original = Version { stream: original, groups: source.groups(key).await? };
     Ok(rules::check(&original, &copy, &probes).err())
+}
+
+/// The target's keys of a type that match a pattern, and that the source does not have as such. An
+/// earlier import may have made them. Those that belong to another node of the source's cluster, or
+/// that a user may not see, are left out.
+pub(crate) async fn only_at_target(
+    source: &mut Server,
+    target: &mut Server,
+    of_type: &str,
+    pattern: &str,
+) -> Result<Vec<Bytes>, ImportError> {
+    let copies = match target.keys(of_type, pattern).await {
+        Err(ImportError::Refused { source, .. }) if source.code == "NOPERM" => Vec::new(),
+        listed => listed?,
+    };
+    let originals = source.keys(of_type, pattern).await?;
+    let mut dropped = Vec::new();
+    for key in copies.into_iter().filter(|key| originals.binary_search(key).is_err()) {
+        let found = source.try_call(&[b"TYPE", &key]).await?;
+        if found.is_some_and(|found| found.as_text() != Some(of_type)) {
+            dropped.push(key);
+        }
+    }
+    Ok(dropped)
 }
 
 /// Describes the data of the source that an import of `copied_keys` keys has not copied, a line
