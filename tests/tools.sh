@@ -59,7 +59,7 @@ python_libraries() {
 install_tools() {
     local libraries=(node browser)
     install_programs redis-server:redis-server redis-cli:redis-tools git:git curl:curl openssl:openssl python3:python3 npm:npm \
-        chromium:chromium promtool:prometheus
+        chromium:chromium nginx:nginx promtool:prometheus
     python3 -c 'import ensurepip' 2>/dev/null || installing "Debian's package python3-venv" apt_install python3-venv
     installing "what is missing of the tools for faults" as_root tests/fault-tools
     install_nextest

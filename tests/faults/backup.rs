@@ -198,6 +198,36 @@ fn a_restore_adds_the_defaults_of_prefixes_that_have_none() {
 }
 
 #[test]
+fn a_copy_under_another_name_is_not_restored_into_the_limits_of_a_prefix() {
+    let deployment = filled(1);
+    let mut client = client(&deployment);
+    deployment.run("backup all").unwrap();
+    client.ask("XDEFAULTS SET s. KEEP-LEN 1");
+    deployment.assert_refused("restore all -s s --as s.monday", ": XDEFAULTS SET s.monday");
+    assert_eq!(client.text("EXISTS s.monday"), ":0");
+    client.ask("XDEFAULTS SET s.monday");
+    deployment.run("restore all -s s --as s.monday").unwrap();
+}
+
+#[test]
+fn a_resumed_restore_names_what_differs_and_fails_if_entries_are_missing() {
+    let deployment = filled(1);
+    let mut client = client(&deployment);
+    deployment.run("backup all").unwrap();
+    assert_eq!(deployment.run("restore all --resume").unwrap().lines().count(), 2);
+
+    client.ask_all(["XADD s * f later", "SET text other"].map(String::from)).unwrap();
+    let said = deployment.run("restore all --resume").unwrap();
+    assert!(said.contains("text has another value") && said.contains("s has "), "{said}");
+
+    client.ask_all(["DEL s text", "XADD s * f early"].map(String::from)).unwrap();
+    deployment.assert_refused("restore all --resume", "--stream s --as s.restored");
+    assert_eq!(client.text("EXISTS text"), ":1", "the other keys are restored all the same");
+    client.ask("DEL s");
+    deployment.run("restore all --resume").unwrap();
+}
+
+#[test]
 fn a_restore_does_not_undo_changes_of_users() {
     let deployment = filled(1);
     let other = Deployment::start(1, "").unwrap();

@@ -10,6 +10,7 @@ use tests::client::Client;
 use tests::cluster::{Cluster, Options};
 use tests::machine::descriptors;
 use tests::patience::HANG_LIMIT;
+use tests::shell::printed;
 use tests::{extent, patience, skips, wait};
 
 /// Descriptors beside those of the connections: of the node's files and links, and of this program.
@@ -104,6 +105,7 @@ fn clients_that_use_up_all_descriptors_do_not_end_the_node() {
     }
     let info = active.text("INFO stats");
     assert!(!info.contains("rejected_connections:0\\r"), "{info}");
+    printed(&cluster, &["status"], "");
     drop(many);
     wait::until("room for another client", HANG_LIMIT, || {
         let reply = node.client().and_then(|mut client| client.call(&["PING"]));

@@ -238,3 +238,30 @@ fn an_exhausted_quota_is_reported_as_a_full_disk_and_does_not_end_the_node() {
     strace.wait().unwrap();
     assert!(cluster.nodes[0].is_running(), "{}", cluster.nodes[0].log_end());
 }
+
+#[test]
+#[ignore = "needs root"]
+fn a_full_volume_of_the_archive_is_named_and_ends_no_node() {
+    let extra = "[archive]\nafter_bytes = \"1MiB\"\n[checkpoint]\ndirty_bytes = \"256KiB\"\n";
+    let mut cluster = Cluster::start(&Options::one_node().with(extra)).unwrap();
+    cluster.stop().unwrap();
+    let Some(volume) = Mount::over(&cluster.data_dir(0).join("archive")) else {
+        return skips::skip(SKIPPED);
+    };
+    std::fs::write(volume.filler(), vec![1; 200 << 20]).unwrap_err();
+    cluster.start_all().unwrap();
+    let mut client = cluster.client(0);
+    assert!((0..400).all(|_| append(&mut client, "s")));
+    until("the volume to be named", || problems(&cluster).contains(&"disk_full 1".to_owned()));
+    let (_, metrics) = http_get(&cluster.nodes[0].http(), "/metrics").unwrap();
+    assert!(metrics.contains("\nweir_disk_free_bytes 0\n"), "{metrics}");
+    cluster.restart(0).unwrap();
+    assert_eq!(cluster.client(0).text("XLEN s"), ":400");
+
+    let enlarged = Command::new("mount").args(["-o", "remount,size=1g"]).arg(&volume.0).status();
+    assert!(enlarged.unwrap().success());
+    let mut client = cluster.client(0);
+    let has_files = || std::fs::read_dir(&volume.0).unwrap().count() > 1;
+    until("history in the archive", || append(&mut client, "s") && has_files());
+    until("the problem to end", || problems(&cluster).is_empty());
+}

@@ -146,7 +146,9 @@ fn history_leaves_a_released_store_despite_kills_and_every_tool_reads_the_archiv
     let before = contents(&dirs[0]);
     assert_offline_backup_is_whole(&stored, &cluster);
     assert_damage_is_named(&dirs[0], &dirs[1]);
-    assert_eq!(contents(&dirs[0]), before);
+    let mut after = contents(&dirs[0]);
+    after.retain(|path, _| path.extension().is_none_or(|it| it != "suspect"));
+    assert_eq!(after, before);
 }
 
 fn assert_offline_backup_is_whole(stored: &Stored, cluster: &Cluster) {
@@ -188,6 +190,6 @@ fn assert_damage_is_named(dir: &Path, other_node: &Path) {
     let backup = dir.with_extension("backup");
     let refused =
         said(&["backup", backup.to_str().unwrap(), "--data-dir", dir.to_str().unwrap()], 2);
-    assert!(refused.contains(file.to_str().unwrap()), "{refused}");
+    assert!(refused.contains("entries of the stream \"history\""), "{refused}");
     fs::write(&file, whole).unwrap();
 }

@@ -28,6 +28,7 @@ mod history;
 mod keys;
 mod known_bugs;
 mod locked_out;
+mod lost_blocks;
 mod members;
 mod outside;
 mod overload;

@@ -24,12 +24,12 @@ fn commands_read_the_password_from_its_file_and_name_the_option_if_it_is_missing
 }
 
 #[test]
-fn a_lost_node_is_replaced_while_appends_go_on() {
+fn a_lost_node_is_replaced_while_appends_go_on_and_learns_it_if_it_comes_back() {
     let mut cluster = Cluster::start(&Options::default()).unwrap();
     let lines: String = (0..1000).map(|number| format!("{number}\n")).collect();
     printed(&cluster, &["append", "-s", "before"], &lines);
     cluster.nodes[2].kill();
-    std::fs::remove_dir_all(cluster.data_dir(2)).unwrap();
+    let old_file = cluster.nodes[2].file.clone();
 
     let status = cluster.status().unwrap();
     assert_eq!(status["node_id_next"], 4);
@@ -52,4 +52,11 @@ fn a_lost_node_is_replaced_while_appends_go_on() {
     for stream in ["before", "after"] {
         assert_eq!(printed(&cluster, &["read", "-s", stream, "--field", "line"], ""), lines);
     }
+
+    // The old node comes back with its data.
+    cluster.nodes[2].kill();
+    cluster.nodes[2].file = old_file;
+    cluster.nodes[2].start().unwrap();
+    assert_eq!(cluster.nodes[2].wait_end(HANG_LIMIT).unwrap(), Some(0));
+    assert!(cluster.nodes[2].log_text().contains("this node was replaced or removed"));
 }

@@ -7,6 +7,7 @@ mod events;
 mod forms;
 mod monitoring;
 mod port;
+mod proxy;
 mod schema;
 mod upgrade;
 

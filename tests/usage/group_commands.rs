@@ -124,3 +124,19 @@ fn wait_for_metric(cluster: &Cluster, line: &str) {
     })
     .unwrap();
 }
+
+#[test]
+fn a_retention_that_removes_entries_at_once_says_how_many() {
+    let cluster = one_node();
+    let appends = (1..=1000).map(|ms| format!("XADD s {ms}-0 f {}", "x".repeat(100)));
+    cluster.client(0).ask_all(appends.chain(["XADD s * f new".to_owned()])).unwrap();
+    let warning = |limit: &str| {
+        let line = format!("stream set -s s {limit} --node {}", cluster.nodes[0].grpc());
+        let output = tests::cluster::run(&line.split(' ').collect::<Vec<_>>()).unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stderr).unwrap()
+    };
+    assert_eq!(warning("--keep-newest 5000 --keep-bytes 1GiB"), "");
+    assert!(warning("--keep-newest 999").contains("about 2 of the 1001 entries of s"));
+    assert!(warning("--keep-for 1h").contains("about 1000 of the 1001 entries of s"));
+}

@@ -48,6 +48,12 @@ impl User {
         user
     }
 
+    /// Whether a client with one of these passwords from the node's file is refused because a rule has
+    /// given the user passwords of its own.
+    pub fn ignores_file(&self, passwords: &[Vec<u8>]) -> bool {
+        self.is_on && !passwords.iter().all(|password| self.admits(Some(password), || true))
+    }
+
     /// This user after the rules of an ACL SETUSER. `accepts` says whether a rule may name a
     /// command that Weir does not have.
     ///

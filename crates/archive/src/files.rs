@@ -15,6 +15,24 @@ use crate::recent::Recent;
 /// Files that stay open for reading. Opening one costs far less than reading it from the disk.
 const OPEN_FILES_MAX: usize = 32;
 
+/// Ends the name of an empty file that marks another as suspect.
+const SUSPECT: &str = ".suspect";
+
+/// Has the next start of its node check a file of the archive at once. Earlier versions ignore this.
+///
+/// # Errors
+/// The directory can't be written.
+pub fn mark_suspect(disk: &dyn Disk, file: &Path) -> io::Result<()> {
+    disk.open(&mark_of(file), Access::Create)?;
+    disk.sync_dir(file.parent().unwrap_or(Path::new(".")))
+}
+
+fn mark_of(file: &Path) -> PathBuf {
+    let mut name = file.as_os_str().to_owned();
+    name.push(SUSPECT);
+    name.into()
+}
+
 pub(crate) struct Files {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
@@ -49,6 +67,17 @@ impl Files {
         }
     }
 
+    /// The files that are marked as suspect.
+    pub(crate) fn suspects(&self) -> BTreeSet<FileId> {
+        let names = self.disk.list(&self.dir).unwrap_or_default();
+        names.iter().filter_map(|name| FileId::of_name(name.strip_suffix(SUSPECT)?)).collect()
+    }
+
+    /// Needs no sync: a mark that comes back costs one more check.
+    pub(crate) fn clear_suspect(&self, file: FileId) -> io::Result<()> {
+        self.disk.remove(&mark_of(&self.path(file)))
+    }
+
     pub(crate) fn create(&self, file: FileId) -> io::Result<Arc<dyn DiskFile>> {
         let path = self.path(file);
         let create = || {
@@ -77,18 +106,28 @@ impl Files {
     }
 
     pub(crate) fn read(&self, place: Place, bytes: u64) -> io::Result<Vec<u8>> {
-        let file = match self.open.get(&place.file) {
-            Some(file) => file,
-            None => {
-                let file = self.disk.open(&self.path(place.file), Access::Read)?;
-                self.open.insert(place.file, file.clone(), 1);
-                file
-            }
-        };
+        let file = self.opened(place.file)?;
         self.reads_count.fetch_add(1, Ordering::Relaxed);
         let mut buffer = vec![0; usize::try_from(bytes).map_err(io::Error::other)?];
         file.read_exact_at(&mut buffer, place.offset)?;
         Ok(buffer)
+    }
+
+    /// Has the next read of these bytes go to the device. A failure shows at that read.
+    pub(crate) fn uncache(&self, place: Place, bytes: u64) {
+        self.close(place.file);
+        if let Ok(file) = self.opened(place.file) {
+            drop(file.uncache(place.offset..place.offset + bytes));
+        }
+    }
+
+    fn opened(&self, file: FileId) -> io::Result<Arc<dyn DiskFile>> {
+        if let Some(opened) = self.open.get(&file) {
+            return Ok(opened);
+        }
+        let opened = self.disk.open(&self.path(file), Access::Read)?;
+        self.open.insert(file, opened.clone(), 1);
+        Ok(opened)
     }
 
     /// The length of a file.

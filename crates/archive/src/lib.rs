@@ -27,6 +27,7 @@ mod writer;
 
 pub use archive::{Archive, Checked, DamagedFile, FileFault, Setup, Status, Verified};
 pub use damage::Damage;
+pub use files::mark_suspect;
 pub use options::Options;
 pub use series::IsInSeries;
 

@@ -40,6 +40,14 @@ pub struct Options {
     pub scrub_bytes_per_second: u64,
 }
 
+impl Options {
+    /// A job starts a file only while the volume has this much room: that for three files. The
+    /// journal must not find the disk full because of work that can wait.
+    pub fn free_bytes_min(&self) -> u64 {
+        3 * self.file_bytes
+    }
+}
+
 impl Default for Options {
     fn default() -> Self {
         Self {

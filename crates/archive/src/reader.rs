@@ -91,8 +91,8 @@ impl Reader {
 
     /// Reads an extent from the disk, whatever is cached, and verifies all checksums.
     pub(crate) fn check(&self, extent: &Extent) -> Result<(), ReadError> {
-        self.files.close(extent.file());
         let run = &extent.run;
+        self.files.uncache(run.start, run.bytes_on_disk());
         let mut bytes = RunBytes { files: &self.files, run, whole: None };
         // If that fails, frames are read one by one, so that a bad sector costs only its own.
         drop(bytes.read_whole());

@@ -28,5 +28,5 @@ mod write;
 pub use read::{Damage, Error, Reader, Section};
 pub use record::Manifest;
 pub use streams::restore::Piece;
-pub use streams::{names_dead_letter, remove_own_dead_letter};
+pub use streams::{Outline, names_dead_letter, remove_own_dead_letter};
 pub use write::{ShardWriter, write_manifest};

@@ -2,6 +2,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::Arc;
@@ -62,6 +63,11 @@ pub trait DiskFile: Send + Sync + 'static {
     /// Takes the exclusive lock of the file without waiting. Returns `false` if another process has
     /// it. The lock is released when the file is dropped.
     fn try_lock(&self) -> io::Result<bool>;
+    /// Drops a range from the page cache, so that the next read of it goes to the device. Unsynced
+    /// bytes stay cached.
+    fn uncache(&self, _range: Range<u64>) -> io::Result<()> {
+        Ok(())
+    }
 
     /// Reads exactly `buffer.len()` bytes at `offset`.
     fn read_exact_at(&self, mut buffer: &mut [u8], mut offset: u64) -> io::Result<()> {
@@ -187,6 +193,15 @@ impl DiskFile for RealFile {
             Err(rustix::io::Errno::WOULDBLOCK) => Ok(false),
             Err(error) => Err(error.into()),
         }
+    }
+
+    #[cfg(target_os = "linux")]
+    fn uncache(&self, range: Range<u64>) -> io::Result<()> {
+        // Linux keeps a piece of the cache that lies partly outside the range, and one may be this large.
+        const FOLIO_BYTES_MAX: u64 = 2 << 20;
+        let start = range.start - range.start % FOLIO_BYTES_MAX;
+        let bytes = std::num::NonZeroU64::new(range.end.next_multiple_of(FOLIO_BYTES_MAX) - start);
+        Ok(rustix::fs::fadvise(&self.0, start, bytes, rustix::fs::Advice::DontNeed)?)
     }
 }
 

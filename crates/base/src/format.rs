@@ -69,6 +69,14 @@ pub enum Feature {
     NewAddresses,
     /// A node has a name, and asks the cluster for its id.
     Enrolment,
+    /// Shards switch to the rules under which a removal keeps what a group waits for.
+    CarefulRules,
+    /// A leader refuses commands that need lost blocks, and an operator writes such blocks off.
+    WriteOffs,
+    /// A request id is also looked up under the former name of its producer.
+    FormerProducers,
+    /// Scripts call commands in the second edition of their dialect.
+    SecondEdition,
 }
 
 impl Feature {
@@ -96,9 +104,14 @@ impl Feature {
             | Self::AtomicAppends
             | Self::Defaults
             | Self::Scripts => const { Format::supported(11) },
-            Self::QuickElections | Self::Zones | Self::NewAddresses | Self::Enrolment => {
-                const { Format::supported(12) }
-            }
+            Self::QuickElections
+            | Self::Zones
+            | Self::NewAddresses
+            | Self::Enrolment
+            | Self::CarefulRules
+            | Self::WriteOffs
+            | Self::FormerProducers
+            | Self::SecondEdition => const { Format::supported(12) },
         }
     }
 }

@@ -13,6 +13,9 @@ const RESERVED: u64 = 256;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ConnectionKind {
     Client,
+    /// gRPC, which `weir status` and `weir backup` use. It may use a quarter of the reserve, so that
+    /// Redis clients can't shut the operator out.
+    Grpc,
     /// Metrics and health checks. They may use half of the reserve, so that a full node can still
     /// be monitored.
     Monitoring,
@@ -48,6 +51,7 @@ fn reserved(allowed: u64, kind: ConnectionKind) -> u64 {
     let reserved = RESERVED.min(allowed / 4);
     match kind {
         ConnectionKind::Client => reserved,
+        ConnectionKind::Grpc => reserved - reserved / 4,
         ConnectionKind::Monitoring => reserved / 2,
     }
 }

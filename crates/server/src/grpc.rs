@@ -6,6 +6,7 @@
 mod accept;
 mod append_all;
 mod append_many;
+mod archive;
 mod auth;
 mod authority;
 mod backup;

@@ -37,5 +37,14 @@ pub(crate) fn render(facts: Option<&Facts>, groups: &Groups) -> String {
     page.into_text()
 }
 
+/// The page for a client whose rights a node can't check before its data is open. It tells no more
+/// than `/readyz` does.
+pub(crate) fn render_not_ready() -> String {
+    let mut page = Page::default();
+    let ready = METRICS.iter().filter(|metric| matches!(metric.source, table::Source::Ready));
+    ready.for_each(|metric| metric.show(&mut page, None, &[]));
+    page.into_text()
+}
+
 #[cfg(test)]
 mod tests;

@@ -102,7 +102,9 @@ async fn serve(
     let security = config.node.security.clone();
     let hangup = signals::hangup(security.has_files()).map_err(cannot_listen)?;
     let problems = ProblemBoard::default();
-    tokio::spawn(rotation::follow(security, Arc::clone(&world.clock), hangup, problems.clone()));
+    let access = Arc::clone(&pages.access);
+    let clock = Arc::clone(&world.clock);
+    tokio::spawn(rotation::follow(security, access, clock, hangup, problems.clone()));
     let tls = config.node.security.peers.policy.clone();
     let scale = shards::timeout_scale(config.cluster.election.1);
     let link = GrpcLink::bind(config.node.listen.peer, tls, scale).await;

@@ -47,6 +47,7 @@ pub use node::backup::{BackupError, ShardBackup};
 pub use node::environment::{DiskTime, Driver, Environment};
 pub use node::is_archivable;
 pub use node::membership::enrolment::{EnrolError, Enrolled};
+pub use node::replicas::scrub::{ScrubCursor, Scrubbed};
 pub use node::service::{SIMULATED_PANIC, ShardService};
 pub use offline::{ArchiveReport, Finding, StoppedNodes, open_archive, verify_archive};
 pub use replica::fork::is_unfinished_fork;

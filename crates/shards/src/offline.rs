@@ -4,10 +4,12 @@
 //!
 //! Each shard is taken from the replica with the most up-to-date log, as in an election, and that
 //! whole log is applied. An entry that was acknowledged may lie beyond the last commit position
-//! that a follower has heard of, so no entry is left out. [`Finding`]s say what that leaves open.
+//! that a follower has heard of, so no entry is left out. Blocks that no directory can read are
+//! written off in the copy. [`Finding`]s say what is missing, or may be.
 
 mod directory;
 mod finding;
+mod mending;
 mod replay;
 mod slots;
 #[cfg(test)]
@@ -78,13 +80,13 @@ impl StoppedNodes {
         let logged = directories.iter().flat_map(|it| it.journal.shards());
         let shards: BTreeSet<ShardId> = map.shards().chain(logged).collect();
         for shard in shards.into_iter().filter(|it| !it.is_meta()) {
-            let new = |store: &Arc<dyn Store>| {
+            let new = |store: Arc<dyn Store>| {
                 let cache = Arc::new(BlockCache::new(CACHE_BYTES));
                 let memory = StreamsMemory::new(CACHE_BYTES);
-                Data::new(shard, Arc::clone(store), cache, memory).with_dialect(dialect)
+                Data::new(shard, store, cache, memory).with_dialect(dialect)
             };
             let Some((at, data)) =
-                replay::most_up_to_date(&directories, shard, new, &mut findings)?
+                replay::most_up_to_date(&directories, &meta, shard, new, &mut findings)?
             else {
                 continue;
             };
@@ -198,8 +200,9 @@ fn read_meta(
     directories: &[Directory],
     findings: &mut Vec<Finding>,
 ) -> Result<(Meta, ShardMap), NodeError> {
+    let new = |_: Arc<dyn Store>| MetaMachine::default();
     let found =
-        replay::most_up_to_date(directories, ShardId::META, |_| MetaMachine::default(), findings)?;
+        replay::most_up_to_date(directories, &Meta::default(), ShardId::META, new, findings)?;
     let meta = found.map(|(_, machine)| machine.meta().clone()).unwrap_or_default();
     format::InUse::default()
         .follow(&meta)

@@ -3,6 +3,7 @@
 
 pub(crate) mod answer;
 pub(crate) mod barrier;
+pub(crate) mod block_check;
 pub(crate) mod empty_reads;
 pub(crate) mod gateway;
 pub(crate) mod meta;

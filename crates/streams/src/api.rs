@@ -11,6 +11,7 @@ pub mod event;
 pub mod glob;
 pub mod id;
 pub mod limits;
+pub mod lost;
 pub mod policy;
 pub mod query;
 pub mod reply;

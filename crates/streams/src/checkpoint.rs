@@ -12,6 +12,7 @@ pub(crate) mod increment;
 mod index_values;
 pub(crate) mod load;
 mod order_values;
+pub(crate) mod outline;
 mod spans;
 mod timetable;
 mod timetable_import;

@@ -33,3 +33,4 @@ pub(crate) mod story;
 mod string;
 mod trim;
 mod watch;
+mod write_off;

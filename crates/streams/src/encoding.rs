@@ -11,6 +11,7 @@ mod command;
 mod controls;
 mod defaults;
 mod descriptions;
+mod lost;
 mod policy_values;
 pub(crate) mod primitives;
 mod query;

@@ -43,25 +43,27 @@ pub use api::session::{Admit, NotAdmitted, Origin, SEQUENCE_FIRST};
 pub use api::settings::ShardSettings;
 pub use api::texts::Texts;
 pub use api::{
-    command, controls, defaults, delivery, error, event, glob, id, limits, policy, query, reply,
-    restore, schedule, scripting, split, string,
+    command, controls, defaults, delivery, error, event, glob, id, limits, lost, policy, query,
+    reply, restore, schedule, scripting, split, string,
 };
 pub use checkpoint::export::{Exporter, names_dead_letter, remove_own_dead_letter};
 pub use checkpoint::fold::PageCheck;
 pub use checkpoint::increment::{IncrementExporter, StoredParts};
 pub use checkpoint::load::Loader;
+pub use checkpoint::outline::Outline;
 pub use checkpoint::write::{CheckpointParts, Released};
 pub use commands::story::ReadStory;
 pub use data::block::{Block, Blocks, NoBlocks};
 pub use data::idempotence::id_of_fields;
 pub use data::index_page::IndexPage;
 pub use data::part_key::{
-    block_of_part, block_part_key, is_block_part, last_block_key, last_fetched_key, page_of_part,
-    page_part_key, stream_prefix, timetable_part_key,
+    block_of_part, block_part_key, is_block_part, last_block_key, last_fetched_key, lost_with_part,
+    page_of_part, page_part_key, stream_prefix, timetable_part_key,
 };
 pub use encoding::batch::{Batch, CommandRun};
 pub use machine::defaults::DefaultsDue;
 pub use machine::forecast::{Forecast, Need, Stretch};
+pub use machine::lookahead::{Lookahead, Unapplied};
 pub use machine::readiness::Undelivered;
 pub use machine::step::Applied;
 pub use machine::upkeep::{PartlySearched, UpkeepPosition};

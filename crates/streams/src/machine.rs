@@ -5,6 +5,7 @@ pub(crate) mod defaults;
 mod exactly_once;
 mod finder;
 pub(crate) mod forecast;
+pub(crate) mod lookahead;
 pub(crate) mod readiness;
 mod reply_bytes;
 mod resolve;

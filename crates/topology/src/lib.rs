@@ -9,6 +9,7 @@ mod map;
 pub mod meta;
 mod plan;
 mod users;
+mod write_off;
 mod zone;
 
 pub use base::{SLOTS_COUNT, SlotId, slot_of};
@@ -23,4 +24,5 @@ pub use meta::splits::{Split, SplitChange, SplitStage};
 pub use meta::{Addresses, ClusterSettings, Meta, MetaCommand, MetaReply, NodeState};
 pub use plan::plan;
 pub use users::{StoredUser, UserChanges, Users};
+pub use write_off::{BlockRange, WRITE_OFF_RANGES_MAX, WriteOff};
 pub use zone::{InvalidZone, Zone};

@@ -12,6 +12,7 @@ use base::{NodeId, ShardId};
 use crate::defaults::{ClusterDefaults, PrefixLimits};
 use crate::map::ShardMap;
 use crate::users::{UserChanges, Users};
+use crate::write_off::WriteOff;
 use crate::zone::Zone;
 
 mod encoding;
@@ -19,6 +20,7 @@ pub(crate) mod enrolment;
 pub(crate) mod members;
 pub(crate) mod refusal;
 pub(crate) mod splits;
+mod write_offs;
 mod zones;
 
 use members::{MemberChange, Placement};
@@ -106,6 +108,7 @@ pub struct Meta {
     split: Option<Split>,
     /// The zones that nodes have reported.
     zones: BTreeMap<NodeId, Zone>,
+    write_offs: Vec<WriteOff>,
 }
 
 /// The settings that apply to all shards.
@@ -147,6 +150,8 @@ pub enum MetaCommand {
     Members(MemberChange),
     /// Records a step of a shard's split.
     Split { number: u64, change: SplitChange },
+    /// Records that a stuck shard removes lost blocks.
+    WriteOff(WriteOff),
 }
 
 /// The reply to a change.
@@ -226,6 +231,7 @@ impl Meta {
             }
             MetaCommand::Members(change) => reply_of(self.change_members(change)),
             MetaCommand::Split { number, change } => reply_of(self.change_split(number, change)),
+            MetaCommand::WriteOff(write_off) => self.write_off(write_off),
         };
         self.begin_placing();
         reply

@@ -108,6 +108,14 @@ pub enum ProbeError {
     Wrong(#[from] DialError),
 }
 
+impl ProbeError {
+    /// Whether the peer has refused `node` because it was replaced or removed. Nodes of every version
+    /// say that in the same words, and in no other way.
+    pub fn says_replaced(&self, node: NodeId) -> bool {
+        self.to_string().contains(&Rejection::Replaced(node).to_string())
+    }
+}
+
 /// An error's text with its causes: tonic's own text is only "transport error".
 fn with_causes(error: &dyn Error) -> String {
     let mut text = error.to_string();

@@ -3,6 +3,7 @@
 //!
 #![doc = include_str!("../README.md")]
 
+mod archive;
 mod atomic;
 pub mod backup;
 mod call;
@@ -33,6 +34,7 @@ mod tests;
 mod users;
 mod worker;
 
+pub use archive::{LostEntries, ScrubCursor, Scrubbed};
 pub use atomic::AppendAll;
 pub use cluster::{Lag, Node, NodeStatus, Progress, Replacement, Shard};
 pub use conditional::Conditions;

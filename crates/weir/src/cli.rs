@@ -1,6 +1,7 @@
 //! The command line's arguments. The doc comments are the help texts.
 
 mod append;
+pub(crate) mod archive;
 pub(crate) mod backup;
 mod bench;
 mod connection;
@@ -70,6 +71,9 @@ pub(crate) enum Command {
     /// List the shards, and split one.
     #[command(subcommand)]
     Shards(shards::Command),
+    /// Check the nodes' archives, and give up entries that every replica has lost.
+    #[command(subcommand)]
+    Archive(archive::Command),
     Backup(backup::Backup),
     /// List, check and prune the backups in a bucket or another repository.
     #[command(subcommand)]
@@ -78,7 +82,10 @@ pub(crate) enum Command {
     Import(Import),
     Upgrade(Upgrade),
     Bench(Bench),
-    /// Check every checksum and reference in the data of a stopped node, without changing it.
+    /// Check every checksum and reference in the data of a stopped node.
+    ///
+    /// It changes no data. A damaged file of the archive gets an empty file beside it, which makes
+    /// the node repair it at its next start.
     Verify(Verify),
     Repair(Repair),
     /// Exit with 0 if a node is ready, or safe to stop: for health checks and rolling restarts.

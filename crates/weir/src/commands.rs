@@ -1,6 +1,7 @@
 //! The commands, one file each.
 
 mod append;
+mod archive;
 mod backup;
 mod backup_dir;
 mod backup_files;
@@ -25,6 +26,8 @@ mod progress;
 mod read;
 mod repair;
 mod restore;
+mod restore_defaults;
+mod restore_existing;
 mod restore_input;
 mod server;
 mod shards;
@@ -54,6 +57,7 @@ pub(crate) fn run(command: Command) -> Result<(), CommandError> {
         Command::User(command) => user::run(&command),
         Command::Node(command) => node::run(&command),
         Command::Shards(command) => shards::run(&command),
+        Command::Archive(command) => archive::run(&command),
         Command::Upgrade(args) => match args.command {
             UpgradeCommand::Finish(args) => upgrade::finish(&args),
         },

@@ -10,7 +10,7 @@ use tests::patience::HANG_LIMIT;
 use tests::wait;
 
 use super::described::{Api, ENTRIES};
-use super::{ENABLED, Running, one_node};
+use super::{ENABLED, Running, curl, one_node};
 
 const ENTRY: &str = r#"{"f": "v"}"#;
 const ONCE: [&str; 2] = ["-H", "Idempotency-Key: 7"];
@@ -148,4 +148,31 @@ fn examples(manual: &str) -> Vec<(&str, &str)> {
     let blocks: Vec<(&str, &str)> = fenced.filter_map(|block| block.split_once('\n')).collect();
     let pairs = blocks.windows(2).filter(|pair| pair[0].0 == "sh");
     pairs.map(|pair| (pair[0].1, pair[1].1)).collect()
+}
+
+#[test]
+#[ignore = "needs curl"]
+fn idempotency_keys_count_for_each_user() {
+    let (cluster, api) = one_node("");
+    let mut client = cluster.client(0);
+    let ids = ["ann", "bob", "ann"].map(|name| {
+        client.ask(&format!("ACL SETUSER {name} on >secret ~* +@all"));
+        let login = format!("{name}:secret");
+        api.append(ENTRY, &[&ONCE[..], &["--user", &login]].concat()).ok()["id"].clone()
+    });
+    assert!(ids[0] != ids[1] && ids[0] == ids[2], "{ids:?}");
+    assert_eq!(client.text("XLEN a/b"), ":2");
+}
+
+#[test]
+#[ignore = "needs curl"]
+fn head_is_answered_like_get_without_a_body() {
+    let (cluster, api) = one_node("");
+    api.append(ENTRY, &[]).ok();
+    for path in ["/v1/status", ENTRIES, "/v1/streams/s/events", "/export?key=s"] {
+        let url = format!("http://{}{path}", cluster.nodes[0].http());
+        // The second request shows that nothing has followed the first one's headers.
+        let (status, headers) = curl(&["--head", &url, &url]);
+        assert!(status == 200 && headers.matches("200 OK").count() == 2, "{path}: {headers}");
+    }
 }

@@ -28,6 +28,7 @@ mod groups;
 mod jobs;
 mod ordered;
 mod schedule;
+mod scripts;
 mod workload;
 
 pub(crate) use workload::Workload;
@@ -175,6 +176,9 @@ impl Client {
             }
             let stream = self.entropy.below(self.shared.streams as u64) as Stream;
             match Workload::of(stream) {
+                Workload::Plain | Workload::Followed if self.entropy.below(6) == 0 => {
+                    self.append_by_script(stream).await;
+                }
                 Workload::Plain | Workload::Followed => self.append_and_read(stream).await,
                 Workload::Idempotent => self.produce(stream).await,
                 Workload::Deleting => self.delete(stream).await,

@@ -64,6 +64,8 @@ enum Recovery {
     ApplyDamage(NodeId),
     /// Checks whether a node with a damaged disk has recovered.
     CheckDamaged(NodeId),
+    /// Puts back the archives that all nodes have lost.
+    PutBack,
 }
 
 /// All current faults.
@@ -81,6 +83,8 @@ pub(crate) struct Faults {
     harmed: Vec<NodeId>,
     /// Their files as they were, until the damage is undone.
     originals: Vec<(NodeId, archive::Original)>,
+    /// Whether all nodes have ever lost their archives together.
+    have_all_lost_blocks: bool,
     /// Nodes with emptied disks that haven't noticed it yet.
     emptied: Vec<NodeId>,
     replacement: Option<replace::Replacement>,
@@ -217,6 +221,10 @@ impl Faults {
             // An I/O error: the machine is repaired and the node restarted.
             return self.schedule(cluster.below(3_000), Recovery::Start(id));
         }
+        if self.have_all_lost_blocks && failure.to_string().contains(archive::ARCHIVE_DIR) {
+            // Its log needs a lost block. After a restart it waits for one.
+            return self.schedule(cluster.below(1_000), Recovery::Start(id));
+        }
         assert!(
             self.damaged.contains(&id),
             "node {id} refuses its data without injected damage: {failure}"
@@ -284,6 +292,7 @@ impl Faults {
             Recovery::CutAgain(id, times) => self.cut_again(cluster, id, times),
             Recovery::ApplyDamage(id) => self.apply_damage(cluster, id).await,
             Recovery::CheckDamaged(id) => self.check_damaged(cluster, id),
+            Recovery::PutBack => self.put_back_all(cluster),
             Recovery::StartReplaced(id) => {
                 cluster.trace.fault(format!("replaced node {id} is started again"));
                 if let Err(failure) = cluster.start_replaced(id).await {
@@ -349,6 +358,7 @@ impl Faults {
                 self.change_members(cluster, kind, one)
             }
             Kind::Split => split::request(cluster, one),
+            Kind::LoseBlocks => self.lose_blocks(cluster),
             Kind::Flip | Kind::OldFile | Kind::Wipe | Kind::Replace => {
                 self.damage(cluster, kind, one);
             }

@@ -1,6 +1,8 @@
 //! Names the parts that are lost on this node, and takes copies of them. Getting those from a peer
 //! is up to the caller.
 
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::sync::atomic::Ordering;
 
 use base::ShardId;
@@ -8,6 +10,7 @@ use bytes::Bytes;
 use store::{Error, Part};
 
 use super::state::Archive;
+use crate::layout::FileId;
 use crate::layout::records::Extent;
 use crate::numbers::Numbers;
 use crate::series::{Selection, Series};
@@ -30,15 +33,44 @@ impl Archive {
         Ok(lost.keys_after(after).take(limit).collect())
     }
 
+    /// The first and the last key of each range of parts that reads have found damaged. Some may be
+    /// mended by now. `None` if the shard has no file. Never waits for the disk.
+    pub fn damaged_keys(&self, shard: ShardId) -> Option<Vec<RangeInclusive<Bytes>>> {
+        self.shared.inventory.has_files(shard).then(|| self.shared.damaged_keys(shard))
+    }
+
     /// Lists all that the shard has in missing files as damaged, without waiting for a reader.
     pub fn examine_missing(&self, shard: ShardId) -> Result<(), Error> {
         let missing = self.writing.lock().missing.clone();
-        let Some(pinned) = self.pin_checkpoint(shard)?.filter(|_| !missing.is_empty()) else {
+        self.examine(shard, &missing)
+    }
+
+    /// Checks the files that are [marked](crate::mark_suspect), and lists their damage. The marks of
+    /// files without any are removed. Returns whether marks are left.
+    pub fn examine_suspects(&self) -> Result<bool, Error> {
+        let suspects = self.shared.files.suspects();
+        let mut damaged = BTreeSet::new();
+        for shard in self.store.shards() {
+            // The peer's copy that replaces such a shard needs none of these files.
+            if self.check_readable(shard).is_ok() {
+                self.examine(shard, &suspects)?;
+                damaged.extend(self.shared.damage.of(shard).into_keys());
+            }
+        }
+        suspects.difference(&damaged).try_for_each(|it| self.shared.files.clear_suspect(*it))?;
+        Ok(!suspects.is_disjoint(&damaged))
+    }
+
+    fn examine(&self, shard: ShardId, files: &BTreeSet<FileId>) -> Result<(), Error> {
+        if files.is_empty() {
+            return Ok(());
+        }
+        let Some(pinned) = self.pin_checkpoint(shard)? else {
             return Ok(());
         };
         for extent in pinned.catalogue().extents(b"", b"") {
             let extent = extent?;
-            if missing.contains(&extent.file())
+            if files.contains(&extent.file())
                 && let Err(error) = self.shared.reader.check(&extent)
             {
                 match self.shared.note(shard, &extent, *extent.span().start(), error) {

@@ -107,6 +107,17 @@ impl Shared {
         self.reader.read(extent, number).map_err(|error| self.note(shard, extent, number, error))
     }
 
+    pub(super) fn damaged_keys(&self, shard: ShardId) -> Vec<RangeInclusive<Bytes>> {
+        let mut keys = Vec::new();
+        for parts in self.damage.of(shard).values() {
+            for (series, numbers) in parts.iter() {
+                let ranges = numbers.ranges().map(RangeInclusive::into_inner);
+                keys.extend(ranges.map(|(first, last)| series.key(first)..=series.key(last)));
+            }
+        }
+        keys
+    }
+
     /// Lists damage that was met while reading a part, and returns the error for the reader.
     pub(super) fn note(
         &self,
@@ -172,13 +183,6 @@ impl Pin for Pinned {
     }
 
     fn damaged_keys(&self) -> Vec<RangeInclusive<Bytes>> {
-        let mut keys = Vec::new();
-        for parts in self.shared.damage.of(self.shard).values() {
-            for (series, numbers) in parts.iter() {
-                let ranges = numbers.ranges().map(RangeInclusive::into_inner);
-                keys.extend(ranges.map(|(first, last)| series.key(first)..=series.key(last)));
-            }
-        }
-        keys
+        self.shared.damaged_keys(self.shard)
     }
 }

@@ -1,6 +1,7 @@
 //! Reads all runs and verifies their checksums, so that damage is found while peers still have the
 //! parts.
 
+use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
 use base::ShardId;
@@ -24,6 +25,8 @@ pub struct Checked {
     /// The size of the runs that were read.
     pub bytes: u64,
     pub runs_count: u64,
+    /// Of each run with damage.
+    pub damaged_files: Vec<PathBuf>,
     /// The key after which the next call goes on; `None` at the end.
     pub next: Option<Bytes>,
 }
@@ -38,7 +41,7 @@ impl Archive {
             let extent = extent?;
             if let Err(error) = self.shared.reader.check(&extent) {
                 match self.shared.note(shard, &extent, *extent.span().start(), error) {
-                    Error::ArchiveDamaged { .. } => {}
+                    Error::ArchiveDamaged { file, .. } => checked.damaged_files.push(file),
                     error => return Err(error),
                 }
             }

@@ -15,6 +15,9 @@ use crate::series::{Selection, Series};
 /// A run that ends a full put probably goes on in the next. It counts as long at this fraction.
 const UNFINISHED_RUN_PART: u64 = 8;
 
+/// Room that a put leaves on the archive's volume, for the ends of the files that are being written.
+const RESERVE_BYTES_MAX: u64 = 16 << 20;
+
 const STAGED_TWICE: &str = "a key is written twice under one number";
 
 /// Consecutive parts of one series in a put.
@@ -41,7 +44,7 @@ impl Archive {
         let staged = writing.staged.entry((shard, number)).or_default();
         self.check_new(staged, parts)?;
 
-        let is_beyond_budget = self.is_beyond_budget();
+        let may_file = self.is_beyond_budget() && self.has_room_for(parts);
         let mut for_store = Vec::new();
         let mut stored_runs = Vec::new();
         let mut filed_runs = Vec::new();
@@ -50,7 +53,7 @@ impl Archive {
             left -= chunk.len();
             let may_go_on = left == 0 && parts.len() == PUT_PARTS_MAX;
             match self.run_of(chunk) {
-                Some(run) if is_beyond_budget && self.is_for_file(staged, &run, may_go_on) => {
+                Some(run) if may_file && self.is_for_file(staged, &run, may_go_on) => {
                     filed_runs.push(run);
                 }
                 run => {
@@ -111,6 +114,14 @@ impl Archive {
         self.budget_bytes().is_some_and(|budget| {
             self.store.stored_bytes() + self.shared.inventory.totals().live_bytes > budget
         })
+    }
+
+    /// Whether the archive's volume takes these parts. If it doesn't, the store must: that may be on
+    /// another volume, and a checkpoint that fails ends the node.
+    fn has_room_for(&self, parts: &[Part]) -> bool {
+        let bytes: u64 = parts.iter().map(|part| part.value.len() as u64).sum();
+        let reserve_bytes = self.options.file_bytes.min(RESERVE_BYTES_MAX);
+        self.shared.files.free_bytes() >= bytes + reserve_bytes
     }
 
     fn is_for_file(&self, staged: &Staged, run: &PutRun<'_>, may_go_on: bool) -> bool {

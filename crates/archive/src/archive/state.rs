@@ -29,10 +29,6 @@ pub(super) const STEP_BYTES: u64 = 1 << 20;
 /// The keys or extents that one step looks at.
 pub(super) const STEP_ITEMS: usize = 256;
 
-/// A job starts a file only while the volume has room for this many. The journal must not find the
-/// disk full because of work that can wait.
-const FREE_FILES_MIN: u64 = 3;
-
 /// A store that keeps the parts of series in files, once another store has more than its budget.
 pub struct Archive {
     pub(super) store: Arc<dyn Store>,
@@ -160,7 +156,7 @@ impl Archive {
 
     /// As [`Archive::create_file`], for work that can wait for space.
     pub(super) fn create_job_file(&self, shard: ShardId) -> io::Result<FileWriter> {
-        if self.shared.files.free_bytes() < FREE_FILES_MIN * self.options.file_bytes {
+        if self.shared.files.free_bytes() < self.options.free_bytes_min() {
             return Err(io::ErrorKind::StorageFull.into());
         }
         self.create_file(shard)

@@ -148,6 +148,12 @@ impl Access {
         login.user.with_file(self.password.as_ref().map(Password::all).as_deref())
     }
 
+    /// Whether `default` has passwords of its own, and those of the file are not among them.
+    pub(crate) fn ignores_file(&self) -> bool {
+        let passwords = self.password.as_ref().map(Password::all).unwrap_or_default();
+        self.find(DEFAULT.as_bytes()).is_some_and(|login| login.user.ignores_file(&passwords))
+    }
+
     /// The user, if a client with this password, or with none, may act as it.
     pub(crate) fn log_in(&self, name: &[u8], password: Option<&[u8]>) -> Option<Login> {
         let file_admits = || {

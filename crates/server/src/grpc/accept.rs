@@ -56,7 +56,7 @@ async fn next(
     loop {
         match listener.accept().await {
             Ok((stream, from)) => match Arc::clone(places).try_acquire_owned() {
-                Ok(place) if leaves_reserve(&stream, ConnectionKind::Client) => {
+                Ok(place) if leaves_reserve(&stream, ConnectionKind::Grpc) => {
                     return (stream, place);
                 }
                 _ => warn!(%from, "too many gRPC connections: closed a new one"),

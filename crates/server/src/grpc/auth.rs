@@ -58,6 +58,8 @@ pub(super) const METHODS: &[(&str, Operation)] = &[
     ("Cluster/SetReplicas", Operation::ChangeNodes),
     ("Cluster/SplitShard", Operation::ChangeNodes),
     ("Cluster/CancelSplit", Operation::ChangeNodes),
+    ("Cluster/Scrub", Operation::ChangeNodes),
+    ("Cluster/WriteOff", Operation::ChangeNodes),
     ("Cluster/Backup", Operation::Backup),
     ("Cluster/BackupCluster", Operation::ListUsers),
     ("Cluster/BackupIncrement", Operation::Backup),

@@ -14,7 +14,7 @@ use weir_proto::v1::cluster_server::Cluster;
 use super::backup::Backups;
 use super::options::Options;
 use super::streams::Responses;
-use super::{diagnosis, newcomers, restore, splits, users};
+use super::{archive, diagnosis, newcomers, restore, splits, users};
 use crate::access::{Access, audit};
 use crate::service::backend::Backend;
 use crate::service::failure::{CallFailure, Code};
@@ -188,6 +188,22 @@ impl Cluster for ClusterService {
     ) -> Answer<v1::CancelSplitResponse> {
         let work = splits::cancel(self.node.as_deref());
         answer(Permit::of(&request).audited("shards split cancel", work).await)
+    }
+
+    async fn scrub(&self, request: Request<v1::ScrubRequest>) -> Answer<v1::ScrubResponse> {
+        answer(archive::scrub(self.node.as_deref(), request.into_inner()).await)
+    }
+
+    async fn write_off(
+        &self,
+        request: Request<v1::WriteOffRequest>,
+    ) -> Answer<v1::WriteOffResponse> {
+        let is_dry_run = request.get_ref().dry_run;
+        let work = archive::write_off(self.node.as_deref(), is_dry_run);
+        match is_dry_run {
+            true => answer(work.await),
+            false => answer(Permit::of(&request).audited("archive write-off", work).await),
+        }
     }
 
     async fn backup_cluster(

@@ -61,7 +61,7 @@ pub(super) fn producer(
     match (name.is_empty(), request_id.is_empty()) {
         (true, true) => Ok(None),
         (false, false) if id == AddId::Auto => {
-            Ok(Some(Producer { name: name.into(), id: request_id.into() }))
+            Ok(Some(Producer::new(name.into(), request_id.into())))
         }
         (false, false) => {
             let message = "an append with `producer` can't have an id of its own";

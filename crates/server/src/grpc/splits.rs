@@ -32,7 +32,9 @@ pub(super) async fn cancel(
     Ok(v1::CancelSplitResponse {})
 }
 
-fn required(node: Option<&shards::ShardService>) -> Result<&shards::ShardService, CallFailure> {
+pub(super) fn required(
+    node: Option<&shards::ShardService>,
+) -> Result<&shards::ShardService, CallFailure> {
     node.ok_or_else(|| AdminError::refused("this node has no replicas").into())
 }
 

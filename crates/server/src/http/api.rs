@@ -51,7 +51,7 @@ struct Route {
 static ROUTES: [Route; 5] = [
     route(Method::POST, "/v1/streams/{name}/entries", &[],                 Handler::Append),
     route(Method::GET,  "/v1/streams/{name}/entries", &["after", "limit"], Handler::Read),
-    route(Method::GET,  "/v1/streams/{name}/events",  &["after"],          Handler::Follow),
+    route(Method::GET,  "/v1/streams/{name}/events",  events::PARAMS,      Handler::Follow),
     route(Method::GET,  "/v1/status",                 &[],                 Handler::Status),
     route(Method::GET,  "/v1/openapi.json",           &[],                 Handler::Description),
 ];
@@ -135,7 +135,9 @@ fn rejected(rejection: Rejection) -> CallFailure {
 
 /// The route of a request, and the key in its path.
 fn find(method: &Method, path: &str) -> Result<(&'static Route, Bytes), CallFailure> {
-    for route in ROUTES.iter().filter(|route| route.method == method) {
+    // hyper sends no body in reply to HEAD.
+    let served_as = if method == Method::HEAD { &Method::GET } else { method };
+    for route in ROUTES.iter().filter(|route| route.method == served_as) {
         if let Some(key) = route.key_in(path) {
             return Ok((route, key));
         }
@@ -153,7 +155,10 @@ fn find(method: &Method, path: &str) -> Result<(&'static Route, Bytes), CallFail
 /// The methods that a path takes, as in the header `Allow`.
 fn methods_of(path: &str) -> String {
     let routes = ROUTES.iter().filter(|route| route.key_in(path).is_some());
-    let methods: Vec<&str> = routes.map(|route| route.method.as_str()).collect();
+    let mut methods: Vec<&str> = routes.map(|route| route.method.as_str()).collect();
+    if methods.contains(&Method::GET.as_str()) {
+        methods.push(Method::HEAD.as_str());
+    }
     methods.join(", ")
 }
 
@@ -225,8 +230,8 @@ mod tests {
     fn a_wrong_method_is_answered_with_the_right_ones() {
         let (head, ()) = Request::put("/v1/streams/s/entries").body(()).unwrap().into_parts();
         let failure = find(&head.method, head.uri.path()).unwrap_err();
-        assert_eq!(failure.message(), "this path does not take PUT, only POST, GET");
-        assert_eq!(refuse(&head, &failure).headers()[header::ALLOW], "POST, GET");
+        assert_eq!(failure.message(), "this path does not take PUT, only POST, GET, HEAD");
+        assert_eq!(refuse(&head, &failure).headers()[header::ALLOW], "POST, GET, HEAD");
     }
 
     #[test]

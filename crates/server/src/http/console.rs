@@ -244,7 +244,7 @@ impl Route {
             Endpoint::Login => is_post.then_some(Self::LogIn),
             Endpoint::Logout => is_post.then_some(Self::LogOut),
             Endpoint::Change => is_post.then_some(Self::Visit(Task::Change)),
-            Endpoint::Export => (method == Method::GET).then_some(Self::Visit(Task::Export)),
+            Endpoint::Export => is_read.then_some(Self::Visit(Task::Export)),
         }
     }
 }

@@ -88,7 +88,7 @@ fn rejection(pages: &Pages, from: SocketAddr, headers: &HeaderMap) -> Option<Res
         return None;
     }
     if pages.shards().is_none() {
-        return Some(OPENING.into_response());
+        return Some(metrics_page(metrics::render_not_ready()));
     }
     let header = headers.get(header::AUTHORIZATION).map(|value| value.as_bytes());
     let caller = Caller::authenticate(&pages.access, header, from.to_string(), "http");
@@ -113,7 +113,10 @@ pub(super) async fn show_metrics(
     if let Some(rejection) = rejection(&pages, peer.address, &headers) {
         return rejection;
     }
-    let text = metrics::render(pages.facts().await.as_ref(), &pages.groups);
+    metrics_page(metrics::render(pages.facts().await.as_ref(), &pages.groups))
+}
+
+fn metrics_page(text: String) -> Response {
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], text).into_response()
 }
 

@@ -31,6 +31,8 @@ pub(super) enum Source {
     Histogram(&'static Histogram),
     Node(fn(&NodeStatus) -> u64),
     NodeCounter(fn(&NodeStatus) -> u64),
+    /// Unlike the other facts of a node, it has a value while the node opens its data.
+    Ready,
     Shard(fn(&ShardStatus) -> u64),
     /// The lag of each follower, known to the leader of a shard.
     Followers,
@@ -186,6 +188,13 @@ pub(super) static METRICS: &[Metric] = &[
         source: Source::Gauges("shard", |facts| series::led(facts, |it| it.scheduled_overdue_ms)),
     },
     Metric {
+        name: "weir_shard_scheduled_expired_total",
+        help: "Scheduled entries that were dropped because their key expired. Shown by the leader.",
+        source: Source::Counters("shard", |facts| {
+            series::led(facts, |it| it.scheduled_expired_count)
+        }),
+    },
+    Metric {
         name: "weir_shard_idle_streams_deleted_total",
         help: "Streams that were deleted for the IDLE-MS of their prefix. Shown by the leader.",
         source: Source::Counters("shard", |facts| series::led(facts, |it| it.idle_deleted_count)),
@@ -243,7 +252,7 @@ pub(super) static METRICS: &[Metric] = &[
     Metric {
         name: "weir_node_ready",
         help: "1 where this node may be sent traffic, as /readyz says.",
-        source: Source::Node(|node| node.ready.into()),
+        source: Source::Ready,
     },
     Metric {
         name: "weir_problems_count",
@@ -438,6 +447,7 @@ impl Source {
             Self::Histogram(_) | Self::RequestLatency => "histogram",
             Self::Gauge(_)
             | Self::Node(_)
+            | Self::Ready
             | Self::Shard(_)
             | Self::Followers
             | Self::Group(_)
@@ -457,6 +467,7 @@ impl Source {
             | Self::Gauge(_)
             | Self::Histogram(_)
             | Self::Node(_)
+            | Self::Ready
             | Self::NodeCounter(_)
             | Self::Fact(_)
             | Self::FactCounter(_) => &[],
@@ -502,6 +513,7 @@ impl Metric {
             Source::Node(value) | Source::NodeCounter(value) => {
                 status.into_iter().for_each(|status| add("", value(status)));
             }
+            Source::Ready => add("", status.is_some_and(|status| status.ready).into()),
             Source::Shard(value) => {
                 shards.iter().for_each(|shard| add(&shard_label(shard), value(shard)));
             }

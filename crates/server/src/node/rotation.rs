@@ -13,6 +13,7 @@ use shards::problem::{ProblemBoard, ProblemKind};
 use tls::{Credentials, Flaw};
 use tokio::signal::unix::Signal;
 
+use crate::access::Access;
 use crate::config::files::SecurityFileError;
 use crate::config::{Password, PasswordFile, Security, Tls, TlsFiles};
 use crate::metrics::CERTIFICATE_EXPIRY;
@@ -28,6 +29,7 @@ const DAY_S: u64 = 24 * 60 * 60;
 /// Applies changes of the files until the node ends.
 pub(super) async fn follow(
     security: Security,
+    access: Arc<Access>,
     clock: Arc<dyn Clock>,
     mut hangup: Option<Signal>,
     problems: ProblemBoard,
@@ -58,7 +60,8 @@ pub(super) async fn follow(
             certificate.check_used(clock.wall_ms());
             certificate.list(&problems);
         }
-        if let Some(passwords) = &passwords {
+        if let Some(passwords) = &mut passwords {
+            passwords.check_effect(&access);
             passwords.list(&problems);
         }
         let is_requested = tokio::time::timeout(READ_INTERVAL, hung_up(&mut hangup)).await.is_ok();
@@ -167,11 +170,13 @@ struct Rotation<S: Source> {
     refused: Option<Defect>,
     /// What is wrong with the content in use.
     warned: Option<Defect>,
+    /// Whether the content in use is another than at the start.
+    has_changed: bool,
 }
 
 impl<S: Source> Rotation<S> {
     fn new(key: &'static str, used: S::Content, source: S) -> Self {
-        Self { key, used, source, last: None, refused: None, warned: None }
+        Self { key, used, source, last: None, refused: None, warned: None, has_changed: false }
     }
 
     /// Brings the problems in `weir status` up to date.
@@ -208,6 +213,7 @@ impl<S: Source> Rotation<S> {
             Ok(new) => {
                 let objection = S::objection(&self.used, new, now_ms);
                 if objection.is_none() {
+                    self.has_changed |= *new != self.used;
                     S::replace(&self.used, new);
                     tracing::info!("security.{key}: read the {name} again");
                 }
@@ -225,6 +231,28 @@ impl<S: Source> Rotation<S> {
             tracing::warn!("{}; {}", defect.cause, defect.next_step);
         }
         self.refused = refused;
+    }
+}
+
+impl Rotation<PasswordFile> {
+    /// Reports a change of the file that has no effect: the operator believes that the old password
+    /// no longer works.
+    fn check_effect(&mut self, access: &Access) {
+        let defect = (self.has_changed && access.ignores_file()).then(|| Defect {
+            cause: format!(
+                "security.{} has changed to no effect: the user default has passwords of its own",
+                self.key
+            ),
+            next_step: "give it the new one with `weir user add default --admin --replace \
+                        --new-password-file FILE`"
+                .to_owned(),
+        });
+        if let Some(defect) = &defect
+            && self.warned.is_none()
+        {
+            tracing::warn!("{}; {}", defect.cause, defect.next_step);
+        }
+        self.warned = defect;
     }
 }
 

@@ -203,10 +203,18 @@ impl<S: Socket> Connection<S> {
     async fn advance(&mut self) {
         loop {
             self.start_requests();
-            let client = &self.session.client;
             // One reply may exceed the soft limit; the next one waits until the client has read.
             let has_written = self.output.len() < limits::OUTPUT_BYTES_SOFT
-                && self.replies.write_ready(&mut self.output, &self.port, client).await;
+                && self
+                    .replies
+                    .write_ready(&mut self.output, &self.port, &self.session.client)
+                    .await;
+            if self.session.client.are_replies_withheld() {
+                self.output.clear();
+                self.waiting = None;
+                self.quit();
+            }
+            let client = &self.session.client;
             self.port.clients.set_blocked_on(client, self.replies.blocked_read());
             self.reply_memory.set(self.unsent_bytes());
             if !has_written {

@@ -126,6 +126,15 @@ impl PendingAnswer {
         Self::SlotKeys(SlotKeys::read(shards, query))
     }
 
+    fn flush(shards: &Arc<dyn Shards>) -> Self {
+        // A split may add a shard while the others get the command.
+        let mut answers = Vec::new();
+        while let Some(shard) = shards.map().shards().nth(answers.len()) {
+            answers.push(ShardAnswer::Pending(shards.write(shard, Command::Flush)));
+        }
+        Self::Many(FanOut::new(answers, Merge::Ok, true))
+    }
+
     /// Proposes a command to each shard that it concerns.
     #[deny(clippy::wildcard_enum_match_arm)]
     pub(crate) fn write(shards: &Arc<dyn Shards>, command: Command) -> Self {
@@ -136,14 +145,7 @@ impl PendingAnswer {
                     shards.write(shard, Command::Remove { keys })
                 })
             }
-            Command::Flush => {
-                // A split may add a shard while the others get the command.
-                let mut answers = Vec::new();
-                while let Some(shard) = shards.map().shards().nth(answers.len()) {
-                    answers.push(ShardAnswer::Pending(shards.write(shard, Command::Flush)));
-                }
-                Self::Many(FanOut::new(answers, Merge::Ok, true))
-            }
+            Command::Flush => Self::flush(shards),
             // These have one key, or all their keys in one shard.
             Command::Add(_)
             | Command::AddIfLast { .. }
@@ -195,6 +197,8 @@ impl PendingAnswer {
             | Command::Script(_)
             | Command::Transaction(_)
             | Command::Void
+            | Command::WriteOff(_)
+            | Command::Damaged
             | Command::Misplaced => {
                 let shard = shard_of(shards.as_ref(), command.keys());
                 Self::One(shards.write(shard, command))

@@ -43,6 +43,8 @@ pub(crate) struct Session {
     pub(crate) written_shards: Vec<ShardId>,
     /// Whether it subscribes to any channel or pattern.
     pub(crate) is_subscriber: bool,
+    /// Whether it has sent SENTINEL MASTERS.
+    pub(crate) has_asked_for_masters: bool,
     pub(crate) transaction: TransactionQueue,
     /// The part that other connections see.
     pub(crate) client: Arc<Client>,
@@ -59,6 +61,7 @@ impl Session {
             reads_local_replica: false,
             written_shards: Vec::new(),
             is_subscriber: false,
+            has_asked_for_masters: false,
             transaction: TransactionQueue::default(),
             client,
         };
@@ -85,6 +88,13 @@ impl Session {
     /// Whether the client may only send the commands of RESP2's subscribed state.
     pub(crate) fn is_in_subscribed_state(&self) -> bool {
         self.protocol == Protocol::Resp2 && self.is_subscriber
+    }
+
+    /// Whether the client takes this node for a sentinel only. StackExchange.Redis sends SENTINEL
+    /// MASTERS on all its connections, but it names those on which it reads and writes.
+    pub(crate) fn is_with_sentinel(&self) -> bool {
+        let info = self.client.info();
+        self.has_asked_for_masters && info.name.is_empty() && info.library_name.is_empty()
     }
 
     /// Whether the current request gets a reply. To be called once for each request: it ends

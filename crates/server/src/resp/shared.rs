@@ -4,6 +4,7 @@ pub(crate) mod channels;
 pub(crate) mod clients;
 pub(crate) mod compatibility;
 pub(crate) mod counters;
+pub(crate) mod debezium;
 pub(crate) mod inbox;
 pub(crate) mod keyspace;
 pub(crate) mod latency;

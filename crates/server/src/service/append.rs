@@ -62,19 +62,33 @@ fn malformed(why: impl Into<String>) -> CallFailure {
     CallFailure::invalid("MALFORMED", why)
 }
 
+/// The producer that stands for one request, so that a repetition of it appends nothing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct RequestName {
+    pub(crate) name: Bytes,
+    /// See [`Producer::former_name`].
+    pub(crate) former_name: Option<Bytes>,
+}
+
+impl RequestName {
+    fn with_id(&self, id: Bytes) -> Producer {
+        Producer { name: self.name.clone(), id, former_name: self.former_name.clone() }
+    }
+}
+
 /// Appends entries in their order, and returns what became of each. Several are appended all or
-/// none, once the cluster's format allows that. The `producer` stands for this one request.
+/// none, once the cluster's format allows that.
 pub(crate) async fn run(
     backend: &Backend,
     key: &Bytes,
     entries: Vec<Texts>,
-    producer: Option<Bytes>,
+    producer: Option<RequestName>,
 ) -> Vec<Result<EntryId, CallFailure>> {
     let count = entries.len();
     if count < 2 || !backend.shards.format().has(Feature::AtomicAppends) {
         return join_all(propose_each(backend, key, entries, producer.as_ref())).await;
     }
-    let producer = producer.map(|name| Producer { name, id: Bytes::from_static(b"all") });
+    let producer = producer.map(|it| it.with_id(Bytes::from_static(b"all")));
     let add = AddAll { key: key.clone(), last_id: None, producer, entries };
     match backend.write(Command::AddAll(add), None).await {
         Ok(Reply::Ids(ids)) => ids.into_iter().map(Ok).collect(),
@@ -89,11 +103,10 @@ fn propose_each(
     backend: &Backend,
     key: &Bytes,
     entries: Vec<Texts>,
-    producer: Option<&Bytes>,
+    producer: Option<&RequestName>,
 ) -> Vec<impl Future<Output = Result<EntryId, CallFailure>> + use<>> {
     let propose = |(at, fields): (usize, Texts)| {
-        let producer =
-            producer.map(|name| Producer { name: name.clone(), id: at.to_string().into() });
+        let producer = producer.map(|it| it.with_id(at.to_string().into()));
         let add = Add { key: key.clone(), fields, producer, ..Add::default() };
         let answer = backend.write(Command::Add(add), None);
         async {

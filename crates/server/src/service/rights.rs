@@ -210,6 +210,8 @@ fn beyond_keys<'a>(keys: Demands<'a>, command: &'a Command) -> Demands<'a> {
         | Command::Script(_)
         | Command::Transaction(_)
         | Command::Void
+        | Command::WriteOff(_)
+        | Command::Damaged
         | Command::Misplaced => keys,
     }
 }

@@ -170,3 +170,19 @@ async fn the_code_of_an_error_tells_whether_the_request_may_have_been_executed()
     server.shards.fail(None);
     assert_eq!(client.call("XLEN s").await, ":0");
 }
+
+#[tokio::test]
+async fn debezium_gets_no_error_that_it_would_take_for_a_success_but_loses_its_connection() {
+    let server = TestServer::open();
+    let full = ProposeError::DiskFull(base::NodeId(2));
+    for error in [ProposeError::Unknown, ProposeError::Expired, ProposeError::Overloaded(""), full]
+    {
+        server.shards.fail(None);
+        let mut sink = server.client().await;
+        assert_eq!(sink.call("CLIENT SETNAME debezium:redis:sink").await, "+OK");
+        assert!(sink.call("XADD s 0-0 a 1").await.starts_with("-ERR"), "no retry would help");
+        server.shards.fail(Some(error));
+        sink.send("XADD s * a 1\r\nPING\r\nXADD s * a 2\r\n").await;
+        assert_eq!(sink.reply().await, None);
+    }
+}

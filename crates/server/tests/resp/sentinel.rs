@@ -73,6 +73,26 @@ async fn a_node_names_itself_while_it_can_serve_and_else_a_leader() {
 }
 
 #[tokio::test]
+async fn a_node_that_is_cut_off_names_the_others_in_turn_to_lettuce() {
+    let (server, mut client) = open().await;
+    server.shards.update_status(cut_off);
+    client.call("CLIENT SETINFO LIB-NAME Lettuce").await;
+    for host in ["host-2", "host-3", "host-2"] {
+        assert_eq!(client.call(ADDRESS).await, format!("*2['{host}', '6379']"));
+    }
+}
+
+#[tokio::test]
+async fn info_says_sentinel_only_to_a_nameless_client_that_has_asked_for_the_masters() {
+    let (_server, mut client) = open().await;
+    assert!(client.call("INFO server").await.contains("redis_mode:standalone"));
+    client.call("SENTINEL MASTERS").await;
+    assert!(client.call("INFO server").await.contains("redis_mode:sentinel"));
+    client.call("CLIENT SETNAME shop").await;
+    assert!(client.call("INFO server").await.contains("redis_mode:standalone"));
+}
+
+#[tokio::test]
 async fn masters_has_every_name_and_is_marked_down_at_a_node_that_is_cut_off() {
     let (server, mut client) = open().await;
     let masters = client.call("SENTINEL MASTERS").await;

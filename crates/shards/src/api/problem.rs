@@ -65,7 +65,7 @@ pub enum ProblemKind {
     Address,
     /// A certificate file was refused, or a certificate expires.
     Certificate,
-    /// A password file was refused.
+    /// A password file was refused, or has changed to no effect.
     PasswordFile,
     DiskFull,
     DiskShort,
@@ -275,18 +275,21 @@ pub fn of_replicas(wanted: usize, nodes: usize, shards: &[(ShardId, Vec<NodeId>)
 }
 
 /// Blames a node for a missing connection between nodes. `cause` ends with the error of the
-/// connection, if that is known.
-pub fn of_link(node: NodeId, cause: String) -> Problem {
+/// connection, if that is known. Only a majority of the nodes can replace one.
+pub fn of_link(node: NodeId, cause: String, has_majority: bool) -> Problem {
     // `weir status` gets the error from nodes of any version, and they send only its text.
     if ["certificate", "fatal alert"].iter().any(|word| cause.contains(word)) {
         let next_step = "give it a valid security.peer_cert, and all nodes a security.peer_ca \
                          with the authority of each";
         return ProblemKind::PeerCertificate.at(node, cause, next_step);
     }
-    let next_step = format!(
-        "start it, or check the network and its log; if it is lost for good, run `weir node \
-         replace {node}`"
-    );
+    let if_lost = match has_majority {
+        true => format!("if it is lost for good, run `weir node replace {node}`"),
+        false => "if a majority of the nodes is lost for good, stop the others, save their data \
+                  with `weir backup --data-dir`, and restore it into a new cluster"
+            .to_owned(),
+    };
+    let next_step = format!("start it, or check the network and its log; {if_lost}");
     ProblemKind::Unreachable.at(node, cause, next_step)
 }
 
@@ -345,6 +348,14 @@ mod tests {
         assert_eq!(blamed(3, 2, &[1, 2]), [None]);
         assert_eq!(blamed(3, 1, &[1]), []);
         assert_eq!(blamed(3, 5, &[1, 2, 3]), []);
+    }
+
+    #[test]
+    fn without_a_majority_the_next_step_is_a_backup_and_no_replacement() {
+        let next_step = |has_majority| of_link(NodeId(2), String::new(), has_majority).next_step;
+        assert!(next_step(true).contains("`weir node replace 2`"));
+        assert!(next_step(false).contains("`weir backup --data-dir`"));
+        assert!(!next_step(false).contains("replace"));
     }
 
     #[test]

@@ -207,6 +207,8 @@ pub struct ShardStatus {
     /// Streams that were deleted for IDLE-MS since this replica loaded its state. They count as
     /// expired, too.
     pub idle_deleted_count: u64,
+    /// Scheduled entries whose keys have expired since this replica loaded its state.
+    pub scheduled_expired_count: u64,
     /// What the groups have done since this replica loaded its state.
     pub activity: Activity,
     /// Number of log entries that each follower is behind; only the working leader knows it.

@@ -297,6 +297,7 @@ fn counts_of(data: &mut Data) -> ShardStatus {
         expiring_keys: data.expiring_count(),
         expired_keys: data.expired_count(),
         idle_deleted_count: data.state().idle_deleted_count(),
+        scheduled_expired_count: data.state().expired_scheduled().count,
         scheduled_count: data.state().scheduled_count(),
         activity: data.state().activity(),
         ..ShardStatus::default()

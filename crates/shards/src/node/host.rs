@@ -16,6 +16,7 @@ use crate::group::snapshot_receive::IncomingSnapshots;
 use crate::node::local::groups::Groups;
 use crate::node::membership::forming::Formation;
 use crate::node::replicas::mender;
+use crate::node::replicas::write_off::WriteOffs;
 use crate::node::split::fork::answer_stage;
 use crate::node::status::figures::FiguresExchange;
 use crate::node::users::sync::UserSync;
@@ -46,6 +47,7 @@ pub(super) struct PeerRequests {
     pub(super) snapshots: Arc<IncomingSnapshots>,
     pub(super) refills: Arc<Refills>,
     pub(super) figures: Arc<FiguresExchange>,
+    pub(super) write_offs: Arc<WriteOffs>,
 }
 
 impl Host for PeerRequests {
@@ -65,6 +67,7 @@ impl Host for PeerRequests {
             Method::Fork => answer_stage(&self.groups, call),
             Method::Refill => self.refill(call),
             Method::Parts => mender::serve(&self.groups, call),
+            Method::Position => self.write_offs.serve(call),
             Method::Figures => self.figures.clone().serve(call),
             Method::Vote
             | Method::PreVote

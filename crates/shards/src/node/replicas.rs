@@ -2,11 +2,14 @@
 //! voters are changed in `membership`.
 //!
 //! ```text
-//! refill   copies a peer's checkpoint
-//! inboxes  deletes the blocks of interrupted copies that are no longer needed
-//! mender   gets the parts that the archive has lost from peers
-//! keeper   decides which replica to copy, start or delete
-//! reports  tells the peers which replicas this node has
+//! refill     copies a peer's checkpoint
+//! inboxes    deletes the blocks of interrupted copies that are no longer needed
+//! unmended   what no peer has supplied
+//! mender     gets the parts that the archive has lost from peers
+//! keeper     decides which replica to copy, start or delete
+//! write_off  removes the blocks that every replica has lost
+//! scrub      checks the archive at an operator's request
+//! reports    tells the peers which replicas this node has
 //! ```
 
 mod inboxes;
@@ -14,3 +17,6 @@ pub(super) mod keeper;
 pub(super) mod mender;
 mod refill;
 pub(super) mod reports;
+pub(crate) mod scrub;
+pub(super) mod unmended;
+pub(super) mod write_off;

@@ -8,6 +8,7 @@ use base::{Format, NodeId, ShardId, SlotId};
 use bytes::Bytes;
 use futures::FutureExt;
 use parking_lot::Mutex;
+use streams::lost::LostEntries;
 use topology::{MemberChange, Meta, UserChanges};
 
 use crate::api::answer::{AdminError, ProposeError};
@@ -27,6 +28,8 @@ use crate::node::membership::admission::Admission;
 use crate::node::membership::changes;
 use crate::node::membership::forming::Formation;
 use crate::node::membership::rounds::MemberRounds;
+use crate::node::replicas::scrub::{self, ScrubCursor, Scrubbed};
+use crate::node::replicas::write_off::WriteOffs;
 use crate::node::settings::SettingsSync;
 use crate::node::split::runner::Splitter;
 use crate::node::status::diagnosis::Diagnoser;
@@ -59,6 +62,7 @@ pub struct ShardService {
     status: Arc<StatusReader>,
     diagnoser: Arc<Diagnoser>,
     figures: Arc<FiguresExchange>,
+    write_offs: Arc<WriteOffs>,
     leader_transfers: LeaderTransfers,
     tasks: Tasks,
     /// What [`ShardService::stop`] gave up waiting for.
@@ -86,8 +90,8 @@ impl ShardService {
         self.common.fatal.raised().await
     }
 
-    /// Returns once this node is removed from its cluster and has handed everything over. It should
-    /// then be stopped.
+    /// Returns once this node is removed from its cluster and has handed everything over, or a peer
+    /// says that it was replaced. It should then be stopped.
     pub async fn removed(&self) {
         self.members.removed().await;
     }
@@ -192,6 +196,23 @@ impl ShardService {
     /// One line that says why not.
     pub async fn cancel_split(&self) -> Result<(), AdminError> {
         self.splitter.cancel().boxed().await
+    }
+
+    /// Reads and verifies the next part of this node's archive.
+    ///
+    /// # Errors
+    /// The operating system refuses a file that may be whole.
+    pub async fn scrub(&self, from: ScrubCursor) -> Result<Scrubbed, AdminError> {
+        scrub::step(&self.groups, from).boxed().await
+    }
+
+    /// Removes from their streams the entries that this node has lost, and every other replica too.
+    /// Returns them. `is_dry_run` makes all checks, and changes nothing.
+    ///
+    /// # Errors
+    /// One line that says why not, such as the replica that has not confirmed the loss.
+    pub async fn write_off(&self, is_dry_run: bool) -> Result<Vec<LostEntries>, AdminError> {
+        self.write_offs.run(is_dry_run).boxed().await
     }
 
     /// Pins a shard with every write that was acknowledged before this call. `only` names the keys

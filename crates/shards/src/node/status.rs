@@ -3,6 +3,7 @@
 //! ```text
 //! reader     gathers the status
 //! delays     notices moves and splits that make no progress
+//! storage    finds the problems of archive and store
 //! zones      finds the shards that depend on one zone
 //! diagnosis  lists the problems that an operator should act on
 //! ```
@@ -11,4 +12,5 @@ mod delays;
 pub(super) mod diagnosis;
 pub(super) mod figures;
 pub(super) mod reader;
+mod storage;
 mod zones;

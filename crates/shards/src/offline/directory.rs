@@ -8,7 +8,7 @@ use archive::Archive;
 use base::{ClusterId, Disk, NodeId, RealDisk, ShardId};
 use journal::guard::{ARCHIVE_DIR, DataLock, Identity, JOURNAL_DIR, STORE_DIR, load_witness};
 use journal::{OpenError, ReadOnlyJournal, Witness};
-use store::{Sled, Store};
+use store::Sled;
 
 use super::Finding;
 use crate::api::format::InUse;
@@ -27,7 +27,7 @@ pub(super) struct Directory {
     /// Whether the journal is known to have every log entry that the node has acknowledged.
     pub(super) is_journal_whole: bool,
     /// A copy, with the archive; empty if the store is unreadable.
-    pub(super) store: Arc<dyn Store>,
+    pub(super) store: Arc<Archive>,
     _lock: Option<DataLock>,
 }
 
@@ -121,7 +121,7 @@ fn copy_store(
     dir: &Path,
     copy: &Path,
     report: &mut impl FnMut(String),
-) -> Result<Arc<dyn Store>, NodeError> {
+) -> Result<Arc<Archive>, NodeError> {
     let original = dir.join(STORE_DIR);
     let empty = || Sled::open(&copy.with_extension("empty"), store::Options::default());
     let copied = disk.exists(&store::locate(&original)).then(|| store::open_copy(&original, copy));

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use base::{NodeId, ShardId, SlotId};
 use bytes::Bytes;
+use streams::lost::LostEntries;
 
 /// One fact for the operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +25,8 @@ pub enum Finding {
     /// A split gave these slots to a shard that no directory has. They are read from `shard`, which
     /// had them before.
     BeforeSplit { shard: ShardId, slots: RangeInclusive<SlotId> },
+    /// No directory can read the blocks with these entries. The rest of their stream is there.
+    EntriesLost { shard: ShardId, entries: LostEntries },
     /// No directory has all keys of these slots. By the meta group, they belong to `shard`, on `nodes`.
     Missing { shard: ShardId, slots: RangeInclusive<SlotId>, nodes: Vec<NodeId> },
 }
@@ -32,7 +35,7 @@ impl Finding {
     /// Whether data is known to be missing, beyond the last writes that a minority may always lack.
     pub fn is_loss(&self) -> bool {
         match self {
-            Self::LogLost { .. } | Self::Missing { .. } => true,
+            Self::LogLost { .. } | Self::EntriesLost { .. } | Self::Missing { .. } => true,
             Self::Damage { .. }
             | Self::Source { .. }
             | Self::NoMajority { .. }
@@ -48,6 +51,7 @@ impl Finding {
             Self::Source { shard, .. } => Some((*shard, false)),
             Self::NoMajority { shard, .. }
             | Self::LogLost { shard }
+            | Self::EntriesLost { shard, .. }
             | Self::Unconfirmed { shard, .. }
             | Self::BeforeSplit { shard, .. }
             | Self::Missing { shard, .. } => Some((*shard, true)),

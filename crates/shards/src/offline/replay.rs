@@ -1,5 +1,6 @@
 //! Chooses a shard's most up-to-date replica, and applies its log to the copy of its store.
 
+use std::any::Any;
 use std::cmp::Reverse;
 use std::sync::Arc;
 
@@ -9,14 +10,18 @@ use journal::LogId;
 use openraft::EntryPayload;
 use store::{CheckpointNumber, PUT_PARTS_MAX, Part, Store, Switch};
 use streams::Batch;
+use streams::lost::LostEntries;
+use topology::Meta;
 
 use super::Finding;
 use super::directory::Directory;
+use super::mending::mend;
 use crate::api::node_error::NodeError;
 use crate::replica::log::to_journal;
+use crate::replica::machine::data::Data;
 use crate::replica::machine::{Broken, JournalFault, Machine};
 use crate::replica::parts::with_all_parts;
-use crate::replica::state::RootMeta;
+use crate::replica::state::{RootMeta, blocks_of};
 use crate::runtime::types::{StoredMembership, decode_entry, is_quorum};
 
 /// A replay writes a checkpoint when this much has changed, which bounds its memory.
@@ -32,7 +37,7 @@ struct Candidate<'a> {
     directory: &'a Directory,
     shard: ShardId,
     /// `None` if the log has to be applied from its first entry.
-    checkpoint: Option<(CheckpointNumber, RootMeta)>,
+    checkpoint: Option<RootMeta>,
     /// The last log entry that the checkpoint and the log reach without a gap.
     end: LogId,
     /// Whether that is everything that the node has acknowledged.
@@ -46,14 +51,33 @@ struct Replayed<M> {
     /// The commands beyond the last log entry that is known to be committed, and some of their keys.
     unconfirmed: usize,
     unconfirmed_keys: Vec<Bytes>,
+    /// What was written off because no directory can read it.
+    lost: Vec<LostEntries>,
+}
+
+/// The last checkpoint in the copy of the store, from which a replay can begin again.
+struct Saved {
+    /// The index of the first log entry that it lacks.
+    next: u64,
+    header: Bytes,
+}
+
+/// What a replay goes by, besides the directory.
+struct Terms<'a> {
+    meta: &'a Meta,
+    /// The last log entry that is known to be committed.
+    committed: Option<u64>,
+    /// The directories that may supply lost blocks.
+    sources: Vec<&'a Directory>,
 }
 
 /// Replays a shard, and saves it in the copy of the chosen directory's store. Returns the place of
 /// that directory and the machine; `None` if no directory has the shard.
 pub(super) fn most_up_to_date<M: Machine>(
     directories: &[Directory],
+    meta: &Meta,
     shard: ShardId,
-    new: impl Fn(&Arc<dyn Store>) -> M,
+    new: impl Fn(Arc<dyn Store>) -> M,
     findings: &mut Vec<Finding>,
 ) -> Result<Option<(usize, M)>, NodeError> {
     let found = directories.iter().enumerate();
@@ -65,9 +89,15 @@ pub(super) fn most_up_to_date<M: Machine>(
     let committed = committed.flatten().map(|it| it.index).max();
     for (rank, candidate) in candidates.iter().enumerate() {
         let directory = candidate.directory;
-        match candidate.replay(new(&directory.store), committed) {
+        let others = candidates.iter().filter(|other| other.at != candidate.at);
+        let terms = Terms { meta, committed, sources: others.map(|it| it.directory).collect() };
+        match candidate.replay(new(directory.store.clone()), &terms) {
             Ok(replayed) => {
-                let Replayed { machine, membership, unconfirmed, unconfirmed_keys } = replayed;
+                let Replayed { machine, membership, unconfirmed, unconfirmed_keys, lost } =
+                    replayed;
+                findings.extend(
+                    lost.into_iter().map(|entries| Finding::EntriesLost { shard, entries }),
+                );
                 findings.extend(possible_loss(
                     directories,
                     &candidates[rank..],
@@ -144,15 +174,15 @@ impl<'a> Candidate<'a> {
     ) -> Option<Self> {
         let read = || {
             let root = directory.store.root(shard)?;
-            root.map(|it| Ok((it.number, RootMeta::decode(&it.meta)?))).transpose()
+            root.map(|it| RootMeta::decode(&it.meta)).transpose()
         };
         let checkpoint = read().unwrap_or_else(|broken: Broken| {
             findings.push(damage(directory, shard, &broken));
             None
         });
         // The unfinished copy of a split has no position.
-        let checkpoint = checkpoint.filter(|(_, it)| it.snapshot.last_log_id.is_some());
-        let base = checkpoint.as_ref().and_then(|(_, it)| it.snapshot.last_log_id).map(to_journal);
+        let checkpoint = checkpoint.filter(|it| it.snapshot.last_log_id.is_some());
+        let base = checkpoint.as_ref().and_then(|it| it.snapshot.last_log_id).map(to_journal);
         let log = directory.journal.log_state(shard);
         let has_gap = log.purged.map(|it| it.index) > base.map(|it| it.index);
         // After a snapshot was installed, the log may still have the entries of a deposed leader.
@@ -164,64 +194,138 @@ impl<'a> Candidate<'a> {
     }
 
     fn checkpointed(&self) -> Option<LogId> {
-        self.checkpoint.as_ref()?.1.snapshot.last_log_id.map(to_journal)
+        self.checkpoint.as_ref()?.snapshot.last_log_id.map(to_journal)
     }
 
-    fn replay<M: Machine>(
-        &self,
-        machine: M,
-        committed: Option<u64>,
-    ) -> Result<Replayed<M>, Broken> {
-        let Directory { store, journal, .. } = self.directory;
-        let (mut replayed, mut number) = self.load(machine)?;
-        let first = match self.checkpointed() {
-            Some(checkpoint) => checkpoint.index + 1,
-            None => journal.log_state(self.shard).first_index.unwrap_or(0),
+    /// Lost blocks are written off as late as possible, so that earlier writes have the results that
+    /// their clients got: before the first log entry that needs one, or else at the end.
+    fn replay<M: Machine>(&self, machine: M, terms: &Terms<'_>) -> Result<Replayed<M>, Broken> {
+        let (mut replayed, mut saved) = self.load(machine)?;
+        let lost = match data_of(&mut replayed.machine) {
+            Some(data) => mend(self.directory, &terms.sources, self.shard, data)?,
+            None => Vec::new(),
         };
-        for index in first..=self.end.index {
-            let record = journal.entry(self.shard, index).map_err(JournalFault::ReadOffline)?;
-            let record = record.ok_or(JournalFault::EntryMissing(index))?;
-            let entry = decode_entry(record.term, index, record.kind, record.payload)?;
-            match entry.payload {
-                EntryPayload::Blank => {}
-                EntryPayload::Membership(new) => {
-                    replayed.membership = StoredMembership::new(Some(entry.log_id), new);
-                }
-                EntryPayload::Normal(proposal) => {
-                    replayed.machine.apply(&proposal.0, false)?;
-                    if Some(index) > committed {
-                        replayed.note_unconfirmed(self.shard, &proposal.0)?;
-                    }
-                }
+        let end = self.end.index + 1;
+        let mut write_off_before = end;
+        let mut noted_before = saved.next;
+        let mut index = saved.next;
+        loop {
+            replayed.follow_write_offs(terms.meta, self.shard, index)?;
+            if let Some(data) = data_of(&mut replayed.machine).filter(|_| index == write_off_before)
+            {
+                replayed.lost = data.write_off(&lost)?;
             }
-            if index == self.end.index || replayed.machine.dirty().bytes > DIRTY_BYTES_MAX {
-                number.0 += 1;
-                save(&**store, self.shard, number, &mut replayed.machine)?;
+            if index >= end || replayed.machine.dirty().bytes > DIRTY_BYTES_MAX {
+                saved = self.save(&mut replayed.machine, index)?;
+            }
+            if index >= end {
+                return Ok(replayed);
+            }
+            let is_unconfirmed = Some(index) > terms.committed && index >= noted_before;
+            match self.apply(&mut replayed, index, is_unconfirmed) {
+                Err(Broken::Store(store::Error::ArchiveDamaged { .. }))
+                    if write_off_before == end =>
+                {
+                    // The log entry is half applied.
+                    self.load_saved(&mut replayed.machine, &saved.header)?;
+                    write_off_before = index;
+                    index = saved.next;
+                }
+                applied => index = applied.map(|()| index + 1)?,
+            }
+            noted_before = noted_before.max(index);
+        }
+    }
+
+    fn apply<M: Machine>(
+        &self,
+        replayed: &mut Replayed<M>,
+        index: u64,
+        is_unconfirmed: bool,
+    ) -> Result<(), Broken> {
+        let record = self.directory.journal.entry(self.shard, index);
+        let record = record.map_err(JournalFault::ReadOffline)?;
+        let record = record.ok_or(JournalFault::EntryMissing(index))?;
+        let entry = decode_entry(record.term, index, record.kind, record.payload)?;
+        match entry.payload {
+            EntryPayload::Blank => {}
+            EntryPayload::Membership(new) => {
+                replayed.membership = StoredMembership::new(Some(entry.log_id), new);
+            }
+            EntryPayload::Normal(proposal) => {
+                replayed.machine.apply(&proposal.0, false)?;
+                if is_unconfirmed {
+                    replayed.note_unconfirmed(self.shard, &proposal.0)?;
+                }
             }
         }
-        Ok(replayed)
+        Ok(())
     }
 
-    /// The state at the checkpoint, and the checkpoint's number.
-    fn load<M: Machine>(&self, mut machine: M) -> Result<(Replayed<M>, CheckpointNumber), Broken> {
-        let store = &*self.directory.store;
-        let (number, membership) = match &self.checkpoint {
-            Some((number, root)) => {
-                with_all_parts(store, self.shard, machine.unwanted(), |parts| {
-                    machine.load(&root.header, parts)
-                })?;
-                (*number, root.snapshot.last_membership.clone())
+    /// The state at the checkpoint.
+    fn load<M: Machine>(&self, mut machine: M) -> Result<(Replayed<M>, Saved), Broken> {
+        let Directory { store, journal, .. } = self.directory;
+        let (header, membership) = match &self.checkpoint {
+            Some(root) => {
+                self.load_saved(&mut machine, &root.header)?;
+                (root.header.clone(), root.snapshot.last_membership.clone())
             }
             None => {
                 store.forget(self.shard)?;
                 Default::default()
             }
         };
-        Ok((Replayed { machine, membership, unconfirmed: 0, unconfirmed_keys: Vec::new() }, number))
+        let next = match self.checkpointed() {
+            Some(checkpoint) => checkpoint.index + 1,
+            None => journal.log_state(self.shard).first_index.unwrap_or(0),
+        };
+        let replayed = Replayed {
+            machine,
+            membership,
+            unconfirmed: 0,
+            unconfirmed_keys: Vec::new(),
+            lost: Vec::new(),
+        };
+        Ok((replayed, Saved { next, header }))
+    }
+
+    fn load_saved(&self, machine: &mut impl Machine, header: &[u8]) -> Result<(), Broken> {
+        let store = &*self.directory.store;
+        with_all_parts(store, self.shard, machine.unwanted(), |parts| machine.load(header, parts))
+    }
+
+    /// Writes a machine's changes to the store. The checkpoint has no position: no node will load it.
+    fn save(&self, machine: &mut impl Machine, next: u64) -> Result<Saved, Broken> {
+        let Self { directory: Directory { store, .. }, shard, .. } = *self;
+        let number = CheckpointNumber(store.root(shard)?.map_or(0, |root| root.number.0) + 1);
+        let contents = machine.checkpoint();
+        let parts: Vec<Part> =
+            contents.put.into_iter().map(|(key, value)| Part { key, value }).collect();
+        parts.chunks(PUT_PARTS_MAX).try_for_each(|some| store.put(shard, number, some))?;
+        let switch = Switch {
+            number,
+            meta: contents.header.clone(),
+            removed: contents.removed,
+            dropped_prefixes: contents.dropped_prefixes,
+        };
+        store.switch(shard, switch)?;
+        machine.switched();
+        while machine.shrink() {}
+        Ok(Saved { next, header: contents.header })
     }
 }
 
-impl<M> Replayed<M> {
+impl<M: Machine> Replayed<M> {
+    /// Applies the operators' write-offs that precede the log entry with this index.
+    fn follow_write_offs(&mut self, meta: &Meta, shard: ShardId, index: u64) -> Result<(), Broken> {
+        for write_off in meta.write_offs(shard).filter(|it| it.after_index + 1 == index) {
+            if let Some(data) = data_of(&mut self.machine) {
+                data.write_off(&blocks_of(write_off))?;
+            }
+        }
+        Ok(())
+    }
+
     fn note_unconfirmed(&mut self, shard: ShardId, proposal: &Bytes) -> Result<(), Broken> {
         if shard.is_meta() {
             self.unconfirmed += 1;
@@ -240,25 +344,7 @@ impl<M> Replayed<M> {
     }
 }
 
-/// Writes a machine's changes to the store. The checkpoint has no position: no node will load it.
-fn save(
-    store: &dyn Store,
-    shard: ShardId,
-    number: CheckpointNumber,
-    machine: &mut impl Machine,
-) -> Result<(), Broken> {
-    let contents = machine.checkpoint();
-    let parts: Vec<Part> =
-        contents.put.into_iter().map(|(key, value)| Part { key, value }).collect();
-    parts.chunks(PUT_PARTS_MAX).try_for_each(|some| store.put(shard, number, some))?;
-    let switch = Switch {
-        number,
-        meta: contents.header,
-        removed: contents.removed,
-        dropped_prefixes: contents.dropped_prefixes,
-    };
-    store.switch(shard, switch)?;
-    machine.switched();
-    while machine.shrink() {}
-    Ok(())
+/// The machine, if it is that of a data shard.
+fn data_of(machine: &mut dyn Any) -> Option<&mut Data> {
+    machine.downcast_mut()
 }

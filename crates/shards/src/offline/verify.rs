@@ -1,13 +1,13 @@
 //! Checks the archive of a stopped node, and names what is lost in the terms of streams. It reads the
-//! node's files in place, and never writes to its directory.
+//! node's files in place, and changes none of them.
 
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
 
-use archive::{DamagedFile, Verified};
-use base::ShardId;
+use archive::{DamagedFile, FileFault, Verified};
+use base::{Disk, ShardId};
 use bytes::Bytes;
 use store::{Sled, Store};
 use streams::id::StreamNumber;
@@ -79,15 +79,26 @@ fn key_of(store: &dyn Store, shard: ShardId, stream: StreamNumber) -> Option<Byt
 impl ArchiveReport {
     /// Whether the node has never had a file, or has none left.
     pub fn is_empty(&self) -> bool {
-        self.verified.files_count + self.verified.strays_count == 0 && self.first_damage().is_none()
+        self.verified.files_count + self.verified.strays_count == 0
+            && self.first_damage(false).is_none()
     }
 
-    /// The first damage, and what to do about it; `None` if the archive is whole.
-    pub fn first_damage(&self) -> Option<String> {
+    /// Marks the damaged files, so that the node's next start mends them at once. Returns false if
+    /// their directory can't be written.
+    pub fn mark_damaged(&self, disk: &dyn Disk) -> bool {
+        // A start notices missing files by itself.
+        let mut present = self.verified.damaged.iter().filter(|it| it.fault != FileFault::Missing);
+        present.all(|file| archive::mark_suspect(disk, &file.path).is_ok())
+    }
+
+    /// The first damage, and what to do about it; `None` if the archive is whole. `is_marked` is the
+    /// result of [`ArchiveReport::mark_damaged`].
+    pub fn first_damage(&self, is_marked: bool) -> Option<String> {
         if let Some(DamagedFile { path, fault, .. }) = self.verified.damaged.first() {
+            let scrub = if is_marked { "" } else { ", and run `weir archive scrub`" };
             return Some(format!(
-                "{} {fault}; start the node: its peers restore the lost blocks. Without peers, put \
-                 back a copy of this file, or restore a backup",
+                "{} {fault}; start the node{scrub}: its peers restore the lost blocks. If they have \
+                 lost them too, put back a copy of this file, or run `weir archive write-off`",
                 path.display()
             ));
         }

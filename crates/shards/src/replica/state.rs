@@ -20,6 +20,7 @@ use store::{CheckpointNumber, Store};
 use streams::error::Fault;
 use streams::last_fetched_key;
 use tokio::sync::watch;
+use topology::WriteOff;
 
 use crate::replica::fork::{Fork, ForkStatus};
 use crate::replica::holds::Holds;
@@ -32,6 +33,10 @@ use crate::runtime::types::{
     Applied, Entry, LogId, Reader, SnapshotMeta, StoredMembership, encode_log_id,
     encode_stored_membership, is_quorum,
 };
+
+mod write_offs;
+
+pub(crate) use write_offs::{blocks_of, ranges_of};
 
 /// A received snapshot is staged under a number this far above the current one. Checkpoints
 /// continue below it meanwhile.
@@ -91,6 +96,8 @@ struct ReplicaState {
     is_requested: bool,
     /// The next checkpoint is due at once, even if nothing is applied until then.
     is_forced: bool,
+    /// The write-offs of the shard that the meta group has, past ones included.
+    write_offs: Vec<WriteOff>,
 }
 
 /// A replica's current checkpoint.
@@ -164,6 +171,7 @@ impl Replica {
             closed: false,
             is_requested: false,
             is_forced: false,
+            write_offs: Vec::new(),
         };
         let replica = Self {
             shard: setup.shard,
@@ -356,6 +364,8 @@ impl Replica {
     /// Applies one log entry. `answer` says whether a caller waits for the outcome.
     pub(crate) fn apply(&self, entry: Entry, answer: bool) -> Result<Applied, Broken> {
         let mut state = self.state.lock();
+        // A snapshot may have come from a peer that had yet to learn of a write-off.
+        state.write_off_due()?;
         let applied = match entry.payload {
             EntryPayload::Blank => Applied::default(),
             EntryPayload::Membership(membership) => {
@@ -367,6 +377,7 @@ impl Replica {
             }
         };
         state.applied = Some(entry.log_id);
+        state.write_off_due()?;
         let dirty = state.machine.dirty().bytes + state.in_progress_bytes;
         drop(state);
         (self.report_dirty)(dirty);

@@ -22,6 +22,7 @@ use crate::api::format::InUse;
 use crate::group::shard::Group;
 use crate::peers::clock::LeaderClock;
 use crate::replica::machine::data::Data;
+use crate::requests::block_check::BlockCheck;
 use crate::requests::empty_reads::EmptyReads;
 use crate::requests::pace::{Pace, Waiting};
 use crate::requests::queued::{QueuedRun, RequestError};
@@ -51,6 +52,7 @@ pub(crate) struct Proposer {
     /// How many runs of each gateway are queued or in flight.
     unapplied: BTreeMap<NodeId, usize>,
     empty_reads: EmptyReads,
+    block_check: BlockCheck,
     format: InUse,
     /// The rules that the shard is known to have applied.
     rules: Rules,
@@ -65,6 +67,7 @@ impl Proposer {
         clock: Arc<LeaderClock>,
         arriving: mpsc::UnboundedReceiver<QueuedRun>,
         empty_reads: EmptyReads,
+        block_check: BlockCheck,
         format: InUse,
     ) -> Self {
         Self {
@@ -75,6 +78,7 @@ impl Proposer {
             pace: Pace::default(),
             unapplied: BTreeMap::new(),
             empty_reads,
+            block_check,
             format,
             rules: Rules::default(),
             refusals: 0,
@@ -188,6 +192,7 @@ impl Proposer {
         let lent = runs.iter_mut().map(|one| std::mem::take(&mut one.run)).collect();
         let mut batch = Batch { stamp: self.clock.stamp(), rules: self.new_rules(), runs: lent };
         batch.runs.iter_mut().for_each(|run| self.group.slots.check(&mut run.commands));
+        self.block_check.refuse_lost(&mut batch).await;
         if is_planted(Bug::TrimBeforeCommit) {
             self.group.replica.with(|data: &mut Data| data.trim_early(&batch));
         }
@@ -201,6 +206,7 @@ impl Proposer {
 
     /// Answers the runs of a log entry. Returns those that must be proposed again.
     fn finish(&mut self, runs: Vec<QueuedRun>, written: Written) -> Vec<QueuedRun> {
+        self.block_check.finished();
         match written {
             Ok(Ok(response)) => {
                 self.refusals = 0;

@@ -93,7 +93,9 @@ fn arguments_bytes(command: &Command) -> usize {
         | Command::ExpireDue
         | Command::Split { .. }
         | Command::Void
+        | Command::Damaged
         | Command::Misplaced => 0,
+        Command::WriteOff(all) => size_of_val(&all[..]),
     }
 }
 

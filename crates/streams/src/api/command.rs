@@ -6,6 +6,7 @@ use bytes::Bytes;
 use super::controls::Pause;
 use super::defaults::Defaults;
 use super::delivery::{Action, Fetch, Token};
+use super::lost::LostBlocks;
 use super::policy::{Policy, RedriveRange, Retention};
 use super::query::Query;
 use super::restore::Piece;
@@ -142,6 +143,9 @@ pub enum Command {
     SetDefaults(Defaults),
     /// The leader's proposal for a stream with IDLE-MS: deletes it, if it is still idle.
     RemoveIdle { key: Bytes },
+    /// An operator's removal of blocks that every replica has lost. It reads none of them. The reply
+    /// is the number of their entries.
+    WriteOff(Vec<LostBlocks>),
     /// A step of the split with this number.
     Split { number: u64, step: SplitStep },
     /// The commands between MULTI and EXEC: all of them or none.
@@ -154,6 +158,9 @@ pub enum Command {
     /// Takes the place of a command that reached a shard which doesn't own its keys. It is refused,
     /// and uses up its sequence number.
     Misplaced,
+    /// Takes the place of a command that needs a block which the leader can't read. It is refused,
+    /// and uses up its sequence number.
+    Damaged,
 }
 
 /// XADD. `fields` is non-empty and of even length: name, value, name, value.
@@ -187,6 +194,16 @@ pub struct AddAll {
 pub struct Producer {
     pub name: Bytes,
     pub id: Bytes,
+    /// The name that an earlier version gave this producer. An id that is remembered under it
+    /// counts, too, but none is added there.
+    pub former_name: Option<Bytes>,
+}
+
+impl Producer {
+    /// A producer that never had another name.
+    pub fn new(name: Bytes, id: Bytes) -> Self {
+        Self { name, id, former_name: None }
+    }
 }
 
 /// How the id of a new entry is chosen.

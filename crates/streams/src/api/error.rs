@@ -48,7 +48,7 @@ pub enum Refusal {
     NameTooLong,
     /// The reply to a query is larger than a message between nodes may be.
     AnswerTooLarge,
-    /// A query needs entries that the answering node has lost, and that no peer has supplied.
+    /// A request needs entries that the answering node has lost, and that no peer has supplied.
     ArchiveDamaged,
     /// A piece of a backup is out of order, or the pieces of its key do not fit together.
     NotRestorable,

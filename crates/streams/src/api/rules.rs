@@ -19,12 +19,21 @@ pub enum Rules {
     /// From format 9 on. The strict rules hold, and nothing needs the whole index of a stream, so
     /// checkpoints may fold it into pages.
     Paged,
+    /// From format 12 on. The paged rules hold, and:
+    ///
+    /// * MINID keeps the blocked entries of a group that has read up to that id.
+    /// * A stream is not idle while a paused group has unread entries, nor right after the pause.
+    /// * A rejected entry leaves the pending list once its stream no longer has it.
+    /// * A redrive that appends an entry anew appends the later ones of its key, too.
+    Careful,
 }
 
 impl Rules {
     /// The newest rules that a cluster with this format allows.
     pub fn of(format: Format) -> Self {
-        if format.has(Feature::Archive) {
+        if format.has(Feature::CarefulRules) {
+            Self::Careful
+        } else if format.has(Feature::Archive) {
             Self::Paged
         } else if format.has(Feature::StrictRules) {
             Self::Strict
@@ -39,5 +48,9 @@ impl Rules {
 
     pub(crate) fn are_paged(self) -> bool {
         self >= Self::Paged
+    }
+
+    pub(crate) fn are_careful(self) -> bool {
+        self >= Self::Careful
     }
 }

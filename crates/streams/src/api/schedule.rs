@@ -95,3 +95,11 @@ impl TimetableKey {
         xxh3_64(value) == self.checksum
     }
 }
+
+/// The scheduled entries that were dropped before they were due, because their keys expired.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ExpiredScheduled {
+    pub count: u64,
+    /// The key that has lost entries last.
+    pub last_key: Bytes,
+}

@@ -1,5 +1,6 @@
 //! Scripts as commands, and their replies. The language is in the crate `script`.
 
+use base::{Feature, Format};
 use bytes::Bytes;
 
 /// EVAL and its relatives: a program that calls commands on its declared keys, with nothing in
@@ -16,6 +17,31 @@ pub struct Script {
     pub effect: Effect,
     /// The size limit of the entries that it adds.
     pub entry_bytes_max: u64,
+    pub edition: Edition,
+}
+
+/// The edition of the dialect in which a script calls commands. Each has its own tag in the log, so
+/// a script is replayed as it first ran.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Edition {
+    /// Format 11.
+    First,
+    /// From format 12 on: XSCHEDULE refuses the options of XADD.
+    Second,
+}
+
+impl Edition {
+    /// The newest edition that a cluster with this format allows.
+    pub fn of(format: Format) -> Self {
+        if format.has(Feature::SecondEdition) { Self::Second } else { Self::First }
+    }
+
+    pub(crate) fn feature(self) -> Feature {
+        match self {
+            Self::First => Feature::Scripts,
+            Self::Second => Feature::SecondEdition,
+        }
+    }
 }
 
 /// What a call does to a shard. Each effect includes the ones before it.

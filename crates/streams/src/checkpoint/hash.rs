@@ -50,6 +50,9 @@ impl State {
         if self.rules.are_paged() {
             hasher.buffer.put_raw(b"paged");
         }
+        if self.rules.are_careful() {
+            hasher.buffer.put_raw(b"careful");
+        }
         hasher.buffer.put_number(self.keys_count());
         for listed in self.listed_by_number() {
             hasher.buffer.put_number(listed.number().0);

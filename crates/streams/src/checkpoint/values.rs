@@ -77,7 +77,7 @@ const VERSION_SETTINGS: u8 = 2;
 const VERSION_SLOTS: u8 = 3;
 /// The version of a header with the strict rules. It has slots, too.
 const VERSION_RULES: u8 = 4;
-/// The version of a header with the paged rules. It has the fields of version 4.
+/// The version of a header with the paged rules or later ones. It has the fields of version 4.
 const VERSION_PAGED: u8 = 5;
 /// The version of a header with defaults, which `defaults_values` describes.
 const VERSION_DEFAULTS: u8 = 6;
@@ -134,7 +134,7 @@ impl Header {
     }
 }
 
-const RULES: [Rules; 3] = [Rules::Lenient, Rules::Strict, Rules::Paged];
+const RULES: [Rules; 4] = [Rules::Lenient, Rules::Strict, Rules::Paged, Rules::Careful];
 
 const PROGRESS: [SplitProgress; 4] =
     [SplitProgress::Over, SplitProgress::Begun, SplitProgress::Cut, SplitProgress::Ending];

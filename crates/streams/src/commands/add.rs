@@ -39,7 +39,7 @@ impl ApplyContext<'_> {
 
     pub(super) fn add(&mut self, add: &Add) -> Outcome {
         let settings = self.state.settings;
-        let trim = add.trim.map(|trim| (trim.with_limit(&settings), self.losses(&add.key)));
+        let trim = add.trim.map(|trim| (self.in_effect(&add.key, &trim), self.losses(&add.key)));
         // Looks for a stub only after a miss, so that a stream in memory costs one lookup.
         let mut number = self.state.names.get(&add.key).copied();
         if number.is_none() {
@@ -94,7 +94,8 @@ impl Stream {
     ) -> Option<EntryId> {
         let producer = add.producer.as_ref()?;
         self.idempotence.expire(now_ms, self.idempotence.window(settings));
-        let duplicate = self.idempotence.find(&producer.name, &producer.id)?;
+        let mut names = [&producer.name].into_iter().chain(&producer.former_name);
+        let duplicate = names.find_map(|name| self.idempotence.find(name, &producer.id))?;
         self.idempotence.duplicates = self.idempotence.duplicates.saturating_add(1);
         self.changed.meta = true;
         Some(duplicate)

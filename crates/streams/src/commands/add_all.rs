@@ -47,7 +47,7 @@ impl ApplyContext<'_> {
 /// names another request: as a repetition, it would get ids that are not those of its entries.
 fn for_count(producer: &Producer, count: usize) -> Producer {
     let id = [&producer.id[..], format!("\0{count}").as_bytes()].concat();
-    Producer { name: producer.name.clone(), id: Bytes::from(id) }
+    Producer { id: Bytes::from(id), ..producer.clone() }
 }
 
 fn consecutive(first: EntryId, count: usize) -> Result<Vec<EntryId>, Refusal> {

@@ -9,9 +9,10 @@ use crate::api::defaults::Defaults;
 use crate::api::error::Fault;
 use crate::api::event::Event;
 use crate::api::reply::Reply;
+use crate::api::rules::Rules;
 use crate::data::block::Blocks;
+use crate::data::group::Group;
 use crate::data::stream::Stream;
-use crate::shard::defaults::ShardDefaults;
 use crate::shard::dirty;
 use crate::shard::state::State;
 
@@ -33,7 +34,7 @@ impl ApplyContext<'_> {
     /// Deletes a stream if it is idle now: much may have happened since the leader found it so.
     pub(super) fn remove_idle(&mut self, key: &Bytes) -> Outcome {
         let Some(stream) = self.state.stream(key) else { return Ok(Reply::Count(0)) };
-        let idle_ms = stream.idle_from_ms(self.blocks, &self.state.defaults, self.now_ms)?;
+        let idle_ms = self.state.idle_from_ms(self.blocks, stream, self.now_ms)?;
         if idle_ms.is_none_or(|idle_ms| idle_ms > self.now_ms) {
             return Ok(Reply::Count(0));
         }
@@ -74,26 +75,34 @@ impl State {
             }
         }
     }
-}
 
-impl Stream {
-    /// The shard clock before which the stream is not idle. It is idle if that is not after `now_ms`.
+    /// Restarts the idle time of a stream at the end of a pause, so that workers get its entries.
+    pub(super) fn touch_resumed(&mut self, key: &[u8]) {
+        let stream = self.names.get(key).and_then(|number| self.streams.get_mut(number));
+        if let Some(stream) = stream.filter(|_| self.rules.are_careful()) {
+            self.defaults.touch(stream, self.clock.now_ms);
+        }
+    }
+
+    /// The shard clock before which a stream is not idle. It is idle if that is not after `now_ms`.
     /// `None` if it is never idle as it is.
     pub(crate) fn idle_from_ms(
         &self,
         blocks: &dyn Blocks,
-        defaults: &ShardDefaults,
+        stream: &Stream,
         now_ms: u64,
     ) -> Result<Option<u64>, Fault> {
-        let limit = defaults.idle_limit(&self.key).filter(|_| self.string.is_none());
+        let limit = self.defaults.idle_limit(&stream.key).filter(|_| stream.string.is_none());
         let Some(limit) = limit else { return Ok(None) };
-        let due_ms = limit.due_ms(self.touched_ms, self.last_id, now_ms);
-        let is_kept = due_ms <= now_ms && self.is_still_needed(blocks)?;
+        let due_ms = limit.due_ms(stream.touched_ms, stream.last_id, now_ms);
+        let is_kept = due_ms <= now_ms && stream.is_still_needed(blocks, self.rules)?;
         Ok((!is_kept).then_some(due_ms))
     }
+}
 
+impl Stream {
     /// Whether the stream has entries that somebody has yet to deal with, however long that takes.
-    fn is_still_needed(&self, blocks: &dyn Blocks) -> Result<bool, Fault> {
+    fn is_still_needed(&self, blocks: &dyn Blocks, rules: Rules) -> Result<bool, Fault> {
         if self.has_work() {
             return Ok(true);
         }
@@ -101,6 +110,11 @@ impl Stream {
             return Ok(false);
         }
         let newest = self.last_live_id();
+        // A pause whose time is over counts until the upkeep removes it, and restarts the idle time.
+        let waits = |group: &Group| group.paused_until_ms.is_some() && group.last_id < newest;
+        if rules.are_careful() && self.groups.values().any(waits) {
+            return Ok(true);
+        }
         if self.protected_from() <= newest {
             return Ok(true);
         }

@@ -8,7 +8,9 @@ use crate::api::command::{Command, ExpireCondition, ExpireTime};
 use crate::api::event::Event;
 use crate::api::limits::EXPIRE_KEYS_MAX;
 use crate::api::reply::Reply;
+use crate::api::schedule::ExpiredScheduled;
 use crate::shard::listed::Listed;
+use crate::shard::state::State;
 
 use super::context::{ApplyContext, Outcome};
 
@@ -25,7 +27,7 @@ impl ApplyContext<'_> {
             return Ok(Reply::Count(0));
         }
         if at_ms <= self.now_ms {
-            self.state.drop_stream(key);
+            self.state.drop_expired(key);
             self.events.push(Event::Removed { key: key.clone() });
         } else {
             self.state.set_expiry(key, Some(at_ms));
@@ -79,8 +81,25 @@ impl ApplyContext<'_> {
     }
 
     fn remove_expired(&mut self, key: &Bytes) {
-        self.state.drop_stream(key);
+        self.state.drop_expired(key);
         self.events.push(Event::Expired { key: key.clone() });
+    }
+}
+
+impl State {
+    /// What expiry has dropped since the state was loaded.
+    pub fn expired_scheduled(&self) -> &ExpiredScheduled {
+        &self.expired_scheduled
+    }
+
+    fn drop_expired(&mut self, key: &[u8]) {
+        let scheduled_before = self.timers.count();
+        self.drop_stream(key);
+        let dropped = scheduled_before - self.timers.count();
+        if dropped > 0 {
+            self.expired_scheduled.count += dropped;
+            self.expired_scheduled.last_key = Bytes::copy_from_slice(key);
+        }
     }
 }
 

@@ -71,7 +71,8 @@ impl ApplyContext<'_> {
         let Some(mut group) = stream.take_group(name) else { return Ok(Reply::Count(0)) };
         let mut done = group.give_back(now_ms, UPKEEP_ENTRIES_MAX);
         let mut budget = BlockBudget::default();
-        if group.is_pause_over(now_ms) {
+        let resumes = group.is_pause_over(now_ms);
+        if resumes {
             group.set_pause(Pause::None, now_ms);
             done += 1;
         }
@@ -83,7 +84,8 @@ impl ApplyContext<'_> {
             let Some(pending) = group.pending.get(id).copied() else { continue };
             let position = pending.claim_position(*id).zip(group.deadlines(rules));
             let fate = position.and_then(|(at, deadlines)| deadlines.fate_at(at, now_ms));
-            if fate.is_none() || !admits_entry(stream, blocks, *id, &mut budget)? {
+            let is_parked = position.is_some_and(|(at, deadlines)| deadlines.is_parked(at, now_ms));
+            if fate.is_none() && !is_parked || !admits_entry(stream, blocks, *id, &mut budget)? {
                 continue;
             }
             if !stream.still_contains(blocks, *id)? {
@@ -96,6 +98,9 @@ impl ApplyContext<'_> {
         let keys_max = UPKEEP_ENTRIES_MAX as u64;
         done += group.read_unknown_keys(stream, blocks, &mut budget, keys_max)? as usize;
         stream.put_group(name, group);
+        if resumes {
+            self.state.touch_resumed(key);
+        }
         done += self.give_up(key, name, &given_up)?;
         self.state.dirty.bytes += dirty::PENDING_ENTRY_BYTES * done;
         self.state.update_upkeep(key);

@@ -16,13 +16,13 @@ use crate::data::stream::Stream;
 use crate::shard::view::View;
 
 /// The most pending entries that a claim of `entries_max` entries examines.
-pub(super) fn scans_max(entries_max: u64) -> usize {
+pub(crate) fn scans_max(entries_max: u64) -> usize {
     let scans_max = entries_max.saturating_add(CLAIM_DELETED_MAX);
     usize::try_from(scans_max).unwrap_or(usize::MAX)
 }
 
 /// The first `count` pending entries that a read with `>` comes to, in its order.
-pub(super) fn redeliveries(
+pub(crate) fn redeliveries(
     group: &Group,
     rules: Rules,
     read: &ReadGroup,
@@ -54,7 +54,7 @@ pub(super) fn is_ahead(group: &Group, rules: Rules, id: EntryId) -> bool {
 }
 
 /// A consumer's pending entries after an id.
-pub(super) fn history(
+pub(crate) fn history(
     group: &Group,
     consumer: ConsumerNumber,
     after: EntryId,

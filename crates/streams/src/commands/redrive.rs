@@ -2,6 +2,8 @@
 //! gave them up, and leave the dead-letter stream. In a group with ORDERBY they become blocked
 //! instead, and are delivered when their keys are free.
 
+use std::collections::BTreeSet;
+
 use base::EntryId;
 use bytes::Bytes;
 
@@ -22,6 +24,19 @@ use super::story::ReadStory;
 /// The stream and the group whose dead letters to redrive; `None` is all.
 type Only<'a> = Option<&'a (Bytes, Bytes)>;
 
+/// What one redrive does with entries that their streams no longer have.
+struct Missing {
+    are_added: bool,
+    /// The streams, groups and keys of ORDERBY of those that it has appended anew.
+    appended: BTreeSet<(Bytes, Bytes, u64)>,
+}
+
+impl Missing {
+    fn new(are_added: bool) -> Self {
+        Self { are_added, appended: BTreeSet::new() }
+    }
+}
+
 /// What a dead-letter stream has under an id.
 enum Found {
     /// No entry, or the dead letter of a group that isn't to be redriven.
@@ -36,9 +51,10 @@ impl ApplyContext<'_> {
     /// anew if `add_missing` says so; it stays a dead letter otherwise.
     pub(super) fn redrive(&mut self, key: &Bytes, ids: &[EntryId], add_missing: bool) -> Outcome {
         self.check_policies(key, ids, None)?;
+        let mut missing = Missing::new(add_missing);
         let mut done = Vec::with_capacity(ids.len());
         for id in ids {
-            done.push(match self.redrive_one(key, *id, None, add_missing) {
+            done.push(match self.redrive_one(key, *id, None, &mut missing) {
                 // A refusal of the whole command would hide that earlier ids were redriven.
                 Err(Stop::Refused(_)) if self.state.rules.are_strict() => Deleted::Kept,
                 outcome => outcome?,
@@ -56,8 +72,9 @@ impl ApplyContext<'_> {
         let read = RangeRead::range(range.start, end, false, REDRIVE_ENTRIES_MAX);
         let ids = read.ids(dead, self.blocks, &mut ReadBudget::unbounded())?;
         self.check_policies(&range.key, &ids, range.origin.as_ref())?;
+        let mut missing = Missing::new(range.add_missing);
         for id in ids {
-            match self.redrive_one(&range.key, id, range.origin.as_ref(), range.add_missing) {
+            match self.redrive_one(&range.key, id, range.origin.as_ref(), &mut missing) {
                 Ok(Deleted::Done) => redriven.done += 1,
                 Ok(Deleted::Missing) => {}
                 Ok(Deleted::Kept) | Err(Stop::Refused(_)) => redriven.kept += 1,
@@ -115,7 +132,7 @@ impl ApplyContext<'_> {
         key: &Bytes,
         id: EntryId,
         only: Only<'_>,
-        add_missing: bool,
+        missing: &mut Missing,
     ) -> Result<Deleted, Stop> {
         let origin = match self.find_dead_letter(key, id, only)? {
             Found::Nothing => return Ok(Deleted::Missing),
@@ -126,12 +143,18 @@ impl ApplyContext<'_> {
             return Ok(Deleted::Kept);
         };
         let last_delivered = group.last_id;
-        if self.has_entry(&origin, key, id)? {
+        let queue = queue_of(&origin, group).filter(|_| self.state.rules.are_careful());
+        // A key's entries are delivered by id, so in its old place this one would overtake.
+        let follows_appended = queue.as_ref().is_some_and(|it| missing.appended.contains(it))
+            && !group.is_unfinished(origin.id)
+            && origin.id <= last_delivered;
+        if !follows_appended && self.has_entry(&origin, key, id)? {
             self.make_due(&origin, origin.id);
-        } else if add_missing && origin.fields.count() > 0 {
+        } else if missing.are_added && origin.fields.count() > 0 {
             let key = origin.stream.clone();
             let fields = origin.fields.clone();
             let added = self.add(&Add { key, fields, must_exist: true, ..Add::default() })?;
+            missing.appended.extend(queue);
             // A group that was moved beyond the end of its stream would pass over the new entry.
             if let Reply::Added(new) = added
                 && new <= last_delivered
@@ -173,4 +196,13 @@ impl ApplyContext<'_> {
         self.state.dirty.bytes += dirty::PENDING_ENTRY_BYTES;
         self.wake_readers(&origin.stream, &origin.group);
     }
+}
+
+/// The stream, the group and the key under which a dead letter is ordered; `None` if it is not.
+fn queue_of(origin: &ReadStory, group: &Group) -> Option<(Bytes, Bytes, u64)> {
+    let field = group.order_field()?;
+    let values = origin.fields.iter().skip(1).step_by(2);
+    let (_, value) = origin.fields.names().zip(values).find(|(name, _)| name == field)?;
+    let Key::Hash(hash) = Key::of(Some(value)) else { return None };
+    Some((origin.stream.clone(), origin.group.clone(), hash))
 }

@@ -137,14 +137,14 @@ impl Stream {
     }
 
     /// The first id that a group may refer to, and the last id that every group has read.
-    pub(super) fn referenced_from(&self) -> (EntryId, EntryId) {
+    pub(crate) fn referenced_from(&self) -> (EntryId, EntryId) {
         let read = self.groups.values().map(|group| group.last_id).min().unwrap_or(EntryId::MAX);
         let unfinished = self.groups.values().filter_map(Group::first_unfinished).min();
         (unfinished.unwrap_or(EntryId::MAX).min(read.next().unwrap_or(EntryId::MAX)), read)
     }
 
     /// The ids from `first` to `last` that are pending in any group, without duplicates.
-    pub(super) fn pending_between(&self, first: EntryId, last: EntryId) -> Vec<EntryId> {
+    pub(crate) fn pending_between(&self, first: EntryId, last: EntryId) -> Vec<EntryId> {
         let between = |group: &'_ Group| {
             let ids = group.pending.from(first).map(|(id, _)| *id);
             ids.take_while(|id| *id <= last).collect::<Vec<_>>()

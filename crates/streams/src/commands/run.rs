@@ -89,11 +89,13 @@ impl ApplyContext<'_> {
             Command::Set(settings) => self.set(*settings),
             Command::SetDefaults(defaults) => self.set_defaults(defaults),
             Command::RemoveIdle { key } => self.remove_idle(key),
+            Command::WriteOff(all) => self.write_off(all),
             Command::Transaction(_)
             | Command::Script(_)
             | Command::Split { .. }
             | Command::Void => Ok(Reply::Nil),
             Command::Misplaced => Err(Refusal::Misplaced.into()),
+            Command::Damaged => Err(Refusal::ArchiveDamaged.into()),
         }
     }
 

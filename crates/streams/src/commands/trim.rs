@@ -20,7 +20,7 @@ use super::context::{ApplyContext, Outcome};
 
 impl ApplyContext<'_> {
     pub(super) fn trim(&mut self, key: &Bytes, trim: &Trim) -> Outcome {
-        let trim = trim.with_limit(&self.state.settings);
+        let trim = self.in_effect(key, trim);
         let losses = self.losses(key);
         let Some(stream) = self.state.stream_mut(key) else { return Ok(Reply::Count(0)) };
         let trimmed = stream.trim(self.blocks, &trim, losses)?;
@@ -29,6 +29,16 @@ impl ApplyContext<'_> {
             self.state.dirty.bytes += dirty::RECORD_BYTES;
         }
         Ok(Reply::Count(trimmed))
+    }
+
+    /// The trim as it applies to a stream: with an explicit LIMIT, and clear of blocked entries.
+    pub(super) fn in_effect(&self, key: &[u8], trim: &Trim) -> Trim {
+        let mut trim = trim.with_limit(&self.state.settings);
+        // An evicted stream has no blocked entries.
+        if let Some(stream) = self.state.loaded(key).filter(|_| self.state.rules.are_careful()) {
+            trim.keep = stream.keeping_blocked(trim.keep);
+        }
+        trim
     }
 }
 
@@ -42,12 +52,12 @@ enum Head {
 
 impl Trim {
     /// The trim with an explicit LIMIT: by default 100 blocks' worth of entries.
-    pub(super) fn with_limit(&self, settings: &ShardSettings) -> Self {
+    pub(crate) fn with_limit(&self, settings: &ShardSettings) -> Self {
         let default = TRIM_BLOCKS_MAX_DEFAULT * settings.block_entries() as u64;
         Self { limit: self.limit.or(Some(default)), ..*self }
     }
 
-    fn limit(&self) -> u64 {
+    pub(crate) fn limit(&self) -> u64 {
         match self.limit {
             Some(limit) if self.approximate && limit > 0 => limit,
             _ => u64::MAX,
@@ -140,6 +150,16 @@ impl<'a> ReferenceRule<'a> {
 }
 
 impl Stream {
+    /// Lowers MINID to the first blocked entry of each group that has read all entries below it. In
+    /// Redis such a trim removes only delivered entries, and programs rely on that.
+    pub(crate) fn keeping_blocked(&self, keep: Keep) -> Keep {
+        let Keep::From(from) = keep else { return keep };
+        let Some(last_removed) = from.previous() else { return keep };
+        let has_passed = self.groups.values().filter(|group| group.last_id >= last_removed);
+        let blocked = has_passed.filter_map(|group| group.first_blocked_below(from));
+        Keep::From(blocked.min().unwrap_or(from))
+    }
+
     /// A trim with DELREF or ACKED: block by block, past those of which something stays. Returns
     /// the number of entries removed.
     fn trim_by_entry(

@@ -48,6 +48,22 @@ impl<'a> Deadlines<'a> {
         self.fate(position.count).filter(|_| is_due)
     }
 
+    /// The parked entries that no worker may still have at `now_ms`: they were rejected, and no
+    /// dead-letter stream takes them. None before the careful rules.
+    pub(crate) fn parked(self, now_ms: u64) -> impl Iterator<Item = EntryId> + use<'a> {
+        let runs = self.order.runs().filter(move |run| self.fate(run.count).is_none());
+        let parked = move |run: Run<'a>| run.take_while(move |it| self.is_parked(**it, now_ms));
+        runs.flat_map(parked).map(|position| position.id)
+    }
+
+    /// Whether [`Deadlines::parked`] has an entry in this position.
+    pub(crate) fn is_parked(self, position: ClaimPosition, now_ms: u64) -> bool {
+        self.rules.are_careful()
+            && self.fate(position.count).is_none()
+            && self.falls_due(position.kind)
+            && (position.kind == Kind::Released || self.due_ms(position) <= now_ms)
+    }
+
     /// When an entry in this position falls due; `None` if nothing happens to it by itself.
     pub(crate) fn due_of(self, position: ClaimPosition, now_ms: u64) -> Option<Due> {
         self.wait_ms(position)?;

@@ -10,6 +10,7 @@ use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::error::Fault;
+use crate::api::lost::LostEntries;
 use crate::api::rules::Rules;
 
 use super::block::Blocks;
@@ -101,6 +102,16 @@ impl Stream {
         self.add_lost(counts);
         self.lose_blocked(&(first..=last));
         true
+    }
+
+    /// Counts entries that can't be read as lost for the groups that have not passed them. A group
+    /// that stands among them counts all: only their blocks could tell how many it has read.
+    pub(crate) fn lose_unreadable(&mut self, entries: &LostEntries) {
+        let is_behind = |group: &Group| group.policy.is_some() && group.last_id < entries.last;
+        let behind = self.groups.iter().filter(|(_, group)| is_behind(group));
+        let counts = behind.map(|(name, _)| (name.clone(), entries.count)).collect();
+        self.add_lost(counts);
+        self.lose_blocked(&(entries.first..=entries.last));
     }
 
     /// Removes the blocked entries in a range of ids from all groups.

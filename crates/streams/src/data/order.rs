@@ -80,6 +80,14 @@ impl Order {
         self.ready.first().copied()
     }
 
+    pub(crate) fn ready(&self) -> impl Iterator<Item = EntryId> {
+        self.ready.iter().copied()
+    }
+
+    pub(crate) fn unknown(&self) -> impl Iterator<Item = EntryId> {
+        self.unknown.iter().copied()
+    }
+
     pub(crate) fn first_unknown(&self) -> Option<EntryId> {
         self.unknown.first().copied()
     }

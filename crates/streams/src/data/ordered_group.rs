@@ -62,6 +62,13 @@ impl Group {
         pending.into_iter().chain(ordered.map(|(id, _)| *id)).min()
     }
 
+    /// The first blocked entry, if it lies below an id.
+    pub(crate) fn first_blocked_below(&self, end: EntryId) -> Option<EntryId> {
+        let order = self.order.as_ref().filter(|order| order.blocked_count() > 0)?;
+        let mut below = order.keys.iter().map(|(id, _)| *id).take_while(|id| *id < end);
+        below.find(|id| self.stage_of(*id) == Stage::Blocked)
+    }
+
     /// The blocked entries in a range of ids.
     pub(crate) fn blocked_within(&self, ids: &RangeInclusive<EntryId>) -> Vec<EntryId> {
         let Some(order) = &self.order else { return Vec::new() };

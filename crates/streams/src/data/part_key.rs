@@ -32,6 +32,7 @@ use bytes::Bytes;
 
 use crate::api::id::{BlockKey, BlockNumber, PageNumber, StreamNumber};
 use crate::api::limits::PAGE_BLOCKS;
+use crate::api::lost::LostBlocks;
 use crate::api::schedule::TimetableKey;
 
 use super::group::GroupNumber;
@@ -289,6 +290,17 @@ pub fn page_of_part(key: &[u8]) -> Option<(StreamNumber, PageNumber)> {
         Some(PartKey::IndexPage(stream, page)) => Some((stream, page)),
         _ => None,
     }
+}
+
+/// The blocks that are lost with a part. A page of an index takes its blocks with it: only the page
+/// says which of their entries exist.
+pub fn lost_with_part(key: &[u8]) -> Option<LostBlocks> {
+    if let Some(BlockKey { stream, block }) = block_of_part(key) {
+        return Some(LostBlocks { stream, first: block, last: block });
+    }
+    let (stream, page) = page_of_part(key)?;
+    let (first, last) = page.blocks().into_inner();
+    Some(LostBlocks { stream, first, last })
 }
 
 /// If a part is a sealed block, a page of an index or has scheduled entries: the last key that a part

@@ -14,6 +14,30 @@ use super::tags::CommandTag as Tag;
 
 /// The form of an automatic id with a producer's id (IDMP).
 const ADD_IDEMPOTENT: u8 = 40;
+/// The form of an automatic id whose producer has a former name.
+const ADD_RENAMED: u8 = 41;
+
+/// The forms of the producer of an atomic append.
+const ALL_WITHOUT_PRODUCER: u8 = 0;
+const ALL_IDEMPOTENT: u8 = 1;
+const ALL_RENAMED: u8 = 2;
+
+/// `forms` are those of a producer without a former name, and with one.
+fn put_producer(to: &mut Vec<u8>, producer: &Producer, [plain, renamed]: [u8; 2]) {
+    let Producer { name, id, former_name } = producer;
+    match former_name {
+        None => to.put_tagged(plain, &[name, id]),
+        Some(former_name) => to.put_tagged(renamed, &[name, id, former_name]),
+    }
+}
+
+fn read_producer(from: &mut Reader, is_renamed: bool) -> Result<Producer, Fault> {
+    Ok(Producer {
+        name: from.bytes()?,
+        id: from.bytes()?,
+        former_name: is_renamed.then(|| from.bytes()).transpose()?,
+    })
+}
 
 pub(super) fn put_add(to: &mut Vec<u8>, add: &Add) {
     to.put_tag(Tag::Add);
@@ -21,7 +45,7 @@ pub(super) fn put_add(to: &mut Vec<u8>, add: &Add) {
     match add.id {
         AddId::Auto => match &add.producer {
             None => to.put_u8(1),
-            Some(producer) => to.put_tagged(ADD_IDEMPOTENT, &[&producer.name, &producer.id]),
+            Some(producer) => put_producer(to, producer, [ADD_IDEMPOTENT, ADD_RENAMED]),
         },
         AddId::Ms(ms) => {
             to.put_u8(2);
@@ -42,8 +66,8 @@ pub(super) fn read_add(from: &mut Reader) -> Result<Add, Fault> {
     let mut producer = None;
     let id = match from.u8()? {
         1 => AddId::Auto,
-        ADD_IDEMPOTENT => {
-            producer = Some(Producer { name: from.bytes()?, id: from.bytes()? });
+        form @ (ADD_IDEMPOTENT | ADD_RENAMED) => {
+            producer = Some(read_producer(from, form == ADD_RENAMED)?);
             AddId::Auto
         }
         2 => AddId::Ms(from.number()?),
@@ -68,10 +92,10 @@ pub(crate) fn read_fields(from: &mut Reader) -> Result<Texts, Fault> {
 pub(super) fn put_add_all(to: &mut Vec<u8>, add: &AddAll) {
     to.put_tagged(Tag::AddAll, &[&add.key]);
     to.put_option(add.last_id, Put::put_id);
-    to.put_option(add.producer.as_ref(), |to, producer| {
-        to.put_bytes(&producer.name);
-        to.put_bytes(&producer.id);
-    });
+    match &add.producer {
+        None => to.put_u8(ALL_WITHOUT_PRODUCER),
+        Some(producer) => put_producer(to, producer, [ALL_IDEMPOTENT, ALL_RENAMED]),
+    }
     to.put_list(&add.entries, Put::put_texts);
 }
 
@@ -79,7 +103,13 @@ pub(super) fn read_add_all(from: &mut Reader) -> Result<AddAll, Fault> {
     Ok(AddAll {
         key: from.bytes()?,
         last_id: from.option(Reader::id)?,
-        producer: from.option(|from| Ok(Producer { name: from.bytes()?, id: from.bytes()? }))?,
+        producer: match from.u8()? {
+            ALL_WITHOUT_PRODUCER => None,
+            form @ (ALL_IDEMPOTENT | ALL_RENAMED) => {
+                Some(read_producer(from, form == ALL_RENAMED)?)
+            }
+            _ => return Err(from.damaged("unknown form of producer")),
+        },
         entries: from.list(read_fields)?,
     })
 }

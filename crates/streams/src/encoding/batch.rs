@@ -9,6 +9,7 @@
 //! Version 3 is written only for a shard that has been split, which needs format 7.
 //! Version 4 switches the shard to the strict rules, which needs format 8.
 //! Version 5 switches it to the paged rules, which needs format 9.
+//! Version 6 switches it to the careful rules, which needs format 12.
 
 use base::{Incarnation, NodeId};
 use bytes::Bytes;
@@ -30,6 +31,8 @@ const VERSION_SPLITS: u8 = 3;
 const VERSION_STRICT: u8 = 4;
 /// The version of a batch that begins the paged rules.
 const VERSION_PAGED: u8 = 5;
+/// The version of a batch that begins the careful rules.
+const VERSION_CAREFUL: u8 = 6;
 
 /// The commands of one Raft entry. After decoding, their byte strings are slices of the entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -81,16 +84,18 @@ impl Batch {
             Rules::Lenient => self.runs.iter().map(of_run).max().unwrap_or(VERSION),
             Rules::Strict => VERSION_STRICT,
             Rules::Paged => VERSION_PAGED,
+            Rules::Careful => VERSION_CAREFUL,
         }
     }
 
     /// Decodes the result of [`Batch::encode`]; any other bytes are a [`Fault`].
     pub fn decode(bytes: &Bytes) -> Result<Self, Fault> {
-        let version = bytes.first().copied().filter(|it| (VERSION..=VERSION_PAGED).contains(it));
+        let version = bytes.first().copied().filter(|it| (VERSION..=VERSION_CAREFUL).contains(it));
         let version = version.unwrap_or(VERSION);
         Reader::decode(bytes, "batch", version, |from| {
             let stamp = Stamp { now_ms: from.number()? };
             let rules = match version {
+                VERSION_CAREFUL => Rules::Careful,
                 VERSION_PAGED => Rules::Paged,
                 VERSION_STRICT => Rules::Strict,
                 _ => Rules::Lenient,

@@ -7,6 +7,7 @@ use crate::api::command::{AutoClaim, Command, Step, Transaction};
 use crate::api::delivery::Fetch;
 use crate::api::error::Fault;
 use crate::api::policy::RedriveRange;
+use crate::api::scripting::Edition;
 
 use super::arguments::{
     condition_tag, put_add, put_add_all, put_claim, put_nack, put_references, put_settlement,
@@ -15,6 +16,7 @@ use super::arguments::{
 };
 use super::controls::{put_pause, read_pause};
 use super::defaults::{put_defaults, read_defaults};
+use super::lost::{put_lost_blocks, read_lost_blocks};
 use super::policy_values::{put_policy, put_retention, read_policy, read_retention};
 use super::primitives::{Put, Reader};
 use super::query::{put_query, read_query};
@@ -106,10 +108,12 @@ pub(super) fn put_command(to: &mut Vec<u8>, command: &Command) {
             to.put_tag(Tag::String);
             strings::put_command(to, command);
         }
-        Command::Script(script) => {
-            to.put_tag(Tag::Script);
-            put_script(to, script);
+        Command::Script(script) => put_script(to, script),
+        Command::WriteOff(all) => {
+            to.put_tag(Tag::WriteOff);
+            to.put_list(all, put_lost_blocks);
         }
+        Command::Damaged => to.put_tag(Tag::Damaged),
         Command::Void => to.put_tag(Tag::Void),
         Command::Misplaced => to.put_tag(Tag::Misplaced),
         Command::Trim { key, trim } => {
@@ -343,7 +347,10 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
         Tag::ReadGroupDeferring => Command::ReadGroup(read_deferring_group_read(from)?),
         Tag::Transaction => Command::Transaction(read_transaction(from)?),
         Tag::String => Command::String(strings::read_command(from)?),
-        Tag::Script => Command::Script(read_script(from)?),
+        Tag::Script => Command::Script(read_script(from, Edition::First)?),
+        Tag::ScriptSecondEdition => Command::Script(read_script(from, Edition::Second)?),
+        Tag::WriteOff => Command::WriteOff(from.list(read_lost_blocks)?),
+        Tag::Damaged => Command::Damaged,
         Tag::Split => read_split(from)?,
         Tag::Restore => read_restore(from)?,
         Tag::Expire => Command::Expire {

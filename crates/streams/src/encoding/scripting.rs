@@ -1,9 +1,10 @@
 //! Scripts, their replies and their refusals as bytes.
 
 use crate::api::error::Fault;
-use crate::api::scripting::{Effect, Item, Script, ScriptRefusal};
+use crate::api::scripting::{Edition, Effect, Item, Script, ScriptRefusal};
 
 use super::primitives::{Put, Reader};
+use super::tags::CommandTag as Tag;
 
 const EFFECTS: [Effect; 3] = [Effect::Reads, Effect::Changes, Effect::Grows];
 
@@ -20,6 +21,10 @@ const OVER_BUDGET: u8 = 3;
 const UNDECODABLE: u8 = 4;
 
 pub(super) fn put_script(to: &mut Vec<u8>, script: &Script) {
+    to.put_tag(match script.edition {
+        Edition::First => Tag::Script,
+        Edition::Second => Tag::ScriptSecondEdition,
+    });
     to.put_bytes(&script.program);
     to.put_list(&script.keys, |to, key| to.put_bytes(key));
     to.put_list(&script.args, |to, arg| to.put_bytes(arg));
@@ -27,13 +32,14 @@ pub(super) fn put_script(to: &mut Vec<u8>, script: &Script) {
     to.put_number(script.entry_bytes_max);
 }
 
-pub(super) fn read_script(from: &mut Reader) -> Result<Script, Fault> {
+pub(super) fn read_script(from: &mut Reader, edition: Edition) -> Result<Script, Fault> {
     Ok(Script {
         program: from.bytes()?,
         keys: from.list(Reader::bytes)?,
         args: from.list(Reader::bytes)?,
         effect: from.choice(&EFFECTS)?,
         entry_bytes_max: from.number()?,
+        edition,
     })
 }
 

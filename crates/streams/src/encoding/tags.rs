@@ -93,6 +93,9 @@ tags! {
         SetDefaults = 147,
         RemoveIdle = 160,
         Script = 170,
+        ScriptSecondEdition = 171,
+        WriteOff = 180,
+        Damaged = 181,
     }
 }
 

@@ -109,7 +109,7 @@ impl Search<'_> {
             state.load_key(self.blocks, &listed.to_key())?;
         }
         let Some(stream) = state.streams.get(&number) else { return Ok(None) };
-        let idle_ms = stream.idle_from_ms(self.blocks, &state.defaults, self.now_ms)?;
+        let idle_ms = state.idle_from_ms(self.blocks, stream, self.now_ms)?;
         if idle_ms.is_some_and(|idle_ms| idle_ms <= self.now_ms) {
             return Ok(Some(self.propose(Command::RemoveIdle { key: stream.key.clone() }, 1)));
         }

@@ -1,6 +1,6 @@
 //! Which stored parts a query or a reader that moves through a stream will need, so that the node
 //! can fetch them beforehand. A forecast is a hint: it may name too much or too little, and no
-//! reply depends on it. It reads no block.
+//! reply depends on it. [`super::lookahead`] has the forecasts for commands.
 
 use base::EntryId;
 use bytes::Bytes;
@@ -40,7 +40,7 @@ pub enum Need {
 /// What will be needed, each with about its size. The blocks of a page are named only if `blocks`
 /// has the page, so a forecast grows once its pages are fetched.
 pub struct Forecast<'a> {
-    blocks: &'a dyn Blocks,
+    pub(super) blocks: &'a dyn Blocks,
     pub needs: Vec<(Need, u64)>,
     /// The size of all `needs`.
     pub bytes: u64,
@@ -58,13 +58,13 @@ pub struct Stretch {
 
 /// How much of a stream a walk has passed.
 #[derive(Clone, Copy, Default)]
-struct Passed {
+pub(super) struct Passed {
     entries: u64,
     bytes: u64,
 }
 
 impl<'a> Forecast<'a> {
-    /// An empty forecast. `blocks` is asked only for pages, and may lack any of them.
+    /// An empty forecast. `blocks` is asked only for pages and dead letters, and may lack any.
     pub fn new(blocks: &'a dyn Blocks) -> Self {
         Self { blocks, needs: Vec::new(), bytes: 0 }
     }
@@ -198,7 +198,7 @@ impl<'a> Forecast<'a> {
         }
     }
 
-    fn add_range(&mut self, stream: &Stream, range: RangeRead) -> Passed {
+    pub(super) fn add_range(&mut self, stream: &Stream, range: RangeRead) -> Passed {
         match range.reverse {
             _ if range.start > range.end => Passed::default(),
             true => self.follow(stream, stream.walk_back_from(range.end), range),
@@ -243,7 +243,7 @@ impl<'a> Forecast<'a> {
 
     /// Adds a section that a walk has just returned. Returns whether it is a page whose blocks come
     /// next.
-    fn enter(
+    pub(super) fn enter(
         &mut self,
         stream: &Stream,
         walk: &mut Walk<'_, impl Iterator<Item = Section>>,
@@ -301,7 +301,7 @@ impl Stream {
     }
 
     /// The section with the first entry from an id on, if reading it may need the store.
-    fn stored_section(&self, from: EntryId) -> Option<Section> {
+    pub(super) fn stored_section(&self, from: EntryId) -> Option<Section> {
         if from > self.last_id {
             return None;
         }

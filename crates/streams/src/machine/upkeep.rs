@@ -202,13 +202,15 @@ impl Search<'_> {
     }
 
     /// Finds entries that are due and no longer exist. Of the entries that wait for a reader it
-    /// examines the longest overdue.
+    /// examines the longest overdue. Parked ones count if they hold back others.
     fn find_lost(&mut self, stream: &Stream) -> Result<(), Fault> {
         for (name, group) in &stream.groups {
             let Some(deadlines) = group.deadlines(self.view.rules()) else { continue };
             let due = deadlines.due(&[Fate::DeliverAgain, Fate::DeliverLast], self.view.now_ms());
+            let parked = deadlines.parked(self.view.now_ms());
+            let parked = parked.take_while(|_| group.waits_for_pending());
             let mut ids = Vec::new();
-            for (id, _) in due.take(UPKEEP_ENTRIES_MAX - self.examined) {
+            for id in due.map(|(id, _)| id).chain(parked).take(UPKEEP_ENTRIES_MAX - self.examined) {
                 self.examined += 1;
                 if !stream.still_contains(self.blocks, id)? {
                     ids.push(id);

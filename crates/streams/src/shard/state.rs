@@ -20,6 +20,7 @@ use crate::api::command::Stamp;
 use crate::api::error::Fault;
 use crate::api::id::{BlockKey, StreamNumber};
 use crate::api::rules::Rules;
+use crate::api::schedule::ExpiredScheduled;
 use crate::api::settings::ShardSettings;
 use crate::data::part_key;
 use crate::data::stream::Stream;
@@ -69,6 +70,8 @@ pub struct State {
     pub(crate) agenda: Option<Box<Agenda>>,
     /// Since the state was loaded.
     pub(crate) idle_deleted_count: u64,
+    /// Since the state was loaded.
+    pub(crate) expired_scheduled: ExpiredScheduled,
     pub(crate) rules: Rules,
     pub(crate) sessions: Sessions,
     pub(crate) slots: Ownership,
@@ -130,9 +133,10 @@ impl State {
         if rules <= self.rules {
             return;
         }
+        let begins_paging = rules.are_paged() && !self.rules.are_paged();
         self.rules = rules;
         self.dirty.parts += 1;
-        if rules.are_paged() {
+        if begins_paging {
             // The visit also makes those streams evictable that only the new rules allow to be.
             let indexed = self.streams.values().filter(|it| it.index.totals().blocks > 0);
             self.folding.streams.extend(indexed.map(|stream| stream.number));

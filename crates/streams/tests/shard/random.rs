@@ -121,7 +121,7 @@ impl Script {
         let make = || {
             let name = self.name(&["p", "q"]);
             let id = self.name(&["1", "2", "3", "4", "5"]);
-            Producer { name, id }
+            Producer::new(name, id)
         };
         let producer = if id == AddId::Auto { self.maybe(3, make) } else { None };
         Add {

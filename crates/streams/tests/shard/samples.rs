@@ -1,5 +1,6 @@
 //! Samples of every type that is encoded.
 
+mod careful;
 mod console;
 pub(crate) mod controls;
 pub(crate) mod deliveries;
@@ -51,7 +52,7 @@ fn add(id: AddId, trim: Option<Trim>) -> Command {
 
 fn add_once(name: Bytes, id: Bytes) -> Command {
     let Command::Add(plain) = add(AddId::Auto, None) else { unreachable!() };
-    Command::Add(Add { producer: Some(Producer { name, id }), ..plain })
+    Command::Add(Add { producer: Some(Producer::new(name, id)), ..plain })
 }
 
 pub(crate) fn commands() -> Vec<Command> {
@@ -64,6 +65,7 @@ pub(crate) fn commands() -> Vec<Command> {
         moves::commands(),
         queues::commands(),
         scripting::commands(),
+        careful::commands(),
     ]
     .concat()
 }
@@ -478,7 +480,8 @@ pub(crate) fn batches() -> Vec<Batch> {
         Batch::default(),
         Batch { stamp, rules: Rules::Lenient, runs: vec![skipping, empty.clone()] },
         Batch { stamp, rules: Rules::Strict, runs: vec![empty.clone()] },
-        Batch { stamp, rules: Rules::Paged, runs: vec![empty] },
+        Batch { stamp, rules: Rules::Paged, runs: vec![empty.clone()] },
+        Batch { stamp, rules: Rules::Careful, runs: vec![empty] },
     ]
 }
 

@@ -222,8 +222,7 @@ impl Words {
 
     fn add(&mut self, key: Bytes) -> Add {
         let must_exist = self.take("nomkstream");
-        let producer =
-            self.after("idmp", |words| Producer { name: words.bytes(), id: words.bytes() });
+        let producer = self.after("idmp", |words| Producer::new(words.bytes(), words.bytes()));
         let trim = self.trim();
         let id = match self.word().as_str() {
             "*" => AddId::Auto,

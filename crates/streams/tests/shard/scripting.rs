@@ -5,7 +5,7 @@ use bytes::Bytes;
 use streams::command::{Command, Stamp, Step};
 use streams::error::{Fault, Refusal};
 use streams::reply::{Entry, Reply};
-use streams::scripting::{Effect, Item, Script, ScriptRefusal};
+use streams::scripting::{Edition, Effect, Item, Script, ScriptRefusal};
 use streams::{Applied, Call, Dialect, NoBlocks, State};
 
 use crate::script::{Request, Words, command, shown};
@@ -37,6 +37,7 @@ fn script(text: &str) -> Script {
         args: Vec::new(),
         effect: Effect::Grows,
         entry_bytes_max: u64::MAX,
+        edition: Edition::Second,
     }
 }
 

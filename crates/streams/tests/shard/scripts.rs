@@ -1,7 +1,7 @@
 //! Runs the scripts in `tests/scripts`. Each file starts from an empty state and consists of
 //! blocks: commands, `---`, and the expected replies. `WEIR_TEST_UPDATE=1` writes the replies; read
 //! them before you keep them. Each script runs a second time, with every stream evicted before each
-//! line, and a third time with the paged rules in the place of the strict ones.
+//! line, and again with the later rules in the place of the strict ones.
 //!
 //! ```text
 //! at 100 xadd s * f 1       runs at time 100; without `at` the time stays the same
@@ -9,6 +9,7 @@
 //! evict                     makes a checkpoint, after which no sealed block is in memory
 //! reload                    saves and loads the state
 //! strict                    switches to the strict rules; a script begins with the lenient ones
+//! careful                   switches to the careful rules
 //! lost s                    shows how many entries each group has lost
 //! upkeep                    applies what the leader proposes as time passes, until nothing is due
 //! ```
@@ -22,6 +23,9 @@ use streams::command::{Add, AddId, Command, Stamp};
 use streams::query::Query;
 use streams::reply::Reply;
 use streams::{Rules, Texts, UpkeepPosition};
+
+/// Scripts that pin what the careful rules do otherwise.
+const CHANGED_BY_CAREFUL_RULES: [&str; 2] = ["before_careful.txt", "order_removals.txt"];
 
 #[derive(Default)]
 struct Runner {
@@ -58,6 +62,10 @@ impl Runner {
         if words.take("strict") {
             self.shard.state.adopt_rules(self.strict);
             return "strict".to_owned();
+        }
+        if words.take("careful") {
+            self.shard.state.adopt_rules(Rules::Careful);
+            return "careful".to_owned();
         }
         if words.take("lost") {
             return self.lost(words.bytes());
@@ -152,7 +160,9 @@ fn scripts_get_the_expected_replies() {
     let mut wrong = Vec::new();
     for path in files {
         let (got, expected) = run_file(&path, false, Rules::Strict);
-        for rules in [Rules::Strict, Rules::Paged] {
+        let is_changed = CHANGED_BY_CAREFUL_RULES.iter().any(|name| path.ends_with(name));
+        let later = [Rules::Paged].into_iter().chain((!is_changed).then_some(Rules::Careful));
+        for rules in [Rules::Strict].into_iter().chain(later) {
             let evicted = run_file(&path, true, rules).0;
             assert_eq!(evicted, got, "{} with streams evicted, {rules:?}", path.display());
         }

@@ -29,6 +29,9 @@ fn run(steps: &[Step]) -> Result<(), String> {
         if at == steps.len() / 2 {
             replicas.adopt_rules(streams::Rules::Paged);
         }
+        if at == steps.len() * 3 / 4 {
+            replicas.adopt_rules(streams::Rules::Careful);
+        }
         let done = match step {
             Step::Command(now_ms, command) => replicas.apply(Stamp { now_ms: *now_ms }, command),
             Step::Query(now_ms, query) => replicas.answer(Stamp { now_ms: *now_ms }, query),

@@ -127,9 +127,14 @@ impl Stored {
 
     /// The number of stored blocks that a command would read. Changes nothing.
     pub(crate) fn blocks_read(&self, stamp: Stamp, command: &Command) -> usize {
+        self.keys_read(stamp, command).len()
+    }
+
+    /// The stored blocks that a command would read. Changes nothing.
+    pub(crate) fn keys_read(&self, stamp: Stamp, command: &Command) -> BTreeSet<BlockKey> {
         let recorded = RecordedBlocks::of(self);
         self.state.clone().apply(&recorded, stamp, command).unwrap();
-        recorded.keys.into_inner().len()
+        recorded.keys.into_inner()
     }
 
     /// The number of stored blocks that a query reads, without resolving its reply.

@@ -2,14 +2,16 @@
 //! fails with [`Malformed`].
 //!
 //! ```text
-//! state    1 to 6, shards at forming u16, next node u64, count u32, nodes by id: id u64, node, addresses
+//! state    1 to 7, shards at forming u16, next node u64, count u32, nodes by id: id u64, node, addresses
 //!          from 2 on: revision u64, count u32, settings by name: text, u64
 //!          from 3 on: users, count u32, placements by shard: shard u16, revision u64, voters,
 //!          wanted and holders as ids, term u64, index u64
 //!          from 4 on: splits begun u64, count u32, each: cut u16; the split under way: 0 none
 //!          | 1 copying | 2 cancelling | 3 finishing, each with shard u16, new u16, cut u16
 //!          in 5: defaults
-//!          in 6: 0 | 1 and defaults; count u32, zones by node: id u64, text
+//!          from 6 on: 0 | 1 and defaults; count u32, zones by node: id u64, text
+//!          in 7: count u32, write-offs: shard u16, index u64, count u32, each: stream, first and
+//!          last block as u64
 //! node     1 active | 2 joining, replaces u64 | 3 leaving, replaced by u64 | 4 gone | 5 added
 //!          | 6 draining | 7 removing, successor u64 or 0
 //! ids      count u32, each: id u64
@@ -26,7 +28,7 @@
 //!                  16 skip to, id u64
 //!                  17 defaults, based on u64, prefix as text, 0 | 1 and limits
 //!                  18 zone, id u64, 0 | 1 and text · 19 addresses, id u64, addresses
-//!                  20 renew, lost u64
+//!                  20 renew, lost u64 · 21 write-off, as in the state
 //! reply    1, tag: 1 done · 2 node, id u64 · 3 refused, text · 4 configured, revision u64
 //!                  5 outdated
 //! ```
@@ -47,6 +49,7 @@ use crate::users::{StoredUser, Users};
 mod defaults;
 mod fields;
 mod splits;
+mod write_offs;
 mod zones;
 
 use fields::{
@@ -64,6 +67,8 @@ const VERSION_SPLITS: u8 = 4;
 const VERSION_DEFAULTS: u8 = 5;
 /// The version of a state in which a node has a zone.
 const VERSION_ZONES: u8 = 6;
+/// The version of a state with write-offs.
+const VERSION_WRITE_OFFS: u8 = 7;
 
 impl Writer {
     fn settings(&mut self, values: &BTreeMap<String, u64>) {
@@ -241,10 +246,11 @@ fn read_node_state(from: &mut Reader<'_>) -> Result<NodeState, Malformed> {
 }
 
 impl Meta {
-    /// Encodes the state.
-    pub fn encode(&self) -> Vec<u8> {
-        let ClusterSettings { revision, values } = &self.settings;
-        let version = if !self.zones.is_empty() {
+    /// The lowest version that can hold the state.
+    fn version(&self) -> u8 {
+        if !self.write_offs.is_empty() {
+            VERSION_WRITE_OFFS
+        } else if !self.zones.is_empty() {
             VERSION_ZONES
         } else if self.defaults.revision > 0 {
             VERSION_DEFAULTS
@@ -252,11 +258,17 @@ impl Meta {
             VERSION_SPLITS
         } else if self.users.revision > 0 || !self.placements.is_empty() {
             VERSION_USERS
-        } else if *revision > 0 {
+        } else if self.settings.revision > 0 {
             VERSION_SETTINGS
         } else {
             VERSION
-        };
+        }
+    }
+
+    /// Encodes the state.
+    pub fn encode(&self) -> Vec<u8> {
+        let ClusterSettings { revision, values } = &self.settings;
+        let version = self.version();
         let mut out = Writer(vec![version]);
         out.u16(self.map.as_ref().map_or(0, ShardMap::formed_with));
         out.u64(self.node_next);
@@ -296,6 +308,10 @@ impl Meta {
         if version >= VERSION_ZONES {
             out.zones(&self.zones);
         }
+        if version >= VERSION_WRITE_OFFS {
+            out.count(self.write_offs.len());
+            self.write_offs.iter().for_each(|write_off| out.write_off(write_off));
+        }
         out.0
     }
 
@@ -305,7 +321,9 @@ impl Meta {
     /// The bytes are anything else.
     pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         let mut from = Fields::new(bytes, Malformed("the state"));
-        let version @ VERSION..=VERSION_ZONES = from.u8()? else { return Err(from.end_error()) };
+        let version @ VERSION..=VERSION_WRITE_OFFS = from.u8()? else {
+            return Err(from.end_error());
+        };
         let shards = from.u16()?;
         let node_next = from.u64()?;
         let mut meta = Self { map: ShardMap::new(shards), node_next, ..Self::default() };
@@ -336,6 +354,9 @@ impl Meta {
         if version >= VERSION_ZONES {
             meta.defaults = read_optional(&mut from, defaults::read_defaults)?.unwrap_or_default();
             meta.zones = zones::read_zones(&mut from)?;
+        }
+        if version >= VERSION_WRITE_OFFS {
+            meta.write_offs = read_all(&mut from, write_offs::read_write_off)?;
         }
         if meta.splits_begun == 0 && (version == VERSION_SPLITS || meta.split.is_some()) {
             return Err(from.end_error());
@@ -376,6 +397,10 @@ impl MetaCommand {
             }
             Self::Members(change) => out.member_change(change),
             Self::Split { number, change } => out.split_change(*number, *change),
+            Self::WriteOff(write_off) => {
+                out.u8(21);
+                out.write_off(write_off);
+            }
             Self::ChangeDefaults { based_on, prefix, limits } => {
                 out.tagged(17, *based_on);
                 out.text(prefix);
@@ -429,6 +454,7 @@ impl MetaCommand {
                 prefix: read_bytes(&mut from)?,
                 limits: read_optional(&mut from, defaults::read_limits)?,
             },
+            21 => Self::WriteOff(write_offs::read_write_off(&mut from)?),
             tag => Self::Members(read_member_change(tag, &mut from)?),
         };
         finish(&from)?;

@@ -74,10 +74,11 @@ pub(crate) struct Restore {
     #[arg(long, short, value_name = "KEY")]
     pub(crate) stream: Vec<String>,
     /// Another name for the one --stream. It gets no policies, retention, expiry or scheduled
-    /// entries.
+    /// entries, and the limits of a key prefix must not apply to it.
     #[arg(long = "as", value_name = "KEY", requires = "stream")]
     pub(crate) rename: Option<String>,
-    /// Leave out the keys that the cluster has, as after an interrupted restore.
+    /// Leave out the keys that the cluster has, as after an interrupted restore. Those that differ
+    /// from the backup are named, and the command fails if one of them lacks entries.
     #[arg(long)]
     pub(crate) resume: bool,
     /// Only read the backup and verify its checksums.

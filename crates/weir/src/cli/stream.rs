@@ -33,7 +33,8 @@ pub(crate) struct List {
 /// Set the retention of a stream.
 ///
 /// The cluster removes the oldest entries once any limit allows it. Limits that are
-/// not named stay as they are, and 0 removes one.
+/// not named stay as they are, and 0 removes one. If entries go at once, the command says how many,
+/// and at a terminal it asks first.
 #[derive(Args, Debug)]
 #[command(group = ArgGroup::new("limit").required(true).multiple(true))]
 pub(crate) struct Set {
@@ -49,6 +50,9 @@ pub(crate) struct Set {
     /// Keep this many of the newest entries.
     #[arg(long, value_name = "ENTRIES", group = "limit")]
     pub(crate) keep_newest: Option<u64>,
+    /// Do not ask.
+    #[arg(long, short)]
+    pub(crate) yes: bool,
     #[command(flatten)]
     pub(crate) common: Common,
 }

@@ -57,15 +57,23 @@ pub(super) fn with_nodes(
         scratch.path().display()
     ));
     let nodes = StoppedNodes::read(&RealDisk, Some(&RedisDialect), &args.data_dir, scratch.path())?;
-    nodes.findings().iter().map(describe).for_each(out::note);
-    let is_partial = nodes.findings().iter().any(Finding::is_loss);
+    let mut findings = nodes.findings().to_vec();
+    findings.retain(|finding| concerns(finding, &args.stream));
+    findings.iter().map(describe).for_each(out::note);
+    let is_partial = findings.iter().any(Finding::is_loss);
     if is_partial && !args.partial {
         return Err(CommandError::data(
             "data is missing, as the lines above say: add the directories of other nodes with \
              --data-dir, or back up the rest with --partial",
         ));
     }
-    copy(&nodes, manifest(args, &nodes), verdict(nodes.findings()))
+    copy(&nodes, manifest(args, &nodes), verdict(&findings))
+}
+
+/// Whether a finding matters to a backup of these streams, or of all if none is named.
+fn concerns(finding: &Finding, streams: &[String]) -> bool {
+    let Finding::EntriesLost { entries, .. } = finding else { return true };
+    streams.is_empty() || streams.iter().any(|stream| *stream == entries.key)
 }
 
 /// Such a backup is never continued: other directories may be named the next time.
@@ -190,6 +198,9 @@ fn describe(finding: &Finding) -> String {
         ),
         Finding::LogLost { shard } => {
             format!("{}: the end of its log is missing, with any writes in it", name(*shard))
+        }
+        Finding::EntriesLost { shard, entries } => {
+            format!("{}: damaged in every directory, and missing: {entries}", name(*shard))
         }
         Finding::Unconfirmed { shard, commands, keys } => {
             let keys: Vec<String> = keys.iter().map(|key| out::word(key)).collect();

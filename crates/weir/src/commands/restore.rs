@@ -1,18 +1,19 @@
 //! `weir restore`: sends the pieces of a backup to a cluster.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use backup::{Manifest, Piece};
+use backup::{Manifest, Outline, Piece};
 use base::{Entropy, OsEntropy};
 use bytes::Bytes;
 use server::config::FORMING_SHARDS_MAX;
 use weir_client::backup::{self as message, ClusterData, RestoreRequest};
-use weir_client::{Client, Error};
+use weir_client::{Client, Defaults, Error};
 
 use super::backup_files::{Tally, began};
-use super::cluster;
+use super::restore_existing::Comparison;
 use super::restore_input::Input;
+use super::{cluster, restore_defaults};
 use crate::cli::backup::Restore;
 use crate::cli::{Cluster, Login};
 use crate::command_error::CommandError;
@@ -109,6 +110,10 @@ async fn restore(args: &Restore, mut source: Input, target: &Cluster) -> Result<
             manifest.format
         )));
     }
+    let defaults = restore_defaults::read(&client).await.map_err(failed)?;
+    if let Some(name) = &args.rename {
+        restore_defaults::check_new_name(&defaults, name)?;
+    }
     let mut sender = Sender {
         args,
         target,
@@ -116,9 +121,10 @@ async fn restore(args: &Restore, mut source: Input, target: &Cluster) -> Result<
         attempt: OsEntropy.next_u64(),
         pieces: Vec::new(),
         bytes: 0,
-        left_out: 0,
+        outlines: BTreeMap::new(),
+        comparison: Comparison::new(&client, target, &defaults),
     };
-    let totals = sender.send_all(&mut source).await?;
+    let totals = sender.send_all(&mut source, &defaults).await?;
     // Last, because the users of the backup may end this client's rights. The cluster of the backup
     // itself keeps its own: it may have removed a user since.
     let added = match is_whole && status.cluster_id != manifest.cluster {
@@ -131,10 +137,7 @@ async fn restore(args: &Restore, mut source: Input, target: &Cluster) -> Result<
     if !added.is_empty() {
         out::print(format!("added users and settings: {}", added.join(", ")));
     }
-    if sender.left_out > 0 {
-        out::print(format!("{} of these keys existed, and stay as they were", sender.left_out));
-    }
-    Ok(())
+    sender.comparison.finish()
 }
 
 const RESUME: &str = "the keys restored so far stay: continue with --resume";
@@ -180,12 +183,18 @@ struct Sender<'a> {
     attempt: u64,
     pieces: Vec<message::Piece>,
     bytes: usize,
-    left_out: usize,
+    /// With --resume: the keys whose last piece has yet to be sent.
+    outlines: BTreeMap<Bytes, Outline>,
+    comparison: Comparison<'a>,
 }
 
 impl Sender<'_> {
     /// Sends the wanted keys, and returns their totals.
-    async fn send_all(&mut self, source: &mut Input) -> Result<String, CommandError> {
+    async fn send_all(
+        &mut self,
+        source: &mut Input,
+        defaults: &[Defaults],
+    ) -> Result<String, CommandError> {
         let Restore { stream: only, rename, .. } = self.args;
         let mut tally = Tally::new("restored", only);
         // A stream that sends dead letters gets its last piece at the end of its shard. Otherwise a
@@ -193,6 +202,7 @@ impl Sender<'_> {
         let mut deferred = Vec::new();
         let mut is_deferred = false;
         let mut current_shard = None;
+        let mut warned_prefixes = BTreeSet::new();
         loop {
             let next = source.next_piece().await.map_err(|failed| failed.with_hint(RESUME))?;
             let shard = next.as_ref().map(|(shard, _)| *shard);
@@ -218,6 +228,16 @@ impl Sender<'_> {
             if let Some(name) = rename {
                 piece.key = name.clone().into();
             }
+            if let Some(found) =
+                restore_defaults::new_limits(defaults, source.manifest(), &piece.key)
+                && warned_prefixes.insert(&found.prefix)
+            {
+                tally.note(format!(
+                    "this cluster's defaults of the prefix {} apply to {}, and may remove entries",
+                    out::word(&found.prefix),
+                    out::word(&piece.key)
+                ));
+            }
             is_deferred |= backup::names_dead_letter(&piece);
             if piece.is_last && is_deferred {
                 is_deferred = false;
@@ -242,6 +262,9 @@ impl Sender<'_> {
             self.flush().await?;
         }
         self.bytes += piece.bytes();
+        if self.args.resume {
+            self.outlines.entry(piece.key.clone()).or_default().add(&piece);
+        }
         self.pieces.push(message::Piece {
             key: piece.key,
             number: piece.number,
@@ -273,7 +296,10 @@ impl Sender<'_> {
                 out::word(key)
             )));
         }
-        self.left_out += finished.intersection(&existing.into_iter().collect()).count();
+        let existing: BTreeSet<Bytes> = existing.into_iter().collect();
+        let outlines = finished.iter().filter_map(|key| self.outlines.remove_entry(key));
+        let left_out = outlines.filter(|(key, _)| existing.contains(key)).collect();
+        self.comparison.compare(left_out).await;
         self.bytes = 0;
         Ok(())
     }

@@ -1,10 +1,10 @@
 //! `weir stream`: lists streams, sets their retention, trims them.
 
-mod defaults;
+pub(super) mod defaults;
+mod retention;
 mod scheduled;
 
 use bytesize::ByteSize;
-use futures::StreamExt;
 use serde_json::{Value, json};
 use weir_client::{Retention, StreamStatus, Trim};
 
@@ -22,13 +22,7 @@ pub(crate) fn run(command: &Command) -> Result<(), CommandError> {
             let prefix = args.prefix.clone().unwrap_or_default();
             listing::print(client.streams(prefix), args.common.json).await
         }),
-        Command::Set(args) => with_client(&args.common.cluster, async |client| {
-            let changes =
-                Retention { age: args.keep_for, bytes: args.keep_bytes, entries: args.keep_newest };
-            client.set_retention(args.stream.clone(), changes).await?;
-            // A key is the first of those that begin with it.
-            listing::print(client.streams(args.stream.clone()).take(1), args.common.json).await
-        }),
+        Command::Set(args) => crate::runtime::block_on(retention::set(args)),
         Command::Trim(args) => with_client(&args.common.cluster, async |client| {
             // Trimming a mistyped key would succeed.
             client.describe(args.stream.clone()).await?;

@@ -1,5 +1,6 @@
 //! `weir verify`: checks the data of a stopped node without changing it. The store is opened in a
-//! temporary copy, and the archive is read in place.
+//! temporary copy, and the archive is read in place. A damaged file of the archive gets a mark for
+//! the node's next start.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -160,7 +161,7 @@ fn check_archive(
     if !report.is_empty() {
         out::print(report.to_string().trim_end());
     }
-    damage.extend(report.first_damage());
+    damage.extend(report.first_damage(report.mark_damaged(&RealDisk)));
     Ok(())
 }
 

@@ -1,17 +1,24 @@
 //! A string that clients increment and read.
 
+use base::Entropy;
 use checker::counter::{self, Op};
 use checker::history::Outcome;
 use checker::replies::{count_of, judge};
 use resp::Value;
 
 use super::Client;
+use super::scripts::INCREMENT;
 
 impl Client {
     /// Increments the counter, or reads it. Returns whether a reply came.
     pub(super) async fn count(&mut self, is_increment: bool) -> bool {
         let call = self.now();
-        let reply = self.send(request![if is_increment { "INCR" } else { "GET" }, "counter"]).await;
+        let request = match is_increment {
+            true if self.entropy.below(2) == 0 => request!["EVAL", INCREMENT, "1", "counter"],
+            true => request!["INCR", "counter"],
+            false => request!["GET", "counter"],
+        };
+        let reply = self.send(request).await;
         let value = match judge(reply.as_ref(), value_of) {
             Outcome::Ok(value) => Some(value),
             Outcome::Unknown => None,

@@ -1,5 +1,5 @@
 //! Damage to disks: a flipped bit, an old file in place of a newer one, an empty directory. Limited
-//! to a minority of the nodes.
+//! to a minority of the nodes, except for archives, which all may lose for a while.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -43,7 +43,7 @@ impl Faults {
     /// Plans damage to a node's disk, or declares a node lost for good.
     pub(super) fn damage(&mut self, cluster: &mut Cluster, kind: Kind, one: NodeId) {
         // A node that is still joining isn't a member yet, so it couldn't be replaced itself.
-        if !self.has_joined(cluster, one) {
+        if !self.has_joined(cluster, one) || self.are_blocks_lost() {
             return;
         }
         let may = cluster.options.replicas as usize / 2;
@@ -76,6 +76,35 @@ impl Faults {
             Duration::from_millis(500) + cluster.below(4_000),
             Recovery::ApplyDamage(one),
         );
+    }
+
+    /// Cuts the power of all nodes, and takes their archives away for some seconds.
+    pub(super) fn lose_blocks(&mut self, cluster: &mut Cluster) {
+        let is_whole = self.damaged.is_empty() && self.lost.is_empty() && !self.are_blocks_lost();
+        if cluster.options.archive_budget.is_none() || !is_whole {
+            return;
+        }
+        cluster.trace.fault("all nodes lose their archives");
+        self.crash_together(cluster, &cluster.up(), Duration::ZERO);
+        for (id, machine) in &cluster.machines {
+            for file in archive::files(&machine.disk) {
+                self.originals.extend(Harm::Remove.apply(&machine.disk, &file).map(|it| (*id, it)));
+            }
+            self.harmed.push(*id);
+        }
+        self.have_all_lost_blocks = true;
+        self.schedule(Duration::from_secs(4) + cluster.below(8_000), Recovery::PutBack);
+    }
+
+    fn are_blocks_lost(&self) -> bool {
+        self.scheduled.values().any(|it| matches!(it, Recovery::PutBack))
+    }
+
+    pub(super) fn put_back_all(&mut self, cluster: &Cluster) {
+        let left = cluster.all().into_iter().filter(|id| !self.undo_harm(cluster, *id)).count();
+        if left > 0 {
+            self.schedule(CHECK_INTERVAL, Recovery::PutBack);
+        }
     }
 
     /// Cuts the power, applies the planned damage and restarts the node.

@@ -49,6 +49,7 @@ kinds! {
     Panic "panic"
     Flip "bit-flip"
     OldFile "old-file"
+    LoseBlocks "lose-blocks"
     Wipe "wipe"
     Replace "replace"
     AddNode "add-node"

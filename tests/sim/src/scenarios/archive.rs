@@ -16,17 +16,17 @@ use crate::cluster::Cluster;
 use crate::faults::archive::{self, Harm, Original};
 use crate::options::Options;
 
-const SHARD: ShardId = ShardId(0);
-const WITHIN: Duration = Duration::from_secs(30);
+pub(super) const SHARD: ShardId = ShardId(0);
+pub(super) const WITHIN: Duration = Duration::from_secs(30);
 
-fn all_archived(options: &mut Options) {
+pub(super) fn all_archived(options: &mut Options) {
     options.shards = 1;
     options.archive_budget = Some(0);
 }
 
 impl Cluster {
     /// Fills the archives, and ends all nodes.
-    async fn archived_and_down(&mut self) -> Writes {
+    pub(super) async fn archived_and_down(&mut self) -> Writes {
         let writes = self.load(&self.all(), 6).end().await;
         sleep(Duration::from_secs(40)).await;
         for id in self.all() {
@@ -37,7 +37,7 @@ impl Cluster {
     }
 
     /// Fills the archives, and crashes one follower. Returns the writes and that node.
-    async fn archived_with_follower_down(&mut self) -> (Writes, NodeId) {
+    pub(super) async fn archived_with_follower_down(&mut self) -> (Writes, NodeId) {
         let writes = self.archived_and_down().await;
         self.start_all().await;
         self.ready().await;
@@ -46,13 +46,13 @@ impl Cluster {
         (writes, follower)
     }
 
-    fn remove_archive(&self, node: NodeId) -> Vec<Original> {
+    pub(super) fn remove_archive(&self, node: NodeId) -> Vec<Original> {
         let disk = &self.machines[&node].disk;
         archive::files(disk).iter().filter_map(|file| Harm::Remove.apply(disk, file)).collect()
     }
 
     /// The trim cuts inside a block, so it must read that block, and leaves it in place.
-    async fn trim_first_entry(&self, node: NodeId, writes: &Writes, stream: u64) {
+    pub(super) async fn trim_first_entry(&self, node: NodeId, writes: &Writes, stream: u64) {
         let ids = writes.added.iter().filter(|((of, _), _)| *of == stream).map(|(_, id)| *id);
         let keep = Keep::From(ids.min().and_then(EntryId::next).unwrap());
         let trim = Trim { keep, approximate: false, limit: None, references: References::Keep };

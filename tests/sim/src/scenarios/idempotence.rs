@@ -32,7 +32,7 @@ async fn produce(cluster: &Cluster, on: NodeId) -> Vec<EntryId> {
             fields: Texts::of([Bytes::from_static(b"f"), id.clone()]),
             must_exist: false,
             trim: None,
-            producer: Some(Producer { name: Bytes::from_static(b"p"), id }),
+            producer: Some(Producer::new(Bytes::from_static(b"p"), id)),
         };
         match node.write(node.shard_of(&STREAM), Command::Add(add)).await {
             Ok(Reply::Added(id)) => entries.push(id),

@@ -17,15 +17,15 @@ use crate::connection::Connection;
 use crate::options::Options;
 use crate::pipe::Delay;
 
-const OLD: ShardId = ShardId(0);
+pub(super) const OLD: ShardId = ShardId(0);
 const NEW: ShardId = ShardId(1);
-const MIDDLE: SlotId = SlotId(8192);
+pub(super) const MIDDLE: SlotId = SlotId(8192);
 
 /// Keys on either side of [`MIDDLE`].
 const STAYS: &str = "b";
 const DEPARTS: &str = "a";
 
-fn one_shard(options: &mut Options) {
+pub(super) fn one_shard(options: &mut Options) {
     options.shards = 1;
 }
 
@@ -49,7 +49,7 @@ impl Cluster {
         self.until("split", Duration::from_secs(60), is_done).await;
     }
 
-    fn connect(&self, node: NodeId) -> Connection {
+    pub(super) fn connect(&self, node: NodeId) -> Connection {
         let delay: Delay = Arc::new(|| Duration::from_micros(200));
         Connection::open(&self.process(node), &delay)
     }

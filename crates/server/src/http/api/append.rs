@@ -3,14 +3,14 @@
 use axum::body::Body;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::Response;
-use base::EntryId;
+use base::{EntryId, Feature, Format};
 use bytes::Bytes;
 use serde_json::json;
 
 use super::response;
 use crate::http::guard;
 use crate::http::site::{Client, Site};
-use crate::service::append::{self, Entries};
+use crate::service::append::{self, Entries, RequestName};
 use crate::service::failure::{CallFailure, Outcome};
 use crate::service::rights::Operation;
 
@@ -35,7 +35,8 @@ pub(super) async fn run(
 
     let body = site.receive(body).await?;
     let Entries { all, is_list } = Entries::of_json(&body.bytes, site.settings.entry_bytes_max)?;
-    let producer = idempotency_key.map(|it| producer(it, all.len()));
+    let format = backend.shards.format();
+    let producer = idempotency_key.map(|it| producer(format, client.caller.name(), it, all.len()));
     let answers = append::run(&backend, &key, all, producer).await;
     if is_list {
         return Ok(respond_to_list(&answers));
@@ -67,9 +68,17 @@ fn idempotency_key(headers: &HeaderMap) -> Result<Option<&[u8]>, CallFailure> {
 /// Each `Idempotency-Key` is a producer of its own, so that no other request can crowd its entries out
 /// of a producer's ids. Those ids are positions in the list, so the length is part of the name: the rest
 /// of a list, sent again, must not be taken for its beginning.
-fn producer(idempotency_key: &[u8], entries_count: usize) -> Bytes {
-    let prefix = format!("http:{entries_count}:");
-    [prefix.as_bytes(), idempotency_key].concat().into()
+///
+/// Keys count for each user. Before format 12 all users shared them, and what a stream remembers from
+/// that time still counts for everybody.
+fn producer(format: Format, user: &[u8], idempotency_key: &[u8], count: usize) -> RequestName {
+    let shared = [format!("http:{count}:").as_bytes(), idempotency_key].concat().into();
+    if !format.has(Feature::FormerProducers) {
+        return RequestName { name: shared, former_name: None };
+    }
+    let prefix = format!("http-user:{count}:{}:", user.len());
+    let name = [prefix.as_bytes(), user, idempotency_key].concat().into();
+    RequestName { name, former_name: Some(shared) }
 }
 
 fn respond_to_list(answers: &[Answer]) -> Response {
@@ -100,6 +109,17 @@ mod tests {
         let body = body.collect().await.unwrap().to_bytes();
         let reply: Value = serde_json::from_slice(&body).unwrap();
         json!([head.status.as_u16(), reply["error"]["outcome"], reply["ids"]])
+    }
+
+    #[test]
+    fn users_share_no_key_but_each_finds_those_from_before_the_upgrade() {
+        let newest =
+            |user: &str, key: &str| producer(Format::NEWEST, user.as_ref(), key.as_ref(), 1);
+        assert_ne!(newest("ann", "7").name, newest("bob", "7").name);
+        assert_ne!(newest("ann", "a7").name, newest("anna", "7").name);
+        let earlier = producer(Format::FIRST, b"bob", b"7", 1);
+        assert_eq!(earlier, RequestName { name: "http:1:7".into(), former_name: None });
+        assert_eq!(newest("ann", "7").former_name, Some(earlier.name));
     }
 
     #[tokio::test]

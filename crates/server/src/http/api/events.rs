@@ -25,6 +25,11 @@ use crate::service::rights::Operation;
 
 const MEDIA_TYPE: &str = "text/event-stream";
 
+/// All but the first are what polyfills of `EventSource` add. Those that are no position serve
+/// against caches and buffers, and are ignored.
+pub(super) const PARAMS: &[&str] =
+    &["after", "lastEventId", "evs_last_event_id", "r", "evs_buffer_size_limit", "evs_preamble"];
+
 /// Proxies close connections that are silent for a minute or so. A write also finds out that the
 /// client has gone.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
@@ -78,12 +83,19 @@ pub(super) fn refuse(headers: &HeaderMap, failure: &CallFailure) -> Response {
 }
 
 /// The id after which the client wants to begin. A browser repeats the URL when it reconnects, so the
-/// header counts before `after`.
+/// last id that it has seen counts before `after`.
 fn position(params: &Params, headers: &HeaderMap) -> Result<Option<EntryId>, CallFailure> {
-    match guard::text(headers, "last-event-id") {
-        None | Some("") => params.id("after"),
-        Some(text) => params::id("Last-Event-ID", text).map(Some),
+    let last_seen = [
+        ("Last-Event-ID", guard::text(headers, "last-event-id")),
+        ("lastEventId", params.get("lastEventId")),
+        ("evs_last_event_id", params.get("evs_last_event_id")),
+    ];
+    for (name, text) in last_seen {
+        if let Some(text) = text.filter(|text| !text.is_empty()) {
+            return params::id(name, text).map(Some);
+        }
     }
+    params.id("after")
 }
 
 fn respond(body: Body) -> Response {
@@ -142,6 +154,15 @@ mod tests {
         });
         let texts: Vec<String> = kept_alive(slow).take(4).collect().await;
         assert_eq!(texts, [COMMENT, COMMENT, "late"]);
+    }
+
+    #[test]
+    fn the_last_id_that_a_polyfill_has_seen_counts_before_after() {
+        let of = |query| position(&Params::of_query(Some(query)), &HeaderMap::new()).unwrap();
+        assert_eq!(of("after=1-0&lastEventId=7-1&r=123"), Some(EntryId::new(7, 1)));
+        assert_eq!(of("after=1-0&evs_last_event_id=7-1"), Some(EntryId::new(7, 1)));
+        assert_eq!(of("after=1-0&lastEventId="), Some(EntryId::new(1, 0)));
+        assert_eq!(of("lastEventId="), None);
     }
 
     #[test]

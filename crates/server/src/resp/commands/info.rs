@@ -82,6 +82,10 @@ pub(crate) fn info(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(
         text.push_str(&format!("{separator}# {name}\r\n"));
         write(&mut text, context.port).expect("a string takes what is written to it");
     }
+    if context.session.is_with_sentinel() {
+        // StackExchange.Redis refuses a sentinel with another mode.
+        text = text.replacen("redis_mode:standalone", "redis_mode:sentinel", 1);
+    }
     if matches!(wanted, [section] if is_word(section, "REPLICATION")) {
         warn_of_glide(context);
     }

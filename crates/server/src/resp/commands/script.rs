@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use streams::command::Command;
-use streams::scripting::{Effect, Script};
+use streams::scripting::{Edition, Effect, Script};
 use streams::string::{Condition, Expiry, Extension, SetReply, StringCommand};
 
 use super::help::write_help;
@@ -118,6 +118,7 @@ fn command(
             args: values.to_vec(),
             effect,
             entry_bytes_max: port.options.entry_bytes_max as u64,
+            edition: Edition::of(port.shards.format()),
         })),
     }
 }

@@ -8,10 +8,13 @@
 //! | node-redis | `MASTER`, `SENTINELS`, `REPLICAS` | `[-+]sdown` and five more patterns |
 //! | Jedis | `GET-MASTER-ADDR-BY-NAME` | `+switch-master` |
 //! | Lettuce | `GET-MASTER-ADDR-BY-NAME`; as `MasterReplica`: `MASTER`, `REPLICAS` | as `MasterReplica`: `*` |
+//! | StackExchange.Redis | `MASTERS`, then `INFO`; `GET-MASTER-ADDR-BY-NAME`, `SENTINELS`, `REPLICAS` | `+switch-master`, `+sentinel` |
 //! | go-redis | `GET-MASTER-ADDR-BY-NAME`, `SENTINELS`, `REPLICAS` | `+switch-master`, `+replica-reconf-done` |
 //!
 //! A node that knows no master answers so that each of them asks its next sentinel: with an error,
-//! and in `MASTERS` with the flags of a master that is down.
+//! and in `MASTERS` with the flags of a master that is down. Lettuce gets a guess instead.
+
+use std::sync::atomic::Ordering;
 
 use resp::Writer;
 use shards::{NodeStatus, PeerStatus};
@@ -66,12 +69,26 @@ pub(crate) fn address(context: &mut HandlerContext<'_>, args: Args<'_>) -> Resul
         context.out.null_array();
         return Ok(());
     }
-    let master = sentinel::master(&status).ok_or(SyntaxError::NoMaster)?;
-    let (host, port) = host_and_port(&master.resp);
+    let master = sentinel::master(&status).or_else(|| guess_for_lettuce(context, &status));
+    let (host, port) = host_and_port(&master.ok_or(SyntaxError::NoMaster)?.resp);
     context.out.array(2);
     context.out.bulk(host);
     context.out.bulk(port.to_string());
     Ok(())
+}
+
+/// Lettuce asks its next sentinel only if it can't connect to this one. A node that is cut off names
+/// the others to it in turn: the majority is among them.
+fn guess_for_lettuce<'a>(
+    context: &HandlerContext<'_>,
+    status: &'a NodeStatus,
+) -> Option<&'a PeerStatus> {
+    if !sentinel::is_lettuce(&context.session.client) {
+        return None;
+    }
+    let others: Vec<_> = status.peers.iter().filter(|peer| peer.node != status.node).collect();
+    let turn = context.port.counters.guessed_masters.fetch_add(1, Ordering::Relaxed);
+    others.get(turn.checked_rem(others.len())?).copied()
 }
 
 pub(crate) fn master(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(), SyntaxError> {
@@ -84,6 +101,7 @@ pub(crate) fn master(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result
 
 pub(crate) fn masters(context: &mut HandlerContext<'_>, _: Args<'_>) -> Result<(), SyntaxError> {
     let status = status(context)?;
+    context.session.has_asked_for_masters = true;
     let this = || status.peers.iter().find(|peer| peer.node == status.node);
     let (master, flags) = match sentinel::master(&status) {
         Some(master) => (master, "master"),

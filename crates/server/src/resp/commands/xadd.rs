@@ -104,7 +104,7 @@ impl ProducerOption {
     fn with_fields(self, fields: &[Bytes]) -> Producer {
         match self {
             Self::Given(producer) => producer,
-            Self::Auto(name) => Producer { name, id: streams::id_of_fields(fields) },
+            Self::Auto(name) => Producer::new(name, streams::id_of_fields(fields)),
         }
     }
 }
@@ -117,7 +117,7 @@ pub(super) fn producer(name: &Bytes, id: &Bytes) -> Result<Producer, SyntaxError
     if id.is_empty() {
         return Err(SyntaxError::IdmpIdEmpty);
     }
-    Ok(Producer { name: name.clone(), id: id.clone() })
+    Ok(Producer::new(name.clone(), id.clone()))
 }
 
 fn add_id(arg: &[u8]) -> Result<AddId, SyntaxError> {
@@ -166,9 +166,9 @@ mod tests {
             Ok(Command::Add(add)) => add.producer,
             other => panic!("{other:?}"),
         };
-        let given = Producer { name: "p".into(), id: "7".into() };
+        let given = Producer::new("p".into(), "7".into());
         assert_eq!(once("XADD s idmp p 7 * a 1"), Some(given));
-        let made = Producer { name: "p".into(), id: streams::id_of_fields(&args("a 1 b 2")) };
+        let made = Producer::new("p".into(), streams::id_of_fields(&args("a 1 b 2")));
         assert_eq!(once("XADD s MAXLEN 5 IDMPAUTO p * b 2 a 1"), Some(made));
         assert_eq!(once("XADD s * IDMP p"), None);
         let refused = |list: &[&'static str]| {

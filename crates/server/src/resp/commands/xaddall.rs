@@ -74,7 +74,7 @@ mod tests {
         let expected = AddAll {
             key: "s".into(),
             last_id: Some(EntryId::new(5, 1)),
-            producer: Some(Producer { name: "p".into(), id: "7".into() }),
+            producer: Some(Producer::new("p".into(), "7".into())),
             entries: vec![Texts::of(["a", "1"]), Texts::of(["FIELDS", "2", "IFLAST", "3"])],
         };
         for line in [

@@ -5,6 +5,7 @@ use streams::Texts;
 use streams::command::Command;
 use streams::query::Query;
 use streams::schedule::{Naming, Schedule, When};
+use streams::scripting::Edition;
 
 use super::xgroup_policy::{between, set_once};
 use crate::resp::protocol::arguments::{Args, id, integer, is_word};
@@ -16,7 +17,7 @@ use crate::service::schedule;
 pub(crate) static XSCHEDULE: Doc = Doc {
     summary: "Appends an entry when it is due, and returns the name under which it waits. An entry \
               that waits under this name already stays, unless REPLACE is given. After IN or AT in \
-              capitals, `name` and `replace` in lower case are fields.",
+              capitals, `name` and `replace` in lower case are fields. It has no option of XADD.",
     group: Group::Stream,
     since: ONLY_WEIR,
     complexity: "O(log N) in the number of scheduled entries",
@@ -39,9 +40,23 @@ pub(crate) static XSCHEDULED: Doc = Doc {
 
 const COUNT_DEFAULT: u64 = 100;
 
+/// Options of XADD that would pass for the name of the first field. They count in capitals only,
+/// unlike IFLAST: `maxlen` may well be a field.
+const APPEND_OPTIONS: [&str; 5] = ["NOMKSTREAM", "MAXLEN", "MINID", "IDMP", "IDMPAUTO"];
+
 pub(crate) fn schedule(args: Args<'_>) -> Result<Command, SyntaxError> {
+    schedule_in(Edition::Second, args)
+}
+
+/// XSCHEDULE as a script of this edition calls it.
+pub(crate) fn schedule_in(edition: Edition, args: Args<'_>) -> Result<Command, SyntaxError> {
     let when = when(&args[2], &args[3])?;
     let (naming, fields) = naming(&args[2], &args[4..])?;
+    if edition >= Edition::Second
+        && let Some(option) = fields.first().and_then(|first| append_option(&args[2], first))
+    {
+        return Err(SyntaxError::OptionOfAppend(option));
+    }
     if fields.is_empty() || !fields.len().is_multiple_of(2) {
         return Err(SyntaxError::Arity("xschedule".to_owned()));
     }
@@ -83,17 +98,24 @@ fn when(option: &[u8], value: &[u8]) -> Result<When, SyntaxError> {
     }
 }
 
-/// Parses NAME and REPLACE, and returns the fields behind them.
-///
-/// Nothing separates these options from the fields, and `name` is a common field. Taken for the
+/// Nothing separates the options from the fields, and `name` is a common field. Taken for the
 /// option, it would vanish, and a second entry with the same value would be dropped. So a request
 /// whose `time_option` is in capitals has its other options in capitals, too.
-fn naming<'a>(time_option: &[u8], rest: &'a [Bytes]) -> Result<(Naming, &'a [Bytes]), SyntaxError> {
-    let has_capitals = time_option.iter().all(u8::is_ascii_uppercase);
-    let is_option = |arg: &[u8], option: &str| match has_capitals {
+fn is_option(time_option: &[u8], arg: &[u8], option: &str) -> bool {
+    match time_option.iter().all(u8::is_ascii_uppercase) {
         true => arg == option.as_bytes(),
         false => is_word(arg, option),
-    };
+    }
+}
+
+fn append_option(time_option: &[u8], arg: &[u8]) -> Option<&'static str> {
+    let in_capitals = APPEND_OPTIONS.into_iter().find(|option| arg == option.as_bytes());
+    in_capitals.or(is_option(time_option, arg, "IFLAST").then_some("IFLAST"))
+}
+
+/// Parses NAME and REPLACE, and returns the fields behind them.
+fn naming<'a>(time_option: &[u8], rest: &'a [Bytes]) -> Result<(Naming, &'a [Bytes]), SyntaxError> {
+    let is_option = |arg: &[u8], option: &str| is_option(time_option, arg, option);
     match rest {
         [option, name, replace, fields @ ..]
             if is_option(option, "NAME") && is_option(replace, "REPLACE") =>
@@ -152,9 +174,21 @@ mod tests {
             ("IN 5 NAME n REPLACE a", arity()),
             ("IN 5 REPLACE a 1", E::ReplaceWithoutName),
             ("IN 5 REPLACE NAME n a 1", E::ReplaceWithoutName),
+            ("IN 5 IFLAST 0-0 n 2", E::OptionOfAppend("IFLAST")),
+            ("in 5 iflast 0-0 n 2", E::OptionOfAppend("IFLAST")),
+            ("IN 5 NAME n REPLACE IFLAST 0-0 n 2", E::OptionOfAppend("IFLAST")),
+            ("IN 5 MAXLEN ~ 10 n 2", E::OptionOfAppend("MAXLEN")),
         ] {
             assert_eq!(schedule(&args(&format!("XSCHEDULE s {rest}"))), Err(error), "{rest}");
         }
+    }
+
+    #[test]
+    fn a_script_of_the_first_edition_still_takes_an_option_of_xadd_for_a_field() {
+        let parsed = schedule_in(Edition::First, &args("XSCHEDULE s IN 5 IFLAST 0-0"));
+        let Ok(Command::Schedule(entry)) = parsed else { panic!("{parsed:?}") };
+        assert_eq!(entry.fields, Texts::of(["IFLAST", "0-0"]));
+        check("xschedule s in 5 maxlen 7", When::InMs(5), Naming::Made, "maxlen 7");
     }
 
     #[test]

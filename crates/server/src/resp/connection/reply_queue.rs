@@ -19,6 +19,7 @@ use crate::resp::protocol::error::{RequestKind, propose_error_text};
 use crate::resp::protocol::reply::{self, ReplyForm};
 use crate::resp::session::transaction::ExecReply;
 use crate::resp::shared::clients::Client;
+use crate::resp::shared::debezium;
 use crate::resp::shared::output_memory::MemoryShare;
 use crate::resp::shared::port::{AnsweredRequest, PortState, RequestResult};
 use crate::resp::shared::statistics::lookups;
@@ -397,6 +398,7 @@ impl PendingRequest {
         };
         if let Some(text) = &error {
             port.record_error(text);
+            debezium::check_error(port, client, text);
         }
         // The time that a client asked to wait doesn't make its request slow.
         let took = match self.answer.is_exclusive() {

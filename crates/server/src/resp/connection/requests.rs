@@ -29,7 +29,7 @@ use crate::resp::session::transaction::ExecReply;
 use crate::resp::session::{HandlerContext, ReplyMode};
 use crate::resp::shared::pause::PauseMode;
 use crate::resp::shared::port::{AnsweredRequest, RequestResult};
-use crate::resp::shared::redact;
+use crate::resp::shared::{debezium, redact};
 use crate::resp::spec::Spec;
 use crate::resp::table::{Control, Handler, LocalHandler, Row, all, by_path, find, lookup};
 
@@ -418,6 +418,8 @@ impl<S: Socket> Connection<S> {
     /// Counts an error, and replies with it if the client wants a reply.
     fn reply_error(&mut self, text: &str) {
         self.port.record_error(text);
+        debezium::check_error(&self.port, &self.session.client, text);
+        self.session.is_quitting |= self.session.client.are_replies_withheld();
         if self.session.take_wants_reply() {
             let protocol = self.session.protocol;
             Writer::new(self.replies.tail(&mut self.output), protocol).error(text);

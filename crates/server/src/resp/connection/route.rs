@@ -138,6 +138,8 @@ pub(super) fn check_command(command: Command, port: &PortState) -> Result<Comman
         | Command::Split { .. }
         | Command::Transaction(_)
         | Command::Void
+        | Command::WriteOff(_)
+        | Command::Damaged
         | Command::Misplaced => {}
     }
     Ok(command)

@@ -169,7 +169,7 @@ static NOTES: &[(&str, &str, &str)] = &[
     ("XSCHEDULE", "<key> IN <ms>|AT <unix-ms> [NAME <name> [REPLACE]] <field> <value> [<field> <value> ...]", ""),
     ("XSCHEDULED", "<key> [AFTER <cursor>] [COUNT <count>]", ""),
     ("XSETID", "<key> <id> [ENTRIESADDED <count>] [MAXDELETEDID <id>]", ""),
-    ("XTRIM", "<key> MAXLEN|MINID [=|~] <threshold> [LIMIT <count>] [KEEPREF|DELREF|ACKED]", ""),
+    ("XTRIM", "<key> MAXLEN|MINID [=|~] <threshold> [LIMIT <count>] [KEEPREF|DELREF|ACKED]", "MINID keeps the entries that [ORDERBY](groups.md#order-by-key) has blocked in a group that has read up to that id."),
     ("XUNSCHEDULE", "<key> <name>", ""),
 ];
 

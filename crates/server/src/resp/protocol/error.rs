@@ -326,6 +326,8 @@ pub(crate) enum SyntaxError {
     DueTimeNegative,
     #[error("ERR syntax error, REPLACE must follow NAME <name>")]
     ReplaceWithoutName,
+    #[error("ERR syntax error, {0} is an option of XADD, which XSCHEDULE does not have")]
+    OptionOfAppend(&'static str),
     #[error("ERR {0}")]
     Seconds(#[from] DueTimeInSeconds),
     #[error("ERR syntax error, each entry is FIELDS <count> and that many field-value pairs")]

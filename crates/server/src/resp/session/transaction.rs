@@ -191,6 +191,7 @@ impl TransactionQueue {
 
 /// How the steps of a transaction reach the shards.
 #[derive(Debug, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "a plan is taken apart at once")]
 pub(crate) enum ExecPlan {
     /// There are no steps and no watched keys.
     Empty,

@@ -30,6 +30,7 @@ pub(crate) struct Client {
     /// What it blocks on, while it is blocked.
     blocked_on: Mutex<Option<BlockedOn>>,
     is_monitor: AtomicBool,
+    are_replies_withheld: AtomicBool,
     info: Mutex<ClientInfo>,
     subscriptions: Mutex<Subscriptions>,
     pub(crate) inbox: Inbox,
@@ -81,6 +82,7 @@ impl Client {
             is_authenticated: AtomicBool::new(false),
             blocked_on: Mutex::default(),
             is_monitor: AtomicBool::new(false),
+            are_replies_withheld: AtomicBool::new(false),
             info: Mutex::default(),
             subscriptions: Mutex::default(),
             inbox: Inbox::default(),
@@ -126,6 +128,16 @@ impl Client {
     /// The name of the client's user.
     pub(crate) fn user(&self) -> Bytes {
         self.info.lock().user.clone().unwrap_or(Bytes::from_static(acl::DEFAULT.as_bytes()))
+    }
+
+    /// The client gets no further reply. Its connection ends when its pending requests have, so that
+    /// none of them overtakes what the client sends again.
+    pub(crate) fn withhold_replies(&self) {
+        self.are_replies_withheld.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn are_replies_withheld(&self) -> bool {
+        self.are_replies_withheld.load(Ordering::Relaxed)
     }
 
     pub(crate) fn is_monitor(&self) -> bool {

@@ -1,6 +1,6 @@
 //! Counters of a node's RESP ports, for INFO and for the node's metrics.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 
@@ -21,6 +21,9 @@ pub(crate) struct Counters {
     pub(crate) unknown_masters: Counter,
     pub(crate) other_databases: Counter,
     pub(crate) glide_probes: Counter,
+    /// How often a node that knows no master has named another node all the same.
+    pub(crate) guessed_masters: AtomicUsize,
+    pub(crate) withheld_errors: Counter,
     /// Changes by requests since the last SAVE, which Redis calls `rdb_changes_since_last_save`.
     pub(crate) changes: Counter,
     /// Keys that reads found, and that they did not find.

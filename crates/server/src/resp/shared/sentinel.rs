@@ -7,6 +7,7 @@
 use shards::{NodeStatus, PeerStatus, reaches_majority};
 use topology::NodeState;
 
+use super::clients::Client;
 use super::subscriptions::ChannelKind;
 use crate::resp::limits::SENTINEL_ELECTION_MAX;
 
@@ -46,6 +47,11 @@ pub(crate) fn is_for_events(kind: ChannelKind, name: &[u8]) -> bool {
         ChannelKind::Pattern => is_among(&CHANNELS) || is_among(&PATTERNS),
         ChannelKind::Sharded => false,
     }
+}
+
+/// Lettuce gives its name from version 6.3 on.
+pub(crate) fn is_lettuce(client: &Client) -> bool {
+    client.info().library_name.starts_with("Lettuce")
 }
 
 /// Every name of the master, each once.

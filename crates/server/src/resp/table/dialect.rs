@@ -11,7 +11,7 @@ use streams::scripting::Script;
 use streams::{Call, Dialect};
 
 use super::{Handler, find};
-use crate::resp::commands::info;
+use crate::resp::commands::{info, xschedule};
 use crate::resp::protocol::arguments::{Args, integer};
 use crate::resp::protocol::callable::CALLABLE;
 use crate::resp::protocol::entry_size::check_entry_size;
@@ -47,7 +47,10 @@ fn call_of(words: Args<'_>, script: &Script, now: Stamp) -> Result<Call, SyntaxE
         Handler::ReadStreams(parse) => Step::Query(parse(words)?.0),
         Handler::ReadGroup(parse) => Step::Command(Command::ReadGroup(parse(words)?.0)),
         Handler::Write(parse) => {
-            let command = parse(words)?;
+            let command = match row.spec.name {
+                "XSCHEDULE" => xschedule::schedule_in(script.edition, words)?,
+                _ => parse(words)?,
+            };
             let bytes_max = usize::try_from(script.entry_bytes_max).unwrap_or(usize::MAX);
             check_entry_size(&command, bytes_max)?;
             Step::Command(command)

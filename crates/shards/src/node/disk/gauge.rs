@@ -1,17 +1,18 @@
 //! Measures this node's free disk space, and judges that of all nodes by their reports. What to do
 //! about a full disk is up to the callers.
 
+use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 
 use base::{Disk, NodeId};
 use journal::Committer;
-use journal::guard::Ballast;
+use journal::guard::{ARCHIVE_DIR, Ballast};
 use store::Store;
 
 use crate::api::options::Options;
 use crate::api::status::DiskSpace;
 use crate::node::disk::volume;
-use crate::node::disk::volume::SpaceCorrections;
+use crate::node::disk::volume::{SpaceCorrections, Volume};
 use crate::node::fatal::FatalCause;
 use crate::peers::router::Router;
 
@@ -82,15 +83,29 @@ impl DiskGauge {
         volume::ballast(&self.options, &self.disk)
     }
 
-    /// The free bytes that this node's file system reports now; unlimited if it reports none.
+    /// The free bytes that the volumes of journal and store report now; unlimited if they report none.
     pub(crate) fn free_on_volume(&self) -> u64 {
-        self.disk.free_bytes(&self.options.data_dir).unwrap_or(u64::MAX)
+        let volumes = volume::for_appends(&self.options, &*self.disk);
+        volumes.map(|it| it.free_bytes).min().unwrap_or(u64::MAX)
     }
 
-    /// The free bytes and the size of this node's volume; 0 if the disk reports none.
-    pub(crate) fn volume(&self) -> (u64, u64) {
-        let dir = &self.options.data_dir;
-        (self.disk.free_bytes(dir).unwrap_or(0), self.disk.total_bytes(dir).unwrap_or(0))
+    /// The free bytes and the size of the volume with data that has the smallest share left; 0 if
+    /// the disk reports none.
+    pub(crate) fn fullest_volume(&self) -> (u64, u64) {
+        let archive = Volume::of(&*self.disk, &self.options.data_dir.join(ARCHIVE_DIR));
+        let volumes = volume::for_appends(&self.options, &*self.disk).chain(archive);
+        let share_left = |it: &Volume| it.free_bytes as f64 / it.size_bytes as f64;
+        let fullest = volumes.min_by(|one, other| share_left(one).total_cmp(&share_left(other)));
+        fullest.map_or((0, 0), |it| (it.free_bytes, it.size_bytes))
+    }
+
+    /// The archive's directory, if it has a volume of its own that takes no further file.
+    pub(crate) fn full_archive_volume(&self) -> Option<PathBuf> {
+        let dir = self.options.data_dir.join(ARCHIVE_DIR);
+        let free_bytes = self.disk.free_bytes(&dir).ok()?;
+        // If the volumes for appends are as full, those are reported.
+        let needed_bytes = self.options.archive.free_bytes_min();
+        (free_bytes < needed_bytes && self.free_on_volume() >= needed_bytes).then_some(dir)
     }
 
     /// A node's bytes for appends, by its last report. Without one they are unlimited.

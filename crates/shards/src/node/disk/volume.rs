@@ -11,7 +11,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use base::Disk;
-use journal::guard::Ballast;
+use journal::guard::{Ballast, JOURNAL_DIR, STORE_DIR};
 use store::Store;
 
 use crate::api::options::Options;
@@ -46,6 +46,29 @@ const STREAMS_BYTES_LEAST: u64 = 64 * MIB;
 fn bytes_of(disk: &dyn Disk, dir: &Path) -> Option<u64> {
     let bytes = dir.ancestors().find_map(|dir| disk.total_bytes(dir).ok());
     bytes.filter(|bytes| *bytes > 0)
+}
+
+/// What a file system reports of itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Volume {
+    pub(super) free_bytes: u64,
+    pub(super) size_bytes: u64,
+}
+
+impl Volume {
+    /// `None` if `dir` doesn't exist, or if the disk doesn't report its free space.
+    pub(super) fn of(disk: &dyn Disk, dir: &Path) -> Option<Self> {
+        let free_bytes = disk.free_bytes(dir).ok()?;
+        Some(Self { free_bytes, size_bytes: bytes_of(disk, dir).unwrap_or(u64::MAX) })
+    }
+}
+
+/// The volumes that appends fill. Mostly they are one and the same, but an operator may have mounted
+/// the journal or the store.
+pub(super) fn for_appends(options: &Options, disk: &dyn Disk) -> impl Iterator<Item = Volume> {
+    let dir = &options.data_dir;
+    let dirs = [dir.clone(), dir.join(JOURNAL_DIR), dir.join(STORE_DIR)];
+    dirs.into_iter().filter_map(move |dir| Volume::of(disk, &dir))
 }
 
 /// Fits the options to the volume of the data directory. Logs an error if the volume is too small.
@@ -198,19 +221,20 @@ pub(crate) struct Room {
     pub(crate) for_copy: u64,
 }
 
-/// Computes the space left on the volume. `None` if the disk doesn't report it.
+/// Computes the space left on the tightest volume. `None` if the disk doesn't report it.
 pub(crate) fn room(
     options: &Options,
     disk: &dyn Disk,
     ballast: &Ballast,
     corrections: &SpaceCorrections,
 ) -> Option<Room> {
-    let free = disk.free_bytes(&options.data_dir).ok()?;
+    let comparable = |it: &Volume| comparable_free(options, it.free_bytes, it.size_bytes);
+    let Volume { free_bytes: free, size_bytes: volume } =
+        for_appends(options, disk).min_by_key(comparable)?;
     // Space from the ballast file is reserved for recovery, not for appends.
     let reserved = if ballast.is_allocated() { 0 } else { options.ballast_bytes };
     let withheld = corrections.withheld.load(Ordering::Relaxed);
     let free = free.saturating_sub(reserved).saturating_sub(withheld);
-    let volume = bytes_of(disk, &options.data_dir).unwrap_or(u64::MAX);
     let left = comparable_free(options, free, volume);
     let is_short = left < options.disk_free_min;
     // An explicit limit refers to the file system alone. Even without one, the file system must

@@ -108,7 +108,11 @@ impl LocalShards {
             first_map: parts.first_map.clone(),
             threads: parts.threads.clone(),
             gateway_starter: GatewayStarter::new(parts, identity),
-            group_starter: GroupStarter::new(parts, storage.journal().clone()),
+            group_starter: GroupStarter::new(
+                parts,
+                storage.journal().clone(),
+                storage.archive().clone(),
+            ),
             storage,
             tasks: Tasks::default(),
             is_stopping: AtomicBool::new(false),
@@ -221,6 +225,9 @@ impl LocalShards {
 
     async fn start_group(&self, replica: Arc<Replica>, restarted: bool) -> Result<(), FatalCause> {
         let shard = replica.shard();
+        let meta = self.meta().unwrap_or_default();
+        let followed = replica.follow_write_offs(&meta);
+        followed.map_err(|broken| self.data_dir.record_damage(shard, &broken))?;
         let start = async {
             self.storage.watch(replica.clone());
             let map = self.map_with(shard);

@@ -4,6 +4,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use archive::Archive;
 use base::{NodeId, ShardId};
 use journal::Journal;
 use journal::guard::Identity;
@@ -28,6 +29,7 @@ use crate::replica::machine::data::{Data, EventReceiver};
 use crate::replica::state::Replica;
 use crate::replica::{read_ahead, state_machine};
 use crate::requests::barrier::Barrier;
+use crate::requests::block_check::BlockCheck;
 use crate::requests::empty_reads::EmptyReads;
 use crate::requests::gateway::handle::{Budget, Handle};
 use crate::requests::gateway::{Gateway, GatewaySetup};
@@ -102,6 +104,7 @@ impl GatewayStarter {
 pub(super) struct GroupStarter {
     options: Arc<Options>,
     journal: Journal,
+    archive: Arc<Archive>,
     router: Arc<Router>,
     routing: Arc<Routing>,
     clock: Arc<LeaderClock>,
@@ -111,10 +114,11 @@ pub(super) struct GroupStarter {
 }
 
 impl GroupStarter {
-    pub(super) fn new(parts: &CommonParts, journal: Journal) -> Self {
+    pub(super) fn new(parts: &CommonParts, journal: Journal, archive: Arc<Archive>) -> Self {
         Self {
             options: parts.options.clone(),
             journal,
+            archive,
             router: parts.router.clone(),
             routing: parts.routing.clone(),
             clock: parts.clock.clone(),
@@ -155,7 +159,10 @@ impl GroupStarter {
         let format = router.format.clone();
         let empty_reads =
             EmptyReads::new(group.clone(), clock.clone(), barrier.clone(), format.clone());
-        tasks.spawn(Proposer::new(group.clone(), clock.clone(), runs, empty_reads, format).run());
+        let check = BlockCheck::new(group.clone(), self.archive.clone(), format.clone());
+        let proposing =
+            Proposer::new(group.clone(), clock.clone(), runs, empty_reads, check, format);
+        tasks.spawn(proposing.run());
 
         let (reader, reads) = mpsc::unbounded_channel();
         tasks.spawn(read::serve(barrier, clock.clone(), reads));

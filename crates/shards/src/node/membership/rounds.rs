@@ -1,6 +1,7 @@
 //! Carries out changes of the cluster's nodes, in rounds: this node's own zone and joining, the moves
 //! of the shards that it leads, and, on the meta group's leader, the plan and the end of removals.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,6 +25,9 @@ use crate::requests::meta;
 /// Time between two rounds.
 const EVERY: Duration = Duration::from_millis(500);
 
+/// Time between two greetings of a node that has no connection.
+const GREET_EVERY: Duration = Duration::from_secs(2);
+
 /// Timeout for recording the end of a replacement.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(4);
 
@@ -31,6 +35,8 @@ const RECORD_TIMEOUT: Duration = Duration::from_secs(4);
 pub(crate) struct MemberRounds {
     me: NodeId,
     zone: Option<Zone>,
+    /// The addresses in the configuration.
+    listed_peers: BTreeMap<NodeId, String>,
     groups: Arc<Groups>,
     router: Arc<Router>,
     data_dir: Arc<DataDir>,
@@ -51,6 +57,7 @@ impl MemberRounds {
         Self {
             me: parts.me,
             zone: parts.options.zone.clone(),
+            listed_peers: parts.options.peer_addresses(),
             mover: Mover::new(parts, groups.clone()),
             groups,
             router: parts.router.clone(),
@@ -61,9 +68,37 @@ impl MemberRounds {
         }
     }
 
-    /// Returns once this node is removed from its cluster and has handed everything over.
+    /// Returns once this node is removed from its cluster and has handed everything over, or a peer
+    /// says that it was replaced.
     pub(crate) async fn removed(&self) {
-        drop(self.is_removed.subscribe().wait_for(|is_removed| *is_removed).await);
+        let mut is_removed = self.is_removed.subscribe();
+        tokio::select! {
+            biased;
+            _ = is_removed.wait_for(|is_removed| *is_removed) => {}
+            peer = self.refusing_peer() => {
+                tracing::warn!(%peer, "this node was replaced or removed: switch it off for good");
+            }
+        }
+    }
+
+    /// A node that was down when it was replaced hears nothing from the meta group, and no peer dials
+    /// it. So a node without any connection greets its peers, until one refuses it for that reason.
+    async fn refusing_peer(&self) -> NodeId {
+        loop {
+            sleep(GREET_EVERY).await;
+            let mut peers = self.groups.meta().unwrap_or_default().peer_addresses();
+            peers.extend(self.listed_peers.clone());
+            peers.remove(&self.me);
+            if !self.data_dir.is_formed() || peers.keys().any(|it| self.router.is_connected(*it)) {
+                continue;
+            }
+            for (peer, address) in peers {
+                let greeted = self.router.link.probe(&address, Some(peer)).await;
+                if greeted.is_err_and(|error| error.says_replaced(self.me)) {
+                    return peer;
+                }
+            }
+        }
     }
 
     /// Runs until the node stops.

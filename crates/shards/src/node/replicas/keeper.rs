@@ -24,6 +24,7 @@ use crate::node::local::shards::{LocalShards, Presence};
 use crate::node::replicas::inboxes::InboxCleaner;
 use crate::node::replicas::mender::{Mender, Mending};
 use crate::node::replicas::refill::Refill;
+use crate::node::replicas::unmended::UnmendedShards;
 use crate::peers::router::Router;
 use crate::replica::repair::RepairError;
 use crate::replica::{checkpoint, repair};
@@ -45,6 +46,7 @@ pub(crate) struct ReplicaKeeper {
     stores: Arc<dyn Stores>,
     snapshots: Arc<IncomingSnapshots>,
     last_error: Mutex<Option<String>>,
+    pub(crate) unmended: UnmendedShards,
 }
 
 impl ReplicaKeeper {
@@ -63,6 +65,7 @@ impl ReplicaKeeper {
             stores: parts.environment.stores.clone(),
             snapshots,
             last_error: Mutex::default(),
+            unmended: UnmendedShards::default(),
         }
     }
 
@@ -91,7 +94,8 @@ impl ReplicaKeeper {
     }
 
     fn mender(&self) -> Mender<'_> {
-        Mender { groups: &self.groups, router: &self.router, data_dir: &self.data_dir }
+        let Self { groups, router, data_dir, unmended, .. } = self;
+        Mender { groups, router, data_dir, unmended }
     }
 
     async fn keep_replicas(&self) -> Result<(), FatalCause> {

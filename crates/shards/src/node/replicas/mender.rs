@@ -7,19 +7,22 @@ use std::time::Duration;
 use base::{NodeId, ShardId, is_full};
 use bytes::Bytes;
 use store::{CheckpointNumber, Part, Store, Switch};
+use streams::lost::{LostBlocks, LostEntries};
+use streams::lost_with_part;
 use tokio::time::sleep;
+use topology::Meta;
 
 use crate::node::disk::data_dir::DataDir;
 use crate::node::fatal::FatalCause;
 use crate::node::local::groups::Groups;
 use crate::node::local::shards::LocalShards;
 use crate::node::local::storage::Storage;
+use crate::node::replicas::unmended::{Unmended, UnmendedShards};
 use crate::peers::router::Router;
 use crate::peers::router::call::{Content, IncomingCall, Method};
 use crate::replica::fork::is_unfinished_fork;
 use crate::replica::machine::Broken;
 use crate::replica::machine::data::Data;
-use crate::replica::repair::archived::first_unreadable;
 use crate::replica::state::Replica;
 
 mod message;
@@ -53,18 +56,30 @@ pub(super) struct Mender<'a> {
     pub(super) groups: &'a Groups,
     pub(super) router: &'a Router,
     pub(super) data_dir: &'a DataDir,
+    pub(super) unmended: &'a UnmendedShards,
 }
 
 impl Mender<'_> {
     /// Mends the running replicas, until the node stops or must end.
     pub(super) async fn run(&self) -> Result<(), FatalCause> {
         let mut pause = EVERY;
+        let mut has_suspects = true;
+        let mut has_examined = false;
         loop {
             let mut is_complete = true;
             if let Some(shards) = self.groups.shards() {
-                let damage = shards.storage().archive().status().damage;
-                let mut damaged: Vec<ShardId> = damage.iter().map(|it| it.shard).collect();
+                self.follow_write_offs(shards)?;
+                let archive = shards.storage().archive().clone();
+                let mut damaged: Vec<_> =
+                    archive.status().damage.iter().map(|it| it.shard).collect();
                 damaged.dedup();
+                self.unmended.retain(|shard| damaged.contains(&shard));
+                // The marks stay until the damage is mended, in case the node restarts.
+                if has_suspects && (damaged.is_empty() || !has_examined) {
+                    has_examined = true;
+                    let examine = move || archive.examine_suspects();
+                    has_suspects = shards.storage().offload().bulk().run(examine).await?;
+                }
                 for shard in damaged {
                     let mended = self.mend_running(shards, shard).await;
                     is_complete &=
@@ -74,6 +89,19 @@ impl Mender<'_> {
             pause = if is_complete { EVERY } else { PAUSE_MAX.min(pause + EVERY) };
             sleep(pause).await;
         }
+    }
+
+    /// Passes the meta group's write-offs to the running replicas.
+    fn follow_write_offs(&self, shards: &LocalShards) -> Result<(), FatalCause> {
+        let Some(meta) = shards.meta().filter(|meta| meta.has_write_offs()) else { return Ok(()) };
+        for group in shards.groups() {
+            let followed = group.replica.follow_write_offs(&meta);
+            followed.map_err(|broken| self.data_dir.record_damage(group.shard, &broken))?;
+            if group.replica.is_checkpoint_requested() {
+                shards.storage().wake_checkpointer();
+            }
+        }
+        Ok(())
     }
 
     /// Returns false if parts are lost that no peer has supplied.
@@ -87,8 +115,13 @@ impl Mender<'_> {
             // Takes the parts of a shard that was deleted off the list.
             return Ok(lost_keys(storage, shard, Bytes::new()).await?.is_empty());
         };
-        let is_complete = self.mend(storage, &group.replica).await?;
-        if storage.archive().wants_switch(shard) {
+        let mut unmended = self.mend(storage, &group.replica).await?;
+        let is_complete = unmended.blocks.is_empty();
+        unmended.entries = entries_in(storage, &group.replica, &unmended.blocks).await?;
+        // Blocks that were trimmed or written off leave the list with a checkpoint, too.
+        let are_removed = !is_complete && unmended.entries.is_empty();
+        self.unmended.set(shard, unmended);
+        if storage.archive().wants_switch(shard) || are_removed {
             group.replica.force_checkpoint();
             storage.wake_checkpointer();
         }
@@ -107,46 +140,52 @@ impl Mender<'_> {
     ) -> Result<Mending, Broken> {
         let storage = shards.storage();
         let needed = shards.needed_parts(shard);
-        let peers = Vec::from_iter(self.router.connected_peers());
         if needed.is_empty() {
-            return Ok(Mending::CopyFrom(peers));
-        }
-        if peers.is_empty() {
-            return Ok(Mending::Waits);
+            return Ok(Mending::CopyFrom(Vec::from_iter(self.router.connected_peers())));
         }
         // The log may need more of what is missing, and each such part would end the node again.
         let archive = storage.archive().clone();
         storage.offload().run(move || archive.examine_missing(shard)).await?;
         // Only the state knows which pages of an index are the right ones.
         let replica = shards.load_stopped(shard).await?;
-        let mending = self.mend_loaded(storage, &replica, peers, &needed).await;
+        let meta = shards.meta().unwrap_or_default();
+        let mending = self.mend_loaded(storage, &replica, meta, &needed).await;
         replica.close()?;
         mending
     }
 
-    /// Mends a replica that doesn't run, and finds out whether it now has the `needed` parts.
+    /// Mends a replica that doesn't run, and finds out whether it can now apply its log. `needed` are
+    /// the parts at which it has failed.
     async fn mend_loaded(
         &self,
         storage: &Storage,
         replica: &Arc<Replica>,
-        peers: Vec<NodeId>,
+        meta: Arc<Meta>,
         needed: &[Bytes],
     ) -> Result<Mending, Broken> {
-        self.mend(storage, replica).await?;
         let shard = replica.shard();
+        let mut unmended = self.mend(storage, replica).await?;
         let archive = storage.archive().clone();
-        let keys = needed.to_vec();
-        let finish = move || {
+        let switch = move || {
             if let Some(root) = archive.root(shard)?.filter(|_| archive.wants_switch(shard)) {
                 let number = CheckpointNumber(root.number.0 + 1);
                 archive.switch(shard, Switch { number, meta: root.meta, ..Switch::default() })?;
             }
-            Ok::<_, Broken>(first_unreadable(&*archive, shard, &keys)?)
+            archive.recheck(shard)
         };
-        if storage.offload().run(finish).await?.is_none() {
+        storage.offload().run(switch).await?;
+        // Before the rehearsal, which changes the state.
+        unmended.entries = entries_in(storage, replica, &unmended.blocks).await?;
+        let moved_on = self.moved_on(storage, replica, needed).await?;
+        let rehearsed = replica.clone();
+        let rehearse =
+            move || rehearsed.follow_write_offs(&meta).and_then(|()| rehearsed.rehearse());
+        if storage.offload().run(rehearse).await? {
+            self.unmended.retain(|other| other != shard);
             return Ok(Mending::Done);
         }
-        let moved_on = self.moved_on(storage, replica, peers, needed).await?;
+        unmended.stuck_after = replica.applied().map(|applied| applied.index);
+        self.unmended.set(shard, unmended);
         Ok(if moved_on.is_empty() { Mending::Waits } else { Mending::CopyFrom(moved_on) })
     }
 
@@ -155,12 +194,11 @@ impl Mender<'_> {
         &self,
         storage: &Storage,
         replica: &Arc<Replica>,
-        peers: Vec<NodeId>,
         keys: &[Bytes],
     ) -> Result<Vec<NodeId>, Broken> {
         let keys = &keys[..keys.len().min(KEYS_MAX)];
         let mut moved_on = Vec::new();
-        for peer in peers {
+        for peer in self.router.connected_peers() {
             let Some(answers) = self.ask(peer, replica.shard(), keys).await else { continue };
             if answers.contains(&Answer::Lost) {
                 continue;
@@ -179,50 +217,78 @@ impl Mender<'_> {
         decode_reply(keys, reply.await.ok()?).ok()
     }
 
-    /// Asks the peers for all that is known to be lost. Returns whether they had it all.
-    async fn mend(&self, storage: &Storage, replica: &Arc<Replica>) -> Result<bool, Broken> {
+    /// Asks the peers for all that is known to be lost. Returns the blocks that none has supplied.
+    async fn mend(&self, storage: &Storage, replica: &Arc<Replica>) -> Result<Unmended, Broken> {
         let shard = replica.shard();
-        let mut is_complete = true;
+        let peers = Vec::from_iter(self.router.connected_peers());
+        let confirmed_by = peers.iter().copied().collect();
+        let mut unmended = Unmended { confirmed_by, ..Unmended::default() };
         let mut after = Bytes::new();
         loop {
             let mut keys = lost_keys(storage, shard, after).await?;
-            let Some(last) = keys.last().cloned() else { return Ok(is_complete) };
+            let Some(last) = keys.last().cloned() else { return Ok(unmended) };
             after = last;
-            for peer in self.router.connected_peers() {
-                keys = self.mend_from(peer, storage, replica, keys).await?;
+            for peer in &peers {
+                if !self.mend_from(*peer, storage, replica, &mut keys).await? {
+                    unmended.confirmed_by.remove(peer);
+                }
             }
-            is_complete &= keys.is_empty();
+            unmended.blocks.extend(keys.iter().filter_map(|key| lost_with_part(key)));
+            LostBlocks::join(&mut unmended.blocks);
         }
     }
 
-    /// Returns the keys that are still lost.
+    /// Leaves the keys that are still lost. Returns whether the peer has said that it has none of them.
     async fn mend_from(
         &self,
         peer: NodeId,
         storage: &Storage,
         replica: &Arc<Replica>,
-        mut keys: Vec<Bytes>,
-    ) -> Result<Vec<Bytes>, Broken> {
+        left: &mut Vec<Bytes>,
+    ) -> Result<bool, Broken> {
         let shard = replica.shard();
-        let mut left = Vec::new();
+        let mut keys = std::mem::take(left);
+        let mut has_none = true;
         while !keys.is_empty() {
             let Some(answers) = self.ask(peer, shard, &keys).await else { break };
             let answered = answers.len();
+            let offered = answers.iter().filter(|it| matches!(it, Answer::Has(_))).count();
             let parts = own_parts(storage, replica, &keys, answers).await?;
             let taken = take(storage, shard, parts).await?;
+            has_none &= taken.len() == offered;
             if !taken.is_empty() {
                 tracing::info!(%shard, %peer, parts = taken.len(), "mended the archive from a peer");
             }
             left.extend(keys.drain(..answered).filter(|key| taken.binary_search(key).is_err()));
         }
+        has_none &= keys.is_empty();
         left.append(&mut keys);
-        Ok(left)
+        Ok(has_none)
     }
 }
 
 async fn lost_keys(storage: &Storage, shard: ShardId, after: Bytes) -> Result<Vec<Bytes>, Broken> {
     let archive = storage.archive().clone();
     Ok(storage.offload().run(move || archive.lost_keys(shard, &after, KEYS_MAX)).await?)
+}
+
+/// A replica's entries in some blocks. Empty if a page has turned out to be lost, too: the next round
+/// has it among the blocks.
+async fn entries_in(
+    storage: &Storage,
+    replica: &Arc<Replica>,
+    blocks: &[LostBlocks],
+) -> Result<Vec<LostEntries>, Broken> {
+    if blocks.is_empty() {
+        return Ok(Vec::new());
+    }
+    let replica = replica.clone();
+    let blocks = blocks.to_vec();
+    let describe = move || replica.with(|data: &mut Data| data.lost_entries(&blocks));
+    match storage.offload().run(describe).await {
+        Err(Broken::Store(store::Error::ArchiveDamaged { .. })) => Ok(Vec::new()),
+        entries => entries,
+    }
 }
 
 /// Those of a peer's parts that are right for this replica.

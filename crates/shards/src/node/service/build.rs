@@ -25,6 +25,7 @@ use crate::node::membership::relocation::Relocation;
 use crate::node::membership::rounds::MemberRounds;
 use crate::node::replicas::keeper::ReplicaKeeper;
 use crate::node::replicas::reports;
+use crate::node::replicas::write_off::WriteOffs;
 use crate::node::settings::SettingsSync;
 use crate::node::split::runner::Splitter;
 use crate::node::status::diagnosis::Diagnoser;
@@ -107,6 +108,12 @@ impl ShardService {
                 parts.router.clone(),
                 parts.environment.driver.offload(),
             )),
+            write_offs: Arc::new(WriteOffs {
+                groups: groups.clone(),
+                router: parts.router.clone(),
+                intake: intake.clone(),
+                keeper: keeper.clone(),
+            }),
             common,
             groups,
             intake,
@@ -142,6 +149,7 @@ impl ShardService {
             snapshots: snapshots.clone(),
             refills: refills.clone(),
             figures: self.figures.clone(),
+            write_offs: self.write_offs.clone(),
         }));
 
         let checked = CheckedParts {

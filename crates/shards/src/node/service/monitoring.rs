@@ -14,7 +14,7 @@ use crate::replica::machine::data::Data;
 impl ShardService {
     /// Asks the file system, so it may block.
     pub fn disk_usage(&self) -> DiskUsage {
-        let (free_bytes, size_bytes) = self.common.gauge.volume();
+        let (free_bytes, size_bytes) = self.common.gauge.fullest_volume();
         let storage = self.groups.storage();
         DiskUsage {
             free_bytes,

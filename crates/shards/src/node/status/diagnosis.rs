@@ -2,6 +2,7 @@
 //! off cannot tell who is at fault: `weir status` compares the lists of all nodes.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use base::{NodeId, ShardId};
@@ -21,7 +22,7 @@ use crate::node::membership::admission::Admission;
 use crate::node::replicas::keeper::{ReplicaKeeper, all_shards};
 use crate::node::split::state::fork_of;
 use crate::node::status::delays::Delays;
-use crate::node::status::zones;
+use crate::node::status::{storage, zones};
 
 const FREE_SPACE: &str = "enlarge its volume, or delete data with XTRIM or DEL";
 
@@ -31,6 +32,7 @@ pub(crate) struct Diagnoser {
     /// Problems that the rest of the program has found.
     board: ProblemBoard,
     link: Arc<dyn Link>,
+    data_dir: PathBuf,
     gauge: Arc<DiskGauge>,
     groups: Arc<Groups>,
     intake: Arc<Intake>,
@@ -51,6 +53,7 @@ impl Diagnoser {
             me: parts.me,
             board: parts.options.problems.clone(),
             link: parts.environment.link.clone(),
+            data_dir: parts.options.data_dir.clone(),
             gauge: parts.gauge.clone(),
             groups,
             intake,
@@ -73,12 +76,16 @@ impl Diagnoser {
     pub(crate) fn diagnose(&self, status: &NodeStatus) -> Diagnosis {
         let mut problems = self.board.of(self.me);
         for peer in &status.peers {
-            problems.extend(self.unreachable(peer));
+            problems.extend(self.unreachable(status, peer));
             problems.extend(loopback(status, peer));
             problems.extend(self.disk(peer));
         }
         problems.extend(clocks(status));
-        problems.extend(archive_damage(status));
+        let unmended = self.keeper.unmended.all();
+        problems.extend(storage::archive_damage(status, &unmended));
+        problems.extend(storage::stuck_shards(self.me, &unmended));
+        problems.extend(storage::full_archive(self.me, &self.gauge));
+        problems.extend(storage::foreign_copy(self.me, &self.data_dir));
         problems.extend(archive_backlog(status));
         let meta = self.groups.meta().unwrap_or_default();
         problems.extend(zones::problems(&meta));
@@ -104,7 +111,7 @@ impl Diagnoser {
     }
 
     /// A member without a connection. Only the node that dials knows why.
-    fn unreachable(&self, peer: &PeerStatus) -> Option<Problem> {
+    fn unreachable(&self, status: &NodeStatus, peer: &PeerStatus) -> Option<Problem> {
         if peer.connected || peer.state.is_lost() || peer.state.is_new() {
             return None;
         }
@@ -114,7 +121,7 @@ impl Diagnoser {
             Some(why) => format!("node {me} cannot reach node {id} at {address}: {why}"),
             None => format!("node {id} has not connected to node {me}"),
         };
-        Some(problem::of_link(*id, cause))
+        Some(problem::of_link(*id, cause, status.waits_for().is_none()))
     }
 
     fn disk(&self, peer: &PeerStatus) -> Option<Problem> {
@@ -148,9 +155,11 @@ impl Diagnoser {
 
     /// This node's replicas that should vote, and wait for a peer's checkpoint.
     fn damage(&self, shards: &LocalShards, meta: &Meta) -> Option<Problem> {
+        let unmended = self.keeper.unmended.all();
         let mut damaged = all_shards(meta);
         damaged.retain(|shard| {
             meta.keeps_vote(self.me, *shard)
+                && !unmended.contains_key(shard)
                 && matches!(shards.presence(*shard), Presence::Damaged(_))
         });
         if damaged.is_empty() {
@@ -269,26 +278,6 @@ fn loopback(status: &NodeStatus, peer: &PeerStatus) -> Option<Problem> {
         }
     }
     None
-}
-
-/// Archived blocks that this node can't read. They are listed until a peer has supplied them.
-fn archive_damage(status: &NodeStatus) -> Option<Problem> {
-    let damage = &status.archive.damage;
-    let first = damage.first()?;
-    let blocks: u64 = damage.iter().map(|it| it.parts_count).sum();
-    let others = match damage.len() {
-        1 => String::new(),
-        count => format!(", and {} more files", count - 1),
-    };
-    let cause = format!(
-        "its archive has lost {blocks} blocks, and no other node has supplied them yet: {}: \
-         {}{others}",
-        first.file.display(),
-        first.cause
-    );
-    let next_step = "keep the other nodes running, and check its disk. Without another replica, \
-                     put back a copy of the file or restore a backup";
-    Some(ProblemKind::ArchiveDamage.at(status.node, cause, next_step))
 }
 
 fn archive_backlog(status: &NodeStatus) -> Option<Problem> {

@@ -62,9 +62,11 @@ pub(crate) enum Method {
     Figures,
     /// Asks a voter whether it has lost its leader, too.
     Loss,
+    /// Asks how far a replica gets in its log, before lost blocks are written off.
+    Position,
 }
 
-const METHODS: [Method; 23] = [
+const METHODS: [Method; 24] = [
     Method::Vote,
     Method::PreVote,
     Method::Transfer,
@@ -88,6 +90,7 @@ const METHODS: [Method; 23] = [
     Method::Parts,
     Method::Figures,
     Method::Loss,
+    Method::Position,
 ];
 
 impl Method {
@@ -122,6 +125,7 @@ impl Method {
             | Method::FollowerRead
             | Method::Fork
             | Method::Loss
+            | Method::Position
             | Method::Probe => Lane::Urgent,
         }
     }

@@ -155,6 +155,12 @@ impl Shrinker {
                     "the store's file stays large: its directory is a mount point or a link"
                 );
             }
+            Shrinking::Postponed(Obstacle::NameTaken) if !self.has_warned => {
+                self.has_warned = true;
+                tracing::warn!(
+                    "the store's file stays large until store.old and store.copy are out of the way"
+                );
+            }
             Shrinking::Idle
             | Shrinking::Postponed(_)
             | Shrinking::Measuring

@@ -27,6 +27,7 @@ use crate::runtime::types::Outcomes;
 mod cursors;
 mod fetching;
 mod held;
+mod lost;
 mod reader;
 mod source;
 
@@ -34,6 +35,7 @@ pub(crate) use cursors::CursorName;
 use cursors::Cursors;
 pub(crate) use fetching::{FORECAST_BYTES, Missing};
 pub(crate) use held::Held;
+pub(crate) use lost::Proposing;
 use reader::BlockReader;
 pub(crate) use source::{BlockCache, Source};
 
@@ -338,6 +340,18 @@ impl Data {
         Ok(applied.reply)
     }
 
+    fn warn_of_expired_scheduled(&self, count_before: u64) {
+        let expired = self.state.expired_scheduled();
+        if expired.count > count_before {
+            tracing::warn!(
+                shard = %self.blocks.source.shard,
+                key = ?String::from_utf8_lossy(&expired.last_key),
+                entries = expired.count - count_before,
+                "a key has expired with scheduled entries, which are never appended"
+            );
+        }
+    }
+
     /// Trims streams before the log entry is committed. Only a planted defect calls this.
     pub(crate) fn trim_early(&mut self, batch: &Batch) {
         let Self { state, blocks, .. } = self;
@@ -378,6 +392,7 @@ impl Machine for Data {
         }
         self.state.adopt_rules(batch.rules);
         let next_due_ms = self.state.scheduled_next_ms();
+        let expired_before = self.state.expired_scheduled().count;
         let mut outcomes = Outcomes::default();
         let wants_events = self.wanting_events().next().is_some();
         let mut events = wants_events.then(Vec::new);
@@ -390,6 +405,7 @@ impl Machine for Data {
         if self.state.scheduled_next_ms() != next_due_ms {
             self.next_due_changed.notify_one();
         }
+        self.warn_of_expired_scheduled(expired_before);
         self.cursors.applied(&self.state, &self.blocks);
         self.shrink();
         Ok(outcomes)

@@ -12,7 +12,7 @@ use crate::api::schedule::Schedule;
 use crate::api::scripting::Effect;
 use crate::api::texts::Texts;
 
-use super::{AddAll, Command, ReadFrom, Step};
+use super::{Add, AddAll, Command, ReadFrom, Step};
 
 impl Command {
     /// Every key that the command names, in its order.
@@ -75,6 +75,8 @@ impl Command {
             | Self::SetDefaults(_)
             | Self::Split { .. }
             | Self::Void
+            | Self::WriteOff(_)
+            | Self::Damaged
             | Self::Misplaced => (None, &[], &[]),
         };
         one.into_iter().chain(many).chain(read.iter().map(|(key, _)| key)).chain(nested)
@@ -83,6 +85,14 @@ impl Command {
     /// What the cluster's format must have before the command may enter a log.
     pub fn feature(&self) -> Feature {
         match self {
+            Self::Add(Add { producer: Some(producer), .. })
+            | Self::AddIfLast { add: Add { producer: Some(producer), .. }, .. }
+            | Self::AddAll(AddAll { producer: Some(producer), .. })
+                if producer.former_name.is_some() =>
+            {
+                Feature::FormerProducers
+            }
+            Self::WriteOff(_) | Self::Damaged => Feature::WriteOffs,
             Self::Fetch(fetch) => fetch.feature(),
             Self::ReadGroup(read) => read.feature(),
             Self::Add(_)
@@ -132,7 +142,7 @@ impl Command {
             Self::Extend { .. } => Feature::Leases,
             Self::AddAll(_) => Feature::AtomicAppends,
             Self::SetDefaults(_) | Self::RemoveIdle { .. } => Feature::Defaults,
-            Self::Script(_) => Feature::Scripts,
+            Self::Script(script) => script.edition.feature(),
             Self::Transaction(transaction) => {
                 let features = transaction.steps.iter().map(Step::feature);
                 features.max_by_key(|feature| feature.since()).unwrap_or(Feature::Streams)
@@ -198,6 +208,8 @@ impl Command {
             | Self::RemoveIdle { .. }
             | Self::Split { .. }
             | Self::Void
+            | Self::WriteOff(_)
+            | Self::Damaged
             | Self::Misplaced => false,
         }
     }
@@ -257,6 +269,8 @@ impl Command {
             | Self::RemoveIdle { .. }
             | Self::Split { .. }
             | Self::Void
+            | Self::WriteOff(_)
+            | Self::Damaged
             | Self::Misplaced => false,
         }
     }
@@ -316,6 +330,8 @@ impl Command {
             | Self::RemoveIdle { .. }
             | Self::Split { .. }
             | Self::Void
+            | Self::WriteOff(_)
+            | Self::Damaged
             | Self::Misplaced => true,
         }
     }
@@ -374,6 +390,8 @@ impl Command {
             | Self::RemoveIdle { .. }
             | Self::Split { .. }
             | Self::Void
+            | Self::WriteOff(_)
+            | Self::Damaged
             | Self::Misplaced => &[],
         }
     }
@@ -436,6 +454,8 @@ impl Command {
             | Self::RemoveIdle { .. }
             | Self::Split { .. }
             | Self::Void
+            | Self::WriteOff(_)
+            | Self::Damaged
             | Self::Misplaced => [None, None],
         };
         one.into_iter().chain(two)

@@ -30,7 +30,7 @@ pub(crate) fn commands() -> Vec<Command> {
         Command::AddAll(AddAll {
             key: b("s"),
             last_id: Some(ID),
-            producer: Some(Producer { name: b("p"), id: b("1") }),
+            producer: Some(Producer::new(b("p"), b("1"))),
             entries: vec![fields(), fields()],
         }),
         schedule(When::InMs(300), Naming::Made),

@@ -3,21 +3,27 @@
 use streams::command::Command;
 use streams::error::Refusal;
 use streams::reply::Reply;
-use streams::scripting::{Effect, Item, Script, ScriptRefusal};
+use streams::scripting::{Edition, Effect, Item, Script, ScriptRefusal};
 
 use super::b;
 
 pub(crate) fn commands() -> Vec<Command> {
-    let script = |effect| {
+    let script = |effect, edition| {
         Command::Script(Script {
             program: b("program"),
             keys: vec![b("s"), b("t")],
             args: vec![b("7")],
             effect,
             entry_bytes_max: 1000,
+            edition,
         })
     };
-    vec![script(Effect::Reads), script(Effect::Changes), script(Effect::Grows)]
+    vec![
+        script(Effect::Reads, Edition::First),
+        script(Effect::Changes, Edition::First),
+        script(Effect::Grows, Edition::First),
+        script(Effect::Grows, Edition::Second),
+    ]
 }
 
 pub(crate) fn replies<E>() -> Vec<Reply<E>> {

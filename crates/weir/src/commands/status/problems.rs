@@ -75,6 +75,11 @@ pub(super) fn clocks(survey: &Survey) -> Vec<(NodeId, i64)> {
         .unwrap_or_default()
 }
 
+/// Whether any node that answers reaches a majority.
+fn has_majority(survey: &Survey) -> bool {
+    survey.answers().values().any(|status| status.waits_for.is_none())
+}
+
 fn is_connected(status: &NodeStatus, to: u64) -> bool {
     status.nodes.iter().any(|node| node.id == to && node.connected)
 }
@@ -139,6 +144,7 @@ fn silent(survey: &Survey, node: &Node) -> Option<Problem> {
             problem::of_link(
                 at,
                 format!("it does not answer at {grpc}, and no node is connected to it{why}"),
+                has_majority(survey),
             )
         }
     })
@@ -166,7 +172,7 @@ fn links(survey: &Survey) -> Vec<Problem> {
         let why = others.iter().find_map(|it| dial_error(survey, node.max(*it), node.min(*it)));
         let why = why.map(|why| format!("; {why}")).unwrap_or_default();
         let cause = format!("it runs, but has no connection to {}{why}", named("node", others));
-        problems.push(problem::of_link(NodeId(node), cause));
+        problems.push(problem::of_link(NodeId(node), cause, has_majority(survey)));
         missing.remove(&node);
         for others in missing.values_mut() {
             others.remove(&node);

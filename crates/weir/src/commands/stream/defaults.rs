@@ -97,8 +97,13 @@ async fn count_streams(client: &Client, prefix: &str) -> Result<usize, Error> {
 }
 
 /// The defaults that apply to a key: those of its longest prefix.
-fn in_force<'a>(all: &'a [Defaults], key: &[u8]) -> Option<&'a Defaults> {
+pub(crate) fn in_force<'a>(all: &'a [Defaults], key: &[u8]) -> Option<&'a Defaults> {
     all.iter().filter(|it| key.starts_with(&it.prefix)).max_by_key(|it| it.prefix.len())
+}
+
+/// Whether these defaults can remove anything.
+pub(crate) fn has_limits(defaults: &Defaults) -> bool {
+    is_tighter(defaults, None)
 }
 
 fn changed(mut defaults: Defaults, changes: &cli::Limits) -> Defaults {

@@ -14,7 +14,7 @@ use crate::http::console::view::link::Link;
 use crate::http::console::view::routes::Done;
 use crate::http::console::view::{names, units};
 use crate::http::console::visit::{self, Visit};
-use crate::service::append::{self, Entries};
+use crate::service::append::{self, Entries, RequestName};
 use crate::service::backend::Backend;
 use crate::service::failure::{CallFailure, Code, Outcome};
 use crate::service::limits::ITEMS_MAX;
@@ -42,7 +42,7 @@ fn schedule(visit: &Visit<'_>, key: Bytes, json: &str, due: &str) -> Result<Chan
     };
     // As a name, the producer lets a double click schedule once.
     let name = producer(visit, &format!("{due}\n{json}"));
-    let name = name.map(|name| name.slice(..NAME_BYTES));
+    let name = name.map(|it| it.name.slice(..NAME_BYTES));
     let naming = name.map_or(Naming::Made, Naming::Given);
     Ok(Change {
         operation: Operation::Schedule,
@@ -92,17 +92,17 @@ fn appender(visit: &Visit<'_>, key: &Bytes) -> Result<Backend, CallFailure> {
 
 /// The producer that stands for a form with this content. A double click then appends once, while
 /// a form that was edited after a step back appends again.
-fn producer(visit: &Visit<'_>, content: &str) -> Option<Bytes> {
+fn producer(visit: &Visit<'_>, content: &str) -> Option<RequestName> {
     let mut digest = sha1_smol::Sha1::from(visit.params.get("once")?);
     digest.update(content.as_bytes());
-    Some(format!("console:{}", digest.digest()).into())
+    Some(RequestName { name: format!("console:{}", digest.digest()).into(), former_name: None })
 }
 
 async fn append_all(
     backend: &Backend,
     key: &Bytes,
     entries: Vec<Texts>,
-    producer: Option<Bytes>,
+    producer: Option<RequestName>,
 ) -> Result<Next, CallFailure> {
     let answers = append::run(backend, key, entries, producer).await;
     let failures: Vec<_> = answers.iter().filter_map(|answer| answer.as_ref().err()).collect();

@@ -9,7 +9,7 @@ use base::NodeId;
 use bytes::Bytes;
 use shards::{NodeStatus, PeerStatus};
 
-use super::{DOWN, DOWN_PATTERN, SWITCH_MASTER, is_usable, master, names};
+use super::{DOWN, DOWN_PATTERN, SWITCH_MASTER, is_lettuce, is_usable, master, names};
 use crate::resp::limits::SENTINEL_CHECK_EVERY;
 use crate::resp::protocol::address::host_and_port;
 use crate::resp::shared::clients::Client;
@@ -92,8 +92,7 @@ fn announce_loss(port: &PortState, lost: &UsedNode, master: &str) {
 /// Whether a subscription by pattern is one of a Sentinel client. An application that subscribes
 /// to `*` expects only its own messages, but Lettuce follows Sentinel with the same pattern.
 fn expects_events(client: &Client, pattern: &[u8]) -> bool {
-    pattern == DOWN_PATTERN.as_bytes()
-        || (pattern == b"*" && client.info().library_name.starts_with("Lettuce"))
+    pattern == DOWN_PATTERN.as_bytes() || (pattern == b"*" && is_lettuce(client))
 }
 
 #[cfg(test)]

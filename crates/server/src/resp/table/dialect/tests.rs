@@ -5,7 +5,7 @@
 use std::fmt::Write;
 use std::path::Path;
 
-use streams::scripting::Effect;
+use streams::scripting::{Edition, Effect};
 use streams::{NoBlocks, Rules, State};
 
 use super::*;
@@ -27,6 +27,7 @@ fn call(state: &mut State, words: &[Bytes]) -> (Option<Step>, Value) {
         args: Vec::new(),
         effect: Effect::Grows,
         entry_bytes_max: ENTRY_BYTES_MAX,
+        edition: Edition::First,
     };
     let step = match RedisDialect.parse(words, &script, NOW) {
         Call::Answered(value) => return (None, value),

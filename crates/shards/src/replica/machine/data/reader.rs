@@ -94,7 +94,7 @@ impl BlockReader {
     }
 
     /// `None` if only the store has the value, and the operation may not block.
-    fn get(&self, need: Need) -> Result<Option<Fetched>, Broken> {
+    pub(super) fn get(&self, need: Need) -> Result<Option<Fetched>, Broken> {
         if let Some(cached) = self.cache.get(self.source.shard, need) {
             return Ok(Some(cached));
         }

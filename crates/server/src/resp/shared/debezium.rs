@@ -1,0 +1,28 @@
+//! Debezium Server's Redis sink takes every reply to XADD for a success, except Redis's own sentence
+//! about memory. It repeats its events only after that, or when its connection ends. So its
+//! connection ends in place of a reply after which it should repeat them.
+
+use super::clients::Client;
+use super::port::PortState;
+
+/// The name that the sink gives its connection.
+const SINK: &str = "debezium:redis:sink";
+
+/// The first words of the errors that pass, or that leave the outcome open.
+const PASSING: [&str; 6] = ["BUSY", "CLUSTERDOWN", "DAMAGED", "DISKFULL", "TRYAGAIN", "UNKNOWN"];
+
+/// Makes the client's connection end without further replies, if it would mistake this error.
+pub(crate) fn check_error(port: &PortState, client: &Client, error: &str) {
+    let code = error.split(' ').next().unwrap_or_default();
+    if !PASSING.contains(&code) || client.name() != SINK {
+        return;
+    }
+    client.withhold_replies();
+    if port.counters.withheld_errors.add_and_should_log() {
+        tracing::warn!(
+            client = %client.address,
+            error,
+            "closed Debezium's connection in place of an error, so that it sends its events again"
+        );
+    }
+}

@@ -1,0 +1,37 @@
+//! What the mender has failed to get from the peers, for the status and for a write-off. No I/O.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use base::{NodeId, ShardId};
+use parking_lot::Mutex;
+use streams::lost::{LostBlocks, LostEntries};
+
+/// What one round of the mender has left of a shard's damage.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Unmended {
+    pub(crate) blocks: Vec<LostBlocks>,
+    /// What this replica has in those blocks.
+    pub(crate) entries: Vec<LostEntries>,
+    /// The peers that have answered for all of the blocks, and have none.
+    pub(crate) confirmed_by: BTreeSet<NodeId>,
+    /// The last log entry that the replica can apply, if its group is stopped for that reason.
+    pub(crate) stuck_after: Option<u64>,
+}
+
+/// The result of the last round for each shard with such damage.
+#[derive(Debug, Default)]
+pub(crate) struct UnmendedShards(Mutex<BTreeMap<ShardId, Unmended>>);
+
+impl UnmendedShards {
+    pub(crate) fn all(&self) -> BTreeMap<ShardId, Unmended> {
+        self.0.lock().clone()
+    }
+
+    pub(super) fn set(&self, shard: ShardId, unmended: Unmended) {
+        self.0.lock().insert(shard, unmended);
+    }
+
+    pub(super) fn retain(&self, is_damaged: impl Fn(ShardId) -> bool) {
+        self.0.lock().retain(|shard, _| is_damaged(*shard));
+    }
+}

@@ -1,0 +1,80 @@
+//! The problems of this node's archive and store.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use base::{NodeId, ShardId};
+use journal::guard::STORE_DIR;
+
+use crate::api::problem::{Problem, ProblemKind, named};
+use crate::api::status::NodeStatus;
+use crate::node::disk::gauge::DiskGauge;
+use crate::node::replicas::unmended::Unmended;
+
+/// A text names this many ranges of lost entries, and counts the rest.
+const RANGES_NAMED_MAX: usize = 3;
+
+const MEND_OR_WRITE_OFF: &str = "start all nodes, and check its disk. If no replica has the entries, \
+                                 put back a copy of the file, or remove them with `weir archive \
+                                 write-off`";
+
+/// Archived blocks that this node can't read. They are listed until a peer has supplied them.
+pub(super) fn archive_damage(
+    status: &NodeStatus,
+    unmended: &BTreeMap<ShardId, Unmended>,
+) -> Option<Problem> {
+    let damage = &status.archive.damage;
+    let first = damage.first()?;
+    let blocks: u64 = damage.iter().map(|it| it.parts_count).sum();
+    let mut cause = format!(
+        "its archive has lost {blocks} blocks, and no other node has supplied them yet: {}: {}",
+        first.file.display(),
+        first.cause
+    );
+    if damage.len() > 1 {
+        cause = format!("{cause}, and {} more files", damage.len() - 1);
+    }
+    let mut entries = unmended.values().flat_map(|it| &it.entries);
+    let named: Vec<_> = entries.by_ref().take(RANGES_NAMED_MAX).map(ToString::to_string).collect();
+    if !named.is_empty() {
+        cause = format!("{cause}. They have {}", named.join("; "));
+    }
+    if let more @ 1.. = entries.map(|it| it.count).sum::<u64>() {
+        cause = format!("{cause}; and {more} more entries");
+    }
+    Some(ProblemKind::ArchiveDamage.at(status.node, cause, MEND_OR_WRITE_OFF))
+}
+
+/// The replicas that are stopped because their logs need such blocks.
+pub(super) fn stuck_shards(me: NodeId, unmended: &BTreeMap<ShardId, Unmended>) -> Option<Problem> {
+    let stuck = unmended.iter().filter(|(_, it)| it.stuck_after.is_some());
+    let stuck: Vec<ShardId> = stuck.map(|(shard, _)| *shard).collect();
+    (!stuck.is_empty()).then(|| {
+        let cause = format!("it has stopped {}: a write needs a lost block", named("shard", stuck));
+        ProblemKind::Damage.at(me, cause, MEND_OR_WRITE_OFF)
+    })
+}
+
+pub(super) fn full_archive(me: NodeId, gauge: &DiskGauge) -> Option<Problem> {
+    let dir = gauge.full_archive_volume()?;
+    let cause = format!(
+        "the volume of {} is full: new history stays in the store, which makes starts slow",
+        dir.display()
+    );
+    Some(ProblemKind::DiskFull.at(
+        me,
+        cause,
+        "enlarge that volume, or delete data with XTRIM or DEL",
+    ))
+}
+
+/// An operator's directory under a name that the store needs.
+pub(super) fn foreign_copy(me: NodeId, data_dir: &Path) -> Option<Problem> {
+    let dir = store::foreign_copy(&data_dir.join(STORE_DIR))?;
+    let cause = format!(
+        "{} is not the node's own, and is kept. The node needs that name to make its store's file \
+         small",
+        dir.display()
+    );
+    Some(ProblemKind::DiskShort.at(me, cause, "rename that directory, or delete it"))
+}

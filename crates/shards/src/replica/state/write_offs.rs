@@ -1,0 +1,95 @@
+//! Write-offs that the meta group has decided for a stuck shard. Each takes effect between two log
+//! entries, on every replica. Making that decision is up to the node.
+
+use streams::id::{BlockNumber, StreamNumber};
+use streams::lost::LostBlocks;
+use topology::{BlockRange, Meta, WriteOff};
+
+use super::{Replica, ReplicaState};
+use crate::replica::machine::{Broken, JournalFault};
+use crate::runtime::types::decode_entry;
+
+/// The blocks of a write-off.
+pub(crate) fn blocks_of(write_off: &WriteOff) -> Vec<LostBlocks> {
+    let of_range = |range: &BlockRange| LostBlocks {
+        stream: StreamNumber(range.stream),
+        first: BlockNumber(range.first),
+        last: BlockNumber(range.last),
+    };
+    write_off.blocks.iter().map(of_range).collect()
+}
+
+/// Blocks as the meta group stores them.
+pub(crate) fn ranges_of(blocks: &[LostBlocks]) -> Vec<BlockRange> {
+    let of_blocks =
+        |it: &LostBlocks| BlockRange { stream: it.stream.0, first: it.first.0, last: it.last.0 };
+    blocks.iter().map(of_blocks).collect()
+}
+
+impl Replica {
+    /// Takes over the shard's write-offs. Blocks on the store if one is new.
+    ///
+    /// # Errors
+    /// The replica has passed a write-off without it, as it can if a file is put back at that very
+    /// moment. It then differs from its peers, and counts as damaged.
+    pub(crate) fn follow_write_offs(&self, meta: &Meta) -> Result<(), Broken> {
+        for write_off in meta.write_offs(self.shard) {
+            let mut state = self.state.lock();
+            if state.write_offs.contains(write_off) {
+                continue;
+            }
+            state.write_offs.push(write_off.clone());
+            state.write_off_due()?;
+            if state.has_missed(write_off)? {
+                return Err(self.damaged("of a write-off", &"its entries are still there"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Applies the whole log of a replica whose group doesn't run, and saves nothing. Returns
+    /// whether that works, or stops at a block that the archive has lost. The replica must be closed
+    /// afterwards.
+    pub(crate) fn rehearse(&self) -> Result<bool, Broken> {
+        let first = self.applied().map_or(0, |applied| applied.index + 1);
+        let applied = (first..=self.last_index()).try_for_each(|index| {
+            let records = self.journal.read(self.shard, index..index + 1, 1);
+            let record = records.map_err(JournalFault::ReadForRepair)?.into_iter().next();
+            let record = record.ok_or(JournalFault::EntryMissing(index))?;
+            let entry = decode_entry(record.term, index, record.kind, record.payload)?;
+            self.apply(entry, false).map(drop)
+        });
+        (self.report_dirty)(0);
+        match applied {
+            Err(Broken::Store(store::Error::ArchiveDamaged { .. })) => Ok(false),
+            applied => applied.map(|()| true),
+        }
+    }
+}
+
+impl ReplicaState {
+    /// Applies the write-offs that follow the last applied log entry. A repetition changes nothing.
+    pub(super) fn write_off_due(&mut self) -> Result<(), Broken> {
+        let applied = self.applied.map(|applied| applied.index);
+        let due = self.write_offs.iter().filter(|it| Some(it.after_index) == applied);
+        let blocks: Vec<LostBlocks> = due.flat_map(blocks_of).collect();
+        if !blocks.is_empty()
+            && let Some(data) = self.data()
+        {
+            // Replicas that can't get this far wait for a checkpoint without the blocks.
+            let has_changed = !data.write_off(&blocks)?.is_empty();
+            self.is_forced |= has_changed;
+        }
+        Ok(())
+    }
+
+    fn has_missed(&mut self, write_off: &WriteOff) -> Result<bool, Broken> {
+        let has_passed = self.applied.is_some_and(|it| it.index > write_off.after_index);
+        let Some(data) = self.data().filter(|_| has_passed) else { return Ok(false) };
+        match data.lost_entries(&blocks_of(write_off)) {
+            // Only a page with other blocks is read, and its loss is a matter of its own.
+            Err(Broken::Store(store::Error::ArchiveDamaged { .. })) => Ok(false),
+            entries => Ok(!entries?.is_empty()),
+        }
+    }
+}

@@ -1,0 +1,378 @@
+//! Which stored blocks a command will read, so that the leader can refuse it if one is lost. Like
+//! every forecast it is a hint. If it names too little, a committed command may meet a lost block
+//! after all, and its shard stops until a peer supplies the block or an operator writes it off.
+
+use std::collections::BTreeMap;
+
+use base::EntryId;
+use bytes::Bytes;
+
+use crate::api::command::{
+    Add, AutoClaim, Command, Keep, ReadFrom, ReadGroup, References, Stamp, Step, Trim,
+};
+use crate::api::delivery::Action;
+use crate::api::error::Fault;
+use crate::api::id::StreamNumber;
+use crate::api::limits::{
+    AUTO_CLAIM_SCAN_FACTOR, COPY_BYTES_MAX, ORDER_SCAN_MAX, REDRIVE_ENTRIES_MAX,
+};
+use crate::commands::prospect::{history, redeliveries, scans_max};
+use crate::commands::story::ReadStory;
+use crate::data::block::Blocks;
+use crate::data::budget::ReadBudget;
+use crate::data::group::{Group, GroupNumber};
+use crate::data::range::{RangeRead, entries_max};
+use crate::data::section::Section;
+use crate::data::stream::Stream;
+use crate::shard::state::State;
+
+use super::forecast::Forecast;
+
+/// How far commands that are proposed, and not yet applied, may move the readers of streams.
+#[derive(Clone, Debug, Default)]
+pub struct Unapplied {
+    /// The entries of appends with MAXLEN, each of which moves the cut.
+    added: BTreeMap<StreamNumber, u64>,
+    read: BTreeMap<(StreamNumber, GroupNumber), u64>,
+}
+
+impl Unapplied {
+    /// Adds what other commands do.
+    pub fn add(&mut self, other: &Self) {
+        for (stream, count) in &other.added {
+            *self.added.entry(*stream).or_default() += count;
+        }
+        for (group, count) in &other.read {
+            *self.read.entry(*group).or_default() += count;
+        }
+    }
+}
+
+impl Command {
+    /// Whether [`Forecast::add_command`] may add anything. It needs no state.
+    pub fn may_read_blocks(&self) -> bool {
+        match self {
+            Self::Add(add) | Self::AddIfLast { add, .. } => add.trim.is_some(),
+            Self::Trim { .. }
+            | Self::Retain { .. }
+            | Self::Delete { .. }
+            | Self::DeleteWith { .. }
+            | Self::AckDelete { .. }
+            | Self::ReadGroup(_)
+            | Self::Fetch(_)
+            | Self::Claim(_)
+            | Self::AutoClaim(_)
+            | Self::Nack(_)
+            | Self::NackFor { .. }
+            | Self::Settle { .. }
+            | Self::GroupDue { .. }
+            | Self::Redrive { .. }
+            | Self::RedriveRange(_)
+            | Self::Copy { .. }
+            | Self::Transaction(_)
+            | Self::Script(_) => true,
+            _ => false,
+        }
+    }
+
+    /// The keys of the scripts that the command runs. No forecast can tell what those read.
+    pub fn script_keys(&self) -> Vec<&Bytes> {
+        fn keys_of(step: &Step) -> Vec<&Bytes> {
+            match step {
+                Step::Command(command) => command.script_keys(),
+                Step::Query(_) => Vec::new(),
+            }
+        }
+        match self {
+            Self::Script(script) => script.keys.iter().collect(),
+            Self::Transaction(transaction) => transaction.steps.iter().flat_map(keys_of).collect(),
+            _ => Vec::new(),
+        }
+    }
+}
+
+impl State {
+    /// Loads the evicted streams of a command, of which a forecast could tell nothing.
+    pub fn load_for_command(
+        &mut self,
+        blocks: &dyn Blocks,
+        command: &Command,
+    ) -> Result<(), Fault> {
+        if self.evicted.len() == 0 {
+            return Ok(());
+        }
+        command.keys().try_for_each(|key| self.load_key(blocks, key))
+    }
+}
+
+/// The commands of one log entry, in their order.
+pub struct Lookahead<'a> {
+    pub state: &'a State,
+    pub stamp: Stamp,
+    /// What the commands of earlier log entries do.
+    pub earlier: &'a Unapplied,
+    /// What the commands of this log entry do, so far.
+    pub own: &'a mut Unapplied,
+    /// Whether a stream is known to have lost blocks. The forecast for such a stream also names what
+    /// is seldom needed.
+    pub is_damaged: &'a dyn Fn(StreamNumber) -> bool,
+}
+
+impl Forecast<'_> {
+    /// Adds what a command needs of the streams in memory. Nothing is known of a script.
+    pub fn add_command(&mut self, ahead: &mut Lookahead<'_>, command: &Command) {
+        if let Command::Transaction(transaction) = command {
+            return transaction.steps.iter().for_each(|step| match step {
+                Step::Command(command) => self.add_command(ahead, command),
+                Step::Query(query) => self.add_query(ahead.state, query),
+            });
+        }
+        if let Command::ReadGroup(read) = command {
+            return self.add_group_read(ahead, read);
+        }
+        if let Command::Redrive { key, ids, .. } = command {
+            return self.add_redriven(ahead, key, |_| ids.clone());
+        }
+        if let Command::RedriveRange(it) = command {
+            let blocks = self.blocks;
+            let range = RangeRead::range(it.start, it.end, false, REDRIVE_ENTRIES_MAX);
+            let ids = |dead: &Stream| range.ids(dead, blocks, &mut ReadBudget::unbounded());
+            return self.add_redriven(ahead, &it.key, |dead| ids(dead).unwrap_or_default());
+        }
+        let stream = command.keys().next().and_then(|key| ahead.stored_stream(key));
+        let Some(stream) = stream else { return };
+        let is_damaged = (ahead.is_damaged)(stream.number);
+        match command {
+            Command::Add(Add { trim: Some(trim), .. })
+            | Command::AddIfLast { add: Add { trim: Some(trim), .. }, .. } => {
+                let added = ahead.count_added(stream);
+                self.add_trim(ahead, stream, trim, added);
+            }
+            Command::Trim { trim, .. } => {
+                self.add_trim(ahead, stream, trim, ahead.added(stream));
+            }
+            Command::Retain { retention, from, .. } => {
+                self.add_counted(stream, *from);
+                if retention.age_ms.is_some() {
+                    self.add_cut(stream, *from);
+                }
+            }
+            Command::Delete { ids, .. }
+            | Command::DeleteWith { ids, .. }
+            | Command::AckDelete { ids, .. } => self.add_entries(stream, ids.iter().copied()),
+            Command::Fetch(fetch) => self.add_group_read(ahead, &fetch.as_read()),
+            Command::Claim(claim) => self.add_entries(stream, claim.ids.iter().copied()),
+            Command::AutoClaim(claim) => self.add_auto_claim(ahead, stream, claim),
+            Command::GroupDue { group, ids, .. } => {
+                self.add_entries(stream, ids.iter().copied());
+                stream.groups.get(group).into_iter().for_each(|it| self.add_unknown(stream, it));
+            }
+            // These read an entry only to make a dead letter of it.
+            Command::Nack(nack) | Command::NackFor { nack, .. } if is_damaged => {
+                self.add_entries(stream, nack.ids.iter().copied());
+            }
+            Command::Settle { settlements, .. } if is_damaged => {
+                let unacknowledged = settlements.iter().filter(|(_, it)| *it != Action::Ack);
+                self.add_entries(stream, unacknowledged.map(|(token, _)| token.id));
+            }
+            Command::Copy { .. } if stream.blocks_bytes() <= COPY_BYTES_MAX => {
+                self.add_blocks_from(ahead.state, stream.number, EntryId::MIN, u64::MAX);
+            }
+            _ => {}
+        }
+    }
+
+    fn add_entries(&mut self, stream: &Stream, ids: impl Iterator<Item = EntryId>) {
+        for id in ids.filter(|id| stream.stored_section(*id).is_some()) {
+            self.add_range(stream, RangeRead::range(id, id, false, 1));
+        }
+    }
+
+    /// Adds the entries that dead letters came from. Reads the dead letters to find them.
+    fn add_redriven(
+        &mut self,
+        ahead: &Lookahead<'_>,
+        key: &Bytes,
+        ids: impl FnOnce(&Stream) -> Vec<EntryId>,
+    ) {
+        let Some(dead) = ahead.state.loaded(key) else { return };
+        for id in ids(dead) {
+            if let Ok(Some(fields)) = dead.find(self.blocks, id, |entry| entry.texts())
+                && let Some(origin) = ReadStory::of(&fields)
+                && let Some(stream) = ahead.stored_stream(&origin.stream)
+            {
+                self.add_entries(stream, [origin.id].into_iter());
+            }
+        }
+    }
+
+    /// Adds the block that has entries below an id, and has ever had one from it on.
+    fn add_cut(&mut self, stream: &Stream, from: EntryId) {
+        let mut walk = stream.walk_from(from);
+        while let Some(section) = walk.find(|section| section.last_ever() >= from) {
+            if section.first() >= from || !self.enter(stream, &mut walk, &section) {
+                return;
+            }
+        }
+    }
+
+    /// Adds the blocks that a removal below an id reads to count what groups with a policy lose.
+    fn add_counted(&mut self, stream: &Stream, end: EntryId) {
+        for group in stream.groups.values().filter(|group| group.policy.is_some()) {
+            let Some(next) = group.last_id.next().filter(|next| *next < end) else { continue };
+            self.add_cut(stream, next);
+            // After a seek back or FORCE, only the blocks tell unread entries from pending ones.
+            if let Some((last_pending, _)) = group.pending.from(next).last() {
+                let last = end.previous().unwrap_or(end).min(*last_pending);
+                self.add_range(stream, RangeRead::range(next, last, false, 0));
+            }
+        }
+    }
+
+    /// `added` entries may be appended before the trim is applied.
+    fn add_trim(&mut self, ahead: &Lookahead<'_>, stream: &Stream, trim: &Trim, added: u64) {
+        let trim = trim.with_limit(&ahead.state.settings);
+        let end = match stream.keeping_blocked(trim.keep) {
+            Keep::From(from) => {
+                if !trim.approximate {
+                    self.add_cut(stream, from);
+                }
+                from
+            }
+            Keep::Newest(newest) => self.add_cuts_by_length(stream, &trim, newest, added),
+        };
+        self.add_counted(stream, end);
+        let Some(last_removed) = end.previous() else { return };
+        let is_damaged = (ahead.is_damaged)(stream.number);
+        match trim.references {
+            References::Keep => {}
+            References::Delete if is_damaged => {
+                self.add_entries(
+                    stream,
+                    stream.pending_between(EntryId::MIN, last_removed).into_iter(),
+                );
+            }
+            References::Delete => {
+                let unfinished = stream.groups.values().filter_map(Group::first_unfinished);
+                self.add_entries(stream, unfinished.filter(|id| *id < end));
+            }
+            // It reads the blocks that groups refer to. MAXLEN goes on for each entry that stays.
+            References::Acked => {
+                let (referenced_from, read) = stream.referenced_from();
+                let goes_on = is_damaged && matches!(trim.keep, Keep::Newest(_));
+                let last = if goes_on { read } else { read.min(last_removed) };
+                self.add_range(stream, RangeRead::range(referenced_from.min(read), last, false, 0));
+            }
+        }
+    }
+
+    /// Adds the blocks in which MAXLEN may cut. Returns an id below which it may remove entries.
+    fn add_cuts_by_length(
+        &mut self,
+        stream: &Stream,
+        trim: &Trim,
+        newest: u64,
+        added: u64,
+    ) -> EntryId {
+        let removed_min = stream.length.saturating_sub(newest);
+        let removed_max = (stream.length + added).saturating_sub(newest).min(trim.limit());
+        let mut walk = stream.walk_from(EntryId::MIN);
+        let mut passed = 0;
+        let mut end = EntryId::MIN;
+        while passed < removed_max
+            && let Some(section) = walk.next()
+        {
+            let is_whole = passed + section.live() <= removed_min;
+            let is_read = !trim.approximate || matches!(section, Section::Page(_));
+            if !is_whole && is_read && self.enter(stream, &mut walk, &section) {
+                continue;
+            }
+            passed += section.live();
+            if passed <= removed_max || !trim.approximate {
+                end = section.last().next().unwrap_or(EntryId::MAX);
+            }
+        }
+        end
+    }
+
+    fn add_group_read(&mut self, ahead: &mut Lookahead<'_>, read: &ReadGroup) {
+        let count = entries_max(read.count, read.streams.len());
+        let count_max = usize::try_from(count).unwrap_or(usize::MAX);
+        for (key, from) in &read.streams {
+            let Some(stream) = ahead.stored_stream(key) else { continue };
+            let Some(group) = stream.groups.get(&read.group) else { continue };
+            if group.is_paused(ahead.now_ms()) {
+                continue;
+            }
+            // Entries that are gone, ahead of the group or not yet due are passed over.
+            let is_damaged = (ahead.is_damaged)(stream.number);
+            let examined = if is_damaged { scans_max(count) } else { count_max };
+            if let ReadFrom::History(after) = from {
+                let consumer = group.consumer_number(&read.consumer).into_iter();
+                let own = consumer.flat_map(|consumer| history(group, consumer, *after));
+                self.add_entries(stream, own.take(examined));
+                continue;
+            }
+            let due = redeliveries(group, ahead.state.rules, read, ahead.now_ms(), examined);
+            self.add_entries(stream, due.into_iter().map(|(id, _)| id));
+            let mut scanned = count.min(group.room());
+            if let Some(order) = group.order.as_ref().filter(|_| group.is_ordered()) {
+                self.add_entries(stream, order.ready().take(count_max));
+                self.add_unknown(stream, group);
+                scanned += if is_damaged { ORDER_SCAN_MAX } else { 0 };
+            }
+            if let Some(range) = RangeRead::after(group.last_id, 0, read.streams.len())
+                && stream.stored_section(range.start).is_some()
+            {
+                let entries_max = ahead.count_read(stream, group, scanned);
+                self.add_range(stream, RangeRead { entries_max, ..range });
+            }
+        }
+    }
+
+    /// Adds the entries whose keys a group has yet to read.
+    fn add_unknown(&mut self, stream: &Stream, group: &Group) {
+        let unknown = group.order.iter().flat_map(|order| order.unknown());
+        self.add_entries(stream, unknown.take(ORDER_SCAN_MAX as usize));
+    }
+
+    fn add_auto_claim(&mut self, ahead: &Lookahead<'_>, stream: &Stream, claim: &AutoClaim) {
+        let Some(group) = stream.groups.get(&claim.group) else { return };
+        let count = usize::try_from(claim.count).unwrap_or(usize::MAX);
+        let scanned_max = count.saturating_mul(AUTO_CLAIM_SCAN_FACTOR as usize);
+        let scanned = group.pending.from(claim.start).take(scanned_max);
+        let idle = scanned.filter(|(_, it)| it.is_idle_for(claim.min_idle_ms, ahead.now_ms()));
+        let examined = if (ahead.is_damaged)(stream.number) { scanned_max } else { count };
+        self.add_entries(stream, idle.take(examined).map(|(id, _)| *id));
+    }
+}
+
+impl<'a> Lookahead<'a> {
+    fn now_ms(&self) -> u64 {
+        self.state.clock.max(self.stamp).now_ms
+    }
+
+    /// The stream of a key, if the store has any of its blocks.
+    fn stored_stream(&self, key: &Bytes) -> Option<&'a Stream> {
+        self.state.loaded(key).filter(|stream| stream.stored_section(EntryId::MIN).is_some())
+    }
+
+    fn added(&self, stream: &Stream) -> u64 {
+        let of = |unapplied: &Unapplied| unapplied.added.get(&stream.number).copied().unwrap_or(0);
+        of(self.earlier) + of(self.own)
+    }
+
+    /// Counts an append, and returns all that are unapplied.
+    fn count_added(&mut self, stream: &Stream) -> u64 {
+        *self.own.added.entry(stream.number).or_default() += 1;
+        self.added(stream)
+    }
+
+    /// Counts the entries of a read, and returns those of all that are unapplied.
+    fn count_read(&mut self, stream: &Stream, group: &Group, count: u64) -> u64 {
+        let key = (stream.number, group.number);
+        let own = self.own.read.entry(key).or_default();
+        *own += count;
+        *own + self.earlier.read.get(&key).copied().unwrap_or(0)
+    }
+}

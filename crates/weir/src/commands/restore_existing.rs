@@ -1,0 +1,207 @@
+//! Compares the keys that `weir restore --resume` has left out with those in the backup. A client may
+//! have created such a key after the interruption, and then its entries were never restored.
+
+use std::collections::BTreeMap;
+
+use backup::Outline;
+use base::EntryId;
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt, stream};
+use weir_client::{Client, Defaults, Description, Error};
+
+use super::backup_replicas::{Stop, from_any_replica, piece_of};
+use super::stream::defaults::{has_limits, in_force};
+use crate::cli::Cluster;
+use crate::command_error::CommandError;
+use crate::out::{self, word};
+
+/// Streams that are described at once.
+const CALLS_MAX: usize = 32;
+
+/// How a key of the cluster differs from that in the backup.
+#[derive(Debug, PartialEq, Eq)]
+enum Difference {
+    /// The key may lack entries, and nothing that the cluster does by itself explains that.
+    Lacks(String),
+    Other(String),
+}
+
+pub(super) struct Comparison<'a> {
+    client: &'a Client,
+    target: &'a Cluster,
+    defaults: &'a [Defaults],
+    compared_count: usize,
+    /// The number of streams that lack entries, and the first of them.
+    lacking: Option<(usize, Bytes)>,
+}
+
+impl<'a> Comparison<'a> {
+    pub(super) fn new(client: &'a Client, target: &'a Cluster, defaults: &'a [Defaults]) -> Self {
+        Self { client, target, defaults, compared_count: 0, lacking: None }
+    }
+
+    /// Prints a line for each key that differs.
+    pub(super) async fn compare(&mut self, keys: Vec<(Bytes, Outline)>) {
+        self.compared_count += keys.len();
+        let (strings, streams): (Vec<_>, Vec<_>) =
+            keys.into_iter().partition(|(_, saved)| saved.string.is_some());
+        let mut differences = self.of_strings(strings).await;
+        let compared = stream::iter(streams).map(async |(key, saved)| {
+            let difference = self.of_stream(&key, &saved).await?;
+            Some((key, difference))
+        });
+        let compared: Vec<_> = compared.buffered(CALLS_MAX).collect().await;
+        differences.extend(compared.into_iter().flatten());
+        for (key, difference) in differences {
+            let (Difference::Lacks(text) | Difference::Other(text)) = &difference;
+            out::print(format!("{} {text}", word(&key)));
+            if matches!(difference, Difference::Lacks(_)) {
+                self.lacking.get_or_insert((0, key)).0 += 1;
+            }
+        }
+    }
+
+    /// Fails if a stream lacks entries.
+    pub(super) fn finish(self) -> Result<(), CommandError> {
+        if self.compared_count > 0 {
+            let count = self.compared_count;
+            out::print(format!("{count} of these keys existed, and stay as they were"));
+        }
+        let Some((count, first)) = self.lacking else { return Ok(()) };
+        let name = word(&first);
+        let restored = word(&[&first[..], b".restored"].concat());
+        Err(CommandError::request(format!(
+            "the restore is incomplete: entries are missing in {count} of the keys that existed. \
+             Delete each and resume again, or restore it beside the other: --stream {name} --as \
+             {restored}"
+        )))
+    }
+
+    async fn of_stream(&self, key: &Bytes, saved: &Outline) -> Option<Difference> {
+        let is_trimmed =
+            saved.has_retention || in_force(self.defaults, key).is_some_and(has_limits);
+        match self.client.describe(key.clone()).await {
+            Ok(present) => difference(saved, &present, is_trimmed),
+            Err(error) => Some(Difference::Lacks(format!("cannot be compared: {error}"))),
+        }
+    }
+
+    async fn of_strings(&self, saved: Vec<(Bytes, Outline)>) -> Vec<(Bytes, Difference)> {
+        let keys: Vec<Bytes> = saved.iter().map(|(key, _)| key.clone()).collect();
+        let present = self.outlines(&keys).await;
+        let difference = |(key, saved): (Bytes, Outline)| {
+            let text = match &present {
+                Ok(present) if present.get(&key).is_some_and(|it| it.string == saved.string) => {
+                    return None;
+                }
+                Ok(_) => "has another value than in the backup".to_owned(),
+                Err(error) => format!("cannot be compared: {error}"),
+            };
+            Some((key, Difference::Other(text)))
+        };
+        saved.into_iter().filter_map(difference).collect()
+    }
+
+    /// gRPC reads a string only as part of a backup.
+    async fn outlines(&self, keys: &[Bytes]) -> Result<BTreeMap<Bytes, Outline>, CommandError> {
+        let mut outlines = BTreeMap::<Bytes, Outline>::new();
+        if keys.is_empty() {
+            return Ok(outlines);
+        }
+        let status = self.client.status().await;
+        let status = status.map_err(|error| super::cluster::failed(self.target, &error))?;
+        // The groups are the shards and the meta group.
+        let groups_count = status.placements.len().max(status.shards.len());
+        for shard in (0..).take(groups_count.saturating_sub(1)) {
+            let mut read = async |replica: &Client| -> Result<(), Error> {
+                let mut responses = replica.back_up(shard, keys.to_vec()).await?;
+                while let Some(pieces) = responses.try_next().await? {
+                    for piece in pieces.into_iter().map(piece_of) {
+                        outlines.entry(piece.key.clone()).or_default().add(&piece);
+                    }
+                }
+                Ok(())
+            };
+            let read = async |replica: &Client| read(replica).await.map_err(Stop::Node);
+            from_any_replica(self.client, self.target, shard, read).await?;
+        }
+        Ok(outlines)
+    }
+}
+
+/// `is_trimmed` says that retention applies to the stream.
+fn difference(saved: &Outline, present: &Description, is_trimmed: bool) -> Option<Difference> {
+    let id = |id: weir_client::EntryId| EntryId::new(id.ms, id.seq);
+    // A stream that was restored has counted every entry that the saved one has.
+    let added = present.entries_added.checked_sub(saved.entries_added);
+    let added = added.filter(|_| id(present.last_id) >= saved.last_id);
+    let reaches_back = present.first_id.is_some_and(|first| id(first) <= saved.last_id);
+    let kept = added.filter(|_| reaches_back).map_or(0, |it| present.length.saturating_sub(it));
+    if kept < saved.length {
+        let removed = present.entries_added.saturating_sub(present.length);
+        let was_restored = added.is_some() && (reaches_back || removed >= saved.entries_added);
+        let text = format!(
+            "lacks entries: it has {}, and the backup has {} up to the id {}",
+            present.length, saved.length, saved.last_id
+        );
+        return Some(match was_restored && is_trimmed {
+            true => Difference::Other(format!("{text}; its retention removes old ones")),
+            false => Difference::Lacks(text),
+        });
+    }
+    let mut texts = Vec::new();
+    if present.length != saved.length || id(present.last_id) != saved.last_id {
+        texts.push(format!("has {} entries, and {} in the backup", present.length, saved.length));
+    }
+    for (name, last_id) in &saved.groups {
+        match present.groups.iter().find(|group| group.name == name) {
+            None => texts.push(format!("lacks the group {}", word(name))),
+            Some(group) if id(group.last_delivered_id) != *last_id => {
+                texts.push(format!("has the group {} at another position", word(name)));
+            }
+            Some(_) => {}
+        }
+    }
+    (!texts.is_empty()).then(|| Difference::Other(texts.join("; ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Compares a stream with the ids `first..=last` to a saved one with 11 to 20, of 20 ever added.
+    fn verdict(first: u64, last: u64, entries_added: u64, is_trimmed: bool) -> &'static str {
+        let last_id = EntryId::new(20, 0);
+        let saved = Outline { length: 10, last_id, entries_added: 20, ..Outline::default() };
+        let present = Description {
+            length: last + 1 - first,
+            entries_added,
+            first_id: Some(weir_client::EntryId::new(first, 0)),
+            last_id: weir_client::EntryId::new(last, 0),
+            ..Description::default()
+        };
+        match difference(&saved, &present, is_trimmed) {
+            None => "equal",
+            Some(Difference::Lacks(_)) => "fails",
+            Some(Difference::Other(_)) => "named",
+        }
+    }
+
+    #[test]
+    fn a_stream_that_a_producer_has_created_is_no_success_however_long_it_is() {
+        for is_trimmed in [false, true] {
+            assert_eq!(verdict(100, 100, 1, is_trimmed), "fails");
+            assert_eq!(verdict(100, 199, 100, is_trimmed), "fails");
+            assert_eq!(verdict(1, 15, 15, is_trimmed), "fails");
+        }
+    }
+
+    #[test]
+    fn a_restored_stream_may_have_grown_and_only_retention_excuses_a_loss() {
+        assert_eq!(verdict(11, 20, 20, false), "equal");
+        assert_eq!(verdict(11, 25, 25, false), "named");
+        assert_eq!(verdict(15, 25, 25, false), "fails");
+        assert_eq!(verdict(15, 25, 25, true), "named");
+        assert_eq!(verdict(30, 35, 35, true), "named");
+    }
+}
