@@ -73,9 +73,11 @@ fn a_follower_that_was_away_gets_only_what_is_new() {
         let follower = cluster.other(cluster.leader(SHARD));
         cluster.crash(follower);
         cluster.write_history(SECOND_BYTES).await;
+        // With so little journal, a follower that runs may have needed a snapshot, too.
+        let sent_before = cluster.net.bulk_bytes();
         cluster.start(follower).await.unwrap();
         cluster.wait_for_copy(follower).await;
-        let sent = cluster.net.bulk_bytes();
+        let sent = cluster.net.bulk_bytes() - sent_before;
         assert!((SECOND_BYTES..2 * SECOND_BYTES).contains(&sent), "{sent} bytes");
     });
 }
