@@ -1,6 +1,13 @@
 //! Makes a checkpoint current. Whatever it does to archived parts becomes changes of the archive's
 //! records, which the wrapped store makes in the same switch. New files are durable before it, and
 //! old ones are given up after it.
+//!
+//! *Invariant:* before and after the switch, each part of the checkpoint has one place: the store, or
+//! one extent of a durable file. So a crash leaves at worst a file that nothing lists.
+//!
+//! *Example:* an extent lists the blocks 1 to 8 of a stream. A checkpoint has trimmed 1 and 2 away, and
+//! stages a new block 5 after an XDEL. Its switch takes 1, 2 and 5 out of the extent, so that 5 is read
+//! from the store. The file is unchanged, and has garbage until it is compacted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

@@ -87,31 +87,27 @@ pub(super) fn most_up_to_date<M: Machine>(
     let checkpoints = candidates.iter().map(Candidate::checkpointed);
     let committed = directories.iter().map(|it| committed_in(it, shard)).chain(checkpoints);
     let committed = committed.flatten().map(|it| it.index).max();
+    // Of those with the same log, one may lack a page of an index that another one doesn't need.
+    let mut best: Option<(usize, Replayed<M>)> = None;
+    let mut usable = &candidates[..0];
     for (rank, candidate) in candidates.iter().enumerate() {
+        let is_settled = |(_, best): &(usize, Replayed<M>)| {
+            best.lost.is_empty() || candidate.end != usable[0].end
+        };
+        if best.as_ref().is_some_and(is_settled) {
+            break;
+        }
         let directory = candidate.directory;
         let others = candidates.iter().filter(|other| other.at != candidate.at);
         let terms = Terms { meta, committed, sources: others.map(|it| it.directory).collect() };
         match candidate.replay(new(directory.store.clone()), &terms) {
+            Ok(replayed) if best.is_none() => {
+                usable = &candidates[rank..];
+                best = Some((candidate.at, replayed));
+            }
             Ok(replayed) => {
-                let Replayed { machine, membership, unconfirmed, unconfirmed_keys, lost } =
-                    replayed;
-                findings.extend(
-                    lost.into_iter().map(|entries| Finding::EntriesLost { shard, entries }),
-                );
-                findings.extend(possible_loss(
-                    directories,
-                    &candidates[rank..],
-                    &membership,
-                    committed,
-                ));
-                if unconfirmed > 0 {
-                    findings.push(Finding::Unconfirmed {
-                        shard,
-                        commands: unconfirmed,
-                        keys: unconfirmed_keys,
-                    });
-                }
-                return Ok(Some((candidate.at, machine)));
+                let all = best.into_iter().chain([(candidate.at, replayed)]);
+                best = all.min_by_key(|(_, it)| it.lost.iter().map(|it| it.count).sum::<u64>());
             }
             Err(broken @ Broken::Store(store::Error::Io(_))) => {
                 return Err(directory.failure(shard, &broken));
@@ -119,7 +115,18 @@ pub(super) fn most_up_to_date<M: Machine>(
             Err(broken) => findings.push(damage(directory, shard, &broken)),
         }
     }
-    Ok(None)
+    let Some((at, replayed)) = best else { return Ok(None) };
+    let Replayed { machine, membership, unconfirmed, unconfirmed_keys, lost } = replayed;
+    findings.extend(lost.into_iter().map(|entries| Finding::EntriesLost { shard, entries }));
+    findings.extend(possible_loss(directories, usable, &membership, committed));
+    if unconfirmed > 0 {
+        findings.push(Finding::Unconfirmed {
+            shard,
+            commands: unconfirmed,
+            keys: unconfirmed_keys,
+        });
+    }
+    Ok(Some((at, machine)))
 }
 
 /// The last log entry that a directory knows to be committed.

@@ -98,6 +98,8 @@ struct ReplicaState {
     is_forced: bool,
     /// The write-offs of the shard that the meta group has, past ones included.
     write_offs: Vec<WriteOff>,
+    /// The applied index has gone from `start` to `end` entry by entry, without a snapshot.
+    replayed: std::ops::Range<u64>,
 }
 
 /// A replica's current checkpoint.
@@ -172,6 +174,7 @@ impl Replica {
             is_requested: false,
             is_forced: false,
             write_offs: Vec::new(),
+            replayed: 0..0,
         };
         let replica = Self {
             shard: setup.shard,

@@ -199,6 +199,15 @@ impl LocalShards {
         needed.clone()
     }
 
+    /// Adds to the parts without which a shard can't start.
+    pub(crate) fn need_part(&self, shard: ShardId, key: Bytes) {
+        let local = self.local_shard(shard);
+        let mut needed = local.needed_parts.lock();
+        if !needed.contains(&key) {
+            needed.insert(0, key);
+        }
+    }
+
     /// Opens the replica of a shard whose group does not run, and starts none.
     pub(crate) async fn load_stopped(&self, shard: ShardId) -> Result<Arc<Replica>, Broken> {
         self.storage.load_replica(shard).await

@@ -1,5 +1,12 @@
 //! Replaces the parts that this node's archive has lost by copies from peers, and gives peers such
 //! copies. A replica goes on meanwhile: only what reads those parts has to wait.
+//!
+//! *Invariant:* mending never changes a shard's state. A copy is taken only if it is what this
+//! replica's own index describes, and no block is given up here: that takes an operator's write-off.
+//!
+//! *Example:* a file with the blocks 7 to 9 of a stream is gone. Node 2 has 7 and 8, which go into a new
+//! file; the next checkpoint lists it. Node 2 has lost 9, too, and node 3 is down. So 9 stays
+//! [`Unmended`], confirmed by node 2 alone, and is asked for again in each round.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,9 +15,8 @@ use base::{NodeId, ShardId, is_full};
 use bytes::Bytes;
 use store::{CheckpointNumber, Part, Store, Switch};
 use streams::lost::{LostBlocks, LostEntries};
-use streams::lost_with_part;
+use streams::{lost_with_part, page_of_part};
 use tokio::time::sleep;
-use topology::Meta;
 
 use crate::node::disk::data_dir::DataDir;
 use crate::node::fatal::FatalCause;
@@ -148,8 +154,7 @@ impl Mender<'_> {
         storage.offload().run(move || archive.examine_missing(shard)).await?;
         // Only the state knows which pages of an index are the right ones.
         let replica = shards.load_stopped(shard).await?;
-        let meta = shards.meta().unwrap_or_default();
-        let mending = self.mend_loaded(storage, &replica, meta, &needed).await;
+        let mending = self.mend_loaded(shards, &replica, &needed).await;
         replica.close()?;
         mending
     }
@@ -158,11 +163,12 @@ impl Mender<'_> {
     /// the parts at which it has failed.
     async fn mend_loaded(
         &self,
-        storage: &Storage,
+        shards: &LocalShards,
         replica: &Arc<Replica>,
-        meta: Arc<Meta>,
         needed: &[Bytes],
     ) -> Result<Mending, Broken> {
+        let storage = shards.storage();
+        let meta = shards.meta().unwrap_or_default();
         let shard = replica.shard();
         let mut unmended = self.mend(storage, replica).await?;
         let archive = storage.archive().clone();
@@ -180,10 +186,12 @@ impl Mender<'_> {
         let rehearsed = replica.clone();
         let rehearse =
             move || rehearsed.follow_write_offs(&meta).and_then(|()| rehearsed.rehearse());
-        if storage.offload().run(rehearse).await? {
+        let Some(stopped_at) = storage.offload().run(rehearse).await? else {
             self.unmended.retain(|other| other != shard);
             return Ok(Mending::Done);
-        }
+        };
+        // The next round asks whether peers have moved beyond this part, too.
+        shards.need_part(shard, stopped_at);
         unmended.stuck_after = replica.applied().map(|applied| applied.index);
         self.unmended.set(shard, unmended);
         Ok(if moved_on.is_empty() { Mending::Waits } else { Mending::CopyFrom(moved_on) })
@@ -253,6 +261,10 @@ impl Mender<'_> {
             let Some(answers) = self.ask(peer, shard, &keys).await else { break };
             let answered = answers.len();
             let offered = answers.iter().filter(|it| matches!(it, Answer::Has(_))).count();
+            // A peer without a page may have all its blocks, and their index in another form.
+            let is_loose =
+                |(key, it): (&Bytes, _)| it == &Answer::Lacks && page_of_part(key).is_some();
+            has_none &= !keys.iter().zip(&answers).any(is_loose);
             let parts = own_parts(storage, replica, &keys, answers).await?;
             let taken = take(storage, shard, parts).await?;
             has_none &= taken.len() == offered;

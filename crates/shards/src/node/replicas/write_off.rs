@@ -9,6 +9,7 @@
 //! reply with a position   1; 0 if there is no replica, 1 if it runs, 2 if it is stuck; index u64
 //! ```
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -69,8 +70,7 @@ impl WriteOffs {
         let mut entries = Vec::new();
         for (shard, unmended, positions) in confirmed {
             if !is_dry_run {
-                let voters_count = meta.placements().get(&shard).map_or(0, |it| it.voters.len());
-                let decided = self.decide(shard, &unmended, &positions, voters_count).await;
+                let decided = self.decide(&meta, shard, &unmended, &positions).await;
                 // An earlier shard has changed.
                 let is_first = entries.is_empty();
                 decided.map_err(|why| if is_first { why } else { AdminError::unknown(why) })?;
@@ -86,7 +86,7 @@ impl WriteOffs {
         meta: &Meta,
         shard: ShardId,
         unmended: &Unmended,
-    ) -> Result<Vec<Position>, AdminError> {
+    ) -> Result<BTreeMap<NodeId, Position>, AdminError> {
         let me = self.router.me().node;
         let refused = |node: NodeId, why: &dyn std::fmt::Display| {
             AdminError::Refused(format!(
@@ -94,7 +94,8 @@ impl WriteOffs {
                  {why}"
             ))
         };
-        let mut positions = vec![self.position(shard).map_err(|why| refused(me, &why))?];
+        let own = self.position(shard).map_err(|why| refused(me, &why))?;
+        let mut positions = BTreeMap::from([(me, own)]);
         for peer in format::members(meta).filter(|it| *it != me && meta.holds(*it, shard)) {
             if !self.router.is_connected(peer) {
                 return Err(refused(peer, &"start it, or replace it if it is lost for good"));
@@ -104,21 +105,23 @@ impl WriteOffs {
             }
             let call = self.router.call(peer, shard, Method::Position, Bytes::new(), CALL_TIMEOUT);
             let reply = call.await.map_err(|why| refused(peer, &why))?;
-            positions.push(Position::decode(&reply.head).map_err(|why| refused(peer, &why))?);
+            positions
+                .insert(peer, Position::decode(&reply.head).map_err(|why| refused(peer, &why))?);
         }
         Ok(positions)
     }
 
     async fn decide(
         &self,
+        meta: &Meta,
         shard: ShardId,
         unmended: &Unmended,
-        positions: &[Position],
-        voters_count: usize,
+        positions: &BTreeMap<NodeId, Position>,
     ) -> Result<(), AdminError> {
-        let running = positions.iter().filter(|it| matches!(it, Position::Running(_)));
-        let has_majority = running.count() * 2 > voters_count;
-        let after_index = positions.iter().filter_map(|it| it.index()).max().unwrap_or(0);
+        let voters = meta.placements().get(&shard).map(|it| it.voters.clone()).unwrap_or_default();
+        let runs = |voter: &&NodeId| matches!(positions.get(voter), Some(Position::Running(_)));
+        let has_majority = voters.iter().filter(runs).count() * 2 > voters.len();
+        let after_index = positions.values().filter_map(|it| it.index()).max().unwrap_or(0);
         for blocks in unmended.blocks.chunks(WRITE_OFF_RANGES_MAX) {
             if has_majority {
                 match self.intake.write(shard, Command::WriteOff(blocks.to_vec())).await {

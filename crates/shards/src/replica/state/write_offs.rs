@@ -1,6 +1,9 @@
 //! Write-offs that the meta group has decided for a stuck shard. Each takes effect between two log
 //! entries, on every replica. Making that decision is up to the node.
 
+use std::ops::Range;
+
+use bytes::Bytes;
 use streams::id::{BlockNumber, StreamNumber};
 use streams::lost::LostBlocks;
 use topology::{BlockRange, Meta, WriteOff};
@@ -41,16 +44,18 @@ impl Replica {
             state.write_offs.push(write_off.clone());
             state.write_off_due()?;
             if state.has_missed(write_off)? {
-                return Err(self.damaged("of a write-off", &"its entries are still there"));
+                return Err(self.damaged(
+                    "of a write-off",
+                    &"the replica has applied later entries without it",
+                ));
             }
         }
         Ok(())
     }
 
-    /// Applies the whole log of a replica whose group doesn't run, and saves nothing. Returns
-    /// whether that works, or stops at a block that the archive has lost. The replica must be closed
-    /// afterwards.
-    pub(crate) fn rehearse(&self) -> Result<bool, Broken> {
+    /// Applies the whole log of a replica whose group doesn't run, and saves nothing. Returns the key
+    /// of the lost part at which that stops, if there is one. The replica must be closed afterwards.
+    pub(crate) fn rehearse(&self) -> Result<Option<Bytes>, Broken> {
         let first = self.applied().map_or(0, |applied| applied.index + 1);
         let applied = (first..=self.last_index()).try_for_each(|index| {
             let records = self.journal.read(self.shard, index..index + 1, 1);
@@ -61,8 +66,8 @@ impl Replica {
         });
         (self.report_dirty)(0);
         match applied {
-            Err(Broken::Store(store::Error::ArchiveDamaged { .. })) => Ok(false),
-            applied => applied.map(|()| true),
+            Err(Broken::Store(store::Error::ArchiveDamaged { key, .. })) => Ok(Some(key)),
+            applied => applied.map(|()| None),
         }
     }
 }
@@ -71,6 +76,10 @@ impl ReplicaState {
     /// Applies the write-offs that follow the last applied log entry. A repetition changes nothing.
     pub(super) fn write_off_due(&mut self) -> Result<(), Broken> {
         let applied = self.applied.map(|applied| applied.index);
+        if let Some(index) = applied {
+            let goes_on = (self.replayed.end..=self.replayed.end + 1).contains(&index);
+            self.replayed = if goes_on { self.replayed.start..index } else { index..index };
+        }
         let due = self.write_offs.iter().filter(|it| Some(it.after_index) == applied);
         let blocks: Vec<LostBlocks> = due.flat_map(blocks_of).collect();
         if !blocks.is_empty()
@@ -84,6 +93,13 @@ impl ReplicaState {
     }
 
     fn has_missed(&mut self, write_off: &WriteOff) -> Result<bool, Broken> {
+        let Range { start, end } = self.replayed;
+        if self.applied.is_some_and(|it| it.index == end)
+            && (start + 1..end).contains(&write_off.after_index)
+        {
+            return Ok(true);
+        }
+        // A checkpoint may have been made with the write-off, or without it.
         let has_passed = self.applied.is_some_and(|it| it.index > write_off.after_index);
         let Some(data) = self.data().filter(|_| has_passed) else { return Ok(false) };
         match data.lost_entries(&blocks_of(write_off)) {
