@@ -216,7 +216,9 @@ fn a_resumed_restore_names_what_differs_and_fails_if_entries_are_missing() {
     deployment.run("backup all").unwrap();
     assert_eq!(deployment.run("restore all --resume").unwrap().lines().count(), 2);
 
-    client.ask_all(["XADD s * f later", "SET text other"].map(String::from)).unwrap();
+    let deleted = client.ask("XADD s * f deleted").as_text().unwrap().to_owned();
+    let changes = ["XADD s * f later", "SET text other", &format!("XDEL s {deleted}")];
+    client.ask_all(changes.map(String::from)).unwrap();
     let said = deployment.run("restore all --resume").unwrap();
     assert!(said.contains("text has another value") && said.contains("s has "), "{said}");
 

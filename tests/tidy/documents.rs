@@ -163,7 +163,7 @@ fn names_missing_file(word: &str, root: &Path) -> bool {
 
 fn is_package(name: &str, root: &Path) -> bool {
     name.chars().all(char::is_uppercase)
-        || name == "tests"
+        || ["tests", "examples"].contains(&name)
         || ["crates", "tests"].iter().any(|folder| root.join(folder).join(name).exists())
 }
 

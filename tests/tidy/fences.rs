@@ -15,7 +15,8 @@ const LIBRARIES: &[(&str, &[&str])] = &[
         &[
             "crates/rpc/",
             "crates/transport/",
-            "crates/server/src/grpc",
+            "crates/grpc-port/src",
+            "crates/service/src/grpc",
             "crates/weir-client/",
             "crates/weir-proto/",
             "tests/sim/src/connection.rs",
@@ -26,7 +27,7 @@ const LIBRARIES: &[(&str, &[&str])] = &[
         &[
             "crates/rpc/",
             "crates/shards/src/peers/router/fuzz.rs",
-            "crates/server/src/grpc",
+            "crates/grpc-port/src",
             "crates/weir-client/",
             "crates/weir-proto/",
         ],
@@ -37,7 +38,7 @@ const LIBRARIES: &[(&str, &[&str])] = &[
 ];
 
 const COMMANDS: &[&str] = &[
-    "crates/server/src/resp/",
+    "crates/resp-port/src/",
     "crates/weir/src/bench",
     "crates/weir/src/import/",
     "tests/sim/src/clients",

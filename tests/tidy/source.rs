@@ -87,6 +87,7 @@ pub(crate) fn files(root: &Path, extension: &str) -> Vec<PathBuf> {
     for folder in [
         "crates",
         "docs",
+        "examples",
         "tests",
         "proto",
         "scripts",

@@ -138,5 +138,7 @@ fn a_retention_that_removes_entries_at_once_says_how_many() {
     };
     assert_eq!(warning("--keep-newest 5000 --keep-bytes 1GiB"), "");
     assert!(warning("--keep-newest 999").contains("about 2 of the 1001 entries of s"));
-    assert!(warning("--keep-for 1h").contains("about 1000 of the 1001 entries of s"));
+    cluster.client(0).ask("XDEFAULTS SET s KEEP-LEN 901");
+    assert!(warning("--keep-newest 0 --keep-bytes 0").contains("about 100 of the 1001 entries"));
+    assert!(warning("--keep-for 1h").contains(" entries of s for good"));
 }

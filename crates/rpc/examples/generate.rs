@@ -1,4 +1,4 @@
-//! Generates `src/generated` of `rpc` and `weir-proto`, and the reference in docs/grpc.md, from
+//! Generates `src/generated` of `rpc` and `weir-proto`, and the reference in docs/grpc-reference.md, from
 //! `proto/` and without protoc: `cargo run -p rpc --example generate`.
 //!
 //! It writes the messages and services of every package, and the descriptors of the public package
@@ -15,7 +15,7 @@ use protox::prost::Message;
 mod page;
 
 /// The page with the reference of the public API.
-pub(crate) const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/grpc.md");
+pub(crate) const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/grpc-reference.md");
 
 /// The line of the page below which the reference is written.
 pub(crate) const MARK: &str =
@@ -35,7 +35,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         fs::copy(folder.path().join(name), committed(name, owner))?;
     }
     let text = fs::read_to_string(PAGE)?;
-    let (head, _) = text.split_once(MARK).ok_or("docs/grpc.md has lost its mark")?;
+    let (head, _) = text.split_once(MARK).ok_or("docs/grpc-reference.md has lost its mark")?;
     fs::write(PAGE, format!("{head}{MARK}{}", reference()?))?;
     Ok(())
 }

@@ -22,5 +22,8 @@ fn the_reference_of_the_api_is_up_to_date() {
     let page = std::fs::read_to_string(generate::PAGE).expect("a readable page");
     let written = page.split_once(generate::MARK).map(|(_, below)| below);
     let reference = generate::reference().expect("the protos compile");
-    assert!(written == Some(&reference), "docs/grpc.md does not match proto/: run `scripts/fix`");
+    assert!(
+        written == Some(&reference),
+        "docs/grpc-reference.md does not match proto/: run `scripts/fix`"
+    );
 }

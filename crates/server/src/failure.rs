@@ -5,9 +5,8 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use node_config::ConfigError;
 use tokio::task::JoinError;
-
-use crate::config::ConfigError;
 
 const CONFIG_EXIT_CODE: u8 = 1;
 pub(crate) const MACHINE_EXIT_CODE: u8 = 3;

@@ -3,20 +3,31 @@
 use std::fs::File;
 use std::path::Path;
 
+use node_config::{Level, Log};
+use service::access::audit;
 use tracing::subscriber::set_global_default;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::{Layer, fmt};
 
-use crate::access::audit;
-use crate::config::{Level, Log};
 use crate::failure::{MachineError, ServerFailure};
 
 /// The library whose lines appear at level debug only.
 const LIBRARY: &str = "openraft";
 
 /// Weir's crates. Only they log at level debug, because libraries log every HTTP/2 frame there.
-const OWN: [&str; 6] = ["journal", "shards", "server", "store", "transport", "weir"];
+const OWN: [&str; 10] = [
+    "grpc_port",
+    "journal",
+    "resp_port",
+    "server",
+    "service",
+    "shards",
+    "store",
+    "transport",
+    "web_port",
+    "weir",
+];
 
 /// Starts logging. Later calls have no effect.
 ///

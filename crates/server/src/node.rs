@@ -16,18 +16,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::{Clock, Disk, Entropy, threads_of};
+use node_config::Config;
+use service::access::Access;
+use service::descriptors;
+use service::threads::{self, BLOCKING, Threads};
 use shards::ClusterView;
 use shards::problem::ProblemBoard;
 use tokio::runtime::Runtime;
 use transport::GrpcLink;
+use web_port::Pages;
 
-use crate::access::Access;
-use crate::config::Config;
-use crate::descriptors;
 use crate::failure::{MachineError, ServerFailure};
-use crate::http::{self, Pages};
 use crate::ports;
-use crate::threads::{self, BLOCKING, Threads};
 use crate::watchdog::Watchdog;
 use client_ports::ClientPorts;
 use enrolment::Enroller;
@@ -56,11 +56,9 @@ pub fn run(config: &Config, world: &World) -> Result<(), ServerFailure> {
 
     descriptors::raise(config.node.limits.connections_max);
     let pages = Pages::new(config, Arc::clone(&world.clock));
-    let http = http::Server::start(
-        listeners.http,
-        config.node.security.clients.policy.clone(),
-        pages.clone(),
-    )?;
+    let tls = config.node.security.clients.policy.clone();
+    let http = web_port::Server::start(listeners.http, tls, pages.clone());
+    let http = http.map_err(|error| ServerFailure::cannot("serve HTTP", error))?;
     let deadline = StopDeadline::watch(config.node.limits.request_timeout);
     let deadline = deadline.map_err(no_thread)?;
     let runtime = runtime()?;

@@ -1,7 +1,7 @@
 //! Pages under docs/ that end in a reference written from a table of the code. `scripts/fix` writes
 //! them through `examples/pages.rs`. Never a line of the table's own.
 
-use crate::{config, metrics, resp};
+use service::metrics;
 
 /// The line of a page above which people write, and below which `scripts/fix` does.
 pub const MARK: &str = "<!-- scripts/fix writes everything below this line from the code -->\n";
@@ -9,8 +9,8 @@ pub const MARK: &str = "<!-- scripts/fix writes everything below this line from 
 /// The names of the pages, and the text below their [`MARK`].
 pub fn references() -> Vec<(&'static str, String)> {
     vec![
-        ("commands.md", resp::manual()),
-        ("configuration.md", config::page()),
+        ("commands.md", resp_port::manual()),
+        ("configuration.md", node_config::page()),
         ("metrics.md", metrics::page()),
     ]
 }

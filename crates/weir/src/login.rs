@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use server::config::Password;
+use node_config::Password;
 use tls::{Connector, KeyedCertificate};
 use weir_client::Builder;
 

@@ -9,10 +9,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use base::{Entropy, NodeId, SeededEntropy, SimDisk};
+use grpc_port::{GroupsService, StreamsService};
 use parking_lot::Mutex;
-use server::access::Access;
-use server::grpc::{self, GroupsService, StreamsService};
-use server::resp::{self, PortMode};
+use resp_port::PortMode;
+use service::access::Access;
 use shards::simulation::Gate;
 use shards::{Driver, Environment, NodeError, ShardService, Shards};
 use store::Memory;
@@ -44,7 +44,7 @@ pub(crate) struct Process {
     pub(crate) began: Instant,
     pub(crate) gate: Gate,
     pub(crate) node: Arc<ShardService>,
-    resp: resp::Handle,
+    resp: resp_port::Handle,
     /// Client connections, including ones that have ended.
     connections: Arc<Mutex<Vec<CutHandle>>>,
     grpc: StreamsService,
@@ -85,7 +85,7 @@ impl Machine {
         let pace =
             move || Duration::from_micros(entropy.below(pace_us.load(Ordering::Relaxed) + 1));
         let world = Environment {
-            dialect: Some(&resp::RedisDialect),
+            dialect: Some(&resp_port::RedisDialect),
             threads: Vec::new(),
             disk: Arc::new(self.disk.clone()),
             clock: self.clock.clone(),
@@ -115,7 +115,7 @@ impl Machine {
         let shards: Arc<dyn Shards> = node.clone();
         let access = Arc::new(Access::new(None, self.clock.clone()));
         access.attach(node.clone());
-        let options = resp::Options {
+        let options = resp_port::Options {
             mode: PortMode::Standalone,
             node: self.id,
             access: Arc::clone(&access),
@@ -126,9 +126,9 @@ impl Machine {
             output_bytes_max: 64 << 20,
             sentinel_names: Vec::new(),
         };
-        let resp = resp::Handle::open(options, address(), shards.clone(), self.clock.clone());
+        let resp = resp_port::Handle::open(options, address(), shards.clone(), self.clock.clone());
         let stop = CancellationToken::new();
-        let options = grpc::Options {
+        let options = grpc_port::Options {
             node: None,
             entry_bytes_max: 1 << 20,
             connections_max: 1_000,

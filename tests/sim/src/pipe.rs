@@ -11,7 +11,7 @@ use std::time::Duration;
 use base::Entropy;
 use bytes::{Buf, BytesMut};
 use parking_lot::{Mutex, MutexGuard};
-use server::resp::Socket;
+use resp_port::Socket;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::mpsc;
 use tokio::time::Instant;

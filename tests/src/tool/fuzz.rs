@@ -24,9 +24,9 @@ const TARGETS: &[(&str, &str)] = &[
     ("peers", "shards"),
     ("frames", "shards"),
     ("snapshots", "shards"),
-    ("arguments", "server"),
-    ("grpc", "server"),
-    ("config", "server"),
+    ("arguments", "resp-port"),
+    ("grpc", "grpc-port"),
+    ("config", "node-config"),
 ];
 /// Variable with the toolchain that has the address sanitizer, and the host that it compiles for.
 const TOOLCHAIN: &str = "WEIR_FUZZ_SANITIZER";

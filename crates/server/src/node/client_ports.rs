@@ -5,27 +5,27 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
+use grpc_port::NodeMembers;
+use node_config::Config;
+use resp_port::PortMode;
+use service::access::Access;
+use service::threads::Threads;
 use shards::Shards;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
+use web_port::Pages;
 
 use super::World;
 use super::listeners::ClientListeners;
 use super::outside::OutsideAddresses;
-use crate::access::Access;
-use crate::config::Config;
 use crate::failure::{MachineError, ServerFailure};
-use crate::grpc::{self, NodeMembers};
-use crate::http::Pages;
-use crate::resp::{self, PortMode};
-use crate::threads::Threads;
 
 /// The running servers.
 pub(super) struct ClientPorts {
     stopping: CancellationToken,
     tasks: Vec<JoinHandle<Result<(), ServerFailure>>>,
-    resp: resp::Handle,
+    resp: resp_port::Handle,
 }
 
 impl ClientPorts {
@@ -53,18 +53,19 @@ impl ClientPorts {
             let members = Arc::new(NodeMembers(Arc::clone(node)));
             let shards = Arc::clone(shards);
             let options = grpc_options(config, &pages.access, node);
-            let serving = grpc::serve(listener, shards, members, options, stopping.clone());
+            let serving = grpc_port::serve(listener, shards, members, options, stopping.clone());
             tasks.push(tokio::spawn(async move {
                 serving.await.map_err(|error| MachineError::GrpcEnded(error.into()).into())
             }));
         }
         let options = resp_options(config, &pages.access, PortMode::Standalone);
         let clock = Arc::clone(&world.clock);
-        let any = resp::Service::new(listeners.resp, options, shards, clock).map_err(cannot)?;
+        let any =
+            resp_port::Service::new(listeners.resp, options, shards, clock).map_err(cannot)?;
         let resp = any.handle();
         let beside = |listener, mode| {
             let options = resp_options(config, &pages.access, mode);
-            resp::Service::beside(&resp, listener, options).map_err(cannot)
+            resp_port::Service::beside(&resp, listener, options).map_err(cannot)
         };
         let mut services = vec![any, beside(listeners.resp_cluster, PortMode::Cluster)?];
         for (listener, mode) in [
@@ -114,10 +115,10 @@ fn cannot(error: std::io::Error) -> ServerFailure {
     ServerFailure::cannot("listen", error)
 }
 
-fn resp_options(config: &Config, access: &Arc<Access>, mode: PortMode) -> resp::Options {
+fn resp_options(config: &Config, access: &Arc<Access>, mode: PortMode) -> resp_port::Options {
     let limits = &config.node.limits;
     let size = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
-    resp::Options {
+    resp_port::Options {
         mode,
         node: config.node.id,
         access: Arc::clone(access),
@@ -138,9 +139,9 @@ fn grpc_options(
     config: &Config,
     access: &Arc<Access>,
     node: &Arc<shards::ShardService>,
-) -> grpc::Options {
+) -> grpc_port::Options {
     let limits = &config.node.limits;
-    grpc::Options {
+    grpc_port::Options {
         node: Some(Arc::clone(node)),
         entry_bytes_max: usize::try_from(limits.entry_bytes_max).unwrap_or(usize::MAX),
         connections_max: limits.connections_max,

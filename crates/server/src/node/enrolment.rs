@@ -25,6 +25,7 @@ use std::time::Duration;
 
 use base::{ClusterId, Disk, Entropy, NodeId};
 use journal::guard::{self, DataLock, Forming, Identity, Named, Stage};
+use node_config::{ByName, Config, Enrolment, Kubernetes};
 use shards::problem::{ProblemBoard, ProblemKind};
 use shards::{ClusterView, Enrolled, NodeError, ShardService};
 use tokio::sync::watch;
@@ -34,7 +35,6 @@ use transport::GrpcLink;
 use transport::enrolment::{Answer, Applicant, Obstacle, Purpose};
 
 use super::listeners::ClientListeners;
-use crate::config::{ByName, Config, Enrolment, Kubernetes};
 use crate::failure::ServerFailure;
 use caller::Caller;
 use desk::{Desk, State};

@@ -2,7 +2,8 @@
 
 use std::net::{SocketAddr, TcpListener};
 
-use crate::config::{Listen, Outside};
+use node_config::{Listen, Outside};
+
 use crate::failure::ServerFailure;
 use crate::ports;
 

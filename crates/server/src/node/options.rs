@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use node_config::Config;
+use service::metrics::TimedDisk;
+use service::threads::Threads;
 use shards::problem::ProblemBoard;
 use shards::{ArchiveOptions, Driver, Member, Options, Reads, Unset};
 use transport::Link;
 
 use super::World;
-use crate::config::{self, Config};
-use crate::metrics::TimedDisk;
-use crate::threads::Threads;
 
 /// The store's page cache gets the node's memory divided by this. It only has to hold the pages
 /// that checkpoints touch, because blocks have a cache of their own.
@@ -71,14 +71,14 @@ pub(super) fn for_shards(config: &Config, problems: ProblemBoard) -> Options {
             ..ArchiveOptions::default()
         },
         reads: match node.reads {
-            config::Reads::Quorum => Reads::Quorum,
-            config::Reads::Lease => Reads::Lease,
+            node_config::Reads::Quorum => Reads::Quorum,
+            node_config::Reads::Lease => Reads::Lease,
         },
         problems,
     }
 }
 
-fn member_of(member: &config::Member) -> Member {
+fn member_of(member: &node_config::Member) -> Member {
     Member {
         peer: member.peer.clone(),
         resp: member.resp.clone(),
@@ -101,7 +101,7 @@ pub(super) fn world(
         entropy: Arc::clone(&world.entropy),
         link,
         stores: Arc::new(store::OnDisk(options)),
-        dialect: Some(&crate::resp::RedisDialect),
+        dialect: Some(&resp_port::RedisDialect),
         driver: Driver::Thread,
         threads: threads.all().to_vec(),
     }

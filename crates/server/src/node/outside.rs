@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use base::{Format, NodeId, ShardId};
+use node_config::{Member, Outside};
 use shards::defaults::{DefaultsChange, PendingDefaults};
 use shards::problem::Diagnosis;
 use shards::settings::Settings;
@@ -15,8 +16,6 @@ use streams::defaults::PrefixDefaults;
 use streams::query::Query;
 use tokio::time::Instant;
 use topology::ShardMap;
-
-use crate::config::{Member, Outside};
 
 /// Nodes without an outside address keep their own.
 pub(super) struct OutsideAddresses {

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use base::Disk;
 use journal::guard::{DataLock, GuardError};
+use node_config::{Config, Listen};
 
-use crate::config::{Config, Listen};
 use crate::ports;
 
 /// The longest wait by default. A process that is alive is reported after this time.

@@ -9,14 +9,13 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use base::Clock;
+use node_config::files::SecurityFileError;
+use node_config::{Password, PasswordFile, Security, Tls, TlsFiles};
+use service::access::Access;
+use service::metrics::CERTIFICATE_EXPIRY;
 use shards::problem::{ProblemBoard, ProblemKind};
 use tls::{Credentials, Flaw};
 use tokio::signal::unix::Signal;
-
-use crate::access::Access;
-use crate::config::files::SecurityFileError;
-use crate::config::{Password, PasswordFile, Security, Tls, TlsFiles};
-use crate::metrics::CERTIFICATE_EXPIRY;
 
 /// How often the files are read.
 const READ_INTERVAL: Duration = Duration::from_secs(1);

@@ -107,7 +107,7 @@ mod tests {
         let running = watch(short);
         let late = watch(short * 2);
         let invalid =
-            crate::config::Cluster::load("/no/such/cluster.toml".as_ref(), &[]).unwrap_err();
+            node_config::Cluster::load("/no/such/cluster.toml".as_ref(), &[]).unwrap_err();
         late.start(Some(&invalid.into()));
         assert_eq!(ended.recv_timeout(Duration::from_secs(60)), Ok((short * 2, 1)));
         assert!(ended.try_recv().is_err(), "the running process was not asked to stop");

@@ -6,10 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use acl::RuleError;
+use service::access::user_request::{Taken, UserRequest};
+use service::access::{Access, CURRENT_WITHIN, ChangeError, audit};
 use shards::ProposeError;
-
-use crate::access::user_request::{Taken, UserRequest};
-use crate::access::{Access, CURRENT_WITHIN, ChangeError, audit};
 
 /// How often the data directory is searched for a request.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);

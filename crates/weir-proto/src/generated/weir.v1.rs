@@ -59,7 +59,7 @@ pub struct StatusResponse {
     /// Unset if it reaches enough.
     #[prost(string, optional, tag = "10")]
     pub waits_for: ::core::option::Option<::prost::alloc::string::String>,
-    /// Where every shard is; `shards` has only this node's replicas. Empty before format 5, in which
+    /// Where every shard is; `shards` has only this node's replicas. Empty with format 1, in which
     /// every node has every shard.
     #[prost(message, repeated, tag = "11")]
     pub placements: ::prost::alloc::vec::Vec<Placement>,
@@ -496,7 +496,7 @@ pub struct BackupRequest {
     /// The keys to return; empty for all.
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub streams: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
-    /// More keys, as text. Servers before format 8 ignore this field.
+    /// More keys, as text. Servers before version 0.2.0 ignore this field.
     #[prost(string, repeated, tag = "4")]
     pub streams_text: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The number of shards that the cluster had when the whole backup began, without the meta group.
@@ -863,7 +863,7 @@ pub mod cluster_client {
         }
         /// Begins to split a shard in two, while clients go on. Returns when the split is recorded: see
         /// `split` and `slots` of Status. May be repeated safely, also after the split has ended. Refused
-        /// before format 7, while the shard moves, and while another split is under way.
+        /// while the shard moves, and while another split is under way.
         pub async fn split_shard(
             &mut self,
             request: impl tonic::IntoRequest<super::SplitShardRequest>,
@@ -935,7 +935,7 @@ pub mod cluster_client {
             self.inner.unary(req, path, codec).await
         }
         /// Removes the entries that the called node has lost, and every other replica too, so that their
-        /// streams and shards work again. Refused before format 12, and unless every replica confirms
+        /// streams and shards work again. Refused unless every replica confirms
         /// the loss. For the whole cluster, call every node. May be repeated safely.
         pub async fn write_off(
             &mut self,
@@ -1231,7 +1231,7 @@ pub mod cluster_server {
         ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status>;
         /// Begins to split a shard in two, while clients go on. Returns when the split is recorded: see
         /// `split` and `slots` of Status. May be repeated safely, also after the split has ended. Refused
-        /// before format 7, while the shard moves, and while another split is under way.
+        /// while the shard moves, and while another split is under way.
         async fn split_shard(
             &self,
             request: tonic::Request<super::SplitShardRequest>,
@@ -1255,7 +1255,7 @@ pub mod cluster_server {
             request: tonic::Request<super::ScrubRequest>,
         ) -> std::result::Result<tonic::Response<super::ScrubResponse>, tonic::Status>;
         /// Removes the entries that the called node has lost, and every other replica too, so that their
-        /// streams and shards work again. Refused before format 12, and unless every replica confirms
+        /// streams and shards work again. Refused unless every replica confirms
         /// the loss. For the whole cluster, call every node. May be repeated safely.
         async fn write_off(
             &self,
@@ -2358,7 +2358,7 @@ pub struct Policy {
     #[prost(bool, tag = "6")]
     pub protect: bool,
     /// If unset, an update keeps the group's controls; an empty message removes them. A response has
-    /// them only if one is set. Servers before format 11 ignore this field.
+    /// them only if one is set. Servers before version 0.2.0 ignore this field.
     #[prost(message, optional, tag = "7")]
     pub controls: ::core::option::Option<Controls>,
 }
@@ -2671,7 +2671,7 @@ pub struct FetchRequest {
     /// A larger entry fails the call with RESOURCE_EXHAUSTED, reason `ENTRY_ABOVE_MESSAGE_LIMIT`. The
     /// metadata has its `entry_id`, `entry_bytes` and `token`. It counts as delivered, so the next call
     /// gets the entries behind it: settle it with the token, or leave it to the group's policy. Servers
-    /// before format 8 ignore this field.
+    /// before version 0.2.0 ignore this field.
     #[prost(uint64, tag = "9")]
     pub message_bytes_max: u64,
 }
@@ -4321,13 +4321,13 @@ pub struct AppendRequest {
     /// The key of the stream as bytes, which JSON writes in base64. A missing stream is created.
     #[prost(bytes = "bytes", tag = "1")]
     pub stream: ::prost::bytes::Bytes,
-    /// Instead of `stream`: the key as text. Servers before format 8 refuse it with `NO_STREAM`.
+    /// Instead of `stream`: the key as text. Servers before version 0.2.0 refuse it with `NO_STREAM`.
     #[prost(string, tag = "10")]
     pub stream_text: ::prost::alloc::string::String,
     /// At least one.
     #[prost(message, repeated, tag = "2")]
     pub fields: ::prost::alloc::vec::Vec<Field>,
-    /// Instead of `fields`: names and values as text. Servers before format 8 refuse them with
+    /// Instead of `fields`: names and values as text. Servers before version 0.2.0 refuse them with
     /// `NO_FIELDS`.
     #[prost(message, repeated, tag = "11")]
     pub fields_text: ::prost::alloc::vec::Vec<TextField>,
@@ -4342,14 +4342,14 @@ pub struct AppendRequest {
     /// append fails with FAILED_PRECONDITION, reason `LAST_ID_DIFFERS`, and the metadata has the
     /// `last_id`.
     ///
-    /// Servers before format 3 ignore this field: check the `format` of `Cluster.Status` first.
+    /// Servers with format 1 ignore this field: check the `format` of `Cluster.Status` first.
     #[prost(message, optional, tag = "7")]
     pub last_id: ::core::option::Option<EntryId>,
     /// Who appends the entry, and the producer's id for this request. Both or none, and only if the
     /// server chooses the entry's id. A repeated append returns the id of the first one and adds
     /// nothing. `XADD` with `IDMP` uses the same table.
     ///
-    /// Servers before format 3 ignore these fields.
+    /// Servers with format 1 ignore these fields.
     #[prost(string, tag = "8")]
     pub producer: ::prost::alloc::string::String,
     #[prost(string, tag = "9")]
@@ -4623,7 +4623,7 @@ pub struct RangeRequest {
     /// `entry_bytes`.
     #[prost(uint64, tag = "6")]
     pub message_bytes_max: u64,
-    /// Instead of `start`: read the ids greater than this one. Servers before format 4 ignore this field.
+    /// Instead of `start`: read the ids greater than this one. Servers with format 1 ignore this field.
     #[prost(message, optional, tag = "7")]
     pub after: ::core::option::Option<EntryId>,
 }

@@ -23,7 +23,7 @@ use crate::command_error::CommandError;
 use crate::out;
 use crate::runtime::block_on;
 use record::Place;
-use server::entry_json::Fields;
+use service::entry_json::Fields;
 
 pub(crate) fn run(args: &cli::Append) -> Result<(), CommandError> {
     let fields = fields_in_arguments(args)?;

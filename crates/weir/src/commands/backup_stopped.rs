@@ -10,7 +10,7 @@ use std::path::Path;
 use backup::{Manifest, ShardWriter};
 use base::{Clock, Entropy, OsEntropy, RealDisk, ShardId, SlotId, SystemClock};
 use bytes::Bytes;
-use server::resp::RedisDialect;
+use resp_port::RedisDialect;
 use shards::problem::named;
 use shards::{Finding, StoppedNodes};
 

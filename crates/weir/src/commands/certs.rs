@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use base::{Clock, NodeId, SystemClock};
-use server::config::Cluster;
+use node_config::Cluster;
 use tls::{Authority, KeyedCertificate, Subject, Validity};
 
 use crate::cli::setup::{self, CertsCommand, Create};

@@ -10,7 +10,7 @@ use std::path::Path;
 
 use base::{NodeId, RealDisk};
 use journal::guard::Identity;
-use server::threads;
+use node_config::cores;
 
 use self::nodes::{NewNode, WITHOUT_TLS};
 use super::certs::Issuer;
@@ -58,14 +58,14 @@ fn init(args: &Init) -> Result<(), CommandError> {
         shards,
         nodes.len(),
         args.replicas.parse().unwrap_or(3),
-        threads::cores(),
+        cores::count(),
     ));
     Ok(())
 }
 
 /// Recommends a number of shards: one for each thread of each group of replicas.
 fn shards_advice(chosen: u16, nodes: usize, replicas: usize, cores: usize) -> String {
-    let useful = (threads::default_count(cores) * nodes.max(replicas)).div_ceil(replicas);
+    let useful = (cores::default_threads(cores) * nodes.max(replicas)).div_ceil(replicas);
     let limit = "MULTI, RENAME and COPY need their keys in one shard";
     let advice = match useful > usize::from(chosen) {
         true => format!("--shards {useful} would use all of them, but {limit}"),

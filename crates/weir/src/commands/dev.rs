@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use node_config::{Config, SHARDS_DEFAULT};
 use serde_json::json;
-use server::config::{Config, SHARDS_DEFAULT};
 
 use crate::cli::Dev;
 use crate::command_error::CommandError;

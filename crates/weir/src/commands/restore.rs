@@ -6,7 +6,7 @@ use std::path::Path;
 use backup::{Manifest, Outline, Piece};
 use base::{Entropy, OsEntropy};
 use bytes::Bytes;
-use server::config::FORMING_SHARDS_MAX;
+use node_config::FORMING_SHARDS_MAX;
 use weir_client::backup::{self as message, ClusterData, RestoreRequest};
 use weir_client::{Client, Defaults, Error};
 

@@ -7,7 +7,7 @@ use backup::Outline;
 use base::EntryId;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
-use weir_client::{Client, Defaults, Description, Error};
+use weir_client::{Client, Defaults, Description, Error, Range};
 
 use super::backup_replicas::{Stop, from_any_replica, piece_of};
 use super::stream::defaults::{has_limits, in_force};
@@ -72,18 +72,26 @@ impl<'a> Comparison<'a> {
         let restored = word(&[&first[..], b".restored"].concat());
         Err(CommandError::request(format!(
             "the restore is incomplete: entries are missing in {count} of the keys that existed. \
-             Delete each and resume again, or restore it beside the other: --stream {name} --as \
-             {restored}"
+             Restore each beside the other, as with --stream {name} --as {restored}. Or, if \
+             you don't need what it has now, delete it and resume again"
         )))
     }
 
     async fn of_stream(&self, key: &Bytes, saved: &Outline) -> Option<Difference> {
         let is_trimmed =
             saved.has_retention || in_force(self.defaults, key).is_some_and(has_limits);
-        match self.client.describe(key.clone()).await {
-            Ok(present) => difference(saved, &present, is_trimmed),
-            Err(error) => Some(Difference::Lacks(format!("cannot be compared: {error}"))),
-        }
+        let compared = async {
+            let present = self.client.describe(key.clone()).await?;
+            let mut kept = kept_at_least(saved, &present);
+            if kept < saved.length && reaches_back(saved, &present) {
+                let last = weir_client::EntryId::new(saved.last_id.ms, saved.last_id.seq);
+                let entries = self.client.range(Range::of(key.clone()).end(last));
+                kept = entries.try_fold(0, async |count, _| Ok(count + 1)).await?;
+            }
+            Ok(difference(saved, &present, kept, is_trimmed))
+        };
+        let failed = |error: Error| Some(Difference::Lacks(format!("cannot be compared: {error}")));
+        compared.await.unwrap_or_else(failed)
     }
 
     async fn of_strings(&self, saved: Vec<(Bytes, Outline)>) -> Vec<(Bytes, Difference)> {
@@ -129,28 +137,46 @@ impl<'a> Comparison<'a> {
     }
 }
 
-/// `is_trimmed` says that retention applies to the stream.
-fn difference(saved: &Outline, present: &Description, is_trimmed: bool) -> Option<Difference> {
-    let id = |id: weir_client::EntryId| EntryId::new(id.ms, id.seq);
-    // A stream that was restored has counted every entry that the saved one has.
+fn id(id: weir_client::EntryId) -> EntryId {
+    EntryId::new(id.ms, id.seq)
+}
+
+fn reaches_back(saved: &Outline, present: &Description) -> bool {
+    present.first_id.is_some_and(|first| id(first) <= saved.last_id)
+}
+
+/// The entries that were appended since the backup. `None` unless the stream has counted all that the
+/// saved one has, as it does after a restore.
+fn added_since(saved: &Outline, present: &Description) -> Option<u64> {
     let added = present.entries_added.checked_sub(saved.entries_added);
-    let added = added.filter(|_| id(present.last_id) >= saved.last_id);
-    let reaches_back = present.first_id.is_some_and(|first| id(first) <= saved.last_id);
-    let kept = added.filter(|_| reaches_back).map_or(0, |it| present.length.saturating_sub(it));
-    if kept < saved.length {
-        let removed = present.entries_added.saturating_sub(present.length);
-        let was_restored = added.is_some() && (reaches_back || removed >= saved.entries_added);
-        let text = format!(
-            "lacks entries: it has {}, and the backup has {} up to the id {}",
-            present.length, saved.length, saved.last_id
-        );
-        return Some(match was_restored && is_trimmed {
-            true => Difference::Other(format!("{text}; its retention removes old ones")),
-            false => Difference::Lacks(text),
-        });
-    }
+    added.filter(|_| id(present.last_id) >= saved.last_id)
+}
+
+/// The entries up to the backup's last id, if none of the later ones was deleted.
+fn kept_at_least(saved: &Outline, present: &Description) -> u64 {
+    let added = added_since(saved, present).filter(|_| reaches_back(saved, present));
+    added.map_or(0, |added| present.length.saturating_sub(added))
+}
+
+/// The stream has `kept` entries up to the backup's last id. `is_trimmed` says that retention applies
+/// to it.
+fn difference(
+    saved: &Outline,
+    present: &Description,
+    kept: u64,
+    is_trimmed: bool,
+) -> Option<Difference> {
+    let removed = present.entries_added.saturating_sub(present.length);
+    let was_restored = added_since(saved, present).is_some()
+        && (reaches_back(saved, present) || removed >= saved.entries_added);
     let mut texts = Vec::new();
-    if present.length != saved.length || id(present.last_id) != saved.last_id {
+    if kept < saved.length {
+        let text = format!("lacks entries: it has {kept} of the backup's {}", saved.length);
+        if !(was_restored && is_trimmed) {
+            return Some(Difference::Lacks(text));
+        }
+        texts.push(format!("{text}, and its retention removes old ones"));
+    } else if present.length != saved.length || id(present.last_id) != saved.last_id {
         texts.push(format!("has {} entries, and {} in the backup", present.length, saved.length));
     }
     for (name, last_id) in &saved.groups {
@@ -180,7 +206,7 @@ mod tests {
             last_id: weir_client::EntryId::new(last, 0),
             ..Description::default()
         };
-        match difference(&saved, &present, is_trimmed) {
+        match difference(&saved, &present, kept_at_least(&saved, &present), is_trimmed) {
             None => "equal",
             Some(Difference::Lacks(_)) => "fails",
             Some(Difference::Other(_)) => "named",

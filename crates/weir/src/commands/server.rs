@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use server::config::Config;
+use node_config::Config;
 use server::node::{self, World};
 
 use crate::cli::Server;

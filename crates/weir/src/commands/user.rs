@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use server::access::UserRequest;
+use service::access::UserRequest;
 use weir_client::User;
 
 use super::listing::{self, Row};

@@ -85,11 +85,12 @@ impl Server {
         Ok(reply)
     }
 
-    /// Sends a request that the user may lack the right to. `None` if it is refused.
+    /// Sends a request that the user may lack the right to. `None` if it is refused for good.
     pub(super) async fn try_call(&mut self, words: &[&[u8]]) -> Result<Option<Value>, ImportError> {
-        self.connection.queue(words);
-        let reply = self.reply().await?;
-        Ok(reply.as_error().is_none().then_some(reply))
+        match self.call(words).await {
+            Err(ImportError::Refused { source, .. }) if !source.is_temporary() => Ok(None),
+            reply => reply.map(Some),
+        }
     }
 
     /// Sends a request that must succeed, and parses its reply.

@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use server::config::Config;
+use node_config::Config;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::files::{self, Plan};

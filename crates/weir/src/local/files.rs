@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use server::config::{Config, Listen};
+use node_config::{Config, Listen};
 
 use crate::command_error::CommandError;
 

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
+use node_config::Config;
 use rustix::process::{Pid, Signal, kill_process};
-use server::config::Config;
 use tokio::process::{Child, Command};
 use tokio::time::Instant;
 

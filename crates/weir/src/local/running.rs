@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-use server::config::{Config, Listen};
+use node_config::{Config, Listen};
 
 use super::files::addresses_of;
 

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use futures::future::join_all;
+use node_config::{Config, Enrolment, Password};
 use transport::enrolment::{Answer, Purpose, Question};
 use transport::{DialError, GrpcLink};
 
 use super::step::Heard;
-use crate::config::{Config, Enrolment, Password};
 
 /// What this node needs to ask another one.
 #[derive(Clone)]

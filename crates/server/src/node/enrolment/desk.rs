@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use base::{ClusterId, NodeId};
 use futures::future::BoxFuture;
+use node_config::{Config, Enrolment, Password};
 use parking_lot::Mutex;
 use shards::problem::{ProblemBoard, ProblemKind};
 use shards::{Enrolled, Member, NodeState, ShardService};
@@ -16,7 +17,6 @@ use transport::enrolment::{Answer, Answerer, Applicant, Obstacle, Purpose, Quest
 
 use super::caller::Caller;
 use super::obstacles;
-use crate::config::{Config, Enrolment, Password};
 
 /// A node that has not asked for this long has stopped waiting. Its round takes less, unless a
 /// majority is missing.

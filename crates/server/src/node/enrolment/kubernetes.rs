@@ -8,11 +8,10 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::{Method, Request, StatusCode, header};
 use hyper_util::rt::TokioIo;
+use node_config::Kubernetes;
 use serde_json::{Value, json};
 use tls::Connector;
 use tokio::time::timeout;
-
-use crate::config::Kubernetes;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 

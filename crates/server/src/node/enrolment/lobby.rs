@@ -10,7 +10,6 @@ use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use transport::enrolment::Obstacle;
 
-use crate::grpc;
 use crate::node::listeners::ClientListeners;
 
 /// The pause after a failed `accept`, which would fail again at once.
@@ -28,7 +27,7 @@ pub(super) fn open(
     for listener in [share(&listeners.resp)?, share(&listeners.resp_cluster)?] {
         tokio::spawn(stopping.clone().run_until_cancelled_owned(close_connections(listener)));
     }
-    let serving = grpc::serve_lobby(share(&listeners.grpc)?, tls, obstacle, stopping);
+    let serving = grpc_port::serve_lobby(share(&listeners.grpc)?, tls, obstacle, stopping);
     tokio::spawn(async move {
         if let Err(error) = serving.await {
             tracing::warn!(%error, "cannot tell clients why this node waits");

@@ -6,9 +6,9 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use base::ClusterId;
+use node_config::{ByName, RecordPlace};
 
 use super::kubernetes::{Api, ApiError};
-use crate::config::{ByName, RecordPlace};
 
 const KEY: &str = "cluster-id";
 

@@ -3,7 +3,7 @@
 use std::io;
 
 use super::limits::ENTRY_BYTES_MAX;
-use server::entry_json::WithoutPosition;
+use service::entry_json::WithoutPosition;
 
 /// The first invalid line of the input.
 #[derive(Debug, thiserror::Error)]

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use server::config::Config;
+use node_config::Config;
 
 use super::edit::Edited;
 use super::nodes::{self, NewNode, WITHOUT_TLS, shell_word};

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use base::NodeId;
-use server::config::Cluster;
+use node_config::Cluster;
 use shards::Zone;
 
 use crate::cli::setup::{self, CERTIFICATE_DAYS, Host, Machines};

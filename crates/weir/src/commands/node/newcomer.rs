@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use base::{Feature, Format};
-use server::config::Member;
+use node_config::Member;
 use tokio::time::{Instant, sleep};
 use weir_client::{Client, Detail, Error, Node, NodeCheck};
 

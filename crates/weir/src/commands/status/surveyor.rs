@@ -139,7 +139,7 @@ fn reply_timeout(command_timeout: Duration, is_connected: bool) -> Duration {
 fn silence_of(error: Error) -> Silence {
     match error {
         Error::Unauthenticated(_) => Silence::Password,
-        Error::Unavailable(mut detail) if detail.reason == server::grpc::NOT_ENROLLED => {
+        Error::Unavailable(mut detail) if detail.reason == grpc_port::NOT_ENROLLED => {
             let cause = detail.metadata.remove("cause").unwrap_or_default();
             let next_step = detail.metadata.remove("next_step").unwrap_or_default();
             Silence::Waiting { cause, next_step }

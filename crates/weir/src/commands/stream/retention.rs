@@ -6,6 +6,7 @@ use base::{Clock, SystemClock};
 use futures::{StreamExt, TryStreamExt};
 use weir_client::{Client, EntryId, Error, Range, Retention, StreamStatus};
 
+use super::defaults::in_force;
 use crate::cli::stream::Set;
 use crate::cli::values::ms;
 use crate::command_error::CommandError;
@@ -47,6 +48,7 @@ pub(super) async fn set(args: &Set) -> Result<(), CommandError> {
 async fn danger(client: &Client, key: &str, changes: Retention) -> Result<Option<String>, Error> {
     let first = client.streams(key.to_owned()).try_next().await?;
     let Some(stream) = first.filter(|it| it.stream == key) else { return Ok(None) };
+    let changes = in_effect(client, &stream, changes).await?;
     let by_size = beyond_size(stream.length, stream.bytes, changes);
     let by_size = Loss { count: by_size, is_lower_bound: false };
     let by_age = too_old(client, &stream, changes).await?;
@@ -57,6 +59,29 @@ async fn danger(client: &Client, key: &str, changes: Retention) -> Result<Option
     let length = stream.length;
     let text = format!("this removes {bound} {count} of the {length} entries of {name} for good");
     Ok((count > 0).then_some(text))
+}
+
+/// The limits that come to apply: those of the stream's prefix, if the changes remove its last own one.
+async fn in_effect(
+    client: &Client,
+    stream: &StreamStatus,
+    changes: Retention,
+) -> Result<Retention, Error> {
+    let own = stream.retention;
+    let left = [
+        changes.age.or(own.age).map(ms),
+        changes.bytes.or(own.bytes),
+        changes.entries.or(own.entries),
+    ];
+    if left.into_iter().flatten().any(|limit| limit > 0) {
+        return Ok(changes);
+    }
+    let defaults = match client.defaults().await {
+        // An earlier format has none.
+        Err(Error::Refused(_)) => Vec::new(),
+        read => read?,
+    };
+    Ok(in_force(&defaults, &stream.stream).map_or(changes, |found| found.retention))
 }
 
 /// The entries beyond the limits of length and size, if all are equally large.

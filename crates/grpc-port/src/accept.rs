@@ -1,0 +1,167 @@
+//! Accepts gRPC connections up to a limit, and closes those that stay silent after connecting.
+
+use std::future::Future;
+use std::io;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use futures::{Stream, StreamExt};
+use service::descriptors::{ConnectionKind, leaves_reserve};
+use service::linger::Linger;
+use tls::{Policy, Protocol};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::Sleep;
+use tonic::transport::server::Connected;
+use tracing::warn;
+
+use super::limits::{FIRST_BYTE_TIMEOUT, RECEIVING_BYTES_MAX, WAITING_CALLS_MAX};
+
+/// The pause after a failed `accept`. Usually no file descriptor is left, and an immediate retry
+/// would fail again.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Accepts connections without end. A connection above `connections_max` is closed at once.
+pub(super) fn incoming(
+    listener: TcpListener,
+    connections_max: usize,
+    tls: Policy,
+) -> impl Stream<Item = io::Result<Connection>> {
+    let places = Arc::new(Semaphore::new(connections_max));
+    let sockets = futures::stream::unfold((listener, places), |(listener, places)| async move {
+        Some((next(&listener, &places).await, (listener, places)))
+    });
+    let handshakes =
+        sockets.map(move |(socket, place)| Connection::open(socket, place, tls.clone()));
+    // The places limit the handshakes.
+    handshakes.buffer_unordered(usize::MAX).filter_map(|opened| async {
+        match opened {
+            Ok(connection) => Some(Ok(connection)),
+            Err(error) => {
+                tracing::debug!(%error, "refused a gRPC connection");
+                None
+            }
+        }
+    })
+}
+
+async fn next(
+    listener: &TcpListener,
+    places: &Arc<Semaphore>,
+) -> (TcpStream, OwnedSemaphorePermit) {
+    loop {
+        match listener.accept().await {
+            Ok((stream, from)) => match Arc::clone(places).try_acquire_owned() {
+                Ok(place) if leaves_reserve(&stream, ConnectionKind::Grpc) => {
+                    return (stream, place);
+                }
+                _ => warn!(%from, "too many gRPC connections: closed a new one"),
+            },
+            Err(error) => {
+                warn!(%error, "cannot accept a gRPC connection");
+                tokio::time::sleep(PAUSE).await;
+            }
+        }
+    }
+}
+
+/// A client's connection, which counts against the limit until it is dropped.
+#[derive(Debug)]
+pub(super) struct Connection {
+    stream: tls::Stream,
+    linger: Linger,
+    /// When the client must have sent its first byte; `None` once it has.
+    first_byte_deadline: Option<Pin<Box<Sleep>>>,
+    _place: OwnedSemaphorePermit,
+}
+
+impl Connection {
+    async fn open(stream: TcpStream, place: OwnedSemaphorePermit, tls: Policy) -> io::Result<Self> {
+        if let Err(error) = stream.set_nodelay(true) {
+            warn!(%error, "cannot set TCP_NODELAY");
+        }
+        let first_byte_deadline = Some(Box::pin(tokio::time::sleep(FIRST_BYTE_TIMEOUT)));
+        let stream =
+            tokio::time::timeout(FIRST_BYTE_TIMEOUT, tls.accept(stream, Protocol::Grpc)).await??;
+        Ok(Self { stream, linger: Linger::default(), first_byte_deadline, _place: place })
+    }
+}
+
+/// What the calls of a connection share. Each has it among its extensions.
+#[derive(Clone, Debug)]
+pub(super) struct ConnectionInfo {
+    /// The client's address.
+    pub(super) from: Option<SocketAddr>,
+    /// One permit for each call that may wait without end.
+    pub(super) waiting_places: Arc<Semaphore>,
+    /// One permit for each byte of appends that may be incomplete.
+    pub(super) receiving_bytes: Arc<Semaphore>,
+}
+
+impl Connected for Connection {
+    type ConnectInfo = ConnectionInfo;
+
+    /// tonic calls this once for a connection.
+    fn connect_info(&self) -> ConnectionInfo {
+        ConnectionInfo {
+            from: self.stream.socket().peer_addr().ok(),
+            waiting_places: Arc::new(Semaphore::new(WAITING_CALLS_MAX as usize)),
+            receiving_bytes: Arc::new(Semaphore::new(RECEIVING_BYTES_MAX)),
+        }
+    }
+}
+
+impl AsyncRead for Connection {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let read = Pin::new(&mut self.stream).poll_read(context, buffer);
+        match &mut self.first_byte_deadline {
+            Some(deadline) if read.is_pending() => {
+                std::task::ready!(deadline.as_mut().poll(context));
+                Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
+            }
+            _ => {
+                self.first_byte_deadline = None;
+                read
+            }
+        }
+    }
+}
+
+impl AsyncWrite for Connection {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write(context, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        slices: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write_vectored(context, slices)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let Self { stream, linger, .. } = &mut *self;
+        linger.poll(stream, context)
+    }
+}

@@ -1,0 +1,231 @@
+//! Conversions between gRPC messages and the types of `streams`. Requests that are invalid whatever
+//! the stream's state is are refused here.
+
+use base::EntryId;
+use bytes::Bytes;
+use service::checks;
+use service::failure::CallFailure;
+use streams::Texts;
+use streams::command::{Add, AddId, Command, Keep, Producer, References, Trim};
+use streams::policy::Retention;
+use streams::reply::Entry;
+use weir_proto::v1;
+use weir_proto::v1::append_request::Id;
+use weir_proto::v1::trim;
+
+use super::limits::{APPEND_ROOM_BYTES, ITEMS_MAX};
+
+/// Converts an append into a command, or returns why it is invalid.
+pub(super) fn append(
+    request: v1::AppendRequest,
+    entry_bytes_max: usize,
+) -> Result<Command, CallFailure> {
+    let key = key_with_text_twin(request.stream, request.stream_text)?;
+    let id = match request.id {
+        None => AddId::Auto,
+        Some(Id::Ms(ms)) => AddId::Ms(ms),
+        Some(Id::ExactId(id)) if (id.ms, id.seq) == (0, 0) => {
+            return Err(CallFailure::invalid("ID_ZERO", "an entry's id must be at least 0-1"));
+        }
+        Some(Id::ExactId(id)) => AddId::Exact(entry_id(id)),
+    };
+    let fields = fields(request.fields, request.fields_text, entry_bytes_max)?;
+    let trim = request.trim.map(trim).transpose()?;
+    let producer = producer(request.producer, request.request_id, id)?;
+    let add = Add { key, id, fields, must_exist: request.must_exist, trim, producer };
+    Ok(match request.last_id {
+        Some(last_id) => Command::AddIfLast { last_id: entry_id(last_id), add },
+        None => Command::Add(add),
+    })
+}
+
+/// The fields of a new entry, which has them as bytes or as text.
+pub(super) fn fields(
+    bytes: Vec<v1::Field>,
+    text: Vec<v1::TextField>,
+    entry_bytes_max: usize,
+) -> Result<Texts, CallFailure> {
+    if !bytes.is_empty() && !text.is_empty() {
+        return Err(CallFailure::invalid("TWO_FIELDS", "`fields` and `fields_text` are both set"));
+    }
+    let field = |it: v1::TextField| v1::Field { name: it.name.into(), value: it.value.into() };
+    let fields = if text.is_empty() { bytes } else { text.into_iter().map(field).collect() };
+    checks::fields(fields.iter().map(|it| [&it.name, &it.value]), entry_bytes_max)
+}
+
+pub(super) fn producer(
+    name: String,
+    request_id: String,
+    id: AddId,
+) -> Result<Option<Producer>, CallFailure> {
+    match (name.is_empty(), request_id.is_empty()) {
+        (true, true) => Ok(None),
+        (false, false) if id == AddId::Auto => {
+            Ok(Some(Producer::new(name.into(), request_id.into())))
+        }
+        (false, false) => {
+            let message = "an append with `producer` can't have an id of its own";
+            Err(CallFailure::invalid("PRODUCER_WITH_ID", message))
+        }
+        _ => {
+            let message = "`producer` and `request_id` belong together";
+            Err(CallFailure::invalid("PRODUCER_INCOMPLETE", message))
+        }
+    }
+}
+
+/// The key of a request of the first release: the bytes are in `stream`, the text in `stream_text`.
+pub(super) fn key_with_text_twin(bytes: Bytes, text: String) -> Result<Bytes, CallFailure> {
+    let both = || CallFailure::invalid("TWO_STREAMS", "`stream` and `stream_text` are both set");
+    stream_key(one_of(text, bytes).ok_or_else(both)?)
+}
+
+/// The key of any later request: the text is in `stream`, the bytes in `stream_bytes`.
+pub(super) fn key_with_bytes_twin(text: String, bytes: Bytes) -> Result<Bytes, CallFailure> {
+    stream_key(name_with_bytes_twin("stream", "TWO_STREAMS", text, bytes)?)
+}
+
+/// The name in the field `field` or in its twin for bytes. If both are set, the error has this
+/// `reason`.
+pub(super) fn name_with_bytes_twin(
+    field: &str,
+    reason: &'static str,
+    text: String,
+    bytes: Bytes,
+) -> Result<Bytes, CallFailure> {
+    let both =
+        || CallFailure::invalid(reason, format!("`{field}` and `{field}_bytes` are both set"));
+    // A slice would keep the whole received message in memory for as long as the call waits.
+    one_of(text, Bytes::copy_from_slice(&bytes)).ok_or_else(both)
+}
+
+/// The value of twin fields; `None` if both are set.
+fn one_of(text: String, bytes: Bytes) -> Option<Bytes> {
+    if text.is_empty() {
+        Some(bytes)
+    } else if bytes.is_empty() {
+        Some(text.into())
+    } else {
+        None
+    }
+}
+
+/// A name for a response: as text if it is UTF-8, otherwise as bytes.
+pub(super) fn text_or_bytes(name: Bytes) -> (String, Bytes) {
+    match std::str::from_utf8(&name) {
+        Ok(text) => (text.to_owned(), Bytes::new()),
+        Err(_) => (String::new(), name),
+    }
+}
+
+/// The largest response that a client accepts, from the `message_bytes_max` of its request.
+pub(super) fn message_bytes_max(requested: u64, default: usize) -> usize {
+    match requested {
+        0 => default,
+        bytes => usize::try_from(bytes).unwrap_or(usize::MAX),
+    }
+}
+
+/// The number of items in a page of a list.
+pub(super) fn page_size(requested: u32) -> u64 {
+    u64::from(if requested == 0 { ITEMS_MAX } else { requested.min(ITEMS_MAX) })
+}
+
+/// The text of a token: its numbers with `-` between them.
+pub(super) fn token<const N: usize>(numbers: [u64; N]) -> String {
+    let mut text = String::with_capacity(32);
+    for number in numbers {
+        text.push_str(itoa::Buffer::new().format(number));
+        text.push('-');
+    }
+    text.pop();
+    text
+}
+
+/// Reads what [`token`] wrote.
+pub(super) fn token_numbers<const N: usize>(token: &[u8]) -> Option<[u64; N]> {
+    let mut parts = str::from_utf8(token).ok()?.split('-');
+    let mut numbers = [0; N];
+    for number in &mut numbers {
+        *number = parts.next()?.parse().ok()?;
+    }
+    parts.next().is_none().then_some(numbers)
+}
+
+pub(super) fn bad_page_token() -> CallFailure {
+    CallFailure::invalid("BAD_PAGE_TOKEN", "`page_token` is not from this method")
+}
+
+pub(super) fn retention(v1::Retention { age_ms, bytes, entries }: v1::Retention) -> Retention {
+    Retention { age_ms, bytes, entries }
+}
+
+pub(super) fn retention_message(Retention { age_ms, bytes, entries }: Retention) -> v1::Retention {
+    v1::Retention { age_ms, bytes, entries }
+}
+
+/// Checks the key of a stream.
+fn stream_key(key: Bytes) -> Result<Bytes, CallFailure> {
+    if key.is_empty() {
+        return Err(CallFailure::invalid("NO_STREAM", "`stream` is empty"));
+    }
+    Ok(key)
+}
+
+/// Converts a trim, or returns why it is invalid.
+pub(super) fn trim(trim: v1::Trim) -> Result<Trim, CallFailure> {
+    let keep = match trim.keep {
+        Some(trim::Keep::Newest(count)) => Keep::Newest(count),
+        Some(trim::Keep::From(id)) => Keep::From(entry_id(id)),
+        None => return Err(CallFailure::invalid("NO_KEEP", "`trim` needs `newest` or `from`")),
+    };
+    if trim.limit.is_some() && !trim.approximate {
+        return Err(CallFailure::invalid("LIMIT_EXACT", "`limit` needs `approximate` in `trim`"));
+    }
+    Ok(Trim {
+        keep,
+        approximate: trim.approximate,
+        limit: trim.limit,
+        references: References::Keep,
+    })
+}
+
+/// The approximate memory that an unanswered append uses, in bytes.
+pub(super) fn append_bytes(request: &v1::AppendRequest) -> usize {
+    let text_bytes = |it: &v1::TextField| size_of::<v1::Field>() + it.name.len() + it.value.len();
+    APPEND_ROOM_BYTES
+        + request.stream.len()
+        + request.stream_text.len()
+        + request.fields_text.iter().map(text_bytes).sum::<usize>()
+        + request.producer.len()
+        + request.request_id.len()
+        + fields_bytes(&request.fields)
+        + request.fields.len() * size_of::<v1::Field>()
+}
+
+pub(super) fn fields_bytes(fields: &[v1::Field]) -> usize {
+    fields.iter().map(|field| field.name.len() + field.value.len()).sum()
+}
+
+pub(super) fn entry_id(id: v1::EntryId) -> EntryId {
+    EntryId::new(id.ms, id.seq)
+}
+
+pub(super) fn id_message(id: EntryId) -> v1::EntryId {
+    v1::EntryId { ms: id.ms, seq: id.seq }
+}
+
+/// Converts an entry into a message; `None` if the entry has been deleted.
+pub(super) fn entry_message(entry: Entry) -> Option<v1::Entry> {
+    let fields = field_messages(&entry.fields?);
+    Some(v1::Entry { id: Some(id_message(entry.id)), fields })
+}
+
+pub(super) fn field_messages(texts: &Texts) -> Vec<v1::Field> {
+    let mut parts = texts.slices();
+    let mut fields = Vec::with_capacity(texts.count() / 2);
+    while let (Some(name), Some(value)) = (parts.next(), parts.next()) {
+        fields.push(v1::Field { name, value });
+    }
+    fields
+}

@@ -1,0 +1,91 @@
+//! Ends the calls that wait for entries when this node loses the majority of the nodes. No entry
+//! would reach them here, so their clients must continue at another node.
+//!
+//! A call that begins without a majority is not affected: it waits for a leader like any other.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::middleware::Next;
+use axum::response::Response;
+use futures::{FutureExt, StreamExt};
+use http_body_util::{BodyStream, StreamBody};
+use hyper::HeaderMap;
+use hyper::body::Frame;
+use service::failure::{CallFailure, Code};
+use shards::Shards;
+use tokio::sync::watch;
+use tonic::Status;
+
+use super::limits::MAJORITY_INTERVAL;
+
+const REASON: &str = "CUT_OFF";
+const MESSAGE: &str = "this node has lost the majority of the nodes; continue at another one";
+
+/// Tells the waiting calls each time this node loses the majority.
+#[derive(Clone, Default)]
+pub(super) struct CutOff(watch::Sender<()>);
+
+impl CutOff {
+    /// Watches the node without end. It reads the status only while calls wait.
+    pub(super) async fn watch(&self, shards: Arc<dyn Shards>) -> Infallible {
+        let mut had_majority = false;
+        loop {
+            tokio::time::sleep(MAJORITY_INTERVAL).await;
+            let has_calls = self.0.receiver_count() > 0;
+            let has_majority = has_calls && shards::reaches_majority(&shards.outline().peers);
+            if had_majority && !has_majority {
+                self.0.send_replace(());
+            }
+            had_majority = has_majority;
+        }
+    }
+}
+
+/// Middleware that ends a waiting call at the next loss of the majority.
+pub(super) async fn end_calls(
+    State(cut_off): State<CutOff>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let failure = match request.uri().path() {
+        "/weir.v1.Streams/Tail" => CallFailure::refused(Code::Unavailable, REASON, MESSAGE),
+        // A fetch or a settlement may be under way.
+        "/weir.v1.Groups/Fetch" | "/weir.v1.Groups/Consume" => {
+            CallFailure::unknown(REASON, MESSAGE)
+        }
+        _ => return next.run(request).await,
+    };
+    let mut losses = cut_off.0.subscribe();
+    let mut lost = async move { drop(losses.changed().await) }.boxed();
+    let response = tokio::select! {
+        biased;
+        response = next.run(request) => response,
+        () = &mut lost => return Status::from(failure).into_http(),
+    };
+    // A call that has failed has its status in the headers, which must stay its last frame.
+    if response.headers().contains_key(Status::GRPC_STATUS) {
+        return response;
+    }
+    response.map(|body| {
+        // tonic sends whole messages in each frame, so the trailers may follow any of them.
+        let call = Some((BodyStream::new(body), lost, failure));
+        let frames = futures::stream::unfold(call, |call| async {
+            let (mut frames, mut lost, failure) = call?;
+            tokio::select! {
+                biased;
+                frame = frames.next() => Some((frame?, Some((frames, lost, failure)))),
+                () = &mut lost => Some((trailers(failure).map(Frame::trailers), None)),
+            }
+        });
+        Body::new(StreamBody::new(frames))
+    })
+}
+
+fn trailers(failure: CallFailure) -> Result<HeaderMap, axum::Error> {
+    let mut trailers = HeaderMap::new();
+    Status::from(failure).add_header(&mut trailers).map_err(axum::Error::new)?;
+    Ok(trailers)
+}

@@ -1,0 +1,325 @@
+//! Fuzz target for every request message of the gRPC API.
+//!
+//! Random bytes are decoded and run against shards with a few entries. The target checks that
+//! nothing panics, that accepted commands survive encoding (the shards check this), that ranges
+//! respect their limit and that error texts are short. HTTP/2 itself is covered by
+//! `tests/known_bugs.rs`.
+
+use std::future::Future;
+use std::pin::pin;
+use std::task::{Context, Poll, Waker};
+
+use ::fuzz::{Random, Target};
+use base::NodeId;
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use futures::stream::{self, BoxStream, StreamExt};
+use prost::Message;
+use service::failure::LazyStatus;
+use shards::Member;
+use small_shard::SmallShard;
+use tonic::{Request, Status};
+use tonic_types::StatusExt;
+use weir_proto::v1::append_request::Id;
+use weir_proto::v1::cluster_server::Cluster;
+use weir_proto::v1::groups_server::Groups;
+use weir_proto::v1::streams_server::Streams;
+use weir_proto::v1::trim::Keep;
+
+use super::*;
+
+/// The largest entry, so small that random inputs exceed it.
+const ENTRY_BYTES_MAX: usize = 64;
+/// The longest allowed error text.
+const MESSAGE_BYTES_MAX: usize = 512;
+/// How many pages of a range are read.
+const PAGES_MAX: usize = 20;
+
+/// Refuses every change of members.
+struct NoMembers;
+
+impl Members for NoMembers {
+    fn replace(
+        &self,
+        old: NodeId,
+        _: NodeId,
+        _: Member,
+    ) -> BoxStream<'static, Result<Progress, ReplaceError>> {
+        stream::once(async move { Err(ReplaceError::NotAMember(old)) }).boxed()
+    }
+
+    fn change(&self, _: shards::MemberChange) -> BoxFuture<'_, Result<(), shards::AdminError>> {
+        Box::pin(std::future::ready(Err(shards::AdminError::refused("the members are fixed"))))
+    }
+
+    fn finish_upgrade(&self) -> BoxFuture<'_, Result<base::Format, shards::AdminError>> {
+        Box::pin(std::future::ready(Err(shards::AdminError::refused("no members"))))
+    }
+}
+
+struct Checker {
+    streams: StreamsService,
+    groups: GroupsService,
+    cluster: ClusterService,
+}
+
+/// Polls a call once. The shards answer at once, so it must be ready.
+fn ready<T>(future: impl Future<Output = T>) -> T {
+    match pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(done) => done,
+        Poll::Pending => panic!("a call is pending although every shard has answered"),
+    }
+}
+
+/// Returns the response, or checks the error.
+fn checked<T>(response: Result<T, Status>) -> Option<T> {
+    if let Err(status) = &response {
+        let bytes = status.message().len();
+        assert!(bytes <= MESSAGE_BYTES_MAX, "the error text has {bytes} bytes");
+        let info = status.get_details_error_info();
+        assert!(info.is_some_and(|info| info.metadata.contains_key("outcome")), "{status:?}");
+    }
+    response.ok()
+}
+
+/// Calls a method if the bytes are its request. Returns whether it succeeded.
+fn unary<M: Message + Default, T, F: Future<Output = Result<T, Status>>>(
+    bytes: &[u8],
+    call: impl FnOnce(Request<M>) -> F,
+) -> bool {
+    M::decode(bytes).is_ok_and(|message| checked(ready(call(Request::new(message)))).is_some())
+}
+
+impl Checker {
+    fn new() -> Self {
+        let shards: Arc<dyn Shards> = SmallShard::new();
+        let options = Options {
+            entry_bytes_max: ENTRY_BYTES_MAX,
+            connections_max: 10,
+            access: Arc::default(),
+            tls: Default::default(),
+            node: None,
+        };
+        let stopping = CancellationToken::new();
+        Self {
+            streams: StreamsService::new(Arc::clone(&shards), &options, stopping.clone()),
+            groups: GroupsService::new(Arc::clone(&shards), stopping.clone()),
+            cluster: ClusterService::new(shards, Arc::new(NoMembers), &options, stopping),
+        }
+    }
+
+    /// Runs an input: the first byte selects the method, the others are the message. Returns
+    /// whether the request succeeded.
+    fn run(&self, input: &[u8]) -> bool {
+        let Some((kind, bytes)) = input.split_first() else { return false };
+        match kind % 24 {
+            1 => v1::AppendManyRequest::decode(bytes).is_ok_and(|many| self.append_many(many)),
+            2 => v1::RangeRequest::decode(bytes).is_ok_and(|request| self.range(request)),
+            0 => unary(bytes, |request| self.streams.append(request)),
+            3 => unary(bytes, |request| self.streams.describe(request)),
+            4 => unary(bytes, |request| self.streams.trim_stream(request)),
+            5 => unary(bytes, |request| self.streams.delete_entries(request)),
+            6 => unary(bytes, |request| self.streams.delete_stream(request)),
+            7 => unary(bytes, |request| self.streams.tail(request)),
+            9 => unary(bytes, |request| self.streams.list_streams(request)),
+            10 => unary(bytes, |request| self.streams.set_retention(request)),
+            11 => unary(bytes, |request| self.groups.create_group(request)),
+            12 => unary(bytes, |request| self.groups.update_group(request)),
+            13 => unary(bytes, |request| self.groups.seek_group(request)),
+            14 => unary(bytes, |request| self.groups.settle(request)),
+            15 => unary(bytes, |request| self.groups.list_pending(request)),
+            16 => unary(bytes, |request| self.groups.requeue(request)),
+            17 => unary(bytes, |request| self.groups.redrive(request)),
+            18 => unary(bytes, |request| self.streams.append_all(request)),
+            19 => unary(bytes, |request| self.streams.schedule(request)),
+            20 => unary(bytes, |request| self.streams.unschedule(request)),
+            21 => unary(bytes, |request| self.streams.list_scheduled(request)),
+            22 => unary(bytes, |request| self.groups.pause_group(request)),
+            23 => unary(bytes, |request| self.groups.get_holds(request)),
+            _ => v1::ReplaceNodeRequest::decode(bytes).is_ok_and(|request| {
+                let steps = checked(ready(self.cluster.replace_node(Request::new(request))));
+                steps.is_some_and(|steps| {
+                    let mut steps = steps.into_inner();
+                    checked(ready(steps.next()).expect("one step")).is_none()
+                })
+            }),
+        }
+    }
+
+    /// Runs each append of a message as `AppendMany` does.
+    fn append_many(&self, many: v1::AppendManyRequest) -> bool {
+        let counted: usize = many.appends.iter().map(convert::append_bytes).sum();
+        assert!(counted >= many.appends.len() * limits::APPEND_ROOM_BYTES);
+        let succeeded = many.appends.into_iter().map(|append| {
+            let status = LazyStatus::of(&*self.streams.backend.shards);
+            let response = self.streams.propose(append).and_then(|(shard, pending)| {
+                self.streams.append_response(shard, ready(pending), &status)
+            });
+            checked(response.map_err(Status::from)).is_some()
+        });
+        succeeded.filter(|succeeded| *succeeded).count() > 0
+    }
+
+    fn range(&self, request: v1::RangeRequest) -> bool {
+        let limit = if request.limit == 0 { u64::MAX } else { request.limit };
+        let Some(pages) = checked(ready(self.streams.range(Request::new(request)))) else {
+            return false;
+        };
+        let mut pages = pages.into_inner();
+        let mut entries = 0u64;
+        for _ in 0..PAGES_MAX {
+            match ready(pages.next()) {
+                None => break,
+                Some(page) => {
+                    let Some(page) = checked(page) else { return false };
+                    entries += page.entries.len() as u64;
+                }
+            }
+        }
+        assert!(entries <= limit, "{entries} entries with a limit of {limit}");
+        entries > 0
+    }
+}
+
+fn corpus() -> Vec<Vec<u8>> {
+    let stream = Bytes::from_static(b"s");
+    let id = v1::EntryId { ms: 9, seq: 1 };
+    let field = |name: &'static str, value: &'static str| v1::Field {
+        name: name.into(),
+        value: value.into(),
+    };
+    let append = v1::AppendRequest {
+        stream: stream.clone(),
+        fields: vec![field("f", "1"), field("g", "")],
+        ..v1::AppendRequest::default()
+    };
+    let trim = |keep, approximate, limit| Some(v1::Trim { keep: Some(keep), approximate, limit });
+    let exact = v1::AppendRequest {
+        id: Some(Id::ExactId(id)),
+        trim: trim(Keep::Newest(2), false, None),
+        must_exist: true,
+        ..append.clone()
+    };
+    let at = v1::AppendRequest {
+        id: Some(Id::Ms(20)),
+        trim: trim(Keep::From(id), true, Some(5)),
+        ..append.clone()
+    };
+    let many = v1::AppendManyRequest { appends: vec![append.clone(), exact.clone(), at.clone()] };
+    let range = v1::RangeRequest { stream: stream.clone(), ..v1::RangeRequest::default() };
+    let back = v1::RangeRequest { end: Some(id), limit: 2, reverse: true, ..range.clone() };
+    let shorten = v1::TrimStreamRequest {
+        stream: "s".into(),
+        trim: trim(Keep::Newest(1), false, None),
+        ..Default::default()
+    };
+    let delete = v1::DeleteEntriesRequest {
+        stream_bytes: stream.clone(),
+        ids: vec![id],
+        ..Default::default()
+    };
+    let new_node = Some(v1::Node { id: 4, peer: "n:1".into(), ..v1::Node::default() });
+    let replace = v1::ReplaceNodeRequest { old_node_id: 3, new_node };
+    let input = |kind: u8, bytes: Vec<u8>| [&[kind][..], &bytes].concat();
+    vec![
+        input(0, append.encode_to_vec()),
+        input(0, exact.encode_to_vec()),
+        input(0, at.encode_to_vec()),
+        input(1, many.encode_to_vec()),
+        input(2, range.encode_to_vec()),
+        input(2, back.encode_to_vec()),
+        input(3, v1::DescribeRequest { stream, ..Default::default() }.encode_to_vec()),
+        input(4, shorten.encode_to_vec()),
+        input(5, delete.encode_to_vec()),
+        input(
+            6,
+            v1::DeleteStreamRequest { stream: "s".into(), ..Default::default() }.encode_to_vec(),
+        ),
+        input(7, v1::TailRequest { stream: "s".into(), ..Default::default() }.encode_to_vec()),
+        input(8, replace.encode_to_vec()),
+    ]
+}
+
+fn corpus_of_groups() -> Vec<Vec<u8>> {
+    // Messages that follow each other are decoded as one, and these all name their group alike.
+    let input = |kind: u8, group: &str, fields: Vec<u8>| {
+        let names =
+            v1::GetGroupRequest { stream: "s".into(), group: group.into(), ..Default::default() };
+        [vec![kind], names.encode_to_vec(), fields].concat()
+    };
+    let policy = Some(v1::Policy {
+        backoff_ms: vec![0, 10],
+        deliveries_max: 2,
+        dead_letter_stream: "{s}d".into(),
+        controls: Some(v1::Controls { order_by: "f".into(), ..Default::default() }),
+        ..Default::default()
+    });
+    let position = Some(v1::Position { position: Some(v1::position::Position::TimeMs(5)) });
+    let settlements = vec![v1::Settlement {
+        token: "1-1-1".into(),
+        action: v1::Action::DeadLetter.into(),
+        delay_ms: None,
+        reason: "é".into(),
+    }];
+    let page_token = "1-1-9-9".into();
+    let pause = v1::PauseGroupRequest { duration_ms: Some(5), ..Default::default() };
+    vec![
+        input(
+            11,
+            "new",
+            v1::CreateGroupRequest { policy, position, ..Default::default() }.encode_to_vec(),
+        ),
+        input(13, "g", v1::SeekGroupRequest { position, ..Default::default() }.encode_to_vec()),
+        input(14, "g", v1::SettleRequest { settlements, ..Default::default() }.encode_to_vec()),
+        input(15, "g", v1::ListPendingRequest { page_token, ..Default::default() }.encode_to_vec()),
+        input(22, "g", pause.encode_to_vec()),
+        input(23, "g", Vec::new()),
+    ]
+}
+
+fn corpus_of_queues() -> Vec<Vec<u8>> {
+    let input = |kind: u8, fields: Vec<u8>| {
+        let stream = v1::DeleteStreamRequest { stream: "s".into(), ..Default::default() };
+        [vec![kind], stream.encode_to_vec(), fields].concat()
+    };
+    let fields = vec![v1::Field { name: "f".into(), value: "1".into() }];
+    let entry = v1::NewEntry { fields: fields.clone(), ..Default::default() };
+    let all = v1::AppendAllRequest {
+        entries: vec![entry.clone(), entry],
+        producer: "p".into(),
+        request_id: "1".into(),
+        ..Default::default()
+    };
+    let due = Some(v1::schedule_request::Due::DelayMs(5));
+    let schedule = v1::ScheduleRequest { fields, due, name: "n".into(), ..Default::default() };
+    let cancel = v1::UnscheduleRequest { name: "n".into(), ..Default::default() };
+    let list = v1::ListScheduledRequest { page_token: "1-1".into(), ..Default::default() };
+    vec![
+        input(18, all.encode_to_vec()),
+        input(19, schedule.encode_to_vec()),
+        input(20, cancel.encode_to_vec()),
+        input(21, list.encode_to_vec()),
+    ]
+}
+
+#[test]
+fn fuzz_grpc() {
+    let corpus = [corpus(), corpus_of_groups(), corpus_of_queues()].concat();
+    for (index, input) in corpus.iter().enumerate() {
+        assert!(Checker::new().run(input), "request {index} of the corpus fails");
+    }
+    let make = |random: &mut Random| {
+        let mut input = random.pick(&corpus).clone();
+        let other = random.pick(&corpus).clone();
+        (0..1 + random.below(3)).for_each(|_| random.vary(&mut input, &other));
+        input
+    };
+    let corpus = corpus.clone();
+    let target = Target { name: "grpc", inputs_count: 100_000, corpus, make: &make };
+    target.run(|| {
+        let checker = Checker::new();
+        move |input: &[u8]| {
+            checker.run(input);
+        }
+    });
+}

@@ -1,0 +1,199 @@
+//! The service `weir.v1.Groups`.
+
+mod call;
+mod consume;
+mod deliver;
+mod holds;
+mod last_delivery;
+mod list;
+mod manage;
+mod messages;
+mod pending;
+
+use std::mem::take;
+use std::sync::Arc;
+
+use futures::stream::BoxStream;
+use futures::{StreamExt, TryStreamExt};
+use service::backend::Backend;
+use service::deadline::Deadline;
+use service::failure::CallFailure;
+use shards::Shards;
+use tokio_util::sync::CancellationToken;
+use tonic::{Request, Response, Status, Streaming};
+use weir_proto::v1;
+use weir_proto::v1::groups_server::Groups;
+
+use super::limits::CLIENT_MESSAGE_BYTES;
+use super::streams::Responses;
+use super::tonic_errors;
+use call::GroupCall;
+
+type Answer<T> = Result<Response<T>, Status>;
+
+/// The [`GroupCall`] that a request names, and the rest of its message. The messages have the same
+/// four fields for the names, but no common type.
+macro_rules! open {
+    ($service:expr, $request:expr) => {{
+        let backend = $service.backend.of(&$request);
+        let deadline = Deadline::of(&$request);
+        let mut message = $request.into_inner();
+        let stream = (take(&mut message.stream), take(&mut message.stream_bytes));
+        let group = (take(&mut message.group), take(&mut message.group_bytes));
+        (GroupCall::new(&backend, stream, group, deadline)?, message)
+    }};
+}
+
+/// The service. The gRPC server calls it, and the simulation does so directly.
+#[derive(Clone)]
+pub struct GroupsService {
+    backend: Backend,
+    /// The largest response for a client that states no limit.
+    message_bytes_default: usize,
+}
+
+impl GroupsService {
+    /// Creates the service on `shards`. When `stopping` is cancelled, calls that wait for entries end.
+    pub fn new(shards: Arc<dyn Shards>, stopping: CancellationToken) -> Self {
+        Self {
+            backend: Backend::new(shards, stopping),
+            message_bytes_default: CLIENT_MESSAGE_BYTES,
+        }
+    }
+
+    /// Sets the largest message that the node accepts. Whoever raised it above gRPC's default has
+    /// raised the limit of the consumers, too.
+    pub(super) fn accepting(self, message_bytes_max: usize) -> Self {
+        Self { message_bytes_default: message_bytes_max.max(CLIENT_MESSAGE_BYTES), ..self }
+    }
+
+    /// `Consume`, for requests from any source.
+    ///
+    /// # Errors
+    ///
+    /// If the first request is invalid, or its group can't be read.
+    pub async fn consume_from(
+        &self,
+        mut requests: BoxStream<'static, Result<v1::ConsumeRequest, Status>>,
+    ) -> Result<Responses<v1::ConsumeResponse>, Status> {
+        let Some(first) = self.backend.stopping.run_until_cancelled(requests.try_next()).await
+        else {
+            return Err(CallFailure::stopping().into());
+        };
+        // Without the deadline: only the client ends a streaming call.
+        let mut first = Request::new(first?.unwrap_or_default());
+        first.extensions_mut().insert(self.backend.permit.clone());
+        let (group, first) = open!(self, first);
+        Ok(consume::start(group, first, requests, self.message_bytes_default).await?.boxed())
+    }
+}
+
+#[tonic::async_trait]
+impl Groups for GroupsService {
+    async fn create_group(
+        &self,
+        request: Request<v1::CreateGroupRequest>,
+    ) -> Answer<v1::CreateGroupResponse> {
+        let (group, request) = open!(self, request);
+        Ok(Response::new(group.create(request).await?))
+    }
+
+    async fn update_group(
+        &self,
+        request: Request<v1::UpdateGroupRequest>,
+    ) -> Answer<v1::UpdateGroupResponse> {
+        let (group, request) = open!(self, request);
+        Ok(Response::new(group.update(request).await?))
+    }
+
+    async fn get_group(&self, request: Request<v1::GetGroupRequest>) -> Answer<v1::Group> {
+        let (group, _) = open!(self, request);
+        let status = group.status().await?;
+        Ok(Response::new(holds::described(&group.backend, &group.key, status).await?))
+    }
+
+    async fn list_groups(
+        &self,
+        request: Request<v1::ListGroupsRequest>,
+    ) -> Answer<v1::ListGroupsResponse> {
+        Ok(Response::new(list::groups(&self.backend.of(&request), request.into_inner()).await?))
+    }
+
+    async fn delete_group(
+        &self,
+        request: Request<v1::DeleteGroupRequest>,
+    ) -> Answer<v1::DeleteGroupResponse> {
+        let (group, _) = open!(self, request);
+        Ok(Response::new(group.delete().await?))
+    }
+
+    async fn seek_group(
+        &self,
+        request: Request<v1::SeekGroupRequest>,
+    ) -> Answer<v1::SeekGroupResponse> {
+        let (group, request) = open!(self, request);
+        Ok(Response::new(group.seek(request).await?))
+    }
+
+    async fn pause_group(
+        &self,
+        request: Request<v1::PauseGroupRequest>,
+    ) -> Answer<v1::PauseGroupResponse> {
+        let (group, request) = open!(self, request);
+        Ok(Response::new(group.pause(request).await?))
+    }
+
+    async fn resume_group(
+        &self,
+        request: Request<v1::ResumeGroupRequest>,
+    ) -> Answer<v1::ResumeGroupResponse> {
+        let (group, _) = open!(self, request);
+        Ok(Response::new(group.resume().await?))
+    }
+
+    async fn get_holds(&self, request: Request<v1::GetHoldsRequest>) -> Answer<v1::Holds> {
+        let (group, request) = open!(self, request);
+        Ok(Response::new(group.holds(request).await?))
+    }
+
+    async fn fetch(&self, request: Request<v1::FetchRequest>) -> Answer<v1::FetchResponse> {
+        let (group, request) = open!(self, request);
+        Ok(Response::new(group.fetch(request, self.message_bytes_default).await?))
+    }
+
+    async fn settle(&self, request: Request<v1::SettleRequest>) -> Answer<v1::SettleResponse> {
+        let (group, request) = open!(self, request);
+        let results = group.settle(request.settlements)?.await?;
+        Ok(Response::new(v1::SettleResponse { results }))
+    }
+
+    async fn list_pending(
+        &self,
+        request: Request<v1::ListPendingRequest>,
+    ) -> Answer<v1::ListPendingResponse> {
+        let (group, request) = open!(self, request);
+        Ok(Response::new(group.pending(request).await?))
+    }
+
+    async fn requeue(&self, request: Request<v1::RequeueRequest>) -> Answer<v1::RequeueResponse> {
+        let (group, request) = open!(self, request);
+        Ok(Response::new(group.requeue(request).await?))
+    }
+
+    async fn redrive(&self, request: Request<v1::RedriveRequest>) -> Answer<v1::RedriveResponse> {
+        let (group, request) = open!(self, request);
+        Ok(Response::new(group.redrive(request).await?))
+    }
+
+    type ConsumeStream = Responses<v1::ConsumeResponse>;
+
+    async fn consume(
+        &self,
+        requests: Request<Streaming<v1::ConsumeRequest>>,
+    ) -> Answer<Self::ConsumeStream> {
+        let translate = |status| tonic_errors::translated(&status).map_or(status, Status::from);
+        let service = Self { backend: self.backend.of(&requests), ..*self };
+        let requests = requests.into_inner().map_err(translate).boxed();
+        Ok(Response::new(service.consume_from(requests).await?))
+    }
+}

@@ -1,0 +1,179 @@
+//! `Consume`: one fetch after the other while the client has credit, and its settlements beside them.
+//!
+//! The call keeps nothing but the credit and its one unsettled last delivery. Who owns an entry is in the shard's state, so a client can
+//! continue at any node. The call advances only while tonic asks for responses: a client that reads
+//! none gets at most one more fetch.
+
+use std::mem::take;
+
+use futures::future::OptionFuture;
+use futures::stream::{BoxStream, FuturesOrdered};
+use futures::{Stream, StreamExt};
+use service::failure::CallFailure;
+use tonic::Status;
+use weir_proto::v1;
+
+use super::call::GroupCall;
+use super::deliver::{Fetching, Recipient, Settling};
+use super::messages;
+use crate::convert::fields_bytes;
+use crate::limits::{RUST_CLIENT_MESSAGE_BYTES, SETTLING_MAX};
+
+type Requests = BoxStream<'static, Result<v1::ConsumeRequest, Status>>;
+
+struct Consume {
+    group: GroupCall,
+    recipient: Recipient,
+    requests: Requests,
+    credit_entries: u64,
+    /// Negative after an entry has overdrawn it.
+    credit_bytes: i64,
+    delivering: Delivering,
+    fetching: Option<Fetching>,
+    settling: FuturesOrdered<Settling>,
+    /// How the call ends once the proposed settlements are answered.
+    end: Option<Result<(), Status>>,
+}
+
+/// Whether a call uses its credit.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Delivering {
+    On,
+    /// The client has sent `stop`. A fetch that is under way may still deliver.
+    Stopping,
+    /// The client was told that no delivery follows.
+    Stopped,
+}
+
+/// The responses of a call that began with the request `first`.
+pub(super) async fn start(
+    group: GroupCall,
+    mut first: v1::ConsumeRequest,
+    requests: Requests,
+    message_bytes_default: usize,
+) -> Result<impl Stream<Item = Result<v1::ConsumeResponse, Status>>, CallFailure> {
+    // Also shows that this node reaches a majority, before the call is accepted.
+    let ack_wait_ms = group.status().await?.policy.and_then(|it| it.ack_wait_ms).unwrap_or(0);
+    // Only `weir-client` opens a call with this credit. Its first release states no limit.
+    let is_rust_client = first.credit_entries == 0 && first.credit_bytes == 1;
+    let default = if is_rust_client { RUST_CLIENT_MESSAGE_BYTES } else { message_bytes_default };
+    let mut call = Consume {
+        group,
+        recipient: Recipient::new(take(&mut first.consumer), first.message_bytes_max, default),
+        requests,
+        credit_entries: 0,
+        credit_bytes: if first.credit_bytes == 0 { i64::MAX } else { 0 },
+        delivering: Delivering::On,
+        fetching: None,
+        settling: FuturesOrdered::new(),
+        end: None,
+    };
+    call.receive(first)?;
+    let accepted = v1::ConsumeResponse { ack_wait_ms, can_stop: true, ..Default::default() };
+    let rest = futures::stream::try_unfold(call, |mut call| async move {
+        Ok(call.next_response().await?.map(|response| (response, call)))
+    });
+    Ok(futures::stream::iter([Ok(accepted)]).chain(rest))
+}
+
+impl Consume {
+    async fn next_response(&mut self) -> Result<Option<v1::ConsumeResponse>, Status> {
+        while self.end.is_none() {
+            if self.delivering == Delivering::Stopping && self.fetching.is_none() {
+                self.delivering = Delivering::Stopped;
+                return Ok(Some(v1::ConsumeResponse { stopped: true, ..Default::default() }));
+            }
+            let may_fetch = self.fetching.is_none() && self.has_credit();
+            tokio::select! {
+                biased;
+                () = self.group.backend.stopping.cancelled() => self.fail(CallFailure::stopping()),
+                Some(results) = self.settling.next() => return self.settled(results),
+                Some(fetched) = OptionFuture::from(self.fetching.as_mut()) => match fetched {
+                    Ok(fetched) if fetched.deliveries.is_empty() => self.fetching = None,
+                    Ok(fetched) => return Ok(Some(self.deliver(fetched))),
+                    Err(failure) => self.fail(failure),
+                },
+                request = self.requests.next(), if self.settling.len() < SETTLING_MAX => {
+                    self.handle_request(request);
+                }
+                // Last, so that one fetch uses the credit of all requests that have arrived.
+                () = std::future::ready(()), if may_fetch => self.fetch(),
+            }
+        }
+        self.fetching = None;
+        match self.settling.next().await {
+            Some(results) => self.settled(results),
+            None => match self.end.take() {
+                Some(Err(status)) => Err(status),
+                Some(Ok(())) | None => Ok(None),
+            },
+        }
+    }
+
+    fn has_credit(&self) -> bool {
+        self.delivering == Delivering::On && self.credit_entries > 0 && self.credit_bytes > 0
+    }
+
+    /// Handles the client's next request, an error of its stream, or the stream's end.
+    fn handle_request(&mut self, request: Option<Result<v1::ConsumeRequest, Status>>) {
+        match request {
+            Some(Ok(request)) => {
+                if let Err(failure) = self.receive(request) {
+                    self.fail(failure);
+                }
+            }
+            Some(Err(status)) => self.end = Some(Err(status)),
+            None => self.end = Some(Ok(())),
+        }
+    }
+
+    /// Ends the call with a failure, once the proposed settlements are answered.
+    fn fail(&mut self, failure: CallFailure) {
+        self.end = Some(Err(failure.into()));
+    }
+
+    /// The response to the oldest proposed settlements.
+    fn settled(
+        &self,
+        results: Result<Vec<i32>, CallFailure>,
+    ) -> Result<Option<v1::ConsumeResponse>, Status> {
+        match results {
+            Ok(results) => Ok(Some(v1::ConsumeResponse { results, ..Default::default() })),
+            Err(failure) if self.settling.is_empty() => Err(failure.into()),
+            // Later settlements may still succeed.
+            Err(failure) => Err(failure.after_changes().into()),
+        }
+    }
+
+    fn receive(&mut self, request: v1::ConsumeRequest) -> Result<(), CallFailure> {
+        self.credit_entries = self.credit_entries.saturating_add(request.credit_entries.into());
+        self.credit_bytes = self.credit_bytes.saturating_add_unsigned(request.credit_bytes);
+        if request.stop && self.delivering == Delivering::On {
+            self.delivering = Delivering::Stopping;
+            self.recipient.stop.cancel();
+        }
+        if !request.settlements.is_empty() {
+            let settlements = messages::settlements(request.settlements)?;
+            self.recipient.last_delivery.note_settlements(&settlements);
+            self.settling.push_back(self.group.propose(settlements));
+        }
+        Ok(())
+    }
+
+    fn fetch(&mut self) {
+        let entries = self.credit_entries;
+        let bytes = self.credit_bytes.unsigned_abs();
+        self.fetching =
+            Some(self.group.clone().start_fetch(self.recipient.clone(), entries, bytes, None));
+    }
+
+    fn deliver(&mut self, fetched: v1::FetchResponse) -> v1::ConsumeResponse {
+        let v1::FetchResponse { deliveries, ack_wait_ms } = fetched;
+        let entries = deliveries.iter().flat_map(|delivery| &delivery.entry);
+        let bytes: usize = entries.map(|entry| fields_bytes(&entry.fields)).sum();
+        self.fetching = None;
+        self.credit_entries -= deliveries.len() as u64;
+        self.credit_bytes = self.credit_bytes.saturating_sub_unsigned(bytes as u64);
+        v1::ConsumeResponse { deliveries, ack_wait_ms, ..Default::default() }
+    }
+}

@@ -1,0 +1,89 @@
+//! Pausing and resuming a group, and what holds it back.
+
+use bytes::Bytes;
+use service::backend::Backend;
+use service::checks;
+use service::failure::{CallFailure, Code};
+use streams::command::Command;
+use streams::controls::{BlockingKey, Holds, Pause};
+use streams::reply::GroupStatus;
+use weir_proto::v1;
+
+use super::call::GroupCall;
+use super::messages;
+use crate::convert;
+
+/// The blocking keys for a request that names no number: as many as a person reads at a glance.
+const BLOCKING_KEYS_DEFAULT: u64 = 10;
+
+impl GroupCall {
+    pub(super) async fn pause(
+        self,
+        request: v1::PauseGroupRequest,
+    ) -> Result<v1::PauseGroupResponse, CallFailure> {
+        let pause = match request.duration_ms {
+            None => Pause::UntilResumed,
+            // A computed time that has run out must not pause the group for good.
+            Some(0) => {
+                let message = "a pause lasts at least 1 ms; without a duration it has no end";
+                return Err(CallFailure::invalid("PAUSE_ZERO", message));
+            }
+            Some(ms) => checks::pause(ms)?,
+        };
+        self.set_pause(pause).await?;
+        Ok(v1::PauseGroupResponse {})
+    }
+
+    pub(super) async fn resume(self) -> Result<v1::ResumeGroupResponse, CallFailure> {
+        self.set_pause(Pause::None).await?;
+        Ok(v1::ResumeGroupResponse {})
+    }
+
+    async fn set_pause(self, pause: Pause) -> Result<(), CallFailure> {
+        let Self { backend, key, group, deadline } = self;
+        backend.write(Command::Pause { key, group, pause }, deadline).await.map(drop)
+    }
+
+    pub(super) async fn holds(
+        self,
+        request: v1::GetHoldsRequest,
+    ) -> Result<v1::Holds, CallFailure> {
+        let keys_max = match request.keys_max {
+            0 => BLOCKING_KEYS_DEFAULT,
+            count => u64::from(count),
+        };
+        Ok(message(self.backend.holds(&self.key, &self.group, keys_max).await?))
+    }
+}
+
+/// The message for a group of the stream `key`, with what holds it back.
+pub(super) async fn described(
+    backend: &Backend,
+    key: &Bytes,
+    status: GroupStatus,
+) -> Result<v1::Group, CallFailure> {
+    let holds = match backend.holds(key, &status.info.name, 0).await {
+        Ok(holds) => holds,
+        // The group was deleted after its status was read.
+        Err(failure) if failure.code() == Code::NotFound => Holds::default(),
+        Err(failure) => return Err(failure),
+    };
+    let holds = (holds != Holds::default()).then(|| message(holds));
+    Ok(v1::Group { holds, ..messages::group(status) })
+}
+
+fn message(holds: Holds) -> v1::Holds {
+    let (paused, pause_left_ms) = match holds.pause {
+        Pause::None => (false, None),
+        Pause::ForMs(ms) => (true, Some(ms)),
+        Pause::UntilResumed => (true, None),
+    };
+    let blocking_keys = holds.blocking.into_iter().map(key_message).collect();
+    v1::Holds { paused, pause_left_ms, blocked_count: holds.blocked_count, blocking_keys }
+}
+
+fn key_message(key: BlockingKey) -> v1::BlockingKey {
+    let (value, value_bytes) = convert::text_or_bytes(key.value);
+    let pending_id = Some(convert::id_message(key.pending));
+    v1::BlockingKey { value, value_bytes, pending_id, blocked_count: key.blocked_count }
+}

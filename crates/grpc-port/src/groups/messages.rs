@@ -1,0 +1,204 @@
+//! Conversions between the messages of `Groups` and the types of `streams`.
+
+use base::EntryId;
+use bytes::Bytes;
+use service::checks::{StatedControls, StatedPolicy, at_most};
+use service::failure::CallFailure;
+use streams::command::GroupStart;
+use streams::controls::Controls;
+use streams::delivery::{Action, Fetched, Settled, Token};
+use streams::limits::POLICY_MS_MAX;
+use streams::policy::Policy;
+use streams::reply::{Entry, GroupStatus};
+use weir_proto::v1;
+use weir_proto::v1::position::Position;
+
+use crate::convert;
+use crate::limits::{ITEMS_MAX, REASON_BYTES_MAX};
+
+/// Without a limit, the entries of a lost response would stay pending for ever.
+const ACK_WAIT_MS_DEFAULT: u64 = 30_000;
+
+/// The policy in a request.
+pub(super) enum RequestedPolicy {
+    Whole(Box<Policy>),
+    /// It says nothing about controls. Its sender may not know that there are any.
+    WithoutControls(Box<Policy>),
+}
+
+impl RequestedPolicy {
+    /// The policy for a new group.
+    pub(super) fn policy(&self) -> &Policy {
+        let (Self::Whole(policy) | Self::WithoutControls(policy)) = self;
+        policy
+    }
+
+    /// Whether a group with the policy `present` has all that was requested.
+    pub(super) fn matches(&self, present: Policy) -> bool {
+        match self {
+            Self::Whole(policy) => **policy == present,
+            Self::WithoutControls(policy) => {
+                **policy == Policy { controls: Controls::default(), ..present }
+            }
+        }
+    }
+}
+
+pub(super) fn policy(policy: v1::Policy) -> Result<RequestedPolicy, CallFailure> {
+    let has_controls = policy.controls.is_some();
+    let text = policy.dead_letter_stream;
+    let bytes = policy.dead_letter_stream_bytes;
+    let stated = StatedPolicy {
+        ack_wait_ms: policy.ack_wait_ms.unwrap_or(ACK_WAIT_MS_DEFAULT),
+        backoff_ms: policy.backoff_ms,
+        deliveries_max: policy.deliveries_max.into(),
+        dead_letter_key: convert::name_with_bytes_twin(
+            "dead_letter_stream",
+            "TWO_STREAMS",
+            text,
+            bytes,
+        )?,
+        protect: policy.protect,
+        controls: controls(policy.controls.unwrap_or_default())?,
+    };
+    let policy = stated.checked()?;
+    Ok(match has_controls {
+        true => RequestedPolicy::Whole(policy),
+        false => RequestedPolicy::WithoutControls(policy),
+    })
+}
+
+fn controls(controls: v1::Controls) -> Result<StatedControls, CallFailure> {
+    let v1::Controls { order_by, order_by_bytes, pending_max, jitter_percent } = controls;
+    let order_by =
+        convert::name_with_bytes_twin("order_by", "TWO_NAMES", order_by, order_by_bytes)?;
+    Ok(StatedControls { order_by, pending_max, jitter_percent: jitter_percent.into() })
+}
+
+fn controls_message(controls: Controls) -> v1::Controls {
+    let (order_by, order_by_bytes) = convert::text_or_bytes(controls.order_by.unwrap_or_default());
+    v1::Controls {
+        order_by,
+        order_by_bytes,
+        pending_max: controls.pending_max.unwrap_or(0),
+        jitter_percent: controls.jitter_percent.into(),
+    }
+}
+
+fn policy_message(policy: Policy) -> v1::Policy {
+    let dead_letter = policy.dead_letter.map(|dead| (dead.deliveries_max, dead.key));
+    let (deliveries_max, key) = dead_letter.unwrap_or_default();
+    let (dead_letter_stream, dead_letter_stream_bytes) = convert::text_or_bytes(key);
+    v1::Policy {
+        ack_wait_ms: Some(policy.ack_wait_ms.unwrap_or(0)),
+        backoff_ms: policy.backoff_ms,
+        deliveries_max: u32::try_from(deliveries_max).unwrap_or(u32::MAX),
+        dead_letter_stream,
+        dead_letter_stream_bytes,
+        protect: policy.protect,
+        // Older programs may keep an empty message as an unknown field, and write it back later.
+        controls: policy.controls.is_set().then(|| controls_message(policy.controls)),
+    }
+}
+
+pub(super) fn group(status: GroupStatus) -> v1::Group {
+    let info = status.info;
+    let (name, name_bytes) = convert::text_or_bytes(info.name);
+    v1::Group {
+        name,
+        name_bytes,
+        policy: status.policy.map(policy_message),
+        consumers_count: info.consumers_count,
+        pending_count: info.pending_count,
+        lag: info.lag.or(info.unread).unwrap_or(0),
+        last_delivered_id: Some(convert::id_message(info.last_delivered_id)),
+        dead_letters_count: status.dead_letters_count,
+        dead_letter_blocked: status.is_dead_letter_blocked,
+        lost_count: status.lost_count,
+        ..v1::Group::default()
+    }
+}
+
+pub(super) fn start(position: v1::Position) -> Result<GroupStart, CallFailure> {
+    Ok(GroupStart::After(match position.position {
+        Some(Position::Start(true)) => EntryId::MIN,
+        Some(Position::End(true)) => return Ok(GroupStart::Last),
+        Some(Position::After(id)) => convert::entry_id(id),
+        Some(Position::TimeMs(ms)) => EntryId::new(ms, 0).previous().unwrap_or(EntryId::MIN),
+        _ => {
+            let message = "`position` needs `start`, `end`, `after` or `time_ms`";
+            return Err(CallFailure::invalid("NO_POSITION", message));
+        }
+    }))
+}
+
+/// The message for a delivery; `None` if its entry has been deleted since.
+pub(super) fn delivery(fetched: Fetched<Entry>) -> Option<v1::Delivery> {
+    let token = convert::token([fetched.entry.id.ms, fetched.entry.id.seq, fetched.number]);
+    let entry = Some(convert::entry_message(fetched.entry)?);
+    Some(v1::Delivery { entry, token, deliveries: fetched.deliveries })
+}
+
+/// Fails if there are too many, or if one is invalid.
+pub(super) fn settlements(all: Vec<v1::Settlement>) -> Result<Vec<(Token, Action)>, CallFailure> {
+    at_most("the number of settlements", all.len() as u64, ITEMS_MAX.into())?;
+    all.into_iter().map(settlement).collect()
+}
+
+fn settlement(settlement: v1::Settlement) -> Result<(Token, Action), CallFailure> {
+    let [ms, seq, number] =
+        convert::token_numbers(settlement.token.as_bytes()).ok_or_else(|| {
+            CallFailure::invalid("BAD_TOKEN", "`token` is not the token of a delivery")
+        })?;
+    let action = match (settlement.action(), settlement.delay_ms) {
+        (v1::Action::Unspecified, _) => {
+            return Err(CallFailure::invalid(
+                "NO_ACTION",
+                "a settlement needs an `action`, such as ACK",
+            ));
+        }
+        (v1::Action::Retry, delay_ms) => {
+            at_most("`delay_ms`", delay_ms.unwrap_or(0), POLICY_MS_MAX)?;
+            Action::Retry { delay_ms }
+        }
+        (_, Some(_)) => {
+            return Err(CallFailure::invalid("DELAY_WITHOUT_RETRY", "`delay_ms` needs RETRY"));
+        }
+        (v1::Action::Ack, _) => Action::Ack,
+        (v1::Action::Extend, _) => Action::Extend,
+        (v1::Action::Release, _) => Action::Release,
+        (v1::Action::DeadLetter, _) => {
+            let end = settlement.reason.floor_char_boundary(REASON_BYTES_MAX);
+            Action::DeadLetter {
+                reason: Bytes::copy_from_slice(&settlement.reason.as_bytes()[..end]),
+            }
+        }
+    };
+    Ok((Token { id: EntryId::new(ms, seq), number }, action))
+}
+
+pub(super) fn result(settled: Settled) -> i32 {
+    i32::from(match settled {
+        Settled::Done => v1::SettleResult::Settled,
+        Settled::NotYours => v1::SettleResult::NotYours,
+        Settled::Parked => v1::SettleResult::Parked,
+    })
+}
+
+/// The page token for the ids that are left; empty if there are none.
+pub(super) fn page_token(rest: Option<(EntryId, EntryId)>) -> Bytes {
+    rest.map_or_else(Bytes::new, |(start, end)| {
+        convert::token([start.ms, start.seq, end.ms, end.seq]).into()
+    })
+}
+
+/// The ids that a [`page_token`] names; all ids for the first page.
+pub(super) fn page_range(token: &[u8]) -> Result<(EntryId, EntryId), CallFailure> {
+    match convert::token_numbers(token) {
+        Some([ms, seq, end_ms, end_seq]) => {
+            Ok((EntryId::new(ms, seq), EntryId::new(end_ms, end_seq)))
+        }
+        None if token.is_empty() => Ok((EntryId::MIN, EntryId::MAX)),
+        None => Err(convert::bad_page_token()),
+    }
+}

@@ -1,0 +1,126 @@
+//! `ListPending`, `Requeue` and `Redrive`: a group's pending entries and dead letters.
+
+use bytes::Bytes;
+use futures::future::join_all;
+use service::backend::Answer;
+use service::checks::at_most;
+use service::failure::{CallFailure, Code, Outcome};
+use streams::command::{Command, Nack, NackMode};
+use streams::limits::{PAGE_NAMES_BYTES, REDRIVE_ENTRIES_MAX};
+use streams::policy::RedriveRange;
+use streams::query::Query;
+use streams::reply::{PendingEntry, Reply};
+use weir_proto::v1;
+
+use super::call::GroupCall;
+use super::messages::{page_range, page_token};
+use crate::convert;
+use crate::limits::ITEMS_MAX;
+
+impl GroupCall {
+    pub(super) async fn pending(
+        self,
+        request: v1::ListPendingRequest,
+    ) -> Result<v1::ListPendingResponse, CallFailure> {
+        let (start, end) = page_range(&request.page_token)?;
+        let size = convert::page_size(request.page_size);
+        let query = Query::PendingRange {
+            key: self.key,
+            group: self.group,
+            min_idle_ms: request.idle_ms_min,
+            start,
+            end,
+            // One more shows whether another page follows.
+            count: size + 1,
+            consumer: Some(Bytes::from(request.consumer)).filter(|name| !name.is_empty()),
+        };
+        let Reply::Pending(found) = self.backend.read(query).await? else {
+            return Err(CallFailure::unexpected_reply("a list of pending entries"));
+        };
+        let mut response = v1::ListPendingResponse::default();
+        let mut names_bytes = 0;
+        for entry in found {
+            if response.entries.len() as u64 == size || names_bytes >= PAGE_NAMES_BYTES {
+                response.next_page_token = page_token(Some((entry.id, end)));
+                break;
+            }
+            names_bytes += entry.consumer.len();
+            response.entries.push(message(entry));
+        }
+        Ok(response)
+    }
+
+    pub(super) async fn requeue(
+        self,
+        request: v1::RequeueRequest,
+    ) -> Result<v1::RequeueResponse, CallFailure> {
+        let Self { backend, key, group, deadline } = self;
+        at_most("the number of ids", request.ids.len() as u64, ITEMS_MAX.into())?;
+        let ids = request.ids.into_iter().map(convert::entry_id).collect();
+        let nack =
+            Nack { key, group, mode: NackMode::Silent, ids, deliveries: Some(0), force: false };
+        let requeued = backend.count(Command::NackFor { nack, delay_ms: 0 }, deadline).await?;
+        Ok(v1::RequeueResponse { requeued })
+    }
+
+    pub(super) async fn redrive(
+        self,
+        request: v1::RedriveRequest,
+    ) -> Result<v1::RedriveResponse, CallFailure> {
+        at_most("the number of ids", request.ids.len() as u64, REDRIVE_ENTRIES_MAX)?;
+        let ids = request.ids.into_iter().map(convert::entry_id);
+        let ranges = match (request.all, ids.len()) {
+            (true, 0) => vec![page_range(&request.page_token)?],
+            (false, 1..) => ids.map(|id| (id, id)).collect(),
+            _ => return Err(CallFailure::invalid("IDS_OR_ALL", "set either `ids` or `all`")),
+        };
+        let Some(dead) = self.status().await?.policy.and_then(|policy| policy.dead_letter) else {
+            let message = "the group has no dead-letter stream";
+            return Err(CallFailure::refused(
+                Code::FailedPrecondition,
+                "NO_DEAD_LETTER_STREAM",
+                message,
+            ));
+        };
+        let propose = |(start, end)| {
+            let origin = Some((self.key.clone(), self.group.clone()));
+            let range = RedriveRange {
+                key: dead.key.clone(),
+                start,
+                end,
+                origin,
+                add_missing: request.add_missing,
+            };
+            self.backend.write(Command::RedriveRange(range), self.deadline)
+        };
+        let answers = join_all(ranges.into_iter().map(propose)).await;
+        let is_refused = |it: &Answer| it.as_ref().is_err_and(|it| it.outcome() == Outcome::None);
+        let is_all_refused = answers.iter().all(is_refused);
+        let mut response = v1::RedriveResponse::default();
+        for answer in answers {
+            let step = match answer {
+                Ok(Reply::Redriven(step)) => step,
+                Ok(_) => return Err(CallFailure::unexpected_reply("a redrive")),
+                Err(failure) if is_all_refused => return Err(failure),
+                // Other ids may have been redriven.
+                Err(failure) => return Err(failure.after_changes()),
+            };
+            response.redriven += step.done;
+            response.kept += step.kept;
+            response.next_page_token = page_token(step.rest);
+        }
+        Ok(response)
+    }
+}
+
+fn message(entry: PendingEntry) -> v1::PendingEntry {
+    let (consumer, consumer_bytes) = convert::text_or_bytes(entry.consumer);
+    let id = Some(convert::id_message(entry.id));
+    v1::PendingEntry {
+        id,
+        consumer,
+        consumer_bytes,
+        idle_ms: entry.idle_ms,
+        deliveries: entry.deliveries,
+    }
+}

@@ -1,0 +1,149 @@
+//! The gRPC API of `proto/weir/v1`, `grpc.health.v1` and reflection, on top of `service`.
+//!
+//! It translates a request into a `Command` or `Query` and its reply into a message or a
+//! status. It decides nothing about streams and knows nothing of RESP.
+
+mod accept;
+mod append_all;
+mod append_many;
+mod archive;
+mod auth;
+mod authority;
+mod backup;
+mod cluster;
+mod convert;
+mod cut_off;
+mod defaults;
+mod diagnosis;
+mod error;
+mod groups;
+mod health;
+pub mod limits;
+mod list;
+mod lobby;
+mod newcomers;
+mod options;
+mod range;
+mod receiving;
+mod remove;
+mod restore;
+mod scheduled;
+mod splits;
+mod streams;
+mod tonic_errors;
+mod users;
+mod waiting;
+
+#[cfg(test)]
+mod fuzz;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use axum::middleware::{from_fn, from_fn_with_state};
+use futures::StreamExt;
+use service::deadline::Deadline;
+use shards::Shards;
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+use tonic::service::Routes;
+use tonic::service::interceptor::InterceptorLayer;
+use tonic::transport::Server;
+use weir_proto::v1;
+
+use cluster::ClusterService;
+use cut_off::CutOff;
+pub use groups::GroupsService;
+pub use lobby::NOT_ENROLLED;
+pub use lobby::serve_lobby;
+pub use options::Options;
+pub use service::members::{Members, NodeMembers, Progress, ReplaceError, Roster};
+pub use streams::StreamsService;
+
+/// Why gRPC could not be served.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The descriptors compiled into the binary do not decode.
+    #[error("gRPC reflection: {0}")]
+    Reflection(#[from] tonic_reflection::server::Error),
+    /// The listener failed.
+    #[error("gRPC: {0}")]
+    Transport(#[from] tonic::transport::Error),
+}
+
+/// Serves gRPC until `stopping` is cancelled. Then it accepts no more calls, finishes the running
+/// ones and returns, after [`limits::DRAIN_TIMEOUT`] at the latest.
+///
+/// # Errors
+///
+/// If the listener fails.
+pub async fn serve(
+    listener: TcpListener,
+    shards: Arc<dyn Shards>,
+    members: Arc<dyn Members>,
+    options: Options,
+    stopping: CancellationToken,
+) -> Result<(), Error> {
+    let incoming = accept::incoming(listener, options.connections_max, options.tls.clone())
+        .map(|connection| connection.map(authority::AnyAuthority::new));
+    let cut_off = CutOff::default();
+    let routes = routes(Arc::clone(&shards), members, &options, stopping.clone(), cut_off.clone())?;
+    // The deadline counts from here. Layers inside the router run only when the call gets its turn.
+    let router = limits::apply(Server::builder())
+        .layer(InterceptorLayer::new(Deadline::attach))
+        .add_routes(routes);
+    let drain_timeout = async {
+        stopping.cancelled().await;
+        tokio::time::sleep(limits::DRAIN_TIMEOUT).await;
+    };
+    tokio::select! {
+        served = router.serve_with_incoming_shutdown(incoming, stopping.cancelled()) => Ok(served?),
+        () = drain_timeout => Ok(()),
+        never = cut_off.watch(shards) => match never {},
+    }
+}
+
+fn routes(
+    shards: Arc<dyn Shards>,
+    members: Arc<dyn Members>,
+    options: &Options,
+    stopping: CancellationToken,
+    cut_off: CutOff,
+) -> Result<Routes, Error> {
+    let message_bytes_max = options.entry_bytes_max + limits::MESSAGE_ROOM_BYTES;
+    let streams = StreamsService::new(Arc::clone(&shards), options, stopping.clone());
+    let streams = v1::streams_server::StreamsServer::new(streams)
+        .max_decoding_message_size(message_bytes_max)
+        .max_encoding_message_size(usize::MAX);
+    let groups =
+        GroupsService::new(Arc::clone(&shards), stopping.clone()).accepting(message_bytes_max);
+    let groups = v1::groups_server::GroupsServer::new(groups)
+        .max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES)
+        .max_encoding_message_size(usize::MAX);
+    let cluster = ClusterService::new(Arc::clone(&shards), members, options, stopping.clone());
+    let cluster = v1::cluster_server::ClusterServer::new(cluster)
+        .max_decoding_message_size(message_bytes_max + limits::RESTORE_ROOM_BYTES);
+    let health = health::service(shards, stopping);
+    let routes = Routes::new(streams)
+        .add_service(groups)
+        .add_service(cluster)
+        .add_service(reflection()?.build_v1()?)
+        .add_service(reflection()?.build_v1alpha()?)
+        .add_service(health);
+    let router = routes
+        .into_axum_router()
+        .layer(from_fn_with_state(cut_off, cut_off::end_calls))
+        .layer(from_fn(waiting::admit))
+        .layer(from_fn(receiving::charge))
+        .layer(from_fn_with_state(Arc::clone(&options.access), auth::admit))
+        .layer(from_fn(tonic_errors::translate))
+        .layer(from_fn(waiting::time));
+    Ok(Routes::from(router))
+}
+
+fn reflection() -> Result<tonic_reflection::server::Builder<'static>, Error> {
+    Ok(tonic_reflection::server::Builder::configure()
+        .register_encoded_file_descriptor_set(v1::DESCRIPTORS)
+        .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET))
+}

@@ -1,0 +1,138 @@
+//! Every limit and timeout of the gRPC server, with its reason.
+
+use std::time::Duration;
+
+use tonic::transport::Server;
+
+pub use service::limits::*;
+
+/// How many bytes a message may have in addition to the largest entry, for the tags and lengths of
+/// its fields. An entry with very many tiny fields can exceed it.
+pub const MESSAGE_ROOM_BYTES: usize = 1 << 20;
+
+/// The most calls of a connection that may wait without end, such as `Tail`. One more is refused.
+/// It is above the number of streams that one service follows.
+pub const WAITING_CALLS_MAX: u32 = 2000;
+
+/// The most concurrent calls on a connection. Clients queue further ones, so the waiting calls must
+/// leave room for others: HTTP/2 recommends at least 100 (RFC 9113, 6.5.2).
+pub const CALLS_MAX: u32 = WAITING_CALLS_MAX + 128;
+
+/// The most bytes of incomplete `Append` messages on a connection: 128 of the largest that a node
+/// accepts by default. Beyond it an append is refused as overload.
+pub const RECEIVING_BYTES_MAX: usize = 128 * CLIENT_MESSAGE_BYTES;
+
+/// The most bytes of a call's headers: a password and some metadata.
+pub const HEADER_BYTES_MAX: u32 = 16 << 10;
+
+/// The most unanswered bytes of an `AppendMany`. At the limit the node stops reading the call and
+/// HTTP/2 flow control stops the client. With commits of 10 ms this allows 400 MB/s.
+pub const WAITING_BYTES_MAX: usize = 4 << 20;
+
+/// The most unanswered messages of an `AppendMany`, since empty messages have no bytes.
+pub const WAITING_MESSAGES_MAX: usize = 1024;
+
+/// The most appends in a message of `AppendMany`. An empty append is encoded in two bytes and uses
+/// hundreds in memory.
+pub const APPENDS_MAX: usize = 65_536;
+
+/// The memory of an unanswered append in addition to its own bytes: the command, the pending reply
+/// and the result.
+pub const APPEND_ROOM_BYTES: usize = 512;
+
+/// The most calls of a connection that its client has cancelled before this node accepted them. One
+/// more closes the connection.
+///
+/// A node that pauses finds all calls that were cancelled meanwhile: with deadlines of 100 ms, 128
+/// concurrent callers reach this limit in 0.8 s. h2's default of 20 would close their connection
+/// with every other call on it. With twice this limit, one of six floods of cancelled calls was not
+/// stopped within ten seconds.
+pub const CANCELLED_CALLS_MAX: usize = 1024;
+
+/// The most calls that this node resets because of protocol errors during a connection's life. One
+/// more closes the connection.
+///
+/// A client that still sends after its call was refused also counts. h2's default of 1,024 would
+/// therefore close a connection that is used for months.
+pub const PROTOCOL_ERRORS_MAX: usize = 16 << 10;
+
+/// The largest message that gRPC clients accept by default.
+pub const CLIENT_MESSAGE_BYTES: usize = 4 << 20;
+
+/// The largest message that every release of `weir-client` accepts.
+pub const RUST_CLIENT_MESSAGE_BYTES: usize = 64 << 20;
+
+/// The most bytes of texts and metadata in the errors of an `AppendManyResponse`. Later errors have
+/// only code, reason and outcome: less than 48 bytes each, so that [`APPENDS_MAX`] of them stay
+/// below [`CLIENT_MESSAGE_BYTES`].
+pub const DETAILS_BYTES_MAX: usize = 512 << 10;
+
+/// The most bytes of entries in a response with several deliveries: well below
+/// [`CLIENT_MESSAGE_BYTES`].
+pub const DELIVERIES_BYTES_MAX: u64 = 1 << 20;
+
+/// A delivery in a response is at most this many times as large as the shard counts its entry. The
+/// smallest entry is the worst case, because of its token.
+pub const DELIVERY_GROWTH_MAX: u64 = 4;
+
+/// The most unanswered requests with settlements of a `Consume`. At the limit the node stops reading
+/// the call. The gateway limits their bytes.
+pub const SETTLING_MAX: usize = 64;
+
+/// The longest reason in a dead letter. A longer one is cut, since refusing it would keep the entry
+/// in the queue.
+pub const REASON_BYTES_MAX: usize = 1024;
+
+/// How often a node with waiting calls checks that it still reaches a majority of the nodes. Small
+/// beside the seconds after which a silent peer counts as gone.
+pub const MAJORITY_INTERVAL: Duration = Duration::from_millis(250);
+
+/// How long a client may stay silent after connecting. Then its connection is closed, so that
+/// unauthenticated clients cannot occupy all connections.
+pub const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The HTTP/2 flow-control window of a call: how many bytes may arrive before they are read.
+pub const WINDOW_BYTES: u32 = 1 << 20;
+
+/// How long a connection may be idle before the node sends an HTTP/2 ping.
+pub const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(20);
+
+/// How long the node waits for the reply to a ping before it closes the connection.
+pub const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long a stopping node waits for running calls. It equals the default request timeout; calls
+/// that take longer only wait for clients that do not read.
+pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How often a health watch checks the node's readiness.
+pub const HEALTH_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Sets the limits of HTTP/2 connections.
+pub(super) fn apply(server: Server) -> Server {
+    server
+        .max_concurrent_streams(CALLS_MAX)
+        .http2_max_pending_accept_reset_streams(Some(CANCELLED_CALLS_MAX))
+        .http2_max_local_error_reset_streams(Some(PROTOCOL_ERRORS_MAX))
+        .http2_max_header_list_size(HEADER_BYTES_MAX)
+        .initial_stream_window_size(WINDOW_BYTES)
+        .initial_connection_window_size(4 * WINDOW_BYTES)
+        .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
+        .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
+}
+
+/// Backups that a node serves at once. Each reads the disk as fast as its client receives.
+pub const BACKUPS_MAX: usize = 4;
+
+/// How long a backup waits for a client that receives nothing. Its checkpoint stays on disk so
+/// long.
+pub const BACKUP_STALL: Duration = Duration::from_secs(600);
+
+/// The fingerprints in a request for an incremental backup. They fit into [`RESTORE_ROOM_BYTES`], and
+/// cover about 500 GB of a shard.
+pub const KNOWN_SPANS_MAX: usize = 1_000_000;
+
+/// Pieces in a request to restore. Each is a command.
+pub const RESTORE_PIECES_MAX: usize = 1000;
+
+/// What a request to restore may have beside the largest entry: its block, or all users.
+pub const RESTORE_ROOM_BYTES: usize = 16 << 20;

@@ -1,0 +1,47 @@
+//! The gRPC port of a node that waits for its enrolment. It refuses every call, and says why.
+
+use futures::StreamExt;
+use service::failure::{CallFailure, Code};
+use tls::Policy;
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use tonic::Status;
+use tonic::service::Routes;
+use tonic::transport::Server;
+use transport::enrolment::Obstacle;
+
+use super::{Error, accept, authority, limits};
+
+/// The reason of the refusal. Its metadata has `cause` and `next_step`.
+pub const NOT_ENROLLED: &str = "NOT_ENROLLED";
+
+/// Nobody has logged in, and no call lasts.
+const CONNECTIONS_MAX: usize = 256;
+
+/// Serves until `stopping` is cancelled, and then asks the clients to connect anew.
+pub async fn serve_lobby(
+    listener: TcpListener,
+    tls: Policy,
+    obstacle: watch::Receiver<Option<Obstacle>>,
+    stopping: CancellationToken,
+) -> Result<(), Error> {
+    let incoming = accept::incoming(listener, CONNECTIONS_MAX, tls)
+        .map(|connection| connection.map(authority::AnyAuthority::new));
+    let refuse = move || {
+        let status = Status::from(refusal(obstacle.borrow().clone()));
+        std::future::ready(status.into_http::<axum::body::Body>())
+    };
+    let routes = Routes::from(axum::Router::new().fallback(refuse));
+    let router = limits::apply(Server::builder()).add_routes(routes);
+    Ok(router.serve_with_incoming_shutdown(incoming, stopping.cancelled()).await?)
+}
+
+fn refusal(obstacle: Option<Obstacle>) -> CallFailure {
+    let Some(obstacle) = obstacle else {
+        return CallFailure::refused(Code::Unavailable, "OPENING", "the node is starting; retry");
+    };
+    CallFailure::refused(Code::Unavailable, NOT_ENROLLED, format!("the node waits: {obstacle}"))
+        .with("cause", obstacle.cause)
+        .with("next_step", obstacle.next_step)
+}

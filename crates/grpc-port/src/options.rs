@@ -1,0 +1,18 @@
+//! The settings of the gRPC port.
+
+use std::sync::Arc;
+
+use service::access::Access;
+
+/// The settings of a gRPC listener.
+#[derive(Clone)]
+pub struct Options {
+    /// The largest entry: names and values together, in bytes. The RESP port counts the same way.
+    pub entry_bytes_max: usize,
+    /// The most concurrent connections. Further ones are closed at once.
+    pub connections_max: usize,
+    pub access: Arc<Access>,
+    pub tls: tls::Policy,
+    /// The node whose replicas backups read. Without one, they are refused.
+    pub node: Option<Arc<shards::ShardService>>,
+}

@@ -1,0 +1,62 @@
+//! `TrimStream`, `DeleteEntries`, `DeleteStream` and `SetRetention`.
+
+use service::deadline::Deadline;
+use service::failure::CallFailure;
+use streams::command::Command;
+use streams::policy::Retention;
+use weir_proto::v1;
+
+use super::convert;
+use super::streams::StreamsService;
+
+impl StreamsService {
+    pub(super) async fn trim(
+        &self,
+        request: v1::TrimStreamRequest,
+        deadline: Option<Deadline>,
+    ) -> Result<v1::TrimStreamResponse, CallFailure> {
+        let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
+        let trim = convert::trim(request.trim.unwrap_or_default())?;
+        let removed = self.backend.count(Command::Trim { key, trim }, deadline).await?;
+        Ok(v1::TrimStreamResponse { removed })
+    }
+
+    pub(super) async fn remove_entries(
+        &self,
+        request: v1::DeleteEntriesRequest,
+        deadline: Option<Deadline>,
+    ) -> Result<v1::DeleteEntriesResponse, CallFailure> {
+        let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
+        let ids = request.ids.into_iter().map(convert::entry_id).collect();
+        let removed = self.backend.count(Command::Delete { key, ids }, deadline).await?;
+        Ok(v1::DeleteEntriesResponse { removed })
+    }
+
+    pub(super) async fn remove_stream(
+        &self,
+        request: v1::DeleteStreamRequest,
+        deadline: Option<Deadline>,
+    ) -> Result<v1::DeleteStreamResponse, CallFailure> {
+        let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
+        let removed = self.backend.count(Command::Remove { keys: vec![key] }, deadline).await?;
+        Ok(v1::DeleteStreamResponse { existed: removed > 0 })
+    }
+
+    pub(super) async fn retain(
+        &self,
+        request: v1::SetRetentionRequest,
+        deadline: Option<Deadline>,
+    ) -> Result<v1::SetRetentionResponse, CallFailure> {
+        let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
+        let changes = convert::retention(request.retention.unwrap_or_default());
+        if changes == Retention::default() {
+            return Err(CallFailure::invalid(
+                "NO_RETENTION",
+                "`retention` sets no limit; 0 removes one",
+            ));
+        }
+        let command = Command::SetRetention { key, changes, duration_ms: None, ids_max: None };
+        self.backend.write(command, deadline).await?;
+        Ok(v1::SetRetentionResponse {})
+    }
+}

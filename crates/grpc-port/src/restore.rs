@@ -1,0 +1,158 @@
+//! The method that restores keys, settings, defaults and users. Keys go through the shards' logs like
+//! any write, so the cluster may have other nodes and shards than the one of the backup.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use futures::future::try_join_all;
+use service::access::{Access, ChangeError, audit};
+use service::backend::Backend;
+use service::failure::{CallFailure, Code};
+use service::rights::{self, Operation};
+use shards::defaults::{self, DefaultsChange};
+use streams::command::Command;
+use streams::query::Query;
+use streams::reply::Reply;
+use streams::restore::Piece;
+use weir_proto::v1;
+
+use super::limits::RESTORE_PIECES_MAX;
+use super::users;
+
+/// What a request does, for the audit log; `None` if it only continues a key.
+pub(super) fn action(request: &v1::RestoreRequest) -> Option<String> {
+    let mut finished: Vec<&[u8]> =
+        request.pieces.iter().filter(|it| it.last).map(|it| &it.key[..]).collect();
+    if request.cluster.is_some() {
+        finished.push(b"(users and settings)");
+    }
+    (!finished.is_empty()).then(|| format!("restore {}", audit::words(&finished, |_, _| false)))
+}
+
+pub(super) async fn run(
+    backend: &Backend,
+    access: &Access,
+    request: v1::RestoreRequest,
+) -> Result<v1::RestoreResponse, CallFailure> {
+    let v1::RestoreRequest { attempt, pieces, cluster, only_if_empty } = request;
+    if pieces.len() > RESTORE_PIECES_MAX {
+        return Err(CallFailure::invalid(
+            "TOO_MANY",
+            format!("a request has at most {RESTORE_PIECES_MAX} pieces"),
+        ));
+    }
+    backend.permit.check_keys(pieces.iter().map(|piece| &piece.key))?;
+    if only_if_empty {
+        let counts = backend.read_all(Query::KeysCount).await?;
+        if counts.iter().any(|count| *count != Reply::Count(0)) {
+            return Err(CallFailure::refused(
+                Code::AlreadyExists,
+                "NOT_EMPTY",
+                "the cluster has keys",
+            ));
+        }
+    }
+    let cluster = cluster.map(|data| ClusterData::checked(backend, data)).transpose()?;
+    let has_pieces = !pieces.is_empty();
+    let writes = pieces.into_iter().map(|v1::Piece { key, number, last, parts }| {
+        let piece = Piece {
+            key: key.clone(),
+            number,
+            is_last: last,
+            parts: parts.into_iter().map(|it| (it.name, it.value)).collect(),
+        };
+        let written = backend.write(Command::Restore { attempt, piece }, None);
+        async { written.await.map(|reply| (reply == Reply::Count(0)).then_some(key)) }
+    });
+    // Other pieces may have been restored, so the client must not simply repeat the request.
+    let existing = try_join_all(writes)
+        .await
+        .map_err(|failure| CallFailure::unknown("RESTORE_FAILED", failure.message()))?;
+    if let Some(cluster) = cluster {
+        let restored = cluster.restore(backend, access).await;
+        restored.map_err(|failure| if has_pieces { failure.after_changes() } else { failure })?;
+    }
+    Ok(v1::RestoreResponse { existing: existing.into_iter().flatten().collect() })
+}
+
+/// The settings, defaults and users of a request.
+struct ClusterData {
+    settings: BTreeMap<String, u64>,
+    defaults: Vec<DefaultsChange>,
+    users: Vec<v1::Part>,
+}
+
+impl ClusterData {
+    /// Refuses what the caller may not restore or this version does not know, before any change.
+    fn checked(backend: &Backend, data: v1::ClusterData) -> Result<Self, CallFailure> {
+        for operation in [Operation::Configure, Operation::SetUser] {
+            backend.permit.check(operation, [])?;
+        }
+        let settings: BTreeMap<_, _> =
+            data.settings.into_iter().map(|it| (it.name, it.value)).collect();
+        if settings.keys().any(|name| !shards::settings::ALL.contains(&name.as_str())) {
+            return Err(CallFailure::invalid(
+                "NO_SETTING",
+                "the backup has a setting of a newer version",
+            ));
+        }
+        if !data.defaults.is_empty() {
+            backend.permit.check(Operation::SetDefaults, [rights::of_defaults()])?;
+        }
+        let defaults = changes_of(&data.defaults).ok_or_else(|| {
+            CallFailure::invalid("NOT_RESTORABLE", "the backup has defaults that are not valid")
+        })?;
+        Ok(Self { settings, defaults, users: data.users })
+    }
+
+    async fn restore(self, backend: &Backend, access: &Access) -> Result<(), CallFailure> {
+        let failure = |error| users::failure(error, &*backend.shards);
+        let mut has_changed = !self.settings.is_empty();
+        if has_changed {
+            let configured = backend.shards.configure(self.settings).await;
+            configured.map_err(|error| failure(ChangeError::Propose(error)))?;
+        }
+        for change in self.defaults {
+            let changed = backend.change_defaults(change).await;
+            changed.map_err(|it| if has_changed { it.after_changes() } else { it })?;
+            has_changed = true;
+        }
+        let user = |it: &v1::Part| {
+            acl::check_name(&it.name)?;
+            Ok((it.name.to_vec(), Some(acl::User::decode(&it.value)?.encode())))
+        };
+        match access.change(|_| self.users.iter().map(user).collect()).await.map_err(failure) {
+            Ok(_) => Ok(()),
+            Err(failure) if has_changed => Err(failure.after_changes()),
+            Err(failure) => Err(failure),
+        }
+    }
+}
+
+/// The changes that restore defaults, in the order in which to make them; `None` if one is invalid.
+/// Each takes effect at once, so a longer prefix goes first: until it is there, a shorter one would
+/// remove what the longer one keeps.
+fn changes_of(defaults: &[v1::Part]) -> Option<Vec<DefaultsChange>> {
+    let changes = defaults.iter().map(|it| defaults::restored(&it.name, &it.value));
+    let mut changes: Vec<_> = changes.collect::<Option<_>>()?;
+    changes.sort_by_key(|change| Reverse(change.prefix().len()));
+    Some(changes)
+}
+
+#[cfg(test)]
+mod tests {
+    use topology::PrefixLimits;
+
+    use super::*;
+
+    #[test]
+    fn a_prefix_is_restored_before_the_shorter_ones_from_which_it_exempts() {
+        let part = |prefix: &'static str| v1::Part {
+            name: prefix.into(),
+            value: PrefixLimits::default().encode().into(),
+        };
+        let changes = changes_of(&["chat:", "chat:vip", "chat:vip:1"].map(part)).unwrap();
+        let prefixes: Vec<_> = changes.iter().map(|change| change.prefix().clone()).collect();
+        assert_eq!(prefixes, ["chat:vip:1", "chat:vip", "chat:"]);
+    }
+}

@@ -1,0 +1,123 @@
+//! `Schedule`, `Unschedule` and `ListScheduled`. A page token is the position after which the page
+//! begins, as text.
+
+use base::EntryId;
+use bytes::Bytes;
+use service::deadline::Deadline;
+use service::failure::CallFailure;
+use service::schedule;
+use streams::command::Command;
+use streams::reply::Reply;
+use streams::schedule::{Naming, Schedule, Scheduled, ScheduledPage, When};
+use weir_proto::v1::schedule_request::Due;
+use weir_proto::{Message, v1};
+
+use super::convert;
+use super::limits::PAGE_BYTES;
+use super::streams::StreamsService;
+
+impl StreamsService {
+    pub(super) async fn add_scheduled(
+        &self,
+        request: v1::ScheduleRequest,
+        deadline: Option<Deadline>,
+    ) -> Result<v1::ScheduleResponse, CallFailure> {
+        let schedule = Schedule {
+            key: convert::key_with_bytes_twin(request.stream, request.stream_bytes)?,
+            when: when(request.due)?,
+            naming: naming(name(request.name, request.name_bytes)?, request.replace)?,
+            fields: convert::fields(request.fields, request.fields_text, self.entry_bytes_max)?,
+        };
+        schedule::check(&schedule)?;
+        let Reply::Text(name) = self.backend.write(Command::Schedule(schedule), deadline).await?
+        else {
+            return Err(CallFailure::unexpected_reply("a scheduled entry"));
+        };
+        let (name, name_bytes) = convert::text_or_bytes(name);
+        Ok(v1::ScheduleResponse { name, name_bytes })
+    }
+
+    pub(super) async fn remove_scheduled(
+        &self,
+        request: v1::UnscheduleRequest,
+        deadline: Option<Deadline>,
+    ) -> Result<v1::UnscheduleResponse, CallFailure> {
+        let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
+        let name = name(request.name, request.name_bytes)?;
+        let name = name.ok_or_else(|| CallFailure::invalid("NO_NAME", "`name` is empty"))?;
+        let removed = self.backend.count(Command::Unschedule { key, name }, deadline).await?;
+        Ok(v1::UnscheduleResponse { existed: removed > 0 })
+    }
+
+    pub(super) async fn scheduled_page(
+        &self,
+        request: v1::ListScheduledRequest,
+    ) -> Result<v1::ListScheduledResponse, CallFailure> {
+        let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
+        let after = position(&request.page_token)?;
+        let count = convert::page_size(request.page_size);
+        Ok(response(self.backend.scheduled(&key, after, count).await?))
+    }
+}
+
+fn when(due: Option<Due>) -> Result<When, CallFailure> {
+    match due {
+        Some(Due::DelayMs(ms)) => Ok(When::InMs(ms)),
+        Some(Due::TimeMs(ms)) => Ok(When::AtMs(ms)),
+        None => Err(CallFailure::invalid("NO_DUE", "set `delay_ms` or `time_ms`")),
+    }
+}
+
+fn name(text: String, bytes: Bytes) -> Result<Option<Bytes>, CallFailure> {
+    let name = convert::name_with_bytes_twin("name", "TWO_NAMES", text, bytes)?;
+    Ok((!name.is_empty()).then_some(name))
+}
+
+fn naming(name: Option<Bytes>, replace: bool) -> Result<Naming, CallFailure> {
+    match (name, replace) {
+        (None, false) => Ok(Naming::Made),
+        (None, true) => Err(CallFailure::invalid("NO_NAME", "`replace` needs a `name`")),
+        (Some(name), false) => Ok(Naming::Given(name)),
+        (Some(name), true) => Ok(Naming::Replacing(name)),
+    }
+}
+
+/// The position in a page token; `None` for the first page.
+fn position(token: &[u8]) -> Result<Option<EntryId>, CallFailure> {
+    if token.is_empty() {
+        return Ok(None);
+    }
+    let [ms, seq] = convert::token_numbers(token).ok_or_else(convert::bad_page_token)?;
+    Ok(Some(EntryId::new(ms, seq)))
+}
+
+/// Ends the page early where it would exceed [`PAGE_BYTES`]. Its first entry may be larger.
+fn response(page: ScheduledPage) -> v1::ListScheduledResponse {
+    let mut entries = Vec::new();
+    let mut bytes = 0;
+    let mut last = None;
+    let mut next = page.next;
+    for scheduled in page.entries {
+        let position = scheduled.position;
+        let entry = message(scheduled);
+        bytes += entry.encoded_len();
+        if bytes > PAGE_BYTES && last.is_some() {
+            next = last;
+            break;
+        }
+        entries.push(entry);
+        last = Some(position);
+    }
+    let token = next.map(|position| convert::token([position.ms, position.seq]));
+    v1::ListScheduledResponse {
+        entries,
+        next_page_token: token.unwrap_or_default().into(),
+        scheduled_count: page.total,
+    }
+}
+
+fn message(scheduled: Scheduled) -> v1::ScheduledEntry {
+    let (name, name_bytes) = convert::text_or_bytes(scheduled.name);
+    let fields = convert::field_messages(&scheduled.fields);
+    v1::ScheduledEntry { name, name_bytes, due_ms: scheduled.position.ms, fields }
+}

@@ -1,0 +1,279 @@
+//! The service `weir.v1.Streams`: append, schedule, read, remove, describe.
+
+use std::pin::Pin;
+use std::sync::Arc;
+
+use base::ShardId;
+use futures::{Stream, StreamExt, TryStreamExt};
+use service::backend::Backend;
+use service::deadline::{Deadline, reply_before};
+use service::failure::{CallFailure, Code, Effect, LazyStatus, propose_failure, refusal_failure};
+use service::rights::Step;
+use shards::{Outcome, Pending, Shards};
+use streams::query::Query;
+use streams::reply::{GroupInfo, Reply};
+use tokio_util::sync::CancellationToken;
+use tonic::{Request, Response, Status, Streaming};
+use weir_proto::v1;
+use weir_proto::v1::streams_server::Streams;
+
+use super::options::Options;
+use super::{append_many, convert, defaults, list, range};
+
+/// The response stream of a call.
+pub(super) type Responses<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
+
+/// The service. The gRPC server calls it, and the simulation does so directly.
+#[derive(Clone)]
+pub struct StreamsService {
+    pub(super) backend: Backend,
+    pub(super) entry_bytes_max: usize,
+}
+
+impl StreamsService {
+    /// Creates the service on `shards`. When `stopping` is cancelled, it begins no more reads and
+    /// `AppendMany` reads no more messages.
+    pub fn new(shards: Arc<dyn Shards>, options: &Options, stopping: CancellationToken) -> Self {
+        Self { backend: Backend::new(shards, stopping), entry_bytes_max: options.entry_bytes_max }
+    }
+
+    /// The service for one call: see [`Backend::of`].
+    fn of<T>(&self, request: &Request<T>) -> Self {
+        Self { backend: self.backend.of(request), entry_bytes_max: self.entry_bytes_max }
+    }
+
+    /// Proposes an append without waiting for its result.
+    pub(super) fn propose(
+        &self,
+        request: v1::AppendRequest,
+    ) -> Result<(ShardId, Pending), CallFailure> {
+        let command = convert::append(request, self.entry_bytes_max)?;
+        let shard = self.backend.shard_of(command.keys().next());
+        self.backend.permit.admit(Step::Write(&command))?;
+        Ok((shard, self.backend.shards.write(shard, command)))
+    }
+
+    /// Converts the outcome of an append into a response.
+    pub(super) fn append_response(
+        &self,
+        shard: ShardId,
+        outcome: Outcome,
+        status: &LazyStatus<'_>,
+    ) -> Result<v1::AppendResponse, CallFailure> {
+        match outcome {
+            Ok(Reply::Added(id)) => Ok(v1::AppendResponse { id: Some(convert::id_message(id)) }),
+            Ok(Reply::Nil) => {
+                let message = "the stream does not exist, and `must_exist` is set";
+                Err(CallFailure::refused(Code::NotFound, "STREAM_NOT_FOUND", message))
+            }
+            Ok(Reply::Refused(refusal)) => Err(refusal_failure(&refusal)),
+            Ok(_) => Err(CallFailure::unexpected_reply("an append")),
+            Err(error) => Err(propose_failure(&error, Effect::Write, status, shard)),
+        }
+    }
+
+    /// Waits for the result of a proposed append until shortly before the caller's deadline.
+    pub(super) async fn wait_for_append(
+        &self,
+        shard: ShardId,
+        pending: Pending,
+        deadline: Option<Deadline>,
+        status: &LazyStatus<'_>,
+    ) -> Result<v1::AppendResponse, CallFailure> {
+        let outcome = reply_before(pending, deadline).await;
+        let response = self.append_response(shard, outcome, status);
+        response.map_err(|failure| failure.at_deadline(deadline))
+    }
+
+    async fn description(
+        &self,
+        request: v1::DescribeRequest,
+    ) -> Result<v1::DescribeResponse, CallFailure> {
+        let key = convert::key_with_text_twin(request.stream, request.stream_text)?;
+        let shard = self.backend.shards.shard_of(&key);
+        let info = self.backend.read(Query::Stream { key: key.clone() }).await?;
+        let Reply::Stream(info) = info else {
+            return Err(CallFailure::unexpected_reply("a stream's description"));
+        };
+        let groups = self.backend.read(Query::Groups { key }).await?;
+        let Reply::Groups(groups) = groups else {
+            return Err(CallFailure::unexpected_reply("a description of groups"));
+        };
+        let summary = info.summary;
+        let first = (summary.length > 0).then(|| convert::id_message(summary.first_id));
+        Ok(v1::DescribeResponse {
+            length: summary.length,
+            entries_added: summary.entries_added,
+            first_id: first,
+            last_id: Some(convert::id_message(summary.last_id)),
+            max_deleted_id: Some(convert::id_message(summary.max_deleted_id)),
+            groups: groups.into_iter().map(group_message).collect(),
+            shard: u32::from(shard.0),
+            producer_ids_dropped: summary.idempotence.map_or(0, |producers| producers.dropped),
+        })
+    }
+}
+
+fn group_message(group: GroupInfo) -> v1::GroupDescription {
+    v1::GroupDescription {
+        name: group.name,
+        consumers_count: group.consumers_count,
+        pending_count: group.pending_count,
+        last_delivered_id: Some(convert::id_message(group.last_delivered_id)),
+        entries_read: group.entries_read,
+        lag: group.lag.or(group.unread),
+    }
+}
+
+#[tonic::async_trait]
+impl Streams for StreamsService {
+    async fn append(
+        &self,
+        request: Request<v1::AppendRequest>,
+    ) -> Result<Response<v1::AppendResponse>, Status> {
+        let deadline = Deadline::of(&request);
+        let (shard, pending) = self.of(&request).propose(request.into_inner())?;
+        let status = LazyStatus::of(&*self.backend.shards);
+        Ok(Response::new(self.wait_for_append(shard, pending, deadline, &status).await?))
+    }
+
+    type AppendManyStream = Responses<v1::AppendManyResponse>;
+
+    async fn append_many(
+        &self,
+        requests: Request<Streaming<v1::AppendManyRequest>>,
+    ) -> Result<Response<Self::AppendManyStream>, Status> {
+        let deadline = Deadline::of(&requests);
+        let responses = append_many::responses(self.of(&requests), requests.into_inner(), deadline);
+        Ok(Response::new(Box::pin(responses)))
+    }
+
+    async fn append_all(
+        &self,
+        request: Request<v1::AppendAllRequest>,
+    ) -> Result<Response<v1::AppendAllResponse>, Status> {
+        let deadline = Deadline::of(&request);
+        Ok(Response::new(self.of(&request).add_all(request.into_inner(), deadline).await?))
+    }
+
+    async fn schedule(
+        &self,
+        request: Request<v1::ScheduleRequest>,
+    ) -> Result<Response<v1::ScheduleResponse>, Status> {
+        let deadline = Deadline::of(&request);
+        Ok(Response::new(self.of(&request).add_scheduled(request.into_inner(), deadline).await?))
+    }
+
+    async fn unschedule(
+        &self,
+        request: Request<v1::UnscheduleRequest>,
+    ) -> Result<Response<v1::UnscheduleResponse>, Status> {
+        let deadline = Deadline::of(&request);
+        Ok(Response::new(self.of(&request).remove_scheduled(request.into_inner(), deadline).await?))
+    }
+
+    async fn list_scheduled(
+        &self,
+        request: Request<v1::ListScheduledRequest>,
+    ) -> Result<Response<v1::ListScheduledResponse>, Status> {
+        Ok(Response::new(self.of(&request).scheduled_page(request.into_inner()).await?))
+    }
+
+    type RangeStream = Responses<v1::RangeResponse>;
+
+    async fn range(
+        &self,
+        request: Request<v1::RangeRequest>,
+    ) -> Result<Response<Self::RangeStream>, Status> {
+        let service = self.of(&request);
+        let reading = range::Reading::range(request.into_inner())?;
+        Ok(Response::new(Box::pin(range::responses(service, reading))))
+    }
+
+    type TailStream = Responses<v1::TailResponse>;
+
+    async fn tail(
+        &self,
+        request: Request<v1::TailRequest>,
+    ) -> Result<Response<Self::TailStream>, Status> {
+        if self.backend.stopping.is_cancelled() {
+            return Err(CallFailure::stopping().into());
+        }
+        let service = self.of(&request);
+        let (reading, after) = range::Reading::tail(request.into_inner(), &service).await?;
+        let first = v1::TailResponse { entries: vec![], after: Some(convert::id_message(after)) };
+        let pages = range::responses(service, reading).map_ok(|page| {
+            let after = page.entries.last().and_then(|entry| entry.id);
+            v1::TailResponse { entries: page.entries, after }
+        });
+        let first = futures::stream::once(std::future::ready(Ok(first)));
+        Ok(Response::new(Box::pin(first.chain(pages))))
+    }
+
+    async fn describe(
+        &self,
+        request: Request<v1::DescribeRequest>,
+    ) -> Result<Response<v1::DescribeResponse>, Status> {
+        Ok(Response::new(self.of(&request).description(request.into_inner()).await?))
+    }
+
+    async fn list_streams(
+        &self,
+        request: Request<v1::ListStreamsRequest>,
+    ) -> Result<Response<v1::ListStreamsResponse>, Status> {
+        Ok(Response::new(list::streams(&self.backend.of(&request), request.into_inner()).await?))
+    }
+
+    async fn set_retention(
+        &self,
+        request: Request<v1::SetRetentionRequest>,
+    ) -> Result<Response<v1::SetRetentionResponse>, Status> {
+        let deadline = Deadline::of(&request);
+        Ok(Response::new(self.of(&request).retain(request.into_inner(), deadline).await?))
+    }
+
+    async fn trim_stream(
+        &self,
+        request: Request<v1::TrimStreamRequest>,
+    ) -> Result<Response<v1::TrimStreamResponse>, Status> {
+        let deadline = Deadline::of(&request);
+        Ok(Response::new(self.of(&request).trim(request.into_inner(), deadline).await?))
+    }
+
+    async fn delete_entries(
+        &self,
+        request: Request<v1::DeleteEntriesRequest>,
+    ) -> Result<Response<v1::DeleteEntriesResponse>, Status> {
+        let deadline = Deadline::of(&request);
+        Ok(Response::new(self.of(&request).remove_entries(request.into_inner(), deadline).await?))
+    }
+
+    async fn delete_stream(
+        &self,
+        request: Request<v1::DeleteStreamRequest>,
+    ) -> Result<Response<v1::DeleteStreamResponse>, Status> {
+        let deadline = Deadline::of(&request);
+        Ok(Response::new(self.of(&request).remove_stream(request.into_inner(), deadline).await?))
+    }
+
+    async fn set_defaults(
+        &self,
+        request: Request<v1::SetDefaultsRequest>,
+    ) -> Result<Response<v1::SetDefaultsResponse>, Status> {
+        Ok(Response::new(defaults::set(&self.backend.of(&request), request.into_inner()).await?))
+    }
+
+    async fn delete_defaults(
+        &self,
+        request: Request<v1::DeleteDefaultsRequest>,
+    ) -> Result<Response<v1::DeleteDefaultsResponse>, Status> {
+        Ok(Response::new(defaults::delete(&self.backend.of(&request), request.into_inner()).await?))
+    }
+
+    async fn list_defaults(
+        &self,
+        request: Request<v1::ListDefaultsRequest>,
+    ) -> Result<Response<v1::ListDefaultsResponse>, Status> {
+        Ok(Response::new(defaults::list(&self.backend.of(&request)).await?))
+    }
+}

@@ -1,0 +1,129 @@
+//! `Groups`: cancellation, deadlines, shutdown and invalid requests. Tests with real nodes cover the
+//! rest.
+
+use std::time::Duration;
+
+use base::EntryId;
+use streams::delivery::{Action, Fetched, Token};
+use streams::reply::{Entry, Reply};
+use tonic::{Code, Request};
+use weir_proto::v1;
+use weir_proto::v1::groups_client::GroupsClient;
+use weir_proto::v1::groups_server::Groups;
+
+use super::{TestServer, in_time, info};
+use crate::GroupsService;
+
+fn fetch() -> v1::FetchRequest {
+    v1::FetchRequest {
+        stream: "s".into(),
+        group: "g".into(),
+        wait_ms: 600_000,
+        ..Default::default()
+    }
+}
+
+#[tokio::test]
+async fn entries_fetched_for_a_cancelled_call_are_released() {
+    let server = TestServer::start().await;
+    let groups = GroupsService::new(server.shards.clone(), server.stopping.clone());
+    let token = Token { id: EntryId::new(1, 2), number: 3 };
+    let entry = Entry { id: token.id, fields: Some(streams::Texts::of(["n", "v"])) };
+    let entries = vec![Fetched { entry, number: token.number, deliveries: 1 }];
+    server.shards.script(Ok(Reply::Fetched { entries, ack_wait_ms: None, is_last: false }));
+    server.shards.delay_writes();
+    tokio::select! {
+        _ = groups.fetch(Request::new(fetch())) => panic!("its reply is delayed"),
+        () = server.shards.wait_for_writes(1) => {}
+    }
+    server.shards.release();
+    in_time(server.shards.wait_for_writes(2)).await;
+    assert_eq!(server.shards.settled(), [[(token, Action::Release)]]);
+}
+
+#[tokio::test]
+async fn a_wait_ends_without_an_error_before_the_deadline() {
+    let server = TestServer::start().await;
+    server.shards.script(Ok(Reply::Nil));
+    let mut request = Request::new(fetch());
+    request.set_timeout(Duration::from_secs(5));
+    let response = GroupsClient::new(server.channel().await).fetch(request).await;
+    assert_eq!(response.unwrap().into_inner().deliveries, []);
+}
+
+#[tokio::test]
+async fn a_wait_ends_when_the_node_stops() {
+    let server = TestServer::start().await;
+    let mut groups = GroupsClient::new(server.channel().await);
+    server.shards.script(Ok(Reply::Nil));
+    let call = tokio::spawn(async move { groups.fetch(fetch()).await });
+    let _subscription = in_time(server.shards.subscription()).await;
+    server.stopping.cancel();
+    let status = in_time(call).await.unwrap().unwrap_err();
+    assert_eq!((status.code(), info(&status).reason.as_str()), (Code::Unavailable, "STOPPING"));
+}
+
+#[tokio::test]
+async fn waiting_calls_end_when_the_node_loses_the_majority() {
+    let server = TestServer::start().await;
+    let mut groups = GroupsClient::new(server.channel().await);
+    server.shards.script(Ok(Reply::Nil));
+    let fetching = tokio::spawn(async move { groups.fetch(fetch()).await });
+    let _fetch_subscription = in_time(server.shards.subscription()).await;
+    server.shards.script(Ok(Reply::Ids(Vec::new())));
+    let request = v1::TailRequest { stream: "s".into(), ..Default::default() };
+    let mut tail = in_time(server.streams().await.tail(request)).await.unwrap().into_inner();
+    in_time(tail.message()).await.unwrap();
+    // The node must first have seen the majority.
+    in_time(async {
+        while server.shards.status_reads() == 0 {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    })
+    .await;
+    server.shards.change_status(|status| {
+        status.peers[1..].iter_mut().for_each(|peer| peer.connected = false);
+    });
+    let ended = in_time(tail.message()).await.unwrap_err();
+    assert_eq!((ended.code(), info(&ended).reason.as_str()), (Code::Unavailable, "CUT_OFF"));
+    let ended = info(&in_time(fetching).await.unwrap().unwrap_err());
+    assert_eq!((ended.reason.as_str(), ended.metadata["outcome"].as_str()), ("CUT_OFF", "UNKNOWN"));
+}
+
+#[tokio::test]
+async fn one_invalid_settlement_refuses_its_whole_request() {
+    let server = TestServer::start().await;
+    let mut groups = GroupsClient::new(server.channel().await);
+    let one = |token: &str, action: v1::Action, delay_ms| v1::Settlement {
+        token: token.into(),
+        action: action.into(),
+        delay_ms,
+        reason: String::new(),
+    };
+    let valid = one("1-2-3", v1::Action::Ack, None);
+    for (others, reason) in [
+        (vec![one("1-2", v1::Action::Ack, None)], "BAD_TOKEN"),
+        (vec![one("1-2-3", v1::Action::Unspecified, None)], "NO_ACTION"),
+        (vec![one("1-2-3", v1::Action::Extend, Some(5))], "DELAY_WITHOUT_RETRY"),
+        (vec![one("1-2-3", v1::Action::Retry, Some(u64::MAX))], "ABOVE_LIMIT"),
+        (vec![valid.clone(); 1000], "ABOVE_LIMIT"),
+    ] {
+        let stream = "s".into();
+        let group = "g".into();
+        let settlements = [vec![valid.clone()], others].concat();
+        let request = v1::SettleRequest { stream, group, settlements, ..Default::default() };
+        let info = info(&in_time(groups.settle(request)).await.unwrap_err());
+        assert_eq!((info.reason.as_str(), info.metadata["outcome"].as_str()), (reason, "NONE"));
+    }
+    assert_eq!(server.shards.writes_count(), 0);
+}
+
+#[tokio::test]
+async fn groups_need_the_password() {
+    let password = Some(node_config::Password::new("secret"));
+    let access =
+        service::access::Access::new(password, std::sync::Arc::new(base::SystemClock)).into();
+    let server = TestServer::with(super::Options { access, ..super::options() }).await;
+    let status = GroupsClient::new(server.channel().await).fetch(fetch()).await.unwrap_err();
+    assert_eq!(status.code(), Code::Unauthenticated);
+}

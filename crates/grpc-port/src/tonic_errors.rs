@@ -1,0 +1,103 @@
+//! Translates errors made by tonic into the codes and details that `types.proto` promises. Errors
+//! made by Weir pass unchanged.
+
+use axum::extract::Request;
+use axum::middleware::Next;
+use axum::response::Response;
+use service::deadline::Deadline;
+use service::failure::{CallFailure, Code, Effect};
+use tokio::time::timeout_at;
+use tonic::Status;
+
+use super::auth::METHODS;
+
+/// Methods that never change data.
+const READS: &[&str] = &[
+    "/weir.v1.Streams/Range",
+    "/weir.v1.Streams/Tail",
+    "/weir.v1.Streams/Describe",
+    "/weir.v1.Streams/ListStreams",
+    "/weir.v1.Streams/ListScheduled",
+    "/weir.v1.Streams/ListDefaults",
+    "/weir.v1.Groups/GetGroup",
+    "/weir.v1.Groups/GetHolds",
+    "/weir.v1.Groups/ListGroups",
+    "/weir.v1.Groups/ListPending",
+    "/weir.v1.Cluster/Status",
+    "/weir.v1.Cluster/Backup",
+    "/weir.v1.Cluster/BackupCluster",
+    "/weir.v1.Cluster/BackupIncrement",
+    "/weir.v1.Cluster/ListUsers",
+];
+
+/// The header that tells a client whose compression was refused which ones it may use.
+const ACCEPT_ENCODING: &str = "grpc-accept-encoding";
+
+/// The most characters of an unknown method that an error repeats. Unauthenticated clients choose
+/// the name.
+const SHOWN_CHARS_MAX: usize = 100;
+
+/// Middleware that ends a call at its deadline and translates tonic's errors.
+pub(super) async fn translate(request: Request, next: Next) -> Response {
+    let uri = request.uri().clone();
+    let deadline = request.extensions().get::<Deadline>().copied();
+    let response = next.run(request);
+    let response = match deadline {
+        None => response.await,
+        Some(deadline) => match timeout_at(deadline.end, response).await {
+            Ok(response) => response,
+            Err(_) => return Status::from(deadline_exceeded(uri.path())).into_http(),
+        },
+    };
+    // The headers have the status only if the call failed before its first response message.
+    let failure = Status::from_header_map(response.headers()).and_then(|status| {
+        let is_missing = status.code() == tonic::Code::Unimplemented && status.message().is_empty();
+        if is_missing { Some(no_such_method(uri.path())) } else { translated(&status) }
+    });
+    let Some(failure) = failure else { return response };
+    let mut translated: Response = Status::from(failure).into_http();
+    if let Some(encodings) = response.headers().get(ACCEPT_ENCODING) {
+        translated.headers_mut().insert(ACCEPT_ENCODING, encodings.clone());
+    }
+    translated
+}
+
+/// Weir's error for a status made by tonic; `None` if the status stays as it is.
+pub(super) fn translated(status: &Status) -> Option<CallFailure> {
+    if !status.details().is_empty() {
+        return None;
+    }
+    let (code, reason) = match status.code() {
+        tonic::Code::OutOfRange => (Code::InvalidArgument, "MESSAGE_TOO_BIG"),
+        tonic::Code::Internal => (Code::InvalidArgument, "MALFORMED"),
+        tonic::Code::Unimplemented => (Code::Unimplemented, "NO_COMPRESSION"),
+        _ => return None,
+    };
+    Some(CallFailure::refused(code, reason, status.message()))
+}
+
+fn deadline_exceeded(path: &str) -> CallFailure {
+    let effect = if READS.contains(&path) { Effect::Read } else { Effect::Write };
+    let message = "no reply before the call's deadline";
+    CallFailure::new(effect.unanswered(), Code::DeadlineExceeded, "DEADLINE", message)
+}
+
+/// The error for an unknown method. It names an alternative.
+fn no_such_method(path: &str) -> CallFailure {
+    let (service, method) = path.trim_start_matches('/').split_once('/').unwrap_or_default();
+    let prefix = format!("{}/", service.trim_start_matches("weir.v1."));
+    let all = METHODS.iter().map(|(name, _)| *name).chain(["Cluster/Status"]);
+    let methods: Vec<&str> = all.filter_map(|name| name.strip_prefix(&prefix)).collect();
+    let alternative = match (service, method) {
+        (
+            "weir.v1.Streams",
+            "Consume" | "Ack" | "Nack" | "Claim" | "Pending" | "CreateGroup" | "DeleteGroup",
+        ) => "consumer groups are in the service weir.v1.Groups",
+        _ if !methods.is_empty() => &format!("the service has {}", methods.join(", ")),
+        _ => "there are weir.v1.Streams, weir.v1.Groups, weir.v1.Cluster, health and reflection",
+    };
+    let version = env!("CARGO_PKG_VERSION");
+    let name: String = path.chars().take(SHOWN_CHARS_MAX).collect();
+    let message = format!("Weir {version} has no method {name}: {alternative}");
+    CallFailure::refused(Code::Unimplemented, "NO_SUCH_METHOD", message)
+}

@@ -1,0 +1,227 @@
+//! `[enrolment]` and `[kubernetes]`: a node that is configured by its name and those of its peers, and
+//! learns its id from its data or from its cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+
+use base::NodeId;
+
+use super::document::{ConfigError, Document, Environment, Found, Section};
+use super::keys::{self, ENROLMENT, KUBERNETES};
+use super::{Config, Listen, Member, Outside};
+
+/// The longest name that DNS allows.
+const NAME_BYTES_MAX: usize = 253;
+
+/// `[enrolment]`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Enrolment {
+    /// Sorted. When they form the cluster, the first gets the id 1, and so on.
+    pub peers: Vec<String>,
+    pub domain: Option<String>,
+    pub record: RecordPlace,
+    pub may_replace: bool,
+}
+
+/// Where it is recorded that the cluster has formed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RecordPlace {
+    File(PathBuf),
+    ConfigMap(String),
+}
+
+/// What `node.toml` says of a node by name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ByName {
+    pub name: String,
+    /// `None` if no setting needs the API of Kubernetes.
+    pub kubernetes: Option<Kubernetes>,
+}
+
+/// `[kubernetes]`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Kubernetes {
+    /// `HOST:PORT`.
+    pub api: String,
+    pub account_dir: PathBuf,
+    pub node: Option<String>,
+}
+
+impl Enrolment {
+    /// `None` if the nodes are configured by id.
+    pub(super) fn read(document: &Document<'_>, base: &Path) -> Result<Option<Self>, ConfigError> {
+        let section = document.section(&ENROLMENT)?;
+        let Some(found) = section.given("peers") else {
+            return match ENROLMENT.keys.iter().find_map(|key| section.given(key.name)) {
+                Some(other) => Err(other.refuse("needs enrolment.peers")),
+                None => Ok(None),
+            };
+        };
+        if !document.sections(&keys::MEMBER)?.is_empty() {
+            return Err(found.refuse("takes the place of [[node]]: remove one of the two"));
+        }
+        let names = found.names()?;
+        let peers = names.iter().map(|name| checked(name, &found));
+        let peers = peers.collect::<Result<BTreeSet<_>, _>>()?;
+        if peers.is_empty() || peers.len() < names.len() {
+            return Err(found.refuse("must name each node that forms the cluster once"));
+        }
+        let file = non_empty(&section, "record_file");
+        let record = match (file, name_if_given(&section, "record_config_map")?) {
+            (Some(file), None) => RecordPlace::File(file.path(base)?),
+            (None, Some(name)) => RecordPlace::ConfigMap(name),
+            (Some(file), Some(_)) => {
+                return Err(file.refuse("enrolment.record_config_map is set, too: remove one"));
+            }
+            (None, None) => {
+                return Err(found.refuse(
+                    "needs enrolment.record_file or enrolment.record_config_map, so that nodes \
+                     that have lost their data never form a second cluster",
+                ));
+            }
+        };
+        Ok(Some(Self {
+            peers: peers.into_iter().collect(),
+            domain: name_if_given(&section, "domain")?,
+            record,
+            may_replace: section.get("replace_empty")?.flag()?,
+        }))
+    }
+
+    /// The host at which the node with this name is reached.
+    fn host_of(&self, name: &str) -> String {
+        match &self.domain {
+            Some(domain) => format!("{name}.{domain}"),
+            None => name.to_owned(),
+        }
+    }
+
+    /// The address for peers of the node with this name.
+    pub fn peer_address(&self, name: &str, listen: &Listen) -> String {
+        format!("{}:{}", self.host_of(name), listen.peer.port())
+    }
+}
+
+impl ByName {
+    /// `None` if the node is configured by id.
+    pub(super) fn read(
+        document: &Document<'_>,
+        enrolment: Option<&Enrolment>,
+        environment: &Environment,
+        base: &Path,
+    ) -> Result<Option<Self>, ConfigError> {
+        let node = document.section(&keys::NODE)?;
+        let kubernetes = document.section(&KUBERNETES)?;
+        let Some(enrolment) = enrolment else {
+            return match node.given("name").or_else(|| kubernetes.given("node")) {
+                Some(found) => Err(found.refuse("needs enrolment.peers in cluster.toml")),
+                None => Ok(None),
+            };
+        };
+        let listen = document.section(&keys::LISTEN)?;
+        let outside = ["outside_resp", "outside_resp_cluster", "outside_grpc"];
+        if let Some(found) = node.given("id").or(outside.iter().find_map(|key| listen.given(key))) {
+            return Err(
+                found.refuse("is for nodes with a [[node]], not for those with [enrolment]")
+            );
+        }
+        if let RecordPlace::File(file) = &enrolment.record
+            && file.starts_with(node.get("data_dir")?.path(base)?)
+        {
+            let why = "contains enrolment.record_file, which would be lost with the data";
+            return Err(node.get("data_dir")?.refuse(why));
+        }
+        let name = match name_if_given(&node, "name")? {
+            Some(name) => name,
+            None => host_name().ok_or_else(|| {
+                document.error("the host name cannot be a node's name: set node.name")
+            })?,
+        };
+        let machine = name_if_given(&kubernetes, "node")?;
+        if machine.is_none() && matches!(enrolment.record, RecordPlace::File(_)) {
+            return Ok(Some(Self { name, kubernetes: None }));
+        }
+        let api = api_address(environment).ok_or_else(|| {
+            document.error(
+                "enrolment.record_config_map and kubernetes.node work only in a pod, but \
+                 KUBERNETES_SERVICE_HOST or KUBERNETES_SERVICE_PORT is not set",
+            )
+        })?;
+        let account_dir = kubernetes.get("account_dir")?.path(base)?;
+        Ok(Some(Self { name, kubernetes: Some(Kubernetes { api, account_dir, node: machine }) }))
+    }
+}
+
+impl Config {
+    /// The addresses of a node by name, under the id that it has so far. `None` for a node by id.
+    pub(super) fn advertised_by_name(&self) -> Option<Member> {
+        let host = self.cluster.enrolment.as_ref()?.host_of(&self.node.by_name.as_ref()?.name);
+        Some(member_at(self.node.id, &host, &self.node.listen))
+    }
+
+    /// This configuration as if it had `node.id`, and a `[[node]]` for each of these addresses for
+    /// peers.
+    pub fn with_id(&self, id: NodeId, members: &BTreeMap<NodeId, String>) -> Self {
+        let mut config = self.clone();
+        config.node.id = id;
+        let member = |(other, peer): (&NodeId, &String)| match *other == id {
+            true => config.advertised(),
+            false => {
+                let host = peer.rsplit_once(':').map_or(&**peer, |(host, _)| host);
+                Member { peer: peer.clone(), ..member_at(*other, host, &self.node.listen) }
+            }
+        };
+        config.cluster.members = members.iter().map(member).collect();
+        config
+    }
+}
+
+fn member_at(id: NodeId, host: &str, listen: &Listen) -> Member {
+    Member {
+        id,
+        peer: format!("{host}:{}", listen.peer.port()),
+        resp: format!("{host}:{}", listen.resp.port()),
+        resp_cluster: format!("{host}:{}", listen.resp_cluster.port()),
+        grpc: format!("{host}:{}", listen.grpc.port()),
+        outside: Outside::default(),
+    }
+}
+
+/// An empty text counts as absent, so that a variable can unset a key of the file.
+fn non_empty(section: &Section<'_>, key: &str) -> Option<Found> {
+    section.given(key).filter(|found| !found.text().is_ok_and(|text| text.is_empty()))
+}
+
+fn name_if_given(section: &Section<'_>, key: &str) -> Result<Option<String>, ConfigError> {
+    non_empty(section, key).map(|found| checked(&found.text()?, &found)).transpose()
+}
+
+fn checked(text: &str, found: &Found) -> Result<String, ConfigError> {
+    as_name(text).ok_or_else(|| {
+        found.refuse(format!(
+            "{text} is no host name: use letters, digits, `-` and `.`, and no port"
+        ))
+    })
+}
+
+/// The text in lower case, if it is a host name or an IPv4 address at which a node can be reached.
+fn as_name(text: &str) -> Option<String> {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
+    let is_label = |label: &str| !label.is_empty() && label.bytes().all(is_allowed);
+    let is_name = text.len() <= NAME_BYTES_MAX
+        && text.split('.').all(is_label)
+        && text.parse() != Ok(Ipv4Addr::UNSPECIFIED);
+    is_name.then(|| text.to_ascii_lowercase())
+}
+
+fn host_name() -> Option<String> {
+    as_name(rustix::system::uname().nodename().to_str().ok()?)
+}
+
+fn api_address(environment: &Environment) -> Option<String> {
+    let variable = |name| environment.iter().find(|(it, _)| it == name).map(|(_, value)| value);
+    let host = variable("KUBERNETES_SERVICE_HOST")?;
+    let port = variable("KUBERNETES_SERVICE_PORT")?;
+    Some(if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") })
+}

@@ -1,0 +1,310 @@
+//! CONFIG: the settings of Redis that have a meaning in Weir. Passwords are not among them.
+//!
+//! A changed setting of a node applies until the node restarts; one of the whole cluster is
+//! permanent.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use service::number::Number;
+use shards::settings::Settings as Shared;
+use shards::settings::{self, Compatibility};
+use streams::glob::{self, Case};
+use streams::limits::{
+    BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX, IDEMPOTENCE_IDS_MAX, IDEMPOTENCE_MS_MAX,
+};
+
+use crate::commands::help::write_help;
+use crate::protocol::arguments::{Args, is_word};
+use crate::protocol::error::{Echo, SyntaxError};
+use crate::protocol::setting_error::SettingError;
+use crate::session::HandlerContext;
+use crate::shared::keyspace::Classes;
+use crate::shared::port::PortState;
+use crate::spec::{Doc, Group};
+
+pub(crate) static DOC: Doc = Doc {
+    summary: "Container for commands about settings.",
+    group: Group::Server,
+    since: "2.0.0",
+    complexity: "Depends on the subcommand",
+};
+
+pub(crate) static GET: Doc = Doc {
+    summary: "Returns the settings whose names match a pattern, under the names that Redis gives \
+              them.",
+    group: Group::Server,
+    since: "2.0.0",
+    complexity: "O(N) in the number of settings",
+};
+
+pub(crate) static SET: Doc = Doc {
+    summary: "Changes settings. Those that decide how streams are stored or described apply to \
+              the whole cluster and are permanent; others apply to this node until it restarts.",
+    group: Group::Server,
+    since: "2.0.0",
+    complexity: "O(N) in the number of settings",
+};
+
+pub(crate) static RESETSTAT: Doc = Doc {
+    summary: "Sets the counters of INFO to zero at this node.",
+    group: Group::Server,
+    since: "2.0.0",
+    complexity: "O(N) in the number of commands",
+};
+
+pub(crate) static REWRITE: Doc = Doc {
+    summary: "Returns an error: settings are read from the node's configuration file, which Weir \
+              never writes.",
+    group: Group::Server,
+    since: "2.8.0",
+    complexity: "O(1)",
+};
+
+static HELP: &[&str] = &[
+    "GET <pattern> [<pattern> ...]",
+    "    Return the settings that match a pattern.",
+    "RESETSTAT",
+    "    Set the counters of INFO to zero.",
+    "REWRITE",
+    "    Returns an error: Weir never writes its configuration file.",
+    "SET <name> <value> [<name> <value> ...]",
+    "    Change settings: those of streams for the whole cluster, others until this node restarts.",
+];
+
+pub(crate) fn help(context: &mut HandlerContext<'_>, _: Args<'_>) -> Result<(), SyntaxError> {
+    write_help(context, "CONFIG", HELP);
+    Ok(())
+}
+
+/// One setting, under Redis's name.
+struct Setting {
+    name: &'static str,
+    show: fn(&PortState) -> String,
+    change: Change,
+}
+
+/// How CONFIG SET may change a setting.
+enum Change {
+    /// Not at all, as in Redis.
+    Never,
+    /// Not at all, unlike in Redis. Setting it to its current value succeeds.
+    Fixed,
+    /// To classes of keyspace notifications.
+    Events,
+    /// To a number in this range.
+    Number(u64, u64, fn(&PortState) -> &Number),
+    /// For the whole cluster, to a number in this range.
+    Shared(u64, u64),
+    /// For the whole cluster, to a version of Redis.
+    Version,
+}
+
+const fn fixed(name: &'static str, show: fn(&PortState) -> String) -> Setting {
+    Setting { name, show, change: Change::Fixed }
+}
+
+const fn never(name: &'static str, show: fn(&PortState) -> String) -> Setting {
+    Setting { name, show, change: Change::Never }
+}
+
+/// A setting of this node with a number in a range.
+macro_rules! number {
+    ($name:literal, $field:ident, $min:expr, $max:expr) => {
+        Setting {
+            name: $name,
+            show: |port| port.settings.$field.get().to_string(),
+            change: Change::Number($min, $max, |port| &port.settings.$field),
+        }
+    };
+}
+
+/// A setting of the whole cluster with a number in a range.
+macro_rules! shared {
+    ($name:expr, $min:expr, $max:expr, $show:expr) => {
+        Setting {
+            name: $name,
+            show: |port| {
+                let show: fn(&Shared) -> u64 = $show;
+                show(&port.shards.settings()).to_string()
+            },
+            change: Change::Shared($min, $max),
+        }
+    };
+}
+
+/// Sorted by name.
+static SETTINGS: &[Setting] = &[
+    Setting {
+        name: "acllog-max-len",
+        show: |port| port.options.access.denials.count_max.get().to_string(),
+        change: Change::Number(0, SLOW_COUNT_MAX, |port| &port.options.access.denials.count_max),
+    },
+    // Every acknowledged write is synced: in Redis's terms, an append-only file with `always`.
+    fixed("appendfsync", |_| "always".to_owned()),
+    fixed("appendonly", |_| "yes".to_owned()),
+    fixed("bind", |port| port.address.ip().to_string()),
+    fixed("client-output-buffer-limit", |port| {
+        format!("normal {} 0 0", port.settings.output_bytes_max.get())
+    }),
+    never("cluster-enabled", |_| "no".to_owned()),
+    Setting {
+        name: settings::COMPATIBILITY,
+        show: |port| version_name(port.shards.settings().compatibility).to_owned(),
+        change: Change::Version,
+    },
+    never("databases", |_| "1".to_owned()),
+    fixed("hz", |_| "10".to_owned()),
+    number!("latency-monitor-threshold", latency_ms, 0, MILLISECONDS_MAX),
+    number!("maxclients", connections_max, 1, CONNECTIONS_MAX),
+    fixed("maxmemory", |port| port.options.memory_bytes.to_string()),
+    fixed("maxmemory-policy", |_| "noeviction".to_owned()),
+    Setting {
+        name: "notify-keyspace-events",
+        show: |port| Classes::from_bits(port.channels.events.get()).text(),
+        change: Change::Events,
+    },
+    fixed("port", |port| port.address.port().to_string()),
+    fixed("proto-max-bulk-len", |port| port.request_limits(true).bulk_bytes_max.to_string()),
+    fixed("save", |_| String::new()),
+    number!("slowlog-log-slower-than", slow_us, 0, MICROSECONDS_MAX),
+    number!("slowlog-max-len", slow_count_max, 0, SLOW_COUNT_MAX),
+    shared!(settings::IDEMPOTENCE_SECONDS, 1, IDEMPOTENCE_MS_MAX / 1000, |settings| {
+        settings.shards.idempotence_ms / 1000
+    }),
+    shared!(settings::IDEMPOTENCE_IDS, 1, IDEMPOTENCE_IDS_MAX, |settings| {
+        settings.shards.idempotence_ids_max
+    }),
+    shared!(settings::BLOCK_BYTES, 0, BLOCK_BYTES_MAX, |it| it.shards.block_bytes_max),
+    shared!(settings::BLOCK_ENTRIES, 0, BLOCK_ENTRIES_MAX as u64, |it| it.shards.block_entries_max),
+    fixed("tcp-keepalive", |_| "300".to_owned()),
+    fixed("timeout", |_| "0".to_owned()),
+];
+
+const MILLISECONDS_MAX: u64 = 24 * 60 * 60 * 1000;
+const MICROSECONDS_MAX: u64 = MILLISECONDS_MAX * 1000;
+const CONNECTIONS_MAX: u64 = 1_000_000;
+/// Each request may take some kilobytes.
+const SLOW_COUNT_MAX: u64 = 10_000;
+
+pub(crate) fn get(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(), SyntaxError> {
+    let patterns = &args[2..];
+    let is_wanted =
+        |name: &str| patterns.iter().any(|p| glob::matches(p, name.as_bytes(), Case::Insensitive));
+    let found: Vec<_> = SETTINGS.iter().filter(|setting| is_wanted(setting.name)).collect();
+    context.out.map(found.len());
+    for setting in found {
+        context.out.bulk(setting.name);
+        context.out.bulk((setting.show)(context.port));
+    }
+    Ok(())
+}
+
+/// Valid new values of one or more settings.
+pub(crate) struct SettingsChange(Vec<(&'static Setting, u64)>);
+
+impl SettingsChange {
+    /// Whether any of them concerns the whole cluster.
+    pub(crate) fn is_shared(&self) -> bool {
+        self.0.iter().any(|(setting, _)| setting.is_shared())
+    }
+
+    /// Changes the settings of this node, and returns those of the whole cluster, if there are any.
+    pub(crate) fn apply(self, port: &PortState) -> Option<BTreeMap<String, u64>> {
+        let mut shared = BTreeMap::new();
+        for (setting, value) in self.0 {
+            match setting.change {
+                Change::Never | Change::Fixed => {}
+                Change::Number(_, _, number) => number(port).set(value),
+                Change::Events => port.set_events(Classes::from_bits(value)),
+                Change::Shared(..) | Change::Version => {
+                    shared.insert(setting.name.to_owned(), value);
+                }
+            }
+        }
+        (!shared.is_empty()).then_some(shared)
+    }
+}
+
+pub(crate) fn set(port: &PortState, args: Args<'_>) -> Result<SettingsChange, SyntaxError> {
+    let (pairs, rest) = args[2..].as_chunks::<2>();
+    if !rest.is_empty() {
+        return Err(SyntaxError::Syntax);
+    }
+    let mut wanted: Vec<(&'static Setting, u64)> = Vec::with_capacity(pairs.len());
+    for [name, value] in pairs {
+        let found = SETTINGS.iter().find(|setting| is_word(name, setting.name));
+        let setting = found.ok_or_else(|| SyntaxError::SettingUnknown(Echo::new(name)))?;
+        let refused = |why| SyntaxError::SettingRefused { name: setting.name, why };
+        if wanted.iter().any(|(other, _)| other.name == setting.name) {
+            return Err(refused(SettingError::Duplicate));
+        }
+        let number = setting.check(port, value).map_err(refused)?;
+        wanted.push((setting, number));
+    }
+    Ok(SettingsChange(wanted))
+}
+
+/// The values of `compat-version`.
+static VERSIONS: &[Compatibility] = &[Compatibility::Newest, Compatibility::V7_2];
+
+fn version_name(version: Compatibility) -> &'static str {
+    match version {
+        Compatibility::Newest => "newest",
+        Compatibility::V7_2 => "7.2",
+    }
+}
+
+impl Setting {
+    fn is_shared(&self) -> bool {
+        matches!(self.change, Change::Shared(..) | Change::Version)
+    }
+
+    /// Parses a new value into the number that represents it, or returns why the setting can't have
+    /// it.
+    fn check(&self, port: &PortState, value: &Bytes) -> Result<u64, SettingError> {
+        match self.change {
+            Change::Never => Err(SettingError::Immutable),
+            Change::Fixed => match (self.show)(port) {
+                shown if is_word(value, &shown) => Ok(0),
+                shown => Err(SettingError::Fixed { value: shown }),
+            },
+            Change::Events => {
+                Classes::parse(value).map(Classes::bits).ok_or(SettingError::EventClass)
+            }
+            Change::Version => {
+                let found = VERSIONS.iter().find(|it| is_word(value, version_name(**it)));
+                let choices = VERSIONS.iter().map(|it| version_name(*it)).collect();
+                found.map(|version| version.number()).ok_or(SettingError::NotAmong { choices })
+            }
+            Change::Number(min, max, _) | Change::Shared(min, max) => {
+                let number = resp::signed(value).ok_or(SettingError::NotInteger)?;
+                let fitting = u64::try_from(number).ok().filter(|it| (min..=max).contains(it));
+                fitting.ok_or(SettingError::NotBetween { min, max })
+            }
+        }
+    }
+}
+
+pub(crate) fn reset_statistics(
+    context: &mut HandlerContext<'_>,
+    _: Args<'_>,
+) -> Result<(), SyntaxError> {
+    context.port.reset_statistics();
+    context.out.simple("OK");
+    Ok(())
+}
+
+pub(crate) fn rewrite(_: &mut HandlerContext<'_>, _: Args<'_>) -> Result<(), SyntaxError> {
+    Err(SyntaxError::NoRewrite)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn settings_are_sorted_and_unique() {
+        assert!(SETTINGS.windows(2).all(|pair| pair[0].name < pair[1].name));
+    }
+}

@@ -1,0 +1,332 @@
+//! Pub/Sub: messages from client to client across all nodes of the cluster. They are delivered at
+//! most once and never stored.
+
+use bytes::Bytes;
+use streams::glob::{self, Case};
+
+use crate::commands::help::write_help;
+use crate::protocol::arguments::Args;
+use crate::protocol::error::{Echo, SyntaxError};
+use crate::session::HandlerContext;
+use crate::shared::channels::Channels;
+use crate::shared::sentinel;
+use crate::shared::subscriptions::ChannelKind;
+use crate::spec::{Doc, Group};
+
+pub(crate) static SUBSCRIBE: Doc = Doc {
+    summary: "Subscribes to channels. Messages arrive from every node.",
+    group: Group::PubSub,
+    since: "2.0.0",
+    complexity: "O(log N) in the number of subscriptions, for each channel",
+};
+
+pub(crate) static PSUBSCRIBE: Doc = Doc {
+    summary: "Subscribes to all channels that match a pattern.",
+    group: Group::PubSub,
+    since: "2.0.0",
+    complexity: "O(log N) in the number of subscriptions, for each pattern",
+};
+
+pub(crate) static SSUBSCRIBE: Doc = Doc {
+    summary: "Subscribes to channels of SPUBLISH, which are separate from those of PUBLISH.",
+    group: Group::PubSub,
+    since: "7.0.0",
+    complexity: "O(log N) in the number of subscriptions, for each channel",
+};
+
+pub(crate) static UNSUBSCRIBE: Doc = Doc {
+    summary: "Ends subscriptions to channels: the given ones, or all.",
+    group: Group::PubSub,
+    since: "2.0.0",
+    complexity: "O(log N) in the number of subscriptions, for each channel",
+};
+
+pub(crate) static PUNSUBSCRIBE: Doc = Doc {
+    summary: "Ends subscriptions to patterns: the given ones, or all.",
+    group: Group::PubSub,
+    since: "2.0.0",
+    complexity: "O(log N) in the number of subscriptions, for each pattern",
+};
+
+pub(crate) static SUNSUBSCRIBE: Doc = Doc {
+    summary: "Ends subscriptions of SSUBSCRIBE: the given ones, or all.",
+    group: Group::PubSub,
+    since: "7.0.0",
+    complexity: "O(log N) in the number of subscriptions, for each channel",
+};
+
+pub(crate) static PUBLISH: Doc = Doc {
+    summary: "Sends a message to the subscribers of a channel at every connected node. Returns \
+              the number of subscribers at this node.",
+    group: Group::PubSub,
+    since: "2.0.0",
+    complexity: "O(N) in the number of subscribers and patterns at each node",
+};
+
+pub(crate) static SPUBLISH: Doc = Doc {
+    summary: "Sends a message to the subscribers of SSUBSCRIBE at every connected node.",
+    group: Group::PubSub,
+    since: "7.0.0",
+    complexity: "O(N) in the number of subscribers at each node",
+};
+
+pub(crate) static PUBSUB: Doc = Doc {
+    summary: "Container for commands about subscriptions at this node.",
+    group: Group::PubSub,
+    since: "2.8.0",
+    complexity: "Depends on the subcommand",
+};
+
+pub(crate) static CHANNELS: Doc = Doc {
+    summary: "Lists the channels with subscribers.",
+    group: Group::PubSub,
+    since: "2.8.0",
+    complexity: "O(N) in the number of channels",
+};
+
+pub(crate) static NUMPAT: Doc = Doc {
+    summary: "Returns the number of patterns with subscribers.",
+    group: Group::PubSub,
+    since: "2.8.0",
+    complexity: "O(N) in the number of patterns",
+};
+
+pub(crate) static NUMSUB: Doc = Doc {
+    summary: "Returns the number of subscribers of each channel, without those of patterns.",
+    group: Group::PubSub,
+    since: "2.8.0",
+    complexity: "O(N) in the number of given channels",
+};
+
+pub(crate) static SHARDCHANNELS: Doc = Doc {
+    summary: "Lists the channels of SSUBSCRIBE with subscribers.",
+    group: Group::PubSub,
+    since: "7.0.0",
+    complexity: "O(N) in the number of channels",
+};
+
+pub(crate) static SHARDNUMSUB: Doc = Doc {
+    summary: "Returns the number of SSUBSCRIBE subscribers of each channel.",
+    group: Group::PubSub,
+    since: "7.0.0",
+    complexity: "O(N) in the number of given channels",
+};
+
+static HELP: &[&str] = &[
+    "CHANNELS [<pattern>]",
+    "    List the channels with subscribers.",
+    "NUMPAT",
+    "    Return the number of patterns with subscribers.",
+    "NUMSUB [<channel> ...]",
+    "    Return the number of subscribers of each channel.",
+    "SHARDCHANNELS [<pattern>], SHARDNUMSUB [<channel> ...]",
+    "    As CHANNELS and NUMSUB, for the channels of SSUBSCRIBE.",
+];
+
+pub(crate) fn help(context: &mut HandlerContext<'_>, _: Args<'_>) -> Result<(), SyntaxError> {
+    write_help(context, "PUBSUB", HELP);
+    Ok(())
+}
+
+pub(crate) fn subscribe(
+    context: &mut HandlerContext<'_>,
+    args: Args<'_>,
+) -> Result<(), SyntaxError> {
+    add_subscriptions(context, ChannelKind::Channel, "subscribe", &args[1..])
+}
+
+pub(crate) fn subscribe_by_pattern(
+    context: &mut HandlerContext<'_>,
+    args: Args<'_>,
+) -> Result<(), SyntaxError> {
+    add_subscriptions(context, ChannelKind::Pattern, "psubscribe", &args[1..])
+}
+
+pub(crate) fn subscribe_sharded(
+    context: &mut HandlerContext<'_>,
+    args: Args<'_>,
+) -> Result<(), SyntaxError> {
+    add_subscriptions(context, ChannelKind::Sharded, "ssubscribe", &args[1..])
+}
+
+pub(crate) fn unsubscribe(
+    context: &mut HandlerContext<'_>,
+    args: Args<'_>,
+) -> Result<(), SyntaxError> {
+    remove_subscriptions(context, ChannelKind::Channel, "unsubscribe", &args[1..]);
+    Ok(())
+}
+
+pub(crate) fn unsubscribe_by_pattern(
+    context: &mut HandlerContext<'_>,
+    args: Args<'_>,
+) -> Result<(), SyntaxError> {
+    remove_subscriptions(context, ChannelKind::Pattern, "punsubscribe", &args[1..]);
+    Ok(())
+}
+
+pub(crate) fn unsubscribe_sharded(
+    context: &mut HandlerContext<'_>,
+    args: Args<'_>,
+) -> Result<(), SyntaxError> {
+    remove_subscriptions(context, ChannelKind::Sharded, "sunsubscribe", &args[1..]);
+    Ok(())
+}
+
+/// Subscribes to names of one kind. Each one gets its own confirmation.
+fn add_subscriptions(
+    context: &mut HandlerContext<'_>,
+    kind: ChannelKind,
+    verb: &str,
+    names: &[Bytes],
+) -> Result<(), SyntaxError> {
+    for name in names {
+        if !context.port.channels.subscribe(&context.session.client, kind, name) {
+            return Err(SyntaxError::SubscriptionsFull);
+        }
+        confirm(context, kind, verb, Some(name));
+    }
+    Ok(())
+}
+
+/// Ends the subscriptions to these names, or to all of this kind.
+fn remove_subscriptions(
+    context: &mut HandlerContext<'_>,
+    kind: ChannelKind,
+    verb: &str,
+    names: &[Bytes],
+) {
+    let client = &context.session.client;
+    let all = if names.is_empty() { client.subscriptions().names(kind) } else { Vec::new() };
+    let names = if names.is_empty() { &all } else { names };
+    if names.is_empty() {
+        confirm(context, kind, verb, None);
+    }
+    for name in names {
+        context.port.channels.unsubscribe(&context.session.client, kind, name);
+        confirm(context, kind, verb, Some(name));
+    }
+    context.port.channels.drop_messages(&context.session.client, kind, names);
+}
+
+fn confirm(context: &mut HandlerContext<'_>, kind: ChannelKind, verb: &str, name: Option<&Bytes>) {
+    let counts = context.session.client.subscriptions().counts();
+    context.session.is_subscriber = !counts.is_zero();
+    let count = counts.confirmed(kind);
+    let out = &mut context.out;
+    out.push(3);
+    out.bulk(verb);
+    match name {
+        Some(name) => out.bulk(name),
+        None => out.null(),
+    }
+    out.unsigned(count as u64);
+}
+
+/// Replies to PING in the subscribed state of RESP2, where every reply is an array. Returns whether
+/// it did.
+pub(super) fn reply_to_ping(context: &mut HandlerContext<'_>, message: &[u8]) -> bool {
+    let is_subscribed = context.session.is_in_subscribed_state();
+    if is_subscribed {
+        context.out.array(2);
+        context.out.bulk("pong");
+        context.out.bulk(message);
+    }
+    is_subscribed
+}
+
+pub(crate) fn publish(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(), SyntaxError> {
+    send(context, ChannelKind::Channel, args)
+}
+
+pub(crate) fn publish_sharded(
+    context: &mut HandlerContext<'_>,
+    args: Args<'_>,
+) -> Result<(), SyntaxError> {
+    send(context, ChannelKind::Sharded, args)
+}
+
+fn send(
+    context: &mut HandlerContext<'_>,
+    kind: ChannelKind,
+    args: Args<'_>,
+) -> Result<(), SyntaxError> {
+    let channel = &args[1];
+    let payload = &args[2];
+    if channel.len() + payload.len() > context.port.options.entry_bytes_max {
+        return Err(SyntaxError::MessageTooBig);
+    }
+    if sentinel::is_for_events(kind, channel) {
+        return Err(SyntaxError::SentinelChannel(Echo::new(channel)));
+    }
+    let bus = context.port.shards.bus().ok_or(SyntaxError::NoBus)?;
+    let reached = context.port.channels.count_reached(kind, channel);
+    bus.publish(&Channels::notice(kind == ChannelKind::Sharded, channel, payload));
+    context.out.unsigned(reached as u64);
+    Ok(())
+}
+
+pub(crate) fn channels(
+    context: &mut HandlerContext<'_>,
+    args: Args<'_>,
+) -> Result<(), SyntaxError> {
+    list(context, ChannelKind::Channel, "pubsub|channels", &args[2..])
+}
+
+pub(crate) fn shard_channels(
+    context: &mut HandlerContext<'_>,
+    args: Args<'_>,
+) -> Result<(), SyntaxError> {
+    list(context, ChannelKind::Sharded, "pubsub|shardchannels", &args[2..])
+}
+
+fn list(
+    context: &mut HandlerContext<'_>,
+    kind: ChannelKind,
+    path: &str,
+    pattern: &[Bytes],
+) -> Result<(), SyntaxError> {
+    let mut found = context.port.channels.all(kind);
+    match pattern {
+        [] => {}
+        [pattern] => found.retain(|(name, _)| glob::matches(pattern, name, Case::Sensitive)),
+        _ => return Err(SyntaxError::Arity(path.to_owned())),
+    }
+    context.out.array(found.len());
+    found.iter().for_each(|(name, _)| context.out.bulk(name));
+    Ok(())
+}
+
+pub(crate) fn count_patterns(
+    context: &mut HandlerContext<'_>,
+    _: Args<'_>,
+) -> Result<(), SyntaxError> {
+    context.out.unsigned(context.port.channels.all(ChannelKind::Pattern).len() as u64);
+    Ok(())
+}
+
+pub(crate) fn count_subscribers(
+    context: &mut HandlerContext<'_>,
+    args: Args<'_>,
+) -> Result<(), SyntaxError> {
+    count(context, ChannelKind::Channel, &args[2..]);
+    Ok(())
+}
+
+pub(crate) fn count_shard_subscribers(
+    context: &mut HandlerContext<'_>,
+    args: Args<'_>,
+) -> Result<(), SyntaxError> {
+    count(context, ChannelKind::Sharded, &args[2..]);
+    Ok(())
+}
+
+fn count(context: &mut HandlerContext<'_>, kind: ChannelKind, names: &[Bytes]) {
+    let counts: std::collections::BTreeMap<_, _> =
+        context.port.channels.all(kind).into_iter().collect();
+    context.out.array(names.len() * 2);
+    for name in names {
+        context.out.bulk(name);
+        context.out.unsigned(counts.get(name).copied().unwrap_or(0) as u64);
+    }
+}

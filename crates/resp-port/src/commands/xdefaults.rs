@@ -1,0 +1,85 @@
+//! XDEFAULTS: what holds for all streams whose keys have a prefix.
+
+use bytes::Bytes;
+use shards::defaults::DefaultsChange;
+use streams::defaults::PrefixDefaults;
+
+use crate::commands::help::write_help;
+use crate::commands::xcfgset::limit;
+use crate::dispatch::defaults::DefaultsRequest;
+use crate::protocol::arguments::{Args, is_word};
+use crate::protocol::error::SyntaxError;
+use crate::session::HandlerContext;
+use crate::spec::{Doc, Group, ONLY_WEIR};
+
+pub(crate) static DOC: Doc = Doc {
+    summary: "Container for commands about the defaults of streams, by key prefix.",
+    group: Group::Stream,
+    since: ONLY_WEIR,
+    complexity: "Depends on the subcommand",
+};
+
+pub(crate) static SET: Doc = Doc {
+    summary: "Replaces the defaults of a prefix, for present and future streams. KEEP-MS, \
+              KEEP-BYTES and KEEP-LEN are the retention of those that have none of their own. \
+              IDLE-MS deletes a stream after so long without an append. The longest prefix of a \
+              key counts, so one without options exempts its keys.",
+    group: Group::Stream,
+    since: ONLY_WEIR,
+    complexity: "O(N) in the number of prefixes; the streams follow in the background",
+};
+
+pub(crate) static DEL: Doc = Doc {
+    summary: "Deletes the defaults of a prefix, and returns 1 if it had any.",
+    group: Group::Stream,
+    since: ONLY_WEIR,
+    complexity: "O(N) in the number of prefixes",
+};
+
+pub(crate) static LIST: Doc = Doc {
+    summary: "Returns the defaults of each prefix, as the arguments of XDEFAULTS SET.",
+    group: Group::Stream,
+    since: ONLY_WEIR,
+    complexity: "O(N) in the number of prefixes",
+};
+
+static HELP: &[&str] = &[
+    "DEL <prefix>",
+    "    Delete the defaults of a prefix.",
+    "LIST",
+    "    Return the defaults of each prefix.",
+    "SET <prefix> [KEEP-MS <ms>] [KEEP-BYTES <bytes>] [KEEP-LEN <entries>] [IDLE-MS <ms>]",
+    "    Replace the defaults of a prefix. IDLE-MS deletes streams after so long without an append.",
+];
+
+pub(crate) fn help(context: &mut HandlerContext<'_>, _: Args<'_>) -> Result<(), SyntaxError> {
+    write_help(context, "XDEFAULTS", HELP);
+    Ok(())
+}
+
+pub(crate) fn set(args: Args<'_>) -> Result<DefaultsRequest, SyntaxError> {
+    let mut defaults = PrefixDefaults { prefix: Bytes::clone(&args[2]), ..Default::default() };
+    let (pairs, []) = args[3..].as_chunks::<2>() else { return Err(SyntaxError::Syntax) };
+    for [option, value] in pairs {
+        let options = [
+            ("KEEP-MS", &mut defaults.retention.age_ms),
+            ("KEEP-BYTES", &mut defaults.retention.bytes),
+            ("KEEP-LEN", &mut defaults.retention.entries),
+            ("IDLE-MS", &mut defaults.idle_ms),
+        ];
+        let found = options.into_iter().find(|(name, _)| is_word(option, name));
+        let (name, setting) = found.ok_or(SyntaxError::Syntax)?;
+        if setting.replace(limit(name, value)?).is_some() {
+            return Err(SyntaxError::SpecifiedTwice(name));
+        }
+    }
+    Ok(DefaultsRequest::Change(DefaultsChange::Set(defaults)))
+}
+
+pub(crate) fn delete(args: Args<'_>) -> Result<DefaultsRequest, SyntaxError> {
+    Ok(DefaultsRequest::Change(DefaultsChange::Delete(Bytes::clone(&args[2]))))
+}
+
+pub(crate) fn list(_: Args<'_>) -> Result<DefaultsRequest, SyntaxError> {
+    Ok(DefaultsRequest::List)
+}

@@ -1,0 +1,30 @@
+//! XEXTEND: a consumer extends its lease on pending entries. Redis doesn't have it.
+
+use streams::command::Command;
+
+use super::xdelex::counted;
+use crate::protocol::arguments::{Args, ids, is_word};
+use crate::protocol::error::SyntaxError;
+use crate::spec::{Doc, Group, ONLY_WEIR};
+
+pub(crate) static DOC: Doc = Doc {
+    summary: "Starts ACKWAIT and the idle time anew for those of the entries that the consumer \
+              still owns, and returns their ids. It takes no entry from another consumer.",
+    group: Group::Stream,
+    since: ONLY_WEIR,
+    complexity: "O(1) for each id",
+};
+
+pub(crate) fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
+    if !is_word(&args[4], "IDS") {
+        return Err(SyntaxError::IdsMissing);
+    }
+    let (found, behind) = counted(&args[5], &args[6..])?;
+    if !behind.is_empty() {
+        return Err(SyntaxError::IdsCountWrong);
+    }
+    let key = args[1].clone();
+    let group = args[2].clone();
+    let consumer = args[3].clone();
+    Ok(Command::Extend { key, group, consumer, ids: ids(found)? })
+}

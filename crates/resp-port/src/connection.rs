@@ -1,0 +1,351 @@
+//! One client's connection: reads requests, sends them to the shards, and writes the replies in the
+//! order of the requests. It is one task; no command has a task or a timer of its own.
+//!
+//! Writes don't wait for each other. A read waits for the connection's earlier writes and a write
+//! for its earlier reads, so a client sees its own order. Pending requests are bounded in number
+//! and bytes; above the limits nothing more is read from the socket.
+
+use std::future::{Future, poll_fn};
+use std::io;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use resp::RequestParser;
+use service::linger::Linger;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use crate::dispatch::blocking_read::Unblock;
+use crate::limits;
+use crate::session::Session;
+use crate::shared::inbox::CloseReason;
+use crate::shared::output_memory::MemoryShare;
+use crate::shared::port::PortState;
+use crate::table::Row;
+
+pub(crate) mod listener;
+mod output;
+mod reply_queue;
+mod requests;
+mod route;
+pub(crate) mod socket;
+mod transactions;
+mod users;
+
+use reply_queue::ReplyQueue;
+use socket::Socket;
+
+/// Why a connection ended before its client closed it.
+#[derive(Debug, thiserror::Error)]
+enum Ended {
+    #[error("the socket failed")]
+    Socket(#[from] io::Error),
+    #[error("the client's unread output exceeds the limit")]
+    OutputTooBig,
+    #[error("the client has read no output for too long")]
+    OutputStalled,
+    #[error("the client did not authenticate in time")]
+    NotAuthenticated,
+    #[error("CLIENT KILL")]
+    Killed,
+    #[error("the node stopped before every request was answered")]
+    NotDrained,
+}
+
+/// The phase of a connection. It only moves forward.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Phase {
+    Serving,
+    /// The node stops. Requests are accepted for [`limits::DRAIN_ACCEPTING`], then the connection
+    /// closes.
+    Draining {
+        since: Instant,
+    },
+    /// Nothing more is read. The connection ends once every buffered request has its reply.
+    Closing,
+}
+
+/// A parsed request that can't start yet. Its arguments are in [`Connection::args`].
+struct WaitingRequest {
+    row: &'static Row,
+    /// When CLIENT PAUSE or the wait for current users ends; `None` if it waits for earlier
+    /// requests.
+    paused_until: Option<Instant>,
+}
+
+struct Connection<S> {
+    port: Arc<PortState>,
+    stream: S,
+    session: Session,
+    parser: RequestParser,
+    input: BytesMut,
+    output: BytesMut,
+    /// The arguments of the latest request.
+    args: Vec<Bytes>,
+    waiting: Option<WaitingRequest>,
+    replies: ReplyQueue,
+    phase: Phase,
+    /// When a stopping node gives up on pending requests.
+    drain_deadline: Option<Instant>,
+    /// The input buffer may hold requests that had no room under the limits.
+    has_buffered_requests: bool,
+    unauthenticated_since: Option<Instant>,
+    /// Since when requests wait because this node's users are not current.
+    held_since: Option<Instant>,
+    /// This node's users were not current when last checked. No messages are pushed meanwhile.
+    lacks_users: bool,
+    /// Since when the client has read nothing although there is output.
+    output_stalled_since: Option<Instant>,
+    /// The connection's part of [`PortState::reply_memory`].
+    reply_memory: MemoryShare,
+}
+
+impl<S: Socket> Connection<S> {
+    fn new(port: Arc<PortState>, stream: S, session: Session) -> Self {
+        Self {
+            reply_memory: MemoryShare::of(&port.reply_memory),
+            replies: ReplyQueue::new(&port),
+            port,
+            stream,
+            session,
+            parser: RequestParser::new(),
+            input: BytesMut::new(),
+            output: BytesMut::new(),
+            args: Vec::new(),
+            waiting: None,
+            phase: Phase::Serving,
+            drain_deadline: None,
+            has_buffered_requests: false,
+            unauthenticated_since: None,
+            held_since: None,
+            lacks_users: false,
+            output_stalled_since: None,
+        }
+    }
+
+    /// Serves the client until it disconnects, breaks a limit, or `stop` is cancelled.
+    async fn run(mut self, stop: CancellationToken) -> Result<(), Ended> {
+        let mut stopped = pin!(stop.cancelled());
+        loop {
+            self.follow_users();
+            self.end_blocking();
+            self.advance().await;
+            self.check_client()?;
+            if self.should_close() {
+                if self.has_new_input().await? {
+                    continue;
+                }
+                self.phase = Phase::Closing;
+            }
+            self.flush()?;
+            let has_push = self.may_push() && self.session.client.inbox.has_messages();
+            if has_push || (self.has_buffered_requests && self.has_room()) {
+                continue;
+            }
+            if self.phase == Phase::Closing && self.is_idle() && self.output.is_empty() {
+                let mut linger = Linger::default();
+                return Ok(poll_fn(|context| linger.poll(&mut self.stream, context)).await?);
+            }
+            self.free_buffers();
+            self.wait(stopped.as_mut()).await?;
+        }
+    }
+
+    /// Fails if the client was killed or lets too much output accumulate.
+    fn check_client(&self) -> Result<(), Ended> {
+        let reason = self.session.client.inbox.close_reason();
+        let is_too_large = !self.session.is_authenticated() && self.is_output_too_large();
+        if reason == Some(CloseReason::Killed) {
+            return Err(Ended::Killed);
+        }
+        if reason == Some(CloseReason::Overflow) || is_too_large {
+            self.port.counters.output_closed.add(1);
+            return Err(Ended::OutputTooBig);
+        }
+        Ok(())
+    }
+
+    /// Ends a blocking request if the client disconnected, another client unblocked it, or the
+    /// connection drains or closes.
+    fn end_blocking(&mut self) {
+        if self.is_paused() && self.stream.has_ended() {
+            // The client may have repeated the request on another connection: after the pause both
+            // would be executed.
+            self.waiting = None;
+            self.quit();
+        }
+        if !self.replies.has_exclusive() {
+            return;
+        }
+        if let Some(how) = self.session.client.inbox.take_unblock() {
+            self.replies.unblock(how);
+        }
+        if self.is_input_full() && self.stream.has_ended() {
+            self.phase = Phase::Closing;
+        }
+        if self.phase == Phase::Closing && self.replies.is_blocked() {
+            // Nobody waits for the requests behind the blocking one.
+            self.quit();
+        }
+        if self.phase != Phase::Serving {
+            self.replies.unblock(Unblock::Timeout);
+        }
+    }
+
+    /// Ignores all further requests.
+    fn quit(&mut self) {
+        self.phase = Phase::Closing;
+        self.session.is_quitting = true;
+    }
+
+    /// Starts requests and writes replies until neither makes progress.
+    async fn advance(&mut self) {
+        loop {
+            self.start_requests();
+            // One reply may exceed the soft limit; the next one waits until the client has read.
+            let has_written = self.output.len() < limits::OUTPUT_BYTES_SOFT
+                && self
+                    .replies
+                    .write_ready(&mut self.output, &self.port, &self.session.client)
+                    .await;
+            if self.session.client.are_replies_withheld() {
+                self.output.clear();
+                self.waiting = None;
+                self.quit();
+            }
+            let client = &self.session.client;
+            self.port.clients.set_blocked_on(client, self.replies.blocked_read());
+            self.reply_memory.set(self.unsent_bytes());
+            if !has_written {
+                break;
+            }
+        }
+        self.write_push_messages();
+    }
+
+    /// Waits for input, an answer, room in the socket, the inbox, the node's stop, or a deadline.
+    async fn wait(&mut self, stopped: Pin<&mut impl Future<Output = ()>>) -> Result<(), Ended> {
+        let deadline = self.deadline();
+        let at = deadline.as_ref().map_or_else(Instant::now, |(at, _)| *at);
+        let reads_input = self.reads_input();
+        let takes_replies = self.output.len() < limits::OUTPUT_BYTES_SOFT;
+        tokio::select! {
+            biased;
+            () = self.replies.front_ready(&self.port, takes_replies), if !self.replies.is_empty() => {}
+            ready = self.stream.writable(), if !self.output.is_empty() => ready?,
+            ready = self.stream.readable(), if reads_input => {
+                ready?;
+                self.receive()?;
+            }
+            () = self.session.client.inbox.woken() => {}
+            () = self.port.options.access.current(), if self.lacks_users => {}
+            () = stopped, if self.drain_deadline.is_none() => self.drain(),
+            () = tokio::time::sleep_until(at), if deadline.is_some() => {
+                if let Some((_, Some(ended))) = deadline {
+                    let is_too_big = matches!(ended, Ended::OutputTooBig);
+                    self.port.counters.output_closed.add(usize::from(is_too_big));
+                    return Err(ended);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The node stops.
+    fn drain(&mut self) {
+        let now = Instant::now();
+        self.drain_deadline = Some(now + limits::DRAIN_WITHIN);
+        if self.phase == Phase::Serving {
+            self.phase = Phase::Draining { since: now };
+        }
+    }
+
+    /// The next deadline. It ends the connection for the given reason; without one, it only makes
+    /// the loop check its conditions again.
+    fn deadline(&self) -> Option<(Instant, Option<Ended>)> {
+        let now = Instant::now();
+        let accepting_until = match self.phase {
+            Phase::Draining { since } => Some(since + limits::DRAIN_ACCEPTING),
+            Phase::Serving | Phase::Closing => None,
+        };
+        let paused_until = self.waiting.as_ref().and_then(|waiting| waiting.paused_until);
+        let stalled = |within| self.output_stalled_since.map(|since| since + within);
+        let is_too_large = self.is_output_too_large();
+        let checks_disconnect = self.is_input_full() || self.is_paused();
+        [
+            (accepting_until.filter(|until| *until > now), None),
+            (paused_until, None),
+            (self.drain_deadline, Some(Ended::NotDrained)),
+            (
+                stalled(limits::OUTPUT_STALLED_FULL_MAX).filter(|_| is_too_large),
+                Some(Ended::OutputTooBig),
+            ),
+            (stalled(self.port.output_stalled_max()), Some(Ended::OutputStalled)),
+            (self.output_stalled_since.map(|_| now + limits::OUTPUT_CHECK_EVERY), None),
+            (checks_disconnect.then(|| now + limits::DISCONNECT_CHECK_EVERY), None),
+            (
+                self.unauthenticated_since.map(|since| since + limits::AUTHENTICATE_WITHIN),
+                Some(Ended::NotAuthenticated),
+            ),
+        ]
+        .into_iter()
+        .filter_map(|(at, ended)| Some((at?, ended)))
+        .min_by_key(|(at, _)| *at)
+    }
+
+    /// Whether the connection reads from its socket now.
+    fn reads_input(&self) -> bool {
+        let accepts = match self.phase {
+            Phase::Serving => true,
+            Phase::Draining { since } => since.elapsed() < limits::DRAIN_ACCEPTING,
+            Phase::Closing => false,
+        };
+        accepts && self.waiting.is_none() && self.has_room() && !self.is_input_full()
+    }
+
+    /// Whether an exclusive request is pending and the client has sent so much behind it that
+    /// nothing more is read. Until then, reading is how a disconnect is noticed.
+    fn is_input_full(&self) -> bool {
+        self.replies.has_exclusive() && self.input.len() >= limits::READ_BYTES_MAX
+    }
+
+    /// Whether CLIENT PAUSE or the wait for current users holds back the next request.
+    fn is_paused(&self) -> bool {
+        self.waiting.as_ref().is_some_and(|waiting| waiting.paused_until.is_some())
+    }
+
+    /// Whether every parsed request has its reply written.
+    fn is_idle(&self) -> bool {
+        self.replies.is_empty() && self.waiting.is_none()
+    }
+
+    /// Whether a draining connection should close now. The best moment is together with a reply:
+    /// the client then sees the end before it sends its next request. A client that sends nothing
+    /// for [`limits::DRAIN_ACCEPTING`] is closed without one.
+    fn should_close(&self) -> bool {
+        let Phase::Draining { since } = self.phase else { return false };
+        let is_late = since.elapsed() >= limits::DRAIN_ACCEPTING;
+        self.is_idle() && (is_late || (self.input.is_empty() && !self.output.is_empty()))
+    }
+
+    /// Reads once more before a draining connection closes: requests that the client sent before it
+    /// could know of the stop are answered, too.
+    async fn has_new_input(&mut self) -> io::Result<bool> {
+        if !self.reads_input() {
+            return Ok(false);
+        }
+        // Lets the runtime poll the socket.
+        tokio::task::yield_now().await;
+        let before = self.input.len();
+        self.receive()?;
+        Ok(self.input.len() > before)
+    }
+
+    /// Whether the limits on pending requests and unsent output allow another request.
+    fn has_room(&self) -> bool {
+        let output_bytes_max = self.port.output_bytes_max(self.session.is_authenticated());
+        let unsent_bytes_max = self.port.output_bytes_soft().min(output_bytes_max / 2);
+        self.replies.has_room() && self.unsent_bytes() < unsent_bytes_max
+    }
+}

@@ -1,0 +1,79 @@
+//! Output of a connection: replies and push messages, as fast as the client reads them.
+
+use std::io;
+
+use bytes::{Buf, BytesMut};
+use resp::{Protocol, Writer};
+use tokio::time::Instant;
+
+use super::socket::Socket;
+use super::{Connection, Phase};
+use crate::limits;
+
+impl<S: Socket> Connection<S> {
+    /// Writes push messages to the output, as many as [`Connection::may_push`] allows.
+    pub(super) fn write_push_messages(&mut self) {
+        while self.may_push()
+            && let Some(message) = self.session.client.inbox.pop()
+        {
+            message.write(&mut Writer::new(&mut self.output, self.session.protocol));
+        }
+    }
+
+    /// Whether a push message may be written next. In RESP3 it may precede pending answers, but not
+    /// a reply that is written already. In RESP2 it could be taken for a reply, so it waits for all
+    /// of them.
+    pub(super) fn may_push(&self) -> bool {
+        let is_resp3 = self.session.protocol == Protocol::Resp3;
+        (self.replies.is_empty() || (is_resp3 && !self.replies.has_written()))
+            && self.output.len() < limits::OUTPUT_BYTES_SOFT
+            && !self.lacks_users
+    }
+
+    /// Bytes of written replies that are not sent, those behind pending answers included.
+    pub(super) fn unsent_bytes(&self) -> usize {
+        self.output.len() + self.replies.written_bytes()
+    }
+
+    /// Whether the output exceeds the limit above which a connection is closed.
+    pub(super) fn is_output_too_large(&self) -> bool {
+        self.output.len() > self.port.output_bytes_max(self.session.is_authenticated())
+    }
+
+    /// Writes output to the socket until it accepts no more.
+    pub(super) fn flush(&mut self) -> io::Result<()> {
+        let before = self.output.len();
+        if self.phase == Phase::Closing && self.replies.is_empty() && before > 0 {
+            // The last reply and the end of the connection travel in one packet.
+            self.stream.hold_for_the_end()?;
+        }
+        while !self.output.is_empty() {
+            match self.stream.try_write(&self.output) {
+                // The next reply then starts at the front of the buffer, and is never moved there.
+                Ok(bytes) if bytes == self.output.len() => self.output.clear(),
+                Ok(bytes) => self.output.advance(bytes),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
+                Err(error) => return Err(error),
+            }
+        }
+        let sent = before - self.output.len();
+        self.reply_memory.set(self.unsent_bytes());
+        self.port.counters.output_bytes.add(sent);
+        if self.output.is_empty() {
+            self.output_stalled_since = None;
+        } else if sent > 0 || self.output_stalled_since.is_none() {
+            self.output_stalled_since = Some(Instant::now());
+        }
+        Ok(())
+    }
+
+    /// Frees the buffers of a connection that waits for its client.
+    pub(super) fn free_buffers(&mut self) {
+        if self.input.is_empty() && (self.is_idle() || self.replies.has_exclusive()) {
+            self.input = BytesMut::new();
+        }
+        if self.output.is_empty() && self.output.capacity() > limits::READ_BYTES {
+            self.output = BytesMut::new();
+        }
+    }
+}

@@ -1,0 +1,469 @@
+//! The replies that a connection owes its client, in the order of the requests: those that wait for
+//! an answer of the shards, and complete ones that wait for an earlier reply.
+
+use std::collections::VecDeque;
+use std::future::{Future, poll_fn};
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::{BufMut, Bytes, BytesMut};
+use resp::{Protocol, Writer};
+use shards::{Outcome, ProposeError};
+use streams::reply::{Entry, Reply};
+
+use crate::dispatch::PendingAnswer;
+use crate::dispatch::blocking_read::{StreamRead, Unblock};
+use crate::limits;
+use crate::protocol::error::{RequestKind, propose_error_text};
+use crate::protocol::reply::{self, ReplyForm};
+use crate::session::transaction::ExecReply;
+use crate::shared::clients::Client;
+use crate::shared::debezium;
+use crate::shared::output_memory::MemoryShare;
+use crate::shared::port::{AnsweredRequest, PortState, RequestResult};
+use crate::shared::statistics::lookups;
+use crate::spec::Spec;
+use crate::table::{Control, Handler, Row};
+
+/// A request that the shards have yet to answer, and how to write its reply.
+pub(super) struct PendingRequest {
+    pub(super) spec: &'static Spec,
+    pub(super) answer: PendingAnswer,
+    pub(super) kind: RequestKind,
+    pub(super) form: ReplyForm,
+    /// For EXEC: how to write the reply to the transaction.
+    pub(super) exec: Option<ExecReply>,
+    /// Whether the answer counts towards `rdb_changes_since_last_save`. A history read doesn't.
+    pub(super) counts_as_change: bool,
+    /// CLIENT REPLY: the client wants no reply.
+    pub(super) is_silent: bool,
+    /// The protocol at the time of the request: HELLO may follow in the same pipeline.
+    pub(super) protocol: Protocol,
+    /// Memory that the request takes.
+    pub(super) request_bytes: usize,
+    pub(super) args: Vec<Bytes>,
+    /// By the monotonic clock.
+    pub(super) started_at: Duration,
+    pub(super) outcome: Option<Outcome>,
+    /// Memory of an outcome that was collected before its turn.
+    pub(super) early_bytes: usize,
+}
+
+/// Redis's error for CLIENT UNBLOCK with ERROR.
+const UNBLOCKED: &str = "UNBLOCKED client unblocked via CLIENT UNBLOCK";
+
+enum PendingReply {
+    /// The shards have yet to answer, or the answer has yet to be written.
+    Request(Box<PendingRequest>),
+    /// Complete replies, from requests that the connection answered itself.
+    Written(BytesMut),
+}
+
+impl PendingReply {
+    fn written_bytes(&self) -> usize {
+        match self {
+            Self::Request(_) => 0,
+            Self::Written(written) => written.len(),
+        }
+    }
+
+    fn request(&self) -> Option<&PendingRequest> {
+        match self {
+            Self::Request(request) => Some(request),
+            Self::Written(_) => None,
+        }
+    }
+}
+
+/// Every reply that is owed, oldest first.
+pub(super) struct ReplyQueue {
+    replies: VecDeque<PendingReply>,
+    request_bytes: usize,
+    /// Pending reads.
+    reads: usize,
+    /// Pending writes.
+    writes: usize,
+    /// Pending requests behind which nothing starts: see [`PendingAnswer::is_exclusive`].
+    exclusive: usize,
+    /// Written bytes, except those of the last reply, which may still grow.
+    written_bytes: usize,
+    /// Reads that may be pending at once; it depends on the size of earlier replies.
+    reads_max: usize,
+    /// Memory of outcomes that were collected before their turn.
+    early_memory: MemoryShare,
+    /// `request_bytes`, as part of the node's total.
+    request_memory: MemoryShare,
+}
+
+impl ReplyQueue {
+    pub(super) fn new(port: &PortState) -> Self {
+        Self {
+            replies: VecDeque::new(),
+            request_bytes: 0,
+            reads: 0,
+            writes: 0,
+            exclusive: 0,
+            written_bytes: 0,
+            reads_max: 1,
+            early_memory: MemoryShare::of(&port.reply_memory),
+            request_memory: MemoryShare::of(&port.request_memory),
+        }
+    }
+
+    /// Whether a pending request must be answered before another one starts.
+    pub(super) fn has_exclusive(&self) -> bool {
+        self.exclusive > 0
+    }
+
+    /// Pending requests, if one of them is exclusive: only such requests can block.
+    pub(super) fn requests_if_exclusive(&self) -> impl Iterator<Item = &PendingRequest> {
+        self.replies.iter().filter(|_| self.has_exclusive()).filter_map(PendingReply::request)
+    }
+
+    /// Whether a request blocks at this moment.
+    pub(super) fn is_blocked(&self) -> bool {
+        self.requests_if_exclusive().any(|request| request.answer.is_blocked())
+    }
+
+    /// The read that blocks at this moment.
+    pub(super) fn blocked_read(&self) -> Option<&StreamRead> {
+        self.requests_if_exclusive().find_map(|request| request.answer.blocked_read())
+    }
+
+    /// Ends blocking requests early.
+    pub(super) fn unblock(&mut self, how: Unblock) {
+        if !self.has_exclusive() {
+            return;
+        }
+        for reply in &mut self.replies {
+            if let PendingReply::Request(request) = reply {
+                request.answer.unblock(how);
+            }
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.replies.is_empty()
+    }
+
+    /// Whether a written reply waits for an earlier answer.
+    pub(super) fn has_written(&self) -> bool {
+        self.replies.iter().any(|reply| matches!(reply, PendingReply::Written(_)))
+    }
+
+    /// Whether the limits on pending requests allow another one.
+    pub(super) fn has_room(&self) -> bool {
+        self.replies.len() < limits::IN_FLIGHT_COUNT_MAX
+            && self.request_bytes < limits::IN_FLIGHT_BYTES_MAX
+    }
+
+    /// Bytes of written replies that wait for earlier answers.
+    pub(super) fn written_bytes(&self) -> usize {
+        self.written_bytes + self.replies.back().map_or(0, PendingReply::written_bytes)
+    }
+
+    /// Whether the order of the connection allows a request to start: a read sees all earlier
+    /// writes and no later one. A group read counts as both read and write, unless it is proposed
+    /// `at_once`, without a probe: see [`PendingAnswer::read_group`].
+    pub(super) fn may_start(&self, row: &Row, at_once: bool) -> bool {
+        let is_idle = self.reads == 0 && self.writes == 0;
+        let may_write = || self.reads == 0 && !self.is_probing();
+        match &row.handler {
+            Handler::WaitReplicas(_)
+            | Handler::Users(_)
+            | Handler::Defaults(_)
+            | Handler::Configure(_) => is_idle,
+            // Whoever receives the message finds what was written before it.
+            Handler::Local(_) if row.spec.publishes() => is_idle,
+            Handler::Local(_) | Handler::Container(_) => true,
+            Handler::Read(_) | Handler::ReadStreams(_) | Handler::ReadSlot(_) => {
+                self.writes == 0 && self.reads < self.reads_max
+            }
+            Handler::Write(_) | Handler::Script(_) => may_write(),
+            Handler::ReadGroup(_) if at_once => may_write(),
+            // EXEC needs the revisions that WATCH asked for.
+            Handler::ReadGroup(_) | Handler::Transaction(Control::Exec) => is_idle,
+            Handler::Transaction(Control::Watch) => may_write(),
+            Handler::Transaction(_) => true,
+        }
+    }
+
+    /// Whether the oldest pending request is still finding out which shards it will write to.
+    fn is_probing(&self) -> bool {
+        let oldest = self.replies.iter().find_map(PendingReply::request);
+        oldest.is_some_and(|request| request.answer.is_probing())
+    }
+
+    pub(super) fn push(&mut self, request: PendingRequest) {
+        self.request_bytes += request.request_bytes;
+        self.request_memory.set(self.request_bytes);
+        match request.kind {
+            RequestKind::Read => self.reads += 1,
+            RequestKind::Write => self.writes += 1,
+        }
+        self.exclusive += usize::from(request.answer.is_exclusive());
+        self.written_bytes = self.written_bytes();
+        self.replies.push_back(PendingReply::Request(Box::new(request)));
+    }
+
+    /// The buffer for a reply that follows all pending ones: `output` if there are none.
+    pub(super) fn tail<'a>(&'a mut self, output: &'a mut BytesMut) -> &'a mut BytesMut {
+        if self.replies.is_empty() {
+            return output;
+        }
+        if !matches!(self.replies.back(), Some(PendingReply::Written(_))) {
+            self.replies.push_back(PendingReply::Written(BytesMut::new()));
+        }
+        match self.replies.back_mut() {
+            Some(PendingReply::Written(written)) => written,
+            _ => output,
+        }
+    }
+
+    /// Moves replies to the output, up to the first one without an answer. Returns whether it moved
+    /// any.
+    pub(super) async fn write_ready(
+        &mut self,
+        output: &mut BytesMut,
+        port: &PortState,
+        client: &Client,
+    ) -> bool {
+        poll_fn(|context| Poll::Ready(self.write_ready_now(context, output, port, client))).await
+    }
+
+    fn write_ready_now(
+        &mut self,
+        context: &mut Context<'_>,
+        output: &mut BytesMut,
+        port: &PortState,
+        client: &Client,
+    ) -> bool {
+        let mut has_moved = false;
+        while let Some(front) = self.replies.front_mut() {
+            if let PendingReply::Request(request) = front
+                && request.poll(context).is_pending()
+            {
+                break;
+            }
+            has_moved = true;
+            match self.replies.pop_front() {
+                Some(PendingReply::Written(written)) => {
+                    // The last reply isn't part of `written_bytes`.
+                    self.written_bytes -= if self.replies.is_empty() { 0 } else { written.len() };
+                    output.put(written);
+                }
+                Some(PendingReply::Request(request)) => {
+                    self.write_answered(*request, output, port, client);
+                    // Output is counted before the next large reply follows.
+                    if output.len() >= limits::OUTPUT_BYTES_SOFT_FULL {
+                        return true;
+                    }
+                }
+                None => {}
+            }
+        }
+        has_moved
+    }
+
+    fn write_answered(
+        &mut self,
+        request: PendingRequest,
+        output: &mut BytesMut,
+        port: &PortState,
+        client: &Client,
+    ) {
+        self.request_bytes -= request.request_bytes;
+        self.request_memory.set(self.request_bytes);
+        self.exclusive -= usize::from(request.answer.is_exclusive());
+        if request.early_bytes > 0 {
+            self.early_memory.set(self.early_memory.bytes() - request.early_bytes);
+        }
+        let kind = request.kind;
+        let before = output.len();
+        let is_ok = request.write(output, port, client);
+        match kind {
+            RequestKind::Write => self.writes -= 1,
+            RequestKind::Read => self.reads -= 1,
+        }
+        if kind == RequestKind::Read && is_ok {
+            let reply_bytes = output.len().saturating_sub(before);
+            self.reads_max = reads_max(self.reads_max, reply_bytes);
+        }
+    }
+
+    /// Waits until the oldest reply is ready, or until a request starts or stops blocking.
+    ///
+    /// If the client has too much unread output (not `takes_replies`), it never returns: the caller
+    /// waits for the socket instead. Answers that arrive meanwhile are collected.
+    pub(super) async fn front_ready(&mut self, port: &PortState, takes_replies: bool) {
+        let was_blocked = self.blocked_read().is_some();
+        poll_fn(|context| {
+            self.collect_early(usize::from(takes_replies), context, port);
+            let ready = match self.replies.front_mut() {
+                _ if !takes_replies => return Poll::Pending,
+                Some(PendingReply::Request(request)) => request.poll(context),
+                Some(PendingReply::Written(_)) | None => Poll::Ready(()),
+            };
+            if self.blocked_read().is_some() == was_blocked { ready } else { Poll::Ready(()) }
+        })
+        .await;
+    }
+
+    /// Takes answers to reads before their turn, except for the first `skipped` replies. While an
+    /// answer is still in its channel, its memory isn't counted.
+    fn collect_early(&mut self, skipped: usize, context: &mut Context<'_>, port: &PortState) {
+        if self.reads <= skipped {
+            return;
+        }
+        for reply in self.replies.iter_mut().skip(skipped) {
+            if let PendingReply::Request(request) = reply
+                && request.kind == RequestKind::Read
+                && request.outcome.is_none()
+                && request.poll(context).is_ready()
+            {
+                request.refuse_if_full(port);
+                request.early_bytes = request.answer_bytes();
+                // Counted at once, since the next answer is refused if the total is too large.
+                self.early_memory.set(self.early_memory.bytes() + request.early_bytes);
+            }
+        }
+    }
+}
+
+impl PendingRequest {
+    fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        if self.outcome.is_none() {
+            // tokio's budget would otherwise interrupt a batch of answers that are ready.
+            let mut answer = tokio::task::unconstrained(&mut self.answer);
+            self.outcome = Some(ready!(Pin::new(&mut answer).poll(context)));
+        }
+        Poll::Ready(())
+    }
+
+    /// The approximate size of the answer; 0 for an error.
+    fn answer_bytes(&self) -> usize {
+        self.outcome
+            .as_ref()
+            .and_then(|outcome| outcome.as_ref().ok())
+            .map_or(0, Reply::approximate_bytes)
+    }
+
+    /// Replaces a large answer to a read by an error if the node has no memory for it.
+    fn refuse_if_full(&mut self, port: &PortState) {
+        let is_read = self.kind == RequestKind::Read;
+        if is_read && port.is_reply_memory_full() && self.answer_bytes() > limits::REPLY_BYTES_SMALL
+        {
+            self.outcome =
+                Some(Err(ProposeError::Overloaded("memory for replies is exhausted on this node")));
+        }
+    }
+
+    /// Writes the reply, unless the client wants none. Returns `false` if the reply is an error.
+    fn write(mut self, output: &mut BytesMut, port: &PortState, client: &Client) -> bool {
+        let before = output.len();
+        // An answer that was collected early has its memory already.
+        if self.early_bytes == 0 {
+            self.refuse_if_full(port);
+        }
+        let mut out = Writer::new(output, self.protocol);
+        let error = match self.outcome {
+            _ if self.answer.was_unblocked_with_error() => {
+                out.error(UNBLOCKED);
+                Some(UNBLOCKED.into())
+            }
+            Some(Ok(reply)) => {
+                if self.counts_as_change {
+                    port.counters.changes.add(changes_count(&reply));
+                }
+                if self.kind == RequestKind::Read {
+                    let keys_count = self.spec.keys.of(&self.args).len();
+                    let (hits, misses) = lookups(self.spec.name, keys_count, &reply);
+                    port.counters.hits.add(hits);
+                    port.counters.misses.add(misses);
+                }
+                let reply = port.adapt_reply(&reply);
+                match &self.exec {
+                    Some(exec) => exec.write(&mut out, &reply),
+                    None => reply::write(&mut out, &reply, self.form),
+                }
+            }
+            Some(Err(error)) => {
+                let text = propose_error_text(&error, self.kind);
+                let text = error.explained(text, || port.shards.missing());
+                out.error(&text);
+                Some(text.into())
+            }
+            None => None,
+        };
+        if let Some(text) = &error {
+            port.record_error(text);
+            debezium::check_error(port, client, text);
+        }
+        // The time that a client asked to wait doesn't make its request slow.
+        let took = match self.answer.is_exclusive() {
+            true => Duration::ZERO,
+            false => port.clock.monotonic() - self.started_at,
+        };
+        let spec = self.spec;
+        let failed = error.is_some();
+        let args = &self.args;
+        let result = RequestResult::of(error.as_deref());
+        port.record(&AnsweredRequest { spec, took, result, args, client });
+        if self.is_silent {
+            output.truncate(before);
+        }
+        !failed
+    }
+}
+
+/// How many reads may be pending after a reply of `reply_bytes`. If the next replies are as large,
+/// they fit into the soft limit together. They may be larger, so the number at most doubles.
+fn reads_max(before: usize, reply_bytes: usize) -> usize {
+    let fitting = limits::OUTPUT_BYTES_SOFT / reply_bytes.max(1);
+    fitting.min(before * 2).clamp(1, limits::READS_IN_FLIGHT_MAX)
+}
+
+/// The number of changes behind the reply to a write, counted as Redis does: a group read with new
+/// entries is one.
+#[deny(clippy::wildcard_enum_match_arm)]
+fn changes_count(reply: &Reply<Entry>) -> usize {
+    match reply {
+        Reply::Nil | Reply::Refused(_) => 0,
+        Reply::Count(count) => usize::try_from(*count).unwrap_or(usize::MAX),
+        Reply::Entries(entries) => entries.len(),
+        Reply::Ids(ids) => ids.len(),
+        Reply::Ok
+        | Reply::Added(_)
+        | Reply::Deleted(_)
+        | Reply::Streams(_)
+        | Reply::Deliveries(_)
+        | Reply::AutoClaimed { .. }
+        | Reply::PendingSummary(_)
+        | Reply::Pending(_)
+        | Reply::Stream(_)
+        | Reply::StreamFull(_)
+        | Reply::Groups(_)
+        | Reply::Consumers(_)
+        | Reply::Policy(_)
+        | Reply::Fetched { .. }
+        | Reply::Settled(_)
+        | Reply::Redriven(_)
+        | Reply::StreamPage(_)
+        | Reply::GroupPage(_)
+        | Reply::PendingPage(_)
+        | Reply::Holds(_)
+        | Reply::Script(_)
+        | Reply::Scheduled(_)
+        | Reply::Type(_)
+        | Reply::Strings(_)
+        | Reply::NoKey
+        | Reply::Signed(_)
+        | Reply::Watched(_)
+        | Reply::Transaction(_)
+        | Reply::Resolved(_)
+        | Reply::Text(_)
+        | Reply::Keys(_)
+        | Reply::Scanned { .. } => 1,
+    }
+}

@@ -1,0 +1,457 @@
+//! Requests of a connection: from bytes in the input buffer to a request to the shards, or to a
+//! reply that the connection writes itself.
+
+use std::io;
+use std::mem::MaybeUninit;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::FutureExt;
+use resp::{Parsed, Writer};
+use service::access::audit;
+use shards::Shards;
+use streams::command::{Command, ReadFrom};
+use tokio::io::{AsyncReadExt, ReadBuf};
+use tokio::time::Instant;
+
+use super::reply_queue::PendingRequest;
+use super::route::{Route, check_command, route};
+use super::socket::Socket;
+use super::{Connection, Phase, WaitingRequest};
+use crate::dispatch::blocking_read::StreamRead;
+use crate::dispatch::defaults::DefaultsRequest;
+use crate::dispatch::{PendingAnswer, proposes_at_once};
+use crate::limits;
+use crate::protocol::arguments::is_word;
+use crate::protocol::error::{RequestKind, SyntaxError};
+use crate::protocol::reply::ReplyForm;
+use crate::session::transaction::ExecReply;
+use crate::session::{HandlerContext, ReplyMode};
+use crate::shared::pause::PauseMode;
+use crate::shared::port::{AnsweredRequest, RequestResult};
+use crate::shared::{debezium, redact};
+use crate::spec::Spec;
+use crate::table::{Control, Handler, LocalHandler, Row, all, by_path, find, lookup};
+
+/// A request that was sent to the shards, and how to write its reply.
+pub(super) struct ShardRequest {
+    pub(super) answer: PendingAnswer,
+    pub(super) kind: RequestKind,
+    pub(super) form: ReplyForm,
+    pub(super) counts_as_change: bool,
+    pub(super) exec: Option<ExecReply>,
+}
+
+impl ShardRequest {
+    pub(super) fn read(answer: PendingAnswer, form: ReplyForm) -> Self {
+        Self { answer, kind: RequestKind::Read, form, counts_as_change: false, exec: None }
+    }
+
+    pub(super) fn write(answer: PendingAnswer, form: ReplyForm, counts_as_change: bool) -> Self {
+        Self { answer, kind: RequestKind::Write, form, counts_as_change, exec: None }
+    }
+
+    fn of_defaults(request: DefaultsRequest, shards: &dyn Shards) -> Self {
+        match request {
+            DefaultsRequest::List => Self::read(request.send(shards), ReplyForm::NullArray),
+            DefaultsRequest::Change(_) => {
+                Self::write(request.send(shards), ReplyForm::NullString, false)
+            }
+        }
+    }
+}
+
+impl<S: Socket> Connection<S> {
+    /// Reads what the socket has, without waiting.
+    pub(super) fn receive(&mut self) -> io::Result<()> {
+        match self.read_socket()? {
+            None => {}
+            Some(0) => self.phase = Phase::Closing,
+            Some(bytes) => {
+                self.port.counters.input_bytes.add(bytes);
+                self.session.client.set_active(self.port.now_ms());
+            }
+        }
+        Ok(())
+    }
+
+    /// Appends to the input. Returns the number of bytes, or `None` if the socket has nothing.
+    ///
+    /// `try_read_buf` would cost another system call for each request: it leaves a socket marked as
+    /// readable after a read that emptied it.
+    fn read_socket(&mut self) -> io::Result<Option<usize>> {
+        if self.input.is_empty() {
+            // A pending request keeps its buffer alive, so the buffer is no larger than what came.
+            let mut room = [MaybeUninit::uninit(); limits::READ_BYTES];
+            let mut arrived = ReadBuf::uninit(&mut room);
+            let bytes = self.stream.read_buf(&mut arrived).now_or_never().transpose()?;
+            self.input.extend_from_slice(arrived.filled());
+            return Ok(bytes);
+        }
+        let missing = self.parser.bytes_missing(&self.input);
+        // The buffer at most doubles: a length that was only announced takes no memory.
+        let most = self.input.len().clamp(limits::READ_BYTES, limits::READ_BYTES_MAX);
+        self.input.reserve(missing.clamp(limits::READ_BYTES, most));
+        self.stream.read_buf(&mut self.input).now_or_never().transpose()
+    }
+
+    /// Starts every complete request in the input buffer that the limits and the order allow.
+    pub(super) fn start_requests(&mut self) {
+        let mut started = 0;
+        if let Some(waiting) = &mut self.waiting {
+            waiting.paused_until = None;
+        }
+        // Requests behind an exclusive one aren't parsed yet: see [`PendingAnswer::is_exclusive`].
+        while !self.session.is_quitting && self.has_room() && !self.replies.has_exclusive() {
+            let waiting = self.waiting.take().map(|waiting| waiting.row);
+            let Some(row) = waiting.or_else(|| self.next_request()) else { break };
+            if !self.replies.may_start(row, self.proposes_at_once(row)) {
+                self.waiting = Some(WaitingRequest { row, paused_until: None });
+                break;
+            }
+            let is_current = self.follow_users();
+            if let Some(until) = self.held_until(is_current).or_else(|| self.paused_until(row)) {
+                self.waiting = Some(WaitingRequest { row, paused_until: Some(until) });
+                break;
+            }
+
+            self.session.client.update_info(|info| info.last_command = Some(&row.spec));
+            match self.authorize(&row.spec, is_current) {
+                Ok(()) => {
+                    started += 1;
+                    self.start(row);
+                }
+                Err(error) => {
+                    self.record_rejected(&row.spec);
+                    self.session.transaction.abort();
+                    // For the client, the transaction is over. Its next requests must not be
+                    // queued.
+                    if matches!(row.handler, Handler::Transaction(Control::Exec)) {
+                        self.end_transaction();
+                    }
+                    self.reply_error(&error.to_string());
+                }
+            }
+            self.args.clear();
+        }
+        if self.args.is_empty() && self.args.capacity() > limits::IN_FLIGHT_COUNT_MAX {
+            self.args = Vec::new();
+        }
+        self.has_buffered_requests = !self.session.is_quitting && !self.has_room();
+        if self.session.is_quitting {
+            self.phase = Phase::Closing;
+        }
+        // RESET also ends the authentication.
+        self.unauthenticated_since = match self.session.is_authenticated() {
+            true => None,
+            false => self.unauthenticated_since.or_else(|| Some(Instant::now())),
+        };
+        self.port.counters.commands.add(started);
+    }
+
+    /// Whether the request in `args` is a group read that is proposed without a probe.
+    fn proposes_at_once(&self, row: &Row) -> bool {
+        matches!(row.handler, Handler::ReadGroup(_))
+            && proposes_at_once(&*self.port.shards, row.spec.keys.of(&self.args))
+    }
+
+    /// Until when CLIENT PAUSE delays the request in `args`; `None` if it may start now.
+    fn paused_until(&self, row: &Row) -> Option<Instant> {
+        let (end, mode) = self
+            .port
+            .pause
+            .current()
+            .filter(|_| self.session.is_authenticated() || row.spec.flags.no_auth)?;
+        let is_paused = match (mode, &row.handler) {
+            (PauseMode::All, _) => row.spec.name != "UNPAUSE",
+            (PauseMode::Writes, Handler::Transaction(Control::Exec)) => {
+                self.session.transaction.writes()
+            }
+            (PauseMode::Writes, _) => row.writes(),
+        };
+        is_paused.then_some(end)
+    }
+
+    /// Parses the next request that is known, and leaves its arguments in `args`. The
+    /// requests before it get an error.
+    fn next_request(&mut self) -> Option<&'static Row> {
+        loop {
+            if self.session.is_quitting || !self.has_room() {
+                return None;
+            }
+            let limits = self.port.request_limits(self.session.is_authenticated());
+            match self.parser.next(&mut self.input, &limits, &mut self.args) {
+                Ok(Parsed::Incomplete) => return None,
+                Ok(Parsed::Request) => {}
+                Ok(Parsed::TooLarge) => {
+                    self.refuse_large(&limits);
+                    continue;
+                }
+                Err(error) => {
+                    tracing::debug!(client = %self.session.client.address, %error, "bad request");
+                    self.reply_error(&format!("ERR {error}"));
+                    self.session.is_quitting = true;
+                    return None;
+                }
+            }
+            match find(&self.args) {
+                Ok(row) if self.session.is_in_subscribed_state() && !row.is_for_subscribers() => {
+                    self.record_rejected(&row.spec);
+                    self.reply_error(&SyntaxError::Listening(row.spec.path()).to_string());
+                }
+                Ok(row) => return Some(row),
+                Err(SyntaxError::UnknownCommand { .. }) if is_http(&self.args) => {
+                    if self.port.counters.http.add_and_should_log() {
+                        let client = self.session.client.address;
+                        tracing::warn!(%client, "HTTP on the RESP port");
+                    }
+                    self.session.is_quitting = true;
+                    return None;
+                }
+                Err(error) => {
+                    if let SyntaxError::Arity(path) = &error
+                        && let Some(row) = by_path(path.as_bytes())
+                    {
+                        self.record_rejected(&row.spec);
+                    }
+                    self.session.transaction.abort();
+                    self.reply_error(&error.to_string());
+                }
+            }
+        }
+    }
+
+    /// Replies to a request above the size limits. The parser kept only its name.
+    fn refuse_large(&mut self, limits: &resp::Limits) {
+        let spec = self.args.first().and_then(|name| lookup(all(), name)).map(|row| &row.spec);
+        spec.into_iter().for_each(|spec| self.record_rejected(spec));
+        let error = match spec.map(|spec| spec.name) {
+            Some("XADD") => {
+                SyntaxError::EntryTooBig { bytes_max: self.port.options.entry_bytes_max }
+            }
+            _ => SyntaxError::RequestTooBig {
+                arg_bytes_max: limits.bulk_bytes_max,
+                request_bytes_max: limits.request_bytes_max,
+            },
+        };
+        self.session.transaction.abort();
+        self.reply_error(&error.to_string());
+    }
+
+    /// Starts the request in `args`.
+    fn start(&mut self, row: &'static Row) {
+        if redact::may_show(&row.spec) {
+            let clock = &self.port.clock;
+            let client = &self.session.client;
+            self.port.clients.send_to_monitors(|| {
+                redact::monitor_line(clock.wall_ms(), client.address, &self.args)
+            });
+        }
+        if let Some(role) = self.transaction_role(row) {
+            return self.transact(row, role);
+        }
+        let request = match (route(&self.port, &self.session, row, &self.args), &row.handler) {
+            (Err(error), _) => Err(error),
+            (Ok(_), Handler::Local(run)) => return self.run_local(&row.spec, *run),
+            (Ok(route), _) => self.shard_request(row, route),
+        };
+        match request {
+            Ok(Some(request)) => self.send(&row.spec, request),
+            Ok(None) => self.reply_word(&row.spec, Ok("OK")),
+            Err(error) => self.reject(&row.spec, &error),
+        }
+    }
+
+    /// Sends the request in `args` to the shards. Returns `None` for a CONFIG SET that concerns
+    /// only this node: it has taken effect already.
+    fn shard_request(&self, row: &Row, route: Route) -> Result<Option<ShardRequest>, SyntaxError> {
+        let shards = &self.port.shards;
+        let args = &self.args;
+        Ok(Some(match &row.handler {
+            Handler::Read(parse) => {
+                let query = parse(args)?;
+                let answer = match route {
+                    Route::Leaders => PendingAnswer::read(shards, query),
+                    Route::LocalReplica(shard) => {
+                        PendingAnswer::One(shards.read_here(shard, query))
+                    }
+                };
+                ShardRequest::read(answer, ReplyForm::NullArray)
+            }
+            Handler::Write(parse) => self.propose(parse(args)?)?,
+            Handler::Script(parse) => self.propose_script(row, parse(&self.port, args)?)?,
+            Handler::ReadStreams(parse) => {
+                let (query, block) = parse(args)?;
+                let answer = match block {
+                    None => PendingAnswer::read(shards, query),
+                    Some(block) => {
+                        PendingAnswer::block(shards, StreamRead::Plain(query), block.deadline())
+                    }
+                };
+                ShardRequest::read(answer, ReplyForm::NullArray)
+            }
+            Handler::ReadGroup(parse) => {
+                let (read, block) = parse(args)?;
+                let reads_new = read.streams.iter().any(|(_, from)| *from == ReadFrom::New);
+                let answer = match block {
+                    None => PendingAnswer::read_group(shards, read),
+                    Some(block) => {
+                        PendingAnswer::block(shards, StreamRead::InGroup(read), block.deadline())
+                    }
+                };
+                ShardRequest::write(answer, ReplyForm::NullArray, reads_new)
+            }
+            Handler::WaitReplicas(parse) => {
+                let wanted = parse(args)?;
+                let written = &self.session.written_shards;
+                let deadline = wanted.block.deadline();
+                let answer =
+                    PendingAnswer::wait_replicas(shards, written, wanted.replicas, deadline);
+                ShardRequest::read(answer, wanted.form)
+            }
+            Handler::ReadSlot(parse) => {
+                let answer = PendingAnswer::read_slot(shards, parse(args)?);
+                ShardRequest::read(answer, ReplyForm::NullArray)
+            }
+            Handler::Configure(parse) => match parse(&self.port, args)?.apply(&self.port) {
+                None => return Ok(None),
+                Some(shared) => {
+                    let answer = PendingAnswer::configure(shards, shared);
+                    ShardRequest::write(answer, ReplyForm::NullString, false)
+                }
+            },
+            Handler::Users(parse) => ShardRequest::write(
+                PendingAnswer::in_background(parse(&self.port, args)?),
+                ReplyForm::NullString,
+                false,
+            ),
+            Handler::Defaults(parse) => ShardRequest::of_defaults(parse(args)?, &**shards),
+            Handler::Local(_) | Handler::Transaction(_) | Handler::Container(_) => {
+                return Err(SyntaxError::Syntax);
+            }
+        }))
+    }
+
+    fn propose(&self, command: Command) -> Result<ShardRequest, SyntaxError> {
+        let answer = PendingAnswer::write(&self.port.shards, check_command(command, &self.port)?);
+        Ok(ShardRequest::write(answer, ReplyForm::NullString, true))
+    }
+
+    fn propose_script(&self, row: &Row, command: Command) -> Result<ShardRequest, SyntaxError> {
+        self.authorize_calls(&row.spec, &self.args, &command)?;
+        Ok(ShardRequest { counts_as_change: row.writes(), ..self.propose(command)? })
+    }
+
+    /// Queues a request that the shards have received until its answer arrives. Its arguments are
+    /// in `args`.
+    pub(super) fn send(&mut self, spec: &'static Spec, request: ShardRequest) {
+        let ShardRequest { answer, kind, form, counts_as_change, exec } = request;
+        self.session.client.audit(spec, &self.args, audit::STARTED);
+        if kind == RequestKind::Write {
+            let shards = &self.port.shards;
+            let keys = spec.keys.of(&self.args);
+            match keys.len() {
+                0 => self.session.add_written(shards.map().shards()),
+                _ => self.session.add_written(keys.map(|key| shards.shard_of(key))),
+            }
+        }
+        self.replies.push(PendingRequest {
+            spec,
+            answer,
+            kind,
+            form,
+            exec,
+            counts_as_change,
+            is_silent: !self.session.take_wants_reply(),
+            protocol: self.session.protocol,
+            request_bytes: memory_of(&self.args),
+            args: std::mem::take(&mut self.args),
+            started_at: self.port.clock.monotonic(),
+            outcome: None,
+            early_bytes: 0,
+        });
+    }
+
+    /// Runs a command that the connection answers itself.
+    fn run_local(&mut self, spec: &'static Spec, run: LocalHandler) {
+        let started_at = self.port.clock.monotonic();
+        let protocol = self.session.protocol;
+        let was_off = self.session.reply_mode == ReplyMode::Off;
+        let wants_reply = self.session.take_wants_reply();
+        let tail = self.replies.tail(&mut self.output);
+        let before = tail.len();
+        let out = Writer::new(tail, protocol);
+        let mut context = HandlerContext { port: &self.port, session: &mut self.session, out };
+        let done = run(&mut context, &self.args);
+        let error = context.write_error(done);
+        let took = self.port.clock.monotonic() - started_at;
+        self.record(spec, &self.args, took, RequestResult::of(error.as_deref()));
+        // CLIENT REPLY ON itself gets a reply.
+        let turned_on = was_off && self.session.reply_mode == ReplyMode::On;
+        if !wants_reply && !turned_on {
+            self.replies.tail(&mut self.output).truncate(before);
+        }
+    }
+
+    /// Replies with a word such as OK, or with an error.
+    pub(super) fn reply_word(&mut self, spec: &'static Spec, reply: Result<&str, SyntaxError>) {
+        match reply {
+            Ok(word) => {
+                self.record(spec, &self.args, Duration::ZERO, RequestResult::Done(word));
+                if self.session.take_wants_reply() {
+                    let protocol = self.session.protocol;
+                    Writer::new(self.replies.tail(&mut self.output), protocol).simple(word);
+                }
+            }
+            Err(error) => self.reject(spec, &error),
+        }
+    }
+
+    /// Replies with an error to a request that no shard got.
+    pub(super) fn reject(&mut self, spec: &'static Spec, error: &SyntaxError) {
+        let text = self.port.error_text(error);
+        let audited = if redact::may_have_password(error) { audit::INVALID } else { &text };
+        self.record(spec, &self.args, Duration::ZERO, RequestResult::Failed(audited));
+        self.reply_error(&text);
+    }
+
+    /// Counts an error, and replies with it if the client wants a reply.
+    fn reply_error(&mut self, text: &str) {
+        self.port.record_error(text);
+        debezium::check_error(&self.port, &self.session.client, text);
+        self.session.is_quitting |= self.session.client.are_replies_withheld();
+        if self.session.take_wants_reply() {
+            let protocol = self.session.protocol;
+            Writer::new(self.replies.tail(&mut self.output), protocol).error(text);
+        }
+    }
+
+    /// Adds the request in `args` to the statistics.
+    pub(super) fn record(
+        &self,
+        spec: &'static Spec,
+        args: &[Bytes],
+        took: Duration,
+        result: RequestResult<'_>,
+    ) {
+        let client = &self.session.client;
+        self.port.record(&AnsweredRequest { spec, took, result, args, client });
+    }
+
+    fn record_rejected(&self, spec: &'static Spec) {
+        if let Some(counters) = self.port.statistics.of(spec) {
+            counters.record_rejected();
+        }
+    }
+}
+
+/// The memory that a request's arguments take. Empty arguments take some, too.
+fn memory_of(args: &[Bytes]) -> usize {
+    args.iter().map(|arg| arg.len() + size_of::<Bytes>()).sum()
+}
+
+/// Whether this is an HTTP request. As in Redis, such a connection is closed: a web page may have
+/// made a browser send it.
+fn is_http(args: &[Bytes]) -> bool {
+    args.first().is_some_and(|name| is_word(name, "POST") || is_word(name, "HOST:"))
+}

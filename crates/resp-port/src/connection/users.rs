@@ -1,0 +1,166 @@
+//! Applies the rules of a connection's user: to each request, and, when the rules change, to what
+//! the connection has begun before.
+
+use acl::{Denial, User};
+use bytes::Bytes;
+use service::access::{CURRENT_WITHIN, audit};
+use streams::command::Command;
+use tokio::time::Instant;
+
+use super::Connection;
+use super::socket::Socket;
+use crate::dispatch::blocking_read::Unblock;
+use crate::protocol::error::SyntaxError;
+use crate::session::transaction::written_error;
+use crate::shared::inbox::CloseReason;
+use crate::shared::subscriptions::ChannelKind;
+use crate::spec::Spec;
+use crate::table::{by_path, permissions};
+
+impl<S: Socket> Connection<S> {
+    /// Adopts the newest rules of the connection's user. Returns whether they are current.
+    pub(super) fn follow_users(&mut self) -> bool {
+        let access = &self.port.options.access;
+        let is_current = access.is_current();
+        self.lacks_users = !is_current;
+        if !is_current {
+            self.replies.unblock(Unblock::Timeout);
+        } else {
+            self.held_since = None;
+            if std::mem::take(&mut self.session.is_provisional) {
+                self.session.set_login(&self.port, access.anonymous());
+            }
+        }
+        let Some(old) = self
+            .session
+            .login()
+            .filter(|login| access.is_outdated(login) && !self.session.is_provisional)
+        else {
+            return is_current;
+        };
+        let login = access.refreshed(old).filter(|login| self.may_listen(&login.user));
+        match &login {
+            None if self.replies.is_empty() => {
+                self.session.client.inbox.close(CloseReason::Killed);
+                self.quit();
+            }
+            // Requests that have started are answered, such as the DELUSER of this very user.
+            None => {
+                self.port.clients.set_monitor(&self.session.client, false);
+                self.port.channels.unsubscribe_all(&self.session.client);
+                self.session.client.inbox.clear();
+                self.waiting = None;
+                self.quit();
+            }
+            // The client repeats its read, and is then denied.
+            Some(login)
+                if self
+                    .replies
+                    .requests_if_exclusive()
+                    .any(|it| permissions::check(&login.user, it.spec, &it.args).is_err()) =>
+            {
+                self.replies.unblock(Unblock::Timeout)
+            }
+            Some(_) => {}
+        }
+        self.session.set_login(&self.port, login);
+        is_current
+    }
+
+    /// Whether a user may go on receiving the messages that this connection has asked for.
+    fn may_listen(&self, user: &User) -> bool {
+        let client = &self.session.client;
+        let allows = |kind| {
+            let names = client.subscriptions().names(kind);
+            let names = names.iter().map(|name| &name[..]);
+            permissions::subscriptions(kind, names).all(|object| user.allows(object))
+        };
+        let monitor = by_path(b"monitor").filter(|_| client.is_monitor());
+        [ChannelKind::Channel, ChannelKind::Sharded, ChannelKind::Pattern].into_iter().all(allows)
+            && monitor
+                .is_none_or(|row| permissions::check(user, &row.spec, &[Bytes::new()]).is_ok())
+    }
+
+    /// Until when the next request waits for current users. Once that time has passed, requests are
+    /// refused without waiting.
+    pub(super) fn held_until(&mut self, is_current: bool) -> Option<Instant> {
+        if is_current {
+            return None;
+        }
+        let since = *self.held_since.get_or_insert_with(Instant::now);
+        let until = since + CURRENT_WITHIN;
+        (until > Instant::now()).then_some(until)
+    }
+
+    /// Checks whether the request in `args` may start.
+    pub(super) fn authorize(&self, spec: &Spec, is_current: bool) -> Result<(), SyntaxError> {
+        if !is_current && !matches!(spec.name, "QUIT" | "DISCARD") {
+            return Err(SyntaxError::UsersNotCurrent);
+        }
+        if !self.session.is_authenticated() && !spec.flags.no_auth {
+            return Err(SyntaxError::NoAuth);
+        }
+        self.check(spec, &self.args).map_err(|denial| self.no_permission(&denial))
+    }
+
+    /// Checks the calls of a script. It takes the very command that is to be proposed, since other
+    /// clients may change what a hash stands for.
+    pub(super) fn authorize_calls(
+        &self,
+        spec: &Spec,
+        args: &[Bytes],
+        command: &Command,
+    ) -> Result<(), SyntaxError> {
+        let Command::Script(script) = command else { return Ok(()) };
+        self.check_with(spec, args, |user| permissions::check_calls(user, script))
+            .map_err(|denial| self.no_permission(&denial))
+    }
+
+    fn no_permission(&self, denial: &Denial) -> SyntaxError {
+        SyntaxError::NoPermission(match denial {
+            Denial::Command(_) => denial.explain(&self.session.client.user()),
+            _ => format!("No permissions to access a {}", denial.parts().0),
+        })
+    }
+
+    /// Refuses the requests of a transaction that are no longer allowed, and its scripts whose calls
+    /// are not.
+    pub(super) fn check_queued(&mut self) {
+        for at in 0..self.session.transaction.sent().len() {
+            if let Err(error) = self.check_queued_at(at) {
+                self.session.transaction.refuse(at, written_error(&error, self.session.protocol));
+            }
+        }
+    }
+
+    fn check_queued_at(&self, at: usize) -> Result<(), SyntaxError> {
+        let (spec, args) = &self.session.transaction.sent()[at];
+        self.check(spec, args).map_err(|denial| {
+            SyntaxError::NoLongerPermitted(match denial {
+                Denial::Command(_) => "execute the command or subcommand",
+                Denial::Key(_) => "touch the specified keys",
+                Denial::Channel(_) => "access one of the channels used as arguments",
+            })
+        })?;
+        let command = self.session.transaction.command_at(at);
+        command.map_or(Ok(()), |command| self.authorize_calls(spec, args, command))
+    }
+
+    fn check(&self, spec: &Spec, args: &[Bytes]) -> Result<(), Denial> {
+        self.check_with(spec, args, |user| permissions::check(user, spec, args))
+    }
+
+    /// Applies a check to the connection's user, and records a denial.
+    fn check_with(
+        &self,
+        spec: &Spec,
+        args: &[Bytes],
+        check: impl FnOnce(&User) -> Result<(), Denial>,
+    ) -> Result<(), Denial> {
+        let Some(login) = self.session.login() else { return Ok(()) };
+        check(&login.user).inspect_err(|denial| {
+            self.session.record_denial(&self.port, denial.parts(), &login.name);
+            self.session.client.audit(spec, args, audit::DENIED);
+        })
+    }
+}

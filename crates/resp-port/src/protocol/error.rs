@@ -1,0 +1,624 @@
+//! Error replies: the exact words of Redis where Redis has the error, Weir's own otherwise. An
+//! error echoes at most [`ECHO_BYTES_MAX`] bytes of each argument.
+
+use std::borrow::Cow;
+use std::fmt;
+
+use service::schedule::DueTimeInSeconds;
+use shards::ProposeError;
+use streams::error::{Refusal, StringRefusal};
+use streams::scripting::ScriptRefusal;
+
+use super::setting_error::SettingError;
+
+/// Longest part of an argument that an error echoes, as in Redis.
+const ECHO_BYTES_MAX: usize = 128;
+
+const READ_ONLY: &str = "ERR Write commands are not allowed from read-only scripts.";
+
+/// Client input made safe for an error reply: cut to [`ECHO_BYTES_MAX`], valid text, no line ends.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Echo(String);
+
+impl Echo {
+    pub(crate) fn new(bytes: &[u8]) -> Self {
+        let cut = &bytes[..bytes.len().min(ECHO_BYTES_MAX)];
+        Self(String::from_utf8_lossy(cut).replace(['\r', '\n'], " "))
+    }
+
+    /// Lists arguments as Redis does: each quoted and followed by a space.
+    pub(crate) fn list<A: AsRef<[u8]>>(args: &[A]) -> Self {
+        let mut list = String::new();
+        for arg in args {
+            let room = ECHO_BYTES_MAX.saturating_sub(list.len());
+            if room == 0 {
+                break;
+            }
+            let arg = arg.as_ref();
+            let shown = Self::new(&arg[..arg.len().min(room)]);
+            list.push_str(&format!("'{shown}' "));
+        }
+        Self(list)
+    }
+}
+
+impl fmt::Display for Echo {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// An error that a node finds before it sends anything to a shard. `Display` is the error reply.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum SyntaxError {
+    #[error("ERR unknown command '{name}', with args beginning with: {args}")]
+    UnknownCommand { name: Echo, args: Echo },
+    #[error("ERR unknown command '{name}': {reason}")]
+    UnsupportedCommand { name: Echo, reason: &'static str },
+    #[error("ERR unknown subcommand '{name}'. Try {container} HELP.")]
+    UnknownSubcommand { container: &'static str, name: Echo },
+    #[error("ERR unknown subcommand '{name}': {reason}. Try {container} HELP.")]
+    UnsupportedSubcommand { container: &'static str, name: Echo, reason: &'static str },
+    #[error("ERR wrong number of arguments for '{0}' command")]
+    Arity(String),
+    #[error(
+        "ERR unknown subcommand or wrong number of arguments for '{name}'. Try {container} HELP."
+    )]
+    SubcommandSyntax { container: &'static str, name: Echo },
+    #[error("ERR syntax error")]
+    Syntax,
+    #[error("ERR a request may have at most {0} names")]
+    TooManyNames(usize),
+    #[error("ERR value is not an integer or out of range")]
+    NotInteger,
+    #[error("ERR Invalid stream ID specified as stream command argument")]
+    InvalidId,
+    #[error("ERR invalid start ID for the interval")]
+    InvalidStart,
+    #[error("ERR invalid end ID for the interval")]
+    InvalidEnd,
+    #[error("ERR invalid expire time in '{0}' command")]
+    ExpireTime(&'static str),
+    #[error("ERR Unsupported option {0}")]
+    ExpireOption(Echo),
+    #[error("ERR NX and XX, GT or LT options at the same time are not compatible")]
+    ExpireNx,
+    #[error("ERR GT and LT options at the same time are not compatible")]
+    ExpireGtLt,
+    #[error(
+        "CROSSSLOT Keys in request don't hash to the same slot: give their names the same {{tag}}"
+    )]
+    KeysInSeveralSlots,
+    #[error(
+        "CROSSSLOT Keys in request don't hash to the same slot or shard: give their names the same \
+         {{tag}}, such as {{shop}}orders and {{shop}}done"
+    )]
+    KeysInSeveralShards,
+    #[error("ERR MULTI calls can not be nested")]
+    MultiNested,
+    #[error("ERR EXEC without MULTI")]
+    ExecWithoutMulti,
+    #[error("ERR DISCARD without MULTI")]
+    DiscardWithoutMulti,
+    #[error("ERR WATCH inside MULTI is not allowed")]
+    WatchInMulti,
+    #[error("ERR Command not allowed inside a transaction")]
+    NotInMulti,
+    #[error("EXECABORT Transaction discarded because of previous errors.")]
+    ExecAbort,
+    #[error("ERR the watched keys exceed 1 MiB; send EXEC or UNWATCH first")]
+    WatchedTooMuch,
+    #[error("ERR the transaction is too large: at most {mib} MiB and 65536 commands")]
+    TransactionTooBig { mib: usize },
+    #[error(
+        "EXECABORT a command on keys of several shards must be the only command of its transaction"
+    )]
+    NotAlone,
+    #[error("ERR source and destination objects are the same")]
+    SameKey,
+    #[error("ERR invalid cursor")]
+    Cursor,
+    #[error("ERR timeout is negative")]
+    TimeoutNegative,
+    #[error("ERR timeout is not an integer or out of range")]
+    TimeoutNotInteger,
+
+    #[error("NOAUTH Authentication required.")]
+    NoAuth,
+    #[error("WRONGPASS invalid username-password pair or user is disabled.")]
+    WrongPassword,
+    #[error(
+        "ERR AUTH <password> called without any password configured for the default user. \
+         Are you sure your configuration is correct?"
+    )]
+    NoPasswordSet,
+    #[error(
+        "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO \
+         <proto> AUTH <user> <pass> option can be used to authenticate the client and select the \
+         RESP protocol version at the same time"
+    )]
+    HelloNeedsAuth,
+    #[error("NOPROTO unsupported protocol version")]
+    NoProtocol,
+    #[error("ERR Protocol version is not an integer or out of range")]
+    ProtocolNotInteger,
+    #[error("ERR Syntax error in HELLO option '{0}'")]
+    HelloOption(Echo),
+    #[error("ERR Client names cannot contain spaces, newlines or special characters.")]
+    ClientName,
+    #[error("ERR {0} cannot contain spaces, newlines or special characters.")]
+    ClientInfo(&'static str),
+    #[error("ERR Unrecognized option '{0}'")]
+    ClientInfoOption(Echo),
+    #[error("ERR Unknown client type '{0}'")]
+    ClientType(Echo),
+    #[error("ERR Invalid client ID")]
+    ClientId,
+    #[error("ERR client-id should be greater than 0")]
+    KillId,
+    #[error("ERR No such client")]
+    NoSuchClient,
+    #[error("ERR No such user '{0}'")]
+    NoSuchUser(Echo),
+    #[error("ERR {0}")]
+    Rule(#[from] acl::RuleError),
+    #[error("ERR User '{0}' not found")]
+    UserNotFound(Echo),
+    #[error("ERR Command '{0}' not found")]
+    CommandNotFound(Echo),
+    #[error("NOPERM {0}")]
+    NoPermission(String),
+    #[error(
+        "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC \
+         call. This command is no longer allowed for the following reason: no permission to {0}"
+    )]
+    NoLongerPermitted(&'static str),
+    #[error("CLUSTERDOWN this node cannot confirm the cluster's users, nothing was done")]
+    UsersNotCurrent,
+    #[error(
+        "ERR ACL GENPASS argument must be the number of bits for the output password, a positive \
+         number up to 4096"
+    )]
+    PasswordBits,
+    #[error("ERR maxage is not an integer or out of range")]
+    MaxAgeNotInteger,
+    #[error("ERR maxage should be greater than 0")]
+    MaxAgeNotPositive,
+    #[error("ERR CLIENT PAUSE mode must be WRITE or ALL")]
+    PauseMode,
+    #[error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")]
+    UnblockReason,
+    #[error("ERR Weir does not support CLIENT TRACKING")]
+    NoTracking,
+    #[error(
+        "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or \
+         OPTOUT mode enabled"
+    )]
+    NotTracking,
+    #[error("ERR Unknown option or number of arguments for CONFIG SET - '{0}'")]
+    SettingUnknown(Echo),
+    #[error("ERR CONFIG SET failed (possibly related to argument '{name}') - {why}")]
+    SettingRefused { name: &'static str, why: SettingError },
+    #[error(
+        "ERR The server is running without a config file that it can rewrite; edit the node's own file"
+    )]
+    NoRewrite,
+    #[error("ERR This instance has cluster support disabled")]
+    ClusterDisabled,
+    #[error("ERR Invalid slot")]
+    InvalidSlot,
+    #[error("ERR Invalid slot or number of keys")]
+    InvalidSlotOrCount,
+    #[error("CROSSSLOT Keys in request don't hash to the same slot")]
+    CrossSlot,
+    #[error("MOVED {slot} {host}:{port}")]
+    Moved { slot: u16, host: String, port: u16 },
+    #[error("ERR No shutdown in progress.")]
+    NoShutdown,
+    #[error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")]
+    FlushMode,
+    #[error("ERR DEBUG command not allowed in a release build")]
+    NoDebug,
+    #[error("ERR value is not a valid float")]
+    NotFloat,
+    #[error("ERR count should be greater than or equal to -1")]
+    SlowCount,
+    #[error("ERR Unknown category '{0}'")]
+    NoSuchCategory(Echo),
+    #[error(
+        "ERR Can't execute '{0}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are \
+         allowed in this context"
+    )]
+    Listening(String),
+    #[error("BUSY this connection has too many subscriptions; open another one")]
+    SubscriptionsFull,
+    #[error(
+        "ERR the message is too large: channel and message may have limits.entry_bytes_max bytes"
+    )]
+    MessageTooBig,
+    #[error("ERR PUBLISH is not available on this node")]
+    NoBus,
+    #[error("ERR value is out of range, value must between 0 and {max}")]
+    OutOfRange { max: u32 },
+    #[error("ERR DB index is out of range")]
+    DbIndex,
+    #[error(
+        "ERR DB index is out of range: Weir has only database 0, and this connection goes on \
+         reading and writing there"
+    )]
+    SelectOther,
+    #[error("ERR No such master with that name: use one of {known}, or set cluster.sentinel_names")]
+    UnknownMaster { known: String },
+    #[error("CLUSTERDOWN this node knows no node that can serve; ask another node")]
+    NoMaster,
+    #[error("ERR this port is for cluster-aware clients; give Sentinel's clients the port `resp`")]
+    SentinelOnClusterPort,
+    #[error("ERR the channel '{0}' is reserved for the events of Sentinel; use another name")]
+    SentinelChannel(Echo),
+    #[error("ERR Invalid command specified")]
+    KeysOfUnknown,
+    #[error("ERR Invalid number of arguments specified for command")]
+    KeysArity,
+    #[error("ERR Invalid arguments specified for command")]
+    KeysInvalid,
+    #[error("ERR The command has no key arguments")]
+    KeysNone,
+
+    #[error("ERR syntax error, MAXLEN and MINID options at the same time are not compatible")]
+    TrimTwice,
+    #[error("ERR The MAXLEN argument must be >= 0.")]
+    MaxLenNegative,
+    #[error("ERR The LIMIT argument must be >= 0.")]
+    LimitNegative,
+    #[error("ERR syntax error, LIMIT cannot be used without specifying a trimming strategy")]
+    LimitWithoutTrim,
+    #[error("ERR syntax error, LIMIT cannot be used without the special ~ option")]
+    LimitWithoutTilde,
+    #[error("ERR syntax error, XTRIM must be called with a trimming strategy")]
+    TrimMissing,
+    #[error("ERR The ID specified in XADD must be greater than 0-0")]
+    AddZero,
+    #[error(
+        "ERR Elements are too large to be stored: an entry has at most {bytes_max} bytes, names and values \
+         together (limits.entry_bytes_max)"
+    )]
+    EntryTooBig { bytes_max: usize },
+    #[error(
+        "ERR the request is too large: an argument has at most {arg_bytes_max} bytes, all together \
+         {request_bytes_max} (both grow with limits.entry_bytes_max)"
+    )]
+    RequestTooBig { arg_bytes_max: usize, request_bytes_max: usize },
+    #[error("ERR entries_added must be positive")]
+    EntriesAddedNegative,
+    #[error("ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id")]
+    SetIdBelowGivenDeleted,
+    #[error("ERR value for ENTRIESREAD must be positive or -1")]
+    EntriesRead,
+    #[error(
+        "ERR Unbalanced '{command}' list of streams: for each stream key {symbols} must be specified."
+    )]
+    Unbalanced { command: &'static str, symbols: &'static str },
+    #[error("ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs")]
+    IdmpNeedsAutoId,
+    #[error("ERR syntax error, IDMP/IDMPAUTO specified multiple times")]
+    IdmpTwice,
+    #[error("ERR syntax error, {0} requires a non-empty producer ID")]
+    IdmpProducerEmpty(&'static str),
+    #[error("ERR syntax error, IDMP requires a non-empty idempotent ID")]
+    IdmpIdEmpty,
+    #[error("ERR IDMP-DURATION must be between 1 and 86400 seconds")]
+    IdmpDuration,
+    #[error("ERR IDMP-MAXSIZE must be between 1 and 10000 entries")]
+    IdmpMaxSize,
+    #[error("ERR {0} specified multiple times")]
+    SpecifiedTwice(&'static str),
+    #[error("ERR {name} must be between {least} and {most}")]
+    NotBetween { name: &'static str, least: u64, most: u64 },
+    #[error("ERR BACKOFF has at most 32 delays, separated by commas")]
+    BackoffSteps,
+    #[error("ERR MAXDELIVER and DEADLETTER belong together")]
+    DeadLetterAlone,
+    #[error("ERR the field of ORDERBY has 1 to {0} bytes")]
+    OrderField(usize),
+    #[error("ERR syntax error, expected IN <ms> or AT <unix-ms> after the key")]
+    DueTimeMissing,
+    #[error("ERR the time of IN or AT must be >= 0")]
+    DueTimeNegative,
+    #[error("ERR syntax error, REPLACE must follow NAME <name>")]
+    ReplaceWithoutName,
+    #[error("ERR syntax error, {0} is an option of XADD, which XSCHEDULE does not have")]
+    OptionOfAppend(&'static str),
+    #[error("ERR {0}")]
+    Seconds(#[from] DueTimeInSeconds),
+    #[error("ERR syntax error, each entry is FIELDS <count> and that many field-value pairs")]
+    FieldsCountWrong,
+    #[error("ERR an atomic append has at most {0} entries")]
+    TooManyEntries(u32),
+    #[error("ERR At least one parameter must be specified")]
+    ParameterMissing,
+    #[error("ERR ERR mode must be SILENT, FAIL, or FATAL")]
+    NackMode,
+    #[error("ERR ERR number of IDs doesn't match numids")]
+    NackIdsCount,
+    #[error("ERR ERR syntax error, expected IDS keyword")]
+    NackIdsMissing,
+    #[error("ERR ERR Invalid RETRYCOUNT value, must be >= 0")]
+    NackRetryCount,
+    #[error("ERR ERR Unrecognized XNACK option '{0}'")]
+    NackUnknownOption(Echo),
+    #[error("ERR Number of IDs must be a positive integer")]
+    IdsCountNotPositive,
+    #[error("ERR The `numids` parameter must match the number of arguments")]
+    IdsCountWrong,
+    #[error("ERR IDS option is required")]
+    IdsMissing,
+    #[error("ERR {0} must be a positive integer")]
+    NotPositive(&'static str),
+    #[error("ERR MAXCOUNT must be greater than or equal to COUNT")]
+    MaxCountBelowCount,
+    #[error("ERR min-idle-time is not an integer or out of range")]
+    ClaimIdleNotInteger,
+    #[error("ERR min-idle-time must be a positive integer")]
+    ClaimIdleNegative,
+    #[error("ERR Missing GROUP option for XREADGROUP")]
+    GroupMissing,
+    #[error("ERR The {0} option is only supported by XREADGROUP. You called XREAD instead.")]
+    OnlyInGroup(&'static str),
+    #[error(
+        "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> \
+         <consumer> option."
+    )]
+    NewWithoutGroup,
+    #[error(
+        "ERR The {0} ID is meaningless in the context of XREADGROUP: you want to read the history \
+         of this consumer by specifying a proper ID, or use the > ID to get new messages. The {0} \
+         ID would just return an empty result set."
+    )]
+    MeaninglessInGroup(char),
+    #[error("ERR Invalid min-idle-time argument for {0}")]
+    MinIdle(&'static str),
+    #[error("ERR Invalid {0} option argument for XCLAIM")]
+    ClaimOption(&'static str),
+    #[error("ERR Unrecognized XCLAIM option '{0}'")]
+    ClaimUnknownOption(Echo),
+    #[error("ERR COUNT must be > 0")]
+    AutoClaimCount,
+
+    #[error("ERR must be exactly 16 hexadecimal characters")]
+    DigestLength,
+    #[error("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE")]
+    DeleteCondition,
+    #[error("ERR invalid numkeys value")]
+    PairsCountInvalid,
+    #[error("ERR wrong number of key-value pairs")]
+    PairsMissing,
+    #[error("ERR decrement would overflow")]
+    DecrementOverflow,
+    #[error("ERR the keys and values of one command have at most {mib} MiB")]
+    StringsTooBig { mib: usize },
+    #[error("NOSCRIPT No matching script. Please use EVAL.")]
+    NoScript,
+    #[error("ERR Error compiling script: {0}")]
+    Compile(#[from] script::CompileError),
+    #[error("ERR Error compiling script: line {line}: Weir's scripts cannot call {command}")]
+    NotCallable { line: u32, command: Echo },
+    #[error(
+        "ERR Error compiling script: line {line}: the subcommand of {container} must be a string \
+         literal"
+    )]
+    SubcommandNotLiteral { line: u32, container: Echo },
+    #[error("ERR This Redis command is not allowed from script")]
+    CallNotAllowed,
+    #[error("ERR Wrong number of args calling Redis command from script")]
+    CallArity,
+    #[error("{READ_ONLY}")]
+    ScriptWrites,
+    #[error("ERR Number of keys can't be negative")]
+    ScriptKeysNegative,
+    #[error("ERR Number of keys can't be greater than number of args")]
+    ScriptKeysMissing,
+    #[error("ERR the lock script needs more keys or arguments")]
+    ScriptArguments,
+    #[error("ERR SCRIPT FLUSH only support SYNC|ASYNC option")]
+    ScriptFlushMode,
+}
+
+/// The error reply for a command that a shard refused.
+#[deny(clippy::wildcard_enum_match_arm)]
+#[expect(clippy::too_many_lines, reason = "a table with one arm for each refusal")]
+pub(crate) fn refusal_text(refusal: &Refusal) -> Cow<'static, str> {
+    Cow::Borrowed(match refusal {
+        Refusal::IdNotAbove => {
+            "ERR The ID specified in XADD is equal or smaller than the target stream top item"
+        }
+        Refusal::IdsExhausted => {
+            "ERR The stream has exhausted the last possible ID, unable to add more items"
+        }
+        Refusal::NoKey => "ERR no such key",
+        Refusal::GroupNeedsKey => {
+            "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may \
+             want to use the MKSTREAM option to create an empty stream automatically."
+        }
+        Refusal::GroupExists => "BUSYGROUP Consumer Group name already exists",
+        Refusal::SetIdBelowLast => {
+            "ERR The ID specified in XSETID is smaller than the target stream top item"
+        }
+        Refusal::SetIdBelowDeleted => {
+            "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id"
+        }
+        Refusal::SetIdBelowGivenDeleted => {
+            "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id"
+        }
+        Refusal::SetIdAddedBelowLength => {
+            "ERR The entries_added specified in XSETID is smaller than the target stream length"
+        }
+        Refusal::NotRestorable => "ERR the pieces of the backup do not fit together",
+        Refusal::TooBigToCopy => "ERR the stream is too large for COPY: at most 64 MiB",
+        Refusal::TransactionReadsTooMuch => {
+            "ERR the transaction reads more than 64 MiB; send some of its reads separately"
+        }
+        Refusal::NameTooLong => "ERR the name of a key, group or consumer has at most 1 MiB",
+        Refusal::AnswerTooLarge => "ERR the reply would exceed 192 MiB; request less at a time",
+        Refusal::ArchiveDamaged => {
+            "DAMAGED a file with these entries is damaged, and no other node has supplied them; \
+             see `weir status`"
+        }
+        Refusal::NoFrequency => {
+            "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please \
+             note that when switching between policies at runtime LRU and LFU data will take some \
+             time to adjust."
+        }
+        Refusal::LastIdDiffers(last_id) => return Cow::Owned(format!("IFLAST {last_id}")),
+        Refusal::DeadLetterIsSource => "ERR a stream can't be its own dead-letter stream",
+        Refusal::DeadLetterElsewhere => {
+            "CROSSSLOT a stream and its dead-letter stream must share a slot: give their names the \
+             same {tag}, such as orders and {orders}:dead"
+        }
+        Refusal::NoPolicy => "ERR DELAY needs a group with a policy: see XGROUP SETPOLICY",
+        Refusal::RedriveNeedsPolicy { key, group } => {
+            return Cow::Owned(redrive_text(key, group));
+        }
+        Refusal::ScheduledNameInvalid => "ERR the name of a scheduled entry has 1 to 256 bytes",
+        Refusal::ScheduledTooFarAhead => {
+            "ERR an entry may be scheduled at most 10 years ahead: IN is a delay in milliseconds, AT \
+             a Unix time in milliseconds"
+        }
+        Refusal::IdsAreNoTimes => {
+            "ERR KEEP-MS needs ids that are times in milliseconds, such as those of XADD with *"
+        }
+        Refusal::WrongType => "WRONGTYPE Operation against a key holding the wrong kind of value",
+        Refusal::String(refusal) => string_refusal_text(*refusal),
+        Refusal::Script(refusal) => return script_refusal_text(refusal),
+        Refusal::Stale => "UNKNOWN the write may have happened: its reply is no longer stored",
+        Refusal::TooManyKept => "BUSY too many replies to this node are unconfirmed; retry later",
+        Refusal::Misplaced | Refusal::ShardSplit => {
+            "TRYAGAIN the shard does not own the slot of this key"
+        }
+        Refusal::NoGroupForRead { key, group } => {
+            return Cow::Owned(no_group_text(key, group) + " in XREADGROUP with GROUP option");
+        }
+        Refusal::NoGroup { key, group } => return Cow::Owned(no_group_text(key, group)),
+        Refusal::NoGroupForKey { key, group } => {
+            return Cow::Owned(no_group_for_key_text(key, group));
+        }
+    })
+}
+
+fn script_refusal_text(refusal: &ScriptRefusal) -> Cow<'static, str> {
+    Cow::Borrowed(match refusal {
+        ScriptRefusal::UndeclaredKey(key) => {
+            let key = Echo::new(key);
+            return format!("ERR the script uses the key '{key}', which is not in its KEYS").into();
+        }
+        ScriptRefusal::ReadOnly => READ_ONLY,
+        ScriptRefusal::OverBudget => {
+            "ERR the scripts of this request have read or done too much; do less at a time"
+        }
+        ScriptRefusal::Undecodable => "ERR the script's program is damaged",
+    })
+}
+
+fn string_refusal_text(refusal: StringRefusal) -> &'static str {
+    match refusal {
+        StringRefusal::NotInteger => "ERR value is not an integer or out of range",
+        StringRefusal::Overflow => "ERR increment or decrement would overflow",
+        StringRefusal::TooLong => "ERR string exceeds maximum allowed size (1 MiB)",
+        StringRefusal::Full => {
+            "OOM the strings of this shard would exceed 128 MiB; delete some or let them expire"
+        }
+        StringRefusal::ConditionOnStream => {
+            "ERR Key should be of string type if conditions are specified"
+        }
+    }
+}
+
+fn redrive_text(key: &[u8], group: &[u8]) -> String {
+    format!(
+        "ERR the group '{}' of '{}' has no policy, so it would not deliver its dead letters: set \
+         one with XGROUP SETPOLICY, then redrive again",
+        Echo::new(group),
+        Echo::new(key)
+    )
+}
+
+fn no_group_text(key: &[u8], group: &[u8]) -> String {
+    format!("NOGROUP No such key '{}' or consumer group '{}'", Echo::new(key), Echo::new(group))
+}
+
+fn no_group_for_key_text(key: &[u8], group: &[u8]) -> String {
+    let key = Echo::new(key);
+    let group = Echo::new(group);
+    format!("NOGROUP No such consumer group '{group}' for key name '{key}'")
+}
+
+/// Whether a request may change something. Without a reply, a read certainly changed nothing, while
+/// the outcome of a write may be unknown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RequestKind {
+    Read,
+    Write,
+}
+
+/// The error reply for a request without an outcome. Its first word tells the client how to react.
+pub(crate) fn propose_error_text(error: &ProposeError, kind: RequestKind) -> Cow<'static, str> {
+    const UNKNOWN: &str = "UNKNOWN the write may have happened: no reply within the time allowed";
+    match (error, kind) {
+        (ProposeError::NotLeader { shard, .. }, _) => {
+            Cow::Owned(format!("TRYAGAIN shard {shard} is led by another node"))
+        }
+        (ProposeError::Overloaded(what), _) => Cow::Owned(format!("BUSY {what}; retry later")),
+        (ProposeError::DiskFull(node), _) => Cow::Owned(format!(
+            "DISKFULL disk space is low on node {node}: less than this node's limits.disk_free_min is free; \
+             only commands that free space are accepted"
+        )),
+        (ProposeError::NeedsFormat { .. }, _) => Cow::Borrowed(
+            "ERR nodes of an older version can't apply this: upgrade all nodes, then run `weir upgrade \
+             finish`",
+        ),
+        (ProposeError::Unknown | ProposeError::Stopped, RequestKind::Write) => {
+            Cow::Borrowed(UNKNOWN)
+        }
+        (ProposeError::Unknown | ProposeError::Expired, _) => {
+            Cow::Borrowed("CLUSTERDOWN no leader in the time allowed, nothing was done")
+        }
+        (ProposeError::Stopped, RequestKind::Read) => {
+            Cow::Borrowed("CLUSTERDOWN the node is stopping, nothing was done")
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+
+    /// CVE-2025-67733: in Redis, an argument with line ends split an error reply into several
+    /// replies.
+    #[test]
+    fn an_echo_is_short_and_has_no_line_ends() {
+        assert_eq!(Echo::new(b"a\r\n+OK\r\n").to_string(), "a  +OK  ");
+        assert_eq!(Echo::new(&[b'x'; 1000]).to_string().len(), ECHO_BYTES_MAX);
+        assert_eq!(Echo::list(&["bar", "b\nz"]).to_string(), "'bar' 'b z' ");
+        let long = Echo::list(&[&[b'x'; 100][..], &[b'y'; 100], &[b'z'; 100]]).to_string();
+        assert_eq!(long, format!("'{}' '{}' ", "x".repeat(100), "y".repeat(25)));
+        let no_group = Refusal::NoGroup {
+            key: Bytes::from(vec![b'\n'; 9999]),
+            group: Bytes::from(vec![0xff; 9999]),
+        };
+        assert!(!refusal_text(&no_group).contains('\n'));
+    }
+
+    #[test]
+    fn a_write_without_a_reply_is_unknown_unless_it_certainly_did_not_happen() {
+        let code = |error, kind| {
+            propose_error_text(&error, kind).split(' ').next().map(str::to_owned).unwrap()
+        };
+        assert_eq!(code(ProposeError::Unknown, RequestKind::Write), "UNKNOWN");
+        assert_eq!(code(ProposeError::Stopped, RequestKind::Write), "UNKNOWN");
+        assert_eq!(code(ProposeError::Expired, RequestKind::Write), "CLUSTERDOWN");
+        assert_eq!(code(ProposeError::Stopped, RequestKind::Read), "CLUSTERDOWN");
+        assert_eq!(code(ProposeError::Overloaded("memory"), RequestKind::Write), "BUSY");
+        assert_eq!(code(ProposeError::DiskFull(base::NodeId(2)), RequestKind::Write), "DISKFULL");
+    }
+}

@@ -1,0 +1,147 @@
+//! The state of one client: protocol, authentication, reply mode, transaction.
+
+use std::sync::Arc;
+
+use base::ShardId;
+use resp::{Protocol, Writer};
+use service::access::Login;
+
+use crate::protocol::error::SyntaxError;
+use crate::shared::clients::Client;
+use crate::shared::port::PortState;
+
+pub(crate) mod placement;
+pub(crate) mod transaction;
+
+use transaction::TransactionQueue;
+
+/// Which requests get replies: CLIENT REPLY.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum ReplyMode {
+    #[default]
+    On,
+    Off,
+    /// Neither CLIENT REPLY SKIP itself nor the next request.
+    Skip,
+}
+
+/// One client's state.
+#[derive(Debug)]
+pub(crate) struct Session {
+    pub(crate) protocol: Protocol,
+    /// `None` until the client has authenticated.
+    login: Option<Login>,
+    /// The client connected while this node's users were not current.
+    pub(crate) is_provisional: bool,
+    /// Set by QUIT and by errors of the protocol: further requests are ignored, and the connection
+    /// closes once its replies are sent.
+    pub(crate) is_quitting: bool,
+    pub(crate) reply_mode: ReplyMode,
+    /// READONLY: this node may answer reads from its own replica, which can lag behind the leader.
+    pub(crate) reads_local_replica: bool,
+    /// The shards that this client wrote to, for WAIT.
+    pub(crate) written_shards: Vec<ShardId>,
+    /// Whether it subscribes to any channel or pattern.
+    pub(crate) is_subscriber: bool,
+    /// Whether it has sent SENTINEL MASTERS.
+    pub(crate) has_asked_for_masters: bool,
+    pub(crate) transaction: TransactionQueue,
+    /// The part that other connections see.
+    pub(crate) client: Arc<Client>,
+}
+
+impl Session {
+    pub(crate) fn new(port: &PortState, client: Arc<Client>) -> Self {
+        let mut session = Self {
+            protocol: Protocol::Resp2,
+            login: None,
+            is_provisional: !port.options.access.is_current(),
+            is_quitting: false,
+            reply_mode: ReplyMode::On,
+            reads_local_replica: false,
+            written_shards: Vec::new(),
+            is_subscriber: false,
+            has_asked_for_masters: false,
+            transaction: TransactionQueue::default(),
+            client,
+        };
+        session.set_login(port, port.options.access.anonymous());
+        session
+    }
+
+    pub(crate) fn is_authenticated(&self) -> bool {
+        self.login.is_some()
+    }
+
+    pub(crate) fn login(&self) -> Option<&Login> {
+        self.login.as_ref()
+    }
+
+    pub(crate) fn add_written(&mut self, shards: impl Iterator<Item = ShardId>) {
+        for shard in shards {
+            if !self.written_shards.contains(&shard) {
+                self.written_shards.push(shard);
+            }
+        }
+    }
+
+    /// Whether the client may only send the commands of RESP2's subscribed state.
+    pub(crate) fn is_in_subscribed_state(&self) -> bool {
+        self.protocol == Protocol::Resp2 && self.is_subscriber
+    }
+
+    /// Whether the client takes this node for a sentinel only. StackExchange.Redis sends SENTINEL
+    /// MASTERS on all its connections, but it names those on which it reads and writes.
+    pub(crate) fn is_with_sentinel(&self) -> bool {
+        let info = self.client.info();
+        self.has_asked_for_masters && info.name.is_empty() && info.library_name.is_empty()
+    }
+
+    /// Whether the current request gets a reply. To be called once for each request: it ends
+    /// [`ReplyMode::Skip`].
+    pub(crate) fn take_wants_reply(&mut self) -> bool {
+        match self.reply_mode {
+            ReplyMode::On => true,
+            ReplyMode::Off => false,
+            ReplyMode::Skip => {
+                self.reply_mode = ReplyMode::On;
+                false
+            }
+        }
+    }
+
+    pub(crate) fn set_login(&mut self, port: &PortState, login: Option<Login>) {
+        port.clients.set_authenticated(&self.client, login.is_some());
+        // A closing connection keeps its name, for the audit log of its last requests.
+        if !self.is_quitting {
+            self.client
+                .update_info(|info| info.user = login.as_ref().map(|login| login.name.clone()));
+        }
+        self.login = login;
+    }
+
+    /// Records a denial or a failed login for ACL LOG.
+    pub(crate) fn record_denial(&self, port: &PortState, what: (&'static str, &[u8]), user: &[u8]) {
+        let context = if self.transaction.is_open() { "multi" } else { "toplevel" };
+        port.options.access.denials.record(what, context, user, self.client.line(port.now_ms()));
+    }
+}
+
+/// The context of a command that the connection answers itself: the state of the port and of the
+/// client, and the reply to write.
+pub(crate) struct HandlerContext<'a> {
+    pub(crate) port: &'a PortState,
+    pub(crate) session: &'a mut Session,
+    pub(crate) out: Writer<'a>,
+}
+
+impl HandlerContext<'_> {
+    /// Writes and counts a handler's error, if it has one, and returns its text.
+    pub(crate) fn write_error(&mut self, done: Result<(), SyntaxError>) -> Option<String> {
+        let Err(error) = done else { return None };
+        let text = error.to_string();
+        self.out.error(&text);
+        self.port.record_error(&text);
+        Some(text)
+    }
+}

@@ -1,0 +1,284 @@
+//! The transaction of one client: the requests between MULTI and EXEC, the watched keys, and the
+//! reply to EXEC.
+//!
+//! A transaction becomes one command of one shard, so all of its keys need the same [`Placement`].
+//! A command on several shards is accepted only as the single request of a transaction.
+//!
+//! Commands that the connection answers itself (PING, PUBLISH) run when EXEC arrives, before the
+//! shard applies the rest. If a watched key has changed, EXEC replies null although they ran.
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+
+use bytes::{Bytes, BytesMut};
+use resp::{Protocol, Writer};
+use streams::command::{Command, Step, Transaction};
+use streams::reply::{Entry, Reply};
+
+use super::placement::{Placement, common_placement};
+use crate::dispatch::watched::WatchedKeys;
+use crate::limits;
+use crate::protocol::error::SyntaxError;
+use crate::protocol::reply::{self, ReplyForm};
+use crate::spec::Spec;
+
+/// The watched keys and their revisions, in the form that [`Transaction`] has them.
+type Watched = Vec<(Bytes, Option<u64>)>;
+
+/// Requests since MULTI, and watched keys.
+#[derive(Debug, Default)]
+pub(crate) struct TransactionQueue {
+    /// `None` outside MULTI.
+    requests: Option<Vec<QueuedRequest>>,
+    bytes: usize,
+    /// The requests as they were sent, to check their permissions again at EXEC.
+    sent: Vec<SentRequest>,
+    /// A request could not be queued, so EXEC executes nothing.
+    is_aborted: bool,
+    watched: WatchedKeys,
+    /// The names of the watched keys, those without a revision yet included.
+    watched_names: BTreeSet<Bytes>,
+    watched_placement: Option<Placement>,
+}
+
+/// One request between MULTI and EXEC.
+#[derive(Debug)]
+pub(crate) enum QueuedRequest {
+    /// A step of the shard's transaction.
+    Step(Box<Step>, ReplyForm),
+    /// Run by the connection when EXEC arrives.
+    Local(&'static Spec, Vec<Bytes>),
+    /// Its reply is known already: an error, for example.
+    Replied(BytesMut),
+}
+
+impl QueuedRequest {
+    /// The command that the shard gets for this request, if it gets one.
+    pub(crate) fn command(&self) -> Option<&Command> {
+        match self {
+            Self::Step(step, _) => match &**step {
+                Step::Command(command) => Some(command),
+                Step::Query(_) => None,
+            },
+            Self::Local(..) | Self::Replied(_) => None,
+        }
+    }
+}
+
+/// A command and all arguments of its request.
+type SentRequest = (&'static Spec, Vec<Bytes>);
+
+impl TransactionQueue {
+    pub(crate) fn sent(&self) -> &[SentRequest] {
+        &self.sent
+    }
+
+    /// The command of a queued request, if it is one.
+    pub(crate) fn command_at(&self, at: usize) -> Option<&Command> {
+        self.requests.as_ref()?[at].command()
+    }
+
+    /// Replaces a queued request by an error reply.
+    pub(crate) fn refuse(&mut self, at: usize, error: BytesMut) {
+        if let Some(requests) = &mut self.requests {
+            requests[at] = QueuedRequest::Replied(error);
+        }
+    }
+
+    /// Whether MULTI was sent and neither EXEC nor DISCARD.
+    pub(crate) fn is_open(&self) -> bool {
+        self.requests.is_some()
+    }
+
+    /// The numbers of queued requests (`None` outside MULTI) and of watched keys, for CLIENT LIST.
+    pub(crate) fn counts(&self) -> (Option<usize>, usize) {
+        (self.requests.as_ref().map(Vec::len), self.watched_names.len())
+    }
+
+    /// MULTI.
+    pub(crate) fn open(&mut self) -> Result<(), SyntaxError> {
+        if self.is_open() {
+            return Err(SyntaxError::MultiNested);
+        }
+        self.requests = Some(Vec::new());
+        Ok(())
+    }
+
+    /// Queues a request of `bytes`. All requests together may have `bytes_max`.
+    pub(crate) fn push(
+        &mut self,
+        sent: SentRequest,
+        request: QueuedRequest,
+        bytes: usize,
+        bytes_max: usize,
+    ) -> Result<(), SyntaxError> {
+        self.bytes += bytes;
+        let requests = self.requests.get_or_insert_default();
+        let fits = self.bytes <= bytes_max && requests.len() < limits::TRANSACTION_REQUESTS_MAX;
+        match fits {
+            true => {
+                requests.push(request);
+                self.sent.push(sent);
+            }
+            false => return Err(SyntaxError::TransactionTooBig { mib: bytes_max >> 20 }),
+        }
+        Ok(())
+    }
+
+    /// Makes EXEC fail, since a request could not be queued. Does nothing outside MULTI.
+    pub(crate) fn abort(&mut self) {
+        if self.is_open() {
+            self.is_aborted = true;
+            self.sent.clear();
+            self.requests = Some(Vec::new());
+        }
+    }
+
+    pub(crate) fn discard(&mut self) -> Result<(), SyntaxError> {
+        if !self.is_open() {
+            return Err(SyntaxError::DiscardWithoutMulti);
+        }
+        *self = Self::default();
+        Ok(())
+    }
+
+    /// Whether EXEC would change something or send messages to other clients.
+    pub(crate) fn writes(&self) -> bool {
+        self.requests.iter().flatten().any(|request| match request {
+            QueuedRequest::Step(step, _) => matches!(**step, Step::Command(_)),
+            QueuedRequest::Local(spec, _) => spec.publishes(),
+            QueuedRequest::Replied(_) => false,
+        })
+    }
+
+    /// WATCH. The caller fetches the keys' revisions and adds them to the returned set.
+    pub(crate) fn watch(
+        &mut self,
+        keys: &[Bytes],
+        placement_of: impl Fn(&[u8]) -> Placement,
+    ) -> Result<WatchedKeys, SyntaxError> {
+        if self.is_open() {
+            return Err(SyntaxError::WatchInMulti);
+        }
+        let bytes: usize = keys.iter().map(Bytes::len).sum();
+        if self.watched.bytes() + bytes > limits::WATCHED_BYTES_MAX {
+            return Err(SyntaxError::WatchedTooMuch);
+        }
+        self.watched_placement =
+            common_placement(keys.iter(), self.watched_placement, placement_of)?;
+        self.watched_names.extend(keys.iter().cloned());
+        Ok(self.watched.clone())
+    }
+
+    /// UNWATCH. It also covers WATCH requests without a reply yet: they add to a set that nobody
+    /// reads.
+    pub(crate) fn unwatch(&mut self) {
+        self.watched = WatchedKeys::default();
+        self.watched_names.clear();
+        self.watched_placement = None;
+    }
+
+    /// EXEC: takes the requests and the watched keys, and leaves the transaction whatever follows.
+    pub(crate) fn take(&mut self) -> Result<(Vec<QueuedRequest>, Watched), SyntaxError> {
+        let requests = self.requests.take().ok_or(SyntaxError::ExecWithoutMulti)?;
+        let queue = std::mem::take(self);
+        if queue.is_aborted {
+            return Err(SyntaxError::ExecAbort);
+        }
+        Ok((requests, queue.watched.take()))
+    }
+}
+
+/// How the steps of a transaction reach the shards.
+#[derive(Debug, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "a plan is taken apart at once")]
+pub(crate) enum ExecPlan {
+    /// There are no steps and no watched keys.
+    Empty,
+    /// As one command of one shard.
+    Atomic(Transaction),
+    /// As an ordinary request: it concerns several shards.
+    Single(Step),
+}
+
+/// Chooses the plan for these steps. A step without keys, such as DBSIZE, concerns every shard; if
+/// there is only one, it may be part of a transaction.
+pub(crate) fn plan(
+    watched: Watched,
+    mut steps: Vec<Step>,
+    placement_of: impl Fn(&[u8]) -> Placement,
+    has_one_shard: bool,
+) -> Result<ExecPlan, SyntaxError> {
+    let is_single = steps.len() == 1 && watched.is_empty();
+    let keys = watched.iter().map(|(key, _)| key).chain(steps.iter().flat_map(Step::keys));
+    let placement = common_placement(keys, None, placement_of);
+    let has_keyless = steps.iter().any(Step::concerns_all_keys);
+    if is_single && (has_keyless || placement.is_err()) {
+        return Ok(steps.pop().map_or(ExecPlan::Empty, ExecPlan::Single));
+    }
+    match placement? {
+        _ if has_keyless && !has_one_shard => Err(SyntaxError::NotAlone),
+        None if steps.is_empty() => Ok(ExecPlan::Empty),
+        _ => Ok(ExecPlan::Atomic(Transaction { watched, steps })),
+    }
+}
+
+/// The reply to one request of a transaction.
+#[derive(Debug)]
+pub(crate) enum ReplyPart {
+    /// The next reply of the shard.
+    Step(ReplyForm),
+    Written(BytesMut),
+}
+
+/// How to write the reply to EXEC.
+#[derive(Debug)]
+pub(crate) struct ExecReply {
+    /// One for each request.
+    pub(crate) parts: Vec<ReplyPart>,
+    /// The plan was [`ExecPlan::Single`], so the shards' reply has no transaction around it.
+    pub(crate) is_single: bool,
+}
+
+impl ExecReply {
+    /// Writes the reply to EXEC. Returns its text if it is an error.
+    pub(crate) fn write(
+        &self,
+        out: &mut Writer<'_>,
+        reply: &Reply<Entry>,
+    ) -> Option<Cow<'static, str>> {
+        let steps = match reply {
+            Reply::Transaction(steps) => steps.as_slice(),
+            reply if self.is_single => std::slice::from_ref(reply),
+            // A watched key changed, or the shard refused the transaction.
+            reply => return reply::write(out, reply, ReplyForm::NullArray),
+        };
+        let mut steps = steps.iter();
+        out.array(self.parts.len());
+        for part in &self.parts {
+            match part {
+                ReplyPart::Written(written) => out.written(written),
+                ReplyPart::Step(form) => match steps.next() {
+                    Some(step) => drop(reply::write(out, step, *form)),
+                    None => out.null(),
+                },
+            }
+        }
+        None
+    }
+}
+
+/// The reply for a queued request that turned out to be wrong.
+pub(crate) fn written_error(error: &SyntaxError, protocol: Protocol) -> BytesMut {
+    let mut written = BytesMut::new();
+    Writer::new(&mut written, protocol).error(&error.to_string());
+    written
+}
+
+/// The form of the reply to a command in a transaction.
+pub(crate) fn reply_form_of(command: &Command) -> ReplyForm {
+    match command {
+        Command::ReadGroup(_) => ReplyForm::NullArray,
+        _ => ReplyForm::NullString,
+    }
+}

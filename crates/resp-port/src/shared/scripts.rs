@@ -1,0 +1,169 @@
+//! The scripts that clients have sent to this node, by their hashes. It is a cache: a client that
+//! gets NOSCRIPT sends its script again.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use script::Access;
+use streams::scripting::Effect;
+
+use crate::limits::{SCRIPTS_BYTES_MAX, SCRIPTS_MAX};
+use crate::protocol::callable;
+use crate::protocol::error::SyntaxError;
+use crate::protocol::lock_script::{LockScript, hash};
+
+/// A script that is ready to run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Runnable {
+    Lock(LockScript),
+    /// An encoded program, and the most that its calls may do.
+    Program {
+        program: Bytes,
+        effect: Effect,
+    },
+}
+
+impl Runnable {
+    fn of_text(text: &[u8]) -> Result<Self, SyntaxError> {
+        if let Some(lock_script) = LockScript::of_text(text) {
+            return Ok(Self::Lock(lock_script));
+        }
+        let program = script::compile(text)?;
+        let effects = callable::named_by(&program)?.into_values();
+        let effect = match program.access() {
+            Access::ReadOnly => Effect::Reads,
+            Access::ReadWrite => effects.max().unwrap_or(Effect::Reads),
+        };
+        Ok(Self::Program { program: program.encode(), effect })
+    }
+
+    fn bytes(&self) -> usize {
+        match self {
+            Self::Lock(_) => 0,
+            Self::Program { program, .. } => program.len(),
+        }
+    }
+}
+
+/// The command that brought a script. A client that has sent SCRIPT LOAD may rely on it in a
+/// pipeline, where it can't repair NOSCRIPT, so those of EVAL are forgotten first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum SentBy {
+    Eval,
+    Load,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Scripts(Mutex<Cache>);
+
+impl Scripts {
+    /// Remembers a script, and returns it with its hash. Fails if Weir can't run it.
+    pub(crate) fn load(
+        &self,
+        text: &[u8],
+        sent_by: SentBy,
+    ) -> Result<(String, Runnable), SyntaxError> {
+        let hash = hash(text);
+        let known = self.0.lock().use_script(&hash, sent_by);
+        if let Some(script) = known {
+            return Ok((hash, script));
+        }
+        let script = Runnable::of_text(text)?;
+        self.0.lock().insert(hash.clone(), script.clone(), sent_by);
+        Ok((hash, script))
+    }
+
+    /// The script with this hash, ignoring case.
+    pub(crate) fn find(&self, hash: &[u8]) -> Option<Runnable> {
+        let hash = std::str::from_utf8(hash).ok()?.to_ascii_lowercase();
+        let released = LockScript::of_hash(&hash).map(Runnable::Lock);
+        released.or_else(|| self.0.lock().use_script(&hash, SentBy::Eval))
+    }
+
+    pub(crate) fn clear(&self) {
+        *self.0.lock() = Cache::default();
+    }
+}
+
+#[derive(Debug, Default)]
+struct Cache {
+    by_hash: BTreeMap<String, Cached>,
+    /// The size of all programs.
+    bytes: usize,
+    /// The number of uses so far.
+    uses: u64,
+}
+
+#[derive(Debug)]
+struct Cached {
+    script: Runnable,
+    sent_by: SentBy,
+    last_use: u64,
+}
+
+impl Cache {
+    fn use_script(&mut self, hash: &str, sent_by: SentBy) -> Option<Runnable> {
+        let cached = self.by_hash.get_mut(hash)?;
+        self.uses += 1;
+        cached.last_use = self.uses;
+        cached.sent_by = cached.sent_by.max(sent_by);
+        Some(cached.script.clone())
+    }
+
+    fn insert(&mut self, hash: String, script: Runnable, sent_by: SentBy) {
+        // Another connection may have compiled it meanwhile.
+        if self.use_script(&hash, sent_by).is_some() {
+            return;
+        }
+        self.bytes += script.bytes();
+        while (self.by_hash.len() >= SCRIPTS_MAX || self.bytes > SCRIPTS_BYTES_MAX)
+            && let Some(forgotten) = self.take_least_wanted()
+        {
+            self.bytes -= forgotten.script.bytes();
+        }
+        self.uses += 1;
+        self.by_hash.insert(hash, Cached { script, sent_by, last_use: self.uses });
+    }
+
+    fn take_least_wanted(&mut self) -> Option<Cached> {
+        let (hash, _) = self.by_hash.iter().min_by_key(|(_, it)| (it.sent_by, it.last_use))?;
+        self.by_hash.remove(&hash.clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn load(scripts: &Scripts, number: usize, sent_by: SentBy) -> String {
+        scripts.load(format!("return {number}").as_bytes(), sent_by).unwrap().0
+    }
+
+    #[test]
+    fn a_flood_of_evaluated_scripts_displaces_no_loaded_one_and_none_in_use() {
+        let scripts = Scripts::default();
+        let loaded = load(&scripts, 0, SentBy::Load);
+        let used = load(&scripts, 1, SentBy::Eval);
+        let unused = load(&scripts, 2, SentBy::Eval);
+        for number in 3..SCRIPTS_MAX + 10 {
+            load(&scripts, number, SentBy::Eval);
+            assert!(scripts.find(used.as_bytes()).is_some());
+        }
+        assert!(scripts.find(loaded.as_bytes()).is_some());
+        assert!(scripts.find(unused.as_bytes()).is_none());
+        assert_eq!(scripts.0.lock().by_hash.len(), SCRIPTS_MAX);
+    }
+
+    #[test]
+    fn the_programs_of_the_cache_are_bounded_in_bytes() {
+        let mut cache = Cache::default();
+        let program = Bytes::from(vec![0; SCRIPTS_BYTES_MAX / 4]);
+        for number in 0..10 {
+            let script = Runnable::Program { program: program.clone(), effect: Effect::Reads };
+            cache.insert(number.to_string(), script, SentBy::Load);
+        }
+        assert_eq!(Vec::from_iter(cache.by_hash.keys()), ["6", "7", "8", "9"]);
+        assert_eq!(cache.bytes, SCRIPTS_BYTES_MAX);
+    }
+}

@@ -1,0 +1,158 @@
+//! Redis commands that Weir deliberately doesn't have, each with the reason that its error gives.
+
+/// Why a command is missing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Reason {
+    OtherTypes,
+    Scripts,
+    OneDatabase,
+    RawBytes,
+    Replication,
+    Modules,
+    NoAclFile,
+    FixedSlots,
+    /// Replicas belong to shards: a node can lead some shards and follow for others.
+    ShardReplicas,
+    OnlyDiscovery,
+    NoStatistics,
+    Allocator,
+    TestsOnly,
+}
+
+impl Reason {
+    fn text(self) -> &'static str {
+        match self {
+            Self::OtherTypes => "Weir has only streams and the basic commands for strings",
+            Self::Scripts => "Weir has no functions, and cannot debug or kill scripts",
+            Self::OneDatabase => "Weir has only database 0",
+            Self::RawBytes => "Weir does not import or export keys as raw bytes",
+            Self::Replication => "nodes replicate automatically",
+            Self::Modules => "Weir has no modules",
+            Self::NoAclFile => "Weir keeps its users in the cluster, not in a file",
+            Self::FixedSlots => "the cluster forms itself, and slots never move",
+            Self::ShardReplicas => "shards have replicas, nodes do not; see CLUSTER SHARDS",
+            Self::OnlyDiscovery => "nodes fail over by themselves, and only answer discovery",
+            Self::NoStatistics => "Weir has no such statistics; see INFO and the metrics",
+            Self::Allocator => "unused memory is freed automatically; see INFO memory",
+            Self::TestsOnly => "Weir has no DEBUG command but SLEEP",
+        }
+    }
+}
+
+/// Commands by reason; upper case and sorted.
+#[rustfmt::skip]
+static COMMANDS: &[(Reason, &[&str])] = &[
+    (Reason::OtherTypes, &[
+        "ARCOUNT", "ARDEL", "ARDELRANGE", "ARGET", "ARGETRANGE", "ARGREP", "ARINFO", "ARINSERT",
+        "ARLASTITEMS", "ARLEN", "ARMGET", "ARMSET", "ARNEXT", "AROP", "ARRING", "ARSCAN", "ARSEEK",
+        "ARSET", "BITCOUNT", "BITFIELD", "BITFIELD_RO", "BITOP", "BITPOS", "BLMOVE", "BLMPOP",
+        "BLPOP", "BRPOP", "BRPOPLPUSH", "BZMPOP", "BZPOPMAX", "BZPOPMIN", "GEOADD", "GEODIST",
+        "GEOHASH", "GEOPOS", "GEORADIUS", "GEORADIUSBYMEMBER", "GEORADIUSBYMEMBER_RO",
+        "GEORADIUS_RO", "GEOSEARCH", "GEOSEARCHSTORE", "GETBIT", "GETRANGE", "HDEL", "HEXISTS",
+        "HEXPIRE", "HEXPIREAT", "HEXPIRETIME", "HGET", "HGETALL", "HGETDEL", "HGETEX", "HINCRBY",
+        "HINCRBYFLOAT", "HKEYS", "HLEN", "HMGET", "HMSET", "HPERSIST", "HPEXPIRE", "HPEXPIREAT",
+        "HPEXPIRETIME", "HPTTL", "HRANDFIELD", "HSCAN", "HSET", "HSETEX", "HSETNX", "HSTRLEN",
+        "HTTL", "HVALS", "INCRBYFLOAT", "INCREX", "LCS", "LINDEX", "LINSERT", "LLEN", "LMOVE",
+        "LMPOP", "LPOP", "LPOS", "LPUSH", "LPUSHX", "LRANGE", "LREM", "LSET", "LTRIM", "PFADD",
+        "PFCOUNT", "PFDEBUG", "PFMERGE", "PFSELFTEST", "RPOP", "RPOPLPUSH", "RPUSH", "RPUSHX",
+        "SADD", "SCARD", "SDIFF", "SDIFFSTORE", "SETBIT", "SETRANGE", "SINTER", "SINTERCARD",
+        "SINTERSTORE", "SISMEMBER", "SMEMBERS", "SMISMEMBER", "SMOVE", "SORT", "SORT_RO", "SPOP",
+        "SRANDMEMBER", "SREM", "SSCAN", "SUBSTR", "SUNION", "SUNIONSTORE", "VADD", "VCARD", "VDIM",
+        "VEMB", "VGETATTR", "VINFO", "VISMEMBER", "VLINKS", "VRANDMEMBER", "VRANGE", "VREM",
+        "VSETATTR", "VSIM", "ZADD", "ZCARD", "ZCOUNT", "ZDIFF", "ZDIFFSTORE", "ZINCRBY", "ZINTER",
+        "ZINTERCARD", "ZINTERSTORE", "ZLEXCOUNT", "ZMPOP", "ZMSCORE", "ZPOPMAX", "ZPOPMIN",
+        "ZRANDMEMBER", "ZRANGE", "ZRANGEBYLEX", "ZRANGEBYSCORE", "ZRANGESTORE", "ZRANK", "ZREM",
+        "ZREMRANGEBYLEX", "ZREMRANGEBYRANK", "ZREMRANGEBYSCORE", "ZREVRANGE", "ZREVRANGEBYLEX",
+        "ZREVRANGEBYSCORE", "ZREVRANK", "ZSCAN", "ZSCORE", "ZUNION", "ZUNIONSTORE",
+    ]),
+    (Reason::Scripts, &["FCALL", "FCALL_RO"]),
+    (Reason::OneDatabase, &["MOVE", "SWAPDB"]),
+    (Reason::NoStatistics, &["HOTKEYS"]),
+    (Reason::RawBytes, &["DUMP", "MIGRATE", "RESTORE", "RESTORE-ASKING"]),
+    (Reason::Replication, &[
+        "BGREWRITEAOF", "FAILOVER", "PSYNC", "REPLCONF", "REPLICAOF", "SLAVEOF", "SYNC",
+    ]),
+];
+
+/// Subcommands by container and reason; upper case and sorted.
+#[rustfmt::skip]
+static SUBCOMMANDS: &[(&str, Reason, &[&str])] = &[
+    ("ACL", Reason::NoAclFile, &[
+        "LOAD",
+    ]),
+    ("CLUSTER", Reason::FixedSlots, &[
+        "ADDSLOTS", "ADDSLOTSRANGE", "BUMPEPOCH", "DELSLOTS", "DELSLOTSRANGE", "FAILOVER",
+        "FLUSHSLOTS", "FORGET", "MEET", "MIGRATION", "REPLICATE", "RESET", "SAVECONFIG",
+        "SET-CONFIG-EPOCH", "SETSLOT",
+    ]),
+    ("CLUSTER", Reason::ShardReplicas, &["REPLICAS", "SLAVES"]),
+    ("CLUSTER", Reason::NoStatistics, &["COUNT-FAILURE-REPORTS", "SLOT-STATS"]),
+    ("DEBUG", Reason::TestsOnly, &[
+        "CHANGE-REPL-ID", "DIGEST", "DIGEST-VALUE", "ERROR", "HTSTATS", "HTSTATS-KEY", "JMAP",
+        "LISTPACK", "LOADAOF", "LOG", "OBJECT", "OOM", "PANIC", "POPULATE", "PROTOCOL",
+        "QUICKLIST-PACKED-THRESHOLD", "RELOAD", "REPLICATE", "RESTART", "SDSLEN", "SEGFAULT",
+        "SET-ACTIVE-EXPIRE", "STREAMS-ENCODING", "STRINGMATCH-LEN", "STRUCTSIZE",
+    ]),
+    ("FUNCTION", Reason::Scripts, &["DELETE", "DUMP", "KILL", "LOAD", "RESTORE", "STATS"]),
+    ("LATENCY", Reason::NoStatistics, &["GRAPH"]),
+    ("MEMORY", Reason::Allocator, &["MALLOC-STATS", "PURGE", "STATS"]),
+    ("MODULE", Reason::Modules, &["LOAD", "LOADEX", "UNLOAD"]),
+    ("SCRIPT", Reason::Scripts, &["DEBUG", "KILL"]),
+    ("SENTINEL", Reason::OnlyDiscovery, &[
+        "CKQUORUM", "CONFIG", "DEBUG", "FAILOVER", "FLUSHCONFIG", "INFO-CACHE",
+        "IS-MASTER-DOWN-BY-ADDR", "MONITOR", "MYID", "PENDING-SCRIPTS", "REMOVE", "RESET", "SET",
+        "SIMULATE-FAILURE",
+    ]),
+];
+
+/// How the commands of Redis's modules start.
+static MODULE_PREFIXES: &[&str] =
+    &["BF.", "CF.", "CMS.", "FT.", "GRAPH.", "JSON.", "TDIGEST.", "TOPK.", "TS."];
+
+fn has(names: &[&str], name: &[u8]) -> bool {
+    names.iter().any(|known| name.eq_ignore_ascii_case(known.as_bytes()))
+}
+
+/// Why a command is missing. `None` if Redis doesn't have it either, as far as is known here.
+pub(crate) fn reason(name: &[u8]) -> Option<&'static str> {
+    let has_prefix = |known: &&str| {
+        name.get(..known.len()).is_some_and(|prefix| prefix.eq_ignore_ascii_case(known.as_bytes()))
+    };
+    let found = COMMANDS.iter().find(|(_, names)| has(names, name)).map(|(reason, _)| *reason);
+    found
+        .or_else(|| MODULE_PREFIXES.iter().any(has_prefix).then_some(Reason::Modules))
+        .map(Reason::text)
+}
+
+/// As [`reason`], for a subcommand.
+pub(crate) fn reason_of_subcommand(container: &str, name: &[u8]) -> Option<&'static str> {
+    let found = SUBCOMMANDS.iter().find(|(of, _, names)| *of == container && has(names, name));
+    found.map(|(_, reason, _)| reason.text())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::table::{all, lookup};
+
+    #[test]
+    fn names_are_sorted_and_no_command_is_both_supported_and_not() {
+        for (_, names) in COMMANDS {
+            assert!(names.windows(2).all(|pair| pair[0] < pair[1]), "{names:?}");
+            for name in *names {
+                assert!(lookup(all(), name.as_bytes()).is_none(), "{name} is in both");
+            }
+        }
+        for (container, _, names) in SUBCOMMANDS {
+            assert!(names.windows(2).all(|pair| pair[0] < pair[1]), "{names:?}");
+            let subcommands = lookup(all(), container.as_bytes()).unwrap().subcommands();
+            assert!(!subcommands.is_empty(), "{container} has no subcommands");
+            for name in *names {
+                assert!(
+                    lookup(subcommands, name.as_bytes()).is_none(),
+                    "{container} {name} is in both"
+                );
+            }
+        }
+    }
+}

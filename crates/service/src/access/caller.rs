@@ -1,0 +1,144 @@
+//! The user of a gRPC call or an HTTP request, from its `authorization` header: `Basic` names a
+//! user, `Bearer <password>` is `default`. The header is never logged.
+
+use std::sync::Arc;
+
+use acl::{Command, DEFAULT, Object, Request};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+
+use super::audit;
+use super::denials::FAILED_LOGIN;
+use super::directory::{Access, Login};
+
+/// Why a call is not served.
+#[derive(Debug)]
+pub enum Rejection {
+    NoPassword,
+    WrongPassword,
+    /// The user may not do this, in words.
+    Denied(String),
+}
+
+/// An authenticated caller.
+#[derive(Debug)]
+pub struct Caller {
+    pub access: Arc<Access>,
+    login: Login,
+    from: String,
+    /// `grpc`, `http` or [`CONSOLE`].
+    port: &'static str,
+}
+
+/// The port of people in a browser, as ACL LOG names it.
+pub const CONSOLE: &str = "console";
+
+impl Caller {
+    pub fn authenticate(
+        access: &Arc<Access>,
+        header: Option<&[u8]>,
+        from: String,
+        port: &'static str,
+    ) -> Result<Self, Rejection> {
+        Self::log_in(access, header.and_then(credentials), from, port)
+    }
+
+    /// `credentials` are a user and a password.
+    pub fn log_in(
+        access: &Arc<Access>,
+        credentials: Option<(Vec<u8>, Vec<u8>)>,
+        from: String,
+        port: &'static str,
+    ) -> Result<Self, Rejection> {
+        let login = match credentials {
+            None => access.anonymous().ok_or(Rejection::NoPassword)?,
+            Some((name, password)) => {
+                let mut login = access.log_in(&name, Some(&password));
+                // A cluster without users and passwords ignores the header, which a proxy may have
+                // added.
+                if login.is_none() && access.revision() == 0 {
+                    login = access.anonymous();
+                }
+                let Some(login) = login else {
+                    access.denials.record(FAILED_LOGIN, port, &name, format!("addr={from}"));
+                    return Err(Rejection::WrongPassword);
+                };
+                login
+            }
+        };
+        Ok(Self { access: Arc::clone(access), login, from, port })
+    }
+
+    pub fn name(&self) -> &[u8] {
+        &self.login.name
+    }
+
+    pub(crate) fn is_person(&self) -> bool {
+        self.port == CONSOLE
+    }
+
+    /// Whether nobody can act as this user without its password.
+    pub fn needs_password(&self) -> bool {
+        self.access.log_in(&self.login.name, None).is_none()
+    }
+
+    /// Whether the user's newest rules allow every request.
+    pub fn may_do_everything(&self) -> bool {
+        self.login.user.may_do_everything() && !self.access.is_outdated(&self.login)
+    }
+
+    /// Checks a request by the user's newest rules.
+    pub fn check<'a>(
+        &self,
+        command: &'static Command,
+        objects: impl IntoIterator<Item = Object<'a>>,
+    ) -> Result<(), Rejection> {
+        if self.may_do_everything() {
+            return Ok(());
+        }
+        let Login { name, user, .. } =
+            self.access.refreshed(&self.login).ok_or(Rejection::WrongPassword)?;
+        let request =
+            Request { command, first_argument: None, objects: objects.into_iter().collect() };
+        let Err(denial) = user.check(&request) else { return Ok(()) };
+        let client = format!("addr={}", self.from);
+        self.access.denials.record(denial.parts(), self.port, &name, client);
+        if command.categories.contains(&"admin") {
+            self.audit(command.name, audit::DENIED);
+        }
+        Err(Rejection::Denied(denial.explain(&name)))
+    }
+
+    /// Whether [`Caller::check`] would pass by the rules at the login. It records nothing.
+    pub fn may<'a>(
+        &self,
+        command: &'static Command,
+        objects: impl IntoIterator<Item = Object<'a>>,
+    ) -> bool {
+        let objects = objects.into_iter().collect();
+        self.login.user.check(&Request { command, first_argument: None, objects }).is_ok()
+    }
+
+    /// Whether the user may use a key or channel at all.
+    pub fn sees(&self, object: Object<'_>) -> bool {
+        self.login.user.allows(object)
+    }
+
+    pub fn audit(&self, action: &str, result: &str) {
+        audit::record(&self.login.name, &self.from, action, result);
+    }
+}
+
+/// The user and the password in a header. The scheme's name is case-insensitive (RFC 9110, 11.1).
+fn credentials(header: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
+    let split = |text: &[u8], at: u8| {
+        let mut parts = text.splitn(2, |byte| *byte == at);
+        Some((parts.next()?.to_vec(), parts.next()?.to_vec()))
+    };
+    let (scheme, rest) = split(header, b' ')?;
+    match &scheme.to_ascii_lowercase()[..] {
+        b"bearer" => Some((DEFAULT.into(), rest)),
+        b"basic" => split(&STANDARD.decode(rest.trim_ascii()).ok()?, b':'),
+        _ => None,
+    }
+}

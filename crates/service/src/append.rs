@@ -1,0 +1,147 @@
+//! Appending entries that come as JSON.
+
+use base::{EntryId, Feature};
+use bytes::Bytes;
+use futures::future::join_all;
+use serde::de::IgnoredAny;
+use serde_json::value::RawValue;
+use streams::Texts;
+use streams::command::{Add, AddAll, Command, Producer};
+use streams::reply::Reply;
+
+use super::backend::Backend;
+use super::checks;
+use super::failure::CallFailure;
+use super::limits::ITEMS_MAX;
+use crate::entry_json::{self, WithoutPosition};
+
+/// The fields of new entries.
+#[derive(Debug)]
+pub struct Entries {
+    pub all: Vec<Texts>,
+    /// If not, there is exactly one.
+    pub is_list: bool,
+}
+
+impl Entries {
+    /// Parses an object of fields, or a list of them. Fails unless all are valid.
+    pub fn of_json(json: &[u8], entry_bytes_max: usize) -> Result<Self, CallFailure> {
+        let text = str::from_utf8(json).map_err(|_| malformed("the JSON is not UTF-8"))?;
+        let text = text.trim_start_matches('\u{feff}');
+        let is_list = text.trim_start().starts_with('[');
+        if !is_list {
+            let object = serde_json::from_str(text).map_err(no_json)?;
+            return Ok(Self { all: vec![fields(object, entry_bytes_max)?], is_list });
+        }
+        // Counting takes no memory, whereas the list of a body `[0,0,..]` is eight times its size.
+        let counted: Vec<IgnoredAny> = serde_json::from_str(text).map_err(no_json)?;
+        checks::at_most("the number of entries", counted.len() as u64, ITEMS_MAX.into())?;
+        let objects: Vec<&RawValue> = serde_json::from_str(text).map_err(no_json)?;
+        let mut all = Vec::new();
+        for (at, object) in objects.into_iter().enumerate() {
+            let placed = |failure: CallFailure| {
+                CallFailure::invalid(failure.reason(), format!("entry {at}: {}", failure.message()))
+            };
+            all.push(fields(object, entry_bytes_max).map_err(placed)?);
+        }
+        Ok(Self { all, is_list })
+    }
+}
+
+fn fields(object: &RawValue, entry_bytes_max: usize) -> Result<Texts, CallFailure> {
+    let parsed = entry_json::parse_fields(object.get());
+    let pairs = parsed.map_err(|error| malformed(WithoutPosition(error).to_string()))?;
+    checks::fields(pairs.iter().map(|(name, value)| [name, value]), entry_bytes_max)
+}
+
+fn no_json(error: serde_json::Error) -> CallFailure {
+    malformed(format!("expected JSON such as {{\"item\": \"7\"}}: {error}"))
+}
+
+fn malformed(why: impl Into<String>) -> CallFailure {
+    CallFailure::invalid("MALFORMED", why)
+}
+
+/// The producer that stands for one request, so that a repetition of it appends nothing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RequestName {
+    pub name: Bytes,
+    /// See [`Producer::former_name`].
+    pub former_name: Option<Bytes>,
+}
+
+impl RequestName {
+    fn with_id(&self, id: Bytes) -> Producer {
+        Producer { name: self.name.clone(), id, former_name: self.former_name.clone() }
+    }
+}
+
+/// Appends entries in their order, and returns what became of each. Several are appended all or
+/// none, once the cluster's format allows that.
+pub async fn run(
+    backend: &Backend,
+    key: &Bytes,
+    entries: Vec<Texts>,
+    producer: Option<RequestName>,
+) -> Vec<Result<EntryId, CallFailure>> {
+    let count = entries.len();
+    if count < 2 || !backend.shards.format().has(Feature::AtomicAppends) {
+        return join_all(propose_each(backend, key, entries, producer.as_ref())).await;
+    }
+    let producer = producer.map(|it| it.with_id(Bytes::from_static(b"all")));
+    let add = AddAll { key: key.clone(), last_id: None, producer, entries };
+    match backend.write(Command::AddAll(add), None).await {
+        Ok(Reply::Ids(ids)) => ids.into_iter().map(Ok).collect(),
+        Ok(_) => vec![Err(CallFailure::unexpected_reply("an atomic append")); count],
+        Err(failure) => vec![Err(failure); count],
+    }
+}
+
+/// Proposes entries in their order, each by itself. With a `producer`, their positions are their
+/// request ids.
+fn propose_each(
+    backend: &Backend,
+    key: &Bytes,
+    entries: Vec<Texts>,
+    producer: Option<&RequestName>,
+) -> Vec<impl Future<Output = Result<EntryId, CallFailure>> + use<>> {
+    let propose = |(at, fields): (usize, Texts)| {
+        let producer = producer.map(|it| it.with_id(at.to_string().into()));
+        let add = Add { key: key.clone(), fields, producer, ..Add::default() };
+        let answer = backend.write(Command::Add(add), None);
+        async {
+            match answer.await? {
+                Reply::Added(id) => Ok(id),
+                _ => Err(CallFailure::unexpected_reply("an append")),
+            }
+        }
+    };
+    entries.into_iter().enumerate().map(propose).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slip_in_the_json_is_named_with_its_entry() {
+        for (json, words) in [
+            ("", "expected JSON such as"),
+            ("item=7", "expected JSON such as"),
+            ("{\"a\": 1}\n{\"a\": 2}", "trailing characters at line 2"),
+            ("{}", "at least one field"),
+            (r#"[{"a": 1}, {"b": {"c": 1}}]"#, "entry 1: `b`: a value may only be"),
+            (r#"[{"a": "0123456789"}]"#, "entry 0: the entry has 11 bytes; at most 10"),
+        ] {
+            let failure = Entries::of_json(json.as_bytes(), 10).unwrap_err();
+            assert!(failure.message().contains(words), "{json}: {}", failure.message());
+        }
+    }
+
+    #[test]
+    fn numbers_keep_their_digits_and_a_byte_order_mark_is_ignored() {
+        let entries =
+            Entries::of_json("\u{feff}{\"n\": 18446744073709551617}".as_bytes(), 99).unwrap();
+        assert_eq!(entries.all, [Texts::of(["n", "18446744073709551617"])]);
+    }
+}

@@ -1,0 +1,137 @@
+//! `Backend`: the shards for one caller and operation. Every refusal and missing reply becomes a
+//! [`CallFailure`].
+
+use std::sync::Arc;
+
+use base::ShardId;
+use bytes::Bytes;
+use futures::future::try_join_all;
+use shards::{Outcome, Shards, Subscription};
+use streams::command::Command;
+use streams::error::Refusal;
+use streams::query::Query;
+use streams::reply::{Entry, Reply};
+use tokio_util::sync::CancellationToken;
+
+use super::deadline::{Deadline, reply_before};
+use super::failure::{CallFailure, Effect, LazyStatus, propose_failure, refusal_failure};
+use super::limits::RECHECK_INTERVAL;
+use super::permit::Permit;
+use super::rights::Step;
+
+/// A reply that is no refusal, or the error of the call.
+pub type Answer = Result<Reply<Entry>, CallFailure>;
+
+#[derive(Clone)]
+pub struct Backend {
+    pub shards: Arc<dyn Shards>,
+    /// Cancelled when the node begins to stop.
+    pub stopping: CancellationToken,
+    pub permit: Permit,
+}
+
+impl Backend {
+    pub fn new(shards: Arc<dyn Shards>, stopping: CancellationToken) -> Self {
+        Self { shards, stopping, permit: Permit::unrestricted() }
+    }
+
+    /// Runs a query on the shard of its first key.
+    pub async fn read(&self, query: Query) -> Answer {
+        let shard = self.shard_of(query.keys().next());
+        self.read_at(shard, query).await
+    }
+
+    /// As [`Backend::read`]; `None` if the key is no stream.
+    pub async fn read_if_stream(&self, query: Query) -> Result<Option<Reply<Entry>>, CallFailure> {
+        let shard = self.shard_of(query.keys().next());
+        self.permit.admit(Step::Read(&query))?;
+        match self.shards.read(shard, query).await {
+            Ok(Reply::Refused(Refusal::NoKey | Refusal::WrongType)) => Ok(None),
+            outcome => self.answer(shard, Effect::Read, outcome).map(Some),
+        }
+    }
+
+    /// Runs a query on every shard, and again if a split has added one meanwhile.
+    pub async fn read_all(&self, query: Query) -> Result<Vec<Reply<Entry>>, CallFailure> {
+        loop {
+            let map = self.shards.map();
+            let replies =
+                try_join_all(map.shards().map(|it| self.read_at(it, query.clone()))).await;
+            if self.shards.map().len() == map.len() {
+                return replies;
+            }
+        }
+    }
+
+    pub(crate) async fn read_at(&self, shard: ShardId, query: Query) -> Answer {
+        self.permit.admit(Step::Read(&query))?;
+        self.answer(shard, Effect::Read, self.shards.read(shard, query).await)
+    }
+
+    /// Proposes a command to the shard of its first key, at once. The future waits for the reply until
+    /// shortly before the caller's deadline.
+    pub fn write(
+        &self,
+        command: Command,
+        deadline: Option<Deadline>,
+    ) -> impl Future<Output = Answer> + Send + use<> {
+        let shard = self.shard_of(command.keys().next());
+        let admitted = self.permit.admit(Step::Write(&command));
+        let proposed = admitted.map(|audit_line| (audit_line, self.shards.write(shard, command)));
+        let backend = self.clone();
+        async move {
+            let (audit_line, pending) = proposed?;
+            let answer = async {
+                let outcome = reply_before(pending, deadline).await;
+                let answer = backend.answer(shard, Effect::Write, outcome);
+                answer.map_err(|failure| failure.at_deadline(deadline))
+            };
+            match audit_line {
+                Some(line) => backend.permit.audited(&line, answer).await,
+                None => answer.await,
+            }
+        }
+    }
+
+    /// [`Backend::write`] for a command that returns a count.
+    pub async fn count(
+        &self,
+        command: Command,
+        deadline: Option<Deadline>,
+    ) -> Result<u64, CallFailure> {
+        match self.write(command, deadline).await? {
+            Reply::Count(count) => Ok(count),
+            _ => Err(CallFailure::unexpected_reply("a command that counts")),
+        }
+    }
+
+    /// Subscribes to a wake-up for a read of one stream.
+    pub fn subscribe(&self, query: Query) -> Subscription {
+        let shard = self.shard_of(query.keys().next());
+        self.shards.notify_when(shard, query)
+    }
+
+    /// Waits for a wake-up, for [`RECHECK_INTERVAL`] at most. Fails when the node stops.
+    pub async fn wait(&self, subscription: &mut Subscription) -> Result<(), CallFailure> {
+        tokio::select! {
+            biased;
+            () = self.stopping.cancelled() => Err(CallFailure::stopping()),
+            () = std::future::poll_fn(|context| subscription.poll_woken(context)) => Ok(()),
+            () = tokio::time::sleep(RECHECK_INTERVAL) => Ok(()),
+        }
+    }
+
+    pub fn shard_of(&self, key: Option<&Bytes>) -> ShardId {
+        self.shards.shard_of(key.map_or(&[], |key| key))
+    }
+
+    fn answer(&self, shard: ShardId, effect: Effect, outcome: Outcome) -> Answer {
+        match outcome {
+            Ok(Reply::Refused(refusal)) => Err(refusal_failure(&refusal)),
+            Ok(reply) => Ok(reply),
+            Err(error) => {
+                Err(propose_failure(&error, effect, &LazyStatus::of(&*self.shards), shard))
+            }
+        }
+    }
+}

@@ -1,0 +1,399 @@
+//! The code, reason and metadata of every refusal and failure. `types.proto` describes them for
+//! clients.
+//!
+//! No [`CallFailure`] can be made without its [`Outcome`]. The match on [`Refusal`] has no catch-all arm,
+//! so a new refusal must get a code and an outcome here.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use base::{NodeId, ShardId};
+use shards::{AdminError, NodeStatus, ProposeError, Shards};
+use streams::error::Refusal;
+
+use super::deadline::Deadline;
+use super::limits::RETRY_AFTER;
+use crate::access::caller::Rejection;
+use Code::{
+    AlreadyExists, DeadlineExceeded, FailedPrecondition, InvalidArgument, NotFound,
+    ResourceExhausted, Unavailable,
+};
+
+/// The kinds of failures, named as in gRPC.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Code {
+    InvalidArgument,
+    DeadlineExceeded,
+    NotFound,
+    AlreadyExists,
+    PermissionDenied,
+    ResourceExhausted,
+    FailedPrecondition,
+    Unimplemented,
+    Internal,
+    Unavailable,
+    DataLoss,
+    Unauthenticated,
+}
+
+/// The error of a call, or of one append in an `AppendMany`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CallFailure {
+    code: Code,
+    reason: &'static str,
+    message: String,
+    outcome: Outcome,
+    metadata: BTreeMap<&'static str, String>,
+    retry_after: Option<Duration>,
+}
+
+/// What a failed request has done: the metadata `outcome`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// Nothing was changed.
+    None,
+    /// Something may have been changed, or may still be.
+    Unknown,
+}
+
+/// Whether a call can change data. A failed write may have an unknown outcome, a failed read has
+/// none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect {
+    Write,
+    Read,
+}
+
+impl Effect {
+    /// The outcome of a request that got no reply.
+    pub fn unanswered(self) -> Outcome {
+        match self {
+            Self::Write => Outcome::Unknown,
+            Self::Read => Outcome::None,
+        }
+    }
+}
+
+impl CallFailure {
+    pub fn new(
+        outcome: Outcome,
+        code: Code,
+        reason: &'static str,
+        message: impl Into<String>,
+    ) -> Self {
+        let message = message.into();
+        Self { code, reason, message, outcome, metadata: BTreeMap::new(), retry_after: None }
+    }
+
+    /// The request has changed nothing, and never will.
+    pub fn refused(code: Code, reason: &'static str, message: impl Into<String>) -> Self {
+        Self::new(Outcome::None, code, reason, message)
+    }
+
+    /// The request may have changed something, and the node does not learn whether it has.
+    pub fn unknown(reason: &'static str, message: impl Into<String>) -> Self {
+        Self::new(Outcome::Unknown, DeadlineExceeded, reason, message)
+    }
+
+    /// The request is invalid.
+    pub fn invalid(reason: &'static str, message: impl Into<String>) -> Self {
+        Self::refused(InvalidArgument, reason, message)
+    }
+
+    /// A read needs entries that the node's archive has lost.
+    fn damaged() -> Self {
+        let message = "a file with these entries is damaged, and no other node has supplied them";
+        Self::refused(Code::DataLoss, "DAMAGED", message)
+    }
+
+    /// The node is stopping and did not begin the call.
+    pub fn stopping() -> Self {
+        Self::refused(Unavailable, "STOPPING", "the node is stopping; retry at another one")
+    }
+
+    /// The node cannot tell whether the caller's rights are still the same.
+    pub fn users_not_current() -> Self {
+        let message = "this node cannot confirm the cluster's users; try another node";
+        Self::refused(Unavailable, "NO_LEADER", message)
+    }
+
+    /// The reply has the wrong type for `request`, which is a bug in Weir.
+    pub fn unexpected_reply(request: &'static str) -> Self {
+        let message = format!("{request} got a reply of the wrong type; please report this bug");
+        Self::new(Outcome::Unknown, Code::Internal, "UNEXPECTED_REPLY", message)
+    }
+
+    pub fn code(&self) -> Code {
+        self.code
+    }
+
+    /// A word for programs, such as `NO_LEADER`.
+    pub fn reason(&self) -> &'static str {
+        self.reason
+    }
+
+    pub fn message(&self) -> &str {
+        &self.message
+    }
+
+    /// How long to wait before a retry, if the node is overloaded.
+    pub fn retry_delay(&self) -> Option<Duration> {
+        self.retry_after
+    }
+
+    pub fn outcome(&self) -> Outcome {
+        self.outcome
+    }
+
+    /// The failure of one step of a request whose other steps may have changed something.
+    pub fn after_changes(self) -> Self {
+        Self { outcome: Outcome::Unknown, ..self }
+    }
+
+    pub fn with(mut self, name: &'static str, value: impl Into<String>) -> Self {
+        self.metadata.insert(name, value.into());
+        self
+    }
+
+    /// The approximate encoded size of message and metadata, in bytes.
+    pub fn details_bytes(&self) -> usize {
+        const TAGS_BYTES: usize = 8;
+        let metadata = self.metadata.iter().map(|(name, value)| name.len() + value.len());
+        metadata.map(|bytes| bytes + TAGS_BYTES).sum::<usize>() + self.message.len() + TAGS_BYTES
+    }
+
+    /// Keeps only the code, the reason and the outcome.
+    pub fn without_details(mut self) -> Self {
+        self.message.clear();
+        self.metadata.clear();
+        self
+    }
+
+    /// Reports a missing leader as `DEADLINE_EXCEEDED` if the caller's deadline ended the wait, and
+    /// not the node's own timeout.
+    pub fn at_deadline(mut self, deadline: Option<Deadline>) -> Self {
+        if self.reason == "NO_LEADER" && deadline.is_some_and(|deadline| deadline.is_near()) {
+            self.code = DeadlineExceeded;
+        }
+        self
+    }
+
+    pub fn retry_after(mut self, wait: Duration) -> Self {
+        self.retry_after = Some(wait);
+        self
+    }
+
+    /// The metadata as clients get it.
+    pub fn metadata(&self) -> HashMap<String, String> {
+        let outcome = match self.outcome {
+            Outcome::None => "NONE",
+            Outcome::Unknown => "UNKNOWN",
+        };
+        let others = self.metadata.iter().map(|(name, value)| (*name, value.as_str()));
+        let all = others.chain([("outcome", outcome)]);
+        all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+    }
+}
+
+/// Both have one code and reason, which programs know. Only the outcome tells them apart.
+impl From<AdminError> for CallFailure {
+    fn from(error: AdminError) -> Self {
+        let (outcome, why) = match error {
+            AdminError::Refused(why) => (Outcome::None, why),
+            AdminError::Unknown(why) => (Outcome::Unknown, why),
+        };
+        Self::new(outcome, FailedPrecondition, "REFUSED", why)
+    }
+}
+
+impl From<Rejection> for CallFailure {
+    fn from(rejection: Rejection) -> Self {
+        let unauthenticated = |text| Self::refused(Code::Unauthenticated, "UNAUTHENTICATED", text);
+        match rejection {
+            Rejection::NoPassword => unauthenticated(
+                "the call has no password: send the metadata `authorization: Bearer <password>`",
+            ),
+            Rejection::WrongPassword => unauthenticated("wrong password"),
+            Rejection::Denied(why) => Self::refused(Code::PermissionDenied, "NO_PERMISSION", why),
+        }
+    }
+}
+
+/// The error for a refusal by the state machine.
+#[deny(clippy::wildcard_enum_match_arm)]
+#[expect(clippy::too_many_lines, reason = "a table with one arm for each refusal")]
+pub fn refusal_failure(refusal: &Refusal) -> CallFailure {
+    match refusal {
+        Refusal::IdNotAbove => {
+            failed("ID_NOT_ABOVE", "the id must be greater than the stream's last id")
+        }
+        Refusal::IdsExhausted => {
+            failed("IDS_EXHAUSTED", "the last id is the greatest possible one")
+        }
+        Refusal::NoKey | Refusal::GroupNeedsKey => {
+            missing("STREAM_NOT_FOUND", "the stream does not exist")
+        }
+        Refusal::NoGroupForRead { .. }
+        | Refusal::NoGroup { .. }
+        | Refusal::NoGroupForKey { .. } => {
+            missing("GROUP_NOT_FOUND", "the stream or group does not exist")
+        }
+        Refusal::GroupExists => CallFailure::refused(
+            AlreadyExists,
+            "GROUP_EXISTS",
+            "the group exists with another policy",
+        ),
+        Refusal::SetIdBelowLast => {
+            failed("ID_BELOW_LAST", "the id is smaller than the stream's last entry")
+        }
+        Refusal::SetIdBelowDeleted | Refusal::SetIdBelowGivenDeleted => {
+            failed("ID_BELOW_DELETED", "the id is below the greatest deleted one")
+        }
+        Refusal::SetIdAddedBelowLength => {
+            failed("ADDED_BELOW_LENGTH", "the count is smaller than the length")
+        }
+        Refusal::NotRestorable => CallFailure::invalid("NOT_RESTORABLE", "the pieces do not fit"),
+        Refusal::TooBigToCopy => failed("TOO_BIG_TO_COPY", "the stream is too large to copy"),
+        Refusal::TransactionReadsTooMuch => {
+            failed("READS_TOO_MUCH", "the transaction exceeds the limit for reads")
+        }
+        Refusal::NameTooLong => {
+            CallFailure::invalid("NAME_TOO_LONG", "a name may have at most 1 MiB")
+        }
+        Refusal::AnswerTooLarge => {
+            exhausted("ANSWER_TOO_LARGE", "the reply would be too large; request less")
+        }
+        Refusal::ArchiveDamaged => CallFailure::damaged(),
+        Refusal::NoFrequency => failed("NOT_COUNTED", "the server does not count key accesses"),
+        Refusal::LastIdDiffers(last_id) => {
+            failed("LAST_ID_DIFFERS", "the stream has a different last id")
+                .with("last_id", last_id.to_string())
+        }
+        Refusal::DeadLetterIsSource | Refusal::DeadLetterElsewhere => CallFailure::invalid(
+            "DEAD_LETTER_ELSEWHERE",
+            "the dead-letter stream must be another one in the same slot, like {orders}:dead for orders",
+        ),
+        Refusal::NoPolicy => failed("NO_POLICY", "the group has no policy"),
+        Refusal::RedriveNeedsPolicy { .. } => {
+            failed("NO_POLICY", "the group has no policy, so it would not deliver its dead letters")
+        }
+        Refusal::ScheduledNameInvalid => {
+            CallFailure::invalid("NAME_INVALID", "the name of a scheduled entry has 1 to 256 bytes")
+        }
+        Refusal::ScheduledTooFarAhead => CallFailure::invalid(
+            "TOO_FAR_AHEAD",
+            "an entry may be scheduled at most 10 years ahead; times and delays are milliseconds",
+        ),
+        Refusal::IdsAreNoTimes => {
+            failed("IDS_ARE_NO_TIMES", "an age needs ids that are times in milliseconds")
+        }
+        Refusal::WrongType | Refusal::String(_) => {
+            failed("WRONG_TYPE", "the key is a string, not a stream")
+        }
+        Refusal::Script(_) => failed("SCRIPT", "the script was refused"),
+        Refusal::Stale => {
+            CallFailure::unknown("STALE", "the write may have happened; its reply is lost")
+        }
+        Refusal::TooManyKept => exhausted("OVERLOADED", "too many unanswered writes; retry later")
+            .retry_after(RETRY_AFTER),
+        Refusal::Misplaced | Refusal::ShardSplit => {
+            let message = "the shard does not own the stream's slot; retry";
+            CallFailure::refused(Unavailable, "MISPLACED", message)
+        }
+    }
+}
+
+fn failed(reason: &'static str, message: &str) -> CallFailure {
+    CallFailure::refused(FailedPrecondition, reason, message)
+}
+
+fn missing(reason: &'static str, message: &str) -> CallFailure {
+    CallFailure::refused(NotFound, reason, message)
+}
+
+fn exhausted(reason: &'static str, message: &str) -> CallFailure {
+    CallFailure::refused(ResourceExhausted, reason, message)
+}
+
+/// The node's status, computed when the first error needs it and then reused. Computing it visits
+/// every shard, and all appends of a message may fail.
+pub struct LazyStatus<'a> {
+    shards: &'a dyn Shards,
+    status: OnceLock<NodeStatus>,
+}
+
+impl<'a> LazyStatus<'a> {
+    pub fn of(shards: &'a dyn Shards) -> Self {
+        Self { shards, status: OnceLock::new() }
+    }
+
+    fn get(&self) -> &NodeStatus {
+        self.status.get_or_init(|| self.shards.outline())
+    }
+}
+
+/// The error for a call that got no reply from its shard.
+pub fn propose_failure(
+    error: &ProposeError,
+    effect: Effect,
+    status: &LazyStatus<'_>,
+    shard: ShardId,
+) -> CallFailure {
+    let (reason, may_have_happened) = match error {
+        ProposeError::NotLeader { .. } => ("NOT_LEADER", false),
+        ProposeError::Overloaded(_) => ("OVERLOADED", false),
+        ProposeError::DiskFull(_) => ("DISK_FULL", false),
+        ProposeError::NeedsFormat { .. } => ("FORMAT_TOO_OLD", false),
+        ProposeError::Unknown => ("UNKNOWN", true),
+        ProposeError::Expired => ("NO_LEADER", false),
+        // A stopping node also drops replies to writes that were already proposed.
+        ProposeError::Stopped => ("STOPPING", true),
+    };
+    let outcome = if may_have_happened { effect.unanswered() } else { Outcome::None };
+    let code = match error {
+        ProposeError::Overloaded(_) | ProposeError::DiskFull(_) => ResourceExhausted,
+        ProposeError::NeedsFormat { .. } => FailedPrecondition,
+        // Not `UNAVAILABLE`: proxies retry that automatically.
+        _ if outcome == Outcome::Unknown => DeadlineExceeded,
+        ProposeError::NotLeader { .. }
+        | ProposeError::Unknown
+        | ProposeError::Expired
+        | ProposeError::Stopped => Unavailable,
+    };
+    let message = match error {
+        ProposeError::NeedsFormat { .. } => {
+            format!("{error}: upgrade all nodes, then run `weir upgrade finish`")
+        }
+        _ => error.explained(error, || status.get().waits_for()),
+    };
+    let failure = CallFailure::new(outcome, code, reason, message).with("shard", shard.to_string());
+    match error {
+        ProposeError::Overloaded(_) => failure.retry_after(RETRY_AFTER),
+        ProposeError::NeedsFormat { .. } => failure,
+        ProposeError::DiskFull(node) => failure.with("node", node.to_string()),
+        ProposeError::NotLeader { leader: Some(leader), .. } => {
+            with_leader(failure, status.get(), *leader)
+        }
+        ProposeError::NotLeader { leader: None, .. }
+        | ProposeError::Unknown
+        | ProposeError::Expired
+        | ProposeError::Stopped => with_known_leader(failure, status.get(), shard),
+    }
+}
+
+/// Adds the shard's leader to the metadata if the node knows one.
+fn with_known_leader(failure: CallFailure, status: &NodeStatus, shard: ShardId) -> CallFailure {
+    match status.all_shards().iter().find(|of| of.shard == shard).and_then(|of| of.leader) {
+        Some(leader) => with_leader(failure, status, leader),
+        None => failure,
+    }
+}
+
+fn with_leader(failure: CallFailure, status: &NodeStatus, leader: NodeId) -> CallFailure {
+    let failure = failure.with("leader", leader.to_string());
+    match status.peers.iter().find(|peer| peer.node == leader) {
+        Some(peer) => failure.with("leader_address", peer.grpc.as_str()),
+        None => failure,
+    }
+}

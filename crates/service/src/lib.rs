@@ -1,0 +1,30 @@
+//! What the ports of a node share.
+//!
+//! For gRPC, the HTTP API and the console that is the cluster without any protocol: a [`backend`] takes
+//! their requests, with permissions, audit lines and failures. RESP has Redis's own errors. It shares the
+//! [`rights`], the [`limits`] and the check of a [`schedule`], and like the others the users in [`access`],
+//! the [`metrics`] and the [`threads`].
+
+pub mod access;
+pub mod append;
+mod audit_line;
+pub mod backend;
+pub mod checks;
+pub mod deadline;
+mod defaults;
+pub mod descriptors;
+pub mod entry_json;
+pub mod failure;
+#[cfg(feature = "grpc")]
+mod grpc;
+pub mod limits;
+pub mod linger;
+pub mod members;
+pub mod metrics;
+pub mod number;
+pub mod permit;
+mod queries;
+pub mod range;
+pub mod rights;
+pub mod schedule;
+pub mod threads;

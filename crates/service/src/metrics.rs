@@ -1,0 +1,48 @@
+//! Metrics: observations, and the page `/metrics`. Never asks the shards anything: their status is
+//! handed in.
+
+mod busiest;
+mod disk;
+mod facts;
+pub mod figures;
+mod groups;
+mod metered;
+mod observations;
+mod page;
+mod series;
+mod table;
+mod text;
+
+pub use busiest::Busiest;
+pub use disk::TimedDisk;
+pub use facts::{Facts, resident_bytes};
+pub use groups::{Groups, reached_pending_max};
+pub use metered::MeteredShards;
+pub use observations::{CERTIFICATE_EXPIRY, LATENCY_BOUNDS, Port, observe_backup, observe_request};
+pub use observations::{
+    observe_connection_closed, observe_connection_opened, observe_connection_refused,
+};
+pub use page::page;
+use table::METRICS;
+use text::Page;
+
+/// The page `/metrics`. Without `facts`, while the data is being opened, it has no metrics of the
+/// node and its shards.
+pub fn render(facts: Option<&Facts>, groups: &Groups) -> String {
+    let mut page = Page::default();
+    let groups = groups.labelled();
+    METRICS.iter().for_each(|metric| metric.show(&mut page, facts, &groups));
+    page.into_text()
+}
+
+/// The page for a client whose rights a node can't check before its data is open. It tells no more
+/// than `/readyz` does.
+pub fn render_not_ready() -> String {
+    let mut page = Page::default();
+    let ready = METRICS.iter().filter(|metric| matches!(metric.source, table::Source::Ready));
+    ready.for_each(|metric| metric.show(&mut page, None, &[]));
+    page.into_text()
+}
+
+#[cfg(test)]
+mod tests;

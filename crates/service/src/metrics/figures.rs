@@ -1,0 +1,183 @@
+//! A node's figures for the console of any node. Between nodes they are JSON: a reader ignores what it
+//! doesn't know, and takes 0 for what is missing.
+
+use std::cmp::Reverse;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use shards::ShardStatus;
+use shards::problem::Problem;
+
+use super::busiest::{Busiest, NAME_BYTES_MAX};
+use super::facts::{Facts, resident_bytes};
+use super::groups::{Backlog, Groups};
+use super::observations::{APPEND_LATENCY, APPENDS, CERTIFICATE_EXPIRY};
+
+/// A node names this many groups that are farthest behind, and as many with most dead letters.
+const GROUPS_MAX: usize = 20;
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Figures {
+    pub version: String,
+    pub is_ready: bool,
+    /// The shards whose replica on the node has caught up; `None` from an older version.
+    pub caught_up: Option<Vec<u16>>,
+    pub disk_free_bytes: u64,
+    pub disk_size_bytes: u64,
+    pub journal_bytes: u64,
+    pub store_bytes: u64,
+    pub archive_bytes: u64,
+    pub resident_bytes: u64,
+    /// Seconds since 1970; 0 without certificates.
+    pub certificate_expiry_s: u64,
+    /// Through this node since its start, and the same by the buckets of their latency.
+    pub appends: u64,
+    pub append_latency: Vec<u64>,
+    /// Keys with their appends a second through this node.
+    pub busiest: Vec<(Vec<u8>, u64)>,
+    /// Of the shards that the node leads.
+    pub shards: Vec<ShardFigures>,
+    pub groups: Vec<GroupFigures>,
+    pub problems: Vec<ProblemFigures>,
+    /// The shards that the node is copying, with the bytes so far and the bytes a second.
+    pub copies: Vec<(u16, u64, u64)>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ShardFigures {
+    pub shard: u16,
+    pub keys: u64,
+    pub deliveries: u64,
+    pub acknowledgements: u64,
+    /// Log entries that each follower is behind.
+    pub lags: Vec<(u64, u64)>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct GroupFigures {
+    pub key: Vec<u8>,
+    pub group: Vec<u8>,
+    pub lag: u64,
+    pub pending: u64,
+    pub oldest_ms: u64,
+    pub dead_letters: u64,
+    /// Empty without one.
+    pub dead_letter_key: Vec<u8>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ProblemFigures {
+    pub kind: String,
+    pub node: Option<u64>,
+    pub cause: String,
+    pub next_step: String,
+}
+
+impl Figures {
+    /// `now` is on the monotonic clock.
+    pub fn of(facts: &Facts, groups: &Groups, busiest: &Busiest, now: Duration) -> Self {
+        let Facts { status, diagnosis, disk, .. } = facts;
+        let copies = diagnosis.copies.iter();
+        let caught_up = status.shards.iter().filter(|it| it.is_caught_up());
+        Self {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            is_ready: status.ready,
+            caught_up: Some(caught_up.map(|it| it.shard.0).collect()),
+            disk_free_bytes: disk.free_bytes,
+            disk_size_bytes: disk.size_bytes,
+            journal_bytes: disk.journal_bytes,
+            store_bytes: disk.store_bytes,
+            archive_bytes: status.archive.bytes_on_disk,
+            resident_bytes: resident_bytes(),
+            certificate_expiry_s: CERTIFICATE_EXPIRY.load(Ordering::Relaxed),
+            appends: APPENDS.load(Ordering::Relaxed),
+            append_latency: APPEND_LATENCY.read().0.into(),
+            busiest: busiest.rates(now).into_iter().map(|(key, rate)| (key.into(), rate)).collect(),
+            shards: facts.led().map(ShardFigures::of).collect(),
+            groups: notable(groups),
+            problems: diagnosis.problems.iter().map(ProblemFigures::of).collect(),
+            copies: copies.map(|it| (it.shard.0, it.bytes, it.bytes_per_second)).collect(),
+        }
+    }
+
+    pub fn encode(&self) -> Bytes {
+        serde_json::to_vec(self).expect("numbers, texts and lists are valid JSON").into()
+    }
+
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        serde_json::from_slice(bytes).ok()
+    }
+}
+
+impl ShardFigures {
+    fn of(shard: &ShardStatus) -> Self {
+        Self {
+            shard: shard.shard.0,
+            keys: shard.keys,
+            deliveries: shard.activity.deliveries,
+            acknowledgements: shard.activity.acknowledgements,
+            lags: shard.lag.iter().map(|(node, lag)| (node.0, *lag)).collect(),
+        }
+    }
+}
+
+impl GroupFigures {
+    fn of(((key, group), backlog): ((Bytes, Bytes), Backlog)) -> Option<Self> {
+        let Backlog { lag, pending, oldest_ms, dead_letters, dead_letter_key, .. } = backlog;
+        let dead_letter_key = dead_letter_key.unwrap_or_default();
+        if [&key, &group, &dead_letter_key].iter().any(|name| name.len() > NAME_BYTES_MAX) {
+            return None;
+        }
+        Some(Self {
+            key: key.into(),
+            group: group.into(),
+            lag,
+            pending,
+            oldest_ms,
+            dead_letters,
+            dead_letter_key: dead_letter_key.into(),
+        })
+    }
+
+    /// Entries that the group has yet to read or to acknowledge.
+    pub fn unhandled(&self) -> u64 {
+        self.lag.saturating_add(self.pending)
+    }
+}
+
+impl ProblemFigures {
+    pub fn of(problem: &Problem) -> Self {
+        let Problem { kind, node, cause, next_step } = problem.clone();
+        Self { kind: kind.name().to_owned(), node: node.map(|it| it.0), cause, next_step }
+    }
+}
+
+/// The groups that are farthest behind, and of the others those with most dead letters.
+fn notable(groups: &Groups) -> Vec<GroupFigures> {
+    let mut all: Vec<_> = groups.named().into_iter().filter_map(GroupFigures::of).collect();
+    all.sort_by_key(|it| Reverse(it.unhandled()));
+    let mut others = all.split_off(all.len().min(GROUPS_MAX));
+    others.retain(|it| it.dead_letters > 0);
+    others.sort_by_key(|it| Reverse(it.dead_letters));
+    all.extend(others.into_iter().take(GROUPS_MAX));
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn figures_of_other_versions_are_read_as_far_as_they_are_known() {
+        let figures = Figures::decode(br#"{"appends": 18446744073709551615, "later": [1]}"#);
+        assert_eq!(figures, Some(Figures { appends: u64::MAX, ..Figures::default() }));
+        assert_eq!(Figures::decode(&figures.clone().unwrap().encode()), figures);
+        assert_eq!(Figures::decode(b"\xff"), None);
+    }
+}

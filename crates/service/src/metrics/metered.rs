@@ -1,0 +1,132 @@
+//! Counts writes and notes group reads on their way to the shards. Never an answer of its own.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use base::{Format, NodeId, ShardId};
+use shards::defaults::{DefaultsChange, PendingDefaults};
+use shards::problem::Diagnosis;
+use shards::settings::Settings;
+use shards::{Bus, ClusterView, NodeStatus, Pending, ReplicaCount, Shards, Subscription};
+use streams::command::{Command, ReadGroup};
+use streams::defaults::PrefixDefaults;
+use streams::query::Query;
+use tokio::time::Instant;
+use topology::ShardMap;
+
+use super::busiest::Busiest;
+use super::groups::Groups;
+use super::observations::observer_of;
+
+/// Shards whose writes are counted. RESP and gRPC both use it, so both are counted alike.
+pub struct MeteredShards {
+    shards: Arc<dyn Shards>,
+    groups: Arc<Groups>,
+    busiest: Arc<Busiest>,
+}
+
+impl MeteredShards {
+    pub fn new(shards: Arc<dyn Shards>, groups: Arc<Groups>, busiest: Arc<Busiest>) -> Self {
+        Self { shards, groups, busiest }
+    }
+
+    fn note_read(&self, read: &ReadGroup) {
+        read.streams.iter().for_each(|(key, _)| self.groups.note(key));
+    }
+}
+
+impl ClusterView for MeteredShards {
+    fn shard_of(&self, key: &[u8]) -> ShardId {
+        self.shards.shard_of(key)
+    }
+
+    fn shards(&self) -> Vec<ShardId> {
+        self.shards.shards()
+    }
+
+    fn map(&self) -> ShardMap {
+        self.shards.map()
+    }
+
+    fn leader(&self, shard: ShardId) -> Option<NodeId> {
+        self.shards.leader(shard)
+    }
+
+    fn settings(&self) -> Settings {
+        self.shards.settings()
+    }
+
+    fn format(&self) -> Format {
+        self.shards.format()
+    }
+
+    fn status(&self) -> NodeStatus {
+        self.shards.status()
+    }
+
+    fn outline(&self) -> NodeStatus {
+        self.shards.outline()
+    }
+
+    fn diagnosis(&self) -> Diagnosis {
+        self.shards.diagnosis()
+    }
+
+    fn missing(&self) -> Option<String> {
+        self.shards.missing()
+    }
+}
+
+impl Shards for MeteredShards {
+    fn write(&self, shard: ShardId, command: Command) -> Pending {
+        match &command {
+            Command::Add(add) | Command::AddIfLast { add, .. } => self.busiest.note(&add.key, 1),
+            Command::AddAll(add) => self.busiest.note(&add.key, add.entries.len() as u64),
+            Command::ReadGroup(read) => self.note_read(read),
+            Command::Fetch(fetch) => self.groups.note(&fetch.key),
+            _ => {}
+        }
+        let observer = observer_of(&command);
+        self.shards.write(shard, command).observed(observer)
+    }
+
+    fn read(&self, shard: ShardId, query: Query) -> Pending {
+        if let Query::WouldDeliver(read) = &query {
+            self.note_read(read);
+        }
+        self.shards.read(shard, query)
+    }
+
+    fn read_here(&self, shard: ShardId, query: Query) -> Pending {
+        self.shards.read_here(shard, query)
+    }
+
+    fn notify_when(&self, shard: ShardId, query: Query) -> Subscription {
+        self.shards.notify_when(shard, query)
+    }
+
+    fn replicas_synced(
+        &self,
+        shard: ShardId,
+        wanted: usize,
+        deadline: Option<Instant>,
+    ) -> ReplicaCount {
+        self.shards.replicas_synced(shard, wanted, deadline)
+    }
+
+    fn configure(&self, values: BTreeMap<String, u64>) -> Pending {
+        self.shards.configure(values)
+    }
+
+    fn defaults(&self) -> PendingDefaults<Vec<PrefixDefaults>> {
+        self.shards.defaults()
+    }
+
+    fn change_defaults(&self, change: DefaultsChange) -> PendingDefaults<bool> {
+        self.shards.change_defaults(change)
+    }
+
+    fn bus(&self) -> Option<&Bus> {
+        self.shards.bus()
+    }
+}

@@ -1,0 +1,207 @@
+//! Observations: one function for each, and the values they change. An observation takes a few
+//! nanoseconds and allocates nothing.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use base::{Clock, ShardId, SystemClock};
+use parking_lot::{Mutex, const_mutex};
+use shards::{Observer, Outcome, ProposeError};
+use streams::command::Command;
+use streams::reply::Reply;
+
+/// Upper bounds in seconds: from a sync of a fast disk to the request timeout.
+pub const LATENCY_BOUNDS: [f64; 16] = [
+    0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5,
+    5.0, 10.0,
+];
+
+pub(super) static APPENDS: AtomicU64 = AtomicU64::new(0);
+pub(super) static ATOMIC_APPENDS: AtomicU64 = AtomicU64::new(0);
+pub(super) static LEASES_EXTENDED: AtomicU64 = AtomicU64::new(0);
+pub(super) static SCRIPTS: AtomicU64 = AtomicU64::new(0);
+pub(super) static APPEND_LATENCY: Histogram = Histogram::new();
+pub(super) static JOURNAL_SYNCS: Histogram = Histogram::new();
+pub(super) static WRITES_REFUSED: AtomicU64 = AtomicU64::new(0);
+pub(super) static WRITES_UNKNOWN: AtomicU64 = AtomicU64::new(0);
+pub(super) static CONNECTIONS: AtomicU64 = AtomicU64::new(0);
+pub(super) static CONNECTIONS_ACCEPTED: AtomicU64 = AtomicU64::new(0);
+pub(super) static CONNECTIONS_REFUSED: AtomicU64 = AtomicU64::new(0);
+/// Seconds since 1970; 0 without certificates.
+pub static CERTIFICATE_EXPIRY: AtomicU64 = AtomicU64::new(0);
+
+/// By the number of their [`Refusal`].
+pub(super) static REFUSALS: [AtomicU64; Refusal::ALL.len()] = [const { AtomicU64::new(0) }; _];
+/// By the number of their [`Port`].
+pub(super) static REQUESTS: [AtomicU64; Port::ALL.len()] = [const { AtomicU64::new(0) }; _];
+pub(super) static REQUEST_LATENCY: [Histogram; Port::ALL.len()] = [const { Histogram::new() }; _];
+/// When this node has last sent each shard to a backup, in seconds since 1970.
+pub(super) static BACKUPS: Mutex<BTreeMap<ShardId, u64>> = const_mutex(BTreeMap::new());
+
+/// Why a write certainly did not happen.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Refusal {
+    NoLeader,
+    Overloaded,
+    DiskFull,
+    Format,
+    Stopping,
+}
+
+impl Refusal {
+    pub(super) const ALL: [Self; 5] =
+        [Self::NoLeader, Self::Overloaded, Self::DiskFull, Self::Format, Self::Stopping];
+
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::NoLeader => "no_leader",
+            Self::Overloaded => "overloaded",
+            Self::DiskFull => "disk_full",
+            Self::Format => "format",
+            Self::Stopping => "stopping",
+        }
+    }
+}
+
+/// The ways in for clients.
+#[derive(Clone, Copy, Debug)]
+pub enum Port {
+    Resp,
+    Grpc,
+    Http,
+}
+
+impl Port {
+    pub(super) const ALL: [Self; 3] = [Self::Resp, Self::Grpc, Self::Http];
+
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Resp => "resp",
+            Self::Grpc => "grpc",
+            Self::Http => "http",
+        }
+    }
+}
+
+/// Durations, counted by upper bound, and their sum.
+#[derive(Debug)]
+pub(super) struct Histogram {
+    /// One more than there are bounds: the last counts durations above them all.
+    counts: [AtomicU64; LATENCY_BOUNDS.len() + 1],
+    sum_ns: AtomicU64,
+}
+
+impl Histogram {
+    pub(super) const fn new() -> Self {
+        Self {
+            counts: [const { AtomicU64::new(0) }; LATENCY_BOUNDS.len() + 1],
+            sum_ns: AtomicU64::new(0),
+        }
+    }
+
+    pub(super) fn observe(&self, elapsed: Duration) {
+        let seconds = elapsed.as_secs_f64();
+        let bucket = LATENCY_BOUNDS.partition_point(|bound| *bound < seconds);
+        self.counts[bucket].fetch_add(1, Ordering::Relaxed);
+        let ns = u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX);
+        self.sum_ns.fetch_add(ns, Ordering::Relaxed);
+    }
+
+    /// The count of each bucket, and the sum in seconds.
+    pub(super) fn read(&self) -> ([u64; LATENCY_BOUNDS.len() + 1], f64) {
+        let counts = self.counts.each_ref().map(|count| count.load(Ordering::Relaxed));
+        (counts, Duration::from_nanos(self.sum_ns.load(Ordering::Relaxed)).as_secs_f64())
+    }
+}
+
+/// Counts the outcome of a command once it is known.
+pub(super) fn observer_of(command: &Command) -> Observer {
+    match command {
+        Command::AddAll(_) => atomic_append_done,
+        Command::Extend { .. } => extension_done,
+        Command::Script(_) => script_done,
+        _ => write_done,
+    }
+}
+
+fn atomic_append_done(elapsed: Duration, outcome: &Outcome) {
+    if let Ok(Reply::Ids(ids)) = outcome {
+        ATOMIC_APPENDS.fetch_add(1, Ordering::Relaxed);
+        APPENDS.fetch_add(ids.len() as u64, Ordering::Relaxed);
+        APPEND_LATENCY.observe(elapsed);
+    }
+    write_done(elapsed, outcome);
+}
+
+fn extension_done(elapsed: Duration, outcome: &Outcome) {
+    if let Ok(Reply::Ids(ids)) = outcome {
+        LEASES_EXTENDED.fetch_add(ids.len() as u64, Ordering::Relaxed);
+    }
+    write_done(elapsed, outcome);
+}
+
+fn script_done(elapsed: Duration, outcome: &Outcome) {
+    if outcome.is_ok() {
+        SCRIPTS.fetch_add(1, Ordering::Relaxed);
+    }
+    write_done(elapsed, outcome);
+}
+
+fn write_done(elapsed: Duration, outcome: &Outcome) {
+    match outcome {
+        Ok(Reply::Added(_)) => {
+            APPENDS.fetch_add(1, Ordering::Relaxed);
+            APPEND_LATENCY.observe(elapsed);
+        }
+        Ok(_) => {}
+        Err(ProposeError::Unknown) => {
+            WRITES_UNKNOWN.fetch_add(1, Ordering::Relaxed);
+        }
+        Err(ProposeError::NotLeader { .. } | ProposeError::Expired) => {
+            count_refusal(Refusal::NoLeader)
+        }
+        Err(ProposeError::Overloaded(_)) => count_refusal(Refusal::Overloaded),
+        Err(ProposeError::DiskFull(_)) => count_refusal(Refusal::DiskFull),
+        Err(ProposeError::NeedsFormat { .. }) => count_refusal(Refusal::Format),
+        Err(ProposeError::Stopped) => count_refusal(Refusal::Stopping),
+    }
+}
+
+fn count_refusal(reason: Refusal) {
+    REFUSALS[reason as usize].fetch_add(1, Ordering::Relaxed);
+    WRITES_REFUSED.fetch_add(1, Ordering::Relaxed);
+}
+
+/// A request was answered. It has no `elapsed` time if it may wait for entries.
+pub fn observe_request(port: Port, elapsed: Option<Duration>) {
+    REQUESTS[port as usize].fetch_add(1, Ordering::Relaxed);
+    if let Some(elapsed) = elapsed {
+        REQUEST_LATENCY[port as usize].observe(elapsed);
+    }
+}
+
+/// A backup has received a whole shard from this node.
+pub fn observe_backup(shard: ShardId) {
+    BACKUPS.lock().insert(shard, SystemClock.wall_ms() / 1000);
+}
+
+pub(super) fn observe_journal_sync(elapsed: Duration) {
+    JOURNAL_SYNCS.observe(elapsed);
+}
+
+/// A client's connection was accepted.
+pub fn observe_connection_opened() {
+    CONNECTIONS.fetch_add(1, Ordering::Relaxed);
+    CONNECTIONS_ACCEPTED.fetch_add(1, Ordering::Relaxed);
+}
+
+/// A client's connection was closed.
+pub fn observe_connection_closed() {
+    CONNECTIONS.fetch_sub(1, Ordering::Relaxed);
+}
+
+/// A client's connection was refused at `connections_max`.
+pub fn observe_connection_refused() {
+    CONNECTIONS_REFUSED.fetch_add(1, Ordering::Relaxed);
+}

@@ -1,0 +1,162 @@
+//! Queries with replies of their own types.
+
+use base::{EntryId, Feature};
+use bytes::Bytes;
+use streams::Texts;
+use streams::controls::Holds;
+use streams::error::Refusal;
+use streams::policy::Policy;
+use streams::query::Query;
+use streams::reply::{ConsumerInfo, GroupStatus, Page, PendingStatus, Reply, StreamStatus};
+use streams::schedule::ScheduledPage;
+
+use super::backend::Backend;
+use super::failure::{CallFailure, refusal_failure};
+use super::range::Cursor;
+
+impl Backend {
+    /// The first streams of all shards that have a prefix, from the key `from` on. The caller may not
+    /// be allowed to see them all.
+    pub async fn streams(
+        &self,
+        prefix: Bytes,
+        from: Bytes,
+        count: u64,
+    ) -> Result<Page<StreamStatus>, CallFailure> {
+        let query = Query::StreamPage { prefix, from, count };
+        let page_of = |reply| match reply {
+            Reply::StreamPage(page) => Ok(page),
+            _ => Err(CallFailure::unexpected_reply("a list of streams")),
+        };
+        let pages = self.read_all(query).await?.into_iter().map(page_of);
+        let pages = pages.collect::<Result<Vec<_>, _>>()?;
+        Ok(Page::merge(pages, count))
+    }
+
+    /// One stream, as a list has it. Fails if it doesn't exist.
+    pub async fn stream(&self, key: &Bytes) -> Result<StreamStatus, CallFailure> {
+        self.permit.check_keys([key].into_iter())?;
+        let query = Query::StreamPage { prefix: key.clone(), from: key.clone(), count: 1 };
+        let Reply::StreamPage(mut page) = self.read_at(self.shard_of(Some(key)), query).await?
+        else {
+            return Err(CallFailure::unexpected_reply("a list of streams"));
+        };
+        page.items.pop().filter(|it| it.key == key).ok_or_else(|| refusal_failure(&Refusal::NoKey))
+    }
+
+    /// The fields of an entry, if it exists.
+    pub async fn entry(&self, key: &Bytes, id: EntryId) -> Result<Option<Texts>, CallFailure> {
+        let mut entries = Cursor::new(key.clone(), Some(id), id).read(self).await?;
+        Ok(entries.pop().and_then(|entry| entry.fields))
+    }
+
+    /// The first scheduled entries of a stream, behind the position `after`.
+    pub async fn scheduled(
+        &self,
+        key: &Bytes,
+        after: Option<EntryId>,
+        count: u64,
+    ) -> Result<ScheduledPage, CallFailure> {
+        match self.read(Query::Scheduled { key: key.clone(), after, count }).await? {
+            Reply::Scheduled(page) => Ok(page),
+            _ => Err(CallFailure::unexpected_reply("a list of scheduled entries")),
+        }
+    }
+
+    /// Whether a stream or a string has this key.
+    pub async fn exists(&self, key: &Bytes) -> Result<bool, CallFailure> {
+        match self.read(Query::Exists { keys: vec![key.clone()] }).await? {
+            Reply::Count(count) => Ok(count > 0),
+            _ => Err(CallFailure::unexpected_reply("a count of keys")),
+        }
+    }
+
+    pub async fn length(&self, key: &Bytes) -> Result<u64, CallFailure> {
+        match self.read(Query::Length { key: key.clone() }).await? {
+            Reply::Count(length) => Ok(length),
+            _ => Err(CallFailure::unexpected_reply("a length")),
+        }
+    }
+
+    /// The last id of a stream; 0-0 if it doesn't exist.
+    pub async fn last_id(&self, key: &Bytes) -> Result<EntryId, CallFailure> {
+        match self.read(Query::LastIds { keys: vec![key.clone()] }).await? {
+            Reply::Ids(ids) => Ok(ids.first().copied().unwrap_or(EntryId::MIN)),
+            _ => Err(CallFailure::unexpected_reply("the last id")),
+        }
+    }
+
+    /// The first groups of a stream, from the name `from` on.
+    pub async fn groups(
+        &self,
+        key: &Bytes,
+        from: Bytes,
+        count: u64,
+    ) -> Result<Page<GroupStatus>, CallFailure> {
+        match self.read(Query::GroupPage { key: key.clone(), from, count }).await? {
+            Reply::GroupPage(page) => Ok(page),
+            _ => Err(CallFailure::unexpected_reply("a list of groups")),
+        }
+    }
+
+    /// A group's policy and state. Fails if it doesn't exist.
+    pub async fn group(&self, key: &Bytes, group: &Bytes) -> Result<GroupStatus, CallFailure> {
+        let mut page = self.groups(key, group.clone(), 1).await?;
+        let missing = Refusal::NoGroupForKey { key: key.clone(), group: group.clone() };
+        page.items.pop().filter(|it| it.info.name == group).ok_or_else(|| refusal_failure(&missing))
+    }
+
+    pub async fn policy(
+        &self,
+        key: &Bytes,
+        group: &Bytes,
+    ) -> Result<Option<Box<Policy>>, CallFailure> {
+        match self.read(Query::Policy { key: key.clone(), group: group.clone() }).await? {
+            Reply::Policy(policy) => Ok(policy),
+            _ => Err(CallFailure::unexpected_reply("a policy")),
+        }
+    }
+
+    /// What holds a group back; nothing before the cluster has controls. The blocking keys are
+    /// contents of entries, so only [`ListHolds`](super::rights::Operation::ListHolds) asks for any.
+    pub async fn holds(
+        &self,
+        key: &Bytes,
+        group: &Bytes,
+        keys_max: u64,
+    ) -> Result<Holds, CallFailure> {
+        if !self.shards.format().has(Feature::Controls) {
+            return Ok(Holds::default());
+        }
+        match self.read(Query::Holds { key: key.clone(), group: group.clone(), keys_max }).await? {
+            Reply::Holds(holds) => Ok(holds),
+            _ => Err(CallFailure::unexpected_reply("the holds of a group")),
+        }
+    }
+
+    pub async fn consumers(
+        &self,
+        key: &Bytes,
+        group: &Bytes,
+    ) -> Result<Vec<ConsumerInfo>, CallFailure> {
+        match self.read(Query::Consumers { key: key.clone(), group: group.clone() }).await? {
+            Reply::Consumers(consumers) => Ok(consumers),
+            _ => Err(CallFailure::unexpected_reply("a list of consumers")),
+        }
+    }
+
+    /// The first pending entries of a group, from the id `from` on.
+    pub async fn pending(
+        &self,
+        key: &Bytes,
+        group: &Bytes,
+        from: EntryId,
+        count: u64,
+    ) -> Result<Vec<PendingStatus>, CallFailure> {
+        let query = Query::PendingPage { key: key.clone(), group: group.clone(), from, count };
+        match self.read(query).await? {
+            Reply::PendingPage(entries) => Ok(entries),
+            _ => Err(CallFailure::unexpected_reply("a list of pending entries")),
+        }
+    }
+}

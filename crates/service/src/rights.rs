@@ -1,0 +1,250 @@
+//! The permissions that a request needs. Each operation has the rules of the Redis command that
+//! does the same. No I/O.
+
+use acl::{Object, Permission};
+use bytes::Bytes;
+use shards::MemberChange;
+use shards::defaults::DefaultsChange;
+use streams::command::Command;
+use streams::policy::Policy;
+use streams::query::Query;
+
+/// What a caller asks for. It may take several steps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Operation {
+    Append,
+    AppendAll,
+    Schedule,
+    Unschedule,
+    ListScheduled,
+    Range,
+    RangeBack,
+    Follow,
+    Describe,
+    ListStreams,
+    SetRetention,
+    Trim,
+    DeleteEntries,
+    DeleteStream,
+    Deliver,
+    Acknowledge,
+    ListPending,
+    Requeue,
+    Redrive,
+    CreateGroup,
+    SetPolicy,
+    Pause,
+    Resume,
+    ListHolds,
+    ListGroups,
+    SeekGroup,
+    DeleteGroup,
+    ListConsumers,
+    DeleteConsumer,
+    ChangeNodes,
+    Backup,
+    Restore,
+    FinishUpgrade,
+    SetUser,
+    ListUsers,
+    DeleteUser,
+    Configure,
+    SetDefaults,
+    DeleteDefaults,
+    ListDefaults,
+    Monitor,
+}
+
+/// One step of an operation.
+#[derive(Clone, Copy)]
+pub enum Step<'a> {
+    Read(&'a Query),
+    Write(&'a Command),
+    ChangeNodes(&'a MemberChange),
+    ChangeDefaults(&'a DefaultsChange),
+}
+
+/// What a step demands of its caller.
+pub(crate) struct Demands<'a> {
+    /// The caller must be allowed each operation with its objects.
+    pub rights: Vec<(Operation, Vec<Object<'a>>)>,
+}
+
+impl Operation {
+    /// The command whose permission the operation needs.
+    pub fn command(self) -> &'static acl::Command {
+        acl::Command::named(self.command_name()).expect("operations name known commands")
+    }
+
+    fn command_name(self) -> &'static str {
+        match self {
+            Self::Append => "xadd",
+            Self::AppendAll => "xaddall",
+            Self::Schedule => "xschedule",
+            Self::Unschedule => "xunschedule",
+            Self::ListScheduled => "xscheduled",
+            Self::Range => "xrange",
+            Self::RangeBack => "xrevrange",
+            Self::Follow => "xread",
+            Self::Describe => "xinfo|stream",
+            Self::ListStreams => "scan",
+            Self::SetRetention => "xcfgset",
+            Self::Trim => "xtrim",
+            Self::DeleteEntries => "xdel",
+            Self::DeleteStream => "del",
+            Self::Deliver => "xreadgroup",
+            Self::Acknowledge => "xack",
+            Self::ListPending => "xpending",
+            Self::Requeue => "xnack",
+            Self::Redrive => "xgroup|redrive",
+            Self::CreateGroup => "xgroup|create",
+            Self::SetPolicy => "xgroup|setpolicy",
+            Self::Pause => "xgroup|pause",
+            Self::Resume => "xgroup|resume",
+            Self::ListHolds => "xgroup|holds",
+            Self::ListGroups => "xinfo|groups",
+            Self::SeekGroup => "xgroup|setid",
+            Self::DeleteGroup => "xgroup|destroy",
+            Self::ListConsumers => "xinfo|consumers",
+            Self::DeleteConsumer => "xgroup|delconsumer",
+            Self::ChangeNodes => "weir|node",
+            Self::Backup => "weir|backup",
+            Self::Restore => "weir|restore",
+            Self::FinishUpgrade => "weir|upgrade",
+            Self::SetUser => "acl|setuser",
+            Self::ListUsers => "acl|list",
+            Self::DeleteUser => "acl|deluser",
+            Self::Configure => "config|set",
+            Self::SetDefaults => "xdefaults|set",
+            Self::DeleteDefaults => "xdefaults|del",
+            Self::ListDefaults => "xdefaults|list",
+            Self::Monitor => "info",
+        }
+    }
+
+    /// A key, as this operation uses it.
+    pub fn key(self, key: &[u8]) -> Object<'_> {
+        Object::Key(key, self.command().keys)
+    }
+}
+
+pub(crate) fn demands(operation: Operation, step: Step<'_>) -> Demands<'_> {
+    let used = |key| operation.key(Bytes::as_ref(key));
+    match step {
+        Step::Read(query) => Demands::of(operation, query.keys().map(used)),
+        Step::Write(command) => {
+            beyond_keys(Demands::of(operation, command.keys().map(used)), command)
+        }
+        Step::ChangeNodes(_) => Demands::of(operation, []),
+        Step::ChangeDefaults(_) => Demands::of(operation, [of_defaults()]),
+    }
+}
+
+/// Adds what a command affects beyond its keys.
+#[deny(clippy::wildcard_enum_match_arm)]
+fn beyond_keys<'a>(keys: Demands<'a>, command: &'a Command) -> Demands<'a> {
+    match command {
+        Command::Settle { key, .. } => keys.and(Operation::Acknowledge, [written(key)]),
+        // A group's creator may choose its timing. Dead letters and protection affect streams.
+        Command::GroupEnsure { policy, .. } if policy.dead_letter.is_none() && !policy.protect => {
+            keys
+        }
+        Command::GroupEnsure { key, policy, .. }
+        | Command::SetPolicyKeepingControls { key, policy, .. }
+        | Command::SetPolicy { key, policy: Some(policy), .. } => {
+            keys.and(Operation::SetPolicy, of_policy(key, policy))
+        }
+        // Its policy may name any stream.
+        Command::Restore { piece, .. } if streams::names_dead_letter(piece) => {
+            keys.and(Operation::Restore, [Object::AllKeys(Permission::BOTH)])
+        }
+        Command::RedriveRange(range) => {
+            keys.and(Operation::Redrive, [of_redrive(range.origin.as_ref().map(|(key, _)| key))])
+        }
+        Command::Redrive { .. } => keys.and(Operation::Redrive, [of_redrive(None)]),
+        // These affect only their keys, or no operation proposes them.
+        Command::SetPolicy { policy: None, .. }
+        | Command::SetRetention { .. }
+        | Command::Trim { .. }
+        | Command::Delete { .. }
+        | Command::GroupSetId { .. }
+        | Command::GroupDestroy { .. }
+        | Command::ConsumerDelete { .. }
+        | Command::Ack { .. }
+        | Command::NackFor { .. }
+        | Command::Remove { .. }
+        | Command::GroupCreate { .. }
+        | Command::Add(_)
+        | Command::AddIfLast { .. }
+        | Command::AddAll(_)
+        | Command::Schedule(_)
+        | Command::Unschedule { .. }
+        | Command::ScheduleDue { .. }
+        | Command::Pause { .. }
+        | Command::Extend { .. }
+        | Command::SetDefaults(_)
+        | Command::Configure { .. }
+        | Command::DeleteWith { .. }
+        | Command::AckDelete { .. }
+        | Command::SetId { .. }
+        | Command::ConsumerCreate { .. }
+        | Command::ReadGroup(_)
+        | Command::Nack(_)
+        | Command::Restore { .. }
+        | Command::Fetch(_)
+        | Command::Claim(_)
+        | Command::AutoClaim(_)
+        | Command::String(_)
+        | Command::Expire { .. }
+        | Command::Persist { .. }
+        | Command::Rename { .. }
+        | Command::Copy { .. }
+        | Command::Flush
+        | Command::ExpireDue
+        | Command::GroupDue { .. }
+        | Command::Retain { .. }
+        | Command::RemoveIdle { .. }
+        | Command::Watch { .. }
+        | Command::Set(_)
+        | Command::Split { .. }
+        | Command::Script(_)
+        | Command::Transaction(_)
+        | Command::Void
+        | Command::WriteOff(_)
+        | Command::Damaged
+        | Command::Misplaced => keys,
+    }
+}
+
+impl<'a> Demands<'a> {
+    fn of(operation: Operation, objects: impl IntoIterator<Item = Object<'a>>) -> Self {
+        Self { rights: Vec::new() }.and(operation, objects)
+    }
+
+    fn and(mut self, operation: Operation, objects: impl IntoIterator<Item = Object<'a>>) -> Self {
+        self.rights.push((operation, objects.into_iter().collect()));
+        self
+    }
+}
+
+/// The keys that a policy for a group of the stream `key` affects.
+pub fn of_policy<'a>(key: &'a Bytes, policy: &'a Policy) -> impl Iterator<Item = Object<'a>> {
+    // Dead letters are copies of the stream's entries.
+    let copies = move |dead| [written(dead), Object::Key(key, Permission::BOTH)];
+    policy.dead_letter.iter().flat_map(move |dead| copies(&dead.key)).chain([written(key)])
+}
+
+/// What a redrive affects beyond its dead-letter stream. Dead letters name the streams that they
+/// return to, and a client can write any: only a redrive for one `origin` is confined to that.
+pub fn of_redrive(origin: Option<&Bytes>) -> Object<'_> {
+    origin.map_or(Object::AllKeys(Permission::WRITE), written)
+}
+
+/// What a change of defaults affects. A prefix can stand for any streams, and have them deleted.
+pub fn of_defaults() -> Object<'static> {
+    Object::AllKeys(Permission::WRITE)
+}
+
+fn written(key: &Bytes) -> Object<'_> {
+    Object::Key(key, Permission::WRITE)
+}

@@ -1,0 +1,108 @@
+//! The threads that carry a node's shards and its clients' connections. Each runs a single-threaded
+//! runtime, and a task stays on its thread: no work is stolen, and the tasks of one shard never run
+//! at once.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use tokio::runtime::{Builder, Handle, Runtime};
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+/// Up to this many threads, the main thread is one of them. With more, it keeps to the links to
+/// peers, which all shards need.
+const WITH_MAIN_MAX: usize = 2;
+
+/// The name of the threads for blocking calls: reads of old entries, snapshots and DNS lookups.
+pub const BLOCKING: &str = "blocking";
+
+/// The blocking threads' nice value is higher by this much. They may far outnumber the cores, and
+/// appends must not wait for reads of old entries. On a busy core, such a thread still gets a third
+/// as much time as an ordinary one.
+const BLOCKING_NICENESS: i32 = 5;
+
+/// The runtime for one thread.
+pub fn runtime() -> io::Result<Runtime> {
+    let give_way = || {
+        // Only Linux has a nice value for each thread. A refusal costs some latency, and no more.
+        if cfg!(target_os = "linux") {
+            rustix::process::nice(BLOCKING_NICENESS).ok();
+        }
+    };
+    Builder::new_current_thread()
+        .enable_all()
+        .thread_name(BLOCKING)
+        .on_thread_start(give_way)
+        .build()
+}
+
+/// The runtimes of the threads. The default has none: everything stays on the caller's thread.
+#[derive(Clone, Debug, Default)]
+pub struct Threads {
+    runtimes: Arc<[Handle]>,
+    turn: Arc<AtomicUsize>,
+}
+
+impl Threads {
+    /// Starts the threads, which end when the guard is dropped. Must be called within the main
+    /// thread's runtime.
+    pub fn start(count: usize) -> io::Result<(Self, DropGuard)> {
+        let stop = CancellationToken::new();
+        let guard = stop.clone().drop_guard();
+        let mut runtimes = Vec::from_iter((count <= WITH_MAIN_MAX).then(Handle::current));
+        while runtimes.len() < count {
+            let runtime = runtime()?;
+            runtimes.push(runtime.handle().clone());
+            let stopped = stop.clone().cancelled_owned();
+            let name = format!("worker-{}", runtimes.len());
+            std::thread::Builder::new().name(name).spawn(move || {
+                runtime.block_on(stopped);
+                runtime.shutdown_background();
+            })?;
+        }
+        Ok((Self { runtimes: runtimes.into(), turn: Arc::default() }, guard))
+    }
+
+    pub fn all(&self) -> &[Handle] {
+        &self.runtimes
+    }
+
+    /// The thread whose turn it is to take a connection or a server.
+    pub fn next(&self) -> Handle {
+        // Backwards, because the first threads get shards first.
+        let turn = self.turn.fetch_add(1, Ordering::Relaxed).checked_rem(self.runtimes.len());
+        turn.and_then(|turn| self.runtimes.iter().nth_back(turn))
+            .cloned()
+            .unwrap_or_else(Handle::current)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn blocking_calls_give_way_to_the_thread_that_started_them() {
+        let niceness = || rustix::process::getpriority_process(None).unwrap();
+        let before = niceness();
+        let runtime = runtime().unwrap();
+        let blocking = runtime.block_on(runtime.spawn_blocking(niceness)).unwrap();
+        assert_eq!((niceness(), blocking), (before, (before + BLOCKING_NICENESS).min(19)));
+    }
+
+    #[tokio::test]
+    async fn connections_are_spread_over_all_threads_and_spare_the_main_one_among_many() {
+        for (count, uses_main) in [(1, true), (2, true), (3, false)] {
+            let (threads, _guard) = Threads::start(count).unwrap();
+            let name = || std::thread::current().name().map(str::to_owned);
+            let mut names = BTreeSet::new();
+            for _ in 0..count {
+                names.insert(threads.next().spawn(async move { name() }).await.unwrap());
+            }
+            assert_eq!((names.len(), names.contains(&name())), (count, uses_main));
+        }
+    }
+}

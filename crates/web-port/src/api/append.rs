@@ -1,0 +1,138 @@
+//! `POST /v1/streams/{name}/entries`: appends an entry, or a list of them.
+
+use axum::body::Body;
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::Response;
+use base::{EntryId, Feature, Format};
+use bytes::Bytes;
+use serde_json::json;
+use service::append::{self, Entries, RequestName};
+use service::failure::{CallFailure, Outcome};
+use service::rights::Operation;
+
+use super::response;
+use crate::guard;
+use crate::site::{Client, Site};
+
+/// A stream keeps request ids in memory.
+const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
+
+/// What became of one entry.
+type Answer = Result<EntryId, CallFailure>;
+
+pub(super) async fn run(
+    site: &Site,
+    client: &Client,
+    key: Bytes,
+    headers: &HeaderMap,
+    body: Body,
+) -> Result<Response, CallFailure> {
+    let backend = client.doing(Operation::Append)?;
+    // Before the body, so that a user without the right occupies no memory.
+    backend.permit.check_keys([&key].into_iter())?;
+    check_encoding(headers)?;
+    let idempotency_key = idempotency_key(headers)?;
+
+    let body = site.receive(body).await?;
+    let Entries { all, is_list } = Entries::of_json(&body.bytes, site.settings.entry_bytes_max)?;
+    let format = backend.shards.format();
+    let producer = idempotency_key.map(|it| producer(format, client.caller.name(), it, all.len()));
+    let answers = append::run(&backend, &key, all, producer).await;
+    if is_list {
+        return Ok(respond_to_list(&answers));
+    }
+    let id = answers[0].clone()?;
+    Ok(response::json(StatusCode::OK, json!({ "id": id.to_string() }).to_string()))
+}
+
+fn check_encoding(headers: &HeaderMap) -> Result<(), CallFailure> {
+    match guard::text(headers, header::CONTENT_ENCODING.as_str()) {
+        None | Some("" | "identity") => Ok(()),
+        Some(other) => {
+            let message =
+                format!("`Content-Encoding` is \"{other:.100}\"; send the body uncompressed");
+            Err(CallFailure::invalid("MALFORMED", message))
+        }
+    }
+}
+
+fn idempotency_key(headers: &HeaderMap) -> Result<Option<&[u8]>, CallFailure> {
+    let Some(key) = headers.get("idempotency-key") else { return Ok(None) };
+    if !(1..=IDEMPOTENCY_KEY_BYTES_MAX).contains(&key.len()) {
+        let message = format!("`Idempotency-Key` must have 1 to {IDEMPOTENCY_KEY_BYTES_MAX} bytes");
+        return Err(CallFailure::invalid("BAD_PARAMETER", message));
+    }
+    Ok(Some(key.as_bytes()))
+}
+
+/// Each `Idempotency-Key` is a producer of its own, so that no other request can crowd its entries out
+/// of a producer's ids. Those ids are positions in the list, so the length is part of the name: the rest
+/// of a list, sent again, must not be taken for its beginning.
+///
+/// Keys count for each user. Before format 12 all users shared them, and what a stream remembers from
+/// that time still counts for everybody.
+fn producer(format: Format, user: &[u8], idempotency_key: &[u8], count: usize) -> RequestName {
+    let shared = [format!("http:{count}:").as_bytes(), idempotency_key].concat().into();
+    if !format.has(Feature::FormerProducers) {
+        return RequestName { name: shared, former_name: None };
+    }
+    let prefix = format!("http-user:{count}:{}:", user.len());
+    let name = [prefix.as_bytes(), user, idempotency_key].concat().into();
+    RequestName { name, former_name: Some(shared) }
+}
+
+fn respond_to_list(answers: &[Answer]) -> Response {
+    let id_of = |answer: &Answer| answer.as_ref().ok().map(EntryId::to_string);
+    let ids: Vec<Option<String>> = answers.iter().map(id_of).collect();
+    let Some(failure) = answers.iter().find_map(|answer| answer.as_ref().err()) else {
+        return response::json(StatusCode::OK, json!({ "ids": ids }).to_string());
+    };
+    let is_refused = |answer: &Answer| matches!(answer, Err(it) if it.outcome() == Outcome::None);
+    if answers.iter().all(is_refused) {
+        return response::failure(failure);
+    }
+    // Not the failure's own status: 429 and 503 invite a retry, which would double entries.
+    let error = response::error(&failure.clone().after_changes());
+    response::json(StatusCode::GATEWAY_TIMEOUT, json!({ "error": error, "ids": ids }).to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use http_body_util::BodyExt;
+    use serde_json::Value;
+
+    use super::*;
+
+    /// The status code, the outcome and the ids.
+    async fn response_to(answers: &[Answer]) -> Value {
+        let (head, body) = respond_to_list(answers).into_parts();
+        let body = body.collect().await.unwrap().to_bytes();
+        let reply: Value = serde_json::from_slice(&body).unwrap();
+        json!([head.status.as_u16(), reply["error"]["outcome"], reply["ids"]])
+    }
+
+    #[test]
+    fn users_share_no_key_but_each_finds_those_from_before_the_upgrade() {
+        let newest =
+            |user: &str, key: &str| producer(Format::NEWEST, user.as_ref(), key.as_ref(), 1);
+        assert_ne!(newest("ann", "7").name, newest("bob", "7").name);
+        assert_ne!(newest("ann", "a7").name, newest("anna", "7").name);
+        let earlier = producer(Format::FIRST, b"bob", b"7", 1);
+        assert_eq!(earlier, RequestName { name: "http:1:7".into(), former_name: None });
+        assert_eq!(newest("ann", "7").former_name, Some(earlier.name));
+    }
+
+    #[tokio::test]
+    async fn a_list_invites_a_retry_only_if_none_of_it_was_appended() {
+        let appended = || Ok(EntryId::new(1, 0));
+        let refused = || Err(CallFailure::stopping());
+        let unknown = || Err(CallFailure::unknown("UNKNOWN", ""));
+        for (answers, expected) in [
+            ([refused(), refused()], json!([503, "NONE", null])),
+            ([appended(), refused()], json!([504, "UNKNOWN", ["1-0", null]])),
+            ([refused(), unknown()], json!([504, "UNKNOWN", [null, null]])),
+        ] {
+            assert_eq!(response_to(&answers).await, expected);
+        }
+    }
+}

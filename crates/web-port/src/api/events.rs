@@ -1,0 +1,177 @@
+//! `GET /v1/streams/{name}/events`: a stream's entries as server-sent events, without end.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::http::{HeaderMap, HeaderName, header};
+use axum::response::{IntoResponse, Response};
+use base::EntryId;
+use bytes::Bytes;
+use futures::{Stream, StreamExt, stream};
+use service::backend::Backend;
+use service::entry_json;
+use service::failure::{CallFailure, Code};
+use service::range::Cursor;
+use service::rights::Operation;
+use streams::reply::Entry;
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::timeout;
+
+use super::response;
+use crate::guard;
+use crate::params::{self, Params};
+use crate::site::{Client, Site};
+
+const MEDIA_TYPE: &str = "text/event-stream";
+
+/// All but the first are what polyfills of `EventSource` add. Those that are no position serve
+/// against caches and buffers, and are ignored.
+pub(super) const PARAMS: &[&str] =
+    &["after", "lastEventId", "evs_last_event_id", "r", "evs_buffer_size_limit", "evs_preamble"];
+
+/// Proxies close connections that are silent for a minute or so. A write also finds out that the
+/// client has gone.
+const KEEP_ALIVE: Duration = Duration::from_secs(15);
+
+/// Clients ignore it.
+const COMMENT: &str = ":\n\n";
+
+/// A browser reconnects after this time, instead of its own three seconds.
+const RETRY_MS: u64 = 500;
+
+struct Follower {
+    backend: Backend,
+    cursor: Cursor,
+    _place: OwnedSemaphorePermit,
+}
+
+pub(super) async fn follow(
+    site: &Site,
+    client: &Client,
+    key: Bytes,
+    params: &Params,
+    headers: &HeaderMap,
+) -> Result<Response, CallFailure> {
+    let backend = client.doing(Operation::Follow)?;
+    let given = position(params, headers)?;
+    let place = site.take_place()?;
+    let after = match given {
+        Some(id) => id,
+        None => backend.last_id(&key).await?,
+    };
+    let mut cursor = Cursor::after(key, after);
+    // Before the response begins, so that a failure of this read gets its status code.
+    let entries = cursor.read(&backend).await?;
+
+    // An id without data is no event. It lets a client resume that has received none yet.
+    let first = format!("retry: {RETRY_MS}\nid: {after}\n\n{}", events_of(&entries));
+    let rest = Follower { backend, cursor, _place: place }.events();
+    let texts = stream::iter([first]).chain(kept_alive(rest));
+    Ok(respond(Body::from_stream(texts.map(Ok::<_, Infallible>))))
+}
+
+/// The response to a request that has failed before its first event. A browser's `EventSource` never
+/// reconnects after another status than 200, so it gets a temporary failure as an event.
+pub(super) fn refuse(headers: &HeaderMap, failure: &CallFailure) -> Response {
+    let accepted = guard::text(headers, header::ACCEPT.as_str()).unwrap_or_default();
+    let is_temporary = matches!(failure.code(), Code::Unavailable | Code::ResourceExhausted);
+    match is_temporary && accepted.contains(MEDIA_TYPE) {
+        true => respond(failure_event(failure).into()),
+        false => response::failure(failure),
+    }
+}
+
+/// The id after which the client wants to begin. A browser repeats the URL when it reconnects, so the
+/// last id that it has seen counts before `after`.
+fn position(params: &Params, headers: &HeaderMap) -> Result<Option<EntryId>, CallFailure> {
+    let last_seen = [
+        ("Last-Event-ID", guard::text(headers, "last-event-id")),
+        ("lastEventId", params.get("lastEventId")),
+        ("evs_last_event_id", params.get("evs_last_event_id")),
+    ];
+    for (name, text) in last_seen {
+        if let Some(text) = text.filter(|text| !text.is_empty()) {
+            return params::id(name, text).map(Some);
+        }
+    }
+    params.id("after")
+}
+
+fn respond(body: Body) -> Response {
+    // Otherwise nginx holds the events back.
+    let unbuffered = (HeaderName::from_static("x-accel-buffering"), "no");
+    ([(header::CONTENT_TYPE, MEDIA_TYPE), unbuffered], body).into_response()
+}
+
+impl Follower {
+    /// Ends after a failure, or when no id is left. Each read checks the user's newest rights.
+    fn events(self) -> impl Stream<Item = String> {
+        stream::unfold(Some(self), async |follower| {
+            let mut follower = follower?;
+            match follower.cursor.follow(&follower.backend).await {
+                Ok(entries) if entries.is_empty() => None,
+                Ok(entries) => Some((events_of(&entries), Some(follower))),
+                Err(failure) => Some((failure_event(&failure), None)),
+            }
+        })
+    }
+}
+
+/// Adds a comment to each long pause. The read that is under way goes on, so that it can still fail.
+fn kept_alive(events: impl Stream<Item = String>) -> impl Stream<Item = String> {
+    stream::unfold(Box::pin(events), async |mut events| {
+        let text = match timeout(KEEP_ALIVE, events.next()).await {
+            Ok(text) => text?,
+            Err(_) => COMMENT.to_owned(),
+        };
+        Some((text, events))
+    })
+}
+
+/// JSON has no raw line end, so no entry can forge an event.
+fn events_of(entries: &[Entry]) -> String {
+    let event =
+        |entry: &Entry| format!("id: {}\ndata: {}\n\n", entry.id, entry_json::line_of(entry));
+    entries.iter().map(event).collect()
+}
+
+fn failure_event(failure: &CallFailure) -> String {
+    format!("event: failure\ndata: {}\n\n", response::error(failure))
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::http::StatusCode;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_read_that_outlasts_the_keep_alive_still_ends() {
+        let slow = stream::once(async {
+            tokio::time::sleep(KEEP_ALIVE * 5 / 2).await;
+            "late".to_owned()
+        });
+        let texts: Vec<String> = kept_alive(slow).take(4).collect().await;
+        assert_eq!(texts, [COMMENT, COMMENT, "late"]);
+    }
+
+    #[test]
+    fn the_last_id_that_a_polyfill_has_seen_counts_before_after() {
+        let of = |query| position(&Params::of_query(Some(query)), &HeaderMap::new()).unwrap();
+        assert_eq!(of("after=1-0&lastEventId=7-1&r=123"), Some(EntryId::new(7, 1)));
+        assert_eq!(of("after=1-0&evs_last_event_id=7-1"), Some(EntryId::new(7, 1)));
+        assert_eq!(of("after=1-0&lastEventId="), Some(EntryId::new(1, 0)));
+        assert_eq!(of("lastEventId="), None);
+    }
+
+    #[test]
+    fn a_browser_is_made_to_reconnect_after_a_temporary_failure_only() {
+        let browser = HeaderMap::from_iter([(header::ACCEPT, MEDIA_TYPE.parse().unwrap())]);
+        let temporary = CallFailure::stopping();
+        let lasting = CallFailure::invalid("BAD_PARAMETER", "");
+        assert_eq!(refuse(&browser, &temporary).status(), StatusCode::OK);
+        assert_eq!(refuse(&browser, &lasting).status(), StatusCode::BAD_REQUEST);
+        assert_eq!(refuse(&HeaderMap::new(), &temporary).status(), StatusCode::SERVICE_UNAVAILABLE);
+    }
+}

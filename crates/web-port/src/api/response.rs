@@ -1,0 +1,36 @@
+//! The API's responses. No I/O.
+
+use axum::http::{HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use serde_json::{Value, json};
+use service::failure::{CallFailure, Code};
+
+use crate::site::status_of;
+
+pub(super) fn json(status: StatusCode, mut text: String) -> Response {
+    if !text.ends_with('\n') {
+        text.push('\n');
+    }
+    (status, [(header::CONTENT_TYPE, "application/json")], text).into_response()
+}
+
+/// The member `error` of a response: the reason, the message, the outcome and further metadata.
+pub(super) fn error(failure: &CallFailure) -> Value {
+    let mut error = json!(failure.metadata());
+    error["reason"] = failure.reason().into();
+    error["message"] = failure.message().into();
+    error
+}
+
+pub(super) fn failure(failure: &CallFailure) -> Response {
+    let body = json!({ "error": error(failure) });
+    let mut response = json(status_of(failure), body.to_string());
+    let headers = response.headers_mut();
+    if let Some(delay) = failure.retry_delay() {
+        headers.insert(header::RETRY_AFTER, delay.as_secs().max(1).into());
+    }
+    if failure.code() == Code::Unauthenticated {
+        headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"weir\""));
+    }
+    response
+}

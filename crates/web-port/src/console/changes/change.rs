@@ -1,0 +1,52 @@
+//! `Change`: an action that is one command. If it has a question, it waits for the answer.
+
+use service::backend::Backend;
+use service::failure::CallFailure;
+use service::permit::Permit;
+use service::rights::{Operation, Step};
+use streams::command::Command;
+
+use super::outcome::{self, Tally};
+use super::question::Question;
+use crate::console::view::layout::Page;
+use crate::console::view::link::Link;
+use crate::console::view::routes::Done;
+use crate::console::visit::Visit;
+
+/// What the browser gets for a form.
+pub(crate) enum Next {
+    Show(Page),
+    GoTo(Link),
+}
+
+pub(super) struct Change {
+    pub(super) operation: Operation,
+    pub(super) command: Command,
+    /// Says what the change will destroy, if anything.
+    pub(super) question: Option<Question>,
+    /// The page to show afterwards.
+    pub(super) back: Link,
+    pub(super) done: Done,
+}
+
+impl Change {
+    pub(super) async fn make(self, visit: &Visit<'_>) -> Result<Next, CallFailure> {
+        let Self { operation, command, question, back, done } = self;
+        let backend = backend_for(visit, operation, &command)?;
+        if let Some(page) = question.and_then(|question| question.page(visit, &back)) {
+            return Ok(Next::Show(page));
+        }
+        let reply = backend.write(command, None).await?;
+        Ok(Next::GoTo(outcome::link(back, done, Tally::of(&reply))))
+    }
+}
+
+/// Fails if the caller may not propose the command, so nobody confirms what is then denied.
+pub(super) fn backend_for(
+    visit: &Visit<'_>,
+    operation: Operation,
+    command: &Command,
+) -> Result<Backend, CallFailure> {
+    Permit::foresee(visit.client.caller.clone(), operation, Step::Write(command))?;
+    visit.client.doing(operation)
+}

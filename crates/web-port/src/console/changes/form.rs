@@ -1,0 +1,43 @@
+//! Reads the fields that several forms have. A missing field is an error, never a default.
+
+use base::EntryId;
+use bytes::Bytes;
+use service::checks;
+use service::failure::CallFailure;
+
+use crate::console::view::{names, units};
+use crate::console::visit::Visit;
+use crate::params;
+
+pub(super) fn missing(param: &str) -> CallFailure {
+    CallFailure::invalid("BAD_PARAMETER", format!("`{param}` is missing"))
+}
+
+pub(super) fn is_checked(visit: &Visit<'_>, param: &'static str) -> bool {
+    visit.params.get(param) == Some("1")
+}
+
+/// A name that somebody has typed, without the spaces that a phone adds.
+pub(super) fn new_name(visit: &Visit<'_>, param: &'static str) -> Option<Bytes> {
+    let text = visit.params.get(param)?.trim();
+    (!text.is_empty()).then(|| names::bytes(text))
+}
+
+/// A length of time, if the field has one. Some mean "at once" by 0, and others "never".
+pub(super) fn span_above_zero(
+    visit: &Visit<'_>,
+    param: &'static str,
+    expected: &str,
+) -> Result<Option<u64>, CallFailure> {
+    let Some(text) = visit.params.get(param) else { return Ok(None) };
+    match units::parse_ms(param, text)? {
+        0 => Err(params::invalid(param, text, expected)),
+        ms => Ok(Some(ms)),
+    }
+}
+
+pub(super) fn selected(visit: &Visit<'_>, count_max: u64) -> Result<Vec<EntryId>, CallFailure> {
+    let ids = visit.selected()?;
+    checks::at_most("the number of ids", ids.len() as u64, count_max)?;
+    Ok(ids)
+}

@@ -1,0 +1,48 @@
+//! The changes of a node.
+
+use base::NodeId;
+use service::failure::CallFailure;
+use service::members::NodeMembers;
+use service::permit::Permit;
+use service::rights::Operation;
+use shards::MemberChange;
+
+use super::change::Next;
+use super::form;
+use super::outcome::{self, Tally};
+use super::question::Question;
+use crate::console::view::link::Link;
+use crate::console::view::routes::{Done, View};
+use crate::console::visit::Visit;
+
+pub(super) async fn drain(visit: &Visit<'_>) -> Result<Next, CallFailure> {
+    let node = node(visit)?;
+    let permit = visit.client.doing(Operation::ChangeNodes)?.permit;
+    let question = Question::new(format!(
+        "Drain node {node}? It gives up its leaderships, and its shards where other nodes can \
+         take them."
+    ));
+    match question.page(visit, &Link::to(View::Cluster)) {
+        Some(page) => Ok(Next::Show(page)),
+        None => record(visit, &permit, MemberChange::Drain(node)).await,
+    }
+}
+
+pub(super) async fn undrain(visit: &Visit<'_>) -> Result<Next, CallFailure> {
+    let node = node(visit)?;
+    let permit = visit.client.doing(Operation::ChangeNodes)?.permit;
+    record(visit, &permit, MemberChange::Undrain(node)).await
+}
+
+fn node(visit: &Visit<'_>) -> Result<NodeId, CallFailure> {
+    visit.params.number("node")?.map(NodeId).ok_or_else(|| form::missing("node"))
+}
+
+async fn record(
+    visit: &Visit<'_>,
+    permit: &Permit,
+    change: MemberChange,
+) -> Result<Next, CallFailure> {
+    permit.change_nodes(&NodeMembers(visit.site.node.clone()), change).await?;
+    Ok(Next::GoTo(outcome::link(Link::to(View::Cluster), Done::Saved, Tally::changed(1))))
+}

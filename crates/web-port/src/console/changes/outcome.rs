@@ -1,0 +1,89 @@
+//! Tells the page after a change what that has done. The URL names the outcome, and can't choose
+//! its words. No I/O.
+
+use streams::reply::{Deleted, Entry, Reply};
+
+use crate::console::view::link::Link;
+use crate::console::view::routes::Done;
+use crate::console::view::units;
+use crate::params::Params;
+
+#[derive(Clone, Copy, Default)]
+pub(super) struct Tally {
+    /// The things that were changed.
+    pub(super) count: u64,
+    /// The dead letters that a redrive has had to leave.
+    pub(super) kept: u64,
+}
+
+impl Tally {
+    pub(super) fn changed(count: u64) -> Self {
+        Self { count, kept: 0 }
+    }
+
+    pub(super) fn of(reply: &Reply<Entry>) -> Self {
+        match reply {
+            Reply::Count(count) => Self::changed(*count),
+            Reply::Deleted(all) => {
+                let count_of = |kind| all.iter().filter(|it| **it == kind).count() as u64;
+                Self { count: count_of(Deleted::Done), kept: count_of(Deleted::Kept) }
+            }
+            _ => Self::changed(1),
+        }
+    }
+
+    /// Reads what [`Tally::added_to`] wrote.
+    pub(super) fn of_params(params: &Params) -> Self {
+        let number = |param| params.number(param).ok().flatten().unwrap_or(0);
+        Self { count: number("count"), kept: number("kept") }
+    }
+
+    pub(super) fn added_to(self, link: Link) -> Link {
+        link.with("count", self.count).with("kept", self.kept)
+    }
+
+    pub(super) fn plus(self, other: Self) -> Self {
+        Self {
+            count: self.count.saturating_add(other.count),
+            kept: self.kept.saturating_add(other.kept),
+        }
+    }
+}
+
+/// A link to a page that shows the outcome.
+pub(super) fn link(page: Link, done: Done, tally: Tally) -> Link {
+    tally.added_to(page.with("done", done.word()))
+}
+
+/// The sentence for the outcome that a [`link`] names.
+pub(super) fn sentence(params: &Params) -> Option<String> {
+    let done = Done::of_word(params.get("done")?)?;
+    let Tally { count, kept } = Tally::of_params(params);
+    let entries = units::entries(count);
+    Some(match done {
+        Done::Created => "Created.".to_owned(),
+        Done::Saved => "Saved.".to_owned(),
+        Done::Dismissed => "Removed the consumer.".to_owned(),
+        Done::Deleted if count == 0 => "The stream was already gone.".to_owned(),
+        Done::Deleted => "Deleted.".to_owned(),
+        Done::Appended => format!("Appended {entries}."),
+        Done::Scheduled => format!("Scheduled {entries}."),
+        Done::Unscheduled if count == 0 => {
+            "The entry was no longer scheduled: it has been appended or cancelled.".to_owned()
+        }
+        Done::Unscheduled => "Cancelled the scheduled entry.".to_owned(),
+        Done::Removed if count == 0 => "There was no such entry to remove.".to_owned(),
+        Done::Removed => format!("Removed {entries}."),
+        Done::Requeued | Done::Acknowledged if count == 0 => {
+            "None of these entries was still pending.".to_owned()
+        }
+        Done::Requeued => format!("Requeued {entries}."),
+        Done::Acknowledged => format!("Acknowledged {entries}."),
+        Done::Redriven if kept > 0 => {
+            let kept = units::count(kept);
+            format!("Redrove {entries}. Left {kept}, whose entry or group no longer exists.")
+        }
+        Done::Redriven if count == 0 => "There was no such dead letter to redrive.".to_owned(),
+        Done::Redriven => format!("Redrove {entries}."),
+    })
+}

@@ -1,0 +1,70 @@
+//! The page that asks before something is destroyed, and then sends the form again.
+
+use axum::http::StatusCode;
+use base::EntryId;
+use maud::html;
+
+use super::form;
+use crate::console::view::layout::Page;
+use crate::console::view::link::Link;
+use crate::console::view::routes::Endpoint;
+use crate::console::view::{parts, units};
+use crate::console::visit::Visit;
+
+pub(super) struct Question {
+    text: String,
+    /// A field of the form, and the value that the repeated form has for it.
+    pinned: Option<(&'static str, String)>,
+}
+
+impl Question {
+    pub(super) fn new(text: String) -> Self {
+        Self { text, pinned: None }
+    }
+
+    /// For a field such as `1h ago`, which would mean something else by the time of the answer.
+    pub(super) fn pinning(self, param: &'static str, value: impl ToString) -> Self {
+        Self { pinned: Some((param, value.to_string())), ..self }
+    }
+
+    /// The page that asks; `None` if the form is the answer.
+    pub(super) fn page(&self, visit: &Visit<'_>, cancel: &Link) -> Option<Page> {
+        if form::is_checked(visit, "confirmed") {
+            return None;
+        }
+        let body = html! {
+            form.card.narrow method="post" action=(Link::endpoint(Endpoint::Change)) {
+                p { (self.text) }
+                (parts::hidden(&self.repeated_form(visit)))
+                div.actions {
+                    button.danger { "Confirm" }
+                    a.button href=(cancel) { "Cancel" }
+                }
+            }
+        };
+        let mut page = Page::apart("Are you sure?", body);
+        // A script that posts a form must not take the question for a success.
+        page.status = StatusCode::ACCEPTED;
+        Some(page)
+    }
+
+    /// The first value of a field counts, so the new values come first.
+    fn repeated_form(&self, visit: &Visit<'_>) -> Link {
+        let mut form = Link::endpoint(Endpoint::Change).with("confirmed", 1);
+        if let Some((param, value)) = &self.pinned {
+            form = form.with(param, value);
+        }
+        visit.params.iter().fold(form, |form, (param, value)| form.with(param, value))
+    }
+}
+
+/// An id for a question, with its time if it has one.
+pub(super) fn place(id: EntryId, now_ms: u64) -> String {
+    let time = units::time(id.ms);
+    match (time.is_empty(), id.ms > now_ms) {
+        (true, false) => id.to_string(),
+        (true, true) => format!("{id} (in the future)"),
+        (false, false) => format!("{id} ({time} UTC)"),
+        (false, true) => format!("{id} ({time} UTC, in the future)"),
+    }
+}

@@ -1,0 +1,137 @@
+//! What holds a group back, as parts of the pages of groups and entries: a pause, MAXPENDING, and
+//! the order by key.
+
+use base::EntryId;
+use bytes::Bytes;
+use maud::{Markup, html};
+use service::failure::CallFailure;
+use service::metrics::reached_pending_max;
+use service::rights::Operation;
+use streams::Texts;
+use streams::controls::{BlockingKey, Holds, Pause};
+use streams::limits::{HOLDS_VALUE_BYTES_MAX, ORDER_BLOCKED_MAX};
+use streams::reply::GroupStatus;
+
+use crate::console::view::link::Link;
+use crate::console::view::table::{Column, table};
+use crate::console::view::{fields, names, parts, units};
+use crate::console::visit::Visit;
+
+const COLUMNS: [Column; 3] =
+    [Column::text("Key"), Column::text("Waits for"), Column::number("Blocked entries")];
+
+/// Whether an entry that a group has read past, and that is not pending, is blocked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Blocked {
+    Behind(EntryId),
+    No,
+    /// Its key is not among those that are listed, and further entries are blocked.
+    Perhaps,
+}
+
+/// The holds of a group, with blocking keys only if the visitor may see those.
+pub(super) async fn read(
+    visit: &Visit<'_>,
+    key: &Bytes,
+    group: &Bytes,
+    keys_max: u64,
+) -> Result<Holds, CallFailure> {
+    match visit.client.may_use(Operation::ListHolds, key) {
+        true => visit.client.doing(Operation::ListHolds)?.holds(key, group, keys_max).await,
+        false => visit.client.doing(Operation::ListGroups)?.holds(key, group, 0).await,
+    }
+}
+
+/// The field of ORDERBY.
+pub(super) fn order_field(group: &GroupStatus) -> Option<&Bytes> {
+    group.policy.as_ref()?.controls.order_by.as_ref()
+}
+
+/// A notice for each reason why the group delivers no new entries.
+pub(super) fn notices(group: &GroupStatus, holds: &Holds) -> Markup {
+    html! {
+        @if let Some(end) = end_of_pause(holds.pause) {
+            p.notice.warn #paused { strong { "Paused" } " " (end) ". Its readers find nothing." }
+        }
+        @if let Some(count) = reached_pending_max(group) {
+            p.notice.warn #full {
+                strong { "Full: MAXPENDING reached." } " With " (units::entries(count))
+                " pending, only retries are delivered."
+            }
+        }
+        @if holds.blocked_count >= ORDER_BLOCKED_MAX {
+            p.notice.bad #jammed {
+                strong { "Too many blocked entries." }
+                " The group reads no further until a key below is freed."
+            }
+        }
+    }
+}
+
+fn end_of_pause(pause: Pause) -> Option<String> {
+    match pause {
+        Pause::None => None,
+        Pause::ForMs(ms) => Some(format!("for another {}", units::span(ms))),
+        Pause::UntilResumed => Some("until somebody resumes it".to_owned()),
+    }
+}
+
+/// The keys that block most. Empty for a group without ORDERBY.
+pub(super) fn card(visit: &Visit<'_>, key: &[u8], group: &GroupStatus, holds: &Holds) -> Markup {
+    let Some(field) = order_field(group) else { return Markup::default() };
+    let body = if !visit.client.may_use(Operation::ListHolds, key) {
+        parts::empty("They need the permission for XGROUP HOLDS.", None)
+    } else if holds.blocking.is_empty() {
+        parts::empty("No entry waits behind a pending one of its key.", None)
+    } else {
+        table(&COLUMNS, holds.blocking.iter().map(|it| row(key, field, it)))
+    };
+    parts::card("blocking", "Keys that block most", body)
+}
+
+fn row(key: &[u8], field: &[u8], blocking: &BlockingKey) -> Markup {
+    html! {
+        td { span.muted { (names::shown(field)) " " } (names::shown(&blocking.value)) }
+        td.id { a.name href=(Link::entry(key, blocking.pending)) { (blocking.pending) } }
+        td.number { (units::count(blocking.blocked_count)) }
+    }
+}
+
+/// Finds an entry's key among the blocking ones. `field` is that of ORDERBY.
+pub(super) fn blocked(holds: &Holds, field: &[u8], id: EntryId, entry: &Texts) -> Blocked {
+    let Some((_, value)) = fields::pairs(entry).find(|(name, _)| *name == field) else {
+        return Blocked::No;
+    };
+    // A value of this length may be the beginning of several.
+    let is_whole = value.len() < HOLDS_VALUE_BYTES_MAX;
+    let listed_count: u64 = holds.blocking.iter().map(|it| it.blocked_count).sum();
+    match holds.blocking.iter().find(|it| it.value == value) {
+        _ if holds.blocked_count == 0 => Blocked::No,
+        _ if !is_whole => Blocked::Perhaps,
+        Some(blocking) if blocking.pending < id => Blocked::Behind(blocking.pending),
+        Some(_) => Blocked::No,
+        None if listed_count == holds.blocked_count => Blocked::No,
+        None => Blocked::Perhaps,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_entry_counts_as_done_only_if_it_cannot_be_blocked() {
+        let id = |ms| EntryId::new(ms, 0);
+        let of = |blocked_count, ms, entry: [&str; 2]| {
+            let ann = BlockingKey { value: "ann".into(), pending: id(5), blocked_count: 2 };
+            let holds = Holds { pause: Pause::None, blocked_count, blocking: vec![ann] };
+            blocked(&holds, b"user", id(ms), &Texts::of(entry))
+        };
+        assert_eq!(of(2, 6, ["user", "ann"]), Blocked::Behind(id(5)));
+        assert_eq!(of(2, 4, ["user", "ann"]), Blocked::No);
+        assert_eq!(of(2, 6, ["user", "bob"]), Blocked::No);
+        assert_eq!(of(3, 6, ["user", "bob"]), Blocked::Perhaps);
+        assert_eq!(of(3, 6, ["other", "ann"]), Blocked::No);
+        assert_eq!(of(2, 6, ["user", &"a".repeat(999)]), Blocked::Perhaps);
+    }
+}

@@ -1,0 +1,181 @@
+//! The overview: problems, charts of the whole cluster, the busiest streams and the slowest groups.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use base::Feature;
+use maud::{Markup, html};
+use service::metrics::figures::{GroupFigures, ProblemFigures};
+use service::rights::Operation;
+use shards::NodeStatus;
+use shards::problem::Diagnosis;
+
+use crate::console::history::{Aged, Nodes, Rates};
+use crate::console::view::chart::chart;
+use crate::console::view::layout::Page;
+use crate::console::view::link::Link;
+use crate::console::view::routes::View;
+use crate::console::view::table::{Column, table};
+use crate::console::view::{parts, units};
+use crate::console::visit::Visit;
+
+/// The rows of each list.
+const LISTED_MAX: usize = 8;
+
+const STREAM_COLUMNS: [Column; 3] =
+    [Column::text("Stream"), Column::text("Share"), Column::number("Appends/s")];
+
+const GROUP_COLUMNS: [Column; 5] = [
+    Column::text("Group"),
+    Column::number("Lag"),
+    Column::number("Pending"),
+    Column::number("Oldest").wide(),
+    Column::number("Dead"),
+];
+
+pub(crate) async fn show(visit: &Visit<'_>) -> Page {
+    let (survey, sample) = tokio::join!(visit.site.survey(), visit.history.sample(visit.site));
+    let (status, diagnosis) = survey;
+    let (nodes, rates) = sample;
+    let body = html! {
+        (health(&status, &problems(&diagnosis, &nodes)))
+        (lacking_figures(&status, &nodes))
+        @if visit.client.may(Operation::Monitor, []) { (charts(&rates)) }
+        div.columns #lists {
+            (parts::card("busiest", "Busiest streams", busiest(visit, &status, &nodes)))
+            (parts::card("behind", "Groups that lag most", lagging(visit, &status, &nodes)))
+        }
+    };
+    Page::new(View::Overview, "Overview", body).live(true)
+}
+
+/// What this node sees, and what the others say of themselves.
+fn problems(diagnosis: &Diagnosis, nodes: &Nodes) -> Vec<ProblemFigures> {
+    let seen: Vec<_> = diagnosis.problems.iter().map(ProblemFigures::of).collect();
+    let is_seen = |problem: &ProblemFigures| {
+        seen.iter().any(|it| it.kind == problem.kind && it.node == problem.node)
+    };
+    let mut all = seen.clone();
+    for (node, figures) in nodes.iter().filter(|(node, _)| **node != diagnosis.node) {
+        let own = figures.problems.iter().filter(|it| it.node == Some(node.0));
+        all.extend(own.filter(|it| !is_seen(it)).cloned());
+    }
+    all
+}
+
+fn health(status: &NodeStatus, problems: &[ProblemFigures]) -> Markup {
+    let nodes = units::counted(status.peers.len() as u64, "node", "nodes");
+    let shards_count = status.map.as_ref().map_or(0, |map| map.len().into());
+    let shards = units::counted(shards_count, "shard", "shards");
+    html! {
+        @if let Some(missing) = status.waits_for() {
+            p.notice.bad #majority {
+                strong { "No majority. " }
+                "This node waits for " (missing) ". Until then it can neither read nor write."
+            }
+        }
+        @if !problems.is_empty() {
+            (parts::problems(problems))
+        } @else if status.ready {
+            p.notice.good #problems { strong { "All is well. " } (nodes) ", " (shards) "." }
+        } @else {
+            p.notice #problems { "This node is starting, catching up or stopping." }
+        }
+    }
+}
+
+/// A notice if nodes are connected but have sent no figures.
+fn lacking_figures(status: &NodeStatus, nodes: &Nodes) -> Markup {
+    let connected = status.peers.iter().filter(|it| it.connected);
+    let silent_count = connected.filter(|it| !nodes.contains_key(&it.node)).count() as u64;
+    html! {
+        @if silent_count > 0 {
+            p.notice #silent {
+                "The figures lack " (units::counted(silent_count, "node", "nodes")) "."
+                @if !status.format.has(Feature::Console) {
+                    " Run " code { "weir upgrade finish" } " to get those of all."
+                }
+            }
+        }
+    }
+}
+
+fn charts(rates: &Aged<Rates>) -> Markup {
+    let points = |value: fn(&Rates) -> f64| -> Aged<f64> {
+        rates.iter().map(|(age, it)| (*age, value(it))).collect()
+    };
+    let per_second = |rate: f64| format!("{}/s", units::count(rate.round() as u64));
+    let milliseconds = |ms: f64| format!("{ms:.1} ms");
+    html! {
+        section.charts #charts aria-label="The whole cluster" {
+            (chart("Appends", &points(|it| it.appends), per_second))
+            (chart("Deliveries", &points(|it| it.deliveries), per_second))
+            (chart("Acknowledgements", &points(|it| it.acknowledgements), per_second))
+            (chart("Append latency, p99", &points(|it| it.latency_ms), milliseconds))
+        }
+    }
+}
+
+fn busiest(visit: &Visit<'_>, status: &NodeStatus, nodes: &Nodes) -> Markup {
+    if !visit.client.may(Operation::Monitor, []) {
+        return parts::empty("Rates and charts need the permission for INFO.", None);
+    }
+    let mut rates: BTreeMap<&[u8], u64> = BTreeMap::new();
+    for (key, rate) in nodes.values().flat_map(|it| &it.busiest) {
+        *rates.entry(key).or_default() += rate;
+    }
+    let mut rates = Vec::from_iter(rates);
+    rates.retain(|(key, _)| visit.client.may_use(Operation::ListStreams, key));
+    rates.sort_by_key(|(_, rate)| Reverse(*rate));
+    let Some(&(_, highest)) = rates.first() else {
+        let command = format!("{} -r 600 -i 0.1 XADD orders '*' item 7", visit.redis_cli());
+        return empty_list(status, "Nothing was appended in the last seconds. Try:", command);
+    };
+    let rows = rates.iter().take(LISTED_MAX).map(|(key, rate)| stream_row(key, *rate, highest));
+    table(&STREAM_COLUMNS, rows)
+}
+
+fn stream_row(key: &[u8], rate: u64, highest: u64) -> Markup {
+    html! {
+        td { (parts::named_link(&Link::stream(key), key)) }
+        td.share { progress value=(rate) max=(highest) aria-hidden="true" {} }
+        td.number { (units::count(rate)) }
+    }
+}
+
+fn lagging(visit: &Visit<'_>, status: &NodeStatus, nodes: &Nodes) -> Markup {
+    let mut groups: Vec<_> = nodes.values().flat_map(|it| &it.groups).collect();
+    groups.retain(|it| visit.client.may_use(Operation::ListGroups, &it.key));
+    groups.sort_by_key(|it| Reverse(it.unhandled()));
+    if groups.is_empty() {
+        let command = format!("{} XGROUP CREATE orders billing 0 MKSTREAM", visit.redis_cli());
+        let text = "No consumer group was found. A new one shows up within 5 s:";
+        return empty_list(status, text, command);
+    }
+    table(&GROUP_COLUMNS, groups.into_iter().take(LISTED_MAX).map(group_row))
+}
+
+fn group_row(group: &GroupFigures) -> Markup {
+    let dead_letters = Link::dead_letters(&group.dead_letter_key);
+    html! {
+        td { (parts::group_of_stream(&group.key, &group.group)) }
+        td.number { (units::count(group.lag)) }
+        td.number { (units::count(group.pending)) }
+        td.number.wide {
+            @if group.unhandled() > 0 { (units::span(group.oldest_ms)) }
+        }
+        td.number {
+            @if group.dead_letters > 0 {
+                a.tag.bad href=(dead_letters) { (units::count(group.dead_letters)) }
+            }
+        }
+    }
+}
+
+/// Without a majority, an empty list says nothing about the data, and no command could fill it.
+fn empty_list(status: &NodeStatus, text: &str, command: String) -> Markup {
+    match status.waits_for() {
+        Some(_) => parts::empty("Unknown until a majority is back.", None),
+        None => parts::empty(text, Some(command)),
+    }
+}

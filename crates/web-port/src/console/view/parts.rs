@@ -1,0 +1,108 @@
+//! The parts that pages are made of.
+
+use maud::{Markup, html};
+use service::failure::{CallFailure, Outcome};
+use service::metrics::figures::ProblemFigures;
+
+use super::link::Link;
+use super::names;
+
+/// A titled box. The script replaces those of a live page one by one, by their ids.
+pub(crate) fn card(id: &str, title: &str, body: Markup) -> Markup {
+    html! {
+        section.card id=(id) {
+            h2 { (title) }
+            (body)
+        }
+    }
+}
+
+/// A row of labelled values.
+pub(crate) fn figures(all: &[(&str, String)]) -> Markup {
+    html! {
+        dl.figures #figures {
+            @for (label, value) in all {
+                div {
+                    dt.label { (label) }
+                    dd { @if value.is_empty() { "–" } @else { (value) } }
+                }
+            }
+        }
+    }
+}
+
+/// Says that there is nothing, and what to type to change that.
+pub(crate) fn empty(text: &str, command: Option<String>) -> Markup {
+    html! {
+        div.empty {
+            p { (text) }
+            @if let Some(command) = command { pre { (command) } }
+        }
+    }
+}
+
+/// A link that looks like a button.
+pub(crate) fn link_button(target: &Link, text: &str) -> Markup {
+    html! { a.button href=(target) { (text) } }
+}
+
+/// A link whose text is the name of a stream or group.
+pub(crate) fn named_link(target: &Link, name: &[u8]) -> Markup {
+    html! { a href=(target) { (names::shown(name)) } }
+}
+
+/// `billing of orders`, with a link to the group.
+pub(crate) fn group_of_stream(key: &[u8], group: &[u8]) -> Markup {
+    html! {
+        (named_link(&Link::group(key, group), group))
+        span.muted { " of " (names::shown(key)) }
+    }
+}
+
+/// The parameters of a link as inputs of a form.
+pub(crate) fn hidden(link: &Link) -> Markup {
+    html! {
+        @for (name, value) in &link.params { input type="hidden" name=(name) value=(value); }
+    }
+}
+
+pub(crate) fn failure(failure: &CallFailure) -> Markup {
+    html! {
+        div.notice.bad role="alert" {
+            p.sentence { (failure.message()) "." }
+            @if failure.outcome() == Outcome::Unknown {
+                p { "The change may have happened all the same. Look before you repeat it." }
+            }
+        }
+    }
+}
+
+pub(crate) fn problems(problems: &[ProblemFigures]) -> Markup {
+    html! {
+        section.problems #problems aria-label="Problems" {
+            @for it in problems { (problem(it)) }
+        }
+    }
+}
+
+fn problem(problem: &ProblemFigures) -> Markup {
+    let subject = match problem.node {
+        Some(node) => format!("Node {node}"),
+        None => "Cluster".to_owned(),
+    };
+    html! {
+        div.problem {
+            p { strong { (subject) ": " } (with_code(&problem.cause)) "." }
+            p.muted { "Next: " (with_code(&problem.next_step)) "." }
+        }
+    }
+}
+
+/// Shows what stands between backticks as code.
+fn with_code(text: &str) -> Markup {
+    html! {
+        @for (at, piece) in text.split('`').enumerate() {
+            @if at % 2 == 1 { code { (piece) } } @else { (piece) }
+        }
+    }
+}

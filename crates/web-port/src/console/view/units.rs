@@ -1,0 +1,207 @@
+//! Numbers, sizes and times: as people read them, and as they type them.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use base::EntryId;
+use bytesize::ByteSize;
+use service::failure::CallFailure;
+use streams::schedule::When;
+
+use crate::params::{self, invalid};
+
+/// Ids from 2001 to 2286 count as times. Others were chosen by their producers.
+const TIMES_MS: std::ops::Range<u64> = 1_000_000_000_000..10_000_000_000_000;
+
+const SECOND_MS: u64 = 1000;
+const MINUTE_MS: u64 = 60 * SECOND_MS;
+const HOUR_MS: u64 = 60 * MINUTE_MS;
+const DAY_MS: u64 = 24 * HOUR_MS;
+
+/// The units of exact sizes, the largest first.
+const SIZE_UNITS: [(u64, &str); 5] = [
+    (1 << 30, "GiB"),
+    (1_000_000_000, "GB"),
+    (1 << 20, "MiB"),
+    (1_000_000, "MB"),
+    (1 << 10, "KiB"),
+];
+
+/// With all its digits.
+pub(crate) fn count(number: u64) -> String {
+    let digits = number.to_string();
+    let groups = digits.as_bytes().rchunks(3).rev().map(String::from_utf8_lossy);
+    groups.collect::<Vec<_>>().join(",")
+}
+
+/// `1 entry`, `2 entries`.
+pub(crate) fn counted(number: u64, one: &str, many: &str) -> String {
+    format!("{} {}", count(number), if number == 1 { one } else { many })
+}
+
+pub(crate) fn entries(number: u64) -> String {
+    counted(number, "entry", "entries")
+}
+
+pub(crate) fn size(bytes: u64) -> String {
+    ByteSize(bytes).to_string()
+}
+
+/// A rough length of time. Minutes, hours and days begin at two: "1 h" could be nearly twice that.
+pub(crate) fn span(ms: u64) -> String {
+    match ms {
+        _ if ms < SECOND_MS => format!("{ms} ms"),
+        _ if ms < 2 * MINUTE_MS => format!("{} s", ms / SECOND_MS),
+        _ if ms < 2 * HOUR_MS => format!("{} min", ms / MINUTE_MS),
+        _ if ms < 2 * DAY_MS => format!("{} h", ms / HOUR_MS),
+        _ => format!("{} days", count(ms / DAY_MS)),
+    }
+}
+
+/// `2026-01-31 12:00:00`, in UTC; empty if the number is no time.
+pub(crate) fn time(ms: u64) -> String {
+    if !TIMES_MS.contains(&ms) {
+        return String::new();
+    }
+    let rfc3339 = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(ms));
+    rfc3339.to_string().replace('T', " ").replace('Z', "")
+}
+
+/// `5 s ago`.
+pub(crate) fn ago(ms: u64) -> String {
+    if ms < SECOND_MS { "just now".to_owned() } else { format!("{} ago", span(ms)) }
+}
+
+/// How long ago an id was made; empty if it is no time.
+pub(crate) fn age(id: EntryId, now_ms: u64) -> String {
+    if TIMES_MS.contains(&id.ms) { ago(now_ms.saturating_sub(id.ms)) } else { String::new() }
+}
+
+/// An exact length of time, which [`parse_ms`] reads back.
+pub(crate) fn exact_span(ms: u64) -> String {
+    // `humantime` would write 45 days as a month, days, hours, minutes and seconds.
+    match ms > 0 && ms.is_multiple_of(DAY_MS) {
+        true => format!("{}d", ms / DAY_MS),
+        false => humantime::format_duration(Duration::from_millis(ms)).to_string(),
+    }
+}
+
+/// `1s, 10s, 1m`.
+pub(crate) fn exact_spans(all_ms: &[u64]) -> String {
+    let spans: Vec<String> = all_ms.iter().copied().map(exact_span).collect();
+    spans.join(", ")
+}
+
+/// An exact size, which [`parse_bytes`] reads back.
+pub(crate) fn exact_size(bytes: u64) -> String {
+    match SIZE_UNITS.into_iter().find(|(unit, _)| bytes.is_multiple_of(*unit)) {
+        Some((unit, name)) => format!("{} {name}", bytes / unit),
+        None => format!("{bytes} B"),
+    }
+}
+
+/// Less than a millisecond is refused: it would become 0, which means "no limit".
+pub(crate) fn parse_ms(what: &str, text: &str) -> Result<u64, CallFailure> {
+    let unreadable = || invalid(what, text, "a time with its unit, such as 500ms, 30s, 5m or 7d");
+    let duration = humantime::parse_duration(text.trim()).map_err(|_| unreadable())?;
+    if duration.as_millis() == 0 && !duration.is_zero() {
+        return Err(invalid(what, text, "at least 1ms"));
+    }
+    u64::try_from(duration.as_millis()).map_err(|_| unreadable())
+}
+
+/// A bare number is refused: meant as megabytes, it would remove nearly everything.
+pub(crate) fn parse_bytes(what: &str, text: &str) -> Result<u64, CallFailure> {
+    let has_unit = text.contains(char::is_alphabetic);
+    match text.trim().parse() {
+        Ok(ByteSize(bytes)) if has_unit => Ok(bytes),
+        _ => Err(invalid(what, text, "a size with its unit, such as 500 MiB")),
+    }
+}
+
+/// An id, a date or a time in UTC, or a length of time before now.
+pub(crate) fn parse_place(what: &str, text: &str, now_ms: u64) -> Result<EntryId, CallFailure> {
+    let text = text.trim();
+    if let Some(ms) = parse_date_ms(text) {
+        return Ok(EntryId::new(ms, 0));
+    }
+    if let Ok(id) = params::id(what, text) {
+        return Ok(id);
+    }
+    let expected = "an id, a time in UTC such as 2026-01-31 12:00, or 15m ago";
+    let ago_ms = parse_ms(what, text.trim_end_matches("ago"));
+    let ago_ms = ago_ms.map_err(|_| invalid(what, text, expected))?;
+    Ok(EntryId::new(now_ms.saturating_sub(ago_ms), 0))
+}
+
+/// A time in UTC that has yet to come, or a length of time from now.
+pub(crate) fn parse_when(what: &str, text: &str, now_ms: u64) -> Result<When, CallFailure> {
+    let text = text.trim();
+    match parse_date_ms(text) {
+        // Most likely a local time, or a date whose time was forgotten.
+        Some(ms) if ms < now_ms => {
+            Err(invalid(what, text, &format!("later than {} UTC", time(now_ms))))
+        }
+        Some(ms) => Ok(When::AtMs(ms)),
+        None => {
+            let expected = "a time in UTC such as 2026-01-31 12:00, or in 15m";
+            let delay_ms = parse_ms(what, text.trim_start_matches("in"));
+            delay_ms.map(When::InMs).map_err(|_| invalid(what, text, expected))
+        }
+    }
+}
+
+/// A date in UTC. Its seconds, or its whole time, may be left out.
+fn parse_date_ms(text: &str) -> Option<u64> {
+    let parse_with = |rest| humantime::parse_rfc3339_weak(&format!("{text}{rest}")).ok();
+    let date = ["", ":00", " 00:00:00"].into_iter().find_map(parse_with)?;
+    let since_epoch = date.duration_since(UNIX_EPOCH).ok()?;
+    u64::try_from(since_epoch.as_millis()).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_number_is_rounded() {
+        assert_eq!(count(u64::MAX), "18,446,744,073,709,551,615");
+        for number in [1, 999, 1024, 1_500_000, 86_400_000, 90_061_001, 45 * 86_400_000, 3 << 29] {
+            assert_eq!(parse_ms("", &exact_span(number)), Ok(number));
+            assert_eq!(parse_bytes("", &exact_size(number)), Ok(number));
+        }
+        assert!(parse_ms("", "30").is_err() && parse_bytes("", "500").is_err());
+    }
+
+    #[test]
+    fn a_tiny_time_does_not_become_no_limit() {
+        assert!(parse_ms("age", "500us").unwrap_err().message().contains("at least 1ms"));
+        assert_eq!(parse_ms("age", "0s"), Ok(0));
+    }
+
+    #[test]
+    fn a_due_time_is_a_delay_or_a_time_that_has_yet_to_come() {
+        let when = |text| parse_when("due", text, 1_000_000).ok();
+        assert_eq!(when(" in 15m"), Some(When::InMs(900_000)));
+        assert_eq!(when("2h"), Some(When::InMs(7_200_000)));
+        assert_eq!(when("1970-01-02"), Some(When::AtMs(86_400_000)));
+        for slip in ["1970-01-01 00:01", "15", "15m ago"] {
+            assert_eq!(when(slip), None, "{slip}");
+        }
+    }
+
+    #[test]
+    fn a_place_is_an_id_a_time_or_an_age() {
+        let place = |text| parse_place("from", text, 1_000_000).map(|id| id.to_string()).ok();
+        for (text, id) in [
+            (" 5-1 ", "5-1"),
+            ("0", "0-0"),
+            ("1970-01-02", "86400000-0"),
+            ("1970-01-01 00:01", "60000-0"),
+            ("1970-01-01T00:00:01Z", "1000-0"),
+            ("15m ago", "100000-0"),
+        ] {
+            assert_eq!(place(text).as_deref(), Some(id), "{text}");
+        }
+        assert_eq!(place("yesterday"), None);
+    }
+}

@@ -1,0 +1,87 @@
+//! `Visit`: one request of a caller whom the console has admitted.
+
+use base::{EntryId, Feature};
+use bytes::Bytes;
+use maud::Markup;
+use service::failure::{CallFailure, Code};
+
+use super::history::History;
+use super::scan::Filter;
+use super::view::link::Link;
+use super::view::{names, parts, units};
+use crate::params::{self, Params};
+use crate::site::{Client, Site};
+
+/// 128 bits.
+const FORM_ID_DIGITS: usize = 32;
+
+pub(super) struct Visit<'a> {
+    pub(super) site: &'a Site,
+    pub(super) history: &'a History,
+    pub(super) client: Client,
+    pub(super) params: Params,
+    pub(super) now_ms: u64,
+}
+
+impl Visit<'_> {
+    /// A name of a stream, group or consumer. It may be empty, as in Redis.
+    pub(super) fn name(&self, param: &'static str) -> Result<Bytes, CallFailure> {
+        let missing = || CallFailure::invalid("BAD_PARAMETER", format!("`{param}` is missing"));
+        self.params.all(param).next().map(names::bytes).ok_or_else(missing)
+    }
+
+    /// Whether the cluster's format has a feature. Pages offer only what it has.
+    pub(super) fn has(&self, feature: Feature) -> bool {
+        self.site.format().has(feature)
+    }
+
+    /// An id or a time.
+    pub(super) fn place(&self, param: &'static str) -> Result<Option<EntryId>, CallFailure> {
+        self.params.get(param).map(|text| units::parse_place(param, text, self.now_ms)).transpose()
+    }
+
+    /// The one entry whose button was pressed, or else those that are selected.
+    pub(super) fn selected(&self) -> Result<Vec<EntryId>, CallFailure> {
+        let param = if self.params.has("only") { "only" } else { "id" };
+        let parsed = self.params.all(param).map(|text| params::id(param, text));
+        let ids: Vec<EntryId> = parsed.collect::<Result<_, _>>()?;
+        match ids.is_empty() {
+            true => Err(CallFailure::invalid("BAD_PARAMETER", "select at least one entry")),
+            false => Ok(ids),
+        }
+    }
+
+    pub(super) fn filter(&self) -> Filter {
+        Filter::new(self.params.get("q"), self.params.get("reason"))
+    }
+
+    /// A link with the parameters of [`Visit::filter`].
+    pub(super) fn filtered(&self, link: Link) -> Link {
+        link.with_some("q", self.params.get("q")).with_some("reason", self.params.get("reason"))
+    }
+
+    /// The beginning of a command line that reaches this node.
+    pub(super) fn redis_cli(&self) -> String {
+        let (host, port) = self.site.settings.resp.rsplit_once(':').unwrap_or_default();
+        format!("redis-cli -h {} -p {port}", host.trim_matches(['[', ']']))
+    }
+}
+
+/// The target of a form that must append only once, even if the browser sends it twice.
+pub(super) fn once(link: Link) -> Link {
+    link.with("once", new_form_id())
+}
+
+pub(super) fn new_form_id() -> String {
+    base::random_hex(FORM_ID_DIGITS)
+}
+
+/// A part of a page, or a line in its place if the caller may not see it or the cluster lacks its format.
+pub(super) fn or_reason(part: Result<Markup, CallFailure>) -> Result<Markup, CallFailure> {
+    part.or_else(|failure| {
+        match failure.code() == Code::PermissionDenied || failure.reason() == "FORMAT_TOO_OLD" {
+            true => Ok(parts::empty(&format!("{}.", failure.message()), None)),
+            false => Err(failure),
+        }
+    })
+}

@@ -1,0 +1,88 @@
+//! Accepts the connections of the HTTP port, with or without TLS, and limits their number. Clients of
+//! the API and the console never keep a health check or a scrape out.
+
+use std::collections::VecDeque;
+use std::convert::Infallible;
+use std::io;
+use std::sync::Arc;
+
+use axum::Router;
+use service::descriptors::{ConnectionKind, leaves_reserve};
+use tls::{Policy, Protocol};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+
+use super::connection::{self, Admission, Peer};
+use super::limits::{OPEN_TIMEOUT, SPARE_CONNECTIONS_MAX};
+
+pub(super) struct Listener {
+    listener: TcpListener,
+    tls: Policy,
+    router: Router,
+    /// One permit for each regular connection.
+    places: Arc<Semaphore>,
+    /// The tasks of the spare connections, oldest first.
+    spares: VecDeque<JoinHandle<()>>,
+}
+
+impl Listener {
+    pub(super) fn new(
+        listener: TcpListener,
+        tls: Policy,
+        router: Router,
+        connections_max: usize,
+    ) -> Self {
+        let places = Arc::new(Semaphore::new(connections_max));
+        Self { listener, tls, router, places, spares: VecDeque::new() }
+    }
+
+    pub(super) async fn run(mut self) -> Infallible {
+        loop {
+            // axum pauses after an error before it retries.
+            let (socket, address) = axum::serve::Listener::accept(&mut self.listener).await;
+            let place = self.places.clone().try_acquire_owned().ok();
+            if place.is_some() && leaves_reserve(&socket, ConnectionKind::Client) {
+                let serving = self.serve(socket, Peer { address, admission: Admission::Regular });
+                tokio::spawn(async move {
+                    serving.await;
+                    drop(place);
+                });
+            } else if leaves_reserve(&socket, ConnectionKind::Monitoring) {
+                self.make_room_for_spare();
+                let serving = self.serve(socket, Peer { address, admission: Admission::Spare });
+                self.spares.push_back(tokio::spawn(serving));
+            }
+        }
+    }
+
+    /// Closes the oldest spare connection if all are taken. A health check is done in a moment, so
+    /// that one most likely belongs to a silent client.
+    fn make_room_for_spare(&mut self) {
+        self.spares.retain(|task| !task.is_finished());
+        if self.spares.len() >= SPARE_CONNECTIONS_MAX
+            && let Some(oldest) = self.spares.pop_front()
+        {
+            oldest.abort();
+        }
+    }
+
+    fn serve(&self, socket: TcpStream, peer: Peer) -> impl Future<Output = ()> + use<> {
+        let tls = self.tls.clone();
+        let router = self.router.clone();
+        async move {
+            if let Ok(Ok(stream)) = timeout(OPEN_TIMEOUT, open(socket, &tls)).await {
+                connection::serve(stream, peer, router).await;
+            }
+        }
+    }
+}
+
+/// Waits for the client's first byte, and for the handshake if it begins one.
+async fn open(socket: TcpStream, tls: &Policy) -> io::Result<tls::Stream> {
+    // Events are small, and must not wait for each other.
+    socket.set_nodelay(true)?;
+    socket.peek(&mut [0]).await?;
+    tls.accept(socket, Protocol::Http).await
+}

@@ -1,0 +1,166 @@
+//! `Pages`: the sources of all that the HTTP port serves. Most exist only once the node has opened its
+//! data.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+
+use base::{Clock, NodeId};
+use node_config::Config;
+use service::access::Access;
+use service::access::denials::FAILED_LOGIN;
+use service::metrics::figures::Figures;
+use service::metrics::{Busiest, Facts, Groups, MeteredShards};
+use shards::problem::Diagnosis;
+use shards::{ClusterView, NodeStatus, ShardService, Shards};
+use tokio::sync::{Mutex, watch};
+use tokio_util::sync::CancellationToken;
+use transport::enrolment::Obstacle;
+
+use super::console::Console;
+use super::site::{Settings, Site};
+
+#[derive(Clone)]
+pub struct Pages {
+    opened: Arc<OnceLock<Opened>>,
+    pub(super) groups: Arc<Groups>,
+    busiest: Arc<Busiest>,
+    pub access: Arc<Access>,
+    /// Why a node by name waits, before it has opened its data.
+    pub obstacle: watch::Sender<Option<Obstacle>>,
+    /// Cancelled when the ports for clients close.
+    pub stopping: CancellationToken,
+    /// Has a receiver for each running request of the API and the console.
+    running: watch::Sender<()>,
+    /// Held while the peers are asked for a probe. Probes need no login, so that bounds the work
+    /// that strangers can cause on other nodes.
+    asking_peers: Arc<Mutex<()>>,
+    pub(super) connections_max: usize,
+    /// Whether `/metrics` needs no password as long as the cluster has no users. Monitoring that
+    /// was set up with only a password file relies on this.
+    pub(super) is_trusted: bool,
+    /// `None` if the console and the API are off.
+    pub(super) web: Option<Settings>,
+    clock: Arc<dyn Clock>,
+}
+
+struct Opened {
+    node: Arc<ShardService>,
+    /// The same, wrapped for metrics.
+    shards: Arc<dyn Shards>,
+    console: Option<Arc<Console>>,
+}
+
+impl Pages {
+    pub fn new(config: &Config, clock: Arc<dyn Clock>) -> Self {
+        let security = &config.node.security;
+        let is_trusted = (security.insecure || config.node.listen.http.ip().is_loopback())
+            && !security.clients.policy.is_required();
+        Self {
+            opened: Arc::default(),
+            groups: Arc::default(),
+            busiest: Arc::default(),
+            access: Arc::new(Access::new(security.password.clone(), Arc::clone(&clock))),
+            obstacle: watch::Sender::default(),
+            stopping: CancellationToken::new(),
+            running: watch::Sender::default(),
+            asking_peers: Arc::default(),
+            connections_max: config.node.limits.connections_max,
+            is_trusted,
+            web: config.node.web.is_enabled.then(|| Settings::of(config)),
+            clock,
+        }
+    }
+
+    /// Sets the node once it has opened its data.
+    pub fn open(&self, node: &Arc<ShardService>) {
+        let metered = MeteredShards::new(node.clone(), self.groups.clone(), self.busiest.clone());
+        let shards: Arc<dyn Shards> = Arc::new(metered);
+        // Also where the console is off: that of another node may be on.
+        let figures = self.figures_source(node);
+        let for_peers = figures.clone();
+        node.serve_figures(move || for_peers().map(|it| it.encode()));
+        let console = self.web.clone().map(|mut settings| {
+            // A node by name has learnt its id only now.
+            settings.node = node.outline().node;
+            let site = Site::new(
+                settings,
+                node.clone(),
+                shards.clone(),
+                self.access.clone(),
+                self.clock.clone(),
+                self.stopping.clone(),
+            );
+            Arc::new(Console::new(site, Arc::new(figures)))
+        });
+        drop(self.opened.set(Opened { node: node.clone(), shards, console }));
+    }
+
+    /// The node keeps this function, so it must not keep the node.
+    fn figures_source(
+        &self,
+        node: &Arc<ShardService>,
+    ) -> impl Fn() -> Option<Figures> + Clone + Send + Sync + use<> {
+        let node = Arc::downgrade(node);
+        let Self { groups, busiest, clock, .. } = self.clone();
+        move || {
+            let node = node.upgrade()?;
+            Some(Figures::of(&Facts::of(&node), &groups, &busiest, clock.monotonic()))
+        }
+    }
+
+    /// The request counts as running until the result is dropped.
+    pub(super) fn begin_request(&self) -> watch::Receiver<()> {
+        self.running.subscribe()
+    }
+
+    /// Waits until the node stops, and the API and the console have answered their running requests.
+    pub async fn drained(self) {
+        self.stopping.cancelled().await;
+        self.running.closed().await;
+    }
+
+    /// The shards, wrapped for metrics; `None` while the node opens its data.
+    pub fn shards(&self) -> Option<Arc<dyn Shards>> {
+        self.opened.get().map(|it| it.shards.clone())
+    }
+
+    pub(super) fn console(&self) -> Option<&Arc<Console>> {
+        self.opened.get()?.console.as_ref()
+    }
+
+    pub(super) async fn status(&self) -> Option<NodeStatus> {
+        self.ask(|node| node.outline()).await
+    }
+
+    pub(super) async fn diagnosis(&self) -> Option<Diagnosis> {
+        self.ask(|node| node.diagnosis()).await
+    }
+
+    /// The figures of the peers that answer in time.
+    pub(super) async fn figures_of_peers(&self) -> BTreeMap<NodeId, Figures> {
+        let Some(Opened { node, .. }) = self.opened.get() else { return BTreeMap::new() };
+        let _turn = self.asking_peers.lock().await;
+        let answers = node.figures_of_peers().await.into_iter();
+        answers.filter_map(|(peer, bytes)| Some((peer, Figures::decode(&bytes)?))).collect()
+    }
+
+    pub(super) async fn facts(&self) -> Option<Facts> {
+        let logins_failed = self.access.denials.total(FAILED_LOGIN.0);
+        Some(Facts { logins_failed, ..self.ask(Facts::of).await? })
+    }
+
+    /// `None` while the node opens its data. It asks on another thread, because the node blocks while
+    /// a shard loads a snapshot, and `/healthz` must still answer.
+    async fn ask<T: Send + 'static>(&self, question: fn(&ShardService) -> T) -> Option<T> {
+        let node = self.opened.get()?.node.clone();
+        tokio::task::spawn_blocking(move || question(&node)).await.ok()
+    }
+
+    /// Reads the backlogs of groups anew, and ends what nobody looks at any more.
+    pub(super) async fn refresh(&self) {
+        let Some(Opened { node, shards, .. }) = self.opened.get() else { return };
+        self.busiest.rest(self.clock.monotonic());
+        let activity_of = |key: &[u8], group: &[u8]| node.activity_of(key, group);
+        self.groups.refresh(&**shards, activity_of, self.clock.wall_ms()).await;
+    }
+}

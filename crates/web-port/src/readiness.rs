@@ -1,0 +1,189 @@
+//! `/readyz/node` and `/readyz/stop`: whether clients should be sent to this node, and whether the
+//! cluster can do without it. Neither changes anything.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use base::{Feature, NodeId, ShardId};
+use service::metrics::figures::Figures;
+use shards::NodeStatus;
+use shards::problem::{ProblemKind, named};
+
+use super::monitoring::{not_open, not_ready_reason};
+use super::pages::Pages;
+
+pub(super) async fn of_node(State(pages): State<Pages>) -> Response {
+    match pages.status().await {
+        None => not_open(&pages),
+        Some(_) if pages.stopping.is_cancelled() => unavailable("stopping"),
+        Some(status) if status.is_in_service => "ready\n".into_response(),
+        Some(status) => unavailable(&out_of_service_reason(&status)),
+    }
+}
+
+pub(super) async fn to_stop(State(pages): State<Pages>) -> Response {
+    // The peers first: asking them may take long, and the status must be fresh.
+    let figures = pages.figures_of_peers().await;
+    // No shard counts on a node that has not opened its data.
+    match pages.status().await.and_then(|status| stop_obstacle(&status, &figures)) {
+        None => "safe to stop\n".into_response(),
+        Some(reason) => unavailable(&reason),
+    }
+}
+
+fn unavailable(reason: &str) -> Response {
+    (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response()
+}
+
+/// Names this node's own backlog before the shards without a leader, which are not its fault.
+fn out_of_service_reason(status: &NodeStatus) -> String {
+    let behind = status.shards.iter().filter(|it| it.leader.is_some() && !it.is_caught_up());
+    let behind: Vec<ShardId> = behind.map(|it| it.shard).collect();
+    match behind.is_empty() {
+        true => not_ready_reason(status),
+        false => format!("catching up: {}", named("shard", behind)),
+    }
+}
+
+/// Why a shard would lose its majority without this node; `None` if none would.
+fn stop_obstacle(status: &NodeStatus, figures: &BTreeMap<NodeId, Figures>) -> Option<String> {
+    if !status.formed {
+        return None;
+    }
+    if !status.format.has(Feature::Console) {
+        let reason =
+            "the other nodes cannot be asked before `weir upgrade finish`: use `weir status`";
+        return Some(reason.to_owned());
+    }
+    let mut shards = BTreeSet::new();
+    let mut causes = BTreeMap::new();
+    for placed in status.all_shards() {
+        // During a move, a write needs a majority of the old voters and one of the new.
+        let voter_sets = [Some(&placed.voters), placed.moving_to.as_ref()].into_iter().flatten();
+        for voters in voter_sets.filter(|it| it.contains(&status.node)) {
+            let others = voters.iter().filter(|it| **it != status.node);
+            let unfit = others.filter_map(|&node| {
+                Some((node, why_unfit(status, node, figures.get(&node), placed.shard)?))
+            });
+            let unfit: Vec<_> = unfit.collect();
+            if (voters.len() - 1 - unfit.len()) * 2 <= voters.len() {
+                shards.insert(placed.shard);
+                causes.extend(unfit);
+            }
+        }
+    }
+    if shards.is_empty() {
+        return None;
+    }
+    let causes: Vec<_> = causes.iter().map(|(node, why)| format!("node {node} {why}")).collect();
+    let causes = match causes.is_empty() {
+        true => "there are fewer than three replicas".to_owned(),
+        false => causes.join(", "),
+    };
+    Some(format!("{} would have no majority: {causes}", named("shard", shards)))
+}
+
+/// Why a shard cannot count on another of its voters; `None` if it can.
+fn why_unfit(
+    status: &NodeStatus,
+    node: NodeId,
+    figures: Option<&Figures>,
+    shard: ShardId,
+) -> Option<&'static str> {
+    let Some(peer) = status.peers.iter().find(|it| it.node == node && it.connected) else {
+        return Some("is not connected");
+    };
+    if peer.leaving {
+        return Some("is stopping");
+    }
+    let Some(figures) = figures else { return Some("does not answer") };
+    let mut own_problems = figures.problems.iter().filter(|it| it.node == Some(node.0));
+    if own_problems.any(|it| it.kind == ProblemKind::DiskFull.name()) {
+        return Some("has a full disk");
+    }
+    let is_caught_up = match &figures.caught_up {
+        Some(shards) => shards.contains(&shard.0),
+        None => figures.is_ready,
+    };
+    (!is_caught_up).then_some("has not caught up")
+}
+
+#[cfg(test)]
+mod tests {
+    use base::Format;
+    use shards::{PeerStatus, ShardPlacement};
+
+    use super::*;
+    use service::metrics::figures::ProblemFigures;
+
+    /// Node 1 of five healthy nodes, and what the others answer. Shard N has the Nth of `voters`.
+    fn cluster(voters: &[&[u64]]) -> (NodeStatus, BTreeMap<NodeId, Figures>) {
+        let peer = |id| PeerStatus { node: NodeId(id), connected: true, ..PeerStatus::default() };
+        let placement = |(shard, voters): (u16, &&[u64])| ShardPlacement {
+            shard: ShardId(shard),
+            voters: voters.iter().copied().map(NodeId).collect(),
+            ..ShardPlacement::default()
+        };
+        let status = NodeStatus {
+            node: NodeId(1),
+            formed: true,
+            format: Format::NEWEST,
+            peers: (1..=5).map(peer).collect(),
+            placements: (0..).zip(voters).map(placement).collect(),
+            ..NodeStatus::default()
+        };
+        let healthy = Figures { caught_up: Some(vec![0, 1]), ..Figures::default() };
+        (status, (2..=5).map(|id| (NodeId(id), healthy.clone())).collect())
+    }
+
+    #[test]
+    fn a_voter_counts_only_if_it_is_up_and_has_caught_up_and_has_disk_space() {
+        type Fault = fn(&mut PeerStatus, &mut Figures);
+        let faults: [(Fault, &str); 5] = [
+            (|peer, _| peer.connected = false, "is not connected"),
+            (|peer, _| peer.leaving = true, "is stopping"),
+            (|_, figures| figures.caught_up = Some(vec![1]), "has not caught up"),
+            (|_, figures| figures.caught_up = None, "has not caught up"),
+            (
+                |_, figures| {
+                    let full = ProblemKind::DiskFull.at(NodeId(2), "", "");
+                    figures.problems.push(ProblemFigures::of(&full));
+                },
+                "has a full disk",
+            ),
+        ];
+        for (fault, why) in faults {
+            let (mut status, mut figures) = cluster(&[&[1, 2, 3], &[1, 4, 5]]);
+            assert_eq!(stop_obstacle(&status, &figures), None);
+            fault(&mut status.peers[1], figures.get_mut(&NodeId(2)).unwrap());
+            let expected = format!("shard 0 would have no majority: node 2 {why}");
+            assert_eq!(stop_obstacle(&status, &figures), Some(expected));
+        }
+    }
+
+    #[test]
+    fn only_the_shards_that_need_this_node_keep_it_from_stopping() {
+        let (mut status, mut figures) = cluster(&[&[1, 2, 3, 4, 5], &[2, 3, 4]]);
+        figures.remove(&NodeId(2));
+        assert_eq!(stop_obstacle(&status, &figures), None);
+        status.placements[1].moving_to = Some([1, 2, 3].map(NodeId).into());
+        let expected = "shard 1 would have no majority: node 2 does not answer";
+        assert_eq!(stop_obstacle(&status, &figures).as_deref(), Some(expected));
+    }
+
+    #[test]
+    fn a_shard_with_fewer_than_three_replicas_needs_each() {
+        let (status, figures) = cluster(&[&[1], &[1, 2]]);
+        let expected = "shards 0, 1 would have no majority: there are fewer than three replicas";
+        assert_eq!(stop_obstacle(&status, &figures).as_deref(), Some(expected));
+    }
+
+    #[test]
+    fn a_cluster_of_an_old_format_is_never_called_safe() {
+        let (mut status, figures) = cluster(&[&[1, 2, 3]]);
+        status.format = Format::FIRST;
+        assert!(stop_obstacle(&status, &figures).unwrap().contains("weir upgrade finish"));
+    }
+}

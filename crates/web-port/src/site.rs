@@ -1,0 +1,194 @@
+//! `Site`: what the API and the console share. It admits callers, and keeps the limits of the port.
+
+use std::sync::Arc;
+
+use acl::Object;
+use axum::body::Body;
+use axum::http::{HeaderMap, StatusCode};
+use base::{Clock, NodeId};
+use node_config::Config;
+use service::access::caller::Caller;
+use service::access::{Access, CURRENT_WITHIN};
+use service::backend::Backend;
+use service::failure::{CallFailure, Code};
+use service::permit::Permit;
+use service::rights::Operation;
+use shards::problem::Diagnosis;
+use shards::{ClusterView, NodeStatus, ShardService, Shards};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+
+use super::bodies::{Bodies, Received, TOO_BIG};
+use super::guard;
+use super::limits::{BODIES_SHARE, BODY_ROOM_BYTES, SHORT_REQUESTS_SHARE};
+
+/// What the configuration says of the API and the console.
+#[derive(Clone, Debug)]
+pub(super) struct Settings {
+    pub(super) node: NodeId,
+    pub(super) cluster_name: String,
+    /// The address at which Redis clients reach this node.
+    pub(super) resp: String,
+    pub(super) entry_bytes_max: usize,
+    hosts: Vec<String>,
+    /// The most responses that have no end in sight.
+    places_count: usize,
+    bodies_bytes: usize,
+}
+
+pub(super) struct Site {
+    pub(super) settings: Settings,
+    pub(super) node: Arc<ShardService>,
+    pub(super) access: Arc<Access>,
+    pub(super) clock: Arc<dyn Clock>,
+    backend: Backend,
+    /// One permit for each response that has no end in sight.
+    places: Arc<Semaphore>,
+    bodies: Bodies,
+}
+
+/// A caller whom the site has admitted.
+#[derive(Clone)]
+pub(super) struct Client {
+    pub(super) caller: Arc<Caller>,
+    backend: Backend,
+}
+
+impl Settings {
+    pub(super) fn of(config: &Config) -> Self {
+        let size = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
+        let limits = &config.node.limits;
+        let advertised = config.advertised();
+        Self {
+            node: config.node.id,
+            cluster_name: config.cluster.name.clone(),
+            resp: advertised.outside.resp.unwrap_or(advertised.resp),
+            entry_bytes_max: size(limits.entry_bytes_max),
+            hosts: [&config.node.web.hosts[..], &[advertised.grpc]].concat(),
+            places_count: limits.connections_max - limits.connections_max / SHORT_REQUESTS_SHARE,
+            bodies_bytes: size(limits.memory / BODIES_SHARE),
+        }
+    }
+
+    fn body_bytes_max(&self) -> usize {
+        self.entry_bytes_max + BODY_ROOM_BYTES
+    }
+}
+
+impl Site {
+    pub(super) fn new(
+        settings: Settings,
+        node: Arc<ShardService>,
+        shards: Arc<dyn Shards>,
+        access: Arc<Access>,
+        clock: Arc<dyn Clock>,
+        stopping: CancellationToken,
+    ) -> Self {
+        Self {
+            places: Arc::new(Semaphore::new(settings.places_count)),
+            bodies: Bodies::new(settings.bodies_bytes.max(settings.body_bytes_max())),
+            backend: Backend::new(shards, stopping),
+            settings,
+            node,
+            access,
+            clock,
+        }
+    }
+
+    pub(super) fn check_origin(&self, headers: &HeaderMap) -> Result<(), CallFailure> {
+        guard::check_origin(headers, &self.settings.hosts)
+    }
+
+    pub(super) fn check_host(&self, headers: &HeaderMap) -> Result<(), CallFailure> {
+        guard::check_host(headers, &self.settings.hosts)
+    }
+
+    pub(super) fn format(&self) -> base::Format {
+        self.backend.shards.format()
+    }
+
+    pub(super) fn admit(&self, caller: Caller, headers: &HeaderMap) -> Result<Client, CallFailure> {
+        if !caller.needs_password() {
+            self.check_host(headers)?;
+        }
+        Ok(Client { caller: Arc::new(caller), backend: self.backend.clone() })
+    }
+
+    /// Waits a while until this node's users are current. [`Client::doing`] fails if they aren't.
+    pub(super) async fn wait_for_users(&self) {
+        if !self.access.is_current() {
+            drop(timeout(CURRENT_WITHIN, self.access.current()).await);
+        }
+    }
+
+    /// The node's status and problems. They are read on another thread, because that may block.
+    pub(super) async fn survey(&self) -> (NodeStatus, Diagnosis) {
+        let node = self.node.clone();
+        let surveying = tokio::task::spawn_blocking(move || (node.outline(), node.diagnosis()));
+        surveying.await.unwrap_or_default()
+    }
+
+    /// A place for a response that lasts as long as its client likes.
+    pub(super) fn take_place(&self) -> Result<OwnedSemaphorePermit, CallFailure> {
+        self.places.clone().try_acquire_owned().map_err(|_| {
+            let count = self.settings.places_count;
+            let message = format!(
+                "this node serves {count} followers and exports already; try another node, or \
+                 raise limits.connections_max"
+            );
+            CallFailure::refused(Code::ResourceExhausted, "TOO_MANY_CALLS", message)
+        })
+    }
+
+    /// Reads a body of at most the size for the largest entry.
+    pub(super) async fn receive(&self, body: Body) -> Result<Received, CallFailure> {
+        self.receive_at_most(self.settings.body_bytes_max(), body).await
+    }
+
+    pub(super) async fn receive_at_most(
+        &self,
+        bytes_max: usize,
+        body: Body,
+    ) -> Result<Received, CallFailure> {
+        self.bodies.receive(bytes_max, body).await
+    }
+}
+
+impl Client {
+    /// The backend for one operation. Fails if the caller may not use that at all.
+    pub(super) fn doing(&self, operation: Operation) -> Result<Backend, CallFailure> {
+        Ok(Backend { permit: Permit::new(self.caller.clone(), operation)?, ..self.backend.clone() })
+    }
+
+    /// Whether the caller may use an operation on these objects. It logs no denial.
+    pub(super) fn may<'a>(
+        &self,
+        operation: Operation,
+        objects: impl IntoIterator<Item = Object<'a>>,
+    ) -> bool {
+        self.caller.may(operation.command(), objects)
+    }
+
+    pub(super) fn may_use(&self, operation: Operation, key: &[u8]) -> bool {
+        self.may(operation, [operation.key(key)])
+    }
+}
+
+/// The status code that stands for a failure.
+pub(super) fn status_of(failure: &CallFailure) -> StatusCode {
+    match (failure.code(), failure.reason()) {
+        (_, TOO_BIG | "ENTRY_TOO_BIG") => StatusCode::PAYLOAD_TOO_LARGE,
+        (_, "DISK_FULL") => StatusCode::INSUFFICIENT_STORAGE,
+        (Code::InvalidArgument, _) => StatusCode::BAD_REQUEST,
+        (Code::Unauthenticated, _) => StatusCode::UNAUTHORIZED,
+        (Code::PermissionDenied, _) => StatusCode::FORBIDDEN,
+        (Code::NotFound, _) => StatusCode::NOT_FOUND,
+        (Code::Unimplemented, _) => StatusCode::METHOD_NOT_ALLOWED,
+        (Code::AlreadyExists | Code::FailedPrecondition, _) => StatusCode::CONFLICT,
+        (Code::ResourceExhausted, _) => StatusCode::TOO_MANY_REQUESTS,
+        (Code::Internal | Code::DataLoss, _) => StatusCode::INTERNAL_SERVER_ERROR,
+        (Code::Unavailable, _) => StatusCode::SERVICE_UNAVAILABLE,
+        (Code::DeadlineExceeded, _) => StatusCode::GATEWAY_TIMEOUT,
+    }
+}
