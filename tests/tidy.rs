@@ -122,14 +122,14 @@ fn a_word_outside_its_fence_is_found() {
     let check = |path: &str, text: &str| fences::broken(&source::File::parse(path, text));
     let word = |path: &str, text: &str| assert_eq!(check(path, text).len(), 1, "{path}: {text}");
     word("crates/shards/src/replica/state.rs", "fn f() { sled::open(); }");
-    word("crates/server/src/http.rs", "use openraft::Raft;");
-    word("crates/server/src/http.rs", "const NAME: &str = \"XADD\";");
+    word("crates/web-port/src/lib.rs", "use openraft::Raft;");
+    word("crates/web-port/src/lib.rs", "const NAME: &str = \"XADD\";");
     word("crates/server/src/node.rs", "use tonic::Status;");
     word("crates/streams/src/state.rs", "fn f() { std::time::SystemTime::now(); }");
     word("crates/shards/src/group/shard.rs", "use std::time::Instant; fn f() { Instant::now(); }");
     word("crates/shards/src/group/shard.rs", "fn f() { rand::random::<u64>(); }");
     assert_eq!(
-        check("crates/server/src/resp/commands/xadd.rs", "const N: &str = \"XADD\";"),
+        check("crates/resp-port/src/commands/xadd.rs", "const N: &str = \"XADD\";"),
         [""; 0]
     );
     assert_eq!(check("crates/transport/src/grpc.rs", "use tonic::Status;"), [""; 0]);

@@ -1,10 +1,18 @@
-//! The examples of docs/groups.md that show their replies, run by a shell as they are printed.
+//! The examples in the documents that show their replies, run by a shell as they are printed.
 
 use std::process::Command;
 
 use tests::cluster::{Cluster, Options};
 
 use crate::Printed;
+
+const PAGES: [&str; 5] = [
+    "README.md",
+    "docs/groups.md",
+    "docs/schedules.md",
+    "docs/retention.md",
+    "docs/atomic-appends.md",
+];
 
 /// Begins the comment that has the words of a reply.
 const REPLY_MARK: &str = "# → ";
@@ -28,14 +36,14 @@ fn run(line: &str, port: &str) -> String {
 
 #[test]
 #[ignore = "needs redis-cli"]
-fn the_examples_of_groups_reply_what_is_printed() {
+fn the_examples_of_the_documents_reply_what_is_printed() {
     let cluster = Cluster::start(&Options::one_node()).unwrap();
     let address = cluster.nodes[0].resp();
     let (_, port) = address.rsplit_once(':').unwrap();
-    let page = Printed::unchanged("docs/groups.md");
-    let mut examples = page.blocks("sh");
+    let pages = PAGES.map(Printed::unchanged);
+    let mut examples: Vec<&str> = pages.iter().flat_map(|page| page.blocks("sh")).collect();
     examples.retain(|block| block.contains(REPLY_MARK));
-    assert_eq!(examples.len(), 6);
+    assert_eq!(examples.len(), 7);
 
     for line in examples.into_iter().flat_map(str::lines) {
         let reply = run(line, port);

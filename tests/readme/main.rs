@@ -1,5 +1,5 @@
-//! Runs the commands and programs of README.md and docs/getting-started.md as they are printed, on other ports: the producer,
-//! and the worker in each language, while the leader that they are connected to is killed. The Python programs always run, the
+//! Runs the commands and programs of docs/getting-started.md as they are printed, on other ports: a failed order, then the
+//! producer and the worker in each language, while the leader that they are connected to is killed. The Python programs always run, the
 //! others where `tests/clients/install` has installed their libraries. Also asks `weir` for each of its commands in documents.
 #![expect(clippy::unwrap_used, reason = "a test ends at what it did not expect")]
 
@@ -21,10 +21,10 @@ use tests::cluster::{Cluster, Options, run};
 use tests::patience::HANG_LIMIT;
 use tests::program::Program;
 use tests::shell::clients_dir;
-use tests::{patience, skips, wait};
+use tests::{patience, shell, skips, wait};
 
 /// Entries added by the lines for redis-cli, and by the producer.
-const BEFORE: i64 = 3;
+const BEFORE: i64 = 2;
 const ITEMS: i64 = 200;
 /// The producer's entries that are stored when the leader is killed.
 const BEFORE_KILL: i64 = 20;
@@ -152,7 +152,7 @@ fn is_done(client: &mut Client) -> anyhow::Result<()> {
 
 /// Whether this consumer has read an entry within the last `ago`. Adds one first, for it to read.
 fn has_worked(client: &mut Client, consumer: &str, ago: Duration) -> anyhow::Result<()> {
-    client.call(&["XADD", "orders", "*", "item", "more"])?;
+    client.call(&["XADD", "orders", "*", "order", "more", "item", "mug"])?;
     let consumers = client.call(&["XINFO", "CONSUMERS", "orders", "billing"]);
     let consumers = consumers?;
     let is_it = |row: &&Value| value(row, "name").as_text() == Some(consumer);
@@ -165,17 +165,39 @@ fn has_worked(client: &mut Client, consumer: &str, ago: Duration) -> anyhow::Res
     }
 }
 
-/// Runs the lines for redis-cli. They leave an entry pending, as a worker that dies does.
-fn run_lines(printed: &Printed) {
-    let blocks = printed.blocks("sh");
-    let lines = blocks.iter().flat_map(|block| block.lines());
-    let lines = lines.map(|line| line.trim_start_matches("$ "));
-    for line in lines.filter(|line| line.starts_with("redis-cli ")) {
-        let output = Command::new("sh").args(["-c", line]).output().unwrap();
-        let said =
-            String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success() && !said.contains("ERR"), "{line}: {said}");
+/// Runs the lines for redis-cli and `weir` in the section with this heading, but no line of a program.
+fn run_section(printed: &Printed, cluster: &Cluster, heading: &str) {
+    let (_, rest) = printed.text.split_once(&format!("\n## {heading}\n")).expect(heading);
+    for line in rest.lines().take_while(|line| !line.starts_with("## ")) {
+        if let Some(words) = line.strip_prefix("weir ").filter(|rest| !rest.starts_with('=')) {
+            let words: Vec<&str> = words.split(' ').map(|word| word.trim_matches('\'')).collect();
+            shell::printed(cluster, &words, "");
+        } else if line.starts_with("redis-cli ") {
+            let output = Command::new("sh").args(["-c", line]).output().unwrap();
+            let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+            assert!(output.status.success() && !said.contains("ERR"), "{line}: {said}");
+        }
     }
+}
+
+/// Follows the page up to its last step, and returns the worker.
+fn fail_and_redrive(printed: &Printed, cluster: &Cluster) -> Program {
+    run_section(printed, cluster, "Append");
+    run_section(printed, cluster, "Work");
+    let worker = printed.python("worker.py", printed.blocks("python")[0]);
+    let until_printed = |text: &str| {
+        let has_printed = || worker.output().contains(text).then_some(()).context(worker.output());
+        wait::until(text, HANG_LIMIT, has_printed).unwrap();
+    };
+    until_printed("billed mug 8");
+    run_section(printed, cluster, "Fail");
+    let has_dead_letter = || cluster.client(0).text("XLEN {orders}:dead") == ":1";
+    wait::until_true("a dead letter", HANG_LIMIT, has_dead_letter).unwrap();
+    until_printed(&"no price for lamp\n".repeat(3));
+    run_section(printed, cluster, "Look in the console");
+    run_section(printed, cluster, "Redrive");
+    until_printed("billed lamp 30");
+    worker
 }
 
 #[test]
@@ -184,10 +206,10 @@ fn the_printed_programs_lose_and_double_nothing_though_their_leader_is_killed() 
     let mut cluster = Cluster::start(&Options { shards: 1, ..Options::default() }).unwrap();
     let leader = cluster.leader_of_most().unwrap();
     let mut client = cluster.nodes[(leader + 1) % 3].client().unwrap();
-    let printed = Printed::new(&cluster, leader, ["README.md", "docs/getting-started.md"]);
-    run_lines(&printed);
-    let [producer, worker] = printed.blocks("python")[..] else { panic!("two programs") };
-    let worker = printed.python("worker.py", worker);
+    let pages = ["docs/getting-started.md", "docs/other-languages.md"];
+    let printed = Printed::new(&cluster, leader, pages);
+    let [_, producer] = printed.blocks("python")[..] else { panic!("two programs") };
+    let worker = fail_and_redrive(&printed, &cluster);
     let mut workers = printed.other_workers(&clients_dir());
     workers.push(("ann", worker));
 
@@ -223,7 +245,7 @@ fn the_printed_programs_lose_and_double_nothing_though_their_leader_is_killed() 
     let stored = client.call(&["XRANGE", "orders", "-", "+"]).unwrap();
     let items =
         stored.as_items().unwrap().iter().map(|entry| {
-            value(&entry.as_items().unwrap()[1], "item").as_text().unwrap().to_owned()
+            value(&entry.as_items().unwrap()[1], "order").as_text().unwrap().to_owned()
         });
     let items: BTreeSet<String> = items.collect();
     assert!((0..ITEMS).all(|item| items.contains(&item.to_string())), "{items:?}");
