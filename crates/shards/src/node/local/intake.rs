@@ -150,6 +150,10 @@ impl Intake {
         if self.groups.check_format(needed(request)).is_ok() {
             return Ok(());
         }
+        // A node that has yet to learn the cluster's format must not call it too old.
+        if !self.is_open() {
+            return Err(ProposeError::Expired);
+        }
         rewrite(request);
         self.groups.check_format(needed(request))
     }
