@@ -159,9 +159,9 @@ fn an_import_that_points_upward_and_a_cycle_of_four_files_are_found() {
     let through_root = file("api/c", "use crate::Node; pub struct C;");
     let node = file("node", "pub struct Node;");
     let [root, api, a, b, _, _] = files;
-    let mended = imports::Crate::of("crates/shards", &[root, api, a, b, through_root, node]);
-    assert_eq!(mended.cycles(), [""; 0]);
-    let upward = mended.upward(&["api", "node"]);
+    let fixed = imports::Crate::of("crates/shards", &[root, api, a, b, through_root, node]);
+    assert_eq!(fixed.cycles(), [""; 0]);
+    let upward = fixed.upward(&["api", "node"]);
     assert_eq!(upward, ["crates/shards/src/api/c.rs must not use crates/shards/src/node.rs: Node"]);
 }
 

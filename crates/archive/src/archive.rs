@@ -7,16 +7,16 @@
 //! | `read` | finds a part in the store or in a file |
 //! | `stage` | decides where a checkpoint's parts go |
 //! | `switch` | lists new files and removes old extents, in the wrapped store's switch |
-//! | `moving`, `compacting`, `mending` | fill files in the background, which the next switch lists |
+//! | `moving`, `compacting`, `repairing` | fill files in the background, which the next switch lists |
 //! | `scrub` | reads all files slowly |
 //! | `upkeep` | takes turns among these, and deletes files |
 //! | `verify` | reads all files of a stopped node at once |
 
 mod compacting;
-mod mending;
 mod moving;
 mod open;
 mod read;
+mod repair;
 mod scrub;
 mod stage;
 mod state;
@@ -89,8 +89,8 @@ impl Store for Archive {
         self.stage_shared(from, to, number, keys)
     }
 
-    fn long_run_bytes(&self) -> Option<u64> {
-        self.is_beyond_budget().then_some(self.options.long_run_bytes)
+    fn long_stripe_bytes(&self) -> Option<u64> {
+        self.is_beyond_budget().then_some(self.options.long_stripe_bytes)
     }
 
     fn abandon(&self, shard: ShardId, number: CheckpointNumber) -> Result<(), Error> {

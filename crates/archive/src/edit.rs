@@ -27,10 +27,10 @@ pub(crate) fn apply(before: &[Extent], removed: &Numbers, added: &[Extent]) -> V
 
     let of_one_source = pieces.chunk_by(|(_, one), (_, next)| one == next);
     let extent_of = |pieces: &[(RangeInclusive<u64>, usize)]| {
-        let Extent { series, run, .. } = *sources[pieces[0].1];
+        let Extent { series, stripe, .. } = *sources[pieces[0].1];
         let mut live = Numbers::default();
         pieces.iter().for_each(|(range, _)| live.insert(range.clone()));
-        Extent { series, run, live }
+        Extent { series, stripe, live }
     };
     of_one_source.map(extent_of).collect()
 }

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use base::{Access, Disk, DiskFile};
 
 use crate::layout::FileId;
-use crate::layout::run::Place;
+use crate::layout::stripe::Place;
 use crate::recent::Recent;
 
 /// Files that stay open for reading. Opening one costs far less than reading it from the disk.

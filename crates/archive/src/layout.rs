@@ -7,7 +7,7 @@
 //! ```
 
 pub(crate) mod records;
-pub(crate) mod run;
+pub(crate) mod stripe;
 
 #[cfg(test)]
 mod tests;
@@ -83,7 +83,7 @@ fn check_end(fields: &Fields<'_, Malformed>) -> Result<(), Malformed> {
 }
 
 fn put_count(out: &mut Vec<u8>, count: usize) {
-    out.put_u32_le(u32::try_from(count).expect("parts and runs are far below 4 GiB"));
+    out.put_u32_le(u32::try_from(count).expect("parts and stripes are far below 4 GiB"));
 }
 
 fn put_numbers(out: &mut Vec<u8>, numbers: &Numbers) {

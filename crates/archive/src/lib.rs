@@ -5,9 +5,9 @@
 //! tell where a part is. The contents of parts are opaque bytes.
 //!
 //! ```text
-//! file     run | run | ...            the parts of one series each
-//! run      frame | frame | table      a frame is compressed and checksummed on its own
-//! extent   a record in the store      a run's place, and which of its parts still exist
+//! file     stripe | stripe | ...            the parts of one series each
+//! stripe      frame | frame | table      a frame is compressed and checksummed on its own
+//! extent   a record in the store      a stripe's place, and which of its parts still exist
 //! ```
 
 mod archive;

@@ -15,16 +15,16 @@ pub struct Options {
     /// A file ends at this size. Space comes back in steps of one file, and the store has a record
     /// for each.
     pub file_bytes: u64,
-    /// A run ends at this size. Reading one of its parts may take its table, of 8 bytes a frame.
-    pub run_bytes: u64,
+    /// A stripe ends at this size. Reading one of its parts may take its table, of 8 bytes a frame.
+    pub stripe_bytes: u64,
     /// A frame ends at this size. Larger ones compress better, but are decompressed as a whole.
     pub frame_bytes: u64,
     /// A checkpoint writes consecutive parts of this size directly to a file. Fewer would fill the
     /// store with extents.
-    pub long_run_bytes: u64,
+    pub long_stripe_bytes: u64,
     /// Smaller extents of a series are merged.
     pub short_extent_bytes: u64,
-    /// Memory for the tables of runs.
+    /// Memory for the tables of stripes.
     pub cache_bytes: usize,
     /// Compaction looks for work this often, and spares files and garbage that are younger: most of
     /// what a retention has begun to remove is gone by then.
@@ -34,7 +34,7 @@ pub struct Options {
     pub garbage_age: Duration,
     /// The pause between two scrubs of a shard.
     pub scrub_every: Duration,
-    /// No scrub runs this soon after a start, when the disk is busy with catching up.
+    /// No scrub starts this soon after a start, when the disk is busy with catching up.
     pub scrub_delay: Duration,
     /// In bytes of files.
     pub scrub_bytes_per_second: u64,
@@ -53,9 +53,9 @@ impl Default for Options {
         Self {
             budget_bytes: Some(512 * MIB),
             file_bytes: 64 * MIB,
-            run_bytes: 16 * MIB,
+            stripe_bytes: 16 * MIB,
             frame_bytes: 30 * KIB,
-            long_run_bytes: 256 * KIB,
+            long_stripe_bytes: 256 * KIB,
             short_extent_bytes: 4 * MIB,
             cache_bytes: 32 << 20,
             compact_every: Duration::from_secs(600),
@@ -74,9 +74,9 @@ impl Options {
         Self {
             budget_bytes: Some(budget_bytes),
             file_bytes: 16 * KIB,
-            run_bytes: 4 * KIB,
+            stripe_bytes: 4 * KIB,
             frame_bytes: KIB,
-            long_run_bytes: 2 * KIB,
+            long_stripe_bytes: 2 * KIB,
             short_extent_bytes: 2 * KIB,
             cache_bytes: 2 << 10,
             compact_every: Duration::from_secs(2),

@@ -1,4 +1,4 @@
-//! Reads parts from files, and checks whole runs. It returns nothing that it has not verified.
+//! Reads parts from files, and checks whole stripes. It returns nothing that it has not verified.
 
 use std::io;
 use std::ops::Range;
@@ -10,8 +10,8 @@ use zstd::bulk::Decompressor;
 
 use crate::files::Files;
 use crate::layout::Malformed;
-use crate::layout::records::{Extent, Run};
-use crate::layout::run::{self, Place, Table};
+use crate::layout::records::{Extent, Stripe};
+use crate::layout::stripe::{self, Place, Table};
 use crate::numbers::Numbers;
 use crate::recent::Recent;
 
@@ -21,8 +21,8 @@ const FRAMES_BYTES: usize = 2 << 20;
 /// What a cached table takes beside its bytes.
 const TABLE_OVERHEAD_BYTES: usize = 200;
 
-/// A run of at most this size is read together with its table, in one read.
-const SHORT_RUN_BYTES: u64 = 64 << 10;
+/// A stripe of at most this size is read together with its table, in one read.
+const SHORT_STRIPE_BYTES: u64 = 64 << 10;
 
 /// Why parts can't be read.
 #[derive(Debug, thiserror::Error)]
@@ -53,10 +53,10 @@ pub(crate) struct Reader {
     decompressors: Mutex<Vec<Decompressor<'static>>>,
 }
 
-/// The bytes of a run.
-struct RunBytes<'a> {
+/// The bytes of a stripe.
+struct StripeBytes<'a> {
     files: &'a Files,
-    run: &'a Run,
+    stripe: &'a Stripe,
     /// All of them, if they were read at once.
     whole: Option<Bytes>,
 }
@@ -73,14 +73,14 @@ impl Reader {
 
     /// The value of a part that the extent lists.
     pub(crate) fn read(&self, extent: &Extent, number: u64) -> Result<Bytes, ReadError> {
-        let run = &extent.run;
-        let mut bytes = RunBytes { files: &self.files, run, whole: None };
+        let stripe = &extent.stripe;
+        let mut bytes = StripeBytes { files: &self.files, stripe, whole: None };
         let all_lost = |cause| ReadError::of(cause, extent.live.clone());
         let table = self.table(extent, &mut bytes).map_err(all_lost)?;
         let found = table.find(number).ok_or(Malformed::PartMissing.into());
         let (frame, position) = found.map_err(all_lost)?;
         let content = self.content(&bytes, frame.bytes.clone());
-        let value = content.and_then(|content| Ok(run::value_at(&content, position)?));
+        let value = content.and_then(|content| Ok(stripe::value_at(&content, position)?));
         value.map_err(|cause| match cause {
             Cause::Missing => all_lost(cause),
             Cause::Cut | Cause::Unreadable(_) | Cause::Malformed(_) => {
@@ -91,9 +91,9 @@ impl Reader {
 
     /// Reads an extent from the disk, whatever is cached, and verifies all checksums.
     pub(crate) fn check(&self, extent: &Extent) -> Result<(), ReadError> {
-        let run = &extent.run;
-        self.files.uncache(run.start, run.bytes_on_disk());
-        let mut bytes = RunBytes { files: &self.files, run, whole: None };
+        let stripe = &extent.stripe;
+        self.files.uncache(stripe.start, stripe.bytes_on_disk());
+        let mut bytes = StripeBytes { files: &self.files, stripe, whole: None };
         // If that fails, frames are read one by one, so that a bad sector costs only its own.
         drop(bytes.read_whole());
         let table = read_table(extent, &bytes);
@@ -102,7 +102,7 @@ impl Reader {
         let mut first_cause = None;
         for frame in table.frames() {
             let read = bytes.get(frame.bytes.clone());
-            let place = run.at(frame.bytes.start);
+            let place = stripe.at(frame.bytes.start);
             let Err(cause) = read.and_then(|it| Ok(place.verify(&it).map(drop)?)) else { continue };
             let listed = table.numbers_in(&frame).within(&extent.live);
             if !listed.is_empty() {
@@ -113,35 +113,35 @@ impl Reader {
         first_cause.map_or(Ok(()), |cause| Err(ReadError::of(cause, lost)))
     }
 
-    /// Whether the table of an extent's run is whole on the disk.
+    /// Whether the table of an extent's stripe is whole on the disk.
     pub(crate) fn has_table(&self, extent: &Extent) -> bool {
-        let bytes = RunBytes { files: &self.files, run: &extent.run, whole: None };
+        let bytes = StripeBytes { files: &self.files, stripe: &extent.stripe, whole: None };
         read_table(extent, &bytes).is_ok()
     }
 
-    fn table(&self, extent: &Extent, bytes: &mut RunBytes<'_>) -> Result<Arc<Table>, Cause> {
-        let run = &extent.run;
-        if let Some(table) = self.tables.get(&run.start) {
+    fn table(&self, extent: &Extent, bytes: &mut StripeBytes<'_>) -> Result<Arc<Table>, Cause> {
+        let stripe = &extent.stripe;
+        if let Some(table) = self.tables.get(&stripe.start) {
             return Ok(table);
         }
-        if run.bytes_on_disk() <= SHORT_RUN_BYTES {
+        if stripe.bytes_on_disk() <= SHORT_STRIPE_BYTES {
             bytes.read_whole()?;
         }
         let table = Arc::new(read_table(extent, bytes)?);
-        let weight = run.table_bytes as usize + TABLE_OVERHEAD_BYTES;
-        self.tables.insert(run.start, table.clone(), weight);
+        let weight = stripe.table_bytes as usize + TABLE_OVERHEAD_BYTES;
+        self.tables.insert(stripe.start, table.clone(), weight);
         Ok(table)
     }
 
-    fn content(&self, bytes: &RunBytes<'_>, frame: Range<u64>) -> Result<Arc<Vec<u8>>, Cause> {
-        let place = bytes.run.at(frame.start);
+    fn content(&self, bytes: &StripeBytes<'_>, frame: Range<u64>) -> Result<Arc<Vec<u8>>, Cause> {
+        let place = bytes.stripe.at(frame.start);
         if let Some(content) = self.frames.get(&place) {
             return Ok(content);
         }
         let frame = bytes.get(frame)?;
         let spare = self.decompressors.lock().pop();
         let mut zstd = spare.unwrap_or_default();
-        let content = run::decode_frame(place, &frame, &mut zstd);
+        let content = stripe::decode_frame(place, &frame, &mut zstd);
         self.decompressors.lock().push(zstd);
         let content = Arc::new(content?);
         self.frames.insert(place, content.clone(), content.len());
@@ -149,31 +149,31 @@ impl Reader {
     }
 }
 
-fn read_table(extent: &Extent, bytes: &RunBytes<'_>) -> Result<Table, Cause> {
-    let run = &extent.run;
-    let start = u64::from(run.frames_bytes);
-    let table = Table::decode(run.at(start), &bytes.get(start..run.bytes_on_disk())?)?;
+fn read_table(extent: &Extent, bytes: &StripeBytes<'_>) -> Result<Table, Cause> {
+    let stripe = &extent.stripe;
+    let start = u64::from(stripe.frames_bytes);
+    let table = Table::decode(stripe.at(start), &bytes.get(start..stripe.bytes_on_disk())?)?;
     if table.series != extent.series || !extent.live.without(&table.numbers).is_empty() {
         return Err(Malformed::PartMissing.into());
     }
     Ok(table)
 }
 
-impl RunBytes<'_> {
+impl StripeBytes<'_> {
     fn read_whole(&mut self) -> Result<(), Cause> {
-        self.whole = Some(self.get(0..self.run.bytes_on_disk())?);
+        self.whole = Some(self.get(0..self.stripe.bytes_on_disk())?);
         Ok(())
     }
 
-    /// `range` counts from the start of the run.
+    /// `range` counts from the start of the stripe.
     fn get(&self, range: Range<u64>) -> Result<Bytes, Cause> {
-        if range.end > self.run.bytes_on_disk() {
+        if range.end > self.stripe.bytes_on_disk() {
             return Err(Malformed::Length.into());
         }
         if let Some(whole) = &self.whole {
             return Ok(whole.slice(range.start as usize..range.end as usize));
         }
-        let read = self.files.read(self.run.at(range.start), range.end - range.start);
+        let read = self.files.read(self.stripe.at(range.start), range.end - range.start);
         read.map(Bytes::from).map_err(|error| match error.kind() {
             io::ErrorKind::NotFound => Cause::Missing,
             io::ErrorKind::UnexpectedEof => Cause::Cut,

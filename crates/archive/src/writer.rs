@@ -1,4 +1,4 @@
-//! Writes one file: collects parts into frames, and frames into runs.
+//! Writes one file: collects parts into frames, and frames into stripes.
 
 use std::io;
 use std::path::PathBuf;
@@ -10,8 +10,8 @@ use zstd::bulk::Compressor;
 
 use crate::files::{Files, about};
 use crate::inventory::Claim;
-use crate::layout::records::{Extent, FileFacts, Run};
-use crate::layout::run::{self, Place, Table};
+use crate::layout::records::{Extent, FileFacts, Stripe};
+use crate::layout::stripe::{self, Place, Table};
 use crate::numbers::Numbers;
 use crate::options::Options;
 use crate::series::Series;
@@ -31,19 +31,19 @@ pub(crate) struct FileWriter {
     file: Arc<dyn DiskFile>,
     path: PathBuf,
     frame_bytes: u64,
-    run_bytes: u64,
+    stripe_bytes: u64,
     zstd: Compressor<'static>,
     /// Bytes that follow the `written` ones.
     unwritten: Vec<u8>,
     written: u64,
     synced: u64,
-    open: Option<OpenRun>,
+    open: Option<OpenStripe>,
     extents: Vec<Extent>,
-    /// See [`FileFacts::parts_bytes`]; of the complete runs.
+    /// See [`FileFacts::parts_bytes`]; of the complete stripes.
     parts_bytes: u64,
 }
 
-struct OpenRun {
+struct OpenStripe {
     start: Place,
     table: Table,
     live: Numbers,
@@ -67,7 +67,7 @@ impl FileWriter {
             path: files.path(claim.file()),
             claim,
             frame_bytes: options.frame_bytes,
-            run_bytes: options.run_bytes,
+            stripe_bytes: options.stripe_bytes,
             zstd: Compressor::new(LEVEL)?,
             unwritten: Vec::new(),
             written: 0,
@@ -92,12 +92,12 @@ impl FileWriter {
     }
 
     pub(crate) fn push(&mut self, series: Series, number: u64, value: &[u8]) -> io::Result<()> {
-        let is_full = self.open.as_ref().is_some_and(|open| open.bytes >= self.run_bytes);
+        let is_full = self.open.as_ref().is_some_and(|open| open.bytes >= self.stripe_bytes);
         if is_full || !self.is_continued_by(series, number) {
-            self.end_run();
+            self.end_stripe();
         }
         let start = self.end();
-        let open = self.open.get_or_insert_with(|| OpenRun::new(start, series));
+        let open = self.open.get_or_insert_with(|| OpenStripe::new(start, series));
         open.push(number, value);
         if open.content.len() as u64 >= self.frame_bytes {
             self.end_frame();
@@ -108,7 +108,7 @@ impl FileWriter {
         Ok(())
     }
 
-    /// The parts of each run that are to be listed.
+    /// The parts of each stripe that are to be listed.
     pub(crate) fn live_mut(&mut self) -> impl Iterator<Item = (Series, &mut Numbers)> {
         let open = self.open.as_mut().map(|open| (open.table.series, &mut open.live));
         self.extents.iter_mut().map(|extent| (extent.series, &mut extent.live)).chain(open)
@@ -116,7 +116,7 @@ impl FileWriter {
 
     /// Makes the file and its name durable.
     pub(crate) fn finish(mut self, files: &Files, now_ms: u64) -> io::Result<NewFile> {
-        self.end_run();
+        self.end_stripe();
         self.write()?;
         if !is_planted(Bug::ArchiveNotSynced) {
             self.sync()?;
@@ -137,29 +137,29 @@ impl FileWriter {
     fn end_frame(&mut self) {
         let place = self.end();
         let Some(open) = self.open.as_mut().filter(|open| open.content_parts > 0) else { return };
-        let frame = run::encode_frame(place, &open.content, &mut self.zstd);
+        let frame = stripe::encode_frame(place, &open.content, &mut self.zstd);
         let pushed = open.table.push(narrow(frame.len() as u64), open.content_parts);
-        pushed.expect("a run is far below 4 GiB");
+        pushed.expect("a stripe is far below 4 GiB");
         open.content.clear();
         open.content_parts = 0;
         self.unwritten.extend_from_slice(&frame);
     }
 
-    fn end_run(&mut self) {
+    fn end_stripe(&mut self) {
         self.end_frame();
         let Some(open) = self.open.take() else { return };
         let place = self.end();
         let table = open.table.encode(place);
         self.unwritten.extend_from_slice(&table);
         let count = open.table.numbers.count();
-        let run = Run {
+        let stripe = Stripe {
             start: open.start,
             frames_bytes: narrow(place.offset - open.start.offset),
             table_bytes: narrow(table.len() as u64),
             part_bytes: narrow(open.bytes.div_ceil(count).max(1)),
         };
-        self.parts_bytes += count * u64::from(run.part_bytes);
-        self.extents.push(Extent { series: open.table.series, run, live: open.live });
+        self.parts_bytes += count * u64::from(stripe.part_bytes);
+        self.extents.push(Extent { series: open.table.series, stripe, live: open.live });
     }
 
     fn write(&mut self) -> io::Result<()> {
@@ -182,7 +182,7 @@ impl FileWriter {
     }
 }
 
-impl OpenRun {
+impl OpenStripe {
     fn new(start: Place, series: Series) -> Self {
         Self {
             start,
@@ -198,11 +198,11 @@ impl OpenRun {
         self.table.numbers.insert(number..=number);
         self.live.insert(number..=number);
         self.bytes += value.len() as u64;
-        run::put_value(&mut self.content, value);
+        stripe::put_value(&mut self.content, value);
         self.content_parts += 1;
     }
 }
 
 fn narrow(bytes: u64) -> u32 {
-    u32::try_from(bytes).expect("a run is far below 4 GiB")
+    u32::try_from(bytes).expect("a stripe is far below 4 GiB")
 }

@@ -53,8 +53,8 @@ pub enum Feature {
     Schedules,
     /// Groups deliver in the order of a key, limit their pending entries, spread retries and pause.
     Controls,
-    /// A consumer extends its lease on the entries that it still owns.
-    Leases,
+    /// A consumer extends its time for the entries that it still owns.
+    Extensions,
     /// Several entries are appended to a stream, all or none.
     AtomicAppends,
     /// Streams take their retention and their idle time from the prefix of their key.
@@ -80,27 +80,31 @@ pub enum Feature {
 }
 
 impl Feature {
-    /// The first format that has the feature.
+    /// The first format that has the feature. No release had a format between these numbers.
     #[deny(clippy::wildcard_enum_match_arm)]
     pub const fn since(self) -> Format {
         match self {
             Self::Streams => const { Format::supported(1) },
-            Self::SkippedNumbers => const { Format::supported(2) },
-            Self::Policies => const { Format::supported(3) },
-            Self::Strings | Self::Tokens => const { Format::supported(4) },
-            Self::Users | Self::Restore | Self::Members => const { Format::supported(5) },
-            Self::ReadsByTerm | Self::Bundles => const { Format::supported(6) },
-            Self::Splits => const { Format::supported(7) },
+            Self::SkippedNumbers
+            | Self::Policies
+            | Self::Strings
+            | Self::Tokens
+            | Self::Users
+            | Self::Restore
+            | Self::Members
+            | Self::ReadsByTerm
+            | Self::Bundles
+            | Self::Splits => const { Format::supported(7) },
             Self::SkippedIds
             | Self::Probes
             | Self::FullDiskYields
             | Self::StrictRules
-            | Self::ShortenedLocks => const { Format::supported(8) },
-            Self::Archive => const { Format::supported(9) },
-            Self::Console => const { Format::supported(10) },
-            Self::Schedules
+            | Self::ShortenedLocks
+            | Self::Archive
+            | Self::Console
+            | Self::Schedules
             | Self::Controls
-            | Self::Leases
+            | Self::Extensions
             | Self::AtomicAppends
             | Self::Defaults
             | Self::Scripts => const { Format::supported(11) },

@@ -111,3 +111,8 @@ impl fmt::Display for ClusterId {
         write!(f, "{:032x}", self.0)
     }
 }
+
+/// The fewest of `nodes_count` nodes that are a majority.
+pub const fn majority_of(nodes_count: usize) -> usize {
+    nodes_count / 2 + 1
+}

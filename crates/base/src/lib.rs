@@ -23,7 +23,7 @@ pub use disk::{Access, Disk, DiskFile, RealDisk, is_full};
 pub use entropy::{Entropy, OsEntropy, SeededEntropy, random_hex};
 pub use fields::Fields;
 pub use format::{Feature, Format};
-pub use ids::{ClusterId, EntryId, Incarnation, NodeId, ShardId};
+pub use ids::{ClusterId, EntryId, Incarnation, NodeId, ShardId, majority_of};
 pub use sim_disk::{SECTOR_BYTES, SimDisk};
 pub use slot::{SLOTS_COUNT, SlotId, slot_of};
 pub use threads::threads_of;

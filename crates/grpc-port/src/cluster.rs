@@ -8,7 +8,7 @@ use futures::{Stream, StreamExt, TryFutureExt};
 use service::access::{Access, audit};
 use service::backend::Backend;
 use service::failure::{CallFailure, Code};
-use service::members::{Members, Progress, ReplaceError, check_reachable};
+use service::members::{Members, ReplaceError, ReplaceStatus, check_reachable};
 use service::permit::Permit;
 use shards::{MemberChange, PeerStatus, ShardPlacement, ShardStatus, Shards};
 use tokio_util::sync::CancellationToken;
@@ -347,7 +347,7 @@ fn shard_message(shard: ShardStatus) -> v1::Shard {
     }
 }
 
-fn progress_message(step: Progress) -> v1::ReplaceNodeProgress {
+fn progress_message(step: ReplaceStatus) -> v1::ReplaceNodeProgress {
     let count = |shards: usize| u32::try_from(shards).unwrap_or(u32::MAX);
     v1::ReplaceNodeProgress {
         shards_done: count(step.shards_done),

@@ -44,7 +44,7 @@ impl Members for NoMembers {
         old: NodeId,
         _: NodeId,
         _: Member,
-    ) -> BoxStream<'static, Result<Progress, ReplaceError>> {
+    ) -> BoxStream<'static, Result<ReplaceStatus, ReplaceError>> {
         stream::once(async move { Err(ReplaceError::NotAMember(old)) }).boxed()
     }
 

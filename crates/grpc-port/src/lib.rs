@@ -58,7 +58,7 @@ pub use groups::GroupsService;
 pub use lobby::NOT_ENROLLED;
 pub use lobby::serve_lobby;
 pub use options::Options;
-pub use service::members::{Members, NodeMembers, Progress, ReplaceError, Roster};
+pub use service::members::{Members, NodeMembers, ReplaceError, ReplaceStatus, Roster};
 pub use streams::StreamsService;
 
 /// Why gRPC could not be served.

@@ -28,7 +28,7 @@ impl StreamsService {
     ) -> Result<v1::DeleteEntriesResponse, CallFailure> {
         let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
         let ids = request.ids.into_iter().map(convert::entry_id).collect();
-        let removed = self.backend.count(Command::Delete { key, ids }, deadline).await?;
+        let removed = self.backend.count(Command::DeleteEntries { key, ids }, deadline).await?;
         Ok(v1::DeleteEntriesResponse { removed })
     }
 
@@ -38,7 +38,7 @@ impl StreamsService {
         deadline: Option<Deadline>,
     ) -> Result<v1::DeleteStreamResponse, CallFailure> {
         let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
-        let removed = self.backend.count(Command::Remove { keys: vec![key] }, deadline).await?;
+        let removed = self.backend.count(Command::DeleteKeys { keys: vec![key] }, deadline).await?;
         Ok(v1::DeleteStreamResponse { existed: removed > 0 })
     }
 

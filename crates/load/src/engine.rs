@@ -136,7 +136,7 @@ impl Load {
         let report = RefCell::new(Report::new(self.duration));
         let measured_until = Cell::new(end);
         let end = Cell::new(end);
-        let run = Run { load: self, turn, start, begin, end, measured_until, report };
+        let run = RunningLoad { load: self, turn, start, begin, end, measured_until, report };
         let opened = opened.into_iter().enumerate();
         join_all(opened.map(|(index, link)| run.worker(index, link, &open))).await;
         let until = run.measured_until.get().min(Instant::now());
@@ -145,7 +145,7 @@ impl Load {
 }
 
 /// A running load.
-struct Run<'a> {
+struct RunningLoad<'a> {
     load: &'a Load,
     turn: &'a dyn Fn(usize, usize) -> Option<Turn>,
     start: Instant,
@@ -159,7 +159,7 @@ struct Run<'a> {
 
 /// A connection of the load.
 struct Lane<'a, L> {
-    run: &'a Run<'a>,
+    run: &'a RunningLoad<'a>,
     index: usize,
     link: L,
     pending: VecDeque<Pending>,
@@ -183,7 +183,7 @@ struct Pending {
     behind: usize,
 }
 
-impl Run<'_> {
+impl RunningLoad<'_> {
     /// Runs one connection, and opens it again after an error.
     async fn worker<L: Link>(
         &self,
@@ -281,7 +281,7 @@ impl<L: Link> Lane<'_, L> {
 
     /// Begins the turns that are due and for which the pipeline has room.
     fn begin_turns(&mut self, now: Instant) {
-        let Run { load, report, measured_until, .. } = self.run;
+        let RunningLoad { load, report, measured_until, .. } = self.run;
         let room = load.pipeline.saturating_sub(self.pending.len());
         let due = self.run.due(self.index, now);
         let wanted = load.rate.map_or(room, |_| due - self.due);

@@ -12,7 +12,7 @@ use std::task::{Context, Poll, ready};
 use base::{Feature, ShardId};
 use bytes::Bytes;
 use shards::{Outcome, Pending, Shards};
-use streams::command::{Command, ReadGroup};
+use streams::command::{Command, ReadGroup, Routing};
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
 use tokio::time::Instant;
@@ -126,83 +126,29 @@ impl PendingAnswer {
         Self::SlotKeys(SlotKeys::read(shards, query))
     }
 
-    fn flush(shards: &Arc<dyn Shards>) -> Self {
+    fn write_all(shards: &Arc<dyn Shards>, command: &Command) -> Self {
         // A split may add a shard while the others get the command.
         let mut answers = Vec::new();
         while let Some(shard) = shards.map().shards().nth(answers.len()) {
-            answers.push(ShardAnswer::Pending(shards.write(shard, Command::Flush)));
+            answers.push(ShardAnswer::Pending(shards.write(shard, command.clone())));
         }
         Self::Many(FanOut::new(answers, Merge::Ok, true))
     }
 
     /// Proposes a command to each shard that it concerns.
-    #[deny(clippy::wildcard_enum_match_arm)]
     pub(crate) fn write(shards: &Arc<dyn Shards>, command: Command) -> Self {
-        match command {
-            Command::Remove { keys } => {
-                let parts = split(&**shards, keys, |key| key);
-                Self::of(parts, Merge::Sum, true, |shard, keys| {
-                    shards.write(shard, Command::Remove { keys })
-                })
-            }
-            Command::Flush => Self::flush(shards),
-            // These have one key, or all their keys in one shard.
-            Command::Add(_)
-            | Command::AddIfLast { .. }
-            | Command::Configure { .. }
-            | Command::SetRetention { .. }
-            | Command::Trim { .. }
-            | Command::DeleteWith { .. }
-            | Command::AckDelete { .. }
-            | Command::Delete { .. }
-            | Command::SetId { .. }
-            | Command::GroupCreate { .. }
-            | Command::GroupSetId { .. }
-            | Command::GroupDestroy { .. }
-            | Command::ConsumerCreate { .. }
-            | Command::ConsumerDelete { .. }
-            | Command::ReadGroup(_)
-            | Command::Ack { .. }
-            | Command::Nack(_)
-            | Command::NackFor { .. }
-            | Command::SetPolicy { .. }
-            | Command::Redrive { .. }
-            | Command::RedriveRange(_)
-            | Command::AddAll(_)
-            | Command::Schedule(_)
-            | Command::Unschedule { .. }
-            | Command::ScheduleDue { .. }
-            | Command::Pause { .. }
-            | Command::Extend { .. }
-            | Command::SetPolicyKeepingControls { .. }
-            | Command::Restore { .. }
-            | Command::GroupEnsure { .. }
-            | Command::Fetch(_)
-            | Command::Settle { .. }
-            | Command::Claim(_)
-            | Command::AutoClaim(_)
-            | Command::String(_)
-            | Command::Expire { .. }
-            | Command::Persist { .. }
-            | Command::Rename { .. }
-            | Command::Copy { .. }
-            | Command::ExpireDue
-            | Command::GroupDue { .. }
-            | Command::Retain { .. }
-            | Command::RemoveIdle { .. }
-            | Command::Watch { .. }
-            | Command::Set(_)
-            | Command::SetDefaults(_)
-            | Command::Split { .. }
-            | Command::Script(_)
-            | Command::Transaction(_)
-            | Command::Void
-            | Command::WriteOff(_)
-            | Command::Damaged
-            | Command::Misplaced => {
+        match command.routing() {
+            Routing::OneShard | Routing::KeysTogether => {
                 let shard = shard_of(shards.as_ref(), command.keys());
                 Self::One(shards.write(shard, command))
             }
+            Routing::ByKey(command_of) => {
+                let parts = split(&**shards, command.keys().cloned().collect(), |key| key);
+                Self::of(parts, Merge::Sum, true, |shard, keys| {
+                    shards.write(shard, command_of(keys))
+                })
+            }
+            Routing::AllShards => Self::write_all(shards, &command),
         }
     }
 

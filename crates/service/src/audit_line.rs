@@ -33,12 +33,12 @@ fn of_command(operation: Operation, command: &Command) -> Option<String> {
         | Command::Schedule(_)
         | Command::GroupCreate { .. } => return None,
         Command::Unschedule { key, name } => line("scheduled cancel", [key, name], ""),
-        Command::Remove { keys } => line("stream delete", keys, ""),
+        Command::DeleteKeys { keys } => line("stream delete", keys, ""),
         Command::Trim { key, trim } => line("stream trim", [key], &kept(trim.keep)),
         Command::SetRetention { key, changes, .. } => {
             line("stream retention", [key], &limits(*changes))
         }
-        Command::Delete { key, ids } => line("entries delete", [key], &listed(ids)),
+        Command::DeleteEntries { key, ids } => line("entries delete", [key], &listed(ids)),
         Command::Redrive { key, ids, add_missing } => {
             let option = if *add_missing { ", adding missing entries" } else { "" };
             line("redrive", [key], &(listed(ids) + option))

@@ -15,7 +15,7 @@ const INTERVAL: Duration = Duration::from_millis(250);
 
 /// The progress of a replacement.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Progress {
+pub struct ReplaceStatus {
     /// The number of shards that have replaced the old node. The meta group counts as a shard.
     pub shards_done: usize,
     pub shards_count: usize,
@@ -59,7 +59,7 @@ pub trait Members: Send + Sync + 'static {
         old: NodeId,
         id: NodeId,
         member: Member,
-    ) -> BoxStream<'static, Result<Progress, ReplaceError>>;
+    ) -> BoxStream<'static, Result<ReplaceStatus, ReplaceError>>;
 
     /// Records a change of the nodes, or says in one line why not. The shards follow by themselves.
     fn change(&self, change: MemberChange) -> BoxFuture<'_, Result<(), AdminError>>;
@@ -104,7 +104,7 @@ impl<R: Roster> Members for NodeMembers<R> {
         old: NodeId,
         id: NodeId,
         member: Member,
-    ) -> BoxStream<'static, Result<Progress, ReplaceError>> {
+    ) -> BoxStream<'static, Result<ReplaceStatus, ReplaceError>> {
         let roster = Arc::clone(&self.0);
         let change = Replacement { roster, old, id, member: Some(member), reported: None };
         let steps = futures::stream::try_unfold(change, |mut change| async move {
@@ -147,12 +147,12 @@ struct Replacement<R> {
     id: NodeId,
     /// The new node's addresses; taken when they are committed in the meta group.
     member: Option<Member>,
-    reported: Option<Progress>,
+    reported: Option<ReplaceStatus>,
 }
 
 impl<R: Roster> Replacement<R> {
     /// Waits until the progress changes. Returns `None` after the last shard.
-    async fn next_progress(&mut self) -> Result<Option<Progress>, ReplaceError> {
+    async fn next_progress(&mut self) -> Result<Option<ReplaceStatus>, ReplaceError> {
         if let Some(member) = self.member.take() {
             self.begin(member).await?;
         }
@@ -200,7 +200,7 @@ impl<R: Roster> Replacement<R> {
         }
     }
 
-    fn progress(&self, status: &NodeStatus) -> Progress {
+    fn progress(&self, status: &NodeStatus) -> ReplaceStatus {
         let has_joined = !status.placements.is_empty()
             && status.peers.iter().any(|peer| peer.node == self.id && !peer.state.is_new());
         let replaced = |voters: &[NodeId]| {
@@ -220,7 +220,7 @@ impl<R: Roster> Replacement<R> {
         } else {
             format!("waiting for node {}: start it with `weir server`, unless it runs", self.id)
         };
-        Progress { shards_done: done, shards_count: shards.len(), message }
+        ReplaceStatus { shards_done: done, shards_count: shards.len(), message }
     }
 }
 

@@ -5,7 +5,7 @@ use acl::{Object, Permission};
 use bytes::Bytes;
 use shards::MemberChange;
 use shards::defaults::DefaultsChange;
-use streams::command::Command;
+use streams::command::{Command, Reach};
 use streams::policy::Policy;
 use streams::query::Query;
 
@@ -133,7 +133,7 @@ pub(crate) fn demands(operation: Operation, step: Step<'_>) -> Demands<'_> {
     match step {
         Step::Read(query) => Demands::of(operation, query.keys().map(used)),
         Step::Write(command) => {
-            beyond_keys(Demands::of(operation, command.keys().map(used)), command)
+            beyond_keys(Demands::of(operation, command.keys().map(used)), command.reach())
         }
         Step::ChangeNodes(_) => Demands::of(operation, []),
         Step::ChangeDefaults(_) => Demands::of(operation, [of_defaults()]),
@@ -141,78 +141,15 @@ pub(crate) fn demands(operation: Operation, step: Step<'_>) -> Demands<'_> {
 }
 
 /// Adds what a command affects beyond its keys.
-#[deny(clippy::wildcard_enum_match_arm)]
-fn beyond_keys<'a>(keys: Demands<'a>, command: &'a Command) -> Demands<'a> {
-    match command {
-        Command::Settle { key, .. } => keys.and(Operation::Acknowledge, [written(key)]),
-        // A group's creator may choose its timing. Dead letters and protection affect streams.
-        Command::GroupEnsure { policy, .. } if policy.dead_letter.is_none() && !policy.protect => {
-            keys
-        }
-        Command::GroupEnsure { key, policy, .. }
-        | Command::SetPolicyKeepingControls { key, policy, .. }
-        | Command::SetPolicy { key, policy: Some(policy), .. } => {
-            keys.and(Operation::SetPolicy, of_policy(key, policy))
-        }
-        // Its policy may name any stream.
-        Command::Restore { piece, .. } if streams::names_dead_letter(piece) => {
+fn beyond_keys<'a>(keys: Demands<'a>, reach: Reach<'a>) -> Demands<'a> {
+    match reach {
+        Reach::Acknowledges(key) => keys.and(Operation::Acknowledge, [written(key)]),
+        Reach::Policy(key, policy) => keys.and(Operation::SetPolicy, of_policy(key, policy)),
+        Reach::Piece(piece) if streams::names_dead_letter(piece) => {
             keys.and(Operation::Restore, [Object::AllKeys(Permission::BOTH)])
         }
-        Command::RedriveRange(range) => {
-            keys.and(Operation::Redrive, [of_redrive(range.origin.as_ref().map(|(key, _)| key))])
-        }
-        Command::Redrive { .. } => keys.and(Operation::Redrive, [of_redrive(None)]),
-        // These affect only their keys, or no operation proposes them.
-        Command::SetPolicy { policy: None, .. }
-        | Command::SetRetention { .. }
-        | Command::Trim { .. }
-        | Command::Delete { .. }
-        | Command::GroupSetId { .. }
-        | Command::GroupDestroy { .. }
-        | Command::ConsumerDelete { .. }
-        | Command::Ack { .. }
-        | Command::NackFor { .. }
-        | Command::Remove { .. }
-        | Command::GroupCreate { .. }
-        | Command::Add(_)
-        | Command::AddIfLast { .. }
-        | Command::AddAll(_)
-        | Command::Schedule(_)
-        | Command::Unschedule { .. }
-        | Command::ScheduleDue { .. }
-        | Command::Pause { .. }
-        | Command::Extend { .. }
-        | Command::SetDefaults(_)
-        | Command::Configure { .. }
-        | Command::DeleteWith { .. }
-        | Command::AckDelete { .. }
-        | Command::SetId { .. }
-        | Command::ConsumerCreate { .. }
-        | Command::ReadGroup(_)
-        | Command::Nack(_)
-        | Command::Restore { .. }
-        | Command::Fetch(_)
-        | Command::Claim(_)
-        | Command::AutoClaim(_)
-        | Command::String(_)
-        | Command::Expire { .. }
-        | Command::Persist { .. }
-        | Command::Rename { .. }
-        | Command::Copy { .. }
-        | Command::Flush
-        | Command::ExpireDue
-        | Command::GroupDue { .. }
-        | Command::Retain { .. }
-        | Command::RemoveIdle { .. }
-        | Command::Watch { .. }
-        | Command::Set(_)
-        | Command::Split { .. }
-        | Command::Script(_)
-        | Command::Transaction(_)
-        | Command::Void
-        | Command::WriteOff(_)
-        | Command::Damaged
-        | Command::Misplaced => keys,
+        Reach::Origin(origin) => keys.and(Operation::Redrive, [of_redrive(origin)]),
+        Reach::OwnKeys | Reach::Piece(_) => keys,
     }
 }
 

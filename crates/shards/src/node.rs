@@ -12,7 +12,7 @@
 //! common       the parts that exist before any group runs
 //! local        this node's replicas: their storage, their groups, and the way to them
 //! leadership   transferring leaderships
-//! replicas     copying, mending and deleting replicas
+//! replicas     copying, repairing and deleting replicas
 //! users        keeping the users the same on all nodes
 //! settings     the cluster's settings and format
 //! defaults     the defaults by key prefix

@@ -9,7 +9,7 @@
 
 mod directory;
 mod finding;
-mod mending;
+mod repair;
 mod replay;
 mod slots;
 #[cfg(test)]

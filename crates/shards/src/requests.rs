@@ -17,7 +17,6 @@ pub(crate) mod route;
 pub(crate) mod routing;
 pub(crate) mod scheduled;
 pub(crate) mod shard;
-pub(crate) mod size;
 pub(crate) mod unavailable;
 pub(crate) mod upkeep;
 pub(crate) mod waits;

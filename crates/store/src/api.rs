@@ -22,6 +22,12 @@ use crate::shrinking::{ShrinkStep, ShrinkTerms};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CheckpointNumber(pub u64);
 
+impl CheckpointNumber {
+    pub fn next(self) -> Self {
+        Self(self.0 + 1)
+    }
+}
+
 /// One named piece of a shard's state. Keys are arbitrary bytes; keys with a common prefix can be
 /// dropped together.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -93,7 +99,7 @@ pub trait Pin: Send + Sync + 'static {
     fn archived_until(&self, _key: &[u8]) -> Result<Option<Bytes>, Error> {
         Ok(None)
     }
-    /// The keys of the archived parts that reads have found damaged. Some may be mended by now.
+    /// The keys of the archived parts that reads have found damaged. Some may be repaired by now.
     fn damaged_keys(&self) -> Vec<RangeInclusive<Bytes>> {
         Vec::new()
     }
@@ -181,7 +187,7 @@ pub trait Store: Send + Sync + 'static {
 
     /// The size from which consecutive blocks of a [`Store::put`] are archived at once; `None` while
     /// none are.
-    fn long_run_bytes(&self) -> Option<u64> {
+    fn long_stripe_bytes(&self) -> Option<u64> {
         None
     }
 

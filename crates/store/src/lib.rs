@@ -12,8 +12,8 @@ mod layout;
 pub mod limits;
 mod memory;
 mod on_sled;
-mod salvage;
 mod shrinking;
+mod undamaged;
 mod verify;
 
 pub use api::{
@@ -24,6 +24,6 @@ pub use durable::is_in_effect as sync_fence_in_effect;
 pub use limits::{PART_KEY_BYTES_MAX, PARTS_PER_SWEEP, PUT_PARTS_MAX};
 pub use memory::{Memory, SwitchFault};
 pub use on_sled::{Options, Sled, foreign_copy, install_logger, locate};
-pub use salvage::salvage;
 pub use shrinking::{Obstacle, ShrinkStep, ShrinkTerms, Shrinking};
+pub use undamaged::copy_undamaged;
 pub use verify::{Report, ShardReport, open_copy, verify};

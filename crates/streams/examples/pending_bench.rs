@@ -62,7 +62,7 @@ fn main() {
     };
     run(&mut shard, &create);
     let deleted = EntryId::new(NOW.now_ms, ENTRIES / 2);
-    run(&mut shard, &Command::Delete { key: key.clone(), ids: vec![deleted] });
+    run(&mut shard, &Command::DeleteEntries { key: key.clone(), ids: vec![deleted] });
     ask(&shard, "XPENDING", &Query::PendingSummary { key: key.clone(), group: group.clone() });
     let range = |min_idle_ms, count| Query::PendingRange {
         key: key.clone(),

@@ -22,9 +22,11 @@ pub mod string;
 
 pub(crate) mod dialect;
 pub(crate) mod key;
+mod named_keys;
 pub(crate) mod number;
 pub(crate) mod read;
 mod reply_size;
+mod request_size;
 pub mod restore;
 pub(crate) mod rules;
 pub(crate) mod session;

@@ -1,4 +1,4 @@
-//! Why a certificate that loads will be refused by the other side of a connection, and how to mend
+//! Why a certificate that loads will be refused by the other side of a connection, and how to fix
 //! it. No text depends on the present time, so that each is logged once.
 
 use std::fmt;

@@ -101,7 +101,7 @@ pub struct Meta {
     settings: ClusterSettings,
     users: Arc<Users>,
     defaults: ClusterDefaults,
-    /// Empty before format 5: every node then has a replica of every shard.
+    /// Empty before format 7: every node then has a replica of every shard.
     placements: BTreeMap<ShardId, Placement>,
     /// The number of the last split that has begun.
     splits_begun: u64,

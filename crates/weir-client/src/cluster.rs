@@ -15,14 +15,14 @@ pub use weir_proto::v1::{
 };
 
 /// The first format whose nodes know conditions of appends, and the methods that remove entries.
-pub(crate) const FORMAT_CONDITIONS: u32 = 3;
+pub(crate) const FORMAT_CONDITIONS: u32 = 7;
 
 /// The first format whose nodes have the service `Groups`, `ListStreams` and `SetRetention`.
-pub(crate) const FORMAT_GROUPS: u32 = 4;
+pub(crate) const FORMAT_GROUPS: u32 = 7;
 /// The format that users, changes of members and restores need.
-pub(crate) const FORMAT_OPERATIONS: u32 = 5;
+pub(crate) const FORMAT_OPERATIONS: u32 = 7;
 /// From this format on, every node lists the groups of all streams.
-pub(crate) const FORMAT_ALL_GROUPS: u32 = 8;
+pub(crate) const FORMAT_ALL_GROUPS: u32 = 11;
 /// The format that scheduled entries, controls, pauses, atomic appends and defaults need.
 pub(crate) const FORMAT_QUEUES: u32 = 11;
 

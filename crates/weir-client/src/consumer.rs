@@ -95,7 +95,7 @@ impl Stream for Consumer {
             Err(_) => ready!(self.deliveries.poll_recv(context)),
         };
         if let Some(Ok(delivery)) = &mut next {
-            delivery.lease.is_seen = true;
+            delivery.receipt.is_seen = true;
         }
         Poll::Ready(next)
     }

@@ -16,7 +16,7 @@ pub struct Delivery {
     pub entry: Entry,
     /// The delivery count: 1 for the first delivery.
     pub deliveries: u64,
-    pub(crate) lease: Lease,
+    pub(crate) receipt: Receipt,
 }
 
 /// What becomes of a delivered entry.
@@ -54,7 +54,7 @@ pub struct Settling(oneshot::Receiver<Result<Settled, Error>>);
 
 /// The right to settle a delivery.
 #[derive(Debug)]
-pub(crate) struct Lease {
+pub(crate) struct Receipt {
     /// `None` once the delivery is settled.
     pub(crate) token: Option<String>,
     /// The credit that the entry uses.
@@ -84,7 +84,7 @@ impl Delivery {
 
     /// Settles the delivery. Await the result to learn that this is durable.
     pub fn settle(mut self, verdict: Verdict) -> Settling {
-        self.lease.settle(verdict)
+        self.receipt.settle(verdict)
     }
 
     /// Restarts the delivery's ack wait.
@@ -93,16 +93,16 @@ impl Delivery {
     ///
     /// [`Error::Unknown`] if the consumer has failed.
     pub async fn extend(&self) -> Result<Settled, Error> {
-        self.lease.extend().await
+        self.receipt.extend().await
     }
 
     /// The time to settle or extend the delivery; `None` is no limit.
     pub fn ack_wait(&self) -> Option<Duration> {
-        self.lease.ack_wait
+        self.receipt.ack_wait
     }
 }
 
-impl Lease {
+impl Receipt {
     pub(crate) fn settle(&mut self, verdict: Verdict) -> Settling {
         let (action, delay_ms, mut reason) = match verdict {
             Verdict::Ack => (Action::Ack, None, String::new()),
@@ -135,7 +135,7 @@ impl Lease {
     }
 }
 
-impl Drop for Lease {
+impl Drop for Receipt {
     fn drop(&mut self) {
         if self.token.is_some() {
             self.settle(if self.is_seen { Verdict::Retry } else { Verdict::Release });

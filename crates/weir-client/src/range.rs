@@ -149,8 +149,8 @@ impl RangeReader {
                 Some(_) => retries.deadline,
             };
             let status = match tokio::time::timeout_at(until, self.advance(&node)).await {
-                Ok(Ok(Progress::Page(page))) => return Ok(page),
-                Ok(Ok(Progress::Started)) => continue,
+                Ok(Ok(RangeStep::Page(page))) => return Ok(page),
+                Ok(Ok(RangeStep::Started)) => continue,
                 Ok(Err(status)) => status,
                 Err(_) => {
                     self.client.leave(&node, None);
@@ -185,20 +185,20 @@ impl RangeReader {
     }
 
     /// Starts a call at `node`, or receives the next page if a call is running.
-    async fn advance(&mut self, node: &ChosenNode) -> Result<Progress, tonic::Status> {
+    async fn advance(&mut self, node: &ChosenNode) -> Result<RangeStep, tonic::Status> {
         if let Some((_, pages)) = &mut self.call {
-            return pages.message().await.map(Progress::Page);
+            return pages.message().await.map(RangeStep::Page);
         }
-        let Some(range) = &self.range else { return Ok(Progress::Page(None)) };
+        let Some(range) = &self.range else { return Ok(RangeStep::Page(None)) };
         let request = self.client.request(range.message());
         let response = node.streams().range(request).await?;
         self.call = Some((node.clone(), response.into_inner()));
-        Ok(Progress::Started)
+        Ok(RangeStep::Started)
     }
 }
 
 /// The result of one step of a range call.
-enum Progress {
+enum RangeStep {
     /// The node accepted the call.
     Started,
     /// The next page; `None` is the end.

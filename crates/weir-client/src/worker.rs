@@ -8,7 +8,7 @@ use futures::StreamExt;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::delivery::Lease;
+use crate::delivery::Receipt;
 use crate::{ConsumerGroup, ConsumerOptions, Delivery, Entry, Error, Settled, Verdict, limits};
 
 /// Runs a handler for each entry of a group, from [`ConsumerGroup::worker`].
@@ -80,8 +80,8 @@ impl Worker {
                 next = consumer.next(), if running.len() < self.concurrency as usize => next,
             };
             match next {
-                Some(Ok(Delivery { entry, deliveries, lease })) => {
-                    running.spawn(handle(handler(entry, deliveries), lease));
+                Some(Ok(Delivery { entry, deliveries, receipt })) => {
+                    running.spawn(handle(handler(entry, deliveries), receipt));
                 }
                 Some(Err(Error::Unavailable(_) | Error::Unknown(_) | Error::Exhausted(_))) => {
                     sleep(limits::PAUSE_FIRST).await;
@@ -100,20 +100,20 @@ impl Worker {
     }
 }
 
-async fn handle(handler: impl Future<Output = Verdict>, mut lease: Lease) {
+async fn handle(handler: impl Future<Output = Verdict>, mut receipt: Receipt) {
     let verdict = tokio::select! {
         biased;
         verdict = handler => verdict,
-        never = keep_extending(&lease) => match never {},
+        never = keep_extending(&receipt) => match never {},
     };
-    lease.settle(verdict);
+    receipt.settle(verdict);
 }
 
 /// Extends after each third of the time allowed, which leaves two thirds for a failover.
-async fn keep_extending(lease: &Lease) -> Infallible {
-    while let Some(ack_wait) = lease.ack_wait {
+async fn keep_extending(receipt: &Receipt) -> Infallible {
+    while let Some(ack_wait) = receipt.ack_wait {
         sleep(ack_wait / 3).await;
-        if lease.extend().await != Ok(Settled::Done) {
+        if receipt.extend().await != Ok(Settled::Done) {
             break;
         }
     }

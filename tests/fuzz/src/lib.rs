@@ -25,7 +25,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bounds::{Cost, Violation};
 pub use memory::{allocated_bytes, allocations};
-use progress::Progress;
+use progress::Checked;
 pub use random::Random;
 
 /// How many bytes of a failing input the report shows.
@@ -130,7 +130,7 @@ impl Target<'_> {
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
         let stop = AtomicBool::new(false);
         let failed = Mutex::new(None);
-        let progress = Progress::new(self.name, numbers.end - numbers.start);
+        let progress = Checked::new(self.name, numbers.end - numbers.start);
         std::thread::scope(|scope| {
             for thread in 0..threads {
                 let own_numbers = numbers.clone().skip(thread).step_by(threads);
@@ -160,7 +160,7 @@ impl Target<'_> {
         numbers: impl Iterator<Item = u64>,
         check: &mut impl FnMut(&[u8]),
         stop: &AtomicBool,
-        progress: &Progress,
+        progress: &Checked,
     ) -> Option<FailingInput> {
         let mut inputs = 0;
         let mut highest = Cost::default();

@@ -12,7 +12,7 @@ use crate::bounds::Cost;
 const INTERVAL: Duration = Duration::from_secs(10);
 
 /// What all threads of a run have checked so far.
-pub(crate) struct Progress {
+pub(crate) struct Checked {
     name: &'static str,
     inputs_count: u64,
     inner: Mutex<State>,
@@ -29,7 +29,7 @@ struct State {
     written_at: Duration,
 }
 
-impl Progress {
+impl Checked {
     /// Starts with no input checked of `inputs_count`.
     pub(crate) fn new(name: &'static str, inputs_count: u64) -> Self {
         let now = SystemClock.monotonic();

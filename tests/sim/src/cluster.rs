@@ -121,7 +121,7 @@ impl Cluster {
     fn archive_of(&self, id: NodeId) -> ArchiveOptions {
         let Some(budget) = self.options.archive_budget else { return ArchiveOptions::default() };
         let frame_bytes = (1 + id.0 % 3 * 4) << 10;
-        ArchiveOptions { frame_bytes, run_bytes: 12 << 10, ..ArchiveOptions::tiny(budget) }
+        ArchiveOptions { frame_bytes, stripe_bytes: 12 << 10, ..ArchiveOptions::tiny(budget) }
     }
 
     /// Starts a node's process.

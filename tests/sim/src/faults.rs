@@ -125,7 +125,7 @@ impl Faults {
         statuses.retain(|(process, _)| !self.damaged.contains(&process.id));
         self.durability.check_all(cluster, &self.damaged, &statuses);
         self.commits.check_all(cluster, &statuses);
-        // Peers would mend such damage before any client notices it.
+        // Peers would repair such damage before any client notices it.
         for process in cluster.processes().filter(|it| !self.harmed.contains(&it.id)) {
             let status = process.node.archive_status();
             assert!(

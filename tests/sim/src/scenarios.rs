@@ -80,9 +80,10 @@ fn options(seed: u64) -> Options {
     }
 }
 
-/// The last format that lacks a feature.
+/// The last released format that lacks a feature.
 fn format_before(feature: Feature) -> Format {
-    Format::of(feature.since().number() - 1)
+    let released = [11u32, 7, 1].map(Format::of);
+    released.into_iter().find(|format| !format.has(feature)).expect("the first release lacks it")
 }
 
 /// Makes nodes keep so little of the journal that a node which was away for seconds needs a

@@ -218,7 +218,7 @@ impl Simulation {
     /// Waits until all replicas have applied the same entries, and compares their states.
     async fn check_replicas(&mut self) {
         self.until("in the same state", CALM_TIMEOUT, Cluster::has_equal_replicas).await;
-        self.until("mended", CALM_TIMEOUT, archive::is_mended).await;
+        self.until("repaired", CALM_TIMEOUT, archive::is_repaired).await;
         self.cluster.trace.note("all replicas are equal");
     }
 

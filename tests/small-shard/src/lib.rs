@@ -87,7 +87,7 @@ fn contents() -> Vec<Command> {
         create("g"),
         Command::ReadGroup(read),
         create("h"),
-        Command::Delete { key: "s".into(), ids: vec![id(1)] },
+        Command::DeleteEntries { key: "s".into(), ids: vec![id(1)] },
         add("t", EntryId::MAX, &["f", "v"]),
     ]
 }

@@ -248,7 +248,7 @@ impl OnlineTest {
             say(&format!("WRONG: {}: {error:#}", case.file));
             Outcome::Violated
         });
-        // What nobody has read is not mended before the next scrub, and would count for later cases.
+        // What nobody has read is not repaired before the next scrub, and would count for later cases.
         if case.file.target.kind == ARCHIVE_FILE {
             case.file.undo()?;
         }

@@ -132,7 +132,7 @@ impl Archive {
             bytes += ITEM_BYTES;
             let value = match self.read_part(shard, &series.key(number)) {
                 Ok(Some(value)) => value,
-                // The read has listed the damage, and the part stays until it is mended.
+                // The read has listed the damage, and the part stays until it is repaired.
                 Ok(None) | Err(Error::ArchiveDamaged { .. }) => continue,
                 Err(error) => return Err(error),
             };

@@ -1,5 +1,5 @@
 //! Moves parts from the store to a file while the store exceeds its budget. It goes round the keys
-//! in their order, so the oldest parts of a series leave first, and runs are as long as they can be.
+//! in their order, so the oldest parts of a series leave first, and stripes are as long as they can be.
 
 use std::sync::atomic::Ordering;
 

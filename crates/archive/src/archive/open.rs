@@ -58,7 +58,7 @@ impl Archive {
             }
         }
         if !listed.is_empty() {
-            // A store that was salvaged begins at the first version.
+            // A store that replaces a damaged one begins at the first version.
             archive.store.raise_format(Feature::Archive.since())?;
         }
         writing.strays = &present - &listed;

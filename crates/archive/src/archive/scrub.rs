@@ -1,4 +1,4 @@
-//! Reads all runs and verifies their checksums, so that damage is found while peers still have the
+//! Reads all stripes and verifies their checksums, so that damage is found while peers still have the
 //! parts.
 
 use std::path::PathBuf;
@@ -16,16 +16,16 @@ use crate::layout::records::ScrubPosition;
 /// would otherwise read again.
 const UNSAVED_BYTES_MAX: u64 = 4 << 30;
 
-/// What a run counts for at least, in the rate of the scrub: reading it takes a seek.
-const RUN_BYTES_MIN: u64 = 16 << 10;
+/// What a stripe counts for at least, in the rate of the scrub: reading it takes a seek.
+const STRIPE_BYTES_MIN: u64 = 16 << 10;
 
 /// The result of [`Archive::check_after`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Checked {
-    /// The size of the runs that were read.
+    /// The size of the stripes that were read.
     pub bytes: u64,
-    pub runs_count: u64,
-    /// Of each run with damage.
+    pub stripes_count: u64,
+    /// Of each stripe with damage.
     pub damaged_files: Vec<PathBuf>,
     /// The key after which the next call goes on; `None` at the end.
     pub next: Option<Bytes>,
@@ -45,9 +45,9 @@ impl Archive {
                     error => return Err(error),
                 }
             }
-            checked.bytes += extent.run.bytes_on_disk();
-            checked.runs_count += 1;
-            if checked.bytes >= STEP_BYTES || checked.runs_count >= STEP_ITEMS as u64 {
+            checked.bytes += extent.stripe.bytes_on_disk();
+            checked.stripes_count += 1;
+            if checked.bytes >= STEP_BYTES || checked.stripes_count >= STEP_ITEMS as u64 {
                 checked.next = Some(extent.last_key());
                 break;
             }
@@ -78,7 +78,7 @@ impl Archive {
             None => ScrubPosition { ended_ms: now_ms, after: Bytes::new() },
         };
         self.counters.scrubbed_bytes.fetch_add(checked.bytes, Ordering::Relaxed);
-        let bytes = checked.bytes.max(checked.runs_count * RUN_BYTES_MIN);
+        let bytes = checked.bytes.max(checked.stripes_count * STRIPE_BYTES_MIN);
         writing.scrub_at = self.paced(writing.scrub_at, bytes, self.options.scrub_bytes_per_second);
         Ok(true)
     }

@@ -12,8 +12,8 @@ use crate::layout::records::{Extent, RESERVED};
 use crate::numbers::Numbers;
 use crate::series::{Selection, Series};
 
-/// A run that ends a full put probably goes on in the next. It counts as long at this fraction.
-const UNFINISHED_RUN_PART: u64 = 8;
+/// A stripe that ends a full put probably goes on in the next. It counts as long at this fraction.
+const UNFINISHED_STRIPE_PART: u64 = 8;
 
 /// Room that a put leaves on the archive's volume, for the ends of the files that are being written.
 const RESERVE_BYTES_MAX: u64 = 16 << 20;
@@ -21,7 +21,7 @@ const RESERVE_BYTES_MAX: u64 = 16 << 20;
 const STAGED_TWICE: &str = "a key is written twice under one number";
 
 /// Consecutive parts of one series in a put.
-struct PutRun<'a> {
+struct PutStripe<'a> {
     series: Series,
     parts: &'a [Part],
 }
@@ -46,18 +46,18 @@ impl Archive {
 
         let may_file = self.is_beyond_budget() && self.has_room_for(parts);
         let mut for_store = Vec::new();
-        let mut stored_runs = Vec::new();
-        let mut filed_runs = Vec::new();
+        let mut stored_stripes = Vec::new();
+        let mut filed_stripes = Vec::new();
         let mut left = parts.len();
         for chunk in parts.chunk_by(|one, next| self.follows(one, next)) {
             left -= chunk.len();
             let may_go_on = left == 0 && parts.len() == PUT_PARTS_MAX;
-            match self.run_of(chunk) {
-                Some(run) if may_file && self.is_for_file(staged, &run, may_go_on) => {
-                    filed_runs.push(run);
+            match self.stripe_of(chunk) {
+                Some(stripe) if may_file && self.is_for_file(staged, &stripe, may_go_on) => {
+                    filed_stripes.push(stripe);
                 }
-                run => {
-                    stored_runs.extend(run);
+                stripe => {
+                    stored_stripes.extend(stripe);
                     for_store.extend_from_slice(chunk);
                 }
             }
@@ -66,11 +66,14 @@ impl Archive {
         if !for_store.is_empty() {
             self.store.put(shard, number, &for_store)?;
         }
-        for run in &stored_runs {
-            run.numbers().for_each(|number| staged.in_store.insert(run.series, number..=number));
-            staged.in_store_bytes += run.bytes();
+        for stripe in &stored_stripes {
+            stripe
+                .numbers()
+                .for_each(|number| staged.in_store.insert(stripe.series, number..=number));
+            staged.in_store_bytes += stripe.bytes();
         }
-        let written = filed_runs.iter().try_for_each(|run| self.write_run(shard, staged, run));
+        let written =
+            filed_stripes.iter().try_for_each(|stripe| self.write_stripe(shard, staged, stripe));
         staged.has_failed |= written.is_err();
         Ok(written?)
     }
@@ -102,7 +105,7 @@ impl Archive {
         let file = extent.file();
         staged.claims.entry(file).or_insert_with(|| self.shared.inventory.claim(file));
         match staged.extents.last_mut() {
-            Some(before) if before.run == extent.run => before.live.insert(first..=last),
+            Some(before) if before.stripe == extent.stripe => before.live.insert(first..=last),
             Some(_) | None => staged.extents.push(Extent { live, ..extent }),
         }
         Ok(Some(series.key(last)))
@@ -124,7 +127,7 @@ impl Archive {
         self.shared.files.free_bytes() >= bytes + reserve_bytes
     }
 
-    fn is_for_file(&self, staged: &Staged, run: &PutRun<'_>, may_go_on: bool) -> bool {
+    fn is_for_file(&self, staged: &Staged, stripe: &PutStripe<'_>, may_go_on: bool) -> bool {
         // No job relieves the store before the switch, and a snapshot may be of any size.
         if staged.in_store_bytes >= self.options.file_bytes {
             return true;
@@ -133,15 +136,21 @@ impl Archive {
         if self.is_disk_short() {
             return false;
         }
-        let first = run.numbers().next().expect("a run has a part");
-        let goes_on = staged.open.as_ref().is_some_and(|it| it.is_continued_by(run.series, first));
-        let part = if may_go_on { UNFINISHED_RUN_PART } else { 1 };
-        goes_on || run.bytes() >= self.options.long_run_bytes / part
+        let first = stripe.numbers().next().expect("a stripe has a part");
+        let goes_on =
+            staged.open.as_ref().is_some_and(|it| it.is_continued_by(stripe.series, first));
+        let part = if may_go_on { UNFINISHED_STRIPE_PART } else { 1 };
+        goes_on || stripe.bytes() >= self.options.long_stripe_bytes / part
     }
 
-    fn write_run(&self, shard: ShardId, staged: &mut Staged, run: &PutRun<'_>) -> io::Result<()> {
-        for (number, part) in run.numbers().zip(run.parts) {
-            // A full file ends only now, so that the next put still finds its run open.
+    fn write_stripe(
+        &self,
+        shard: ShardId,
+        staged: &mut Staged,
+        stripe: &PutStripe<'_>,
+    ) -> io::Result<()> {
+        for (number, part) in stripe.numbers().zip(stripe.parts) {
+            // A full file ends only now, so that the next put still finds its stripe open.
             let full = staged.open.take_if(|file| file.parts_bytes() >= self.options.file_bytes);
             if let Some(full) = full {
                 staged.add_file(self.finish_file(full)?);
@@ -150,8 +159,8 @@ impl Archive {
                 Some(file) => file,
                 none @ None => none.insert(self.create_file(shard)?),
             };
-            file.push(run.series, number, &part.value)?;
-            staged.in_files.insert(run.series, number..=number);
+            file.push(stripe.series, number, &part.value)?;
+            staged.in_files.insert(stripe.series, number..=number);
         }
         Ok(())
     }
@@ -176,13 +185,13 @@ impl Archive {
         places.is_some_and(|(one, next)| one.0 == next.0 && one.1 < next.1)
     }
 
-    fn run_of<'a>(&self, parts: &'a [Part]) -> Option<PutRun<'a>> {
+    fn stripe_of<'a>(&self, parts: &'a [Part]) -> Option<PutStripe<'a>> {
         let (series, _) = self.place_in_series(parts.first()?)?;
-        Some(PutRun { series, parts })
+        Some(PutStripe { series, parts })
     }
 }
 
-impl PutRun<'_> {
+impl PutStripe<'_> {
     fn numbers(&self) -> impl Iterator<Item = u64> + '_ {
         self.parts.iter().filter_map(|part| Series::split(&part.key)).map(|(_, number)| number)
     }

@@ -68,7 +68,7 @@ pub(super) struct Counters {
     pub(super) moved_bytes: AtomicU64,
     pub(super) compacted_bytes: AtomicU64,
     pub(super) scrubbed_bytes: AtomicU64,
-    pub(super) mended_parts: AtomicU64,
+    pub(super) repaired_parts: AtomicU64,
     /// Whether blocks wait to be moved out of the store.
     pub(super) is_moving: AtomicBool,
 }

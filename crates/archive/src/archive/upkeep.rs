@@ -32,7 +32,7 @@ pub struct Status {
     pub compacted_bytes: u64,
     pub scrubbed_bytes: u64,
     pub damaged_files_count: u64,
-    pub mended_parts_count: u64,
+    pub repaired_parts_count: u64,
 }
 
 impl Archive {
@@ -99,7 +99,7 @@ impl Archive {
             compacted_bytes: count(&counters.compacted_bytes),
             scrubbed_bytes: count(&counters.scrubbed_bytes),
             damaged_files_count: self.shared.damage.found_count(),
-            mended_parts_count: count(&counters.mended_parts),
+            repaired_parts_count: count(&counters.repaired_parts),
         }
     }
 

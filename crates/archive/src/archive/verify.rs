@@ -1,5 +1,5 @@
 //! Checks a stopped node's whole archive in place: every extent, table and frame, and the sums that
-//! decide when a file is deleted. It changes nothing, and mends nothing.
+//! decide when a file is deleted. It changes nothing, and repairs nothing.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -14,7 +14,7 @@ use super::state::Archive;
 use crate::files::about;
 use crate::layout::FileId;
 use crate::layout::records::Extent;
-use crate::layout::run::{self, Place};
+use crate::layout::stripe::{self, Place};
 use crate::reader::{Cause, ReadError};
 use crate::series::Selection;
 
@@ -163,7 +163,9 @@ impl Archive {
         let start = Place { file, offset: 0 };
         let head = self.shared.files.read(start, bytes.min(HEAD_BYTES)).unwrap_or_default();
         // One flipped bit spoils a frame or a table, never both.
-        if run::begins_with_misplaced_frame(start, &head) && !self.shared.reader.has_table(extent) {
+        if stripe::begins_with_misplaced_frame(start, &head)
+            && !self.shared.reader.has_table(extent)
+        {
             return FileFault::Foreign;
         }
         let written_bytes = self.shared.inventory.facts(file).map_or(0, |it| it.bytes_on_disk);

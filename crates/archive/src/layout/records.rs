@@ -18,7 +18,7 @@ use std::ops::RangeInclusive;
 use base::Fields;
 use bytes::{BufMut, Bytes};
 
-use super::run::Place;
+use super::stripe::Place;
 use super::{FileId, Malformed, VERSION, check_end, put_numbers, read_numbers, versioned};
 use crate::numbers::Numbers;
 use crate::series::Series;
@@ -29,9 +29,9 @@ pub(crate) const EXTENTS: &[u8] = b"\xff\xffae";
 pub(crate) const FILES: &[u8] = b"\xff\xffaf";
 pub(crate) const SCRUB: &[u8] = b"\xff\xffas";
 
-/// Where a run is.
+/// Where a stripe is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Run {
+pub(crate) struct Stripe {
     pub(crate) start: Place,
     pub(crate) frames_bytes: u32,
     pub(crate) table_bytes: u32,
@@ -40,8 +40,8 @@ pub(crate) struct Run {
     pub(crate) part_bytes: u32,
 }
 
-impl Run {
-    /// The place that is this many bytes into the run.
+impl Stripe {
+    /// The place that is this many bytes into the stripe.
     pub(crate) fn at(&self, offset: u64) -> Place {
         Place { offset: self.start.offset.saturating_add(offset), ..self.start }
     }
@@ -51,22 +51,22 @@ impl Run {
     }
 }
 
-/// Parts of one run that exist in a checkpoint.
+/// Parts of one stripe that exist in a checkpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Extent {
     pub(crate) series: Series,
-    pub(crate) run: Run,
+    pub(crate) stripe: Stripe,
     /// Not empty in a record.
     pub(crate) live: Numbers,
 }
 
 impl Extent {
     pub(crate) fn file(&self) -> FileId {
-        self.run.start.file
+        self.stripe.start.file
     }
 
     pub(crate) fn live_bytes(&self) -> u64 {
-        self.live.count().saturating_mul(self.run.part_bytes.into())
+        self.live.count().saturating_mul(self.stripe.part_bytes.into())
     }
 
     /// From its first part to its last.
@@ -86,10 +86,10 @@ impl Extent {
     pub(crate) fn encode(&self) -> Bytes {
         let mut value = vec![VERSION];
         self.file().put(&mut value);
-        value.put_u64_le(self.run.start.offset);
-        value.put_u32_le(self.run.frames_bytes);
-        value.put_u32_le(self.run.table_bytes);
-        value.put_u32_le(self.run.part_bytes);
+        value.put_u64_le(self.stripe.start.offset);
+        value.put_u32_le(self.stripe.frames_bytes);
+        value.put_u32_le(self.stripe.table_bytes);
+        value.put_u32_le(self.stripe.part_bytes);
         put_numbers(&mut value, &self.live);
         value.into()
     }
@@ -98,13 +98,13 @@ impl Extent {
         let last_key = key.strip_prefix(EXTENTS).and_then(Series::split);
         let (series, last) = last_key.ok_or(Malformed::Length)?;
         let mut fields = versioned(value)?;
-        let run = Run {
+        let stripe = Stripe {
             start: Place { file: FileId::read(&mut fields)?, offset: fields.u64()? },
             frames_bytes: fields.u32()?,
             table_bytes: fields.u32()?,
             part_bytes: fields.u32()?,
         };
-        let extent = Self { series, run, live: read_numbers(&mut fields)? };
+        let extent = Self { series, stripe, live: read_numbers(&mut fields)? };
         check_end(&fields)?;
         if *extent.span().end() == last { Ok(extent) } else { Err(Malformed::Order) }
     }

@@ -4,8 +4,8 @@ use base::ShardId;
 use bytes::Bytes;
 use zstd::bulk::{Compressor, Decompressor};
 
-use super::records::{EXTENTS, Extent, FileFacts, Listing, Run, ScrubPosition};
-use super::run::{self, Place, Table};
+use super::records::{EXTENTS, Extent, FileFacts, Listing, ScrubPosition, Stripe};
+use super::stripe::{self, Place, Table};
 use super::{FileId, Malformed};
 use crate::numbers::Numbers;
 use crate::series::Series;
@@ -21,8 +21,8 @@ fn numbers() -> Numbers {
 }
 
 fn extent() -> Extent {
-    let run = Run { start: PLACE, frames_bytes: 3, table_bytes: 4, part_bytes: 5 };
-    Extent { series: SERIES, run, live: numbers() }
+    let stripe = Stripe { start: PLACE, frames_bytes: 3, table_bytes: 4, part_bytes: 5 };
+    Extent { series: SERIES, stripe, live: numbers() }
 }
 
 fn table() -> Table {
@@ -70,7 +70,7 @@ fn records_have_the_documented_bytes() {
 }
 
 #[test]
-fn runs_have_the_documented_bytes() {
+fn stripes_have_the_documented_bytes() {
     let ranges = [wide(4, [2]), wide(8, [1, 2, 9, 9])].concat();
     let body = [b"\x01s12345678b".to_vec(), ranges, wide(4, [2, 40, 2, 30, 1])].concat();
     assert_eq!(table().encode(PLACE), with_checksum(&body));
@@ -78,9 +78,9 @@ fn runs_have_the_documented_bytes() {
 
     // zstd's magic number and header, and one block of 6 bytes that is not compressed.
     let frame = with_checksum(b"\x01\x06\0\0\0\x28\xb5\x2f\xfd\x20\x06\x31\0\0\x02\0\0\0hi");
-    let content = run::decode_frame(PLACE, &frame, &mut Decompressor::default()).unwrap();
-    assert_eq!(run::value_at(&content, 0).unwrap(), "hi");
-    assert_eq!(run::encode_frame(PLACE, &content, &mut Compressor::new(1).unwrap()), frame);
+    let content = stripe::decode_frame(PLACE, &frame, &mut Decompressor::default()).unwrap();
+    assert_eq!(stripe::value_at(&content, 0).unwrap(), "hi");
+    assert_eq!(stripe::encode_frame(PLACE, &content, &mut Compressor::new(1).unwrap()), frame);
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn reads(input: &[u8]) -> bool {
         }),
         1 => Extent::decode(&[EXTENTS, &SERIES.key(9)].concat(), bytes).is_ok(),
         2 => Listing::decode(&Listing::record_key(FILE), bytes).is_ok(),
-        _ => run::value_at(bytes, 1).is_ok(),
+        _ => stripe::value_at(bytes, 1).is_ok(),
     }
 }
 

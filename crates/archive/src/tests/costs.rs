@@ -56,7 +56,7 @@ fn consecutive_parts_share_a_read() {
 }
 
 #[test]
-fn a_short_run_is_read_together_with_its_table() {
+fn a_short_stripe_is_read_together_with_its_table() {
     let (_, archive, parts) = archived(5);
     assert_readable(&archive, SHARD, &parts[..1]);
     assert_eq!(archive.status().reads_count, 1);

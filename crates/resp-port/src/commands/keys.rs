@@ -52,7 +52,7 @@ pub(crate) static DBSIZE: Doc = Doc {
 };
 
 pub(crate) fn remove(args: Args<'_>) -> Result<Command, SyntaxError> {
-    Ok(Command::Remove { keys: args[1..].to_vec() })
+    Ok(Command::DeleteKeys { keys: args[1..].to_vec() })
 }
 
 pub(crate) fn exists(args: Args<'_>) -> Result<Query, SyntaxError> {
@@ -75,7 +75,7 @@ mod tests {
     #[test]
     fn a_request_names_every_key() {
         let keys = args("a b a");
-        assert_eq!(remove(&args("DEL a b a")), Ok(Command::Remove { keys: keys.clone() }));
+        assert_eq!(remove(&args("DEL a b a")), Ok(Command::DeleteKeys { keys: keys.clone() }));
         assert_eq!(exists(&args("EXISTS a b a")), Ok(Query::Exists { keys }));
         assert_eq!(type_of(&args("TYPE a")), Ok(Query::Type { key: "a".into() }));
         assert_eq!(count(&args("DBSIZE")), Ok(Query::KeysCount));

@@ -16,6 +16,7 @@
 
 use std::sync::atomic::Ordering;
 
+use base::majority_of;
 use resp::Writer;
 use shards::{NodeStatus, PeerStatus};
 
@@ -202,7 +203,7 @@ fn master_fields(status: &NodeStatus, master: &PeerStatus, name: &str, flags: &s
         ("config-epoch", "0".to_owned()),
         ("num-slaves", others.to_string()),
         ("num-other-sentinels", others.to_string()),
-        ("quorum", (status.peers.len() / 2 + 1).to_string()),
+        ("quorum", majority_of(status.peers.len()).to_string()),
     ]);
     fields
 }

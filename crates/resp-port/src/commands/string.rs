@@ -135,7 +135,7 @@ fn amount(args: Args<'_>) -> Result<i64, SyntaxError> {
 
 pub(crate) fn delete_if(args: Args<'_>) -> Result<Command, SyntaxError> {
     match &args[1..] {
-        [key] => Ok(Command::Remove { keys: vec![key.clone()] }),
+        [key] => Ok(Command::DeleteKeys { keys: vec![key.clone()] }),
         [key, option, value] => {
             let name = COMPARISONS.iter().find(|name| is_word(option, name));
             let condition = condition_of(name.ok_or(SyntaxError::DeleteCondition)?, value.clone())?;

@@ -51,7 +51,7 @@ pub(crate) fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
     let duration_ms = duration.map(|seconds| seconds * 1000);
     match (changes == Retention::default(), duration_ms.or(ids_max)) {
         (true, None) => Err(SyntaxError::ParameterMissing),
-        (true, Some(_)) => Ok(Command::Configure { key, duration_ms, ids_max }),
+        (true, Some(_)) => Ok(Command::ConfigureProducers { key, duration_ms, ids_max }),
         (false, _) => Ok(Command::SetRetention { key, changes, duration_ms, ids_max }),
     }
 }
@@ -78,8 +78,9 @@ mod tests {
     #[test]
     fn each_setting_is_given_once_and_has_a_range() {
         use SyntaxError as E;
-        let set =
-            |duration_ms, ids_max| Ok(Command::Configure { key: "s".into(), duration_ms, ids_max });
+        let set = |duration_ms, ids_max| {
+            Ok(Command::ConfigureProducers { key: "s".into(), duration_ms, ids_max })
+        };
         for (rest, expected) in [
             ("idmp-duration 86400", set(Some(86_400_000), None)),
             ("IDMP-MAXSIZE 10000", set(None, Some(10_000))),

@@ -14,7 +14,7 @@ pub(crate) static DOC: Doc = Doc {
 };
 
 pub(crate) fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
-    Ok(Command::Delete { key: args[1].clone(), ids: ids(&args[2..])? })
+    Ok(Command::DeleteEntries { key: args[1].clone(), ids: ids(&args[2..])? })
 }
 
 #[cfg(test)]
@@ -27,7 +27,10 @@ mod tests {
     #[test]
     fn one_malformed_id_is_an_error() {
         let ids = vec![EntryId::new(5, 1), EntryId::new(6, 0)];
-        assert_eq!(parse(&args("XDEL s 5-1 6")), Ok(Command::Delete { key: "s".into(), ids }));
+        assert_eq!(
+            parse(&args("XDEL s 5-1 6")),
+            Ok(Command::DeleteEntries { key: "s".into(), ids })
+        );
         assert_eq!(parse(&args("XDEL s 5-1 abc")), Err(SyntaxError::InvalidId));
     }
 }

@@ -25,7 +25,7 @@ pub(crate) static XACKDEL: Doc = Doc {
 
 pub(crate) fn delete(args: Args<'_>) -> Result<Command, SyntaxError> {
     let (references, ids) = options(&args[2..])?;
-    Ok(Command::DeleteWith { key: args[1].clone(), ids, references })
+    Ok(Command::DeleteEntriesWith { key: args[1].clone(), ids, references })
 }
 
 pub(crate) fn ack_delete(args: Args<'_>) -> Result<Command, SyntaxError> {
@@ -92,7 +92,7 @@ mod tests {
             let key = "s".into();
             let group = "g".into();
             let ids = list.clone();
-            let deleted = Command::DeleteWith { key, ids: ids.clone(), references };
+            let deleted = Command::DeleteEntriesWith { key, ids: ids.clone(), references };
             (deleted, Command::AckDelete { key: "s".into(), group, ids, references })
         };
         let (deleted, acked) = all(References::Keep);

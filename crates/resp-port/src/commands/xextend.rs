@@ -1,4 +1,4 @@
-//! XEXTEND: a consumer extends its lease on pending entries. Redis doesn't have it.
+//! XEXTEND: a consumer gets more time for pending entries. Redis doesn't have it.
 
 use streams::command::Command;
 

@@ -426,44 +426,12 @@ fn reads_max(before: usize, reply_bytes: usize) -> usize {
 
 /// The number of changes behind the reply to a write, counted as Redis does: a group read with new
 /// entries is one.
-#[deny(clippy::wildcard_enum_match_arm)]
 fn changes_count(reply: &Reply<Entry>) -> usize {
     match reply {
         Reply::Nil | Reply::Refused(_) => 0,
         Reply::Count(count) => usize::try_from(*count).unwrap_or(usize::MAX),
         Reply::Entries(entries) => entries.len(),
         Reply::Ids(ids) => ids.len(),
-        Reply::Ok
-        | Reply::Added(_)
-        | Reply::Deleted(_)
-        | Reply::Streams(_)
-        | Reply::Deliveries(_)
-        | Reply::AutoClaimed { .. }
-        | Reply::PendingSummary(_)
-        | Reply::Pending(_)
-        | Reply::Stream(_)
-        | Reply::StreamFull(_)
-        | Reply::Groups(_)
-        | Reply::Consumers(_)
-        | Reply::Policy(_)
-        | Reply::Fetched { .. }
-        | Reply::Settled(_)
-        | Reply::Redriven(_)
-        | Reply::StreamPage(_)
-        | Reply::GroupPage(_)
-        | Reply::PendingPage(_)
-        | Reply::Holds(_)
-        | Reply::Script(_)
-        | Reply::Scheduled(_)
-        | Reply::Type(_)
-        | Reply::Strings(_)
-        | Reply::NoKey
-        | Reply::Signed(_)
-        | Reply::Watched(_)
-        | Reply::Transaction(_)
-        | Reply::Resolved(_)
-        | Reply::Text(_)
-        | Reply::Keys(_)
-        | Reply::Scanned { .. } => 1,
+        _ => 1,
     }
 }

@@ -6,7 +6,7 @@
 
 use base::ShardId;
 use bytes::Bytes;
-use streams::command::Command;
+use streams::command::{Command, Routing};
 use topology::slot_of;
 
 use crate::protocol::address::host_and_port;
@@ -74,73 +74,18 @@ pub(super) fn route(
 }
 
 /// Refuses a command that is too large for the log, and an atomic one with keys of several shards.
-#[deny(clippy::wildcard_enum_match_arm)]
 pub(super) fn check_command(command: Command, port: &PortState) -> Result<Command, SyntaxError> {
     check_entry_size(&command, port.options.entry_bytes_max)?;
-    match &command {
-        Command::String(strings) => {
-            // A script repeats its value for each key, so the command can be far larger than the request.
-            let texts = strings.keys().into_iter().chain(strings.values());
-            let bytes_max = port.transaction_bytes_max();
-            if texts.map(Bytes::len).sum::<usize>() > bytes_max {
-                return Err(SyntaxError::StringsTooBig { mib: bytes_max >> 20 });
-            }
-            common_placement(command.keys(), None, |key| placement_of(port, key))?;
+    if let Command::String(strings) = &command {
+        // A script repeats its value for each key, so the command can be far larger than the request.
+        let texts = strings.keys().into_iter().chain(strings.values());
+        let bytes_max = port.transaction_bytes_max();
+        if texts.map(Bytes::len).sum::<usize>() > bytes_max {
+            return Err(SyntaxError::StringsTooBig { mib: bytes_max >> 20 });
         }
-        Command::Rename { .. } | Command::Copy { .. } | Command::Script(_) => {
-            common_placement(command.keys(), None, |key| placement_of(port, key))?;
-        }
-        Command::Add(_)
-        | Command::AddIfLast { .. }
-        | Command::AddAll(_)
-        | Command::Schedule(_)
-        | Command::Configure { .. }
-        | Command::SetRetention { .. }
-        | Command::Trim { .. }
-        | Command::DeleteWith { .. }
-        | Command::AckDelete { .. }
-        | Command::Delete { .. }
-        | Command::SetId { .. }
-        | Command::GroupCreate { .. }
-        | Command::GroupSetId { .. }
-        | Command::GroupDestroy { .. }
-        | Command::ConsumerCreate { .. }
-        | Command::ConsumerDelete { .. }
-        | Command::ReadGroup(_)
-        | Command::Ack { .. }
-        | Command::Nack(_)
-        | Command::NackFor { .. }
-        | Command::SetPolicy { .. }
-        | Command::Redrive { .. }
-        | Command::RedriveRange(_)
-        | Command::Unschedule { .. }
-        | Command::ScheduleDue { .. }
-        | Command::Pause { .. }
-        | Command::Extend { .. }
-        | Command::SetPolicyKeepingControls { .. }
-        | Command::Restore { .. }
-        | Command::GroupEnsure { .. }
-        | Command::Fetch(_)
-        | Command::Settle { .. }
-        | Command::Claim(_)
-        | Command::AutoClaim(_)
-        | Command::Remove { .. }
-        | Command::Expire { .. }
-        | Command::Persist { .. }
-        | Command::Flush
-        | Command::ExpireDue
-        | Command::GroupDue { .. }
-        | Command::Retain { .. }
-        | Command::RemoveIdle { .. }
-        | Command::Watch { .. }
-        | Command::Set(_)
-        | Command::SetDefaults(_)
-        | Command::Split { .. }
-        | Command::Transaction(_)
-        | Command::Void
-        | Command::WriteOff(_)
-        | Command::Damaged
-        | Command::Misplaced => {}
+    }
+    if matches!(command.routing(), Routing::KeysTogether) {
+        common_placement(command.keys(), None, |key| placement_of(port, key))?;
     }
     Ok(command)
 }

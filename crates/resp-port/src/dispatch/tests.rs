@@ -177,7 +177,7 @@ fn a_group_read_of_one_shard_is_proposed_without_a_probe() {
 #[test]
 fn keys_of_one_shard_are_one_request() {
     let (script, shards) = scripted();
-    let mut answer = PendingAnswer::write(&shards, Command::Remove { keys: keys("a1 a2 a1") });
+    let mut answer = PendingAnswer::write(&shards, Command::DeleteKeys { keys: keys("a1 a2 a1") });
     assert!(poll(&mut answer).is_pending());
     assert!(script.answer("a", Ok(Reply::Count(2))).contains("a2"));
     assert_eq!(poll(&mut answer), Poll::Ready(Ok(Reply::Count(2))));
@@ -226,7 +226,7 @@ fn streams_of_several_shards_are_returned_in_the_order_of_the_request() {
 fn a_write_to_several_shards_that_failed_in_one_is_unknown() {
     let (script, shards) = scripted();
     let outcome = |a: Outcome, b: Outcome| {
-        let mut answer = PendingAnswer::write(&shards, Command::Remove { keys: keys("a1 b1") });
+        let mut answer = PendingAnswer::write(&shards, Command::DeleteKeys { keys: keys("a1 b1") });
         script.answer("a", a);
         assert!(poll(&mut answer).is_pending());
         script.answer("b", b);

@@ -288,7 +288,7 @@ impl Shards for InProcessShards {
 
     fn configure(&self, numbers: BTreeMap<String, u64>) -> Pending {
         self.meta.lock().unwrap().apply(MetaCommand::Configure { values: numbers });
-        let set = Command::Set(self.settings().shards);
+        let set = Command::SetSettings(self.settings().shards);
         let answers =
             self.shards().into_iter().map(|shard| self.call(shard, Request::Write(set.clone())));
         answers.last().unwrap()

@@ -430,7 +430,7 @@ pub struct Frame {
     /// The sender is stopping and accepts no leadership.
     #[prost(bool, tag = "9")]
     pub leaving: bool,
-    /// The sender's disk is full if `disk_free` is less than this. Unset before format 8: then
+    /// The sender's disk is full if `disk_free` is less than this. Unset before format 11: then
     /// the receiver's own limit counts.
     #[prost(fixed64, optional, tag = "10")]
     pub disk_free_min: ::core::option::Option<u64>,

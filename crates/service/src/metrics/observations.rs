@@ -19,7 +19,7 @@ pub const LATENCY_BOUNDS: [f64; 16] = [
 
 pub(super) static APPENDS: AtomicU64 = AtomicU64::new(0);
 pub(super) static ATOMIC_APPENDS: AtomicU64 = AtomicU64::new(0);
-pub(super) static LEASES_EXTENDED: AtomicU64 = AtomicU64::new(0);
+pub(super) static DELIVERIES_EXTENDED: AtomicU64 = AtomicU64::new(0);
 pub(super) static SCRIPTS: AtomicU64 = AtomicU64::new(0);
 pub(super) static APPEND_LATENCY: Histogram = Histogram::new();
 pub(super) static JOURNAL_SYNCS: Histogram = Histogram::new();
@@ -136,7 +136,7 @@ fn atomic_append_done(elapsed: Duration, outcome: &Outcome) {
 
 fn extension_done(elapsed: Duration, outcome: &Outcome) {
     if let Ok(Reply::Ids(ids)) = outcome {
-        LEASES_EXTENDED.fetch_add(ids.len() as u64, Ordering::Relaxed);
+        DELIVERIES_EXTENDED.fetch_add(ids.len() as u64, Ordering::Relaxed);
     }
     write_done(elapsed, outcome);
 }

@@ -10,7 +10,7 @@ use super::facts::{Facts, resident_bytes};
 use super::groups::Backlog;
 use super::observations::{
     APPEND_LATENCY, APPENDS, ATOMIC_APPENDS, CERTIFICATE_EXPIRY, CONNECTIONS, CONNECTIONS_ACCEPTED,
-    CONNECTIONS_REFUSED, Histogram, JOURNAL_SYNCS, LATENCY_BOUNDS, LEASES_EXTENDED, Port,
+    CONNECTIONS_REFUSED, DELIVERIES_EXTENDED, Histogram, JOURNAL_SYNCS, LATENCY_BOUNDS, Port,
     REQUEST_LATENCY, SCRIPTS, WRITES_REFUSED, WRITES_UNKNOWN,
 };
 use super::series::{self, Series};
@@ -65,8 +65,8 @@ pub(super) static METRICS: &[Metric] = &[
     },
     Metric {
         name: "weir_leases_extended_total",
-        help: "Entries whose lease XEXTEND has extended through this node.",
-        source: Source::Counter(&LEASES_EXTENDED),
+        help: "Entries whose ACKWAIT XEXTEND has started anew through this node.",
+        source: Source::Counter(&DELIVERIES_EXTENDED),
     },
     Metric {
         name: "weir_scripts_total",

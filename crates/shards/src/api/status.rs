@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use base::{ClusterId, Format, NodeId, ShardId, SlotId};
+use base::{ClusterId, Format, NodeId, ShardId, SlotId, majority_of};
 use streams::Activity;
 use topology::{NodeState, ShardMap, SplitStage};
 
@@ -25,7 +25,7 @@ pub struct NodeStatus {
     pub peers: Vec<PeerStatus>,
     /// This node's replicas, that of the meta group included.
     pub shards: Vec<ShardStatus>,
-    /// Where every shard is. Empty if every node has every shard, as before format 5.
+    /// Where every shard is. Empty if every node has every shard, as before format 7.
     pub placements: Vec<ShardPlacement>,
     /// The replicas that a data shard gets if there are enough nodes.
     pub replicas: usize,
@@ -97,7 +97,7 @@ impl NodeStatus {
     pub fn waits_for(&self) -> Option<String> {
         let members: Vec<_> = self.peers.iter().filter(|peer| peer.counts()).collect();
         let missing: Vec<_> = members.iter().filter(|peer| !peer.connected).collect();
-        let needed = if self.formed { members.len() / 2 + 1 } else { members.len() };
+        let needed = if self.formed { majority_of(members.len()) } else { members.len() };
         let lacks = (needed + missing.len()).saturating_sub(members.len());
         let ids: Vec<String> = missing.iter().map(|peer| peer.node.to_string()).collect();
         let ids = ids.join(", ");
@@ -114,7 +114,7 @@ impl NodeStatus {
 /// count.
 pub fn reaches_majority(peers: &[PeerStatus]) -> bool {
     let members = || peers.iter().filter(|peer| peer.counts());
-    members().filter(|peer| peer.connected).count() * 2 > members().count()
+    members().filter(|peer| peer.connected).count() >= majority_of(members().count())
 }
 
 /// One node, as this node sees it.

@@ -9,7 +9,7 @@
 //!          3  the peer is still at work
 //! reply    chunks as body, after request 1 only one; no body after the last chunk
 //! ```
-//! Requests 2 and 3 exist from format 9 on.
+//! Requests 2 and 3 exist from format 11 on.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -44,7 +44,7 @@ mod tests {
             let names = (0..).map(|number| Bytes::from(format!("key-{number}")));
             names.filter(|key| map.shard_of(key) == ShardId(shard)).nth(nth).unwrap()
         };
-        let remove = |keys: [Bytes; 2]| Command::Remove { keys: keys.into() };
+        let remove = |keys: [Bytes; 2]| Command::DeleteKeys { keys: keys.into() };
         let read = |keys: [Bytes; 2]| {
             let group = Bytes::from_static(b"g");
             let consumer = Bytes::from_static(b"c");

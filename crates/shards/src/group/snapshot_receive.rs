@@ -55,7 +55,7 @@ pub(crate) struct IncomingSnapshots {
 struct Transfer {
     begin: Begin,
     /// Locked while the transfer is prepared, and while chunks are written.
-    progress: Arc<tokio::sync::Mutex<Progress>>,
+    progress: Arc<tokio::sync::Mutex<Reception>>,
     /// The task that does so.
     work: Mutex<Option<AbortHandle>>,
     /// The number of the next call with chunks.
@@ -72,14 +72,14 @@ struct Begin {
     keeps_blocks: bool,
 }
 
-struct Progress {
+struct Reception {
     /// The error is that of the last work.
     sink: Result<ChunkSink, ServeError>,
     /// The body of the reply to the begin.
     known_blocks: Option<Bytes>,
 }
 
-impl Progress {
+impl Reception {
     fn take_sink(&mut self) -> Result<ChunkSink, ServeError> {
         std::mem::replace(&mut self.sink, Err(ServeError::NotBegun))
     }
@@ -93,7 +93,7 @@ impl Transfer {
         inbox: Arc<tokio::sync::Mutex<Inbox>>,
         meter: CopyMeter,
     ) -> Self {
-        let progress = Progress { sink: Err(ServeError::NotBegun), known_blocks: None };
+        let progress = Reception { sink: Err(ServeError::NotBegun), known_blocks: None };
         let progress = Arc::new(tokio::sync::Mutex::new(progress));
         let mut locked = progress.clone().try_lock_owned().expect("the lock is new");
         let announced = begin.clone();
@@ -112,7 +112,7 @@ impl Transfer {
     }
 
     /// Waits until earlier work is done. `None` if the sender should call again instead.
-    async fn wait_for_work(&self) -> Option<OwnedMutexGuard<Progress>> {
+    async fn wait_for_work(&self) -> Option<OwnedMutexGuard<Reception>> {
         *self.called_at.lock() = Instant::now();
         let done = self.progress.clone().lock_owned();
         if self.begin.keeps_blocks {
@@ -159,7 +159,12 @@ fn busy() -> Content {
 }
 
 /// Opens the writer of a transfer, and lists the blocks that need not be sent. Blocks on the disk.
-fn prepare(begin: &Begin, replica: &Arc<Replica>, inbox: InboxGuard, meter: CopyMeter) -> Progress {
+fn prepare(
+    begin: &Begin,
+    replica: &Arc<Replica>,
+    inbox: InboxGuard,
+    meter: CopyMeter,
+) -> Reception {
     let mut known_blocks = None;
     let writer = if begin.keeps_blocks {
         meter.resume(inbox.added_bytes());
@@ -171,7 +176,7 @@ fn prepare(begin: &Begin, replica: &Arc<Replica>, inbox: InboxGuard, meter: Copy
         Ok(SnapshotWriter::new(replica).with_inbox(inbox))
     };
     let sink = writer.map(|writer| ChunkSink::new(writer, meter)).map_err(ServeError::from);
-    Progress { sink, known_blocks }
+    Reception { sink, known_blocks }
 }
 
 fn open_keeping(

@@ -2,12 +2,12 @@
 //! next chunks are read while a call is under way. The snapshot is never whole in memory.
 //!
 //! ```text
-//! begin   head: vote and position      body: from format 9 on, the byte 1
-//!         reply's body: from format 9 on, the ranges of the blocks that the follower has
+//! begin   head: vote and position      body: from format 11 on, the byte 1
+//!         reply's body: from format 11 on, the ranges of the blocks that the follower has
 //! chunk   head: number of the call u64 body: chunks
 //! end     head: vote and position      reply: the follower's vote
 //! ```
-//! From format 9 on, the follower may reply to a begin or a chunk with the head 1: it is still busy,
+//! From format 11 on, the follower may reply to a begin or a chunk with the head 1: it is still busy,
 //! and the call is to be repeated.
 
 use std::sync::Arc;

@@ -39,7 +39,7 @@ impl DefaultsSync {
     /// The defaults with every change that was acknowledged before this call.
     pub(crate) async fn list(&self) -> Result<Vec<PrefixDefaults>, DefaultsError> {
         // An older format has no defaults, so its answer needs no peer.
-        if self.groups.check_format(Feature::Defaults).is_err() && self.intake.is_open() {
+        if let Err(ProposeError::NeedsFormat { .. }) = self.groups.check_format(Feature::Defaults) {
             return Ok(Vec::new());
         }
         let meta = self.current_meta(Instant::now() + self.request_timeout).await?;

@@ -15,7 +15,7 @@ use crate::group::sessions::Sessions;
 use crate::group::snapshot_receive::IncomingSnapshots;
 use crate::node::local::groups::Groups;
 use crate::node::membership::forming::Formation;
-use crate::node::replicas::mender;
+use crate::node::replicas::repairer;
 use crate::node::replicas::write_off::WriteOffs;
 use crate::node::split::fork::answer_stage;
 use crate::node::status::figures::FiguresExchange;
@@ -28,7 +28,6 @@ use crate::requests::gateway::codec::{
 };
 use crate::requests::queued::{Asker, QueuedRun, ReadRequest, RequestError};
 use crate::requests::shard::Shard;
-use crate::requests::size::command_bytes;
 use crate::requests::waits::message::decode_message;
 use crate::requests::waits::serve::{ReplyTo, WaitRequest};
 use crate::requests::{barrier, newcomer, replica_acks};
@@ -66,7 +65,7 @@ impl Host for PeerRequests {
             Method::UsersChanged => self.receive_users(call),
             Method::Fork => answer_stage(&self.groups, call),
             Method::Refill => self.refill(call),
-            Method::Parts => mender::serve(&self.groups, call),
+            Method::Parts => repairer::serve(&self.groups, call),
             Method::Position => self.write_offs.serve(call),
             Method::Figures => self.figures.clone().serve(call),
             Method::Vote
@@ -180,7 +179,7 @@ impl PeerRequests {
         if run.origin.node != call.from {
             return call.responder.refuse("the run belongs to another node");
         }
-        let bytes = run.commands.iter().map(command_bytes).sum();
+        let bytes = run.commands.iter().map(|command| command.approximate_bytes()).sum();
         let (answer, outcome) = oneshot::channel();
         drop(shard.proposer.send(QueuedRun { run, bytes, answer }));
         send_reply(call.responder, outcome, |outcome| encode_outcome(&outcome));

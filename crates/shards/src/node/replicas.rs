@@ -4,8 +4,8 @@
 //! ```text
 //! refill     copies a peer's checkpoint
 //! inboxes    deletes the blocks of interrupted copies that are no longer needed
-//! unmended   what no peer has supplied
-//! mender     gets the parts that the archive has lost from peers
+//! unrepaired   what no peer has supplied
+//! repairer     gets the parts that the archive has lost from peers
 //! keeper     decides which replica to copy, start or delete
 //! write_off  removes the blocks that every replica has lost
 //! scrub      checks the archive at an operator's request
@@ -14,9 +14,9 @@
 
 mod inboxes;
 pub(super) mod keeper;
-pub(super) mod mender;
 mod refill;
+pub(super) mod repairer;
 pub(super) mod reports;
 pub(crate) mod scrub;
-pub(super) mod unmended;
+pub(super) mod unrepaired;
 pub(super) mod write_off;

@@ -72,8 +72,9 @@ impl SettingsSync {
             }
         };
         let shards = self.routing.table().map.shards();
-        let proposals: Vec<_> =
-            shards.map(|shard| self.intake.propose(shard, Command::Set(settings.shards))).collect();
+        let proposals: Vec<_> = shards
+            .map(|shard| self.intake.propose(shard, Command::SetSettings(settings.shards)))
+            .collect();
         for proposal in proposals {
             // If a shard misses the settings now, its leader adds them later.
             if !matches!(proposal.await, Ok(Ok(_))) {
@@ -128,7 +129,7 @@ impl SettingsSync {
             let revision = group.replica.with::<Data, _>(|data| data.state().settings().revision);
             if revision < chosen.revision {
                 // No reply is needed: the next call checks the result.
-                drop(self.intake.propose(group.shard, Command::Set(chosen)));
+                drop(self.intake.propose(group.shard, Command::SetSettings(chosen)));
             }
         }
         Ok(())

@@ -1,6 +1,5 @@
 //! Chooses a shard's most up-to-date replica, and applies its log to the copy of its store.
 
-use std::any::Any;
 use std::cmp::Reverse;
 use std::sync::Arc;
 
@@ -8,17 +7,16 @@ use base::{NodeId, ShardId};
 use bytes::Bytes;
 use journal::LogId;
 use openraft::EntryPayload;
-use store::{CheckpointNumber, PUT_PARTS_MAX, Part, Store, Switch};
+use store::{PUT_PARTS_MAX, Part, Store, Switch};
 use streams::Batch;
 use streams::lost::LostEntries;
 use topology::Meta;
 
 use super::Finding;
 use super::directory::Directory;
-use super::mending::mend;
+use super::repair::repair;
 use crate::api::node_error::NodeError;
 use crate::replica::log::to_journal;
-use crate::replica::machine::data::Data;
 use crate::replica::machine::{Broken, JournalFault, Machine};
 use crate::replica::parts::with_all_parts;
 use crate::replica::state::{RootMeta, blocks_of};
@@ -62,8 +60,8 @@ struct Saved {
     header: Bytes,
 }
 
-/// What a replay goes by, besides the directory.
-struct Terms<'a> {
+/// What a replay knows from outside its own directory.
+struct Surroundings<'a> {
     meta: &'a Meta,
     /// The last log entry that is known to be committed.
     committed: Option<u64>,
@@ -87,35 +85,42 @@ pub(super) fn most_up_to_date<M: Machine>(
     let checkpoints = candidates.iter().map(Candidate::checkpointed);
     let committed = directories.iter().map(|it| committed_in(it, shard)).chain(checkpoints);
     let committed = committed.flatten().map(|it| it.index).max();
-    // Of those with the same log, one may lack a page of an index that another one doesn't need.
-    let mut best: Option<(usize, Replayed<M>)> = None;
-    let mut usable = &candidates[..0];
-    for (rank, candidate) in candidates.iter().enumerate() {
-        let is_settled = |(_, best): &(usize, Replayed<M>)| {
-            best.lost.is_empty() || candidate.end != usable[0].end
-        };
-        if best.as_ref().is_some_and(is_settled) {
-            break;
-        }
+    let replay = |candidate: &Candidate<'_>, findings: &mut Vec<Finding>| {
         let directory = candidate.directory;
         let others = candidates.iter().filter(|other| other.at != candidate.at);
-        let terms = Terms { meta, committed, sources: others.map(|it| it.directory).collect() };
-        match candidate.replay(new(directory.store.clone()), &terms) {
-            Ok(replayed) if best.is_none() => {
-                usable = &candidates[rank..];
-                best = Some((candidate.at, replayed));
-            }
-            Ok(replayed) => {
-                let all = best.into_iter().chain([(candidate.at, replayed)]);
-                best = all.min_by_key(|(_, it)| it.lost.iter().map(|it| it.count).sum::<u64>());
-            }
+        let sources = others.map(|it| it.directory).collect();
+        let around = Surroundings { meta, committed, sources };
+        match candidate.replay(new(directory.store.clone()), &around) {
+            Ok(replayed) => Ok(Some((candidate.at, replayed))),
             Err(broken @ Broken::Store(store::Error::Io(_))) => {
-                return Err(directory.failure(shard, &broken));
+                Err(directory.failure(shard, &broken))
             }
-            Err(broken) => findings.push(damage(directory, shard, &broken)),
+            Err(broken) => {
+                findings.push(damage(directory, shard, &broken));
+                Ok(None)
+            }
+        }
+    };
+    let mut usable = &candidates[..];
+    let (mut at, mut replayed) = loop {
+        let Some(first) = usable.first() else { return Ok(None) };
+        match replay(first, findings)? {
+            Some(found) => break found,
+            None => usable = &usable[1..],
+        }
+    };
+    // Of those with the same log, one may lack a page of an index that another one doesn't need.
+    for rival in usable[1..].iter().take_while(|it| it.end == usable[0].end) {
+        if replayed.lost.is_empty() {
+            break;
+        }
+        if let Some((other_at, other)) = replay(rival, findings)?
+            && other.lost_count() < replayed.lost_count()
+        {
+            at = other_at;
+            replayed = other;
         }
     }
-    let Some((at, replayed)) = best else { return Ok(None) };
     let Replayed { machine, membership, unconfirmed, unconfirmed_keys, lost } = replayed;
     findings.extend(lost.into_iter().map(|entries| Finding::EntriesLost { shard, entries }));
     findings.extend(possible_loss(directories, usable, &membership, committed));
@@ -206,10 +211,14 @@ impl<'a> Candidate<'a> {
 
     /// Lost blocks are written off as late as possible, so that earlier writes have the results that
     /// their clients got: before the first log entry that needs one, or else at the end.
-    fn replay<M: Machine>(&self, machine: M, terms: &Terms<'_>) -> Result<Replayed<M>, Broken> {
+    fn replay<M: Machine>(
+        &self,
+        machine: M,
+        around: &Surroundings<'_>,
+    ) -> Result<Replayed<M>, Broken> {
         let (mut replayed, mut saved) = self.load(machine)?;
-        let lost = match data_of(&mut replayed.machine) {
-            Some(data) => mend(self.directory, &terms.sources, self.shard, data)?,
+        let lost = match replayed.machine.as_data() {
+            Some(data) => repair(self.directory, &around.sources, self.shard, data)?,
             None => Vec::new(),
         };
         let end = self.end.index + 1;
@@ -217,9 +226,8 @@ impl<'a> Candidate<'a> {
         let mut noted_before = saved.next;
         let mut index = saved.next;
         loop {
-            replayed.follow_write_offs(terms.meta, self.shard, index)?;
-            if let Some(data) = data_of(&mut replayed.machine).filter(|_| index == write_off_before)
-            {
+            replayed.follow_write_offs(around.meta, self.shard, index)?;
+            if let Some(data) = replayed.machine.as_data().filter(|_| index == write_off_before) {
                 replayed.lost = data.write_off(&lost)?;
             }
             if index >= end || replayed.machine.dirty().bytes > DIRTY_BYTES_MAX {
@@ -228,7 +236,7 @@ impl<'a> Candidate<'a> {
             if index >= end {
                 return Ok(replayed);
             }
-            let is_unconfirmed = Some(index) > terms.committed && index >= noted_before;
+            let is_unconfirmed = Some(index) > around.committed && index >= noted_before;
             match self.apply(&mut replayed, index, is_unconfirmed) {
                 Err(Broken::Store(store::Error::ArchiveDamaged { .. }))
                     if write_off_before == end =>
@@ -304,7 +312,7 @@ impl<'a> Candidate<'a> {
     /// Writes a machine's changes to the store. The checkpoint has no position: no node will load it.
     fn save(&self, machine: &mut impl Machine, next: u64) -> Result<Saved, Broken> {
         let Self { directory: Directory { store, .. }, shard, .. } = *self;
-        let number = CheckpointNumber(store.root(shard)?.map_or(0, |root| root.number.0) + 1);
+        let number = store.root(shard)?.map(|root| root.number).unwrap_or_default().next();
         let contents = machine.checkpoint();
         let parts: Vec<Part> =
             contents.put.into_iter().map(|(key, value)| Part { key, value }).collect();
@@ -323,10 +331,14 @@ impl<'a> Candidate<'a> {
 }
 
 impl<M: Machine> Replayed<M> {
+    fn lost_count(&self) -> u64 {
+        self.lost.iter().map(|entries| entries.count).sum()
+    }
+
     /// Applies the operators' write-offs that precede the log entry with this index.
     fn follow_write_offs(&mut self, meta: &Meta, shard: ShardId, index: u64) -> Result<(), Broken> {
         for write_off in meta.write_offs(shard).filter(|it| it.after_index + 1 == index) {
-            if let Some(data) = data_of(&mut self.machine) {
+            if let Some(data) = self.machine.as_data() {
                 data.write_off(&blocks_of(write_off))?;
             }
         }
@@ -349,9 +361,4 @@ impl<M: Machine> Replayed<M> {
         }
         Ok(())
     }
-}
-
-/// The machine, if it is that of a data shard.
-fn data_of(machine: &mut dyn Any) -> Option<&mut Data> {
-    machine.downcast_mut()
 }

@@ -83,7 +83,7 @@ impl ArchiveReport {
             && self.first_damage(false).is_none()
     }
 
-    /// Marks the damaged files, so that the node's next start mends them at once. Returns false if
+    /// Marks the damaged files, so that the node's next start repairs them at once. Returns false if
     /// their directory can't be written.
     pub fn mark_damaged(&self, disk: &dyn Disk) -> bool {
         // A start notices missing files by itself.

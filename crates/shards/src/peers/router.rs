@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use base::{Clock, ClusterId, Feature, Format, Incarnation, NodeId, ShardId};
+use base::{Clock, ClusterId, Feature, Format, Incarnation, NodeId, ShardId, majority_of};
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
@@ -214,7 +214,7 @@ impl Router {
         let me = self.me().node;
         let peers = self.peers.lock();
         let is_connected = |node| peers.get(node).is_some_and(|peer| peer.connected);
-        of.iter().filter(|node| **node == me || is_connected(node)).count() * 2 > of.len()
+        of.iter().filter(|node| **node == me || is_connected(node)).count() >= majority_of(of.len())
     }
 
     /// Calls a peer and waits for its reply.

@@ -35,7 +35,7 @@ mod open;
 pub(crate) mod shrinker;
 
 use archiving::Archiving;
-use open::{OpenCheckpoint, Progress};
+use open::{OpenCheckpoint, StepOutcome};
 use shrinker::Shrinker;
 
 /// How long the thread sleeps if nothing wakes it.
@@ -410,12 +410,12 @@ impl Checkpointer {
         }
     }
 
-    fn note_progress(&mut self, step: Result<Progress, Broken>) -> Result<Step, Broken> {
+    fn note_progress(&mut self, step: Result<StepOutcome, Broken>) -> Result<Step, Broken> {
         let open = self.in_progress.as_ref().expect("one was stepped");
         match step {
-            Ok(Progress::Continues) => Ok(Step::Worked),
-            Ok(Progress::Waiting) => Ok(Step::Waiting),
-            Ok(Progress::Done) => {
+            Ok(StepOutcome::Continues) => Ok(Step::Worked),
+            Ok(StepOutcome::Waiting) => Ok(Step::Waiting),
+            Ok(StepOutcome::Done) => {
                 let at = open.at;
                 self.sweep_later(Sweeping::Watched(at));
                 self.in_progress = None;
@@ -556,9 +556,9 @@ pub(crate) async fn create(replica: &Arc<Replica>) -> Result<(), Broken> {
         let (stepped, progress) = offload.run(step).await?;
         open = stepped;
         match progress {
-            Progress::Continues => {}
-            Progress::Waiting => crate::replica::log::sync(&replica.journal).await?,
-            Progress::Done => return Ok(()),
+            StepOutcome::Continues => {}
+            StepOutcome::Waiting => crate::replica::log::sync(&replica.journal).await?,
+            StepOutcome::Done => return Ok(()),
         }
     }
 }

@@ -21,10 +21,10 @@ use crate::replica::state::Replica;
 /// it might never end on a stream that is trimmed faster than it is fetched.
 const FETCHES_MAX: usize = 12;
 
-/// A reader waits this often and this long for a peer's copy of what the archive has lost. Mending
+/// A reader waits this often and this long for a peer's copy of what the archive has lost. Remedy
 /// takes less than a second, and other reads of the same client wait meanwhile.
-const MENDING_WAITS_MAX: u32 = 6;
-const MENDING_WAIT: Duration = Duration::from_millis(500);
+const REPAIRING_WAITS_MAX: u32 = 6;
+const REPAIRING_WAIT: Duration = Duration::from_millis(500);
 
 /// The most threads that fetch for one reader, so that other readers get some, too.
 const JOBS_MAX: usize = 8;
@@ -65,7 +65,7 @@ impl<'a> Fetcher<'a> {
             source: data.source(),
             held: Held::default(),
             reservation: data.reservation(),
-            waits_left: MENDING_WAITS_MAX,
+            waits_left: REPAIRING_WAITS_MAX,
         })
     }
 
@@ -87,7 +87,7 @@ impl<'a> Fetcher<'a> {
                 Err(lacked) => lacked,
             };
             if let Some(broken) = self.held.take_failure(lacked) {
-                self.wait_for_mending(broken).await?;
+                self.wait_for_repairing(broken).await?;
             }
             if fetches == 0 && self.held.bytes() as u64 > KEPT_BYTES_MAX {
                 self.held.clear();
@@ -101,16 +101,16 @@ impl<'a> Fetcher<'a> {
 
     /// Decides on a failed fetch of a value that the state still needs, which means damage. The
     /// value is fetched again if this succeeds.
-    async fn wait_for_mending(&mut self, broken: Broken) -> Result<(), Unanswered> {
-        let is_mendable = matches!(broken, Broken::Store(store::Error::ArchiveDamaged { .. }));
-        if !is_mendable || self.waits_left == 0 {
+    async fn wait_for_repairing(&mut self, broken: Broken) -> Result<(), Unanswered> {
+        let is_repairable = matches!(broken, Broken::Store(store::Error::ArchiveDamaged { .. }));
+        if !is_repairable || self.waits_left == 0 {
             return Err(Unanswered::Broken(broken));
         }
         self.waits_left -= 1;
         // The other failures that it holds are out of date after the wait, too.
         self.held.clear();
         self.reservation.renew(0).await;
-        tokio::time::sleep(MENDING_WAIT).await;
+        tokio::time::sleep(REPAIRING_WAIT).await;
         Ok(())
     }
 

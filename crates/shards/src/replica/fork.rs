@@ -300,7 +300,7 @@ impl Fork {
         let number = self.checkpoint;
         let meta = RootMeta::encode(&SnapshotMeta::default(), &[]);
         replica.store.switch(self.new, Switch { number, meta, removed, dropped_prefixes })?;
-        self.checkpoint = CheckpointNumber(number.0 + 1);
+        self.checkpoint = number.next();
         self.has_staged = false;
         Ok(())
     }

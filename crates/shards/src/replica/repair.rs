@@ -186,7 +186,7 @@ pub(crate) async fn release(
     offload: &Offload,
     shard: ShardId,
     since: (u64, u64),
-) -> Result<(), RepairError> {
+) -> Result<(), RefillError> {
     let root = store.root(shard).ok().flatten().and_then(|root| RootMeta::decode(&root.meta).ok());
     let log = journal.log_state(shard);
     let saved = root.and_then(|root| root.snapshot.last_log_id);
@@ -203,7 +203,7 @@ pub(crate) async fn release(
 
 /// Why a peer's checkpoint can't be fetched or used.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum RepairError {
+pub(crate) enum RefillError {
     /// The checkpoint is older than the beginning of this node's log: retry, or use another peer.
     #[error("the peer's checkpoint is at {theirs:?}, this node's log begins after {purged}")]
     TooOld { theirs: Option<u64>, purged: u64 },
@@ -229,7 +229,7 @@ pub(crate) enum RepairError {
     Io(#[from] io::Error),
 }
 
-impl From<SnapshotError> for RepairError {
+impl From<SnapshotError> for RefillError {
     fn from(error: SnapshotError) -> Self {
         match error {
             SnapshotError::Broken(broken) => Self::Broken(broken),
@@ -245,7 +245,7 @@ pub(crate) async fn install(
     journal: &Journal,
     shard: ShardId,
     staged: Staged,
-) -> Result<(), RepairError> {
+) -> Result<(), RefillError> {
     prepare_log(journal, shard, staged.position()?.last_log_id).await?;
     Ok(staged.replace_checkpoint().await?)
 }
@@ -255,13 +255,13 @@ pub(crate) async fn prepare_log(
     journal: &Journal,
     shard: ShardId,
     position: Option<LogId>,
-) -> Result<(), RepairError> {
+) -> Result<(), RefillError> {
     let state = journal.log_state(shard);
     let theirs = position.map(|log_id| log_id.index);
     if let Some(purged) = state.purged
         && theirs < Some(purged.index)
     {
-        return Err(RepairError::TooOld { theirs, purged: purged.index });
+        return Err(RefillError::TooOld { theirs, purged: purged.index });
     }
     if let Some(position) = position
         && !log_contains(journal, shard, position.leader_id.term, position.index)?

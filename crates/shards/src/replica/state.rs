@@ -25,7 +25,7 @@ use topology::WriteOff;
 use crate::replica::fork::{Fork, ForkStatus};
 use crate::replica::holds::Holds;
 use crate::replica::log::to_journal;
-use crate::replica::machine::data::{Data, Source, load_state};
+use crate::replica::machine::data::{Source, load_state};
 use crate::replica::machine::{Broken, Contents, Dirty, Machine, OnBroken};
 use crate::replica::parts::with_all_parts;
 use crate::runtime::offload::Offload;
@@ -368,7 +368,7 @@ impl Replica {
     pub(crate) fn apply(&self, entry: Entry, answer: bool) -> Result<Applied, Broken> {
         let mut state = self.state.lock();
         // A snapshot may have come from a peer that had yet to learn of a write-off.
-        state.write_off_due()?;
+        state.reach_applied()?;
         let applied = match entry.payload {
             EntryPayload::Blank => Applied::default(),
             EntryPayload::Membership(membership) => {
@@ -380,7 +380,7 @@ impl Replica {
             }
         };
         state.applied = Some(entry.log_id);
-        state.write_off_due()?;
+        state.reach_applied()?;
         let dirty = state.machine.dirty().bytes + state.in_progress_bytes;
         drop(state);
         (self.report_dirty)(dirty);
@@ -458,7 +458,7 @@ impl Replica {
             return Ok(false);
         }
         state.in_progress = None;
-        if let Some(source) = state.data().map(|data| data.source()) {
+        if let Some(source) = state.machine.as_data().map(|data| data.source()) {
             drop(state);
             self.replace_data(&source, number, meta)?;
         } else {
@@ -483,7 +483,8 @@ impl Replica {
             load_state(&root.header, parts)
         })?;
         let mut state = self.state.lock();
-        let old = state.data().expect("a replica keeps its machine").replace_state(loaded);
+        let old =
+            state.machine.as_data().expect("a replica keeps its machine").replace_state(loaded);
         self.note_loaded(&mut state, number, root);
         // Freeing a large state takes long, too.
         drop(state);
@@ -523,12 +524,6 @@ impl Replica {
 }
 
 impl ReplicaState {
-    /// The machine, if it is that of a data shard.
-    fn data(&mut self) -> Option<&mut Data> {
-        let machine: &mut dyn Any = &mut *self.machine;
-        machine.downcast_mut()
-    }
-
     fn may_freeze(&self) -> bool {
         let done = self.checkpoint.as_ref().and_then(|checkpoint| checkpoint.meta.last_log_id);
         let is_wanted =

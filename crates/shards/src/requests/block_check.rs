@@ -16,7 +16,7 @@ use crate::api::format::InUse;
 use crate::group::shard::Group;
 use crate::replica::machine::data::{Data, Proposing};
 
-/// How long the shard's commands wait for a peer's copy when damage is first met. Mending takes less
+/// How long the shard's commands wait for a peer's copy when damage is first met. A repair takes less
 /// than a second.
 const PATIENCE: Duration = Duration::from_secs(2);
 
@@ -45,11 +45,11 @@ impl BlockCheck {
         let mut commands = batch.runs.iter().flat_map(|run| &run.commands);
         let is_needed =
             self.format.has(Feature::WriteOffs) && commands.any(Command::may_read_blocks);
-        if !is_needed || self.damaged_streams().is_none() {
-            return self.in_flight.push_back(Unapplied::default());
-        }
         loop {
-            let (refused, own) = self.check(batch);
+            let Some(damaged) = is_needed.then(|| self.damaged_streams()).flatten() else {
+                return self.in_flight.push_back(Unapplied::default());
+            };
+            let (refused, own) = self.check(batch, damaged);
             if refused.is_empty() || !self.may_wait() {
                 for (run, at) in refused {
                     batch.runs[run].commands[at] = Command::Damaged;
@@ -66,8 +66,11 @@ impl BlockCheck {
     }
 
     /// The places of the commands to refuse, and what all commands do.
-    fn check(&mut self, batch: &Batch) -> (Vec<(usize, usize)>, Unapplied) {
-        let damaged = self.damaged_streams().unwrap_or_default();
+    fn check(
+        &mut self,
+        batch: &Batch,
+        damaged: BTreeSet<StreamNumber>,
+    ) -> (Vec<(usize, usize)>, Unapplied) {
         if damaged.is_empty() {
             self.patient_until = None;
         }

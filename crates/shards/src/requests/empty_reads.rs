@@ -1,7 +1,7 @@
 //! Answers group reads that find nothing, or no group, without a log entry: the leader only
 //! confirms with a majority that it still leads. These reads have sequence numbers all the same, so
 //! their gateway's next log entry declares the numbers as skipped ([`streams::State::skip`]). This
-//! needs a cluster of format 2. A read that delivers a stream entry or creates a consumer is always
+//! needs a cluster of format 7. A read that delivers a stream entry or creates a consumer is always
 //! proposed.
 
 use std::borrow::Cow;

@@ -39,7 +39,6 @@ use crate::requests::pace::{Pace, Waiting};
 use crate::requests::queued::{QueuedRun, ReadOutcome, RequestError, RunOutcome};
 use crate::requests::route::{Change, Route};
 use crate::requests::routing::Routing;
-use crate::requests::size::command_bytes;
 
 mod calls;
 pub(crate) mod codec;
@@ -474,7 +473,7 @@ impl Gateway {
 /// already sent has been applied by now or never will be. Later writes are removed, and their
 /// numbers become free.
 fn expire_writes(writes: &mut VecDeque<PendingWrite>, numbered: usize, now: Instant) -> usize {
-    let void_bytes = command_bytes(&Command::Void);
+    let void_bytes = Command::Void.approximate_bytes();
     let mut freed = 0;
     let mut gone = 0;
     // Writes are in the order of their deadlines.

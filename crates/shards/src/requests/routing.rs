@@ -84,7 +84,7 @@ impl Table {
             return self.send_to(shard, request);
         }
         let first = match &request {
-            Request::Write { command: Command::Remove { keys }, .. }
+            Request::Write { command: Command::DeleteKeys { keys }, .. }
                 if self.has_moved(shard, keys.iter()) =>
             {
                 let parts = self.removals(keys);
@@ -105,7 +105,10 @@ impl Table {
     /// Passes on a request that was meant for `old` before `new` was split from it.
     pub(crate) fn send_after_split(&self, old: ShardId, new: ShardId, request: Request) {
         match &request {
-            Request::Write { command: command @ (Command::Flush | Command::Set(_)), .. } => {
+            Request::Write {
+                command: command @ (Command::Flush | Command::SetSettings(_)),
+                ..
+            } => {
                 let parts = vec![(old, command.clone()), (new, command.clone())];
                 self.send_parts(request, parts);
             }
@@ -130,7 +133,7 @@ impl Table {
         for key in keys {
             by_shard.entry(self.map.shard_of(key)).or_default().push(key.clone());
         }
-        by_shard.into_iter().map(|(shard, keys)| (shard, Command::Remove { keys })).collect()
+        by_shard.into_iter().map(|(shard, keys)| (shard, Command::DeleteKeys { keys })).collect()
     }
 
     /// Sends commands in the place of one, and answers it once all are answered.

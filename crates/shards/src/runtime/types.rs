@@ -18,8 +18,8 @@ use std::fmt;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
-use base::Fields;
 use base::NodeId;
+use base::{Fields, majority_of};
 use bytes::{BufMut, Bytes, BytesMut};
 use openraft::impls::leader_id_std;
 use openraft::vote::RaftLeaderId;
@@ -71,7 +71,7 @@ impl fmt::Display for Proposal {
 /// Whether the nodes that meet a condition are a quorum of a membership.
 pub(crate) fn is_quorum(membership: &StoredMembership, meets: impl Fn(NodeId) -> bool) -> bool {
     membership.get_joint_config().iter().all(|voters| {
-        2 * voters.iter().filter(|voter| meets(NodeId(**voter))).count() > voters.len()
+        voters.iter().filter(|voter| meets(NodeId(**voter))).count() >= majority_of(voters.len())
     })
 }
 

@@ -10,9 +10,9 @@
 //! |---|---|
 //! | 1 | the first release |
 //! | 2 | parts that hold several blocks of a stream |
-//! | 3 | shards with the strict rules, and groups with lost entries |
-//! | 4 | pages of the block index, and parts in the archive |
-//! | 5 | scheduled entries, controls of groups, defaults by prefix, and the replies of scripts |
+//! | 5 | the strict and paged rules, parts in the archive, scheduled entries, controls, defaults, replies of scripts |
+//!
+//! Versions 3 and 4 are subsets of 5. They are read, and never written.
 
 use base::{Feature, Format};
 
@@ -29,12 +29,8 @@ const PAYLOAD: &[u8] = b"weir store";
 
 /// The version of a store in a cluster with this format.
 pub(crate) fn version_for(format: Format) -> u8 {
-    if format.has(Feature::Schedules) {
+    if format.has(Feature::Archive) {
         5
-    } else if format.has(Feature::Archive) {
-        4
-    } else if format.has(Feature::StrictRules) {
-        3
     } else if format.has(Feature::Bundles) {
         2
     } else {

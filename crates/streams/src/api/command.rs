@@ -18,15 +18,17 @@ use super::string::StringCommand;
 use super::texts::Texts;
 
 mod properties;
+mod table;
 
+pub use self::properties::{Reach, Routing};
 pub use super::key::{ExpireCondition, ExpireTime};
 pub use super::read::{Prospect, ReadFrom, ReadGroup, ReadLimits};
 
 /// A change, ordered by the log. Whoever builds a command checks the rules that need no state:
 /// arity, `LIMIT` without `~`, a malformed id.
 ///
-/// The compiler names every place that a new variant needs: its properties, its encoding, its size
-/// and its function.
+/// The compiler names the places that a new variant needs: its row in the table of properties, its
+/// encoding and its function.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
     /// XADD.
@@ -40,18 +42,18 @@ pub enum Command {
     /// XUNSCHEDULE. The reply is 1, or 0 if no entry is scheduled under the name.
     Unschedule { key: Bytes, name: Bytes },
     /// XCFGSET: how long and how many producers' ids the stream remembers; at least one is given.
-    Configure { key: Bytes, duration_ms: Option<u64>, ids_max: Option<u64> },
+    ConfigureProducers { key: Bytes, duration_ms: Option<u64>, ids_max: Option<u64> },
     /// XCFGSET with KEEP-MS, KEEP-BYTES or KEEP-LEN, where 0 removes a limit; and what
-    /// [`Command::Configure`] changes.
+    /// [`Command::ConfigureProducers`] changes.
     SetRetention { key: Bytes, changes: Retention, duration_ms: Option<u64>, ids_max: Option<u64> },
     /// XTRIM.
     Trim { key: Bytes, trim: Trim },
     /// XDELEX.
-    DeleteWith { key: Bytes, ids: Vec<EntryId>, references: References },
+    DeleteEntriesWith { key: Bytes, ids: Vec<EntryId>, references: References },
     /// XACKDEL.
     AckDelete { key: Bytes, group: Bytes, ids: Vec<EntryId>, references: References },
     /// XDEL.
-    Delete { key: Bytes, ids: Vec<EntryId> },
+    DeleteEntries { key: Bytes, ids: Vec<EntryId> },
     /// XSETID.
     SetId {
         key: Bytes,
@@ -115,7 +117,7 @@ pub enum Command {
     /// A change of strings. All keys belong to this shard.
     String(StringCommand),
     /// DEL and UNLINK. All keys belong to this shard.
-    Remove { keys: Vec<Bytes> },
+    DeleteKeys { keys: Vec<Bytes> },
     /// EXPIRE, PEXPIRE, EXPIREAT, PEXPIREAT.
     Expire { key: Bytes, time: ExpireTime, condition: ExpireCondition },
     /// PERSIST.
@@ -138,11 +140,11 @@ pub enum Command {
     /// WATCH: returns a number for each key, which the key keeps until it changes.
     Watch { keys: Vec<Bytes> },
     /// Takes over the cluster's settings, unless this shard has newer ones.
-    Set(ShardSettings),
+    SetSettings(ShardSettings),
     /// Takes over the cluster's defaults, unless this shard has newer ones.
     SetDefaults(Defaults),
     /// The leader's proposal for a stream with IDLE-MS: deletes it, if it is still idle.
-    RemoveIdle { key: Bytes },
+    DeleteIdle { key: Bytes },
     /// An operator's removal of blocks that every replica has lost. It reads none of them. The reply
     /// is the number of their entries.
     WriteOff(Vec<LostBlocks>),

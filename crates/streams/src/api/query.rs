@@ -1,13 +1,13 @@
-//! Queries: what can be read from a shard's state. No match on a query has a default here, so a
-//! new query doesn't compile until every question is answered for it.
-#![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
+//! Queries: what can be read from a shard's state.
 
-use base::{EntryId, Feature};
+use base::EntryId;
 use bytes::Bytes;
 
 use super::key::KeyType;
-use super::read::{ReadFrom, ReadGroup, ReadLimits};
+use super::read::{ReadGroup, ReadLimits};
 use super::string::StringAttribute;
+
+mod table;
 
 /// A read that changes nothing. Linearizable if it runs behind a read barrier.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,115 +78,6 @@ pub enum Query {
     /// the leader answers it without a log entry. The reply is a
     /// [`Prospect`](super::read::Prospect) as a count, or a refusal.
     WouldDeliver(ReadGroup),
-}
-
-impl Query {
-    /// Every key that the query names, in its order.
-    pub fn keys(&self) -> impl Iterator<Item = &Bytes> {
-        type Named<'a> = (Option<&'a Bytes>, &'a [Bytes], &'a [(Bytes, After)]);
-        let mut group_read: &[(Bytes, ReadFrom)] = &[];
-        let (one, many, read): Named<'_> = match self {
-            Self::Length { key }
-            | Self::Range { key, .. }
-            | Self::PendingSummary { key, .. }
-            | Self::PendingRange { key, .. }
-            | Self::Stream { key }
-            | Self::StreamFull { key, .. }
-            | Self::Groups { key }
-            | Self::Consumers { key, .. }
-            | Self::Policy { key, .. }
-            | Self::GroupPage { key, .. }
-            | Self::PendingPage { key, .. }
-            | Self::Holds { key, .. }
-            | Self::Scheduled { key, .. }
-            | Self::Type { key }
-            | Self::String { key, .. }
-            | Self::Lifetime { key, .. }
-            | Self::Object { key, .. } => (Some(key), &[], &[]),
-            Self::Exists { keys } | Self::LastIds { keys } | Self::Strings { keys } => {
-                (None, keys, &[])
-            }
-            Self::Read { streams, .. } => (None, &[], streams),
-            Self::KeysCount
-            | Self::Scan { .. }
-            | Self::Keys { .. }
-            | Self::StreamPage { .. }
-            | Self::KeyAt { .. } => (None, &[], &[]),
-            Self::WouldDeliver(read) => {
-                group_read = &read.streams;
-                (None, &[], &[])
-            }
-        };
-        let read = read.iter().map(|(key, _)| key);
-        let group_read = group_read.iter().map(|(key, _)| key);
-        one.into_iter().chain(many).chain(read).chain(group_read)
-    }
-
-    /// What the cluster's format must have before the query may go to a peer or into a transaction.
-    pub fn feature(&self) -> Feature {
-        match self {
-            Self::WouldDeliver(read) => read.feature(),
-            Self::Length { .. }
-            | Self::Range { .. }
-            | Self::Read { .. }
-            | Self::PendingSummary { .. }
-            | Self::PendingRange { .. }
-            | Self::Stream { .. }
-            | Self::StreamFull { .. }
-            | Self::Groups { .. }
-            | Self::Consumers { .. }
-            | Self::Exists { .. }
-            | Self::Type { .. }
-            | Self::KeysCount
-            | Self::LastIds { .. }
-            | Self::Keys { .. }
-            | Self::KeyAt { .. }
-            | Self::Lifetime { .. }
-            | Self::Object { .. }
-            | Self::Scan { only: None, .. } => Feature::Streams,
-            Self::Policy { .. } => Feature::Policies,
-            Self::String { .. } | Self::Strings { .. } | Self::Scan { only: Some(_), .. } => {
-                Feature::Strings
-            }
-            Self::StreamPage { .. } | Self::GroupPage { .. } => Feature::Tokens,
-            Self::PendingPage { .. } => Feature::Console,
-            Self::Holds { .. } => Feature::Controls,
-            Self::Scheduled { .. } => Feature::Schedules,
-        }
-    }
-
-    /// Whether the query is refused if one of its keys is not a stream.
-    pub(crate) fn needs_streams(&self) -> bool {
-        match self {
-            Self::String { .. }
-            | Self::Strings { .. }
-            | Self::Exists { .. }
-            | Self::Type { .. }
-            | Self::LastIds { .. }
-            | Self::Lifetime { .. }
-            | Self::Object { .. } => false,
-            Self::Length { .. }
-            | Self::Range { .. }
-            | Self::Read { .. }
-            | Self::PendingSummary { .. }
-            | Self::PendingRange { .. }
-            | Self::Stream { .. }
-            | Self::StreamFull { .. }
-            | Self::Groups { .. }
-            | Self::Consumers { .. }
-            | Self::Policy { .. }
-            | Self::StreamPage { .. }
-            | Self::GroupPage { .. }
-            | Self::PendingPage { .. }
-            | Self::Holds { .. }
-            | Self::Scheduled { .. }
-            | Self::KeysCount
-            | Self::Scan { .. }
-            | Self::Keys { .. }
-            | Self::KeyAt { .. }
-            | Self::WouldDeliver(_) => true,
-        }
-    }
 }
 
 /// What OBJECT and MEMORY USAGE report about a key.

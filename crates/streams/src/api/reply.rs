@@ -129,46 +129,11 @@ impl Reply<Entry> {
     }
 
     /// Whether this is the reply to a read that delivered entries.
-    #[deny(clippy::wildcard_enum_match_arm)]
     pub fn has_entries(&self) -> bool {
         match self {
             Self::Streams(streams) => streams.iter().any(|(_, entries)| !entries.is_empty()),
             Self::Deliveries(streams) => streams.iter().any(|(_, entries)| !entries.is_empty()),
-            Self::Ok
-            | Self::Nil
-            | Self::Count(_)
-            | Self::Added(_)
-            | Self::Entries(_)
-            | Self::Deleted(_)
-            | Self::Ids(_)
-            | Self::AutoClaimed { .. }
-            | Self::PendingSummary(_)
-            | Self::Pending(_)
-            | Self::Stream(_)
-            | Self::StreamFull(_)
-            | Self::Groups(_)
-            | Self::Consumers(_)
-            | Self::Policy(_)
-            | Self::Fetched { .. }
-            | Self::Settled(_)
-            | Self::Redriven(_)
-            | Self::StreamPage(_)
-            | Self::GroupPage(_)
-            | Self::PendingPage(_)
-            | Self::Holds(_)
-            | Self::Script(_)
-            | Self::Scheduled(_)
-            | Self::Type(_)
-            | Self::Strings(_)
-            | Self::NoKey
-            | Self::Signed(_)
-            | Self::Watched(_)
-            | Self::Transaction(_)
-            | Self::Resolved(_)
-            | Self::Text(_)
-            | Self::Keys(_)
-            | Self::Scanned { .. }
-            | Self::Refused(_) => false,
+            _ => false,
         }
     }
 }

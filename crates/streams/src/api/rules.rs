@@ -9,6 +9,8 @@ pub enum Rules {
     /// Up to format 7: a policy governs only reads with `>`, and retention removes whole blocks.
     #[default]
     Lenient,
+    /// No format stops at these rules: they come with the paged ones.
+    ///
     /// * A policy's limit and delays hold on every path that delivers, except XCLAIM.
     /// * A redelivery that is an entry's last comes alone in its reply.
     /// * An entry for which no retry follows is given up without a delay.
@@ -16,7 +18,7 @@ pub enum Rules {
     /// * Groups count the entries that were removed before they handled them.
     /// * KEEP-MS removes single entries, and only those whose ids are times.
     Strict,
-    /// From format 9 on. The strict rules hold, and nothing needs the whole index of a stream, so
+    /// From format 11 on. The strict rules hold, and nothing needs the whole index of a stream, so
     /// checkpoints may fold it into pages.
     Paged,
     /// From format 12 on. The paged rules hold, and:
@@ -35,8 +37,6 @@ impl Rules {
             Self::Careful
         } else if format.has(Feature::Archive) {
             Self::Paged
-        } else if format.has(Feature::StrictRules) {
-            Self::Strict
         } else {
             Self::Lenient
         }

@@ -55,6 +55,11 @@ impl Texts {
         self.encoded.len()
     }
 
+    /// The value of the first field with this name.
+    pub(crate) fn value(&self, name: &[u8]) -> Option<&[u8]> {
+        value_of(self.encoded(), name)
+    }
+
     /// Each name.
     pub(crate) fn names(&self) -> impl Iterator<Item = &[u8]> {
         self.iter().step_by(2)
@@ -73,6 +78,13 @@ impl Texts {
 
 /// The texts of an encoded list. Ends early if the list is damaged.
 #[inline]
+/// The value of the first field with this name, among encoded names and values.
+pub(crate) fn value_of<'a>(encoded: &'a [u8], name: &[u8]) -> Option<&'a [u8]> {
+    let mut texts = each_text(encoded);
+    let mut fields = std::iter::from_fn(|| texts.next().zip(texts.next()));
+    fields.find(|(own, _)| *own == name).map(|(_, value)| value)
+}
+
 pub(crate) fn each_text(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> + Clone {
     std::iter::from_fn(move || {
         let (length, used) = read_number(rest)?;

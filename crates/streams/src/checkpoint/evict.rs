@@ -71,39 +71,13 @@ impl State {
     }
 
     /// Whether a query leaves evicted streams in the store.
-    #[deny(clippy::wildcard_enum_match_arm)]
     pub(crate) fn answers_from_stubs(&self, query: &Query) -> bool {
         match query {
-            Query::Length { .. }
-            | Query::Exists { .. }
-            | Query::Type { .. }
-            | Query::Lifetime { .. }
-            | Query::LastIds { .. } => true,
             // Metrics ask every stream for its groups in turn.
             Query::GroupPage { key, .. } => {
                 self.evicted.get(key).is_some_and(|it| it.outline().groups_count == 0)
             }
-            Query::Range { .. }
-            | Query::Read { .. }
-            | Query::PendingSummary { .. }
-            | Query::PendingRange { .. }
-            | Query::PendingPage { .. }
-            | Query::Holds { .. }
-            | Query::Scheduled { .. }
-            | Query::Stream { .. }
-            | Query::StreamFull { .. }
-            | Query::Groups { .. }
-            | Query::Consumers { .. }
-            | Query::Policy { .. }
-            | Query::StreamPage { .. }
-            | Query::String { .. }
-            | Query::Strings { .. }
-            | Query::KeysCount
-            | Query::Scan { .. }
-            | Query::Keys { .. }
-            | Query::KeyAt { .. }
-            | Query::Object { .. }
-            | Query::WouldDeliver(_) => false,
+            _ => query.is_in_stub(),
         }
     }
 

@@ -62,7 +62,7 @@ use crate::encoding::restore::{put_piece, read_piece};
 use crate::encoding::split::read_slot;
 use crate::encoding::{put_policy, put_retention, read_policy, read_retention, read_settings};
 use crate::shard::defaults::ShardDefaults;
-use crate::shard::restoring::{Progress, Restoring};
+use crate::shard::restoring::{RestoredSoFar, Restoring};
 use crate::shard::session::Session;
 use crate::shard::slots::Ownership;
 use crate::shard::state::State;
@@ -558,7 +558,7 @@ pub(super) fn read_restored(value: &Bytes) -> Result<(u64, u64, Piece), Fault> {
 }
 
 /// How far a restore under the paged rules is.
-pub(super) fn put_progress(key: &[u8], restoring: &Restoring, progress: &Progress) -> Bytes {
+pub(super) fn put_progress(key: &[u8], restoring: &Restoring, progress: &RestoredSoFar) -> Bytes {
     let mut to = vec![VERSION];
     to.put_bytes(key);
     to.put_number(restoring.attempt);
@@ -575,7 +575,7 @@ pub(super) fn read_progress(value: &Bytes) -> Result<(Bytes, Restoring), Fault> 
         let key = Bytes::copy_from_slice(&from.bytes()?);
         let attempt = from.number()?;
         let touched_ms = from.number()?;
-        let progress = Some(Progress {
+        let progress = Some(RestoredSoFar {
             pieces_count: from.number()?,
             last_name: Bytes::copy_from_slice(&from.bytes()?),
             balance: from.u64_le()?,

@@ -10,7 +10,7 @@ use crate::shard::dirty;
 use super::context::{ApplyContext, Outcome};
 
 impl ApplyContext<'_> {
-    pub(super) fn configure(
+    pub(super) fn configure_producers(
         &mut self,
         key: &Bytes,
         duration_ms: Option<u64>,

@@ -32,7 +32,7 @@ impl ApplyContext<'_> {
     }
 
     /// Deletes a stream if it is idle now: much may have happened since the leader found it so.
-    pub(super) fn remove_idle(&mut self, key: &Bytes) -> Outcome {
+    pub(super) fn delete_idle(&mut self, key: &Bytes) -> Outcome {
         let Some(stream) = self.state.stream(key) else { return Ok(Reply::Count(0)) };
         let idle_ms = self.state.idle_from_ms(self.blocks, stream, self.now_ms)?;
         if idle_ms.is_none_or(|idle_ms| idle_ms > self.now_ms) {

@@ -14,7 +14,7 @@ use crate::shard::dirty;
 use super::context::{ApplyContext, Outcome};
 
 impl ApplyContext<'_> {
-    pub(super) fn delete(&mut self, key: &Bytes, ids: &[EntryId]) -> Outcome {
+    pub(super) fn delete_entries(&mut self, key: &Bytes, ids: &[EntryId]) -> Outcome {
         let losses = self.losses(key);
         let Some(stream) = self.state.stream_mut(key) else { return Ok(Reply::Count(0)) };
         let mut deleted = 0;

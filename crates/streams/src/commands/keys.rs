@@ -10,7 +10,7 @@ use crate::data::group::Group;
 use super::context::{ApplyContext, Outcome};
 
 impl ApplyContext<'_> {
-    pub(super) fn remove(&mut self, keys: &[Bytes]) -> Outcome {
+    pub(super) fn delete_keys(&mut self, keys: &[Bytes]) -> Outcome {
         let mut removed = 0;
         for key in keys {
             if self.state.drop_stream(key) {

@@ -165,7 +165,7 @@ impl ApplyContext<'_> {
         } else {
             return Ok(Deleted::Kept);
         }
-        self.delete(key, &[id])?;
+        self.delete_entries(key, &[id])?;
         Ok(Deleted::Done)
     }
 
@@ -201,8 +201,7 @@ impl ApplyContext<'_> {
 /// The stream, the group and the key under which a dead letter is ordered; `None` if it is not.
 fn queue_of(origin: &ReadStory, group: &Group) -> Option<(Bytes, Bytes, u64)> {
     let field = group.order_field()?;
-    let values = origin.fields.iter().skip(1).step_by(2);
-    let (_, value) = origin.fields.names().zip(values).find(|(name, _)| name == field)?;
+    let value = origin.fields.value(field)?;
     let Key::Hash(hash) = Key::of(Some(value)) else { return None };
     Some((origin.stream.clone(), origin.group.clone(), hash))
 }

@@ -18,7 +18,7 @@ use crate::shard::dirty;
 use super::context::{ApplyContext, Outcome};
 
 impl ApplyContext<'_> {
-    pub(super) fn delete_with(
+    pub(super) fn delete_entries_with(
         &mut self,
         key: &Bytes,
         ids: &[EntryId],

@@ -8,7 +8,7 @@ use crate::api::reply::Reply;
 use crate::api::restore::Piece;
 use crate::data::part_key::pieces_prefix;
 use crate::data::stream::Stream;
-use crate::shard::restoring::{Progress, Restoring};
+use crate::shard::restoring::{RestoredSoFar, Restoring};
 
 impl ApplyContext<'_> {
     pub(super) fn restore(&mut self, attempt: u64, piece: &Piece) -> Outcome {
@@ -31,7 +31,7 @@ impl ApplyContext<'_> {
         }
         let mut restoring = state.restoring.remove(key).unwrap_or_else(|| {
             let blocks = Box::new(Stream { number: state.take_number(), ..Stream::default() });
-            let progress = state.rules.are_paged().then(Progress::default);
+            let progress = state.rules.are_paged().then(RestoredSoFar::default);
             Restoring { attempt, blocks, progress, ..Restoring::default() }
         });
         state.dirty.bytes += piece.bytes();

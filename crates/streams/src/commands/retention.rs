@@ -38,7 +38,7 @@ impl ApplyContext<'_> {
         self.state.dirty.bytes += dirty::RECORD_BYTES;
         self.state.update_upkeep(key);
         match duration_ms.or(ids_max) {
-            Some(_) => self.configure(key, duration_ms, ids_max),
+            Some(_) => self.configure_producers(key, duration_ms, ids_max),
             None => Ok(Reply::Ok),
         }
     }

@@ -28,12 +28,14 @@ impl ApplyContext<'_> {
             Command::SetRetention { key, changes, duration_ms, ids_max } => {
                 self.set_retention(key, *changes, *duration_ms, *ids_max)
             }
-            Command::Configure { key, duration_ms, ids_max } => {
-                self.configure(key, *duration_ms, *ids_max)
+            Command::ConfigureProducers { key, duration_ms, ids_max } => {
+                self.configure_producers(key, *duration_ms, *ids_max)
             }
             Command::Trim { key, trim } => self.trim(key, trim),
-            Command::Delete { key, ids } => self.delete(key, ids),
-            Command::DeleteWith { key, ids, references } => self.delete_with(key, ids, *references),
+            Command::DeleteEntries { key, ids } => self.delete_entries(key, ids),
+            Command::DeleteEntriesWith { key, ids, references } => {
+                self.delete_entries_with(key, ids, *references)
+            }
             Command::AckDelete { key, group, ids, references } => {
                 self.ack_delete(key, group, ids, *references)
             }
@@ -77,7 +79,7 @@ impl ApplyContext<'_> {
             Command::Claim(claim) => self.claim(claim),
             Command::AutoClaim(claim) => self.auto_claim(claim),
             Command::String(command) => self.run_on_strings(command),
-            Command::Remove { keys } => self.remove(keys),
+            Command::DeleteKeys { keys } => self.delete_keys(keys),
             Command::Rename { key, to, only_new } => self.rename(key, to, *only_new),
             Command::Copy { key, to, replace } => self.copy(key, to, *replace),
             Command::Restore { attempt, piece } => self.restore(*attempt, piece),
@@ -86,9 +88,9 @@ impl ApplyContext<'_> {
             Command::Persist { key } => self.persist(key),
             Command::ExpireDue => self.expire_due(),
             Command::Watch { keys } => self.watch(keys),
-            Command::Set(settings) => self.set(*settings),
+            Command::SetSettings(settings) => self.set_settings(*settings),
             Command::SetDefaults(defaults) => self.set_defaults(defaults),
-            Command::RemoveIdle { key } => self.remove_idle(key),
+            Command::DeleteIdle { key } => self.delete_idle(key),
             Command::WriteOff(all) => self.write_off(all),
             Command::Transaction(_)
             | Command::Script(_)
@@ -102,7 +104,7 @@ impl ApplyContext<'_> {
     /// Loads the evicted streams that a command names. XADD loads its own, and DEL needs none.
     fn load_named(&mut self, command: &Command) -> Result<(), Fault> {
         if self.state.evicted.len() == 0
-            || matches!(command, Command::Add(_) | Command::Remove { .. })
+            || matches!(command, Command::Add(_) | Command::DeleteKeys { .. })
         {
             return Ok(());
         }

@@ -33,7 +33,7 @@ impl ApplyContext<'_> {
             }
             StringCommand::GetDelete { key } => {
                 let reply = self.get(key)?;
-                self.remove(std::slice::from_ref(key))?;
+                self.delete_keys(std::slice::from_ref(key))?;
                 Ok(reply)
             }
             StringCommand::Append { key, suffix } => self.append(key, suffix),
@@ -41,7 +41,7 @@ impl ApplyContext<'_> {
             StringCommand::DeleteIf { key, condition } => {
                 let value = self.string(key).map_err(|_| StringRefusal::ConditionOnStream)?;
                 match condition.is_met_by(value) {
-                    true => self.remove(std::slice::from_ref(key)),
+                    true => self.delete_keys(std::slice::from_ref(key)),
                     false => Ok(Reply::Count(0)),
                 }
             }
@@ -89,7 +89,7 @@ impl ApplyContext<'_> {
 
     fn set_string(&mut self, key: &Bytes, value: &[u8], expiry: Expiry) -> Result<(), Stop> {
         if matches!(expiry, Expiry::Set(time) if self.at_ms(time) <= self.now_ms) {
-            return self.remove(std::slice::from_ref(key)).map(drop);
+            return self.delete_keys(std::slice::from_ref(key)).map(drop);
         }
         // A copy: the argument is a slice of a whole batch.
         self.state.change_string(key, |_| Bytes::copy_from_slice(value));
@@ -133,7 +133,7 @@ impl ApplyContext<'_> {
                 owned.push(key.clone());
             }
         }
-        self.remove(&owned)
+        self.delete_keys(&owned)
     }
 
     fn extend_lock(

@@ -21,7 +21,7 @@ use crate::api::id::{BlockKey, PageKey, StreamNumber};
 use crate::api::limits::BLOCK_ENTRIES_MAX;
 use crate::api::number::{number_len, read_number};
 use crate::api::schedule::TimetableKey;
-use crate::api::texts::{Texts, each_text};
+use crate::api::texts::{Texts, each_text, value_of};
 use crate::encoding::primitives::Put;
 
 use super::index_page::IndexPage;
@@ -204,9 +204,7 @@ impl RawEntry<'_> {
 
     /// The value of its first field with this name.
     pub(crate) fn value(&self, name: &[u8]) -> Option<&[u8]> {
-        let mut texts = each_text(self.texts);
-        let mut fields = std::iter::from_fn(|| texts.next().zip(texts.next()));
-        fields.find(|(own, _)| *own == name).map(|(_, value)| value)
+        value_of(self.texts, name)
     }
 
     /// Its size in a RESP2 reply.

@@ -6,11 +6,11 @@
 //! delivered  once              by delivery time, then id
 //!            twice             ...
 //! ```
-//! The entries of each line, a *run*, have the same [`DeliveryCount`]. All of them wait for equally
-//! long under a policy, so a run is sorted by deadline, too: deadlines need no index of their own,
-//! and a new policy changes nothing here. Readers merge the runs.
+//! The entries of each line, a *tier*, have the same [`DeliveryCount`]. All of them wait for equally
+//! long under a policy, so a tier is sorted by deadline, too: deadlines need no index of their own,
+//! and a new policy changes nothing here. Readers merge the tiers.
 //!
-//! With JITTER, each run of delivered entries is divided by their [lanes](super::jitter).
+//! With JITTER, each tier of delivered entries is divided by their [lanes](super::jitter).
 
 use std::cmp::Reverse;
 use std::collections::btree_set::Range;
@@ -128,13 +128,13 @@ impl ClaimOrder {
         }
     }
 
-    /// The runs of both kinds, each in ascending order. None is empty, and the released ones come
+    /// The tiers of both kinds, each in ascending order. None is empty, and the released ones come
     /// first.
-    pub(crate) fn runs(&self) -> impl Iterator<Item = Run<'_>> {
-        self.lanes().flat_map(Self::runs_of)
+    pub(crate) fn tiers(&self) -> impl Iterator<Item = Tier<'_>> {
+        self.lanes().flat_map(Self::tiers_of)
     }
 
-    fn runs_of(lane: &Lane) -> impl Iterator<Item = Run<'_>> {
+    fn tiers_of(lane: &Lane) -> impl Iterator<Item = Tier<'_>> {
         let mut from = Some((Kind::Released, DeliveryCount::MIN));
         std::iter::from_fn(move || {
             let (kind, count) = from?;
@@ -147,30 +147,30 @@ impl ClaimOrder {
             };
             let end = |at, id| ClaimPosition { kind, count, at, id };
             let positions = lane.range(end(0, EntryId::MIN)..=end(u64::MAX, EntryId::MAX));
-            Some(Run { kind, count, positions })
+            Some(Tier { kind, count, positions })
         })
     }
 
     /// All positions in Redis's order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = ClaimPosition> {
-        merge(self.runs(), ClaimPosition::rank)
+        merge(self.tiers(), ClaimPosition::rank)
     }
 
     /// The greatest turn of a released entry.
     pub(crate) fn last_turn(&self) -> Option<u64> {
-        let released = self.runs().take_while(|run| run.kind == Kind::Released);
-        released.filter_map(|mut run| run.positions.next_back()).map(|position| position.at).max()
+        let released = self.tiers().take_while(|tier| tier.kind == Kind::Released);
+        released.filter_map(|mut tier| tier.positions.next_back()).map(|position| position.at).max()
     }
 }
 
 /// The positions of one kind with one delivery count.
-pub(crate) struct Run<'a> {
+pub(crate) struct Tier<'a> {
     pub(crate) kind: Kind,
     pub(crate) count: DeliveryCount,
     positions: Range<'a, ClaimPosition>,
 }
 
-impl<'a> Iterator for Run<'a> {
+impl<'a> Iterator for Tier<'a> {
     type Item = &'a ClaimPosition;
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -178,22 +178,22 @@ impl<'a> Iterator for Run<'a> {
     }
 }
 
-/// Merges runs by a key that ascends in each of them. Computes each key once: with JITTER there can
-/// be more than a thousand runs, and a key costs a hash.
+/// Merges tiers by a key that ascends in each of them. Computes each key once: with JITTER there can
+/// be more than a thousand tiers, and a key costs a hash.
 pub(crate) fn merge<'a, R: Iterator<Item = &'a ClaimPosition>, K: Ord>(
-    runs: impl Iterator<Item = R>,
+    tiers: impl Iterator<Item = R>,
     key: impl Fn(ClaimPosition) -> K,
 ) -> impl Iterator<Item = ClaimPosition> {
-    let mut runs: Vec<R> = runs.collect();
-    let next_head = move |at: usize, run: &mut R| {
-        let position = *run.next()?;
+    let mut tiers: Vec<R> = tiers.collect();
+    let next_head = move |at: usize, tier: &mut R| {
+        let position = *tier.next()?;
         Some(Reverse((key(position), at, position)))
     };
-    let firsts = runs.iter_mut().enumerate().filter_map(|(at, run)| next_head(at, run));
+    let firsts = tiers.iter_mut().enumerate().filter_map(|(at, tier)| next_head(at, tier));
     let mut heads: BinaryHeap<_> = firsts.collect();
     std::iter::from_fn(move || {
         let Reverse((_, at, position)) = heads.pop()?;
-        heads.extend(next_head(at, &mut runs[at]));
+        heads.extend(next_head(at, &mut tiers[at]));
         Some(position)
     })
 }
@@ -223,8 +223,8 @@ mod tests {
             plain.insert((position.rank(), deliveries.min(POLICY_DELIVERIES_MAX + 1)));
         }
         assert!(order.iter().map(ClaimPosition::rank).eq(plain.iter().map(|(rank, _)| *rank)));
-        assert_eq!(order.runs().map(Iterator::count).sum::<usize>(), order.len());
-        assert_eq!(order.runs().count(), 12);
+        assert_eq!(order.tiers().map(Iterator::count).sum::<usize>(), order.len());
+        assert_eq!(order.tiers().count(), 12);
         assert_eq!(order.last_turn(), Some(49));
     }
 
@@ -240,7 +240,7 @@ mod tests {
             keys_computed.set(keys_computed.get() + 1);
             position.rank()
         };
-        assert!(merge(order.runs(), counted_rank).map(|position| position.at).eq(0..2_000));
+        assert!(merge(order.tiers(), counted_rank).map(|position| position.at).eq(0..2_000));
         assert_eq!(keys_computed.get(), order.len());
     }
 

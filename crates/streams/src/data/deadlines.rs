@@ -7,7 +7,7 @@ use base::planted::{Bug, is_planted};
 use crate::api::policy::{Due, Fate, Policy};
 use crate::api::rules::Rules;
 
-use super::claim_order::{ClaimOrder, ClaimPosition, DeliveryCount, Kind, Run, merge};
+use super::claim_order::{ClaimOrder, ClaimPosition, DeliveryCount, Kind, Tier, merge};
 
 impl Fate {
     /// The fates of the entries that a read delivers again.
@@ -31,14 +31,14 @@ impl<'a> Deadlines<'a> {
         fates: &'static [Fate],
         now_ms: u64,
     ) -> impl Iterator<Item = (EntryId, Fate)> + use<'a> {
-        let all = merge(self.runs(fates), move |position| (self.due_ms(position), position));
+        let all = merge(self.tiers(fates), move |position| (self.due_ms(position), position));
         let due = all.take_while(move |position| self.due_ms(*position) <= now_ms);
         due.filter_map(move |position| Some((position.id, self.fate(position.count)?)))
     }
 
     /// The time at which the first entry with one of these fates falls due.
     pub(crate) fn next_ms(self, fates: &'static [Fate]) -> Option<u64> {
-        let firsts = self.runs(fates).filter_map(|mut run| run.next().copied());
+        let firsts = self.tiers(fates).filter_map(|mut tier| tier.next().copied());
         firsts.map(|position| self.due_ms(position)).min()
     }
 
@@ -51,9 +51,9 @@ impl<'a> Deadlines<'a> {
     /// The parked entries that no worker may still have at `now_ms`: they were rejected, and no
     /// dead-letter stream takes them. None before the careful rules.
     pub(crate) fn parked(self, now_ms: u64) -> impl Iterator<Item = EntryId> + use<'a> {
-        let runs = self.order.runs().filter(move |run| self.fate(run.count).is_none());
-        let parked = move |run: Run<'a>| run.take_while(move |it| self.is_parked(**it, now_ms));
-        runs.flat_map(parked).map(|position| position.id)
+        let tiers = self.order.tiers().filter(move |tier| self.fate(tier.count).is_none());
+        let parked = move |tier: Tier<'a>| tier.take_while(move |it| self.is_parked(**it, now_ms));
+        tiers.flat_map(parked).map(|position| position.id)
     }
 
     /// Whether [`Deadlines::parked`] has an entry in this position.
@@ -79,15 +79,16 @@ impl<'a> Deadlines<'a> {
         now_ms: u64,
     ) -> impl Iterator<Item = (EntryId, Fate)> + use<'a> {
         let fate = move |position: ClaimPosition| self.fate_on_claim(position, min_idle_ms, now_ms);
-        let runs = self.claimed_runs(defers_last);
-        let runs = runs.map(move |run| run.take_while(move |position| fate(**position).is_some()));
-        merge(runs, ClaimPosition::rank)
+        let tiers = self.claimed_tiers(defers_last);
+        let tiers =
+            tiers.map(move |tier| tier.take_while(move |position| fate(**position).is_some()));
+        merge(tiers, ClaimPosition::rank)
             .filter_map(move |position| Some((position.id, fate(position)?)))
     }
 
     /// The time from which [`Deadlines::claimable`] has an entry.
     pub(crate) fn next_claim_ms(self, min_idle_ms: u64, defers_last: bool) -> Option<u64> {
-        let firsts = self.claimed_runs(defers_last).filter_map(|mut run| run.next().copied());
+        let firsts = self.claimed_tiers(defers_last).filter_map(|mut tier| tier.next().copied());
         firsts.filter_map(|position| self.claim_ms(position, min_idle_ms)).min()
     }
 
@@ -115,16 +116,16 @@ impl<'a> Deadlines<'a> {
         }
     }
 
-    fn claimed_runs(self, defers_last: bool) -> impl Iterator<Item = Run<'a>> + use<'a> {
+    fn claimed_tiers(self, defers_last: bool) -> impl Iterator<Item = Tier<'a>> + use<'a> {
         let is_deferred =
-            move |run: &Run<'a>| defers_last && self.fate(run.count) == Some(Fate::DeliverLast);
-        self.order.runs().filter(move |run| !is_deferred(run))
+            move |tier: &Tier<'a>| defers_last && self.fate(tier.count) == Some(Fate::DeliverLast);
+        self.order.tiers().filter(move |tier| !is_deferred(tier))
     }
 
-    fn runs(self, fates: &'static [Fate]) -> impl Iterator<Item = Run<'a>> + use<'a> {
-        self.order.runs().filter(move |run| {
-            self.fate(run.count).is_some_and(|fate| fates.contains(&fate))
-                && self.falls_due(run.kind)
+    fn tiers(self, fates: &'static [Fate]) -> impl Iterator<Item = Tier<'a>> + use<'a> {
+        self.order.tiers().filter(move |tier| {
+            self.fate(tier.count).is_some_and(|fate| fates.contains(&fate))
+                && self.falls_due(tier.kind)
         })
     }
 

@@ -5,10 +5,9 @@
 //! run: node | incarnation count, random | first sequence | lowest unanswered | from 2 on: skips u8
 //!      | from 3 on: splits | commands count | command ...
 //! ```
-//! Version 2 is written only if a run skips sequence numbers, which needs format 2 of the cluster.
+//! Version 2 is written only if a run skips sequence numbers, which needs format 7 of the cluster.
 //! Version 3 is written only for a shard that has been split, which needs format 7.
-//! Version 4 switches the shard to the strict rules, which needs format 8.
-//! Version 5 switches it to the paged rules, which needs format 9.
+//! Versions 4 and 5 switch the shard to the strict and the paged rules, which need format 11.
 //! Version 6 switches it to the careful rules, which needs format 12.
 
 use base::{Incarnation, NodeId};

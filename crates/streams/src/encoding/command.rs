@@ -57,8 +57,8 @@ impl Command {
 pub(super) fn put_command(to: &mut Vec<u8>, command: &Command) {
     match command {
         Command::Add(add) => put_add(to, add),
-        Command::Configure { key, duration_ms, ids_max } => {
-            to.put_tagged(Tag::Configure, &[key]);
+        Command::ConfigureProducers { key, duration_ms, ids_max } => {
+            to.put_tagged(Tag::ConfigureProducers, &[key]);
             to.put_option(*duration_ms, Put::put_number);
             to.put_option(*ids_max, Put::put_number);
         }
@@ -121,13 +121,13 @@ pub(super) fn put_command(to: &mut Vec<u8>, command: &Command) {
             to.put_bytes(key);
             put_trim(to, trim);
         }
-        Command::Delete { key, ids } => {
-            to.put_tag(Tag::Delete);
+        Command::DeleteEntries { key, ids } => {
+            to.put_tag(Tag::DeleteEntries);
             to.put_bytes(key);
             to.put_list(ids, |to, id| to.put_id(*id));
         }
-        Command::DeleteWith { key, ids, references } => {
-            to.put_tagged(Tag::DeleteWith, &[key]);
+        Command::DeleteEntriesWith { key, ids, references } => {
+            to.put_tagged(Tag::DeleteEntriesWith, &[key]);
             to.put_list(ids, |to, id| to.put_id(*id));
             put_references(to, *references);
         }
@@ -136,8 +136,8 @@ pub(super) fn put_command(to: &mut Vec<u8>, command: &Command) {
             to.put_list(ids, |to, id| to.put_id(*id));
             put_references(to, *references);
         }
-        Command::Remove { keys } => {
-            to.put_tag(Tag::Remove);
+        Command::DeleteKeys { keys } => {
+            to.put_tag(Tag::DeleteKeys);
             to.put_list(keys, |to, key| to.put_bytes(key));
         }
         Command::Expire { key, time, condition } => {
@@ -168,8 +168,8 @@ pub(super) fn put_command(to: &mut Vec<u8>, command: &Command) {
             to.put_tag(Tag::Watch);
             to.put_list(keys, |to, key| to.put_bytes(key));
         }
-        Command::Set(settings) => {
-            to.put_tag(Tag::Set);
+        Command::SetSettings(settings) => {
+            to.put_tag(Tag::SetSettings);
             settings.numbers().into_iter().for_each(|number| to.put_number(number));
         }
         Command::AddIfLast { last_id, add } => {
@@ -265,7 +265,7 @@ pub(super) fn put_command(to: &mut Vec<u8>, command: &Command) {
             to.put_tagged(Tag::Extend, &[key, group, consumer]);
             to.put_list(ids, |to, id| to.put_id(*id));
         }
-        Command::RemoveIdle { key } => to.put_tagged(Tag::RemoveIdle, &[key]),
+        Command::DeleteIdle { key } => to.put_tagged(Tag::DeleteIdle, &[key]),
         Command::SetDefaults(defaults) => {
             to.put_tag(Tag::SetDefaults);
             put_defaults(to, defaults);
@@ -278,7 +278,9 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
     Ok(match Tag::read(from)? {
         Tag::Add => Command::Add(read_add(from)?),
         Tag::Trim => Command::Trim { key: from.bytes()?, trim: read_trim(from)? },
-        Tag::Delete => Command::Delete { key: from.bytes()?, ids: from.list(Reader::id)? },
+        Tag::DeleteEntries => {
+            Command::DeleteEntries { key: from.bytes()?, ids: from.list(Reader::id)? }
+        }
         Tag::SetId => Command::SetId {
             key: from.bytes()?,
             last_id: from.id()?,
@@ -323,10 +325,10 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
             count: from.number()?,
             just_id: from.bool()?,
         }),
-        Tag::Remove => Command::Remove { keys: from.list(Reader::bytes)? },
+        Tag::DeleteKeys => Command::DeleteKeys { keys: from.list(Reader::bytes)? },
         Tag::Void => Command::Void,
         Tag::Misplaced => Command::Misplaced,
-        Tag::DeleteWith => Command::DeleteWith {
+        Tag::DeleteEntriesWith => Command::DeleteEntriesWith {
             key: from.bytes()?,
             ids: from.list(Reader::id)?,
             references: read_references(from)?,
@@ -337,7 +339,7 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
             ids: from.list(Reader::id)?,
             references: read_references(from)?,
         },
-        Tag::Configure => Command::Configure {
+        Tag::ConfigureProducers => Command::ConfigureProducers {
             key: from.bytes()?,
             duration_ms: from.option(Reader::number)?,
             ids_max: from.option(Reader::number)?,
@@ -366,7 +368,7 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
         Tag::Copy => Command::Copy { key: from.bytes()?, to: from.bytes()?, replace: from.bool()? },
         Tag::Flush => Command::Flush,
         Tag::Watch => Command::Watch { keys: from.list(Reader::bytes)? },
-        Tag::Set => Command::Set(read_settings(from)?),
+        Tag::SetSettings => Command::SetSettings(read_settings(from)?),
         Tag::AddIfLast => {
             let last_id = from.id()?;
             from.expect_tag(Tag::Add)?;
@@ -447,7 +449,7 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
             consumer: from.bytes()?,
             ids: from.list(Reader::id)?,
         },
-        Tag::RemoveIdle => Command::RemoveIdle { key: from.bytes()? },
+        Tag::DeleteIdle => Command::DeleteIdle { key: from.bytes()? },
         Tag::SetDefaults => Command::SetDefaults(read_defaults(from)?),
     })
 }

@@ -1,5 +1,5 @@
 //! Commands on strings as bytes: a tag, then the fields in the order of the type. A cluster's log has
-//! them only from format 4 on.
+//! them only from format 7 on.
 
 use crate::api::error::Fault;
 use crate::api::string::{Condition, Expiry, Extension, SetReply, StringCommand};
@@ -161,7 +161,7 @@ mod tests {
             extension: Extension::Shorten,
         });
         assert_eq!(command.encode(), b"\x01\x50\x08\x01a\x011\x05\x03"[..]);
-        assert_eq!(command.feature().since(), Format::of(8u32));
+        assert_eq!(command.feature().since(), Format::of(11u32));
         assert_eq!(Command::decode(&command.encode()), Ok(command));
     }
 }

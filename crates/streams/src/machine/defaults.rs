@@ -111,7 +111,7 @@ impl Search<'_> {
         let Some(stream) = state.streams.get(&number) else { return Ok(None) };
         let idle_ms = state.idle_from_ms(self.blocks, stream, self.now_ms)?;
         if idle_ms.is_some_and(|idle_ms| idle_ms <= self.now_ms) {
-            return Ok(Some(self.propose(Command::RemoveIdle { key: stream.key.clone() }, 1)));
+            return Ok(Some(self.propose(Command::DeleteIdle { key: stream.key.clone() }, 1)));
         }
         // The search for upkeep serves a stream with a retention of its own.
         let retained_ms = match stream.retention.is_set() {

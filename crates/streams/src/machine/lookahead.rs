@@ -55,8 +55,8 @@ impl Command {
             Self::Add(add) | Self::AddIfLast { add, .. } => add.trim.is_some(),
             Self::Trim { .. }
             | Self::Retain { .. }
-            | Self::Delete { .. }
-            | Self::DeleteWith { .. }
+            | Self::DeleteEntries { .. }
+            | Self::DeleteEntriesWith { .. }
             | Self::AckDelete { .. }
             | Self::ReadGroup(_)
             | Self::Fetch(_)
@@ -157,8 +157,8 @@ impl Forecast<'_> {
                     self.add_cut(stream, *from);
                 }
             }
-            Command::Delete { ids, .. }
-            | Command::DeleteWith { ids, .. }
+            Command::DeleteEntries { ids, .. }
+            | Command::DeleteEntriesWith { ids, .. }
             | Command::AckDelete { ids, .. } => self.add_entries(stream, ids.iter().copied()),
             Command::Fetch(fetch) => self.add_group_read(ahead, &fetch.as_read()),
             Command::Claim(claim) => self.add_entries(stream, claim.ids.iter().copied()),

@@ -28,7 +28,6 @@ impl State {
     /// Whether a blocked read would now deliver an entry or be refused. Queries other than
     /// [`Query::Read`] and [`Query::WouldDeliver`] never block. A group read of an evicted stream
     /// counts as ready.
-    #[deny(clippy::wildcard_enum_match_arm)]
     pub fn is_ready(&self, query: &Query) -> bool {
         let view = self.at(self.clock.now_ms);
         match query {
@@ -43,31 +42,7 @@ impl State {
             Query::WouldDeliver(read) => {
                 self.names_evicted(read) || would_deliver(view, read) != Ok(false)
             }
-            Query::Length { .. }
-            | Query::Range { .. }
-            | Query::PendingSummary { .. }
-            | Query::PendingRange { .. }
-            | Query::PendingPage { .. }
-            | Query::Holds { .. }
-            | Query::Scheduled { .. }
-            | Query::Stream { .. }
-            | Query::StreamFull { .. }
-            | Query::Groups { .. }
-            | Query::Consumers { .. }
-            | Query::Policy { .. }
-            | Query::StreamPage { .. }
-            | Query::GroupPage { .. }
-            | Query::String { .. }
-            | Query::Strings { .. }
-            | Query::Exists { .. }
-            | Query::Type { .. }
-            | Query::KeysCount
-            | Query::LastIds { .. }
-            | Query::Scan { .. }
-            | Query::Keys { .. }
-            | Query::KeyAt { .. }
-            | Query::Lifetime { .. }
-            | Query::Object { .. } => true,
+            _ => true,
         }
     }
 

@@ -29,7 +29,7 @@ impl State {
     ) -> Result<Applied, Fault> {
         let applied = self.apply_step(blocks, stamp, command)?;
         let Command::Script(script) = command else { return Ok(applied) };
-        let mut run = ScriptRun {
+        let mut run = RunningScript {
             state: self,
             dialect: dialect.ok_or(Fault::DialectMissing)?,
             blocks,
@@ -43,7 +43,7 @@ impl State {
 }
 
 /// One run of a script.
-struct ScriptRun<'a> {
+struct RunningScript<'a> {
     state: &'a mut State,
     dialect: &'a dyn Dialect,
     blocks: &'a dyn Blocks,
@@ -65,7 +65,7 @@ impl From<Fault> for Halt {
     }
 }
 
-impl ScriptRun<'_> {
+impl RunningScript<'_> {
     fn reply(&mut self) -> Result<Reply<EntryRef>, Fault> {
         let script = self.script;
         if self.is_over_budget() {
@@ -124,7 +124,7 @@ impl ScriptRun<'_> {
     }
 }
 
-impl Host for ScriptRun<'_> {
+impl Host for RunningScript<'_> {
     type Stop = Halt;
 
     fn call(&mut self, words: Vec<Bytes>) -> Result<Value, Halt> {

@@ -115,7 +115,7 @@ fn set_id(last_id: EntryId) -> Command {
 
 /// Commands that affect `count` entries.
 fn commands_on(count: u64) -> Vec<Command> {
-    let delete = |references| Command::DeleteWith { key: KEY, ids: ids(count), references };
+    let delete = |references| Command::DeleteEntriesWith { key: KEY, ids: ids(count), references };
     let ack_delete = |references| {
         let group = group(0);
         let ids = ids(count);
@@ -126,7 +126,7 @@ fn commands_on(count: u64) -> Vec<Command> {
         nack(ids(count)),
         claim(ids(count)),
         auto_claim(count),
-        Command::Delete { key: KEY, ids: ids(count) },
+        Command::DeleteEntries { key: KEY, ids: ids(count) },
         delete(References::Keep),
         delete(References::Delete),
         delete(References::Acked),
@@ -139,7 +139,7 @@ fn commands_on(count: u64) -> Vec<Command> {
         Command::ConsumerDelete { key: KEY, group: group(0), consumer: Bytes::from("c") },
         Command::GroupDestroy { key: KEY, group: group(0) },
         Command::Copy { key: KEY, to: Bytes::from("copy"), replace: true },
-        Command::Remove { keys: vec![KEY] },
+        Command::DeleteKeys { keys: vec![KEY] },
         create(1_000),
     ]
 }
@@ -180,8 +180,8 @@ fn the_cost_of_a_command_does_not_depend_on_other_entries() {
         nack(ids(1)),
         claim(ids(1)),
         auto_claim(1),
-        Command::Delete { key: KEY, ids: ids(1) },
-        Command::DeleteWith { key: KEY, ids: ids(1), references: References::Delete },
+        Command::DeleteEntries { key: KEY, ids: ids(1) },
+        Command::DeleteEntriesWith { key: KEY, ids: ids(1), references: References::Delete },
         trim(u64::MAX, References::Keep),
         create(1_000),
         read(0, 1),

@@ -8,7 +8,6 @@ use crate::api::dialect::Dialect;
 use crate::api::error::{Fault, Refusal};
 use crate::api::event::Event;
 use crate::api::limits::TRANSACTION_REPLY_BYTES_MAX;
-use crate::api::query::Query;
 use crate::api::reply::{EntryRef, Reply};
 use crate::data::block::Blocks;
 use crate::data::steps;
@@ -110,13 +109,7 @@ fn names_entries(reply: &Reply<EntryRef>) -> bool {
 fn reads(step: &Step) -> bool {
     match step {
         Step::Command(command) => command.returns_data(),
-        Step::Query(query) => !matches!(
-            query,
-            Query::Length { .. }
-                | Query::Exists { .. }
-                | Query::Type { .. }
-                | Query::Lifetime { .. }
-        ),
+        Step::Query(query) => query.returns_data(),
     }
 }
 

@@ -20,12 +20,12 @@ pub(crate) struct Restoring {
     /// and pages leave memory as those of any stream do.
     pub(crate) blocks: Box<Stream>,
     /// Set if the restore began under the paged rules.
-    pub(crate) progress: Option<Progress>,
+    pub(crate) progress: Option<RestoredSoFar>,
 }
 
 /// What a restore keeps of its pieces, in a size that doesn't grow with them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Progress {
+pub(crate) struct RestoredSoFar {
     pub(crate) pieces_count: u64,
     /// The name of the last part; empty before the first.
     pub(crate) last_name: Bytes,

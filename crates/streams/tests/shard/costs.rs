@@ -80,8 +80,8 @@ fn a_command_that_needs_no_entry_reads_no_block() {
     none(Command::Trim { key: key(), trim: trim(250, true) });
     none(Command::Trim { key: key(), trim: trim(300, false) });
     none(Command::Trim { key: key(), trim: trim(0, false) });
-    none(Command::Remove { keys: vec![key()] });
-    none(Command::Delete { key: key(), ids: vec![EntryId::new(9, 0), EntryId::new(11, 0)] });
+    none(Command::DeleteKeys { keys: vec![key()] });
+    none(Command::DeleteEntries { key: key(), ids: vec![EntryId::new(9, 0), EntryId::new(11, 0)] });
     // A pending id in a block without deletions still exists.
     none(Command::ReadGroup(read_group(0, ReadFrom::History(EntryId::MIN))));
     none(Command::AutoClaim(AutoClaim {
@@ -153,9 +153,9 @@ fn a_trim_by_id_that_removes_nothing_reads_nothing() {
 fn a_command_reads_only_the_blocks_of_the_entries_it_needs() {
     let shard = shard(1000);
     let blocks_read = |command: Command| shard.blocks_read(STAMP, &command);
-    assert_eq!(blocks_read(Command::Delete { key: key(), ids: vec![id(150), id(151)] }), 1);
+    assert_eq!(blocks_read(Command::DeleteEntries { key: key(), ids: vec![id(150), id(151)] }), 1);
     assert_eq!(
-        blocks_read(Command::Delete { key: key(), ids: vec![id(150), id(250), id(950)] }),
+        blocks_read(Command::DeleteEntries { key: key(), ids: vec![id(150), id(250), id(950)] }),
         2
     );
     assert_eq!(blocks_read(Command::Trim { key: key(), trim: trim(250, false) }), 1);
@@ -194,7 +194,7 @@ fn a_checkpoint_writes_what_changed() {
     // One chunk of pending entries.
     assert_eq!(parts(Command::Ack { key: key(), group: group(), ids: vec![id(7_000)] }), (1, 0));
     // The stream and one chunk of the index.
-    assert_eq!(parts(Command::Delete { key: key(), ids: vec![id(7_000)] }), (2, 0));
+    assert_eq!(parts(Command::DeleteEntries { key: key(), ids: vec![id(7_000)] }), (2, 0));
     // The stream and two chunks of the index; ten blocks are obsolete.
     assert_eq!(parts(Command::Trim { key: key(), trim: trim(19_001, true) }), (2, 10));
     assert_eq!(shard.state.checkpoint().put, []);
@@ -204,7 +204,7 @@ fn a_checkpoint_writes_what_changed() {
 fn a_removed_stream_is_one_prefix() {
     let mut shard = shard(5_000);
     assert!(shard.parts.len() > 50);
-    shard.apply(STAMP, &Command::Remove { keys: vec![key()] });
+    shard.apply(STAMP, &Command::DeleteKeys { keys: vec![key()] });
     let checkpoint = shard.state.checkpoint();
     assert_eq!((checkpoint.put.len(), checkpoint.removed.len()), (0, 0));
     assert_eq!(checkpoint.dropped_prefixes.len(), 1);
@@ -216,7 +216,7 @@ fn a_removed_stream_is_one_prefix() {
 fn a_stream_that_no_checkpoint_contains_leaves_nothing_behind() {
     let mut shard = Stored::default();
     shard.apply(STAMP, &add(Bytes::new()));
-    shard.apply(STAMP, &Command::Remove { keys: vec![key()] });
+    shard.apply(STAMP, &Command::DeleteKeys { keys: vec![key()] });
     let checkpoint = shard.state.checkpoint();
     assert_eq!((checkpoint.put.len(), checkpoint.dropped_prefixes.len()), (0, 0));
 }
@@ -369,7 +369,7 @@ fn counting_a_lag_reads_no_more_than_one_read_may() {
     let mut shard = Stored::default();
     let block_bytes_max = 0;
     let settings = ShardSettings { revision: 1, block_bytes_max, ..ShardSettings::default() };
-    shard.apply(STAMP, &Command::Set(settings));
+    shard.apply(STAMP, &Command::SetSettings(settings));
     let value = Bytes::from(vec![b'x'; 400 << 10]);
     for entry in 0..200 {
         shard.apply(STAMP, &add(value.clone()));
@@ -386,7 +386,7 @@ fn counting_a_lag_reads_no_more_than_one_read_may() {
         }
         shard.evict();
     }
-    shard.apply(STAMP, &Command::Delete { key: key(), ids: vec![id(199)] });
+    shard.apply(STAMP, &Command::DeleteEntries { key: key(), ids: vec![id(199)] });
     let blocks_read = shard.blocks_read_by_query(STAMP, &Query::Groups { key: key() });
     let bytes = blocks_read * 2 * (400 << 10);
     assert!((64 << 20..66 << 20).contains(&bytes), "{blocks_read} blocks");
@@ -407,7 +407,7 @@ fn counting_a_lag_reads_no_more_than_one_read_may() {
 #[test]
 fn a_missing_block_is_a_fault_and_not_a_reply() {
     let mut shard = shard(1000);
-    let delete = Command::Delete { key: key(), ids: vec![id(5)] };
+    let delete = Command::DeleteEntries { key: key(), ids: vec![id(5)] };
     let fault = shard.state.apply(&streams::NoBlocks, STAMP, &delete).unwrap_err();
     assert!(matches!(fault, streams::error::Fault::BlockMissing(_)), "{fault:?}");
 }
@@ -421,7 +421,7 @@ fn a_copy_that_is_too_large_is_refused() {
         shard.apply(STAMP, &add(mib.clone()));
     }
     assert_eq!(shard.apply(STAMP, &copy), Reply::Count(1));
-    shard.apply(STAMP, &Command::Remove { keys: vec![Bytes::from_static(b"t")] });
+    shard.apply(STAMP, &Command::DeleteKeys { keys: vec![Bytes::from_static(b"t")] });
     shard.apply(STAMP, &add(mib));
     shard.evict();
     assert_eq!(shard.blocks_read(STAMP, &copy), 0);
@@ -566,7 +566,7 @@ fn an_entry_that_is_named_repeatedly_counts_each_time() {
         just_id,
         last_id,
     });
-    let remove = Step::Command(Command::Remove { keys: vec![self::key()] });
+    let remove = Step::Command(Command::DeleteKeys { keys: vec![self::key()] });
     let mut entries_delivered = |first: Step| {
         let steps = vec![first, read.clone(), remove.clone()];
         let transaction = Command::Transaction(Transaction { watched: Vec::new(), steps });
@@ -717,7 +717,7 @@ fn deleting_the_last_entry_of_a_block_does_not_read_it() {
         shard.apply(STAMP, &add(large.clone()));
     }
     shard.evict();
-    let delete = Command::Delete { key: key(), ids: (0..100).map(id).collect() };
+    let delete = Command::DeleteEntries { key: key(), ids: (0..100).map(id).collect() };
     assert_eq!(shard.blocks_read(STAMP, &delete), 0);
     assert_eq!(shard.apply(STAMP, &delete), Reply::Count(100));
 }
@@ -727,7 +727,7 @@ fn deleting_the_last_entry_of_a_block_does_not_read_it() {
 #[test]
 fn a_command_can_read_every_block_it_needs() {
     let mut shard = shard(1000);
-    shard.apply(STAMP, &Command::Delete { key: key(), ids: vec![id(5), id(105)] });
+    shard.apply(STAMP, &Command::DeleteEntries { key: key(), ids: vec![id(5), id(105)] });
     shard.evict();
     let limits = ReadLimits { entries: None, bytes: Some(0) };
     let read = Command::ReadGroup(ReadGroup { limits, ..read_group(0, ReadFrom::New) });

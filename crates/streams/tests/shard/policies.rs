@@ -189,7 +189,7 @@ impl Test {
     fn delete(&mut self) {
         let Some(id) = self.any_pending() else { return };
         self.deleted.insert(id);
-        self.apply(Command::Delete { key: b("s"), ids: vec![id] });
+        self.apply(Command::DeleteEntries { key: b("s"), ids: vec![id] });
     }
 
     fn delete_consumer(&mut self) {

@@ -242,7 +242,7 @@ impl Script {
             return Command::Flush;
         }
         let any = |of: &[u64]| of[self.below(of.len() as u64) as usize];
-        Command::Set(ShardSettings {
+        Command::SetSettings(ShardSettings {
             revision: self.below(6),
             block_entries_max: any(&[0, 1, 3, 10, 100, 128, 1000]),
             block_bytes_max: any(&[0, 1, 300, 4096, 10_000]),
@@ -273,8 +273,10 @@ impl Script {
         match self.below(48) {
             0..=8 => Command::Add(self.add()),
             9 | 10 => Command::Trim { key, trim: self.trim() },
-            11 | 12 => Command::Delete { key, ids: self.ids() },
-            13 => Command::DeleteWith { key, ids: self.ids(), references: self.references() },
+            11 | 12 => Command::DeleteEntries { key, ids: self.ids() },
+            13 => {
+                Command::DeleteEntriesWith { key, ids: self.ids(), references: self.references() }
+            }
             14 => {
                 let ids = self.ids();
                 let references = self.references();
@@ -315,7 +317,7 @@ impl Script {
                 count: 1 + self.below(20),
                 just_id: self.below(3) == 0,
             }),
-            37 => self.seldom(Command::Remove { keys: vec![self.key(), self.key()] }),
+            37 => self.seldom(Command::DeleteKeys { keys: vec![self.key(), self.key()] }),
             39 => self.expire(),
             40 => Command::Persist { key },
             41 => Command::ExpireDue,
@@ -324,7 +326,7 @@ impl Script {
             44 => self.of_all_keys(),
             45 | 46 => self.transaction(),
             38 if self.coin() => Command::Misplaced,
-            38 => Command::Configure {
+            38 => Command::ConfigureProducers {
                 key,
                 duration_ms: self.maybe(2, || self.below(40)),
                 ids_max: self.maybe(2, || self.below(5)),

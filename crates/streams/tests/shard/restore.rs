@@ -80,7 +80,12 @@ fn a_restored_shard_goes_on_as_the_original_does() {
         }
         let mut copies = [in_memory, evicted, loaded];
         copies.iter_mut().for_each(|copy| {
-            drop(copy.apply(original.state.clock(), &Command::Set(original.state.settings())))
+            drop(
+                copy.apply(
+                    original.state.clock(),
+                    &Command::SetSettings(original.state.settings()),
+                ),
+            )
         });
         for step in after {
             let reply = run(&mut original, step);

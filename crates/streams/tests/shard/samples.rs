@@ -81,7 +81,7 @@ fn commands_of_batches() -> Vec<Command> {
         add(AddId::Ms(1_700_000_000_000), Some(newest)),
         add(AddId::Exact(EntryId::MAX), Some(from)),
         Command::Trim { key: key.clone(), trim: newest },
-        Command::Delete { key: key.clone(), ids: vec![id(1, 2), EntryId::MIN] },
+        Command::DeleteEntries { key: key.clone(), ids: vec![id(1, 2), EntryId::MIN] },
         Command::SetId {
             key: key.clone(),
             last_id: id(7, 8),
@@ -122,7 +122,7 @@ fn commands_of_batches() -> Vec<Command> {
             count: 100,
             just_id: true,
         }),
-        Command::Remove { keys: vec![b("a"), b("")] },
+        Command::DeleteKeys { keys: vec![b("a"), b("")] },
         Command::Void,
         Command::Misplaced,
     ];
@@ -155,7 +155,11 @@ fn newer_commands() -> Vec<Command> {
     commands.extend([
         Command::Trim { key: key.clone(), trim: trim(References::Acked) },
         add(AddId::Auto, Some(trim(References::Delete))),
-        Command::DeleteWith { key: key.clone(), ids: ids.clone(), references: References::Keep },
+        Command::DeleteEntriesWith {
+            key: key.clone(),
+            ids: ids.clone(),
+            references: References::Keep,
+        },
         Command::AckDelete {
             key: key.clone(),
             group: group.clone(),
@@ -170,7 +174,7 @@ fn newer_commands() -> Vec<Command> {
             deliveries: Some(3),
             force: true,
         }),
-        Command::Configure { key, duration_ms: Some(60_000), ids_max: None },
+        Command::ConfigureProducers { key, duration_ms: Some(60_000), ids_max: None },
         add_once(b("payments"), b("42")),
     ]);
     commands
@@ -525,8 +529,11 @@ pub(crate) fn state() -> State {
     apply(2_100, read(b("alice"), 4));
     apply(2_200, read(b("bob"), 3));
     apply(2_300, Command::ConsumerCreate { key: key.clone(), group, consumer: b("eve") });
-    apply(2_400, Command::Delete { key, ids: vec![id(1_000, 0), id(1_001, 3), id(1_016, 6)] });
-    apply(2_500, Command::Remove { keys: vec![b("none")] });
+    apply(
+        2_400,
+        Command::DeleteEntries { key, ids: vec![id(1_000, 0), id(1_001, 3), id(1_016, 6)] },
+    );
+    apply(2_500, Command::DeleteKeys { keys: vec![b("none")] });
     apply(2_600, read(b("alice"), 2));
     state
 }
@@ -544,7 +551,10 @@ pub(crate) fn state_marked() -> State {
     apply(101, add_once(b("payments"), b("42")));
     apply(102, add_once(b("refunds"), b("42")));
     apply(103, add_once(b("refunds"), b("42")));
-    apply(104, Command::Configure { key: key.clone(), duration_ms: Some(5000), ids_max: Some(1) });
+    apply(
+        104,
+        Command::ConfigureProducers { key: key.clone(), duration_ms: Some(5000), ids_max: Some(1) },
+    );
     let start = GroupStart::After(EntryId::MIN);
     let make_stream = false;
     let entries_read = None;
@@ -564,7 +574,7 @@ pub(crate) fn state_marked() -> State {
         force: false,
     };
     apply(107, Command::Nack(nack(vec![id(102, 0)])));
-    apply(108, Command::Delete { key, ids: vec![id(100, 0)] });
+    apply(108, Command::DeleteEntries { key, ids: vec![id(100, 0)] });
     apply(200, Command::ReadGroup(ReadGroup { claim_idle_ms: Some(90), count: 2, ..read }));
     apply(201, Command::Nack(nack(vec![id(102, 0)])));
     state

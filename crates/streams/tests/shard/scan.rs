@@ -52,7 +52,7 @@ fn a_scan_returns_every_key_that_exists_all_the_time_exactly_once() {
             assert!(next > position, "the position advances");
             position = next;
             let removed = key(random.below(300));
-            shard.apply(NOW, &Command::Remove { keys: vec![removed.clone()] });
+            shard.apply(NOW, &Command::DeleteKeys { keys: vec![removed.clone()] });
             stayed.remove(&removed);
             add(&mut shard, &key(1000 + random.below(1000)));
             if calls % 7 == 0 {

@@ -143,9 +143,9 @@ impl Words {
             "multi" => return Command::Transaction(self.transaction()),
             "defaults" => return self.defaults(),
             "tick" => return Command::ExpireDue,
-            "set" => return Command::Set(self.settings()),
+            "set" => return Command::SetSettings(self.settings()),
             "del" => {
-                return Command::Remove { keys: self.0.drain(..).map(Bytes::from).collect() };
+                return Command::DeleteKeys { keys: self.0.drain(..).map(Bytes::from).collect() };
             }
             _ => {}
         }
@@ -168,15 +168,15 @@ impl Words {
                 Command::Redrive { key, ids: self.ids(), add_missing }
             }
             "xtrim" => Command::Trim { key, trim: self.trim().expect("maxlen or minid") },
-            "xdel" => Command::Delete { key, ids: self.ids() },
-            "xcfgset" => Command::Configure {
+            "xdel" => Command::DeleteEntries { key, ids: self.ids() },
+            "xcfgset" => Command::ConfigureProducers {
                 key,
                 duration_ms: self.after("duration", Self::number),
                 ids_max: self.after("maxsize", Self::number),
             },
             "xdelex" => {
                 let references = self.references();
-                Command::DeleteWith { key, ids: self.ids(), references }
+                Command::DeleteEntriesWith { key, ids: self.ids(), references }
             }
             "xackdel" => {
                 let group = self.bytes();
@@ -431,7 +431,7 @@ impl Words {
                 Command::Expire { key, time, condition: self.condition() }
             }
             "persist" => Command::Persist { key },
-            "removeidle" => Command::RemoveIdle { key },
+            "removeidle" => Command::DeleteIdle { key },
             "rename" | "renamenx" => {
                 Command::Rename { key, to: self.bytes(), only_new: name == "renamenx" }
             }

@@ -45,7 +45,10 @@ fn from_the_cut_on_a_shard_refuses_the_keys_that_it_no_longer_owns() {
         split(&mut state, 1, &[step]);
         assert!(matches!(apply(&mut state, add(STAYS)), Reply::Added(_)));
         assert_eq!(apply(&mut state, add(DEPARTS)), MISPLACED);
-        assert_eq!(apply(&mut state, Command::Remove { keys: vec![STAYS, DEPARTS] }), MISPLACED);
+        assert_eq!(
+            apply(&mut state, Command::DeleteKeys { keys: vec![STAYS, DEPARTS] }),
+            MISPLACED
+        );
         let length = state.answer(&NoBlocks, Stamp::default(), &Query::Length { key: DEPARTS });
         assert_eq!((length, state.keys_count(), state.splits()), (Ok(MISPLACED), 1, 1));
     }

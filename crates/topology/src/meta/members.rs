@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use base::{Feature, Format, NodeId, ShardId};
+use base::{Feature, Format, NodeId, ShardId, majority_of};
 
 use super::refusal::{NoMajority, Refusal};
 use super::{Addresses, FORMAT_SETTING, Meta, Node, NodeState, REPLICAS_MAX, REPLICAS_SETTING};
@@ -113,7 +113,7 @@ impl MemberChange {
 }
 
 impl Meta {
-    /// The placement of each shard and of the meta group; empty before format 5.
+    /// The placement of each shard and of the meta group; empty before format 7.
     pub fn placements(&self) -> &BTreeMap<ShardId, Placement> {
         &self.placements
     }
@@ -404,7 +404,7 @@ impl Meta {
 }
 
 fn check_majority(of: &Nodes, available: &Nodes, node: NodeId) -> Result<(), NoMajority> {
-    if of.intersection(available).count() * 2 > of.len() {
+    if of.intersection(available).count() >= majority_of(of.len()) {
         return Ok(());
     }
     let missing = of.difference(available).copied().filter(|it| *it != node).collect();

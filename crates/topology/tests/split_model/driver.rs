@@ -48,7 +48,7 @@ enum Stage {
 
 /// The old shard's latest split.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
-struct Progress {
+struct LatestSplit {
     number: u8,
     stage: Stage,
 }
@@ -63,7 +63,7 @@ struct Record {
 
 #[derive(Clone, Debug, Default, Hash, PartialEq)]
 struct State {
-    progress: Progress,
+    progress: LatestSplit,
     /// The keys for which the old shard no longer accepts writes.
     cut: BTreeSet<u8>,
     /// The key that the old shard keeps frozen for the new shard.
@@ -75,7 +75,7 @@ struct State {
     /// The keys that the meta group's map assigns to new shards.
     mapped: BTreeSet<u8>,
     /// Every state of the shard that a driver may act on.
-    past_progress: BTreeSet<Progress>,
+    past_progress: BTreeSet<LatestSplit>,
     /// Every record of the meta group that a driver may act on.
     past_records: BTreeSet<Record>,
 }
@@ -104,7 +104,7 @@ impl Splits {
     }
 
     /// The proposal of a driver that sees this state of the shard and this record.
-    fn proposal(&self, state: &State, progress: Progress, record: Record) -> Option<Action> {
+    fn proposal(&self, state: &State, progress: LatestSplit, record: Record) -> Option<Action> {
         let number = record.number;
         let unless_cancelled =
             |step| if record.is_cancelled { Action::Cancel(number) } else { step };
@@ -123,12 +123,12 @@ impl Splits {
         }
     }
 
-    fn may_begin(&self, progress: Progress, number: u8) -> bool {
+    fn may_begin(&self, progress: LatestSplit, number: u8) -> bool {
         number > progress.number
             || (self.has(Defect::BeginIgnoresNumber) && progress.stage == Stage::Idle)
     }
 
-    fn may_cancel(&self, progress: Progress, number: u8) -> bool {
+    fn may_cancel(&self, progress: LatestSplit, number: u8) -> bool {
         if number < progress.number {
             self.has(Defect::CancelIgnoresNumber)
         } else if number > progress.number {
@@ -141,7 +141,7 @@ impl Splits {
     /// Applies an action. Returns `None` if the shard or the meta group ignores it.
     fn apply(&self, state: &mut State, action: Action) -> Option<()> {
         let progress = state.progress;
-        let at = |number, stage| Progress { number, stage };
+        let at = |number, stage| LatestSplit { number, stage };
         match action {
             Action::OperatorSplits if state.record.is_none() => {
                 state.last_number += 1;
@@ -199,7 +199,7 @@ impl Model for Splits {
     type Action = Action;
 
     fn init_states(&self) -> Vec<State> {
-        vec![State { past_progress: BTreeSet::from([Progress::default()]), ..State::default() }]
+        vec![State { past_progress: BTreeSet::from([LatestSplit::default()]), ..State::default() }]
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
@@ -245,7 +245,7 @@ impl Model for Splits {
                 state.record.is_none() && state.created.contains(&2) && !state.cut.contains(&1)
             }),
             Property::<Self>::sometimes("a split is cancelled before it begins", |_, state| {
-                let begun = Progress { number: 1, stage: Stage::Begun };
+                let begun = LatestSplit { number: 1, stage: Stage::Begun };
                 state.progress.number == 1 && !state.past_progress.contains(&begun)
             }),
             Property::<Self>::sometimes("the cut overtakes a cancellation", |_, state| {

@@ -13,7 +13,7 @@ use weir_proto::v1;
 use super::ConsumerOptions;
 use crate::call::Retries;
 use crate::connect::ChosenNode;
-use crate::delivery::{Lease, Settlement};
+use crate::delivery::{Receipt, Settlement};
 use crate::error::{Effect, NextStep, next_step};
 use crate::groups::about;
 use crate::{ConsumerGroup, Delivery, Entry, Error, limits};
@@ -216,9 +216,10 @@ impl Task {
             self.used.add(1, bytes.cast_signed());
             granted.add(-1, -bytes.cast_signed());
             let settlements = self.settlement_sender.clone();
-            let lease = Lease { token: Some(token), bytes, ack_wait, is_seen: false, settlements };
-            // If the consumer is gone, dropping the lease releases the entry.
-            drop(self.deliveries.send(Ok(Delivery { entry, deliveries, lease })));
+            let receipt =
+                Receipt { token: Some(token), bytes, ack_wait, is_seen: false, settlements };
+            // If the consumer is gone, dropping the receipt releases the entry.
+            drop(self.deliveries.send(Ok(Delivery { entry, deliveries, receipt })));
         }
         if response.stopped {
             *granted = Credit::default();

@@ -86,15 +86,15 @@ async fn scrub_node(node: u64, client: &Client) -> Result<usize, Error> {
 }
 
 async fn write_off(args: &WriteOff) -> Result<(), CommandError> {
-    let mut lost = BTreeSet::new();
-    let mut losers = Vec::new();
+    let mut lost = Vec::new();
+    let mut affected = Vec::new();
     let mut failures = Vec::new();
     for (node, client) in clients(&args.cluster).await? {
         match client.lost_entries().await {
             Ok(entries) if entries.is_empty() => {}
             Ok(entries) => {
-                lost.extend(entries.iter().map(text_of));
-                losers.push((node, client));
+                add_new(&mut lost, entries);
+                affected.push((node, client));
             }
             Err(error) => failures.push(failed_at(node, &args.cluster, &error)),
         }
@@ -103,24 +103,32 @@ async fn write_off(args: &WriteOff) -> Result<(), CommandError> {
         out::print("no node knows of lost entries; `weir archive scrub` looks for them");
     }
     if !lost.is_empty() && !args.yes {
-        lost.iter().for_each(|entries| out::note(format!("lost: {entries}")));
+        lost.iter().for_each(|entries| out::note(format!("lost: {}", text_of(entries))));
         confirm::ask("these entries will be removed from their streams for good")?;
     }
-    let mut written_off = BTreeSet::new();
-    for (node, client) in losers {
+    let mut written_off = Vec::new();
+    for (node, client) in affected {
         // Each replica of a shard names the same entries, and the first one has them written off.
-        let is_left = |entries: &LostEntries| !written_off.contains(&text_of(entries));
-        if client.lost_entries().await.is_ok_and(|all| !all.iter().any(is_left)) {
+        let are_done = |all: &[LostEntries]| all.iter().all(|it| written_off.contains(it));
+        if client.lost_entries().await.is_ok_and(|all| are_done(&all)) {
             continue;
         }
         match client.write_off().await {
-            Ok(entries) => written_off.extend(entries.iter().map(text_of)),
-            Err(_) if written_off.is_superset(&lost) => {}
+            Ok(entries) => add_new(&mut written_off, entries),
+            Err(_) if are_done(&lost) => {}
             Err(error) => failures.push(failed_at(node, &args.cluster, &error)),
         }
     }
-    written_off.iter().for_each(|entries| out::print(format!("wrote off {entries}")));
+    written_off.iter().for_each(|entries| out::print(format!("wrote off {}", text_of(entries))));
     last_of(failures)
+}
+
+fn add_new(all: &mut Vec<LostEntries>, more: Vec<LostEntries>) {
+    for entries in more {
+        if !all.contains(&entries) {
+            all.push(entries);
+        }
+    }
 }
 
 fn text_of(lost: &LostEntries) -> String {

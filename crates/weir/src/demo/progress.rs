@@ -16,7 +16,7 @@ pub(super) const WORKERS: [&str; 2] = ["ann", "bob"];
 
 /// The counts so far, shared by producer and workers.
 #[derive(Debug, Default)]
-pub(super) struct Progress {
+pub(super) struct Counts {
     pub(super) appended: u64,
     pub(super) acknowledged: u64,
     pub(super) delivered: u64,
@@ -32,4 +32,4 @@ pub(super) struct Progress {
     pub(super) done: bool,
 }
 
-pub(super) type Shared = Rc<RefCell<Progress>>;
+pub(super) type Shared = Rc<RefCell<Counts>>;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use super::history::History;
-use super::progress::{COMMITS, FILES, Progress, Shared};
+use super::progress::{COMMITS, Counts, FILES, Shared};
 use crate::bench::commands;
 use crate::command_error::CommandError;
 use crate::out;
@@ -77,19 +77,19 @@ async fn stored(address: &str) -> io::Result<BTreeMap<u64, u32>> {
 }
 
 /// The number of entries that are missing in the streams or were not counted by a worker.
-fn lost(history: &History, stored: &BTreeMap<u64, u32>, progress: &Progress) -> usize {
+fn lost(history: &History, stored: &BTreeMap<u64, u32>, progress: &Counts) -> usize {
     let all = 0..history.entries.len() as u64;
     all.filter(|n| !stored.contains_key(n) || !progress.counted.contains_key(n)).count()
 }
 
 /// The number of entries that are in the streams or were counted more than once.
-fn doubled(stored: &BTreeMap<u64, u32>, progress: &Progress) -> usize {
+fn doubled(stored: &BTreeMap<u64, u32>, progress: &Counts) -> usize {
     let twice = |times: &BTreeMap<u64, u32>| times.values().filter(|times| **times > 1).count();
     twice(stored) + twice(&progress.counted)
 }
 
 /// The table that compares the event log with the counts.
-fn compare(history: &History, progress: &Progress) -> String {
+fn compare(history: &History, progress: &Counts) -> String {
     let mut names: Vec<&String> = history.lines.keys().chain(progress.lines.keys()).collect();
     let log = |name: &String| history.lines.get(name).copied().unwrap_or(0);
     let weir = |name: &String| progress.lines.get(name).copied().unwrap_or(0);
@@ -140,10 +140,10 @@ mod tests {
     fn missing_and_duplicate_entries_are_found_in_streams_and_counts() {
         let log = "\u{1}a\tAnn\tOne\n\n1\t1\tsrc/a.rs\n2\t0\tsrc/b.rs\n";
         let history = history::of_text(log);
-        let progress = Progress { counted: counted(&[0, 1, 2]), ..Progress::default() };
+        let progress = Counts { counted: counted(&[0, 1, 2]), ..Counts::default() };
         assert_eq!(lost(&history, &counted(&[0, 1, 2]), &progress), 0);
         assert_eq!(lost(&history, &counted(&[0, 2]), &progress), 1);
-        let progress = Progress { counted: counted(&[0, 1, 1]), ..Progress::default() };
+        let progress = Counts { counted: counted(&[0, 1, 1]), ..Counts::default() };
         assert_eq!(lost(&history, &counted(&[0, 1, 2]), &progress), 1);
         assert_eq!(doubled(&counted(&[0, 1, 2, 2]), &progress), 2);
         assert!(compare(&history, &progress).contains("DIFFERS"));

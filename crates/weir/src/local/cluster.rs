@@ -4,6 +4,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use base::majority_of;
 use node_config::Config;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -37,7 +38,7 @@ impl Cluster {
     pub(crate) fn start(nodes: &[(PathBuf, Config)]) -> Result<Self, CommandError> {
         let has_formed =
             nodes.iter().any(|(_, config)| config.node.data_dir.join("identity").exists());
-        let needed = if has_formed { nodes.len() / 2 + 1 } else { nodes.len() };
+        let needed = if has_formed { majority_of(nodes.len()) } else { nodes.len() };
         let nodes: Result<Vec<Process>, CommandError> =
             nodes.iter().map(|(file, config)| Process::start(file, config)).collect();
         Ok(Self { nodes: nodes?, ended_early: Vec::new(), needed })

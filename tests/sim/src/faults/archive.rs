@@ -63,6 +63,6 @@ pub(crate) fn files(disk: &SimDisk) -> Vec<PathBuf> {
 }
 
 /// Whether no running node knows of damage in its archive.
-pub(crate) fn is_mended(cluster: &Cluster) -> bool {
+pub(crate) fn is_repaired(cluster: &Cluster) -> bool {
     cluster.processes().all(|process| process.node.archive_status().damage.is_empty())
 }

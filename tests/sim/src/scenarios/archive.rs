@@ -1,4 +1,4 @@
-//! History in the archive: its damage is mended from peers, by the blocks concerned.
+//! History in the archive: its damage is repaired from peers, by the blocks concerned.
 
 use std::time::Duration;
 
@@ -60,17 +60,17 @@ impl Cluster {
         assert_eq!(trimmed, Ok(Reply::Count(1)));
     }
 
-    async fn until_mended(&self, node: NodeId) {
-        let is_mended = |cluster: &Self| {
-            cluster.node(node).archive_status().mended_parts_count > 0
-                && archive::is_mended(cluster)
+    async fn until_repaired(&self, node: NodeId) {
+        let is_repaired = |cluster: &Self| {
+            cluster.node(node).archive_status().repaired_parts_count > 0
+                && archive::is_repaired(cluster)
         };
-        self.until("mended", WITHIN, is_mended).await;
+        self.until("repaired", WITHIN, is_repaired).await;
     }
 }
 
 #[test]
-fn three_damaged_nodes_mend_each_other_by_the_blocks_concerned_and_none_ends() {
+fn three_damaged_nodes_repair_each_other_by_the_blocks_concerned_and_none_ends() {
     scenario_with(all_archived, async |cluster| {
         let writes = cluster.archived_and_down().await;
         for (id, harm) in
@@ -82,9 +82,9 @@ fn three_damaged_nodes_mend_each_other_by_the_blocks_concerned_and_none_ends() {
         }
         cluster.start_all().await;
         for id in cluster.all() {
-            cluster.until_mended(id).await;
-            let mended = cluster.node(id).archive_status().mended_parts_count;
-            assert!(mended <= 6, "one file has no more blocks: {mended}");
+            cluster.until_repaired(id).await;
+            let repaired = cluster.node(id).archive_status().repaired_parts_count;
+            assert!(repaired <= 6, "one file has no more blocks: {repaired}");
         }
         cluster.settle(&writes).await;
         assert!(cluster.take_ended().is_empty());
@@ -118,7 +118,7 @@ fn blocks_that_all_nodes_have_lost_are_refused_and_named_until_a_file_is_put_bac
         assert!(problems.iter().any(|it| it.kind == ProblemKind::ArchiveDamage), "{problems:?}");
 
         assert!(originals[0].iter().all(|it| it.put_back(&cluster.machines[&NodeId(1)].disk)));
-        cluster.until("mended", WITHIN, archive::is_mended).await;
+        cluster.until("repaired", WITHIN, archive::is_repaired).await;
         cluster.settle(&writes).await;
     });
 }
@@ -139,7 +139,7 @@ fn a_node_whose_log_needs_a_lost_block_ends_once_and_gets_all_lost_blocks_at_its
         assert!(failure.to_string().contains("/data/archive/"), "{failure}");
         cluster.crash(node);
         cluster.start(node).await.unwrap();
-        cluster.until_mended(node).await;
+        cluster.until_repaired(node).await;
         cluster.ready().await;
         cluster.agree().await;
         for number in 0..KEYS {
@@ -170,7 +170,7 @@ fn a_replica_is_not_replaced_from_peers_that_have_lost_the_same_block() {
         sleep(Duration::from_secs(10)).await;
 
         assert!(own_files.iter().all(|it| it.put_back(&cluster.machines[&node].disk)));
-        cluster.until("mended", WITHIN, archive::is_mended).await;
+        cluster.until("repaired", WITHIN, archive::is_repaired).await;
         cluster.ready().await;
         cluster.agree().await;
     });

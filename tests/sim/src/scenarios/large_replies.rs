@@ -108,7 +108,7 @@ fn a_reply_in_parts_shows_the_state_when_its_command_was_applied() {
         let id = append(&node, small.clone(), word.clone()).await;
         add_group(&node, &STREAM, 0).await;
         add_group(&node, &small, 0).await;
-        let remove = Command::Remove { keys: vec![small.clone()] };
+        let remove = Command::DeleteKeys { keys: vec![small.clone()] };
         let (large, given, removed) = futures::join!(
             node.write(shard, read(&STREAM, 0)),
             node.write(shard, read(&small, 0)),

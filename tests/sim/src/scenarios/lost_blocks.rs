@@ -53,7 +53,7 @@ impl Cluster {
     async fn write_off_all(&mut self) -> Vec<LostEntries> {
         let deadline = Instant::now() + 2 * WITHIN;
         let mut lost = Vec::new();
-        while lost.is_empty() || !archive::is_mended(self) || !self.are_running_nodes_ready() {
+        while lost.is_empty() || !archive::is_repaired(self) || !self.are_running_nodes_ready() {
             self.restart_ended().await;
             for id in self.up() {
                 lost.extend(self.write_off_at(id).await.unwrap_or_default());
@@ -127,7 +127,7 @@ fn a_write_that_needs_a_lost_block_is_refused_and_the_shard_goes_on() {
             problems.iter().any(|it| it.cause.contains("entries of the stream \"key-"))
         };
         cluster.until("named", WITHIN, names_stream).await;
-        let removed = node.write(SHARD, Command::Remove { keys: vec![key(0)] }).await;
+        let removed = node.write(SHARD, Command::DeleteKeys { keys: vec![key(0)] }).await;
         assert_eq!(removed, Ok(Reply::Count(1)));
         assert_eq!(node.read(SHARD, Query::Length { key: key(0) }).await, Ok(Reply::Count(0)));
         cluster.agree().await;
@@ -181,7 +181,7 @@ fn a_write_off_survives_a_power_cut_before_any_replica_has_applied_it() {
             cluster.wait_longer("written off", deadline).await;
         }
         cluster.crash_and_start_all().await;
-        let works = |it: &Cluster| it.are_running_nodes_ready() && archive::is_mended(it);
+        let works = |it: &Cluster| it.are_running_nodes_ready() && archive::is_repaired(it);
         while !works(cluster) {
             cluster.restart_ended().await;
             cluster.wait_longer("ready", deadline + WITHIN).await;

@@ -22,7 +22,7 @@ const EXPLAINED: &[Explained] = &[
         leave_out: |_, reply| without(&reply, &["inactive", "active-time"]),
     },
     Explained {
-        reason: "what a group has read, and its lag, were not yet mended where entries were deleted \
+        reason: "what a group has read, and its lag, were not yet fixed where entries were deleted \
                  or trimmed between others",
         server: Some(Kind::Redis),
         leave_out: |_, reply| without(&reply, &["entries-read", "lag"]),

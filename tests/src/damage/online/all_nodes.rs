@@ -195,7 +195,7 @@ impl OnlineTest {
             ensure!(matches!(output.status.code(), Some(0 | 2)), "weir repair: {error}");
             repaired += usize::from(output.status.success());
             // A journal whose newest segment has no header can not be repaired; the other two are enough.
-            ensure!(repaired + 1 > node, "weir repair mends neither of two nodes: {error}");
+            ensure!(repaired + 1 > node, "weir repair repairs neither of two nodes: {error}");
         }
         for node in &mut self.cluster.nodes {
             node.start()?;

@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 
-use base::{Disk, NodeId};
+use base::{Disk, NodeId, majority_of};
 use journal::Committer;
 use journal::guard::{ARCHIVE_DIR, Ballast};
 use store::Store;
@@ -96,7 +96,8 @@ impl DiskGauge {
         let volumes = volume::for_appends(&self.options, &*self.disk).chain(archive);
         let share_left = |it: &Volume| it.free_bytes as f64 / it.size_bytes as f64;
         let fullest = volumes.min_by(|one, other| share_left(one).total_cmp(&share_left(other)));
-        fullest.map_or((0, 0), |it| (it.free_bytes, it.size_bytes))
+        let known_size = |it: &Volume| if it.size_bytes == u64::MAX { 0 } else { it.size_bytes };
+        fullest.map_or((0, 0), |it| (it.free_bytes, known_size(&it)))
     }
 
     /// The archive's directory, if it has a volume of its own that takes no further file.
@@ -136,7 +137,7 @@ impl DiskGauge {
     pub(crate) fn majority_has_space(&self, voters: &[NodeId]) -> bool {
         let connected = self.router.connected();
         let able = voters.iter().filter(|it| connected.contains(it) && !self.is_full(**it));
-        able.count() * 2 > voters.len()
+        able.count() >= majority_of(voters.len())
     }
 
     /// A voter with a full disk, if its shard cannot commit without such voters. Otherwise a full

@@ -34,9 +34,9 @@ const STORE_STALL: Duration = Duration::from_secs(15);
 pub(crate) struct Stalls {
     successors: Successors,
     scale: TimeoutScale,
-    commits: Progress,
-    syncs: Progress,
-    checkpoints: Progress,
+    commits: Positions,
+    syncs: Positions,
+    checkpoints: Positions,
 }
 
 impl Stalls {
@@ -44,9 +44,9 @@ impl Stalls {
         Self {
             successors: Successors::new(parts),
             scale: timeout_scale(parts.options.election.1),
-            commits: Progress::default(),
-            syncs: Progress::default(),
-            checkpoints: Progress::default(),
+            commits: Positions::default(),
+            syncs: Positions::default(),
+            checkpoints: Positions::default(),
         }
     }
 
@@ -109,12 +109,12 @@ fn transit_time(storage: &Storage, group: &Group, status: &ShardStatus) -> Durat
 }
 
 #[derive(Default)]
-struct Progress {
+struct Positions {
     /// The last known position of each group, and since when it has been there.
     positions: BTreeMap<ShardId, (u64, Instant)>,
 }
 
-impl Progress {
+impl Positions {
     /// Whether a group has stayed at one position for `limit` while work was pending. Returns
     /// `true` at most once per `limit`.
     fn is_stuck(&mut self, shard: ShardId, at: u64, has_work: bool, limit: Duration) -> bool {
@@ -139,7 +139,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_group_is_stuck_only_if_work_is_pending_and_nothing_moves() {
-        let mut progress = Progress::default();
+        let mut progress = Positions::default();
         let mut look = async |at, waits| {
             tokio::time::advance(Duration::from_secs(2)).await;
             progress.is_stuck(SHARD, at, waits, TIMEOUT)

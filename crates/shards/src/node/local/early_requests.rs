@@ -11,7 +11,6 @@ use tokio::time::Instant;
 use crate::api::answer::ProposeError;
 use crate::requests::gateway::handle::{PENDING_OVERHEAD_BYTES, Request};
 use crate::requests::routing::Table;
-use crate::requests::size::{command_bytes, query_bytes};
 
 /// The queue of requests that wait for the shard map.
 pub(super) struct EarlyRequests {
@@ -44,8 +43,8 @@ impl EarlyRequests {
 
     pub(super) fn push(&self, shard: ShardId, request: Request) {
         let bytes = match &request {
-            Request::Write { command, .. } => command_bytes(command),
-            Request::Read { query, .. } => query_bytes(query),
+            Request::Write { command, .. } => command.approximate_bytes(),
+            Request::Read { query, .. } => query.approximate_bytes(),
         };
         let mut waiting = self.waiting.lock();
         if waiting.closed {

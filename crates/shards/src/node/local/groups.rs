@@ -15,6 +15,7 @@ use crate::node::local::shards::LocalShards;
 use crate::node::local::storage::Storage;
 use crate::peers::router::Router;
 use crate::replica::meta::view;
+use crate::requests::routing::Routing;
 use crate::requests::unavailable::Unavailable;
 use crate::requests::{meta, replica_acks};
 
@@ -26,6 +27,7 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(4);
 pub(crate) struct Groups {
     shards: OnceLock<LocalShards>,
     router: Arc<Router>,
+    routing: Arc<Routing>,
     request_timeout: Duration,
     /// How this node confirms reads as a leader.
     pub(crate) reads: Reads,
@@ -36,6 +38,7 @@ impl Groups {
         Self {
             shards: OnceLock::new(),
             router: parts.router.clone(),
+            routing: parts.routing.clone(),
             request_timeout: parts.options.request_timeout,
             reads: parts.options.reads,
         }
@@ -112,18 +115,23 @@ impl Groups {
         }
         // Just after a cluster has formed, this node may not have adopted the format yet.
         let used = self.meta().map_or(Format::FIRST, |meta| meta.format());
-        match used.has(needed) {
-            true => Ok(()),
-            false => Err(ProposeError::NeedsFormat { needed: needed.since(), used }),
+        if used.has(needed) {
+            return Ok(());
         }
+        // A node that has yet to learn the cluster's format must not call it too old.
+        if !self.routing.table().is_open() {
+            return Err(ProposeError::Expired);
+        }
+        Err(ProposeError::NeedsFormat { needed: needed.since(), used })
     }
 
     /// [`Groups::check_format`] with an error for operators.
     pub(crate) fn require_format(&self, needed: Feature) -> Result<(), AdminError> {
-        self.check_format(needed).map_err(|error| {
-            AdminError::Refused(format!(
+        self.check_format(needed).map_err(|error| match error {
+            ProposeError::NeedsFormat { .. } => AdminError::Refused(format!(
                 "{error}: upgrade all nodes, then run `weir upgrade finish`"
-            ))
+            )),
+            error => AdminError::refused(error),
         })
     }
 }

@@ -147,15 +147,13 @@ impl Intake {
         needed: fn(&R) -> Feature,
         rewrite: fn(&mut R),
     ) -> Result<(), ProposeError> {
-        if self.groups.check_format(needed(request)).is_ok() {
-            return Ok(());
+        match self.groups.check_format(needed(request)) {
+            Err(ProposeError::NeedsFormat { .. }) => {
+                rewrite(request);
+                self.groups.check_format(needed(request))
+            }
+            checked => checked,
         }
-        // A node that has yet to learn the cluster's format must not call it too old.
-        if !self.is_open() {
-            return Err(ProposeError::Expired);
-        }
-        rewrite(request);
-        self.groups.check_format(needed(request))
     }
 
     /// A voter whose full disk keeps a shard from accepting appends.

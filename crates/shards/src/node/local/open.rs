@@ -62,7 +62,7 @@ pub(super) fn open_store(
             notes.clear();
             let store = stores.open(&dir)?;
             if let Some(aside) = aside {
-                log_kept(&store::salvage(stores, &aside, &*store, journal.shards())?);
+                log_kept(&store::copy_undamaged(stores, &aside, &*store, journal.shards())?);
             }
             store
         }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::planted::{Bug, is_planted};
-use base::{NodeId, ShardId};
+use base::{NodeId, ShardId, majority_of};
 use openraft::ChangeMembers;
 use tokio::time::timeout;
 use topology::{MemberChange, Meta, NodeState, Nodes, Placement};
@@ -202,7 +202,7 @@ impl Mover {
         voters.insert(self.me);
         let near = self.near_among(group, &voters);
         let new_voters = &voters - &now.voters;
-        let is_ready = new_voters.is_subset(&near) && near.len() * 2 > voters.len();
+        let is_ready = new_voters.is_subset(&near) && near.len() >= majority_of(voters.len());
         let is_needed = voters != now.voters || !is_settled;
         match is_ready && is_needed {
             true => Ok(ChangeMembers::ReplaceAllVoters(raft_ids(&voters))),

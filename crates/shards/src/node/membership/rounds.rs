@@ -172,7 +172,7 @@ impl MemberRounds {
         }
     }
 
-    /// Before format 5, the meta group's leader has every shard, and sees when a replacement is
+    /// Before format 7, the meta group's leader has every shard, and sees when a replacement is
     /// done.
     async fn finish_replacements(&self, shards: &LocalShards, meta_group: &Group, meta: &Meta) {
         for (lost, new) in meta.replacements() {

@@ -22,11 +22,11 @@ use crate::node::fatal::FatalCause;
 use crate::node::local::groups::Groups;
 use crate::node::local::shards::{LocalShards, Presence};
 use crate::node::replicas::inboxes::InboxCleaner;
-use crate::node::replicas::mender::{Mender, Mending};
 use crate::node::replicas::refill::Refill;
-use crate::node::replicas::unmended::UnmendedShards;
+use crate::node::replicas::repairer::{Remedy, Repairer};
+use crate::node::replicas::unrepaired::UnrepairedShards;
 use crate::peers::router::Router;
-use crate::replica::repair::RepairError;
+use crate::replica::repair::RefillError;
 use crate::replica::{checkpoint, repair};
 
 /// Time between two rounds.
@@ -46,7 +46,7 @@ pub(crate) struct ReplicaKeeper {
     stores: Arc<dyn Stores>,
     snapshots: Arc<IncomingSnapshots>,
     last_error: Mutex<Option<String>>,
-    pub(crate) unmended: UnmendedShards,
+    pub(crate) unrepaired: UnrepairedShards,
 }
 
 impl ReplicaKeeper {
@@ -65,7 +65,7 @@ impl ReplicaKeeper {
             stores: parts.environment.stores.clone(),
             snapshots,
             last_error: Mutex::default(),
-            unmended: UnmendedShards::default(),
+            unrepaired: UnrepairedShards::default(),
         }
     }
 
@@ -83,19 +83,19 @@ impl ReplicaKeeper {
     pub(crate) async fn run(self: Arc<Self>) -> Result<(), FatalCause> {
         let Self { me, groups, gauge, snapshots, .. } = &*self;
         let cleaner = InboxCleaner { me: *me, groups, gauge, snapshots };
-        let mender = self.mender();
+        let repairer = self.repairer();
         // A copy may take hours, which the other shards must not wait for.
         tokio::select! {
             biased;
             failed = self.keep_replicas() => failed,
             failed = cleaner.run() => failed,
-            failed = mender.run() => failed,
+            failed = repairer.run() => failed,
         }
     }
 
-    fn mender(&self) -> Mender<'_> {
-        let Self { groups, router, data_dir, unmended, .. } = self;
-        Mender { groups, router, data_dir, unmended }
+    fn repairer(&self) -> Repairer<'_> {
+        let Self { groups, router, data_dir, unrepaired, .. } = self;
+        Repairer { groups, router, data_dir, unrepaired }
     }
 
     async fn keep_replicas(&self) -> Result<(), FatalCause> {
@@ -159,11 +159,11 @@ impl ReplicaKeeper {
             // The leader fills an empty replica, as fast as it can: its group is a replica short.
             Presence::Empty if is_replacement || is_voter => shards.restart(shard).await,
             Presence::Damaged(why) if shard.is_meta() || meta.keeps_vote(me, shard) => {
-                let mended = self.mender().mend_stopped(shards, shard).await;
-                let from = match mended.map_err(|it| self.data_dir.record_damage(shard, &it))? {
-                    Mending::Done => return shards.restart(shard).await,
-                    Mending::Waits => return Ok(()),
-                    Mending::CopyFrom(peers) => peers,
+                let repaired = self.repairer().repair_stopped(shards, shard).await;
+                let from = match repaired.map_err(|it| self.data_dir.record_damage(shard, &it))? {
+                    Remedy::Done => return shards.restart(shard).await,
+                    Remedy::Waits => return Ok(()),
+                    Remedy::CopyFrom(peers) => peers,
                 };
                 if announced.insert(shard) {
                     tracing::warn!(%shard, %why, "a store is damaged: a peer's checkpoint is fetched");
@@ -245,8 +245,8 @@ impl ReplicaKeeper {
     }
 
     /// Leaves a failed step to the next round, unless the node must end.
-    fn retry_later(&self, shard: ShardId, error: RepairError) -> Result<(), FatalCause> {
-        if let RepairError::Broken(broken) = &error {
+    fn retry_later(&self, shard: ShardId, error: RefillError) -> Result<(), FatalCause> {
+        if let RefillError::Broken(broken) = &error {
             return Err(self.data_dir.record_damage(shard, broken));
         }
         tracing::debug!(%shard, %error, "a replica is not ready yet");

@@ -20,7 +20,7 @@ use crate::peers::router::Router;
 use crate::peers::router::call::{Content, Method};
 use crate::replica::machine::Broken;
 use crate::replica::repair;
-use crate::replica::repair::RepairError;
+use crate::replica::repair::RefillError;
 use crate::replica::snapshot::inbox::InboxGuard;
 use crate::replica::snapshot::ranges::BlockRanges;
 use crate::replica::snapshot::{CHUNK_BYTES, Staged, is_last_chunk};
@@ -51,7 +51,7 @@ pub(super) struct Refill<'a> {
 impl Refill<'_> {
     /// Asks these peers in turn, the leader first: the sender keeps the log entries after its
     /// checkpoint.
-    pub(super) async fn run(&self, mut peers: Vec<NodeId>) -> Result<(), RepairError> {
+    pub(super) async fn run(&self, mut peers: Vec<NodeId>) -> Result<(), RefillError> {
         let leader = self.shards.leader(self.shard);
         peers.sort_by_key(|peer| Some(*peer) != leader);
         // The first error is that of the leader. Other peers may not even have the shard.
@@ -60,29 +60,29 @@ impl Refill<'_> {
             self.check_wanted()?;
             match self.copy_from(peer).await {
                 Ok(()) => return Ok(()),
-                Err(error @ RepairError::Broken(_)) => return Err(error),
+                Err(error @ RefillError::Broken(_)) => return Err(error),
                 Err(error) => first_error = first_error.or(Some(error)),
             }
         }
-        Err(first_error.unwrap_or(RepairError::NoPeer))
+        Err(first_error.unwrap_or(RefillError::NoPeer))
     }
 
     /// Ends a copy that is no longer needed. A move also waits for disk space, whereas the repair of
     /// a voter goes on.
-    fn check_wanted(&self) -> Result<(), RepairError> {
+    fn check_wanted(&self) -> Result<(), RefillError> {
         let Self { me, shard, .. } = *self;
         let meta = self.shards.meta().unwrap_or_default();
         if !meta.holds(me, shard) {
-            return Err(RepairError::MovedElsewhere);
+            return Err(RefillError::MovedElsewhere);
         }
         let is_repair = shard.is_meta() || meta.keeps_vote(me, shard);
         if !is_repair && self.gauge.is_full(me) {
-            return Err(RepairError::DiskFull);
+            return Err(RefillError::DiskFull);
         }
         Ok(())
     }
 
-    async fn copy_from(&self, peer: NodeId) -> Result<(), RepairError> {
+    async fn copy_from(&self, peer: NodeId) -> Result<(), RefillError> {
         let Self { shard, router, .. } = *self;
         let journal = self.shards.storage().journal();
         let mut source = Source {
@@ -108,7 +108,7 @@ impl Refill<'_> {
         copied
     }
 
-    async fn receive(&self, source: &mut Source<'_>) -> Result<Staged, RepairError> {
+    async fn receive(&self, source: &mut Source<'_>) -> Result<Staged, RefillError> {
         let (inbox, known) = self.open_inbox(source.keeps_blocks).await?;
         // The old data is deleted only once a peer has sent the first chunk of its replacement.
         let mut chunks = source.fetch(known).await?;
@@ -197,7 +197,7 @@ struct Source<'a> {
 
 impl<'a> Source<'a> {
     /// The next chunks; none after the last. The first request names the `known` blocks.
-    async fn fetch(&mut self, known: Option<Bytes>) -> Result<Vec<Bytes>, RepairError> {
+    async fn fetch(&mut self, known: Option<Bytes>) -> Result<Vec<Bytes>, RefillError> {
         let Self { router, peer, shard, at_least, number, .. } = *self;
         let count = u8::try_from(self.count).expect("a request asks for few chunks");
         let request = match self.keeps_blocks {
@@ -210,7 +210,7 @@ impl<'a> Source<'a> {
         let request = Content { head: request.encode(), body: Vec::from_iter(known) };
         let began = Instant::now();
         let reply = router.call(peer, shard, Method::Refill, request, timeout).await;
-        let reply = reply.map_err(|source| RepairError::Peer { peer, source })?;
+        let reply = reply.map_err(|source| RefillError::Peer { peer, source })?;
         self.number += 1;
         self.count = chunks_after(self.count, began.elapsed()).min(self.count_max);
         Ok(reply.body)

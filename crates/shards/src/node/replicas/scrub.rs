@@ -1,5 +1,5 @@
 //! Checks this node's archive in steps that an operator's program asks for, one after the other. The
-//! mender deals with the damage that a step finds.
+//! repairer deals with the damage that a step finds.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

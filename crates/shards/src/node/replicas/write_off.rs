@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::{Feature, NodeId, ShardId};
+use base::{Feature, NodeId, ShardId, majority_of};
 use bytes::{BufMut, Bytes, BytesMut};
 use streams::command::Command;
 use streams::lost::LostEntries;
@@ -25,7 +25,7 @@ use crate::api::format;
 use crate::node::local::groups::Groups;
 use crate::node::local::intake::Intake;
 use crate::node::replicas::keeper::ReplicaKeeper;
-use crate::node::replicas::unmended::Unmended;
+use crate::node::replicas::unrepaired::Unrepaired;
 use crate::peers::router::Router;
 use crate::peers::router::call::{IncomingCall, Method};
 use crate::replica::state::ranges_of;
@@ -42,12 +42,12 @@ enum Position {
     Stuck(u64),
 }
 
-/// A replica has stopped at a lost block, and the mender has yet to find out where.
+/// A replica has stopped at a lost block, and the repairer has yet to find out where.
 #[derive(Debug, thiserror::Error)]
 #[error("it is still examining the damage: try again in a few seconds")]
 struct Examining;
 
-/// Writes off what this node's mender has failed to get.
+/// Writes off what this node's repairer has failed to get.
 pub(crate) struct WriteOffs {
     pub(crate) groups: Arc<Groups>,
     pub(crate) router: Arc<Router>,
@@ -61,21 +61,21 @@ impl WriteOffs {
         self.groups.require_format(Feature::WriteOffs)?;
         let meta = self.groups.current_meta().await.map_err(AdminError::refused)?;
         let mut confirmed = Vec::new();
-        for (shard, unmended) in self.keeper.unmended.all() {
-            if !unmended.entries.is_empty() {
-                let positions = self.confirm(&meta, shard, &unmended).await?;
-                confirmed.push((shard, unmended, positions));
+        for (shard, unrepaired) in self.keeper.unrepaired.all() {
+            if !unrepaired.entries.is_empty() {
+                let positions = self.confirm(&meta, shard, &unrepaired).await?;
+                confirmed.push((shard, unrepaired, positions));
             }
         }
         let mut entries = Vec::new();
-        for (shard, unmended, positions) in confirmed {
+        for (shard, unrepaired, positions) in confirmed {
             if !is_dry_run {
-                let decided = self.decide(&meta, shard, &unmended, &positions).await;
+                let decided = self.decide(&meta, shard, &unrepaired, &positions).await;
                 // An earlier shard has changed.
                 let is_first = entries.is_empty();
                 decided.map_err(|why| if is_first { why } else { AdminError::unknown(why) })?;
             }
-            entries.extend(unmended.entries);
+            entries.extend(unrepaired.entries);
         }
         Ok(entries)
     }
@@ -85,7 +85,7 @@ impl WriteOffs {
         &self,
         meta: &Meta,
         shard: ShardId,
-        unmended: &Unmended,
+        unrepaired: &Unrepaired,
     ) -> Result<BTreeMap<NodeId, Position>, AdminError> {
         let me = self.router.me().node;
         let refused = |node: NodeId, why: &dyn std::fmt::Display| {
@@ -100,7 +100,7 @@ impl WriteOffs {
             if !self.router.is_connected(peer) {
                 return Err(refused(peer, &"start it, or replace it if it is lost for good"));
             }
-            if !unmended.confirmed_by.contains(&peer) {
+            if !unrepaired.confirmed_by.contains(&peer) {
                 return Err(refused(peer, &"it may still supply them; see `weir status`"));
             }
             let call = self.router.call(peer, shard, Method::Position, Bytes::new(), CALL_TIMEOUT);
@@ -115,14 +115,14 @@ impl WriteOffs {
         &self,
         meta: &Meta,
         shard: ShardId,
-        unmended: &Unmended,
+        unrepaired: &Unrepaired,
         positions: &BTreeMap<NodeId, Position>,
     ) -> Result<(), AdminError> {
         let voters = meta.placements().get(&shard).map(|it| it.voters.clone()).unwrap_or_default();
         let runs = |voter: &&NodeId| matches!(positions.get(voter), Some(Position::Running(_)));
-        let has_majority = voters.iter().filter(runs).count() * 2 > voters.len();
+        let has_majority = voters.iter().filter(runs).count() >= majority_of(voters.len());
         let after_index = positions.values().filter_map(|it| it.index()).max().unwrap_or(0);
-        for blocks in unmended.blocks.chunks(WRITE_OFF_RANGES_MAX) {
+        for blocks in unrepaired.blocks.chunks(WRITE_OFF_RANGES_MAX) {
             if has_majority {
                 match self.intake.write(shard, Command::WriteOff(blocks.to_vec())).await {
                     Ok(Reply::Count(_)) => {}
@@ -136,7 +136,7 @@ impl WriteOffs {
                 self.groups.propose(MetaCommand::WriteOff(write_off)).await?;
             }
         }
-        for entries in &unmended.entries {
+        for entries in &unrepaired.entries {
             tracing::warn!(%shard, %entries, "wrote off entries that every replica has lost");
         }
         Ok(())
@@ -150,8 +150,8 @@ impl WriteOffs {
         if shards.needed_parts(shard).is_empty() {
             return Ok(Position::NoReplica);
         }
-        let unmended = self.keeper.unmended.all().remove(&shard);
-        unmended.and_then(|it| it.stuck_after).map(Position::Stuck).ok_or(Examining)
+        let unrepaired = self.keeper.unrepaired.all().remove(&shard);
+        unrepaired.and_then(|it| it.stuck_after).map(Position::Stuck).ok_or(Examining)
     }
 
     /// Answers a peer's request for the position of this node's replica.

@@ -28,7 +28,7 @@ use crate::peers::router::Router;
 use crate::peers::router::call::{IncomingCall, Method};
 use crate::replica::fork::Forked;
 use crate::replica::repair;
-use crate::replica::repair::RepairError;
+use crate::replica::repair::RefillError;
 use crate::replica::state::RootMeta;
 use crate::runtime::types::{
     DecodeError, LogId, Membership, Reader, SnapshotMeta, StoredMembership, log_id,
@@ -174,8 +174,8 @@ async fn install(
     let meta = RootMeta::encode(&SnapshotMeta { last_log_id, last_membership }, &header);
     match repair::prepare_log(storage.journal(), new, last_log_id).await {
         Ok(()) => {}
-        Err(RepairError::Broken(broken)) => return Err(broken.into()),
-        Err(error @ RepairError::Io(_)) => return Err(FatalCause::of_journal(error)),
+        Err(RefillError::Broken(broken)) => return Err(broken.into()),
+        Err(error @ RefillError::Io(_)) => return Err(FatalCause::of_journal(error)),
         Err(error) => return Err(FatalCause::unlocated(NodeError::Refused(error.to_string()))),
     }
     let switch = Switch { number: forked.checkpoint, meta, ..Switch::default() };

@@ -81,9 +81,9 @@ impl Diagnoser {
             problems.extend(self.disk(peer));
         }
         problems.extend(clocks(status));
-        let unmended = self.keeper.unmended.all();
-        problems.extend(storage::archive_damage(status, &unmended));
-        problems.extend(storage::stuck_shards(self.me, &unmended));
+        let unrepaired = self.keeper.unrepaired.all();
+        problems.extend(storage::archive_damage(status, &unrepaired));
+        problems.extend(storage::stuck_shards(self.me, &unrepaired));
         problems.extend(storage::full_archive(self.me, &self.gauge));
         problems.extend(storage::foreign_copy(self.me, &self.data_dir));
         problems.extend(archive_backlog(status));
@@ -155,11 +155,11 @@ impl Diagnoser {
 
     /// This node's replicas that should vote, and wait for a peer's checkpoint.
     fn damage(&self, shards: &LocalShards, meta: &Meta) -> Option<Problem> {
-        let unmended = self.keeper.unmended.all();
+        let unrepaired = self.keeper.unrepaired.all();
         let mut damaged = all_shards(meta);
         damaged.retain(|shard| {
             meta.keeps_vote(self.me, *shard)
-                && !unmended.contains_key(shard)
+                && !unrepaired.contains_key(shard)
                 && matches!(shards.presence(*shard), Presence::Damaged(_))
         });
         if damaged.is_empty() {

@@ -9,19 +9,19 @@ use journal::guard::STORE_DIR;
 use crate::api::problem::{Problem, ProblemKind, named};
 use crate::api::status::NodeStatus;
 use crate::node::disk::gauge::DiskGauge;
-use crate::node::replicas::unmended::Unmended;
+use crate::node::replicas::unrepaired::Unrepaired;
 
 /// A text names this many ranges of lost entries, and counts the rest.
 const RANGES_NAMED_MAX: usize = 3;
 
-const MEND_OR_WRITE_OFF: &str = "start all nodes, and check its disk. If no replica has the entries, \
+const REPAIR_OR_WRITE_OFF: &str = "start all nodes, and check its disk. If no replica has the entries, \
                                  put back a copy of the file, or remove them with `weir archive \
                                  write-off`";
 
 /// Archived blocks that this node can't read. They are listed until a peer has supplied them.
 pub(super) fn archive_damage(
     status: &NodeStatus,
-    unmended: &BTreeMap<ShardId, Unmended>,
+    unrepaired: &BTreeMap<ShardId, Unrepaired>,
 ) -> Option<Problem> {
     let damage = &status.archive.damage;
     let first = damage.first()?;
@@ -34,7 +34,7 @@ pub(super) fn archive_damage(
     if damage.len() > 1 {
         cause = format!("{cause}, and {} more files", damage.len() - 1);
     }
-    let mut entries = unmended.values().flat_map(|it| &it.entries);
+    let mut entries = unrepaired.values().flat_map(|it| &it.entries);
     let named: Vec<_> = entries.by_ref().take(RANGES_NAMED_MAX).map(ToString::to_string).collect();
     if !named.is_empty() {
         cause = format!("{cause}. They have {}", named.join("; "));
@@ -42,16 +42,19 @@ pub(super) fn archive_damage(
     if let more @ 1.. = entries.map(|it| it.count).sum::<u64>() {
         cause = format!("{cause}; and {more} more entries");
     }
-    Some(ProblemKind::ArchiveDamage.at(status.node, cause, MEND_OR_WRITE_OFF))
+    Some(ProblemKind::ArchiveDamage.at(status.node, cause, REPAIR_OR_WRITE_OFF))
 }
 
 /// The replicas that are stopped because their logs need such blocks.
-pub(super) fn stuck_shards(me: NodeId, unmended: &BTreeMap<ShardId, Unmended>) -> Option<Problem> {
-    let stuck = unmended.iter().filter(|(_, it)| it.stuck_after.is_some());
+pub(super) fn stuck_shards(
+    me: NodeId,
+    unrepaired: &BTreeMap<ShardId, Unrepaired>,
+) -> Option<Problem> {
+    let stuck = unrepaired.iter().filter(|(_, it)| it.stuck_after.is_some());
     let stuck: Vec<ShardId> = stuck.map(|(shard, _)| *shard).collect();
     (!stuck.is_empty()).then(|| {
         let cause = format!("it has stopped {}: a write needs a lost block", named("shard", stuck));
-        ProblemKind::Damage.at(me, cause, MEND_OR_WRITE_OFF)
+        ProblemKind::Damage.at(me, cause, REPAIR_OR_WRITE_OFF)
     })
 }
 

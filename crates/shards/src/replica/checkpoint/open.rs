@@ -27,7 +27,7 @@ pub(super) struct OpenCheckpoint {
     synced: Option<Arc<AtomicU8>>,
 }
 
-pub(super) enum Progress {
+pub(super) enum StepOutcome {
     Continues,
     Waiting,
     Done,
@@ -72,16 +72,16 @@ impl OpenCheckpoint {
         Self { at, ..self }
     }
 
-    pub(super) fn step(&mut self, handle: &CheckpointerHandle) -> Result<Progress, Broken> {
+    pub(super) fn step(&mut self, handle: &CheckpointerHandle) -> Result<StepOutcome, Broken> {
         let Some(synced) = &self.synced else {
             self.synced = Some(self.sync(handle));
-            return Ok(Progress::Continues);
+            return Ok(StepOutcome::Continues);
         };
         if self.written < self.parts.len() {
             return self.put();
         }
         match synced.load(Ordering::Acquire) {
-            SYNC_WAITS if !is_planted(Bug::CheckpointAhead) => Ok(Progress::Waiting),
+            SYNC_WAITS if !is_planted(Bug::CheckpointAhead) => Ok(StepOutcome::Waiting),
             SYNC_WAITS => self.switch(),
             SYNC_DONE => self.switch(),
             _ => Err(JournalFault::SyncForCheckpoint.into()),
@@ -99,10 +99,10 @@ impl OpenCheckpoint {
         synced
     }
 
-    fn put(&mut self) -> Result<Progress, Broken> {
+    fn put(&mut self) -> Result<StepOutcome, Broken> {
         let _writing = self.replica.writing.lock();
         if !self.replica.is_in_progress(self.number) {
-            return Ok(Progress::Done);
+            return Ok(StepOutcome::Done);
         }
         let end = self.parts.len().min(self.written + PUT_PARTS_MAX);
         self.replica.store.put(
@@ -111,13 +111,13 @@ impl OpenCheckpoint {
             &self.parts[self.written..end],
         )?;
         self.written = end;
-        Ok(Progress::Continues)
+        Ok(StepOutcome::Continues)
     }
 
-    fn switch(&mut self) -> Result<Progress, Broken> {
+    fn switch(&mut self) -> Result<StepOutcome, Broken> {
         let mut writing = self.replica.writing.lock();
         if !self.replica.is_in_progress(self.number) {
-            return Ok(Progress::Done);
+            return Ok(StepOutcome::Done);
         }
         if let Some(fork) = &mut writing.fork {
             fork.follow(std::mem::take(&mut self.parts), &self.switch);
@@ -125,6 +125,6 @@ impl OpenCheckpoint {
         self.replica.store.switch(self.replica.shard(), std::mem::take(&mut self.switch))?;
         self.replica.switched(self.number, &self.meta)?;
         tracing::debug!(shard = %self.replica.shard(), applied = %self.applied, "checkpoint");
-        Ok(Progress::Done)
+        Ok(StepOutcome::Done)
     }
 }

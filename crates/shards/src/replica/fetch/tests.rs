@@ -189,7 +189,7 @@ async fn a_page_that_is_written_again_during_its_fetch_is_no_damage() {
     let mut history = History::new(SIZES[0], 0, Offload::inline());
     let mut answering = pin!(answer(history.replica.clone(), range(600, 2)));
     assert!(step(answering.as_mut()).await.is_none());
-    history.apply(Command::Delete { key: KEY, ids: vec![id(600)] });
+    history.apply(Command::DeleteEntries { key: KEY, ids: vec![id(600)] });
     history.checkpoint();
     history.append(1);
     history.checkpoint();
@@ -309,7 +309,7 @@ async fn a_group_that_stalls_keeps_its_next_blocks_while_the_stream_grows() {
 #[tokio::test]
 async fn what_a_command_reads_on_the_shards_thread_is_counted() {
     let history = History::new(SIZES[0], CACHE_BYTES, Offload::threads());
-    history.apply(Command::Delete { key: KEY, ids: vec![id(600)] });
+    history.apply(Command::DeleteEntries { key: KEY, ids: vec![id(600)] });
     assert_eq!(history.take_reads(), Reads { blocks: 1, pages: 1, on_thread: 2 });
     assert_eq!(history.blocking_reads(), 2);
 }

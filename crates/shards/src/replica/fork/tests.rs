@@ -121,7 +121,7 @@ impl SplittingShard {
         let command = match command {
             Command::Split { .. } => Command::Void,
             _ if is_misplaced => Command::Void,
-            Command::Flush if self.splits > 0 => Command::Remove { keys: keys(false) },
+            Command::Flush if self.splits > 0 => Command::DeleteKeys { keys: keys(false) },
             command => command,
         };
         self.whole.apply(&batch(command, 0), false).unwrap();
@@ -187,7 +187,7 @@ fn command(by: &dyn Entropy) -> Command {
     let group = "g".into();
     match by.below(1000) {
         0 => Command::Flush,
-        1..15 => Command::Remove { keys: vec![key] },
+        1..15 => Command::DeleteKeys { keys: vec![key] },
         15..40 => Command::Rename { key, to, only_new: false },
         40..50 => Command::Copy { key, to, replace: true },
         50..55 => Command::GroupDestroy { key, group },

@@ -385,6 +385,10 @@ pub(crate) fn load_state(header: &[u8], parts: &mut Parts<'_>) -> Result<State, 
 }
 
 impl Machine for Data {
+    fn as_data(&mut self) -> Option<&mut Data> {
+        Some(self)
+    }
+
     fn apply(&mut self, proposal: &Bytes, answer: bool) -> Result<Outcomes, Broken> {
         let mut batch = Batch::decode(proposal)?;
         if let Some(clock) = &self.own_clock {

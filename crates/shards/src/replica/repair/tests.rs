@@ -31,7 +31,7 @@ fn stage(source: &Process, target: &NodeStorage) -> Staged {
 }
 
 /// Installs the staged state over the journal of `target`, and steps its committer meanwhile.
-fn put_in_place(target: &NodeStorage, staged: Staged) -> Result<(), RepairError> {
+fn put_in_place(target: &NodeStorage, staged: Staged) -> Result<(), RefillError> {
     let (journal, mut committer) = target.journal();
     let mut install = Box::pin(install(&journal, SHARD, staged));
     let mut context = std::task::Context::from_waker(std::task::Waker::noop());
@@ -105,7 +105,7 @@ fn after_an_interrupted_refill_no_older_checkpoint_is_accepted() {
     assert!(found.is_some(), "the shard has to be refilled");
     drop((journal, committer));
     let refused = put_in_place(&node, stage(&older, &node)).unwrap_err();
-    assert!(matches!(refused, RepairError::TooOld { .. }), "{refused}");
+    assert!(matches!(refused, RefillError::TooOld { .. }), "{refused}");
     put_in_place(&node, stage(&source, &node)).unwrap();
     assert_eq!(node.start().replica.applied(), Some(entry(90).log_id));
 }
@@ -122,7 +122,7 @@ fn an_older_checkpoint_than_what_was_purged_is_refused() {
     drop(target);
     node.store.damage_shard(SHARD);
     let refused = put_in_place(&node, stage(&source, &node)).unwrap_err();
-    assert!(matches!(refused, RepairError::TooOld { theirs: Some(20..=22), purged: 30 }));
+    assert!(matches!(refused, RefillError::TooOld { theirs: Some(20..=22), purged: 30 }));
     assert!(node.store.root(SHARD).unwrap().is_none(), "the shard stays without a state");
 }
 

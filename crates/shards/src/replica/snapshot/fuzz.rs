@@ -18,7 +18,7 @@ const SHARD: ShardId = ShardId(3);
 /// Separator between chunks.
 const BETWEEN: &[u8] = b"\xfe\xff|";
 /// First byte of an input whose checksums are to be corrected.
-const MENDED: u8 = 1;
+const REPAIRED: u8 = 1;
 /// The blocks in the receiver's inbox.
 const ARRIVED: BlockRange = BlockRange { stream: StreamNumber(1), first: 2, last: 4 };
 
@@ -90,7 +90,7 @@ fn writer() -> SnapshotWriter {
 fn accepts(input: &[u8]) -> bool {
     let Some((kind, input)) = input.split_first() else { return false };
     let mut chunks = pieces(input);
-    if kind & MENDED != 0 {
+    if kind & REPAIRED != 0 {
         correct_checksums(&mut chunks);
     }
     let mut writer = writer();
@@ -123,7 +123,7 @@ fn corpus() -> Vec<Vec<u8>> {
     let second = parts(&[part(b"c", b"")]);
     let keep = [&KEEP.to_le_bytes()[..], &BlockRange { first: 3, ..ARRIVED }.encode()].concat();
     let blocks = parts(&[keep, part(&ARRIVED.key(5), b"new")]);
-    let with = |chunks: &[&[u8]]| [&[MENDED][..], &chunks.join(BETWEEN)].concat();
+    let with = |chunks: &[&[u8]]| [&[REPAIRED][..], &chunks.join(BETWEEN)].concat();
     vec![with(&[&first, &second, &end]), with(&[&first, &blocks, &end]), with(&[&end])]
 }
 

@@ -102,7 +102,7 @@ impl Inbox {
     pub(super) fn admit(&mut self, store: &dyn Store, run: &[Part]) -> Option<BlockRange> {
         let range = BlockRange::between(&run.first()?.key, &run.last()?.key)?;
         let bytes = bytes_of(run);
-        let is_worth_it = match store.long_run_bytes() {
+        let is_worth_it = match store.long_stripe_bytes() {
             // Shorter runs would stay in sled, where nothing archives an inbox.
             Some(long) => bytes >= long || (run.len() == PUT_PARTS_MAX && bytes >= RUN_BYTES_MIN),
             // They will be written twice, which pays only where transfers are interrupted.

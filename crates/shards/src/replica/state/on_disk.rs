@@ -172,7 +172,7 @@ fn a_shard_on_sled_is_the_same_after_reopening_and_after_a_transfer() {
         let trim = Trim { keep, approximate: round % 2 == 0, limit: None, references };
         process.propose(vec![Command::Trim { key: Bytes::from_static(b"a"), trim }]);
         if round == 2 {
-            process.propose(vec![Command::Remove { keys: vec![Bytes::from_static(b"b")] }]);
+            process.propose(vec![Command::DeleteKeys { keys: vec![Bytes::from_static(b"b")] }]);
         }
         assert!(process.cache.bytes() <= 1_000_000);
         let hash = process.replica.hash();
@@ -218,7 +218,7 @@ fn while_a_snapshot_is_loaded_the_old_state_answers_and_its_lock_is_free() {
         process.replica.request_checkpoint();
         process.settle();
     }
-    leader.propose(vec![Command::Remove { keys: vec![Bytes::from_static(b"a")] }]);
+    leader.propose(vec![Command::DeleteKeys { keys: vec![Bytes::from_static(b"a")] }]);
     leader.replica.request_checkpoint();
     leader.settle();
     let mut reader = pin_checkpoint(&leader.replica).unwrap().unwrap().snapshot.reader().unwrap();

@@ -42,7 +42,7 @@ impl Replica {
                 continue;
             }
             state.write_offs.push(write_off.clone());
-            state.write_off_due()?;
+            state.reach_applied()?;
             if state.has_missed(write_off)? {
                 return Err(self.damaged(
                     "of a write-off",
@@ -55,7 +55,7 @@ impl Replica {
 
     /// Applies the whole log of a replica whose group doesn't run, and saves nothing. Returns the key
     /// of the lost part at which that stops, if there is one. The replica must be closed afterwards.
-    pub(crate) fn rehearse(&self) -> Result<Option<Bytes>, Broken> {
+    pub(crate) fn dry_run(&self) -> Result<Option<Bytes>, Broken> {
         let first = self.applied().map_or(0, |applied| applied.index + 1);
         let applied = (first..=self.last_index()).try_for_each(|index| {
             let records = self.journal.read(self.shard, index..index + 1, 1);
@@ -73,8 +73,9 @@ impl Replica {
 }
 
 impl ReplicaState {
-    /// Applies the write-offs that follow the last applied log entry. A repetition changes nothing.
-    pub(super) fn write_off_due(&mut self) -> Result<(), Broken> {
+    /// Notes how far the log is applied, and applies the write-offs that belong there. A repetition
+    /// changes nothing.
+    pub(super) fn reach_applied(&mut self) -> Result<(), Broken> {
         let applied = self.applied.map(|applied| applied.index);
         if let Some(index) = applied {
             let goes_on = (self.replayed.end..=self.replayed.end + 1).contains(&index);
@@ -83,7 +84,7 @@ impl ReplicaState {
         let due = self.write_offs.iter().filter(|it| Some(it.after_index) == applied);
         let blocks: Vec<LostBlocks> = due.flat_map(blocks_of).collect();
         if !blocks.is_empty()
-            && let Some(data) = self.data()
+            && let Some(data) = self.machine.as_data()
         {
             // Replicas that can't get this far wait for a checkpoint without the blocks.
             let has_changed = !data.write_off(&blocks)?.is_empty();
@@ -101,7 +102,7 @@ impl ReplicaState {
         }
         // A checkpoint may have been made with the write-off, or without it.
         let has_passed = self.applied.is_some_and(|it| it.index > write_off.after_index);
-        let Some(data) = self.data().filter(|_| has_passed) else { return Ok(false) };
+        let Some(data) = self.machine.as_data().filter(|_| has_passed) else { return Ok(false) };
         match data.lost_entries(&blocks_of(write_off)) {
             // Only a page with other blocks is read, and its loss is a matter of its own.
             Err(Broken::Store(store::Error::ArchiveDamaged { .. })) => Ok(false),

@@ -12,7 +12,6 @@ use topology::ShardMap;
 use crate::api::answer::{Outcome, ProposeError};
 use crate::api::send_state::SendState;
 use crate::requests::queued::Caller;
-use crate::requests::size::command_bytes;
 
 /// A request of a client, on its way to a gateway.
 pub(crate) enum Request {
@@ -108,7 +107,7 @@ impl Handle {
         answer: oneshot::Sender<Outcome>,
         send_state: SendState,
     ) {
-        let bytes = command_bytes(&command);
+        let bytes = command.approximate_bytes();
         if !self.budget.take(bytes + PENDING_OVERHEAD_BYTES) {
             let over =
                 ProposeError::Overloaded("memory for pending commands is exhausted on this node");

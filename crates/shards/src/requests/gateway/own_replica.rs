@@ -38,27 +38,8 @@ pub(super) fn describe(
         true => group.replica.last_index().min(applied + ENTRIES_AWAITED_MAX),
         false => applied,
     };
-    let answers_up_to = queries.iter().all(is_replicated).then_some(up_to);
+    let answers_up_to = queries.iter().all(Query::is_for_followers).then_some(up_to);
     Some(Follower { node, term: group.term()?, answers_up_to })
-}
-
-/// Whether every replica gives the same reply. Only the leader knows when a consumer last found
-/// nothing.
-fn is_replicated(query: &Query) -> bool {
-    matches!(
-        query,
-        Query::Range { .. }
-            | Query::Read { .. }
-            | Query::Length { .. }
-            | Query::LastIds { .. }
-            | Query::Stream { .. }
-            | Query::Groups { .. }
-            | Query::PendingSummary { .. }
-            | Query::PendingRange { .. }
-            | Query::String { .. }
-            | Query::Strings { .. }
-            | Query::Exists { .. }
-    )
 }
 
 /// Waits until a follower has applied the log entry at `index`. Fails if that takes too long, or if

@@ -26,7 +26,6 @@ use crate::api::answer::{Outcome, ProposeError};
 use crate::api::limits::MESSAGE_BYTES;
 use crate::requests::queued::{Caller, Follower, Queries, ReadOutcome, RequestError};
 use crate::requests::shard::Shard;
-use crate::requests::size::query_bytes;
 
 /// The most queries in one call: all their replies come in one message.
 const QUERIES_MAX: usize = 1024;
@@ -132,7 +131,7 @@ impl ReadQueue {
                 held_back.push(read);
                 continue;
             }
-            bytes += query_bytes(&read.query);
+            bytes += read.query.approximate_bytes();
             self.sent.push(read);
         }
         self.call += 1;

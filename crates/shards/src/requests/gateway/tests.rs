@@ -8,7 +8,6 @@ use streams::query::Query;
 use super::*;
 use crate::requests::gateway::handle::Handle;
 use crate::requests::queued::{Caller, Queries};
-use crate::requests::size::query_bytes;
 
 type Answer = oneshot::Receiver<Outcome>;
 
@@ -23,7 +22,7 @@ fn write(uncertain_sends: u32, deadline: Instant) -> (PendingWrite, Answer) {
         producer: None,
     };
     let command = Command::Add(add);
-    let bytes = command_bytes(&command);
+    let bytes = command.approximate_bytes();
     let (answer, waiter) = oneshot::channel();
     let charged_bytes = bytes + PENDING_OVERHEAD_BYTES;
     let send_state = SendState::default();
@@ -51,7 +50,7 @@ async fn an_expired_command_keeps_its_number_if_it_was_sent_and_is_removed_other
     let made = [write(1, now), write(0, now), write(0, now), write(0, now), write(0, later)];
     let (mut writes, answers): (VecDeque<PendingWrite>, Vec<Answer>) = made.into_iter().unzip();
     let one = writes[0].bytes;
-    let void = command_bytes(&Command::Void);
+    let void = Command::Void.approximate_bytes();
     // A leader may know the first two numbers, though the second command was certainly refused.
     let freed = expire_writes(&mut writes, 2, now);
     assert_eq!(freed, 2 * (one - void) + 2 * one + 4 * PENDING_OVERHEAD_BYTES);
@@ -73,7 +72,7 @@ async fn an_expired_command_keeps_its_number_if_it_was_sent_and_is_removed_other
 async fn pending_commands_are_charged_with_their_overhead_and_refused_beyond_the_budget() {
     let room_for = 3;
     let command = || write(0, Instant::now()).0.command;
-    let each = command_bytes(&command()) + PENDING_OVERHEAD_BYTES;
+    let each = command().approximate_bytes() + PENDING_OVERHEAD_BYTES;
     let (handle, mut work) = Handle::new(Budget::new(room_for * each));
     let ask = || {
         let (answer, outcome) = oneshot::channel();
@@ -287,6 +286,6 @@ fn the_size_of_a_query_includes_every_name_in_it() {
         Query::WouldDeliver(read),
     ] {
         let sent = codec::encode_queries(&Queries { splits: 0, list: vec![query.clone()] }).len();
-        assert!(query_bytes(&query) >= sent, "{sent} bytes");
+        assert!(query.approximate_bytes() >= sent, "{sent} bytes");
     }
 }

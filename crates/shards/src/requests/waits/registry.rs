@@ -556,7 +556,7 @@ mod tests {
     fn removing_a_group_wakes_all_its_readers_and_no_reads_without_a_group() {
         for command in [
             Command::GroupDestroy { key: key("s"), group: key("g") },
-            Command::Remove { keys: vec![key("s")] },
+            Command::DeleteKeys { keys: vec![key("s")] },
         ] {
             let mut shard = Shard::with_group();
             (1..=3).for_each(|id| shard.wait(id, in_group(1)));
@@ -621,7 +621,11 @@ mod tests {
             settle(Action::Ack),
             settle(Action::DeadLetter { reason: key("bad") }),
             Command::AckDelete { key: key("s"), group: key("g"), ids: vec![id], references },
-            Command::DeleteWith { key: key("s"), ids: vec![id], references: References::Delete },
+            Command::DeleteEntriesWith {
+                key: key("s"),
+                ids: vec![id],
+                references: References::Delete,
+            },
         ]
     }
 
@@ -696,7 +700,7 @@ mod tests {
         shard.apply(&Command::ReadGroup(read("c", 200)));
         assert_eq!(left(&shard), new(50));
         let ids = (201..=249).map(|ms| EntryId::new(ms, 0)).collect();
-        shard.apply(&Command::Delete { key: key("s"), ids });
+        shard.apply(&Command::DeleteEntries { key: key("s"), ids });
         assert_eq!(left(&shard), new(1));
         shard.apply(&Command::ReadGroup(read("c", 1)));
         assert_eq!(left(&shard), new(0));

@@ -22,7 +22,6 @@ use crate::peers::router::Router;
 use crate::peers::router::call::{CallError, Method};
 use crate::requests::route::{Change, Route};
 use crate::requests::routing::Routing;
-use crate::requests::size::query_bytes;
 use crate::requests::waits::message::{Message, Update, WaitReply, decode_reply, encode_message};
 use crate::requests::waits::serve::{ReplyTo, WaitRequest};
 
@@ -212,7 +211,7 @@ impl Subscriptions {
             // The wait may have ended meanwhile.
             if let Some(open) = self.open.get_mut(&id) {
                 open.sent = true;
-                bytes += query_bytes(&open.query);
+                bytes += open.query.approximate_bytes();
                 update.add.push((id, open.query.clone()));
             }
         }

@@ -1,464 +1,206 @@
-//! What the rest of the program must know about each command. No match here has a default, so a new
-//! command doesn't compile until every question is answered for it.
-#![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
+//! What the rest of the program may ask about a command. The answers are in `table.rs`: no other
+//! code lists all commands, except to encode and to apply them.
 
-use base::Feature;
+use base::{EntryId, Feature};
 use bytes::Bytes;
 
-use crate::api::delivery::Fetch;
-use crate::api::policy::RedriveRange;
+use crate::api::named_keys::Keys;
+use crate::api::policy::Policy;
+use crate::api::request_size::{ID, List, OVERHEAD, keys_bytes, policy_bytes};
 use crate::api::restore::Piece;
-use crate::api::schedule::Schedule;
 use crate::api::scripting::Effect;
 use crate::api::texts::Texts;
 
-use super::{Add, AddAll, Command, ReadFrom, Step};
+use super::{Command, Step};
+
+/// How a client's command finds its shards.
+#[derive(Clone, Copy, Debug)]
+pub enum Routing {
+    /// It has one key, or whoever builds it takes keys of one shard.
+    OneShard,
+    /// It is atomic, so it is refused if its keys are in several shards.
+    KeysTogether,
+    /// Each shard gets the command that this makes of its own keys. The replies are added up.
+    ByKey(fn(Vec<Bytes>) -> Command),
+    AllShards,
+}
+
+/// What a command affects beyond its keys, and so needs further permissions for.
+#[derive(Clone, Copy, Debug)]
+pub enum Reach<'a> {
+    OwnKeys,
+    /// It acknowledges entries of this stream.
+    Acknowledges(&'a Bytes),
+    /// It gives a group of this stream a policy, which may name a dead-letter stream.
+    Policy(&'a Bytes, &'a Policy),
+    /// It restores groups, whose policies may name any stream.
+    Piece(&'a Piece),
+    /// It returns dead letters to this stream, or to whichever streams they name.
+    Origin(Option<&'a Bytes>),
+}
+
+/// A row of the table. It borrows from its command, and is built in constant time.
+pub(super) struct Properties<'a> {
+    feature: Feature,
+    keys: Keys<'a>,
+    needs_disk_space: bool,
+    needs_streams: bool,
+    returns_data: bool,
+    routing: Routing,
+    reach: Reach<'a>,
+    new_entries: &'a [Texts],
+    new_names: [Option<&'a Bytes>; 2],
+    /// The size of the arguments other than `keys` and `list`.
+    bytes: usize,
+    list: Option<&'a dyn List>,
+}
+
+/// A command that is allowed while disk space is low: it frees space, or workers need it to finish
+/// their entries. Unless its row says more, it works on streams of one shard, affects only its keys,
+/// creates nothing, and has a short reply.
+pub(super) fn changes(feature: Feature, keys: Keys<'_>) -> Properties<'_> {
+    Properties {
+        feature,
+        keys,
+        needs_disk_space: false,
+        needs_streams: true,
+        returns_data: false,
+        routing: Routing::OneShard,
+        reach: Reach::OwnKeys,
+        new_entries: &[],
+        new_names: [None, None],
+        bytes: 0,
+        list: None,
+    }
+}
+
+/// As [`changes`], for a command that is refused while disk space is low.
+pub(super) fn grows(feature: Feature, keys: Keys<'_>) -> Properties<'_> {
+    changes(feature, keys).growing_if(true)
+}
+
+impl<'a> Properties<'a> {
+    pub(super) fn growing_if(self, needs_disk_space: bool) -> Self {
+        Self { needs_disk_space, ..self }
+    }
+
+    /// Its keys need not be streams.
+    pub(super) fn on_any_type(self) -> Self {
+        Self { needs_streams: false, ..self }
+    }
+
+    pub(super) fn returning_data(self) -> Self {
+        self.returning_data_if(true)
+    }
+
+    pub(super) fn returning_data_if(self, returns_data: bool) -> Self {
+        Self { returns_data, ..self }
+    }
+
+    pub(super) fn routed(self, routing: Routing) -> Self {
+        Self { routing, ..self }
+    }
+
+    pub(super) fn reaching(self, reach: Reach<'a>) -> Self {
+        Self { reach, ..self }
+    }
+
+    pub(super) fn appending(self, new_entries: &'a [Texts]) -> Self {
+        Self { new_entries, ..self }
+    }
+
+    /// It may create a key, a group or a consumer with this name.
+    pub(super) fn creating(self, name: &'a Bytes) -> Self {
+        let [first, second] = self.new_names;
+        debug_assert!(second.is_none(), "a command creates at most two names");
+        Self { new_names: [Some(name), first], ..self }
+    }
+
+    /// Counts a further argument towards its size.
+    pub(super) fn with(self, name: &Bytes) -> Self {
+        self.with_bytes(name.len())
+    }
+
+    pub(super) fn with_ids(self, ids: &[EntryId]) -> Self {
+        self.with_bytes(ids.len() * ID)
+    }
+
+    pub(super) fn with_policy(self, policy: &Policy) -> Self {
+        self.with_bytes(policy_bytes(policy))
+    }
+
+    pub(super) fn with_bytes(self, bytes: usize) -> Self {
+        Self { bytes: self.bytes + bytes, ..self }
+    }
+
+    pub(super) fn with_list(self, list: &'a dyn List) -> Self {
+        Self { list: Some(list), ..self }
+    }
+
+    fn steps(&self) -> &'a [Step] {
+        match self.keys {
+            Keys::OfTransaction(transaction) => &transaction.steps,
+            _ => &[],
+        }
+    }
+}
 
 impl Command {
     /// Every key that the command names, in its order.
     pub fn keys(&self) -> impl Iterator<Item = &Bytes> {
-        let mut nested = Vec::new();
-        let (one, many, read): (Option<&Bytes>, &[Bytes], &[(Bytes, ReadFrom)]) = match self {
-            Self::Add(add) | Self::AddIfLast { add, .. } => (Some(&add.key), &[], &[]),
-            Self::Configure { key, .. }
-            | Self::Trim { key, .. }
-            | Self::Delete { key, .. }
-            | Self::DeleteWith { key, .. }
-            | Self::AckDelete { key, .. }
-            | Self::SetId { key, .. }
-            | Self::GroupCreate { key, .. }
-            | Self::GroupSetId { key, .. }
-            | Self::GroupDestroy { key, .. }
-            | Self::ConsumerCreate { key, .. }
-            | Self::ConsumerDelete { key, .. }
-            | Self::Ack { key, .. }
-            | Self::Expire { key, .. }
-            | Self::Persist { key }
-            | Self::SetRetention { key, .. }
-            | Self::SetPolicy { key, .. }
-            | Self::Redrive { key, .. }
-            | Self::RedriveRange(RedriveRange { key, .. })
-            | Self::GroupEnsure { key, .. }
-            | Self::Fetch(Fetch { key, .. })
-            | Self::Settle { key, .. }
-            | Self::Restore { piece: Piece { key, .. }, .. }
-            | Self::AddAll(AddAll { key, .. })
-            | Self::Schedule(Schedule { key, .. })
-            | Self::Unschedule { key, .. }
-            | Self::RemoveIdle { key }
-            | Self::ScheduleDue { key }
-            | Self::SetPolicyKeepingControls { key, .. }
-            | Self::Pause { key, .. }
-            | Self::Extend { key, .. }
-            | Self::GroupDue { key, .. }
-            | Self::Retain { key, .. } => (Some(key), &[], &[]),
-            Self::Nack(nack) | Self::NackFor { nack, .. } => (Some(&nack.key), &[], &[]),
-            Self::Claim(claim) => (Some(&claim.key), &[], &[]),
-            Self::AutoClaim(claim) => (Some(&claim.key), &[], &[]),
-            Self::Rename { key, to, .. } | Self::Copy { key, to, .. } => {
-                (Some(key), std::slice::from_ref(to), &[])
-            }
-            Self::Remove { keys } | Self::Watch { keys } => (None, keys, &[]),
-            Self::Script(script) => (None, &script.keys, &[]),
-            Self::Transaction(transaction) => {
-                nested = transaction.keys();
-                (None, &[], &[])
-            }
-            Self::String(command) => {
-                nested = command.keys();
-                (None, &[], &[])
-            }
-            Self::ReadGroup(read) => (None, &[], &read.streams),
-            Self::Flush
-            | Self::ExpireDue
-            | Self::Set(_)
-            | Self::SetDefaults(_)
-            | Self::Split { .. }
-            | Self::Void
-            | Self::WriteOff(_)
-            | Self::Damaged
-            | Self::Misplaced => (None, &[], &[]),
-        };
-        one.into_iter().chain(many).chain(read.iter().map(|(key, _)| key)).chain(nested)
+        self.properties().keys.iter()
     }
 
     /// What the cluster's format must have before the command may enter a log.
     pub fn feature(&self) -> Feature {
-        match self {
-            Self::Add(Add { producer: Some(producer), .. })
-            | Self::AddIfLast { add: Add { producer: Some(producer), .. }, .. }
-            | Self::AddAll(AddAll { producer: Some(producer), .. })
-                if producer.former_name.is_some() =>
-            {
-                Feature::FormerProducers
-            }
-            Self::WriteOff(_) | Self::Damaged => Feature::WriteOffs,
-            Self::Fetch(fetch) => fetch.feature(),
-            Self::ReadGroup(read) => read.feature(),
-            Self::Add(_)
-            | Self::Configure { .. }
-            | Self::Trim { .. }
-            | Self::DeleteWith { .. }
-            | Self::AckDelete { .. }
-            | Self::Delete { .. }
-            | Self::SetId { .. }
-            | Self::GroupCreate { .. }
-            | Self::GroupSetId { .. }
-            | Self::GroupDestroy { .. }
-            | Self::ConsumerCreate { .. }
-            | Self::ConsumerDelete { .. }
-            | Self::Ack { .. }
-            | Self::Nack(_)
-            | Self::Claim(_)
-            | Self::AutoClaim(_)
-            | Self::Remove { .. }
-            | Self::Expire { .. }
-            | Self::Persist { .. }
-            | Self::Rename { .. }
-            | Self::Copy { .. }
-            | Self::Flush
-            | Self::ExpireDue
-            | Self::Watch { .. }
-            | Self::Set(_)
-            | Self::Void
-            | Self::Misplaced => Feature::Streams,
-            Self::AddIfLast { .. }
-            | Self::SetRetention { .. }
-            | Self::NackFor { .. }
-            | Self::SetPolicy { policy: None, .. }
-            | Self::Redrive { .. }
-            | Self::GroupDue { .. }
-            | Self::Retain { .. } => Feature::Policies,
-            Self::SetPolicy { policy: Some(policy), .. } => policy.feature(Feature::Policies),
-            Self::GroupEnsure { policy, .. } => policy.feature(Feature::Tokens),
-            Self::String(command) => command.feature(),
-            Self::RedriveRange(_) | Self::Settle { .. } => Feature::Tokens,
-            Self::Restore { piece, .. } => piece.feature(),
-            Self::Split { .. } => Feature::Splits,
-            Self::Schedule(_) | Self::Unschedule { .. } | Self::ScheduleDue { .. } => {
-                Feature::Schedules
-            }
-            Self::SetPolicyKeepingControls { .. } | Self::Pause { .. } => Feature::Controls,
-            Self::Extend { .. } => Feature::Leases,
-            Self::AddAll(_) => Feature::AtomicAppends,
-            Self::SetDefaults(_) | Self::RemoveIdle { .. } => Feature::Defaults,
-            Self::Script(script) => script.edition.feature(),
-            Self::Transaction(transaction) => {
-                let features = transaction.steps.iter().map(Step::feature);
-                features.max_by_key(|feature| feature.since()).unwrap_or(Feature::Streams)
-            }
+        let properties = self.properties();
+        if let Reach::Piece(piece) = properties.reach {
+            return piece.feature();
         }
+        let of_steps = properties.steps().iter().map(Step::feature);
+        of_steps.max_by_key(|feature| feature.since()).unwrap_or(properties.feature)
     }
 
-    /// Whether the command is refused while disk space is low. Commands that free space, or that
-    /// workers need to finish their entries, are not.
+    /// Whether the command is refused while disk space is low.
     pub fn needs_disk_space(&self) -> bool {
-        match self {
-            Self::String(command) => command.needs_disk_space(),
-            Self::Script(script) => script.effect == Effect::Grows,
-            Self::Transaction(transaction) => {
-                transaction.steps.iter().any(|step| step.effect() == Effect::Grows)
-            }
-            Self::Add(_)
-            | Self::AddIfLast { .. }
-            | Self::GroupCreate { .. }
-            | Self::ConsumerCreate { .. }
-            | Self::Redrive { .. }
-            | Self::RedriveRange(_)
-            | Self::Restore { .. }
-            | Self::GroupEnsure { .. }
-            | Self::Copy { .. }
-            | Self::AddAll(_)
-            | Self::Schedule(_)
-            | Self::ScheduleDue { .. }
-            | Self::GroupDue { .. } => true,
-            Self::Configure { .. }
-            | Self::Unschedule { .. }
-            | Self::SetRetention { .. }
-            | Self::Trim { .. }
-            | Self::DeleteWith { .. }
-            | Self::AckDelete { .. }
-            | Self::Delete { .. }
-            | Self::SetId { .. }
-            | Self::GroupSetId { .. }
-            | Self::GroupDestroy { .. }
-            | Self::ConsumerDelete { .. }
-            | Self::ReadGroup(_)
-            | Self::Ack { .. }
-            | Self::Nack(_)
-            | Self::NackFor { .. }
-            | Self::SetPolicy { .. }
-            | Self::SetPolicyKeepingControls { .. }
-            | Self::Pause { .. }
-            | Self::Extend { .. }
-            | Self::Fetch(_)
-            | Self::Settle { .. }
-            | Self::Claim(_)
-            | Self::AutoClaim(_)
-            | Self::Remove { .. }
-            | Self::Expire { .. }
-            | Self::Persist { .. }
-            | Self::Rename { .. }
-            | Self::Flush
-            | Self::ExpireDue
-            | Self::Retain { .. }
-            | Self::Watch { .. }
-            | Self::Set(_)
-            | Self::SetDefaults(_)
-            | Self::RemoveIdle { .. }
-            | Self::Split { .. }
-            | Self::Void
-            | Self::WriteOff(_)
-            | Self::Damaged
-            | Self::Misplaced => false,
-        }
+        let properties = self.properties();
+        properties.needs_disk_space
+            || properties.steps().iter().any(|step| step.effect() == Effect::Grows)
     }
 
     /// Whether the reply may contain entries or a whole string, and so may be large.
     pub fn returns_data(&self) -> bool {
-        match self {
-            Self::String(command) => command.returns_value(),
-            Self::ReadGroup(_)
-            | Self::Fetch(_)
-            | Self::Claim(_)
-            | Self::AutoClaim(_)
-            | Self::Script(_)
-            | Self::Transaction(_) => true,
-            Self::Add(_)
-            | Self::AddIfLast { .. }
-            | Self::AddAll(_)
-            | Self::Schedule(_)
-            | Self::Unschedule { .. }
-            | Self::ScheduleDue { .. }
-            | Self::Configure { .. }
-            | Self::SetRetention { .. }
-            | Self::Trim { .. }
-            | Self::DeleteWith { .. }
-            | Self::AckDelete { .. }
-            | Self::Delete { .. }
-            | Self::SetId { .. }
-            | Self::GroupCreate { .. }
-            | Self::GroupSetId { .. }
-            | Self::GroupDestroy { .. }
-            | Self::ConsumerCreate { .. }
-            | Self::ConsumerDelete { .. }
-            | Self::Ack { .. }
-            | Self::Nack(_)
-            | Self::NackFor { .. }
-            | Self::SetPolicy { .. }
-            | Self::SetPolicyKeepingControls { .. }
-            | Self::Pause { .. }
-            | Self::Extend { .. }
-            | Self::Redrive { .. }
-            | Self::RedriveRange(_)
-            | Self::Restore { .. }
-            | Self::GroupEnsure { .. }
-            | Self::Settle { .. }
-            | Self::Remove { .. }
-            | Self::Expire { .. }
-            | Self::Persist { .. }
-            | Self::Rename { .. }
-            | Self::Copy { .. }
-            | Self::Flush
-            | Self::ExpireDue
-            | Self::GroupDue { .. }
-            | Self::Retain { .. }
-            | Self::Watch { .. }
-            | Self::Set(_)
-            | Self::SetDefaults(_)
-            | Self::RemoveIdle { .. }
-            | Self::Split { .. }
-            | Self::Void
-            | Self::WriteOff(_)
-            | Self::Damaged
-            | Self::Misplaced => false,
-        }
+        self.properties().returns_data
     }
 
-    /// Whether the command is refused if one of its keys is not a stream.
-    pub(crate) fn needs_streams(&self) -> bool {
-        match self {
-            Self::Restore { .. }
-            | Self::String(_)
-            | Self::Remove { .. }
-            | Self::Expire { .. }
-            | Self::Persist { .. }
-            | Self::Rename { .. }
-            | Self::Copy { .. }
-            | Self::Watch { .. }
-            | Self::Script(_)
-            | Self::Transaction(_) => false,
-            Self::Add(_)
-            | Self::AddIfLast { .. }
-            | Self::AddAll(_)
-            | Self::Schedule(_)
-            | Self::Unschedule { .. }
-            | Self::ScheduleDue { .. }
-            | Self::Configure { .. }
-            | Self::SetRetention { .. }
-            | Self::Trim { .. }
-            | Self::DeleteWith { .. }
-            | Self::AckDelete { .. }
-            | Self::Delete { .. }
-            | Self::SetId { .. }
-            | Self::GroupCreate { .. }
-            | Self::GroupSetId { .. }
-            | Self::GroupDestroy { .. }
-            | Self::ConsumerCreate { .. }
-            | Self::ConsumerDelete { .. }
-            | Self::ReadGroup(_)
-            | Self::Ack { .. }
-            | Self::Nack(_)
-            | Self::NackFor { .. }
-            | Self::SetPolicy { .. }
-            | Self::SetPolicyKeepingControls { .. }
-            | Self::Pause { .. }
-            | Self::Extend { .. }
-            | Self::Redrive { .. }
-            | Self::RedriveRange(_)
-            | Self::GroupEnsure { .. }
-            | Self::Fetch(_)
-            | Self::Settle { .. }
-            | Self::Claim(_)
-            | Self::AutoClaim(_)
-            | Self::Flush
-            | Self::ExpireDue
-            | Self::GroupDue { .. }
-            | Self::Retain { .. }
-            | Self::Set(_)
-            | Self::SetDefaults(_)
-            | Self::RemoveIdle { .. }
-            | Self::Split { .. }
-            | Self::Void
-            | Self::WriteOff(_)
-            | Self::Damaged
-            | Self::Misplaced => true,
-        }
+    pub fn routing(&self) -> Routing {
+        self.properties().routing
+    }
+
+    pub fn reach(&self) -> Reach<'_> {
+        self.properties().reach
+    }
+
+    /// The approximate size of the command in memory.
+    pub fn approximate_bytes(&self) -> usize {
+        let Properties { keys, bytes, list, .. } = self.properties();
+        OVERHEAD + keys_bytes(keys) + bytes + list.map_or(0, List::list_bytes)
     }
 
     /// The fields of each entry that the command itself brings, without those of its steps.
     pub fn new_entries(&self) -> &[Texts] {
-        match self {
-            Self::Add(add) | Self::AddIfLast { add, .. } => std::slice::from_ref(&add.fields),
-            Self::Schedule(schedule) => std::slice::from_ref(&schedule.fields),
-            Self::AddAll(add) => &add.entries,
-            Self::String(_)
-            | Self::ReadGroup(_)
-            | Self::Fetch(_)
-            | Self::Claim(_)
-            | Self::AutoClaim(_)
-            | Self::Script(_)
-            | Self::Transaction(_)
-            | Self::Unschedule { .. }
-            | Self::ScheduleDue { .. }
-            | Self::Configure { .. }
-            | Self::SetRetention { .. }
-            | Self::Trim { .. }
-            | Self::DeleteWith { .. }
-            | Self::AckDelete { .. }
-            | Self::Delete { .. }
-            | Self::SetId { .. }
-            | Self::GroupCreate { .. }
-            | Self::GroupSetId { .. }
-            | Self::GroupDestroy { .. }
-            | Self::ConsumerCreate { .. }
-            | Self::ConsumerDelete { .. }
-            | Self::Ack { .. }
-            | Self::Nack(_)
-            | Self::NackFor { .. }
-            | Self::SetPolicy { .. }
-            | Self::SetPolicyKeepingControls { .. }
-            | Self::Pause { .. }
-            | Self::Extend { .. }
-            | Self::Redrive { .. }
-            | Self::RedriveRange(_)
-            | Self::Restore { .. }
-            | Self::GroupEnsure { .. }
-            | Self::Settle { .. }
-            | Self::Remove { .. }
-            | Self::Expire { .. }
-            | Self::Persist { .. }
-            | Self::Rename { .. }
-            | Self::Copy { .. }
-            | Self::Flush
-            | Self::ExpireDue
-            | Self::GroupDue { .. }
-            | Self::Retain { .. }
-            | Self::Watch { .. }
-            | Self::Set(_)
-            | Self::SetDefaults(_)
-            | Self::RemoveIdle { .. }
-            | Self::Split { .. }
-            | Self::Void
-            | Self::WriteOff(_)
-            | Self::Damaged
-            | Self::Misplaced => &[],
-        }
+        self.properties().new_entries
     }
 
-    /// The names of keys, groups and consumers that the command may create.
+    /// Whether the command is refused if one of its keys is not a stream.
+    pub(crate) fn needs_streams(&self) -> bool {
+        self.properties().needs_streams
+    }
+
+    /// The names of keys, groups and consumers that the command may create. Strings, scripts and
+    /// transactions have none here: they check each key when they come to it.
     pub(crate) fn new_names(&self) -> impl Iterator<Item = &Bytes> {
-        let [one, two] = match self {
-            Self::Add(add) | Self::AddIfLast { add, .. } => [Some(&add.key), None],
-            Self::SetPolicy { policy, .. } => {
-                let dead_letter = policy.as_ref().and_then(|policy| policy.dead_letter.as_ref());
-                [dead_letter.map(|dead_letter| &dead_letter.key), None]
-            }
-            Self::SetPolicyKeepingControls { policy, .. } => {
-                [policy.dead_letter.as_ref().map(|dead_letter| &dead_letter.key), None]
-            }
-            Self::AddAll(add) => [Some(&add.key), None],
-            Self::Schedule(schedule) => [Some(&schedule.key), None],
-            Self::Restore { piece, .. } => [Some(&piece.key), None],
-            Self::Fetch(fetch) => [Some(&fetch.consumer), None],
-            Self::GroupCreate { key, group, .. } | Self::GroupEnsure { key, group, .. } => {
-                [Some(key), Some(group)]
-            }
-            Self::Rename { to, .. } | Self::Copy { to, .. } => [Some(to), None],
-            Self::ConsumerCreate { consumer, .. } => [Some(consumer), None],
-            Self::ReadGroup(read) => [Some(&read.consumer), None],
-            Self::Claim(claim) => [Some(&claim.consumer), None],
-            Self::AutoClaim(claim) => [Some(&claim.consumer), None],
-            // These check each of their keys when they come to it.
-            Self::String(_) | Self::Script(_) | Self::Transaction(_) => [None, None],
-            Self::Configure { .. }
-            | Self::Unschedule { .. }
-            | Self::ScheduleDue { .. }
-            | Self::Pause { .. }
-            | Self::Extend { .. }
-            | Self::SetRetention { .. }
-            | Self::Trim { .. }
-            | Self::DeleteWith { .. }
-            | Self::AckDelete { .. }
-            | Self::Delete { .. }
-            | Self::SetId { .. }
-            | Self::GroupSetId { .. }
-            | Self::GroupDestroy { .. }
-            | Self::ConsumerDelete { .. }
-            | Self::Ack { .. }
-            | Self::Nack(_)
-            | Self::NackFor { .. }
-            | Self::Redrive { .. }
-            | Self::RedriveRange(_)
-            | Self::Settle { .. }
-            | Self::Remove { .. }
-            | Self::Expire { .. }
-            | Self::Persist { .. }
-            | Self::Flush
-            | Self::ExpireDue
-            | Self::GroupDue { .. }
-            | Self::Retain { .. }
-            | Self::Watch { .. }
-            | Self::Set(_)
-            | Self::SetDefaults(_)
-            | Self::RemoveIdle { .. }
-            | Self::Split { .. }
-            | Self::Void
-            | Self::WriteOff(_)
-            | Self::Damaged
-            | Self::Misplaced => [None, None],
-        };
-        one.into_iter().chain(two)
+        self.properties().new_names.into_iter().flatten()
     }
 }
 

@@ -15,7 +15,7 @@ use super::super::claim::admits_entry;
 use super::{Reader, entries_read_after};
 
 /// How far one read of one stream has come.
-struct Progress {
+struct OrderedRead {
     no_ack: bool,
     delivered: Vec<EntryId>,
     entries_max: u64,
@@ -37,7 +37,7 @@ impl Reader<'_> {
         let scans =
             self.group.read_unknown_keys(self.stream, self.blocks, &mut blocks, scans_max)?;
         self.keys_read += scans as usize;
-        let mut progress = Progress {
+        let mut progress = OrderedRead {
             no_ack: read.no_ack,
             delivered: Vec::new(),
             entries_max,
@@ -54,13 +54,13 @@ impl Reader<'_> {
         Ok(progress.delivered)
     }
 
-    fn may_go_on(&self, progress: &Progress) -> bool {
+    fn may_go_on(&self, progress: &OrderedRead) -> bool {
         let has_enough = progress.delivered.len() as u64 >= progress.entries_max;
         !has_enough && progress.scans_left > 0 && !self.budget.is_spent()
     }
 
     /// Delivers blocked entries whose keys are free, the oldest first.
-    fn deliver_ready(&mut self, progress: &mut Progress) -> Result<(), Fault> {
+    fn deliver_ready(&mut self, progress: &mut OrderedRead) -> Result<(), Fault> {
         while self.may_go_on(progress)
             && let Some(id) = self.group.order_mut().first_ready()
             && admits_entry(self.stream, self.blocks, id, &mut progress.blocks)?
@@ -84,7 +84,7 @@ impl Reader<'_> {
     }
 
     /// Moves the group on, and delivers or blocks each entry that it passes.
-    fn read_ahead(&mut self, progress: &mut Progress) -> Result<(), Fault> {
+    fn read_ahead(&mut self, progress: &mut OrderedRead) -> Result<(), Fault> {
         let Self { stream, blocks, .. } = *self;
         let Some(start) = self.group.last_id.next() else { return Ok(()) };
         let mut passed = Vec::new();
@@ -108,13 +108,13 @@ impl Reader<'_> {
         Ok(())
     }
 
-    fn may_read_ahead(&self, progress: &Progress) -> bool {
+    fn may_read_ahead(&self, progress: &OrderedRead) -> bool {
         self.may_go_on(progress) && self.group.may_block()
     }
 
     /// Delivers or blocks the next entry. Returns `false` if the reply has no room for it, which
     /// spends the read's budget.
-    fn pass(&mut self, entry: &RawEntry<'_>, progress: &mut Progress) -> bool {
+    fn pass(&mut self, entry: &RawEntry<'_>, progress: &mut OrderedRead) -> bool {
         let id = entry.id;
         let key = Key::of(self.group.order_field().and_then(|field| entry.value(field)));
         if self.group.order_mut().is_taken(key) {

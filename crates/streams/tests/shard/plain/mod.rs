@@ -249,11 +249,11 @@ impl Model {
                 let stream = self.keys.get_mut(key);
                 Ok(Reply::Count(stream.map_or(0, |stream| stream.trim(trim, &self.settings))))
             }
-            Command::Delete { key, ids } => {
+            Command::DeleteEntries { key, ids } => {
                 let Some(stream) = self.keys.get_mut(key) else { return Ok(Reply::Count(0)) };
                 Ok(Reply::Count(ids.iter().filter(|id| stream.delete(**id)).count() as u64))
             }
-            Command::Configure { key, duration_ms, ids_max } => {
+            Command::ConfigureProducers { key, duration_ms, ids_max } => {
                 let stream = self.keys.get_mut(key).ok_or(Refusal::NoKey)?;
                 stream.produced.duration = duration_ms.or(stream.produced.duration);
                 stream.produced.ids_max = ids_max.or(stream.produced.ids_max);
@@ -263,7 +263,7 @@ impl Model {
                 }
                 Ok(Reply::Ok)
             }
-            Command::DeleteWith { key, ids, references } => {
+            Command::DeleteEntriesWith { key, ids, references } => {
                 let mut missing = Stream::default();
                 let stream = self.keys.get_mut(key).unwrap_or(&mut missing);
                 let done = ids.iter().map(|id| stream.delete_with(*id, *references));
@@ -278,7 +278,7 @@ impl Model {
             Command::SetId { key, last_id, entries_added, max_deleted_id } => {
                 self.set_id(key, *last_id, *entries_added, *max_deleted_id)
             }
-            Command::Remove { keys } => {
+            Command::DeleteKeys { keys } => {
                 let gone = keys.iter().filter(|key| self.keys.remove(*key).is_some()).count();
                 Ok(Reply::Count(gone as u64))
             }
@@ -295,7 +295,7 @@ impl Model {
                 };
                 Ok(Reply::Transaction(transaction.steps.iter().map(step).collect()))
             }
-            Command::Set(settings) => {
+            Command::SetSettings(settings) => {
                 if settings.revision > self.settings.revision {
                     self.settings = *settings;
                 }

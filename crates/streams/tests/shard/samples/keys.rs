@@ -30,7 +30,7 @@ pub(crate) fn commands() -> Vec<Command> {
                 Step::Command(Command::Flush),
             ],
         }),
-        Command::Set(settings()),
+        Command::SetSettings(settings()),
     ]
 }
 
@@ -103,6 +103,6 @@ pub(crate) fn watched() -> State {
 /// A shard with settings of its own.
 pub(crate) fn configured() -> State {
     let mut state = expiring();
-    state.apply(&NoBlocks, Stamp::default(), &Command::Set(settings())).unwrap();
+    state.apply(&NoBlocks, Stamp::default(), &Command::SetSettings(settings())).unwrap();
     state
 }

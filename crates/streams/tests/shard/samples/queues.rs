@@ -45,7 +45,7 @@ pub(crate) fn commands() -> Vec<Command> {
         pause(Pause::UntilResumed),
         Command::Extend { key: b("s"), group: b("g"), consumer: b("ann"), ids: vec![ID] },
         Command::SetDefaults(Defaults { revision: 3, prefixes: vec![chats] }),
-        Command::RemoveIdle { key: b("s") },
+        Command::DeleteIdle { key: b("s") },
     ]
 }
 

@@ -1,4 +1,4 @@
-//! Script lines for atomic appends and leases.
+//! Script lines for atomic appends and XEXTEND.
 
 use bytes::Bytes;
 use streams::Texts;

@@ -41,7 +41,7 @@ struct Job<'a> {
 }
 
 /// What the steps so far have done.
-struct Progress {
+struct BulkState {
     /// The first id that no step has looked at; `None` at the end.
     next: Option<EntryId>,
     tally: Tally,
@@ -108,7 +108,7 @@ impl<'a> Job<'a> {
         let key = self.key.clone();
         match self.bulk {
             Bulk::Redrive => Command::Redrive { key, ids, add_missing: self.add_missing },
-            Bulk::Discard => Command::Delete { key, ids },
+            Bulk::Discard => Command::DeleteEntries { key, ids },
         }
     }
 
@@ -124,13 +124,13 @@ impl<'a> Job<'a> {
     }
 
     /// Reads what [`Job::next_form`] wrote, or begins.
-    async fn progress(&self, reader: &Backend) -> Result<Progress, CallFailure> {
+    async fn progress(&self, reader: &Backend) -> Result<BulkState, CallFailure> {
         let params = &self.visit.params;
         let total = match params.number("total")? {
             Some(total) => total,
             None => reader.length(&self.key).await?,
         };
-        Ok(Progress {
+        Ok(BulkState {
             next: params.id("next")?.or(Some(EntryId::MIN)),
             tally: Tally::of_params(params),
             seen: params.number("seen")?.unwrap_or(0),
@@ -140,10 +140,10 @@ impl<'a> Job<'a> {
 
     async fn advance(
         &self,
-        before: &Progress,
+        before: &BulkState,
         reader: &Backend,
         writer: &Backend,
-    ) -> Result<Progress, CallFailure> {
+    ) -> Result<BulkState, CallFailure> {
         let filter = self.visit.filter();
         // Any stream can be opened as one of dead letters. Its ordinary entries must stay.
         let matches = |fields: &Texts| ReadStory::of(fields).is_some() && filter.matches(fields);
@@ -156,18 +156,18 @@ impl<'a> Job<'a> {
             tally = tally.plus(Tally::of(&reply));
         }
         let seen = before.seen.saturating_add(scanned.count);
-        Ok(Progress { next: scanned.next, tally, seen, total: before.total })
+        Ok(BulkState { next: scanned.next, tally, seen, total: before.total })
     }
 
     fn list(&self) -> Link {
         self.visit.filtered(Link::dead_letters(&self.key))
     }
 
-    fn result(&self, progress: &Progress) -> Link {
+    fn result(&self, progress: &BulkState) -> Link {
         outcome::link(self.list(), self.bulk.done(), progress.tally)
     }
 
-    fn next_form(&self, progress: &Progress) -> Link {
+    fn next_form(&self, progress: &BulkState) -> Link {
         let form = self.visit.filtered(Link::change(self.bulk.action(), &self.key));
         let form = form.with("confirmed", 1).with("until", self.until);
         let form = form.with_some("add_missing", self.add_missing.then_some(1));
@@ -176,8 +176,8 @@ impl<'a> Job<'a> {
     }
 
     /// The script sends the form `#step` by itself. After a failure, a person decides.
-    fn page(&self, progress: &Progress, failure: Option<&CallFailure>) -> Page {
-        let Progress { tally, seen, total, .. } = *progress;
+    fn page(&self, progress: &BulkState, failure: Option<&CallFailure>) -> Page {
+        let BulkState { tally, seen, total, .. } = *progress;
         let id = failure.is_none().then_some("step");
         let body = html! {
             @if let Some(failure) = failure { (parts::failure(failure)) }

@@ -126,7 +126,7 @@ pub(super) fn delete(visit: &Visit<'_>) -> Result<Change, CallFailure> {
         operation: Operation::DeleteEntries,
         question: Some(Question::new(question)),
         back: Link::stream(&key),
-        command: Command::Delete { key, ids },
+        command: Command::DeleteEntries { key, ids },
         done: Done::Removed,
     })
 }

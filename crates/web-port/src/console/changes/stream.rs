@@ -137,7 +137,7 @@ pub(super) fn delete(visit: &Visit<'_>) -> Result<Change, CallFailure> {
     );
     Ok(Change {
         operation: Operation::DeleteStream,
-        command: Command::Remove { keys: vec![key] },
+        command: Command::DeleteKeys { keys: vec![key] },
         question: Some(Question::new(question)),
         back: Link::to(View::Streams),
         done: Done::Deleted,

@@ -124,7 +124,7 @@ impl History {
 
         let block_entries_max = BLOCK_ENTRIES;
         let settings = ShardSettings { revision: 1, block_entries_max, ..ShardSettings::default() };
-        history.apply(Command::Set(settings));
+        history.apply(Command::SetSettings(settings));
         history.append(blocks * BLOCK_ENTRIES + 1);
         history.restart();
         history

@@ -138,14 +138,14 @@ fn command(by: &dyn Entropy, now_ms: u64) -> Command {
             count: 5,
             just_id: by.below(2) == 0,
         }),
-        7 | 8 => Command::Delete { key, ids: (0..3).map(|_| id(by, now_ms)).collect() },
+        7 | 8 => Command::DeleteEntries { key, ids: (0..3).map(|_| id(by, now_ms)).collect() },
         9 => {
             let keep = Keep::Newest(by.below(100));
             let references = [References::Keep, References::Acked][by.below(2) as usize];
             let trim = Trim { keep, approximate: by.below(2) == 0, limit: None, references };
             Command::Trim { key, trim }
         }
-        10 if by.below(8) == 0 => Command::Remove { keys: vec![key] },
+        10 if by.below(8) == 0 => Command::DeleteKeys { keys: vec![key] },
         _ => Command::Add(Add {
             key,
             id: AddId::Auto,
@@ -331,7 +331,7 @@ fn paged(pages: u64) -> StoredData {
     let adds = (0..=pages * PAGE_BLOCKS).map(|value| add(&value.to_string()));
     let mut kept = StoredData::new();
     kept.apply(&Batch { rules: Rules::Paged, ..Batch::default() }.encode());
-    kept.apply(&propose(1, 1, [Command::Set(settings)].into_iter().chain(adds).collect()));
+    kept.apply(&propose(1, 1, [Command::SetSettings(settings)].into_iter().chain(adds).collect()));
     kept.checkpoint();
     kept
 }
@@ -362,7 +362,8 @@ fn a_page_that_was_folded_again_is_not_read_from_the_cache() {
     kept.data = Data { state: kept.data.state().clone(), ..data(&kept.store, 1 << 20) };
     assert_eq!(first_from(&mut kept, 300).unwrap(), 300);
     let first = kept.data.last_applied(&origin(1)).unwrap() + 1;
-    let delete = Command::Delete { key: Bytes::from_static(b"k"), ids: vec![EntryId::new(5, 300)] };
+    let delete =
+        Command::DeleteEntries { key: Bytes::from_static(b"k"), ids: vec![EntryId::new(5, 300)] };
     kept.apply(&propose(first, first, vec![delete]));
     kept.checkpoint();
     kept.checkpoint();

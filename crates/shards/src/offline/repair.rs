@@ -3,7 +3,7 @@
 
 use base::ShardId;
 use bytes::Bytes;
-use store::{CheckpointNumber, PUT_PARTS_MAX, Part, Store, Switch};
+use store::{PUT_PARTS_MAX, Part, Store, Switch};
 use streams::lost::LostBlocks;
 use streams::lost_with_part;
 
@@ -13,7 +13,7 @@ use crate::replica::machine::data::Data;
 
 /// Reads all that a shard has in the archive of `directory`. Returns the blocks that none of the
 /// `sources` has either. `data` has the state of the checkpoint.
-pub(super) fn mend(
+pub(super) fn repair(
     directory: &Directory,
     sources: &[&Directory],
     shard: ShardId,
@@ -39,7 +39,7 @@ pub(super) fn mend(
         }
         LostBlocks::join(&mut lost);
         if let Some(root) = archive.root(shard)?.filter(|_| !parts.is_empty()) {
-            let number = CheckpointNumber(root.number.0 + 1);
+            let number = root.number.next();
             archive.put(shard, number, &parts)?;
             archive.switch(shard, Switch { number, meta: root.meta, ..Switch::default() })?;
         }

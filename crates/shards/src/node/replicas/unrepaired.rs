@@ -1,4 +1,4 @@
-//! What the mender has failed to get from the peers, for the status and for a write-off. No I/O.
+//! What the repairer has failed to get from the peers, for the status and for a write-off. No I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,9 +6,9 @@ use base::{NodeId, ShardId};
 use parking_lot::Mutex;
 use streams::lost::{LostBlocks, LostEntries};
 
-/// What one round of the mender has left of a shard's damage.
+/// What one round of the repairer has left of a shard's damage.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Unmended {
+pub(crate) struct Unrepaired {
     pub(crate) blocks: Vec<LostBlocks>,
     /// What this replica has in those blocks.
     pub(crate) entries: Vec<LostEntries>,
@@ -20,15 +20,15 @@ pub(crate) struct Unmended {
 
 /// The result of the last round for each shard with such damage.
 #[derive(Debug, Default)]
-pub(crate) struct UnmendedShards(Mutex<BTreeMap<ShardId, Unmended>>);
+pub(crate) struct UnrepairedShards(Mutex<BTreeMap<ShardId, Unrepaired>>);
 
-impl UnmendedShards {
-    pub(crate) fn all(&self) -> BTreeMap<ShardId, Unmended> {
+impl UnrepairedShards {
+    pub(crate) fn all(&self) -> BTreeMap<ShardId, Unrepaired> {
         self.0.lock().clone()
     }
 
-    pub(super) fn set(&self, shard: ShardId, unmended: Unmended) {
-        self.0.lock().insert(shard, unmended);
+    pub(super) fn set(&self, shard: ShardId, unrepaired: Unrepaired) {
+        self.0.lock().insert(shard, unrepaired);
     }
 
     pub(super) fn retain(&self, is_damaged: impl Fn(ShardId) -> bool) {

@@ -34,7 +34,7 @@ impl Archive {
     }
 
     /// The first and the last key of each range of parts that reads have found damaged. Some may be
-    /// mended by now. `None` if the shard has no file. Never waits for the disk.
+    /// repaired by now. `None` if the shard has no file. Never waits for the disk.
     pub fn damaged_keys(&self, shard: ShardId) -> Option<Vec<RangeInclusive<Bytes>>> {
         self.shared.inventory.has_files(shard).then(|| self.shared.damaged_keys(shard))
     }
@@ -103,7 +103,7 @@ impl Archive {
     /// Writes copies of lost parts to a new file, which the shard's next switch lists. Leaves out
     /// those that are no longer lost: they may have been removed or replaced. Returns how many it
     /// has taken.
-    pub fn mend(&self, shard: ShardId, parts: &[Part]) -> Result<usize, Error> {
+    pub fn repair(&self, shard: ShardId, parts: &[Part]) -> Result<usize, Error> {
         let mut writing = self.writing.lock();
         let Some(pinned) = self.pin_checkpoint(shard)? else { return Ok(0) };
         let mut extent = None;
@@ -129,7 +129,7 @@ impl Archive {
         if let Some(file) = file {
             self.offer(shard, self.work(&mut writing, shard), file)?;
         }
-        self.counters.mended_parts.fetch_add(count as u64, Ordering::Relaxed);
+        self.counters.repaired_parts.fetch_add(count as u64, Ordering::Relaxed);
         Ok(count)
     }
 

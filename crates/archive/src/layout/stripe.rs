@@ -1,4 +1,4 @@
-//! A run: parts of one series, as frames and a table. A file is a sequence of runs.
+//! A stripe: parts of one series, as frames and a table. A file is a sequence of stripes.
 //!
 //! ```text
 //! frame      1 | bytes of the content u32 | the content, compressed by zstd | checksum
@@ -103,22 +103,22 @@ pub(crate) fn begins_with_misplaced_frame(place: Place, bytes: &[u8]) -> bool {
     frame().is_some_and(|frame| place.verify(frame).is_err())
 }
 
-/// Says which frame of a run has which part.
+/// Says which frame of a stripe has which part.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Table {
     pub(crate) series: Series,
-    /// All parts that were written to the run.
+    /// All parts that were written to the stripe.
     pub(crate) numbers: Numbers,
-    /// For each frame: the bytes and the parts of the run up to its end.
+    /// For each frame: the bytes and the parts of the stripe up to its end.
     ends: Vec<(u32, u32)>,
 }
 
-/// One frame of a run.
+/// One frame of a stripe.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Frame {
-    /// Counted from the start of the run.
+    /// Counted from the start of the stripe.
     pub(crate) bytes: Range<u64>,
-    /// The positions of its parts among those of the run.
+    /// The positions of its parts among those of the stripe.
     pub(crate) parts: Range<u64>,
 }
 
@@ -127,7 +127,7 @@ impl Table {
         Self { series, numbers: Numbers::default(), ends: Vec::new() }
     }
 
-    /// Adds a frame; `None` if the run would be too long for its table.
+    /// Adds a frame; `None` if the stripe would be too long for its table.
     pub(crate) fn push(&mut self, bytes: u32, parts: u32) -> Option<()> {
         let (bytes_before, parts_before) = self.ends.last().copied().unwrap_or_default();
         self.ends.push((bytes_before.checked_add(bytes)?, parts_before.checked_add(parts)?));

@@ -8,7 +8,7 @@ use crate::shard::dirty;
 use super::context::{ApplyContext, Outcome};
 
 impl ApplyContext<'_> {
-    pub(super) fn set(&mut self, settings: ShardSettings) -> Outcome {
+    pub(super) fn set_settings(&mut self, settings: ShardSettings) -> Outcome {
         if settings.revision > self.state.settings.revision {
             self.state.settings = settings;
             self.state.dirty.bytes += dirty::RECORD_BYTES;

@@ -18,7 +18,7 @@ const PUT_BYTES: usize = 1 << 20;
 ///
 /// # Errors
 /// Errors of the new store, which is unusable then.
-pub fn salvage(
+pub fn copy_undamaged(
     stores: &dyn Stores,
     aside: &Path,
     into: &dyn Store,
@@ -152,7 +152,7 @@ mod tests {
         let aside = memory.set_aside(dir).unwrap().unwrap();
         let new = memory.open(dir).unwrap();
         assert_eq!(new.root(ShardId(0)).unwrap(), None);
-        let kept = salvage(&memory, &aside, &*new, (0..4).map(ShardId)).unwrap();
+        let kept = copy_undamaged(&memory, &aside, &*new, (0..4).map(ShardId)).unwrap();
         assert_eq!(kept, [ShardId(0), ShardId(2)], "shard 3 never existed");
         check(&*new, ShardId(0));
         check(&*new, ShardId(2));
@@ -190,7 +190,7 @@ mod tests {
             std::fs::write(dir.join("db"), &bytes).unwrap();
             let aside = stores.set_aside(&dir).unwrap().unwrap();
             let new = stores.open(&dir).unwrap();
-            let kept = salvage(&stores, &aside, &*new, (0..3).map(ShardId)).unwrap();
+            let kept = copy_undamaged(&stores, &aside, &*new, (0..3).map(ShardId)).unwrap();
             kept.iter().for_each(|shard| check(&*new, *shard));
             kept_some += usize::from((1..3).contains(&kept.len()));
         }

@@ -1,19 +1,19 @@
 //! Replaces the parts that this node's archive has lost by copies from peers, and gives peers such
 //! copies. A replica goes on meanwhile: only what reads those parts has to wait.
 //!
-//! *Invariant:* mending never changes a shard's state. A copy is taken only if it is what this
+//! *Invariant:* a repair never changes a shard's state. A copy is taken only if it is what this
 //! replica's own index describes, and no block is given up here: that takes an operator's write-off.
 //!
 //! *Example:* a file with the blocks 7 to 9 of a stream is gone. Node 2 has 7 and 8, which go into a new
 //! file; the next checkpoint lists it. Node 2 has lost 9, too, and node 3 is down. So 9 stays
-//! [`Unmended`], confirmed by node 2 alone, and is asked for again in each round.
+//! [`Unrepaired`], confirmed by node 2 alone, and is asked for again in each round.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use base::{NodeId, ShardId, is_full};
 use bytes::Bytes;
-use store::{CheckpointNumber, Part, Store, Switch};
+use store::{Part, Store, Switch};
 use streams::lost::{LostBlocks, LostEntries};
 use streams::{lost_with_part, page_of_part};
 use tokio::time::sleep;
@@ -23,7 +23,7 @@ use crate::node::fatal::FatalCause;
 use crate::node::local::groups::Groups;
 use crate::node::local::shards::LocalShards;
 use crate::node::local::storage::Storage;
-use crate::node::replicas::unmended::{Unmended, UnmendedShards};
+use crate::node::replicas::unrepaired::{Unrepaired, UnrepairedShards};
 use crate::peers::router::Router;
 use crate::peers::router::call::{Content, IncomingCall, Method};
 use crate::replica::fork::is_unfinished_fork;
@@ -47,7 +47,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(3);
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What comes next for a damaged shard.
-pub(super) enum Mending {
+pub(super) enum Remedy {
     /// Its group can start.
     Done,
     /// No peer supplies the part now, so the replica is kept. A peer's checkpoint would lack the same
@@ -57,20 +57,28 @@ pub(super) enum Mending {
     CopyFrom(Vec<NodeId>),
 }
 
+/// The files that an earlier process has marked as damaged.
+#[derive(Clone, Copy)]
+enum Suspects {
+    Unexamined,
+    /// The marks stay until the damage is repaired, in case the node restarts.
+    Marked,
+    None,
+}
+
 /// Gets lost parts from peers.
-pub(super) struct Mender<'a> {
+pub(super) struct Repairer<'a> {
     pub(super) groups: &'a Groups,
     pub(super) router: &'a Router,
     pub(super) data_dir: &'a DataDir,
-    pub(super) unmended: &'a UnmendedShards,
+    pub(super) unrepaired: &'a UnrepairedShards,
 }
 
-impl Mender<'_> {
-    /// Mends the running replicas, until the node stops or must end.
+impl Repairer<'_> {
+    /// Repairs the running replicas, until the node stops or must end.
     pub(super) async fn run(&self) -> Result<(), FatalCause> {
         let mut pause = EVERY;
-        let mut has_suspects = true;
-        let mut has_examined = false;
+        let mut suspects = Suspects::Unexamined;
         loop {
             let mut is_complete = true;
             if let Some(shards) = self.groups.shards() {
@@ -79,17 +87,21 @@ impl Mender<'_> {
                 let mut damaged: Vec<_> =
                     archive.status().damage.iter().map(|it| it.shard).collect();
                 damaged.dedup();
-                self.unmended.retain(|shard| damaged.contains(&shard));
-                // The marks stay until the damage is mended, in case the node restarts.
-                if has_suspects && (damaged.is_empty() || !has_examined) {
-                    has_examined = true;
+                self.unrepaired.retain(|shard| damaged.contains(&shard));
+                let is_due = match suspects {
+                    Suspects::Unexamined => true,
+                    Suspects::Marked => damaged.is_empty(),
+                    Suspects::None => false,
+                };
+                if is_due {
                     let examine = move || archive.examine_suspects();
-                    has_suspects = shards.storage().offload().bulk().run(examine).await?;
+                    let are_left = shards.storage().offload().bulk().run(examine).await?;
+                    suspects = if are_left { Suspects::Marked } else { Suspects::None };
                 }
                 for shard in damaged {
-                    let mended = self.mend_running(shards, shard).await;
+                    let repaired = self.repair_running(shards, shard).await;
                     is_complete &=
-                        mended.map_err(|broken| self.data_dir.record_damage(shard, &broken))?;
+                        repaired.map_err(|broken| self.data_dir.record_damage(shard, &broken))?;
                 }
             }
             pause = if is_complete { EVERY } else { PAUSE_MAX.min(pause + EVERY) };
@@ -111,9 +123,9 @@ impl Mender<'_> {
     }
 
     /// Returns false if parts are lost that no peer has supplied.
-    async fn mend_running(&self, shards: &LocalShards, shard: ShardId) -> Result<bool, Broken> {
+    async fn repair_running(&self, shards: &LocalShards, shard: ShardId) -> Result<bool, Broken> {
         let storage = shards.storage();
-        // What was mended stays on the list until a checkpoint has it.
+        // What was repaired stays on the list until a checkpoint has it.
         if storage.archive().wants_switch(shard) {
             return Ok(true);
         }
@@ -121,12 +133,12 @@ impl Mender<'_> {
             // Takes the parts of a shard that was deleted off the list.
             return Ok(lost_keys(storage, shard, Bytes::new()).await?.is_empty());
         };
-        let mut unmended = self.mend(storage, &group.replica).await?;
-        let is_complete = unmended.blocks.is_empty();
-        unmended.entries = entries_in(storage, &group.replica, &unmended.blocks).await?;
+        let mut unrepaired = self.repair(storage, &group.replica).await?;
+        let is_complete = unrepaired.blocks.is_empty();
+        unrepaired.entries = entries_in(storage, &group.replica, &unrepaired.blocks).await?;
         // Blocks that were trimmed or written off leave the list with a checkpoint, too.
-        let are_removed = !is_complete && unmended.entries.is_empty();
-        self.unmended.set(shard, unmended);
+        let are_removed = !is_complete && unrepaired.entries.is_empty();
+        self.unrepaired.set(shard, unrepaired);
         if storage.archive().wants_switch(shard) || are_removed {
             group.replica.force_checkpoint();
             storage.wake_checkpointer();
@@ -138,63 +150,62 @@ impl Mender<'_> {
         Ok(is_complete)
     }
 
-    /// Mends a damaged shard, if its group can't start only because its log needs a lost part.
-    pub(super) async fn mend_stopped(
+    /// Repairs a damaged shard, if its group can't start only because its log needs a lost part.
+    pub(super) async fn repair_stopped(
         &self,
         shards: &LocalShards,
         shard: ShardId,
-    ) -> Result<Mending, Broken> {
+    ) -> Result<Remedy, Broken> {
         let storage = shards.storage();
         let needed = shards.needed_parts(shard);
         if needed.is_empty() {
-            return Ok(Mending::CopyFrom(Vec::from_iter(self.router.connected_peers())));
+            return Ok(Remedy::CopyFrom(Vec::from_iter(self.router.connected_peers())));
         }
         // The log may need more of what is missing, and each such part would end the node again.
         let archive = storage.archive().clone();
         storage.offload().run(move || archive.examine_missing(shard)).await?;
         // Only the state knows which pages of an index are the right ones.
         let replica = shards.load_stopped(shard).await?;
-        let mending = self.mend_loaded(shards, &replica, &needed).await;
+        let remedy = self.repair_loaded(shards, &replica, &needed).await;
         replica.close()?;
-        mending
+        remedy
     }
 
-    /// Mends a replica that doesn't run, and finds out whether it can now apply its log. `needed` are
+    /// Repairs a replica that doesn't run, and finds out whether it can now apply its log. `needed` are
     /// the parts at which it has failed.
-    async fn mend_loaded(
+    async fn repair_loaded(
         &self,
         shards: &LocalShards,
         replica: &Arc<Replica>,
         needed: &[Bytes],
-    ) -> Result<Mending, Broken> {
+    ) -> Result<Remedy, Broken> {
         let storage = shards.storage();
         let meta = shards.meta().unwrap_or_default();
         let shard = replica.shard();
-        let mut unmended = self.mend(storage, replica).await?;
+        let mut unrepaired = self.repair(storage, replica).await?;
         let archive = storage.archive().clone();
         let switch = move || {
             if let Some(root) = archive.root(shard)?.filter(|_| archive.wants_switch(shard)) {
-                let number = CheckpointNumber(root.number.0 + 1);
+                let number = root.number.next();
                 archive.switch(shard, Switch { number, meta: root.meta, ..Switch::default() })?;
             }
             archive.recheck(shard)
         };
         storage.offload().run(switch).await?;
-        // Before the rehearsal, which changes the state.
-        unmended.entries = entries_in(storage, replica, &unmended.blocks).await?;
+        // Before the dry run, which changes the state.
+        unrepaired.entries = entries_in(storage, replica, &unrepaired.blocks).await?;
         let moved_on = self.moved_on(storage, replica, needed).await?;
-        let rehearsed = replica.clone();
-        let rehearse =
-            move || rehearsed.follow_write_offs(&meta).and_then(|()| rehearsed.rehearse());
-        let Some(stopped_at) = storage.offload().run(rehearse).await? else {
-            self.unmended.retain(|other| other != shard);
-            return Ok(Mending::Done);
+        let tried = replica.clone();
+        let dry_run = move || tried.follow_write_offs(&meta).and_then(|()| tried.dry_run());
+        let Some(stopped_at) = storage.offload().run(dry_run).await? else {
+            self.unrepaired.retain(|other| other != shard);
+            return Ok(Remedy::Done);
         };
         // The next round asks whether peers have moved beyond this part, too.
         shards.need_part(shard, stopped_at);
-        unmended.stuck_after = replica.applied().map(|applied| applied.index);
-        self.unmended.set(shard, unmended);
-        Ok(if moved_on.is_empty() { Mending::Waits } else { Mending::CopyFrom(moved_on) })
+        unrepaired.stuck_after = replica.applied().map(|applied| applied.index);
+        self.unrepaired.set(shard, unrepaired);
+        Ok(if moved_on.is_empty() { Remedy::Waits } else { Remedy::CopyFrom(moved_on) })
     }
 
     /// The peers whose checkpoints have removed or changed one of these parts, and have lost none.
@@ -226,28 +237,32 @@ impl Mender<'_> {
     }
 
     /// Asks the peers for all that is known to be lost. Returns the blocks that none has supplied.
-    async fn mend(&self, storage: &Storage, replica: &Arc<Replica>) -> Result<Unmended, Broken> {
+    async fn repair(
+        &self,
+        storage: &Storage,
+        replica: &Arc<Replica>,
+    ) -> Result<Unrepaired, Broken> {
         let shard = replica.shard();
         let peers = Vec::from_iter(self.router.connected_peers());
         let confirmed_by = peers.iter().copied().collect();
-        let mut unmended = Unmended { confirmed_by, ..Unmended::default() };
+        let mut unrepaired = Unrepaired { confirmed_by, ..Unrepaired::default() };
         let mut after = Bytes::new();
         loop {
             let mut keys = lost_keys(storage, shard, after).await?;
-            let Some(last) = keys.last().cloned() else { return Ok(unmended) };
+            let Some(last) = keys.last().cloned() else { return Ok(unrepaired) };
             after = last;
             for peer in &peers {
-                if !self.mend_from(*peer, storage, replica, &mut keys).await? {
-                    unmended.confirmed_by.remove(peer);
+                if !self.repair_from(*peer, storage, replica, &mut keys).await? {
+                    unrepaired.confirmed_by.remove(peer);
                 }
             }
-            unmended.blocks.extend(keys.iter().filter_map(|key| lost_with_part(key)));
-            LostBlocks::join(&mut unmended.blocks);
+            unrepaired.blocks.extend(keys.iter().filter_map(|key| lost_with_part(key)));
+            LostBlocks::join(&mut unrepaired.blocks);
         }
     }
 
     /// Leaves the keys that are still lost. Returns whether the peer has said that it has none of them.
-    async fn mend_from(
+    async fn repair_from(
         &self,
         peer: NodeId,
         storage: &Storage,
@@ -262,14 +277,14 @@ impl Mender<'_> {
             let answered = answers.len();
             let offered = answers.iter().filter(|it| matches!(it, Answer::Has(_))).count();
             // A peer without a page may have all its blocks, and their index in another form.
-            let is_loose =
+            let lacks_page =
                 |(key, it): (&Bytes, _)| it == &Answer::Lacks && page_of_part(key).is_some();
-            has_none &= !keys.iter().zip(&answers).any(is_loose);
+            has_none &= !keys.iter().zip(&answers).any(lacks_page);
             let parts = own_parts(storage, replica, &keys, answers).await?;
             let taken = take(storage, shard, parts).await?;
             has_none &= taken.len() == offered;
             if !taken.is_empty() {
-                tracing::info!(%shard, %peer, parts = taken.len(), "mended the archive from a peer");
+                tracing::info!(%shard, %peer, parts = taken.len(), "repaired the archive from a peer");
             }
             left.extend(keys.drain(..answered).filter(|key| taken.binary_search(key).is_err()));
         }
@@ -329,7 +344,7 @@ async fn own_parts(
 /// Gives parts to the archive, and returns their keys; none if the disk is full.
 async fn take(storage: &Storage, shard: ShardId, parts: Vec<Part>) -> Result<Vec<Bytes>, Broken> {
     let archive = storage.archive().clone();
-    let take = move || match archive.mend(shard, &parts) {
+    let take = move || match archive.repair(shard, &parts) {
         Ok(_) => Ok(parts.into_iter().map(|part| part.key).collect()),
         Err(store::Error::Io(error)) if is_full(&error) => Ok(Vec::new()),
         Err(error) => Err(error.into()),

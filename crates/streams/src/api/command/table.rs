@@ -1,0 +1,204 @@
+//! One row for each command: the feature that it needs, its keys, its size, its routing and what it
+//! needs permissions for. The match has no default, so a new command doesn't compile without a row.
+#![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
+
+use std::slice;
+
+use base::Feature::{
+    self, AtomicAppends, Controls, Defaults, Extensions, FormerProducers, Policies, Restore,
+    Schedules, Splits, Streams, Tokens, WriteOffs,
+};
+use bytes::Bytes;
+
+use crate::api::named_keys::Keys::{self, Many, One, Two};
+use crate::api::policy::Policy;
+use crate::api::request_size::{fields_bytes, producer_bytes};
+use crate::api::scripting::Effect;
+
+use super::properties::{Properties, changes, grows};
+use super::{Add, Command, Nack, Producer, Reach, Routing};
+
+impl Command {
+    #[expect(clippy::too_many_lines, reason = "a table with one row for each command")]
+    pub(super) fn properties(&self) -> Properties<'_> {
+        match self {
+            // Entries
+            Self::Add(add) => appends(Streams, add),
+            Self::AddIfLast { add, .. } => appends(Policies, add),
+            Self::AddAll(add) => {
+                grows(unless_renamed(AtomicAppends, add.producer.as_ref()), One(&add.key))
+                    .creating(&add.key)
+                    .appending(&add.entries)
+                    .with_list(add)
+                    .with_bytes(producer_bytes(add.producer.as_ref()))
+            }
+            Self::Schedule(schedule) => grows(Schedules, One(&schedule.key))
+                .creating(&schedule.key)
+                .appending(slice::from_ref(&schedule.fields))
+                .with_bytes(schedule.naming.name().map_or(0, Bytes::len))
+                .with_bytes(schedule.fields.encoded_bytes()),
+            Self::Unschedule { key, name } => changes(Schedules, One(key)).with(name),
+            Self::Trim { key, .. } => changes(Streams, One(key)),
+            Self::DeleteEntries { key, ids } => changes(Streams, One(key)).with_ids(ids),
+            Self::DeleteEntriesWith { key, ids, .. } => changes(Streams, One(key)).with_ids(ids),
+            Self::SetId { key, .. } => changes(Streams, One(key)),
+            Self::ConfigureProducers { key, .. } => changes(Streams, One(key)),
+            Self::SetRetention { key, .. } => changes(Policies, One(key)),
+
+            // Groups and consumers
+            Self::GroupCreate { key, group, .. } => {
+                grows(Streams, One(key)).creating(key).creating(group).with(group)
+            }
+            Self::GroupEnsure { key, group, policy, .. } => grows(policy.feature(Tokens), One(key))
+                .creating(key)
+                .creating(group)
+                .reaching(of_new_group(key, policy))
+                .with(group)
+                .with_policy(policy),
+            Self::GroupSetId { key, group, .. } => changes(Streams, One(key)).with(group),
+            Self::GroupDestroy { key, group } => changes(Streams, One(key)).with(group),
+            Self::ConsumerCreate { key, group, consumer } => {
+                grows(Streams, One(key)).creating(consumer).with(group).with(consumer)
+            }
+            Self::ConsumerDelete { key, group, consumer } => {
+                changes(Streams, One(key)).with(group).with(consumer)
+            }
+            Self::SetPolicy { key, group, policy: None } => changes(Policies, One(key)).with(group),
+            Self::SetPolicy { key, group, policy: Some(policy) } => {
+                sets_policy(policy.feature(Policies), key, policy).with(group)
+            }
+            Self::SetPolicyKeepingControls { key, group, policy } => {
+                sets_policy(Controls, key, policy).with(group)
+            }
+            Self::Pause { key, group, .. } => changes(Controls, One(key)).with(group),
+
+            // Deliveries
+            Self::ReadGroup(read) => {
+                let keys = Keys::OfGroupRead(&read.streams);
+                delivers(read.feature(), keys, &read.consumer).with(&read.group)
+            }
+            Self::Fetch(fetch) => {
+                delivers(fetch.feature(), One(&fetch.key), &fetch.consumer).with(&fetch.group)
+            }
+            Self::Claim(claim) => delivers(Streams, One(&claim.key), &claim.consumer)
+                .with(&claim.group)
+                .with_ids(&claim.ids),
+            Self::AutoClaim(claim) => {
+                delivers(Streams, One(&claim.key), &claim.consumer).with(&claim.group)
+            }
+            Self::Ack { key, group, ids } => changes(Streams, One(key)).with(group).with_ids(ids),
+            Self::AckDelete { key, group, ids, .. } => {
+                changes(Streams, One(key)).with(group).with_ids(ids)
+            }
+            Self::Nack(nack) => releases(Streams, nack),
+            Self::NackFor { nack, .. } => releases(Policies, nack),
+            Self::Extend { key, group, consumer, ids } => {
+                changes(Extensions, One(key)).with(group).with(consumer).with_ids(ids)
+            }
+            Self::Settle { key, group, settlements } => changes(Tokens, One(key))
+                .reaching(Reach::Acknowledges(key))
+                .with(group)
+                .with_list(settlements),
+            Self::Redrive { key, ids, .. } => {
+                grows(Policies, One(key)).reaching(Reach::Origin(None)).with_ids(ids)
+            }
+            Self::RedriveRange(range) => {
+                let origin = range.origin.as_ref();
+                grows(Tokens, One(&range.key))
+                    .reaching(Reach::Origin(origin.map(|(stream, _)| stream)))
+                    .with_bytes(origin.map_or(0, |(stream, group)| stream.len() + group.len()))
+            }
+
+            // Keys of any type
+            Self::String(command) => changes(command.feature(), Keys::OfStrings(command))
+                .growing_if(command.needs_disk_space())
+                .returning_data_if(command.returns_value())
+                .on_any_type()
+                .routed(Routing::KeysTogether),
+            Self::DeleteKeys { keys } => changes(Streams, Many(keys))
+                .on_any_type()
+                .routed(Routing::ByKey(|keys| Self::DeleteKeys { keys })),
+            Self::Expire { key, .. } => changes(Streams, One(key)).on_any_type(),
+            Self::Persist { key } => changes(Streams, One(key)).on_any_type(),
+            Self::Rename { key, to, .. } => changes(Streams, Two(key, to))
+                .creating(to)
+                .on_any_type()
+                .routed(Routing::KeysTogether),
+            Self::Copy { key, to, .. } => grows(Streams, Two(key, to))
+                .creating(to)
+                .on_any_type()
+                .routed(Routing::KeysTogether),
+            // Its parts decide what else it needs.
+            Self::Restore { piece, .. } => grows(Restore, One(&piece.key))
+                .creating(&piece.key)
+                .on_any_type()
+                .reaching(Reach::Piece(piece))
+                .with_list(piece),
+            Self::Flush => changes(Streams, Keys::None).routed(Routing::AllShards),
+            Self::Watch { keys } => changes(Streams, Many(keys)).on_any_type(),
+            // Its steps decide what else it needs.
+            Self::Transaction(transaction) => {
+                changes(Streams, Keys::OfTransaction(transaction)).returning_data().on_any_type()
+            }
+            Self::Script(script) => changes(script.edition.feature(), Many(&script.keys))
+                .growing_if(script.effect == Effect::Grows)
+                .returning_data()
+                .on_any_type()
+                .routed(Routing::KeysTogether)
+                .with_list(script),
+
+            // What leaders and gateways propose by themselves
+            Self::ExpireDue => changes(Streams, Keys::None),
+            Self::GroupDue { key, group, ids } => {
+                grows(Policies, One(key)).with(group).with_ids(ids)
+            }
+            Self::Retain { key, .. } => changes(Policies, One(key)),
+            Self::ScheduleDue { key } => grows(Schedules, One(key)),
+            Self::DeleteIdle { key } => changes(Defaults, One(key)),
+            Self::SetSettings(_) => changes(Streams, Keys::None),
+            Self::SetDefaults(defaults) => changes(Defaults, Keys::None).with_list(defaults),
+            Self::WriteOff(all) => changes(WriteOffs, Keys::None).with_bytes(size_of_val(&all[..])),
+            Self::Split { .. } => changes(Splits, Keys::None),
+            Self::Void => changes(Streams, Keys::None),
+            Self::Misplaced => changes(Streams, Keys::None),
+            Self::Damaged => changes(WriteOffs, Keys::None),
+        }
+    }
+}
+
+fn appends(feature: Feature, add: &Add) -> Properties<'_> {
+    grows(unless_renamed(feature, add.producer.as_ref()), One(&add.key))
+        .creating(&add.key)
+        .appending(slice::from_ref(&add.fields))
+        .with_bytes(fields_bytes(&add.fields) + producer_bytes(add.producer.as_ref()))
+}
+
+/// The feature of an append, unless its producer has a former name.
+fn unless_renamed(feature: Feature, producer: Option<&Producer>) -> Feature {
+    if producer.is_some_and(|it| it.former_name.is_some()) { FormerProducers } else { feature }
+}
+
+fn delivers<'a>(feature: Feature, keys: Keys<'a>, consumer: &'a Bytes) -> Properties<'a> {
+    changes(feature, keys).creating(consumer).returning_data().with(consumer)
+}
+
+fn releases(feature: Feature, nack: &Nack) -> Properties<'_> {
+    changes(feature, One(&nack.key)).with(&nack.group).with_ids(&nack.ids)
+}
+
+fn sets_policy<'a>(feature: Feature, key: &'a Bytes, policy: &'a Policy) -> Properties<'a> {
+    let row = changes(feature, One(key)).reaching(Reach::Policy(key, policy)).with_policy(policy);
+    match &policy.dead_letter {
+        Some(dead_letter) => row.creating(&dead_letter.key),
+        None => row,
+    }
+}
+
+/// A group's creator may choose its timing. Only dead letters and protection affect streams.
+fn of_new_group<'a>(key: &'a Bytes, policy: &'a Policy) -> Reach<'a> {
+    if policy.dead_letter.is_some() || policy.protect {
+        Reach::Policy(key, policy)
+    } else {
+        Reach::OwnKeys
+    }
+}

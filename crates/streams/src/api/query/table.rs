@@ -1,0 +1,154 @@
+//! One row for each query, with what the rest of the program may ask about it. The match has no
+//! default, so a new query doesn't compile without a row.
+#![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
+
+use base::Feature::{self, Console, Controls, Policies, Schedules, Streams, Strings, Tokens};
+use bytes::Bytes;
+
+use crate::api::named_keys::Keys::{self, Many, One};
+use crate::api::request_size::OVERHEAD;
+
+use super::Query;
+
+impl Query {
+    fn properties(&self) -> Properties<'_> {
+        match self {
+            // Entries
+            Self::Length { key } => reads(Streams, One(key)).on_followers().in_stub().short(),
+            Self::Range { key, .. } => reads(Streams, One(key)).on_followers(),
+            Self::Read { streams, .. } => reads(Streams, Keys::OfRead(streams)).on_followers(),
+            Self::LastIds { keys } => {
+                reads(Streams, Many(keys)).on_any_type().on_followers().in_stub()
+            }
+            Self::Scheduled { key, .. } => reads(Schedules, One(key)),
+            Self::Stream { key } => reads(Streams, One(key)).on_followers(),
+            Self::StreamFull { key, .. } => reads(Streams, One(key)),
+
+            // Groups
+            Self::Groups { key } => reads(Streams, One(key)).on_followers(),
+            Self::GroupPage { key, from, .. } => reads(Tokens, One(key)).with(from),
+            Self::Consumers { key, group } => reads(Streams, One(key)).with(group),
+            Self::Policy { key, group } => reads(Policies, One(key)).with(group),
+            Self::Holds { key, group, .. } => reads(Controls, One(key)).with(group),
+            Self::PendingSummary { key, group } => {
+                reads(Streams, One(key)).on_followers().with(group)
+            }
+            Self::PendingRange { key, group, consumer, .. } => {
+                reads(Streams, One(key)).on_followers().with(group).with(consumer.as_ref())
+            }
+            Self::PendingPage { key, group, .. } => reads(Console, One(key)).with(group),
+            Self::WouldDeliver(read) => reads(read.feature(), Keys::OfGroupRead(&read.streams))
+                .with(&read.group)
+                .with(&read.consumer),
+
+            // Keys of any type
+            Self::String { key, .. } => reads(Strings, One(key)).on_any_type().on_followers(),
+            Self::Strings { keys } => reads(Strings, Many(keys)).on_any_type().on_followers(),
+            Self::Exists { keys } => {
+                reads(Streams, Many(keys)).on_any_type().on_followers().in_stub().short()
+            }
+            Self::Type { key } => reads(Streams, One(key)).on_any_type().in_stub().short(),
+            Self::Lifetime { key, .. } => reads(Streams, One(key)).on_any_type().in_stub().short(),
+            Self::Object { key, .. } => reads(Streams, One(key)).on_any_type(),
+
+            // All keys of a shard
+            Self::KeysCount => reads(Streams, Keys::None),
+            Self::KeyAt { .. } => reads(Streams, Keys::None),
+            Self::Keys { pattern } => reads(Streams, Keys::None).with(pattern),
+            Self::Scan { pattern, only, .. } => {
+                let feature = if only.is_some() { Strings } else { Streams };
+                reads(feature, Keys::None).with(pattern.as_ref())
+            }
+            Self::StreamPage { prefix, from, .. } => {
+                reads(Tokens, Keys::None).with(prefix).with(from)
+            }
+        }
+    }
+
+    /// Every key that the query names, in its order.
+    pub fn keys(&self) -> impl Iterator<Item = &Bytes> {
+        self.properties().keys.iter()
+    }
+
+    /// What the cluster's format must have before the query may go to a peer or into a transaction.
+    pub fn feature(&self) -> Feature {
+        self.properties().feature
+    }
+
+    /// Whether a follower may answer, because every replica gives the same reply. Only the leader
+    /// knows when a consumer last found nothing.
+    pub fn is_for_followers(&self) -> bool {
+        self.properties().is_for_followers
+    }
+
+    /// The approximate size of the query in a message. It includes all names, because clients may
+    /// send megabytes of them in each query.
+    pub fn approximate_bytes(&self) -> usize {
+        let Properties { keys, names_bytes, .. } = self.properties();
+        OVERHEAD + names_bytes + keys.iter().map(|key| key.len() + OVERHEAD).sum::<usize>()
+    }
+
+    /// Whether the query is refused if one of its keys is not a stream.
+    pub(crate) fn needs_streams(&self) -> bool {
+        self.properties().needs_streams
+    }
+
+    /// Whether the stub of an evicted stream always has the answer.
+    pub(crate) fn is_in_stub(&self) -> bool {
+        self.properties().is_in_stub
+    }
+
+    /// Whether the reply may be long. That decides when a transaction has read too much, so the
+    /// answer for an existing query must not change.
+    pub(crate) fn returns_data(&self) -> bool {
+        self.properties().returns_data
+    }
+}
+
+/// A row of the table. The methods of [`Query`] say what each field means.
+struct Properties<'a> {
+    feature: Feature,
+    keys: Keys<'a>,
+    needs_streams: bool,
+    is_for_followers: bool,
+    is_in_stub: bool,
+    returns_data: bool,
+    /// The size of the arguments other than the keys.
+    names_bytes: usize,
+}
+
+/// Unless its row says more, a query needs loaded streams and their leader, and may have a long reply.
+fn reads(feature: Feature, keys: Keys<'_>) -> Properties<'_> {
+    Properties {
+        feature,
+        keys,
+        needs_streams: true,
+        is_for_followers: false,
+        is_in_stub: false,
+        returns_data: true,
+        names_bytes: 0,
+    }
+}
+
+impl Properties<'_> {
+    fn on_any_type(self) -> Self {
+        Self { needs_streams: false, ..self }
+    }
+
+    fn on_followers(self) -> Self {
+        Self { is_for_followers: true, ..self }
+    }
+
+    fn in_stub(self) -> Self {
+        Self { is_in_stub: true, ..self }
+    }
+
+    fn short(self) -> Self {
+        Self { returns_data: false, ..self }
+    }
+
+    /// Counts a further argument towards the size.
+    fn with<'n>(self, name: impl Into<Option<&'n Bytes>>) -> Self {
+        Self { names_bytes: self.names_bytes + name.into().map_or(0, Bytes::len), ..self }
+    }
+}

@@ -1,0 +1,99 @@
+//! Approximate sizes of the parts of a request, in bytes. They count against the limits of queues and
+//! messages, and never decide what `apply` does.
+
+use bytes::Bytes;
+
+use super::command::{AddAll, Producer, Step};
+use super::defaults::Defaults;
+use super::delivery::{Action, Token};
+use super::named_keys::Keys;
+use super::policy::Policy;
+use super::restore::Piece;
+use super::scripting::Script;
+use super::texts::Texts;
+
+/// What a request takes besides its arguments.
+pub(super) const OVERHEAD: usize = 64;
+pub(super) const ID: usize = 16;
+
+/// What a value takes besides its text. Otherwise many empty values would count as nothing.
+const SLICE: usize = size_of::<Bytes>();
+
+/// An argument that has to be walked through to be measured.
+pub(super) trait List {
+    fn list_bytes(&self) -> usize;
+}
+
+impl List for AddAll {
+    fn list_bytes(&self) -> usize {
+        self.entries.iter().map(|fields| size_of_val(fields) + fields.encoded_bytes()).sum()
+    }
+}
+
+impl List for Vec<(Token, Action)> {
+    fn list_bytes(&self) -> usize {
+        let reasons = self.iter().map(|(_, action)| match action {
+            Action::DeadLetter { reason } => reason.len(),
+            _ => 0,
+        });
+        size_of_val(&self[..]) + reasons.sum::<usize>()
+    }
+}
+
+impl List for Script {
+    fn list_bytes(&self) -> usize {
+        self.program.len() + slices_bytes(&self.args)
+    }
+}
+
+impl List for Piece {
+    fn list_bytes(&self) -> usize {
+        self.bytes()
+    }
+}
+
+impl List for Defaults {
+    fn list_bytes(&self) -> usize {
+        self.bytes()
+    }
+}
+
+/// The size of a command's keys, and of the values or steps that come with them.
+pub(super) fn keys_bytes(keys: Keys<'_>) -> usize {
+    match keys {
+        Keys::None | Keys::One(_) | Keys::Two(..) => keys.iter().map(Bytes::len).sum(),
+        Keys::Many(keys) => slices_bytes(keys),
+        Keys::OfRead(_) | Keys::OfGroupRead(_) => keys.iter().map(|key| key.len() + ID).sum(),
+        Keys::OfStrings(command) => slices_bytes(keys.iter().chain(command.values())),
+        Keys::OfTransaction(transaction) => {
+            let watched = transaction.watched.iter().map(|(key, _)| key.len() + ID);
+            watched.chain(transaction.steps.iter().map(step_bytes)).sum()
+        }
+    }
+}
+
+pub(super) fn fields_bytes(fields: &Texts) -> usize {
+    // A node with an older program makes a slice of each name and value.
+    fields.encoded_bytes() + fields.count() * SLICE
+}
+
+pub(super) fn producer_bytes(producer: Option<&Producer>) -> usize {
+    producer.map_or(0, |it| it.name.len() + it.id.len())
+}
+
+pub(super) fn policy_bytes(policy: &Policy) -> usize {
+    let dead_letter = policy.dead_letter.as_ref().map_or(0, |it| it.key.len());
+    let order_by = policy.controls.order_by.as_ref().map_or(0, Bytes::len);
+    dead_letter + order_by + size_of_val(&policy.backoff_ms[..])
+}
+
+fn slices_bytes<'a>(slices: impl IntoIterator<Item = &'a Bytes>) -> usize {
+    slices.into_iter().map(|slice| slice.len() + SLICE).sum()
+}
+
+fn step_bytes(step: &Step) -> usize {
+    match step {
+        Step::Command(command) => command.approximate_bytes(),
+        Step::Query(query) => query.keys().map(Bytes::len).sum(),
+    }
+}
