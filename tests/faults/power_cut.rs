@@ -30,9 +30,10 @@ fn power_cut(arguments: &[&str], done: &str) {
 #[test]
 #[ignore = "needs root"]
 fn nothing_acknowledged_is_lost_in_power_cuts() {
-    match extent::is_long() {
-        true => power_cut(&["--cuts", "5"], "5 cuts"),
-        false => power_cut(&["--cuts", "2", "--fs", "ext4"], "2 cuts"),
+    if extent::is_long() {
+        power_cut(&["--cuts", "5"], "5 cuts")
+    } else {
+        power_cut(&["--cuts", "2", "--fs", "ext4"], "2 cuts")
     }
 }
 

@@ -132,9 +132,10 @@ fn inject(
             leader: injector.cluster.leader_now(),
             methods: injector.methods,
         };
-        let fault = match plan.only_leaders {
-            true => choice.choose_for_leader(entropy),
-            false => choice.choose(entropy),
+        let fault = if plan.only_leaders {
+            choice.choose_for_leader(entropy)
+        } else {
+            choice.choose(entropy)
         };
         progress(&format!("{:>5} s  {fault}", (wait::now() - began).as_secs()));
         let at = wait::now();

@@ -63,9 +63,10 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     let mut started = online::Tallies::new();
     let mut reported = wait::now();
     for number in 0..arguments.starts + arguments.all_nodes {
-        match number < arguments.starts {
-            true => test.damage_one_node(&entropy, &mut started)?,
-            false => test.damage_all_nodes(number - arguments.starts, &entropy, &mut started)?,
+        if number < arguments.starts {
+            test.damage_one_node(&entropy, &mut started)?
+        } else {
+            test.damage_all_nodes(number - arguments.starts, &entropy, &mut started)?
         }
         if wait::now() - reported >= PROGRESS_EVERY {
             reported = wait::now();

@@ -54,9 +54,10 @@ impl Document {
     fn code(&self) -> Vec<&str> {
         let mut code = Vec::new();
         for (is_code, line) in self.lines() {
-            match is_code {
-                true => code.push(line.split(" # ").next().unwrap_or(line)),
-                false => code.extend(line.split('`').skip(1).step_by(2)),
+            if is_code {
+                code.push(line.split(" # ").next().unwrap_or(line))
+            } else {
+                code.extend(line.split('`').skip(1).step_by(2))
             }
         }
         code

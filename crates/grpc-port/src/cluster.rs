@@ -63,9 +63,10 @@ impl Cluster for ClusterService {
         &self,
         request: Request<v1::StatusRequest>,
     ) -> Result<Response<v1::StatusResponse>, Status> {
-        let status = match request.metadata().contains_key(v1::BRIEF) {
-            true => self.backend.shards.outline(),
-            false => self.backend.shards.status(),
+        let status = if request.metadata().contains_key(v1::BRIEF) {
+            self.backend.shards.outline()
+        } else {
+            self.backend.shards.status()
         };
         let waits_for = status.waits_for();
         Ok(Response::new(v1::StatusResponse {
@@ -157,9 +158,10 @@ impl Cluster for ClusterService {
 
     async fn drain_node(&self, request: Request<v1::DrainNodeRequest>) -> Answer<v1::NodeChange> {
         let node = NodeId(request.get_ref().node_id);
-        let change = match request.get_ref().undo {
-            true => MemberChange::Undrain(node),
-            false => MemberChange::Drain(node),
+        let change = if request.get_ref().undo {
+            MemberChange::Undrain(node)
+        } else {
+            MemberChange::Drain(node)
         };
         self.change(Permit::of(&request), change).await
     }
@@ -200,9 +202,10 @@ impl Cluster for ClusterService {
     ) -> Answer<v1::WriteOffResponse> {
         let is_dry_run = request.get_ref().dry_run;
         let work = archive::write_off(self.node.as_deref(), is_dry_run);
-        match is_dry_run {
-            true => answer(work.await),
-            false => answer(Permit::of(&request).audited("archive write-off", work).await),
+        if is_dry_run {
+            answer(work.await)
+        } else {
+            answer(Permit::of(&request).audited("archive write-off", work).await)
         }
     }
 

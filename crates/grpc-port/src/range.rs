@@ -83,9 +83,10 @@ impl Reading {
 
     /// Reads entries into `page`. Returns `false` at the end.
     async fn read_page(&mut self, service: &StreamsService) -> Result<bool, CallFailure> {
-        let entries = match self.follow {
-            true => self.cursor.follow(&service.backend).await?,
-            false => self.cursor.read(&service.backend).await?,
+        let entries = if self.follow {
+            self.cursor.follow(&service.backend).await?
+        } else {
+            self.cursor.read(&service.backend).await?
         };
         let has_entries = !entries.is_empty();
         self.page = entries.into_iter().filter_map(convert::entry_message).collect();

@@ -290,9 +290,10 @@ impl Committer {
         let logs = (&self.states, &self.ends);
         let next = self.active.segment.number + 1;
         let oldest = oldest_needed(&self.last_indexes, logs, self.oldest, next);
-        match oldest >= self.oldest + FREE_EARLY_MIN {
-            true => self.with_room(Self::next_segment),
-            false => Ok(()),
+        if oldest >= self.oldest + FREE_EARLY_MIN {
+            self.with_room(Self::next_segment)
+        } else {
+            Ok(())
         }
     }
 

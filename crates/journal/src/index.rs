@@ -169,10 +169,8 @@ impl ShardLog {
         let written = self.unwritten.front().map_or(u64::MAX, |(_, first)| *first);
         let mut oldest = self.end() - self.recent.len() as u64;
         let committed = self.state.committed.map(|id| id.index);
-        let bytes_max = |index| match Some(index) <= committed {
-            true => bytes.min(COMMITTED_CACHE_BYTES),
-            false => bytes,
-        };
+        let bytes_max =
+            |index| if Some(index) <= committed { bytes.min(COMMITTED_CACHE_BYTES) } else { bytes };
         while self.recent_bytes > bytes_max(oldest) && oldest < written {
             let payload = self.recent.pop_front().expect("its bytes are counted");
             self.recent_bytes -= payload.len();

@@ -165,9 +165,10 @@ impl Config {
     pub fn with_id(&self, id: NodeId, members: &BTreeMap<NodeId, String>) -> Self {
         let mut config = self.clone();
         config.node.id = id;
-        let member = |(other, peer): (&NodeId, &String)| match *other == id {
-            true => config.advertised(),
-            false => {
+        let member = |(other, peer): (&NodeId, &String)| {
+            if *other == id {
+                config.advertised()
+            } else {
                 let host = peer.rsplit_once(':').map_or(&**peer, |(host, _)| host);
                 Member { peer: peer.clone(), ..member_at(*other, host, &self.node.listen) }
             }

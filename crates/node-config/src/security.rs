@@ -87,9 +87,10 @@ fn tls(
     let authorities = if verifies { Some(path("ca")?) } else { None };
     let files = TlsFiles::new(path("cert")?, path("key")?, authorities, node);
     let credentials = files.read().map_err(|error| first.refuse(error.to_string()))?;
-    let policy = match section.get("require")?.flag()? {
-        true => Policy::Required(credentials),
-        false => Policy::Both(credentials),
+    let policy = if section.get("require")?.flag()? {
+        Policy::Required(credentials)
+    } else {
+        Policy::Both(credentials)
     };
     Ok(Tls { policy, files: Some(files) })
 }

@@ -266,9 +266,10 @@ async fn each_damaged_or_missing_chunk_is_found_and_a_full_backup_replaces_it() 
         let id = chunks.into_iter().nth(at).unwrap();
         let mut content = repository.chunk(id).await.unwrap().to_vec();
         content[20] ^= 1;
-        match is_missing {
-            true => repository.objects.delete(&[id.to_string()]).await.unwrap(),
-            false => repository.objects.put(&id.to_string(), content.into()).await.unwrap(),
+        if is_missing {
+            repository.objects.delete(&[id.to_string()]).await.unwrap()
+        } else {
+            repository.objects.put(&id.to_string(), content.into()).await.unwrap()
         }
         let error = restored(&repository, &backup).await.unwrap_err();
         assert!(error.to_string().starts_with(&id.to_string()), "{error}");

@@ -168,9 +168,10 @@ impl RequestParser {
         let count = signed(&line[1..]).ok_or(ProtocolError::ArrayLength)?;
         let count = usize::try_from(count).unwrap_or(0);
         if count > limits.args_max {
-            return Err(match limits.unauthenticated && count <= limits::ARGS_MAX {
-                true => ProtocolError::UnauthenticatedArrayLength,
-                false => ProtocolError::ArrayLength,
+            return Err(if limits.unauthenticated && count <= limits::ARGS_MAX {
+                ProtocolError::UnauthenticatedArrayLength
+            } else {
+                ProtocolError::ArrayLength
             });
         }
         if count == 0 {
@@ -232,9 +233,10 @@ impl RequestParser {
     /// Checks the limits for a bulk string of `bytes` bytes that starts at `at`.
     fn check_length(&self, bytes: usize, limits: &Limits) -> Result<(), ProtocolError> {
         if bytes > limits.bulk_bytes_max {
-            return Err(match limits.unauthenticated {
-                true => ProtocolError::UnauthenticatedBulkLength,
-                false => ProtocolError::BulkLength,
+            return Err(if limits.unauthenticated {
+                ProtocolError::UnauthenticatedBulkLength
+            } else {
+                ProtocolError::BulkLength
             });
         }
         if self.at + bytes + 2 > limits.request_bytes_max {

@@ -56,9 +56,10 @@ impl Permit {
         let is_administration = matches!(step, Step::ChangeNodes(_) | Step::ChangeDefaults(_));
         let is_audited = caller.is_person() || is_administration;
         let line = if is_audited { audit_line::of(*operation, step) } else { None };
-        let checked = match caller.may_do_everything() {
-            true => self.check(*operation, []),
-            false => self.check_all(rights::demands(*operation, step)),
+        let checked = if caller.may_do_everything() {
+            self.check(*operation, [])
+        } else {
+            self.check_all(rights::demands(*operation, step))
         };
         if let (Err(_), Some(line)) = (&checked, &line) {
             self.audit(line, audit::DENIED);

@@ -68,9 +68,10 @@ impl Cursor {
         };
         // A short page may have large entries. Only an empty page is the end.
         if let Some(last) = entries.last() {
-            let left = match self.reverse {
-                true => last.id.previous().map(|end| (start, end)),
-                false => last.id.next().map(|start| (start, end)),
+            let left = if self.reverse {
+                last.id.previous().map(|end| (start, end))
+            } else {
+                last.id.next().map(|start| (start, end))
             };
             self.left = left.filter(|(start, end)| start <= end);
             self.limit = self.limit.saturating_sub(entries.len() as u64);

@@ -27,9 +27,10 @@ impl ServerCertVerifier for Pinned {
         _ocsp_response: &[u8],
         _now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        match self.certificates.contains(shown) {
-            true => Ok(ServerCertVerified::assertion()),
-            false => Err(Error::General("the certificate is not the pinned one".to_owned())),
+        if self.certificates.contains(shown) {
+            Ok(ServerCertVerified::assertion())
+        } else {
+            Err(Error::General("the certificate is not the pinned one".to_owned()))
         }
     }
 
@@ -44,9 +45,10 @@ impl ServerCertVerifier for Pinned {
         // In TLS 1.2 a scheme does not name the curve, so it stands for several algorithms.
         let of_scheme = self.algorithms.mapping.iter().filter(|(it, _)| *it == signed.scheme);
         let mut algorithms = of_scheme.flat_map(|(_, algorithms)| *algorithms);
-        match algorithms.any(|it| it.verify_signature(key, message, signed.signature()).is_ok()) {
-            true => Ok(HandshakeSignatureValid::assertion()),
-            false => Err(CertificateError::BadSignature.into()),
+        if algorithms.any(|it| it.verify_signature(key, message, signed.signature()).is_ok()) {
+            Ok(HandshakeSignatureValid::assertion())
+        } else {
+            Err(CertificateError::BadSignature.into())
         }
     }
 

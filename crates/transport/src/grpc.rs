@@ -339,9 +339,10 @@ impl Shared {
         beats: bool,
     ) -> LaneEnd {
         loop {
-            let received = match beats {
-                true => next_before_silence(frames, self.scale).await,
-                false => Some(frames.message().await),
+            let received = if beats {
+                next_before_silence(frames, self.scale).await
+            } else {
+                Some(frames.message().await)
             };
             let frame = match received {
                 Some(Ok(Some(frame))) => frame,

@@ -285,9 +285,10 @@ fn with_form(params: Params, body: &[u8]) -> Result<Params, CallFailure> {
 fn visitor<'a>(visit: &'a Visit<'_>, known_by: KnownBy) -> Visitor<'a> {
     let caller = &visit.client.caller;
     let has_session = known_by == KnownBy::Session;
-    match has_session || caller.needs_password() {
-        true => Visitor::User { name: caller.name(), has_session },
-        false => Visitor::Anonymous { may_log_in: visit.site.access.revision() > 0 },
+    if has_session || caller.needs_password() {
+        Visitor::User { name: caller.name(), has_session }
+    } else {
+        Visitor::Anonymous { may_log_in: visit.site.access.revision() > 0 }
     }
 }
 

@@ -48,9 +48,10 @@ fn serving_text(diagnosis: &Diagnosis) -> String {
     };
     let causes: Vec<_> =
         diagnosis.problems.iter().filter(concerns_it).map(|it| &*it.cause).collect();
-    match causes.is_empty() {
-        true => "ready\n".to_owned(),
-        false => format!("serving, but {}\n", causes.join("; ")),
+    if causes.is_empty() {
+        "ready\n".to_owned()
+    } else {
+        format!("serving, but {}\n", causes.join("; "))
     }
 }
 

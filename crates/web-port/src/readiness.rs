@@ -41,9 +41,10 @@ fn unavailable(reason: &str) -> Response {
 fn out_of_service_reason(status: &NodeStatus) -> String {
     let behind = status.shards.iter().filter(|it| it.leader.is_some() && !it.is_caught_up());
     let behind: Vec<ShardId> = behind.map(|it| it.shard).collect();
-    match behind.is_empty() {
-        true => not_ready_reason(status),
-        false => format!("catching up: {}", named("shard", behind)),
+    if behind.is_empty() {
+        not_ready_reason(status)
+    } else {
+        format!("catching up: {}", named("shard", behind))
     }
 }
 
@@ -78,9 +79,10 @@ fn stop_obstacle(status: &NodeStatus, figures: &BTreeMap<NodeId, Figures>) -> Op
         return None;
     }
     let causes: Vec<_> = causes.iter().map(|(node, why)| format!("node {node} {why}")).collect();
-    let causes = match causes.is_empty() {
-        true => "there are fewer than three replicas".to_owned(),
-        false => causes.join(", "),
+    let causes = if causes.is_empty() {
+        "there are fewer than three replicas".to_owned()
+    } else {
+        causes.join(", ")
     };
     Some(format!("{} would have no majority: {causes}", named("shard", shards)))
 }

@@ -74,9 +74,10 @@ impl Client {
         let status = self.unary(Effect::Read, v1::StatusRequest {}, |node, request| async move {
             let status = node.cluster().status(request).await?;
             // A node that is starting may not know the format yet.
-            match status.get_ref().ready || status.get_ref().format >= needed {
-                true => Ok(status),
-                false => Err(Status::unavailable("the node is not ready")),
+            if status.get_ref().ready || status.get_ref().format >= needed {
+                Ok(status)
+            } else {
+                Err(Status::unavailable("the node is not ready"))
             }
         });
         let used = status.await?.format.max(1);

@@ -117,9 +117,10 @@ impl Client {
             ..Default::default()
         };
         self.require_format(FORMAT_QUEUES).await?;
-        let response = match is_repeatable {
-            true => self.idempotent(message, method!(streams, schedule)).await,
-            false => self.unary(Effect::Write, message, method!(streams, schedule)).await,
+        let response = if is_repeatable {
+            self.idempotent(message, method!(streams, schedule)).await
+        } else {
+            self.unary(Effect::Write, message, method!(streams, schedule)).await
         };
         match response {
             Ok(_) => Ok(name),

@@ -66,9 +66,10 @@ mod tests {
         let op = |(step, at): (&i64, u64)| {
             let value = step.unsigned_abs();
             let time = Duration::from_secs(at);
-            match step.is_positive() {
-                true => Op::Delivered { value, ret: time },
-                false => Op::Acknowledged { value, call: time },
+            if step.is_positive() {
+                Op::Delivered { value, ret: time }
+            } else {
+                Op::Acknowledged { value, call: time }
             }
         };
         let ops: Vec<Op> = history.iter().zip(0..).map(op).collect();

@@ -86,9 +86,10 @@ impl Container {
 
     fn bind(&mut self, source: &Path, path: &str, access: &str) {
         let target = self.inside(path);
-        match source.is_dir() {
-            true => std::fs::create_dir_all(&target).unwrap(),
-            false => drop(self.write(path, b"", 0o644)),
+        if source.is_dir() {
+            std::fs::create_dir_all(&target).unwrap()
+        } else {
+            drop(self.write(path, b"", 0o644))
         }
         let paths = format!("'{}' '{}'", source.display(), target.display());
         self.mounts.push(format!("mount --bind -o {access} {paths}"));

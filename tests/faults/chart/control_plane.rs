@@ -77,9 +77,10 @@ pub(super) struct Api {
 impl Api {
     /// A path without a leading slash is that of a core resource in the test's namespace.
     pub(super) fn send(&self, method: &str, path: &str, body: &Value) -> Result<Value> {
-        let path = match path.starts_with('/') {
-            true => path.to_owned(),
-            false => format!("/api/v1/namespaces/{NAMESPACE}/{path}"),
+        let path = if path.starts_with('/') {
+            path.to_owned()
+        } else {
+            format!("/api/v1/namespaces/{NAMESPACE}/{path}")
         };
         let kind = if method == "PATCH" { "strategic-merge-patch+json" } else { "json" };
         let body = if body.is_null() { String::new() } else { body.to_string() };

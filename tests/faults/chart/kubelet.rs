@@ -82,9 +82,10 @@ impl Kubelet {
             let pod = self.pods.remove(&name).or_else(|| is_new.then(|| self.start(object)));
             let Some(mut pod) = pod else { continue };
             pod.object = object.clone();
-            match self.tend(&name, &mut pod) {
-                true => drop(self.pods.insert(name, pod)),
-                false => self.free_networks.push_back(pod.network),
+            if self.tend(&name, &mut pod) {
+                drop(self.pods.insert(name, pod))
+            } else {
+                self.free_networks.push_back(pod.network)
             }
         }
     }

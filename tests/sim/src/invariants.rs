@@ -41,9 +41,8 @@ impl Invariants {
     pub(crate) fn check_all<'a>(&mut self, cluster: &'a Cluster) -> Statuses<'a> {
         self.checks += 1;
         let hashed = self.checks.is_multiple_of(HASHED_EVERY);
-        let status = |process: &Process| match hashed {
-            true => process.node.status().shards,
-            false => process.node.outline().shards,
+        let status = |process: &Process| {
+            if hashed { process.node.status().shards } else { process.node.outline().shards }
         };
         let statuses: Statuses<'_> =
             cluster.processes().map(|process| (process, status(process))).collect();

@@ -81,9 +81,10 @@ impl Work for Producer {
         for _ in 0..self.shards {
             is_whole &= client.reply()?.as_error().is_none();
         }
-        match is_whole {
-            true => self.rounds.push(since..wait::now()),
-            false => self.since = Some(since),
+        if is_whole {
+            self.rounds.push(since..wait::now())
+        } else {
+            self.since = Some(since)
         }
         Ok(ROUND_EVERY)
     }

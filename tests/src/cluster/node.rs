@@ -318,9 +318,8 @@ impl Node {
     /// # Errors
     /// It hangs; contains the end of its log.
     pub fn wait_logged(&self, text: &str) -> anyhow::Result<()> {
-        wait::until(text, HANG_LIMIT, || match self.log_text().contains(text) {
-            true => Ok(()),
-            false => Err(anyhow!(self.log_end())),
+        wait::until(text, HANG_LIMIT, || {
+            if self.log_text().contains(text) { Ok(()) } else { Err(anyhow!(self.log_end())) }
         })
     }
 

@@ -185,9 +185,10 @@ impl Lane {
 
     /// Compares one sequence.
     fn compare(&mut self, seed: u64) -> anyhow::Result<Verdict> {
-        let requests = match seed.is_multiple_of(STRINGS_EVERY) {
-            true => strings::sequence(seed, SEQUENCE_COMMANDS),
-            false => generate::sequence(seed, SEQUENCE_COMMANDS),
+        let requests = if seed.is_multiple_of(STRINGS_EVERY) {
+            strings::sequence(seed, SEQUENCE_COMMANDS)
+        } else {
+            generate::sequence(seed, SEQUENCE_COMMANDS)
         };
         self.turn += 1;
         let node = self.turn % self.nodes.len();

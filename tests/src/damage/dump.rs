@@ -160,9 +160,10 @@ fn compare_log(whole: &Shard, found: &Shard) -> Opened {
     if found.entries.iter().any(|(index, record)| whole.entries.get(index) != Some(record)) {
         return Opened::Wrong;
     }
-    match found.entries.len() == whole.entries.len() && found.log.vote == whole.log.vote {
-        true => Opened::Same,
-        false => Opened::Shorter,
+    if found.entries.len() == whole.entries.len() && found.log.vote == whole.log.vote {
+        Opened::Same
+    } else {
+        Opened::Shorter
     }
 }
 

@@ -66,10 +66,10 @@ fn is_newer(path: &Path, since: SystemTime) -> bool {
 /// Whether a file below this directory was written.
 fn is_written(dir: &Path, since: SystemTime) -> bool {
     let Ok(entries) = fs::read_dir(dir) else { return false };
-    entries.flatten().map(|entry| entry.path()).any(|path| match path.is_dir() {
-        true => is_written(&path, since),
-        false => is_newer(&path, since),
-    })
+    entries
+        .flatten()
+        .map(|entry| entry.path())
+        .any(|path| if path.is_dir() { is_written(&path, since) } else { is_newer(&path, since) })
 }
 
 /// Whether a node is receiving a snapshot, according to its log since its start. An interrupted one counts until the next one of

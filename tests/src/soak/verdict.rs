@@ -165,10 +165,7 @@ impl Point {
     fn is_like(&self, later: &Self, settled: f64) -> bool {
         let age = self.at - self.since;
         let then = later.at - later.since;
-        match self.since == later.since {
-            true => age >= settled,
-            false => (age - then).abs() <= AGE_SECONDS,
-        }
+        if self.since == later.since { age >= settled } else { (age - then).abs() <= AGE_SECONDS }
     }
 }
 

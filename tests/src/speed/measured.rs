@@ -36,9 +36,10 @@ impl Requests for Step {
 
     fn write(self, side: &Side, words: &str, check: Check) -> Self {
         let step = self.read(words, check);
-        match side.wait {
-            true => step.read("WAIT 1 0", |held| held.as_integer().is_some_and(|it| it >= 1)),
-            false => step,
+        if side.wait {
+            step.read("WAIT 1 0", |held| held.as_integer().is_some_and(|it| it >= 1))
+        } else {
+            step
         }
     }
 }

@@ -214,8 +214,5 @@ fn draw(comparison: &Table, directory: &Path) -> anyhow::Result<()> {
 
 fn show(table: &Table, json: bool) -> std::io::Result<()> {
     let mut out = std::io::stdout();
-    match json {
-        true => writeln!(out, "{}", table.json()),
-        false => writeln!(out, "\n{}", table.text()),
-    }
+    if json { writeln!(out, "{}", table.json()) } else { writeln!(out, "\n{}", table.text()) }
 }

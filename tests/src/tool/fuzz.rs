@@ -179,9 +179,10 @@ fn feed(
 
 fn table(rows: &[Row], sanitizer: bool) {
     let mut out = std::io::stdout();
-    let (time, watched) = match sanitizer {
-        true => (TIME_MAX_MS * SLOWER, "watched by the address sanitizer"),
-        false => (TIME_MAX_MS, "NOT watched by the address sanitizer"),
+    let (time, watched) = if sanitizer {
+        (TIME_MAX_MS * SLOWER, "watched by the address sanitizer")
+    } else {
+        (TIME_MAX_MS, "NOT watched by the address sanitizer")
     };
     drop(writeln!(
         out,

@@ -36,9 +36,10 @@ impl Archive {
 
         let work = self.work(writing, shard);
         work.compacted_at = Some(now);
-        let bytes = match compaction.chosen.is_empty() {
-            true => self.choose(shard, &mut compaction, &mut work.has_new_extents)?,
-            false => self.copy_chosen(shard, &mut compaction)?,
+        let bytes = if compaction.chosen.is_empty() {
+            self.choose(shard, &mut compaction, &mut work.has_new_extents)?
+        } else {
+            self.copy_chosen(shard, &mut compaction)?
         };
         let has_ended = compaction.after.is_none() && compaction.chosen.is_empty();
         let file_bytes = self.options.file_bytes;

@@ -76,9 +76,10 @@ impl Archive {
         }
 
         self.put_records(shard, number, &records)?;
-        let switched = match effects.is_replacement() {
-            true => self.store.replace(shard, number, switch.meta),
-            false => self.store.switch(shard, switch),
+        let switched = if effects.is_replacement() {
+            self.store.replace(shard, number, switch.meta)
+        } else {
+            self.store.switch(shard, switch)
         };
         writing.note_outcome(switched)?;
 
@@ -322,9 +323,10 @@ impl Effects {
 
     /// Leaves only the numbers whose parts stay as they are.
     fn take_out(&self, series: Series, live: &mut Numbers) {
-        *live = match self.drops(series) {
-            true => Numbers::default(),
-            false => self.superseded.others(series, live),
+        *live = if self.drops(series) {
+            Numbers::default()
+        } else {
+            self.superseded.others(series, live)
         };
     }
 

@@ -169,9 +169,10 @@ impl Archive {
             return FileFault::Foreign;
         }
         let written_bytes = self.shared.inventory.facts(file).map_or(0, |it| it.bytes_on_disk);
-        match bytes < written_bytes {
-            true => FileFault::Cut { bytes, written_bytes },
-            false => FileFault::Damaged(cause.to_string()),
+        if bytes < written_bytes {
+            FileFault::Cut { bytes, written_bytes }
+        } else {
+            FileFault::Damaged(cause.to_string())
         }
     }
 }

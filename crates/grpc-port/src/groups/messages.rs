@@ -62,9 +62,10 @@ pub(super) fn policy(policy: v1::Policy) -> Result<RequestedPolicy, CallFailure>
         controls: controls(policy.controls.unwrap_or_default())?,
     };
     let policy = stated.checked()?;
-    Ok(match has_controls {
-        true => RequestedPolicy::Whole(policy),
-        false => RequestedPolicy::WithoutControls(policy),
+    Ok(if has_controls {
+        RequestedPolicy::Whole(policy)
+    } else {
+        RequestedPolicy::WithoutControls(policy)
     })
 }
 

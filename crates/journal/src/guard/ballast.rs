@@ -91,9 +91,12 @@ impl Ballast {
     /// The operating system reported an error.
     pub fn release_before_opening(&self) -> Result<bool, DiskError> {
         let trial = self.dir.join(TRIAL_FILE);
-        let remove_trial = || match self.disk.exists(&trial) {
-            true => self.disk.remove(&trial).doing("removing", &trial),
-            false => Ok(()),
+        let remove_trial = || {
+            if self.disk.exists(&trial) {
+                self.disk.remove(&trial).doing("removing", &trial)
+            } else {
+                Ok(())
+            }
         };
         // A killed process may have left the trial file.
         remove_trial()?;

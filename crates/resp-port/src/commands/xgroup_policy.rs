@@ -201,10 +201,7 @@ fn steps(value: &[u8]) -> Result<Vec<u64>, SyntaxError> {
     let steps = value.split(|byte| *byte == b',');
     let steps: Vec<u64> =
         steps.map(|step| milliseconds("BACKOFF", 0, step)).collect::<Result<_, _>>()?;
-    match steps.len() > POLICY_STEPS_MAX {
-        true => Err(SyntaxError::BackoffSteps),
-        false => Ok(steps),
-    }
+    if steps.len() > POLICY_STEPS_MAX { Err(SyntaxError::BackoffSteps) } else { Ok(steps) }
 }
 
 #[cfg(test)]

@@ -106,11 +106,10 @@ impl<'a> Options<'a> {
         }
         match options.streams.len() {
             0 => Err(SyntaxError::Syntax),
-            length if length % 2 == 1 => Err(match in_group {
-                true => SyntaxError::Unbalanced { command: "xreadgroup", symbols: "an ID or '>'" },
-                false => {
-                    SyntaxError::Unbalanced { command: "xread", symbols: "an ID, '+', or '$'" }
-                }
+            length if length % 2 == 1 => Err(if in_group {
+                SyntaxError::Unbalanced { command: "xreadgroup", symbols: "an ID or '>'" }
+            } else {
+                SyntaxError::Unbalanced { command: "xread", symbols: "an ID, '+', or '$'" }
             }),
             _ if options.limits.entries.is_some_and(|max| max < options.count) => {
                 Err(SyntaxError::MaxCountBelowCount)

@@ -102,9 +102,10 @@ fn when(option: &[u8], value: &[u8]) -> Result<When, SyntaxError> {
 /// option, it would vanish, and a second entry with the same value would be dropped. So a request
 /// whose `time_option` is in capitals has its other options in capitals, too.
 fn is_option(time_option: &[u8], arg: &[u8], option: &str) -> bool {
-    match time_option.iter().all(u8::is_ascii_uppercase) {
-        true => arg == option.as_bytes(),
-        false => is_word(arg, option),
+    if time_option.iter().all(u8::is_ascii_uppercase) {
+        arg == option.as_bytes()
+    } else {
+        is_word(arg, option)
     }
 }
 

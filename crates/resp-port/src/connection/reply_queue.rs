@@ -401,9 +401,10 @@ impl PendingRequest {
             debezium::check_error(port, client, text);
         }
         // The time that a client asked to wait doesn't make its request slow.
-        let took = match self.answer.is_exclusive() {
-            true => Duration::ZERO,
-            false => port.clock.monotonic() - self.started_at,
+        let took = if self.answer.is_exclusive() {
+            Duration::ZERO
+        } else {
+            port.clock.monotonic() - self.started_at
         };
         let spec = self.spec;
         let failed = error.is_some();

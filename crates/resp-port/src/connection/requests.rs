@@ -142,9 +142,10 @@ impl<S: Socket> Connection<S> {
             self.phase = Phase::Closing;
         }
         // RESET also ends the authentication.
-        self.unauthenticated_since = match self.session.is_authenticated() {
-            true => None,
-            false => self.unauthenticated_since.or_else(|| Some(Instant::now())),
+        self.unauthenticated_since = if self.session.is_authenticated() {
+            None
+        } else {
+            self.unauthenticated_since.or_else(|| Some(Instant::now()))
         };
         self.port.counters.commands.add(started);
     }

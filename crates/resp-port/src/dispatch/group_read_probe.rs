@@ -36,9 +36,12 @@ impl GroupReadProbe {
         let read = ReadGroup { streams: Vec::new(), ..read };
         let part = |(shard, streams)| (shard, ReadGroup { streams, ..read.clone() });
         let reads: Vec<(ShardId, ReadGroup)> = parts.into_iter().map(part).collect();
-        let ask = |(shard, read): &(ShardId, ReadGroup)| match may_have_entries(*shard) {
-            true => ShardAnswer::Pending(shards.read(*shard, Query::WouldDeliver(read.clone()))),
-            false => ShardAnswer::Done(Ok(Reply::Count(Prospect::Nothing as u64))),
+        let ask = |(shard, read): &(ShardId, ReadGroup)| {
+            if may_have_entries(*shard) {
+                ShardAnswer::Pending(shards.read(*shard, Query::WouldDeliver(read.clone())))
+            } else {
+                ShardAnswer::Done(Ok(Reply::Count(Prospect::Nothing as u64)))
+            }
         };
         let answers = reads.iter().map(ask).collect();
         Self { shards: Arc::clone(shards), reads, answers, merge }

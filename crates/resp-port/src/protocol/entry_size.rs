@@ -6,8 +6,9 @@ use super::error::SyntaxError;
 
 /// Refuses a command that brings an entry of more than `bytes_max`.
 pub(crate) fn check_entry_size(command: &Command, bytes_max: usize) -> Result<(), SyntaxError> {
-    match command.new_entries().iter().any(|fields| fields.text_bytes() > bytes_max) {
-        true => Err(SyntaxError::EntryTooBig { bytes_max }),
-        false => Ok(()),
+    if command.new_entries().iter().any(|fields| fields.text_bytes() > bytes_max) {
+        Err(SyntaxError::EntryTooBig { bytes_max })
+    } else {
+        Ok(())
     }
 }

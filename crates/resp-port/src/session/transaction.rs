@@ -115,12 +115,11 @@ impl TransactionQueue {
         self.bytes += bytes;
         let requests = self.requests.get_or_insert_default();
         let fits = self.bytes <= bytes_max && requests.len() < limits::TRANSACTION_REQUESTS_MAX;
-        match fits {
-            true => {
-                requests.push(request);
-                self.sent.push(sent);
-            }
-            false => return Err(SyntaxError::TransactionTooBig { mib: bytes_max >> 20 }),
+        if fits {
+            requests.push(request);
+            self.sent.push(sent);
+        } else {
+            return Err(SyntaxError::TransactionTooBig { mib: bytes_max >> 20 });
         }
         Ok(())
     }

@@ -90,9 +90,10 @@ impl Client {
     }
 
     pub(crate) fn kind(&self) -> ClientKind {
-        match self.subscriptions().counts().is_zero() {
-            true => ClientKind::Normal,
-            false => ClientKind::PubSub,
+        if self.subscriptions().counts().is_zero() {
+            ClientKind::Normal
+        } else {
+            ClientKind::PubSub
         }
     }
 

@@ -143,17 +143,19 @@ impl PortState {
 
     /// Unsent bytes above which a connection's next requests wait.
     pub(crate) fn output_bytes_soft(&self) -> usize {
-        match self.is_reply_memory_full() {
-            true => limits::OUTPUT_BYTES_SOFT_FULL,
-            false => limits::OUTPUT_BYTES_SOFT,
+        if self.is_reply_memory_full() {
+            limits::OUTPUT_BYTES_SOFT_FULL
+        } else {
+            limits::OUTPUT_BYTES_SOFT
         }
     }
 
     /// How long a client may read none of its pending output.
     pub(crate) fn output_stalled_max(&self) -> Duration {
-        match self.is_reply_memory_full() {
-            true => limits::OUTPUT_STALLED_FULL_MAX,
-            false => limits::OUTPUT_STALLED_MAX,
+        if self.is_reply_memory_full() {
+            limits::OUTPUT_STALLED_FULL_MAX
+        } else {
+            limits::OUTPUT_STALLED_MAX
         }
     }
 

@@ -246,9 +246,10 @@ const NAMES_MAX: usize = 2048;
 
 fn check_names(args: Args<'_>) -> Result<(), SyntaxError> {
     // Behind COMMAND and its subcommand.
-    match args.len().saturating_sub(2) > NAMES_MAX {
-        true => Err(SyntaxError::TooManyNames(NAMES_MAX)),
-        false => Ok(()),
+    if args.len().saturating_sub(2) > NAMES_MAX {
+        Err(SyntaxError::TooManyNames(NAMES_MAX))
+    } else {
+        Ok(())
     }
 }
 

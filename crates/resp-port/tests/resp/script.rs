@@ -43,9 +43,10 @@ fn parse(text: &str) -> Vec<Step> {
             steps.push(Step { line: at + 1, at_ms: at_ms.take(), request, replies });
         } else {
             let step = steps.last_mut().expect("a request before its reply");
-            let (this, other) = match cfg!(debug_assertions) {
-                true => ("debug ", "release "),
-                false => ("release ", "debug "),
+            let (this, other) = if cfg!(debug_assertions) {
+                ("debug ", "release ")
+            } else {
+                ("release ", "debug ")
             };
             if line.starts_with(other) {
                 continue;

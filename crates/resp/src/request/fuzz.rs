@@ -130,9 +130,10 @@ fn make(random: &mut Random) -> Vec<u8> {
 fn announced(random: &mut Random, kind: char) -> String {
     let near = ["4", "5", "10", "11", "24", "25", "64", "16384", "16385", "1048576", "1048577"];
     let end = *random.pick(&["\r\n", "\r\n", "\r\n", "\n", "\r", " \r\n"]);
-    match random.one_in(2) {
-        true => format!("{kind}{}{end}", random.pick(&near)),
-        false => format!("{kind}{}{end}", random.number()),
+    if random.one_in(2) {
+        format!("{kind}{}{end}", random.pick(&near))
+    } else {
+        format!("{kind}{}{end}", random.number())
     }
 }
 

@@ -283,11 +283,12 @@ pub fn of_link(node: NodeId, cause: String, has_majority: bool) -> Problem {
                          with the authority of each";
         return ProblemKind::PeerCertificate.at(node, cause, next_step);
     }
-    let if_lost = match has_majority {
-        true => format!("if it is lost for good, run `weir node replace {node}`"),
-        false => "if a majority of the nodes is lost for good, stop the others, save their data \
+    let if_lost = if has_majority {
+        format!("if it is lost for good, run `weir node replace {node}`")
+    } else {
+        "if a majority of the nodes is lost for good, stop the others, save their data \
                   with `weir backup --data-dir`, and restore it into a new cluster"
-            .to_owned(),
+            .to_owned()
     };
     let next_step = format!("start it, or check the network and its log; {if_lost}");
     ProblemKind::Unreachable.at(node, cause, next_step)

@@ -86,9 +86,10 @@ impl NodeStatus {
             voters: it.voters.clone(),
             moving_to: None,
         };
-        match self.placements.is_empty() {
-            true => self.shards.iter().map(of_replica).collect(),
-            false => self.placements.clone(),
+        if self.placements.is_empty() {
+            self.shards.iter().map(of_replica).collect()
+        } else {
+            self.placements.clone()
         }
     }
 

@@ -49,9 +49,12 @@ impl Leadership {
     pub(crate) fn observe(&self, metrics: &Metrics) -> (Option<NodeId>, Option<Duration>) {
         let mut observed = self.observed.lock();
         let elected = metrics.current_leader.map(NodeId);
-        let leader = elected.filter(|leader| match leader.0 == metrics.id {
-            true => self.has_majority(&mut observed, metrics),
-            false => self.is_reached(*leader, metrics),
+        let leader = elected.filter(|leader| {
+            if leader.0 == metrics.id {
+                self.has_majority(&mut observed, metrics)
+            } else {
+                self.is_reached(*leader, metrics)
+            }
         });
         if leader.is_some() {
             observed.leaderless = None;

@@ -262,9 +262,10 @@ impl Group {
         let synced = self.raft.watch_log_progress().get().and_then(|point| point.last_log_id);
         let voted = self.raft.watch_vote_progress().get();
         let checkpoint = self.replica.checkpoint();
-        let counts = match self.shard.is_meta() {
-            true => ShardStatus::default(),
-            false => self.replica.with(counts_of),
+        let counts = if self.shard.is_meta() {
+            ShardStatus::default()
+        } else {
+            self.replica.with(counts_of)
         };
         let (leader, leaderless) = self.leadership.observe(&metrics);
         ShardStatus {

@@ -184,9 +184,12 @@ impl StoredParts for Pinned<'_> {
 /// the keys of two shards.
 fn finished_splits(replica: &Replica) -> Result<u16, BackupError> {
     let shard = replica.shard();
-    replica.with(|data: &mut Data| match data.state().is_splitting() {
-        true => Err(BackupError::Splitting(shard)),
-        false => Ok(data.state().splits()),
+    replica.with(|data: &mut Data| {
+        if data.state().is_splitting() {
+            Err(BackupError::Splitting(shard))
+        } else {
+            Ok(data.state().splits())
+        }
     })
 }
 

@@ -62,9 +62,10 @@ fn describe(store: &dyn Store, shard: ShardId, parts: &RangeInclusive<Bytes>) ->
         Some(key) => format!("stream {:?}", String::from_utf8_lossy(&key)),
         None => format!("stream number {}", stream.0),
     };
-    match first == last {
-        true => format!("{stream}, {kind} {first}"),
-        false => format!("{stream}, {kind}s {first} to {last}"),
+    if first == last {
+        format!("{stream}, {kind} {first}")
+    } else {
+        format!("{stream}, {kind}s {first} to {last}")
     }
 }
 

@@ -315,9 +315,10 @@ impl Store for Bundled {
             None => unwanted(key),
         };
         let page = self.store.parts(shard, prefix, after, &unwanted_as_stored)?;
-        match page.parts.iter().any(|part| Bundle::of_key(&part.key).is_some()) {
-            true => Err(Error::Misuse("blocks in bundles are wanted with their values")),
-            false => Ok(page),
+        if page.parts.iter().any(|part| Bundle::of_key(&part.key).is_some()) {
+            Err(Error::Misuse("blocks in bundles are wanted with their values"))
+        } else {
+            Ok(page)
         }
     }
 

@@ -256,9 +256,10 @@ impl<K: Ord + Copy, V: Clone> CacheState<K, V> {
     fn admit(&mut self, key: (ShardId, K), value: V, bytes: usize) {
         let now = Instant::now();
         let first_used = self.dismissed.take(&key).map_or(now, |(first_used, _)| first_used);
-        match now - first_used >= LATER {
-            true => self.young.insert(key, value, bytes),
-            false => self.probation.push(key, OnProbation { value, first_used }, bytes),
+        if now - first_used >= LATER {
+            self.young.insert(key, value, bytes)
+        } else {
+            self.probation.push(key, OnProbation { value, first_used }, bytes)
         }
     }
 

@@ -124,9 +124,10 @@ async fn count(group: &Group, wanted: usize, timeout: Duration) -> Result<Acks, 
         drop(metrics.borrow_and_update());
         let status = group.status(false);
         let has_synced = |(_, lag): &&(_, u64)| status.last_index.saturating_sub(*lag) >= index;
-        let followers = match status.synced_index >= index {
-            true => status.lag.iter().filter(has_synced).count(),
-            false => 0,
+        let followers = if status.synced_index >= index {
+            status.lag.iter().filter(has_synced).count()
+        } else {
+            0
         };
         let acks = Acks { followers, index };
         if followers >= wanted && status.synced_index >= index {

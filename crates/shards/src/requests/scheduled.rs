@@ -74,10 +74,7 @@ impl Timer {
             return Next::Wait(until_due.min(CHECK));
         }
         // Appends wait for space, whoever makes them.
-        match (self.has_space)(&group.voters()) {
-            true => Next::Propose(commands),
-            false => Next::Wait(CHECK),
-        }
+        if (self.has_space)(&group.voters()) { Next::Propose(commands) } else { Next::Wait(CHECK) }
     }
 
     async fn propose(&self, commands: Vec<Command>) {

@@ -114,9 +114,10 @@ fn after_failed_copy(error: Error) -> Result<Next, Error> {
         Error::Io(error) => error,
         other => io::Error::other(other.to_string()),
     };
-    match base::is_full(&error) {
-        true => Ok(give_up((), "the disk is full")),
-        false => Err(io::Error::new(error.kind(), format!("making a copy: {error}")).into()),
+    if base::is_full(&error) {
+        Ok(give_up((), "the disk is full"))
+    } else {
+        Err(io::Error::new(error.kind(), format!("making a copy: {error}")).into())
     }
 }
 
@@ -136,10 +137,13 @@ impl Sled {
             }
             Phase::Copying(copy) => self.copy(writer, copy)?,
             Phase::Closing(file, readers) => close_if_unread(file, readers),
-            Phase::Deleting => match swap::delete_some(&writer.dir)? {
-                true => (Phase::Deleting, Shrinking::Deleting),
-                false => self.begin_if_needed(writer, terms, sizes)?,
-            },
+            Phase::Deleting => {
+                if swap::delete_some(&writer.dir)? {
+                    (Phase::Deleting, Shrinking::Deleting)
+                } else {
+                    self.begin_if_needed(writer, terms, sizes)?
+                }
+            }
         };
         let is_behind = matches!(&phase, Phase::Copying(copy) if copy.changes_count() > 0);
         writer.shrinker.phase = phase;
@@ -214,9 +218,10 @@ impl Sled {
         }
         if writer.contents.shards.values().any(ShardWriter::has_staged) {
             copy.waits_count += 1;
-            return Ok(match copy.waits_count > COPY_WAITS_MAX {
-                true => give_up(copy, "a snapshot is being received"),
-                false => (Phase::Copying(copy), Shrinking::Postponed(Obstacle::InUse)),
+            return Ok(if copy.waits_count > COPY_WAITS_MAX {
+                give_up(copy, "a snapshot is being received")
+            } else {
+                (Phase::Copying(copy), Shrinking::Postponed(Obstacle::InUse))
             });
         }
         match catching_panic(|| copy.seal(&writer.dir)) {

@@ -225,9 +225,10 @@ fn sweep_older(
     let mut newest = None;
     for record in shard.tree.range((Bound::Included(at.clone()), entry::after(name))) {
         let (key, value) = record.map_err(read_error)?;
-        match key == at {
-            true => newest = Some(value),
-            false => remove_entry(shard, batch, &key, &value, budget)?,
+        if key == at {
+            newest = Some(value)
+        } else {
+            remove_entry(shard, batch, &key, &value, budget)?
         }
     }
     let Some(value) = newest else { return Ok(()) };

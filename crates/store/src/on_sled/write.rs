@@ -217,9 +217,10 @@ impl ShardWriter {
             let name = entry::meta_name();
             open.begin(&mut batch)?;
             open.note_changes(&mut batch, std::slice::from_ref(&name))?;
-            match here {
-                true => batch.insert(entry::key(&name, version), &Entry::Removed.encode())?,
-                false => open.insert(&mut batch, &[name], std::iter::once(&switch.meta[..]))?,
+            if here {
+                batch.insert(entry::key(&name, version), &Entry::Removed.encode())?
+            } else {
+                open.insert(&mut batch, &[name], std::iter::once(&switch.meta[..]))?
             }
         }
         batch.commit()?;

@@ -104,9 +104,10 @@ impl TimetableLoader {
     /// Fails if summaries are missing.
     pub(super) fn finish(self) -> Result<Box<Timetable>, Fault> {
         let Self { timetable, entries_count, names_count } = self;
-        match timetable.entries.len() == entries_count && timetable.names.len() == names_count {
-            true => Ok(Box::new(timetable)),
-            false => Err(damaged("number of entries")),
+        if timetable.entries.len() == entries_count && timetable.names.len() == names_count {
+            Ok(Box::new(timetable))
+        } else {
+            Err(damaged("number of entries"))
         }
     }
 }

@@ -149,9 +149,8 @@ impl Claimer<'_> {
             }
             let is_repeated = !named.insert(*id);
             let span = self.stream.locate(self.blocks, *id)?;
-            let may_read = span.is_none_or(|span| match is_repeated {
-                true => budget.admit_again(&span),
-                false => budget.admit(&span),
+            let may_read = span.is_none_or(|span| {
+                if is_repeated { budget.admit_again(&span) } else { budget.admit(&span) }
             });
             if !may_read {
                 continue;

@@ -47,9 +47,10 @@ impl Policy {
     /// Whether a group with this policy has the one that a worker states. A worker that states no
     /// controls may not know of them.
     pub(super) fn meets(&self, stated: &Self) -> bool {
-        match stated.controls.is_set() {
-            true => self == stated,
-            false => Self { controls: Controls::default(), ..self.clone() } == *stated,
+        if stated.controls.is_set() {
+            self == stated
+        } else {
+            Self { controls: Controls::default(), ..self.clone() } == *stated
         }
     }
 }

@@ -82,10 +82,7 @@ impl ApplyContext<'_> {
             let fields = story.behind(&own, self.state.rules);
             let add = Add { key: dead.key.clone(), fields, ..Add::default() };
             self.expire_key(&add.key);
-            let added = match is_planted(Bug::GivenUpLost) {
-                true => Ok(Reply::Nil),
-                false => self.add(&add),
-            };
+            let added = if is_planted(Bug::GivenUpLost) { Ok(Reply::Nil) } else { self.add(&add) };
             match added {
                 Ok(_) if is_planted(Bug::GivenUpTwice) => continue,
                 Ok(_) => {}

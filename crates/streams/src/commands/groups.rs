@@ -82,10 +82,8 @@ impl ApplyContext<'_> {
         let now_ms = self.now_ms;
         let group = self.group_of_key(key, name)?;
         let gives_back = group.policy.is_some();
-        let dropped = match gives_back {
-            true => group.dismiss_consumer(who),
-            false => group.drop_consumer(who),
-        };
+        let dropped =
+            if gives_back { group.dismiss_consumer(who) } else { group.drop_consumer(who) };
         let given_back = group.give_back(now_ms, UPKEEP_ENTRIES_MAX);
         if let Some(pending) = dropped {
             self.state.dirty.bytes += dirty::RECORD_BYTES

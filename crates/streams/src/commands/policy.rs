@@ -33,9 +33,10 @@ impl ApplyContext<'_> {
         }
         let field_before = group.order_field().cloned();
         group.set_policy(policy.map(|policy| policy.compact().into()));
-        let reordered = match group.order_field() == field_before.as_ref() {
-            true => 0,
-            false => group.pending.len() + group.blocked_count() as usize,
+        let reordered = if group.order_field() == field_before.as_ref() {
+            0
+        } else {
+            group.pending.len() + group.blocked_count() as usize
         };
         self.state.dirty.bytes += dirty::RECORD_BYTES + dirty::ORDERED_ENTRY_BYTES * reordered;
         self.state.update_upkeep(key);

@@ -165,9 +165,10 @@ impl Reader<'_> {
         let entries_max = entries_max(read.count, self.streams);
         let mut delivered = self.deliver_again(read, entries_max)?;
         let new_max = (entries_max - delivered.len() as u64).min(self.group.room());
-        let ids = match self.group.is_ordered() {
-            true => self.deliver_in_order(read, new_max)?,
-            false => self.deliver_next(read, new_max)?,
+        let ids = if self.group.is_ordered() {
+            self.deliver_in_order(read, new_max)?
+        } else {
+            self.deliver_next(read, new_max)?
         };
         if !read.no_ack && !ids.is_empty() {
             self.group.set_active(self.consumer, self.now_ms);
@@ -325,9 +326,10 @@ impl Reader<'_> {
 
     /// Whether the read may deliver this entry and `more_bytes` with it.
     fn admit(&mut self, id: EntryId, more_bytes: u64) -> Result<bool, Fault> {
-        let bytes = match self.budget.limits_bytes() {
-            true => self.stream.resp_bytes(self.blocks, id)?.unwrap_or(resp_size::deleted(id)),
-            false => 0,
+        let bytes = if self.budget.limits_bytes() {
+            self.stream.resp_bytes(self.blocks, id)?.unwrap_or(resp_size::deleted(id))
+        } else {
+            0
         };
         Ok(self.budget.admit(|| bytes + more_bytes))
     }

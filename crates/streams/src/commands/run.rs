@@ -117,9 +117,10 @@ impl ApplyContext<'_> {
             return Err(Refusal::NameTooLong);
         }
         let view = self.state.at(self.now_ms);
-        match command.needs_streams() && command.keys().any(|key| view.is_string(key)) {
-            true => Err(Refusal::WrongType),
-            false => Ok(()),
+        if command.needs_streams() && command.keys().any(|key| view.is_string(key)) {
+            Err(Refusal::WrongType)
+        } else {
+            Ok(())
         }
     }
 }

@@ -26,9 +26,10 @@ const PLANTED_EARLY_MS: u64 = 500;
 /// The latest due time that a stamp has reached. The shard's clock has no say: once it has run
 /// ahead it stays ahead, and entries would be early until the time has caught up with it.
 pub(crate) fn reached_ms(stamp: Stamp) -> u64 {
-    match is_planted(Bug::ScheduledEarly) {
-        true => stamp.now_ms.saturating_add(PLANTED_EARLY_MS),
-        false => stamp.now_ms,
+    if is_planted(Bug::ScheduledEarly) {
+        stamp.now_ms.saturating_add(PLANTED_EARLY_MS)
+    } else {
+        stamp.now_ms
     }
 }
 
@@ -135,9 +136,10 @@ impl ApplyContext<'_> {
             When::InMs(ms) => self.now_ms.saturating_add(ms),
             When::AtMs(ms) => ms,
         };
-        match due_ms.saturating_sub(self.now_ms) <= SCHEDULED_AHEAD_MS_MAX {
-            true => Ok(due_ms),
-            false => Err(Refusal::ScheduledTooFarAhead),
+        if due_ms.saturating_sub(self.now_ms) <= SCHEDULED_AHEAD_MS_MAX {
+            Ok(due_ms)
+        } else {
+            Err(Refusal::ScheduledTooFarAhead)
         }
     }
 

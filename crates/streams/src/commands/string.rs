@@ -40,9 +40,10 @@ impl ApplyContext<'_> {
             StringCommand::Increment { key, by } => self.increment(key, *by),
             StringCommand::DeleteIf { key, condition } => {
                 let value = self.string(key).map_err(|_| StringRefusal::ConditionOnStream)?;
-                match condition.is_met_by(value) {
-                    true => self.delete_keys(std::slice::from_ref(key)),
-                    false => Ok(Reply::Count(0)),
+                if condition.is_met_by(value) {
+                    self.delete_keys(std::slice::from_ref(key))
+                } else {
+                    Ok(Reply::Count(0))
                 }
             }
             StringCommand::Unlock { keys, owner } => self.unlock(keys, owner),

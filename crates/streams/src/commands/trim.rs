@@ -122,9 +122,10 @@ impl<'a> ReferenceRule<'a> {
             return false;
         }
         self.trim.decide(section, stream.length, removed) == Head::Remove
-            && match self.trim.references == References::Acked {
-                true => section.last() < self.referenced_from,
-                false => stream.pending_between(section.first(), section.last()).is_empty(),
+            && if self.trim.references == References::Acked {
+                section.last() < self.referenced_from
+            } else {
+                stream.pending_between(section.first(), section.last()).is_empty()
             }
     }
 

@@ -146,9 +146,10 @@ impl Timetable {
         given_name: Option<&Bytes>,
         fields: &Texts,
     ) -> Result<(), Fault> {
-        let fields = match fields.encoded_bytes() <= SCHEDULED_INLINE_BYTES_MAX {
-            true => Fields::Inline(fields.clone()),
-            false => Fields::Apart(self.parts.add(record::encode_fields(fields))),
+        let fields = if fields.encoded_bytes() <= SCHEDULED_INLINE_BYTES_MAX {
+            Fields::Inline(fields.clone())
+        } else {
+            Fields::Apart(self.parts.add(record::encode_fields(fields)))
         };
         let key = key_of(position);
         let value = Record { position, given_name: given_name.cloned(), fields }.encode();

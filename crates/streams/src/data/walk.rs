@@ -43,10 +43,8 @@ impl<I: Iterator<Item = Section>> Walk<'_, I> {
     pub(crate) fn open(&mut self, blocks: &dyn Blocks, folded: &Folded) -> Result<(), Fault> {
         let page = self.stream.page(blocks, folded)?;
         let reached = page.count_up_to(self.from);
-        let positions = match self.reverse {
-            true => 0..reached,
-            false => reached.saturating_sub(1)..page.blocks_count(),
-        };
+        let positions =
+            if self.reverse { 0..reached } else { reached.saturating_sub(1)..page.blocks_count() };
         self.opened = Some((page, positions));
         Ok(())
     }

@@ -22,9 +22,10 @@ pub(super) fn read_controls(from: &mut Reader) -> Result<Controls, Fault> {
         pending_max: from.option(Reader::number)?,
         jitter_percent: from.u8()?,
     };
-    match controls.is_set() && controls.jitter_percent <= JITTER_PERCENT_MAX {
-        true => Ok(controls),
-        false => Err(from.damaged("controls of a policy")),
+    if controls.is_set() && controls.jitter_percent <= JITTER_PERCENT_MAX {
+        Ok(controls)
+    } else {
+        Err(from.damaged("controls of a policy"))
     }
 }
 

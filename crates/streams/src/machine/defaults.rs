@@ -114,9 +114,10 @@ impl Search<'_> {
             return Ok(Some(self.propose(Command::DeleteIdle { key: stream.key.clone() }, 1)));
         }
         // The search for upkeep serves a stream with a retention of its own.
-        let retained_ms = match stream.retention.is_set() {
-            true => None,
-            false => self.examine_retention(state, stream, covering.retention)?,
+        let retained_ms = if stream.retention.is_set() {
+            None
+        } else {
+            self.examine_retention(state, stream, covering.retention)?
         };
         Ok(idle_ms.into_iter().chain(retained_ms).min())
     }

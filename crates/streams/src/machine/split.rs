@@ -68,9 +68,10 @@ impl State {
             for (at, reply) in replies {
                 self.load_for_reply(blocks, &reply)?;
                 bytes += self.reply_bytes(blocks, &reply)?;
-                let kept = match bytes <= SPLIT_KEPT_BYTES_MAX {
-                    true => self.with_entries(blocks, reply)?,
-                    false => Reply::Refused(Refusal::Stale),
+                let kept = if bytes <= SPLIT_KEPT_BYTES_MAX {
+                    self.with_entries(blocks, reply)?
+                } else {
+                    Reply::Refused(Refusal::Stale)
                 };
                 self.sessions.replace_kept(node, at, kept);
             }

@@ -56,9 +56,10 @@ impl State {
         let view = self.at(self.clock.now_ms).replicated_only();
         let reply = answer::<EntryRef>(view, blocks, query)?;
         // Descriptions and lists of names have no limit of their own.
-        Ok(match reply.kept_bytes() as u64 > TRANSACTION_REPLY_BYTES_MAX {
-            true => Reply::Refused(Refusal::TransactionReadsTooMuch),
-            false => reply,
+        Ok(if reply.kept_bytes() as u64 > TRANSACTION_REPLY_BYTES_MAX {
+            Reply::Refused(Refusal::TransactionReadsTooMuch)
+        } else {
+            reply
         })
     }
 

@@ -46,9 +46,10 @@ impl State {
             };
             replies_bytes += self.reply_bytes(blocks, &reply)?;
             let removed_later = last_removal.is_some_and(|removal| removal > at);
-            replies.push(match names_entries(&reply) && removed_later {
-                true => Reply::Resolved(Box::new(self.resolve(blocks, reply)?)),
-                false => reply,
+            replies.push(if names_entries(&reply) && removed_later {
+                Reply::Resolved(Box::new(self.resolve(blocks, reply)?))
+            } else {
+                reply
             });
         }
         Ok(Applied { reply: Reply::Transaction(replies), events })

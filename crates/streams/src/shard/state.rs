@@ -388,9 +388,10 @@ impl State {
         let Some(stream) = self.stream(key) else { return };
         let number = stream.number;
         let needs_upkeep = stream.needs_upkeep();
-        match needs_upkeep {
-            true => self.upkeep.insert(number),
-            false => self.upkeep.remove(&number),
+        if needs_upkeep {
+            self.upkeep.insert(number)
+        } else {
+            self.upkeep.remove(&number)
         };
     }
 

@@ -37,9 +37,10 @@ impl<'a> View<'a> {
 
     /// When a consumer last sent a command.
     pub(crate) fn seen_ms(&self, consumer: &Consumer) -> u64 {
-        match self.replicated_only {
-            true => consumer.seen_ms,
-            false => consumer.seen_ms.max(consumer.seen_by_leader_ms),
+        if self.replicated_only {
+            consumer.seen_ms
+        } else {
+            consumer.seen_ms.max(consumer.seen_by_leader_ms)
         }
     }
 

@@ -137,9 +137,10 @@ impl Test {
         };
         let expected = if self.is_paused() { Vec::new() } else { self.model.read(count, no_ack) };
         assert_eq!(delivered, expected);
-        match delivered.is_empty() {
-            true => assert_eq!(self.ask(&would), Reply::Count(0), "a reader would spin"),
-            false => assert!(is_proposed, "the leader would have answered with nothing"),
+        if delivered.is_empty() {
+            assert_eq!(self.ask(&would), Reply::Count(0), "a reader would spin")
+        } else {
+            assert!(is_proposed, "the leader would have answered with nothing")
         }
     }
 

@@ -253,14 +253,17 @@ impl Script {
 
     /// A transaction that watches no key: the model doesn't know the numbers of WATCH.
     fn transaction(&self) -> Command {
-        let step = |_| match self.coin() {
-            true => Taken::Query(self.query()),
-            false => loop {
-                let command = self.command();
-                if !matches!(command, Command::Transaction(_)) {
-                    return Taken::Command(command);
+        let step = |_| {
+            if self.coin() {
+                Taken::Query(self.query())
+            } else {
+                loop {
+                    let command = self.command();
+                    if !matches!(command, Command::Transaction(_)) {
+                        return Taken::Command(command);
+                    }
                 }
-            },
+            }
         };
         let steps = (0..self.below(6)).map(step).collect();
         Command::Transaction(Transaction { watched: Vec::new(), steps })

@@ -76,9 +76,10 @@ pub(super) async fn follow(
 pub(super) fn refuse(headers: &HeaderMap, failure: &CallFailure) -> Response {
     let accepted = guard::text(headers, header::ACCEPT.as_str()).unwrap_or_default();
     let is_temporary = matches!(failure.code(), Code::Unavailable | Code::ResourceExhausted);
-    match is_temporary && accepted.contains(MEDIA_TYPE) {
-        true => respond(failure_event(failure).into()),
-        false => response::failure(failure),
+    if is_temporary && accepted.contains(MEDIA_TYPE) {
+        respond(failure_event(failure).into())
+    } else {
+        response::failure(failure)
     }
 }
 

@@ -45,9 +45,10 @@ impl Visit<'_> {
         let param = if self.params.has("only") { "only" } else { "id" };
         let parsed = self.params.all(param).map(|text| params::id(param, text));
         let ids: Vec<EntryId> = parsed.collect::<Result<_, _>>()?;
-        match ids.is_empty() {
-            true => Err(CallFailure::invalid("BAD_PARAMETER", "select at least one entry")),
-            false => Ok(ids),
+        if ids.is_empty() {
+            Err(CallFailure::invalid("BAD_PARAMETER", "select at least one entry"))
+        } else {
+            Ok(ids)
         }
     }
 
@@ -79,9 +80,10 @@ pub(super) fn new_form_id() -> String {
 /// A part of a page, or a line in its place if the caller may not see it or the cluster lacks its format.
 pub(super) fn or_reason(part: Result<Markup, CallFailure>) -> Result<Markup, CallFailure> {
     part.or_else(|failure| {
-        match failure.code() == Code::PermissionDenied || failure.reason() == "FORMAT_TOO_OLD" {
-            true => Ok(parts::empty(&format!("{}.", failure.message()), None)),
-            false => Err(failure),
+        if failure.code() == Code::PermissionDenied || failure.reason() == "FORMAT_TOO_OLD" {
+            Ok(parts::empty(&format!("{}.", failure.message()), None))
+        } else {
+            Err(failure)
         }
     })
 }

@@ -91,9 +91,10 @@ impl Copier<'_> {
         for shard in (0..self.manifest.shards).filter(|shard| !shard_file(dir, *shard).exists()) {
             self.copy(shard, || output.create()).await.map_err(|failed| {
                 output.discard();
-                match self.is_outdated {
-                    true => failed.with_hint(&format!("{} is incomplete", dir.display())),
-                    false => failed.with_hint("the same command continues this backup"),
+                if self.is_outdated {
+                    failed.with_hint(&format!("{} is incomplete", dir.display()))
+                } else {
+                    failed.with_hint("the same command continues this backup")
                 }
             })?;
             output.keep(&shard_file(dir, shard))?;

@@ -78,12 +78,13 @@ fn concerns(finding: &Finding, streams: &[String]) -> bool {
 
 /// Such a backup is never continued: other directories may be named the next time.
 fn refuse_used(to: &Path) -> Result<(), CommandError> {
-    match !is_pipe(to) && (to.join(MANIFEST_FILE).exists() || shard_file(to, 0).exists()) {
-        true => Err(CommandError::request(format!(
+    if !is_pipe(to) && (to.join(MANIFEST_FILE).exists() || shard_file(to, 0).exists()) {
+        Err(CommandError::request(format!(
             "{} has a backup, or the rest of one: name a new directory",
             to.display()
-        ))),
-        false => Ok(()),
+        )))
+    } else {
+        Ok(())
     }
 }
 
@@ -208,9 +209,10 @@ fn describe(finding: &Finding) -> String {
                 1 => "its last write is".to_owned(),
                 _ => format!("its last {commands} writes are"),
             };
-            let named = match keys.is_empty() {
-                true => String::new(),
-                false => format!("; among the keys: {}", keys.join(" ")),
+            let named = if keys.is_empty() {
+                String::new()
+            } else {
+                format!("; among the keys: {}", keys.join(" "))
             };
             format!(
                 "{}: {which} included, but may never have been acknowledged{named}",

@@ -30,13 +30,12 @@ pub(crate) fn run(args: &Dev) -> Result<(), CommandError> {
     if let Some(text) = already_running(args, &found, &running) {
         return Err(CommandError::machine(text));
     }
-    let ports: Vec<u16> = match found.is_empty() {
-        true => plan.ports().collect(),
-        false => {
-            let addresses =
-                found.iter().flat_map(|(_, config)| files::addresses_of(&config.node.listen));
-            addresses.map(|address| address.port()).collect()
-        }
+    let ports: Vec<u16> = if found.is_empty() {
+        plan.ports().collect()
+    } else {
+        let addresses =
+            found.iter().flat_map(|(_, config)| files::addresses_of(&config.node.listen));
+        addresses.map(|address| address.port()).collect()
     };
     if let Some(port) = cluster::ports_in_use(ports).first() {
         return Err(port_taken(args, &plan, *port, !found.is_empty(), &running));

@@ -39,17 +39,19 @@ pub(super) async fn print<R: Row>(
 }
 
 pub(super) fn print_rows<R: Row>(rows: &[R], json: bool) {
-    match json {
-        true => rows.iter().for_each(|row| out::print(row.json())),
-        false => out::print(out::table(R::HEAD, &rows.iter().map(R::cells).collect::<Vec<_>>())),
+    if json {
+        rows.iter().for_each(|row| out::print(row.json()))
+    } else {
+        out::print(out::table(R::HEAD, &rows.iter().map(R::cells).collect::<Vec<_>>()))
     }
 }
 
 /// Prints what a command did to how many entries.
 pub(super) fn print_counts(counts: &[(&str, u64)], json: bool) {
-    match json {
-        true => out::print(counts.iter().copied().collect::<Value>()),
-        false => counts.iter().for_each(|(verb, count)| out::print(format!("{verb}: {count}"))),
+    if json {
+        out::print(counts.iter().copied().collect::<Value>())
+    } else {
+        counts.iter().for_each(|(verb, count)| out::print(format!("{verb}: {count}")))
     }
 }
 

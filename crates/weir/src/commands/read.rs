@@ -26,9 +26,10 @@ pub(crate) fn run(args: &cli::Read) -> Result<(), CommandError> {
     }
     block_on(async {
         let client = cluster::connect(&args.cluster).await?;
-        match args.follow {
-            true => follow(&client, args, range).await,
-            false => print(&client, args, range).await,
+        if args.follow {
+            follow(&client, args, range).await
+        } else {
+            print(&client, args, range).await
         }
     })
 }

@@ -127,11 +127,12 @@ async fn restore(args: &Restore, mut source: Input, target: &Cluster) -> Result<
     let totals = sender.send_all(&mut source, &defaults).await?;
     // Last, because the users of the backup may end this client's rights. The cluster of the backup
     // itself keeps its own: it may have removed a user since.
-    let added = match is_whole && status.cluster_id != manifest.cluster {
-        true => add_users_and_settings(&client, &manifest)
+    let added = if is_whole && status.cluster_id != manifest.cluster {
+        add_users_and_settings(&client, &manifest)
             .await
-            .map_err(|error| failed(error).with_hint(RESUME))?,
-        false => Vec::new(),
+            .map_err(|error| failed(error).with_hint(RESUME))?
+    } else {
+        Vec::new()
     };
     out::print(format!("restored {totals} from {}", began(&manifest)));
     if !added.is_empty() {

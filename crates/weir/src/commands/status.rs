@@ -314,14 +314,18 @@ impl View {
             Some(format!("node {} is waiting for {}", node.id, node.waits_for.as_ref()?))
         });
         let ids = |nodes: &[u64]| nodes.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
-        let placed = self.shards.iter().filter_map(|it| match it.replicas.is_empty() {
-            true => Some(format!(
-                "shard {} is on nodes {}, which do not answer",
-                it.shard,
-                ids(&it.voters)
-            )),
-            false => (!it.moving_to.is_empty())
-                .then(|| format!("shard {} is moving to nodes {}", it.shard, ids(&it.moving_to))),
+        let placed = self.shards.iter().filter_map(|it| {
+            if it.replicas.is_empty() {
+                Some(format!(
+                    "shard {} is on nodes {}, which do not answer",
+                    it.shard,
+                    ids(&it.voters)
+                ))
+            } else {
+                (!it.moving_to.is_empty()).then(|| {
+                    format!("shard {} is moving to nodes {}", it.shard, ids(&it.moving_to))
+                })
+            }
         });
         let split = self.split.iter().map(split_note);
         let copies = self.shards.iter().flat_map(|shard| &shard.copies);

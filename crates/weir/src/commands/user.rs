@@ -93,9 +93,10 @@ fn rules(args: &Add, password: &str) -> Vec<String> {
     rules.extend(commands.split(' ').map(str::to_owned));
     rules.extend(args.read.iter().map(|pattern| format!("%R~{pattern}")));
     rules.extend(args.write.iter().map(|pattern| format!("%W~{pattern}")));
-    match args.channel.iter().any(|pattern| pattern == "*") {
-        true => rules.push("&*".to_owned()),
-        false => rules.extend(args.channel.iter().map(|pattern| format!("&{pattern}"))),
+    if args.channel.iter().any(|pattern| pattern == "*") {
+        rules.push("&*".to_owned())
+    } else {
+        rules.extend(args.channel.iter().map(|pattern| format!("&{pattern}")))
     }
     if !args.read.is_empty() {
         let keys: String = args.read.iter().map(|pattern| format!("%RW~{pattern} ")).collect();

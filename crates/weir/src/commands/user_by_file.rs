@@ -48,14 +48,15 @@ pub(super) async fn add(
             None => tokio::time::sleep(LOOK_INTERVAL).await,
         }
     }
-    Err(CommandError::machine(match submitted.is_taken() {
-        true => format!(
+    Err(CommandError::machine(if submitted.is_taken() {
+        format!(
             "the node in {name} has not answered, and may have added the user: repeat the command \
              with --replace"
-        ),
-        false => format!(
+        )
+    } else {
+        format!(
             "the node in {name} has not taken the request: it is still starting, or has an older \
              version of Weir"
-        ),
+        )
     }))
 }

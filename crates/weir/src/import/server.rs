@@ -187,9 +187,10 @@ impl Server {
             }
             for key in page {
                 let error = self.reply().await?.as_error().map(ErrorReply::new);
-                match error.is_some_and(|error| error.denies_key()) {
-                    true => drop(self.denied_keys.insert(key.clone())),
-                    false => readable.push(key.clone()),
+                if error.is_some_and(|error| error.denies_key()) {
+                    drop(self.denied_keys.insert(key.clone()))
+                } else {
+                    readable.push(key.clone())
                 }
             }
         }

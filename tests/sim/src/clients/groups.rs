@@ -77,9 +77,10 @@ impl Client {
         let consumer = self.index.to_string();
         let of = key(stream);
         let many = self.entropy.below(3) == 0;
-        let request = match many {
-            true => request!["XAUTOCLAIM", of, GROUP, consumer, "0", text_of(id), "COUNT", "4"],
-            false => request!["XCLAIM", of, GROUP, consumer, "0", text_of(id)],
+        let request = if many {
+            request!["XAUTOCLAIM", of, GROUP, consumer, "0", text_of(id), "COUNT", "4"]
+        } else {
+            request!["XCLAIM", of, GROUP, consumer, "0", text_of(id)]
         };
         let call = self.now();
         let reply = self.send(request).await;

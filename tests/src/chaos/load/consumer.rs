@@ -32,9 +32,10 @@ impl Load {
     pub(super) fn consume(&mut self, client: &mut Client, stream: Stream) -> io::Result<()> {
         let new = self.entropy.below(4) > 0;
         let entries = self.deliver(client, stream, new)?;
-        match new && self.entropy.below(4) == 0 {
-            true => Ok(()),
-            false => self.acknowledge(client, stream, &ids_of(&entries)),
+        if new && self.entropy.below(4) == 0 {
+            Ok(())
+        } else {
+            self.acknowledge(client, stream, &ids_of(&entries))
         }
     }
 

@@ -33,9 +33,10 @@ impl Load {
         self.note(
             stream,
             call,
-            match trims {
-                true => OpKind::Trim { before: id, outcome },
-                false => OpKind::Delete { ids: vec![id], outcome },
+            if trims {
+                OpKind::Trim { before: id, outcome }
+            } else {
+                OpKind::Delete { ids: vec![id], outcome }
             },
         );
         answered.map(drop)

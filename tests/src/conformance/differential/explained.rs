@@ -37,9 +37,12 @@ const EXPLAINED: &[Explained] = &[
         reason: "since 8.0 ENTRIESREAD counts no more entries than were ever added: where it is said \
                  (of stream `c`), what groups have read and their lag are not compared",
         server: None,
-        leave_out: |request, reply| match request.name() == "XINFO" && request.says("c") {
-            true => without(&reply, &["entries-read", "lag"]),
-            false => reply,
+        leave_out: |request, reply| {
+            if request.name() == "XINFO" && request.says("c") {
+                without(&reply, &["entries-read", "lag"])
+            } else {
+                reply
+            }
         },
     },
     Explained {
@@ -47,9 +50,12 @@ const EXPLAINED: &[Explained] = &[
                  that was deleted whole is not gone on with, and one that an exact MINID empties goes \
                  at once. Of such streams nodes are not compared",
         server: None,
-        leave_out: |request, reply| match request.name() == "XINFO" && has_deleted(&reply) {
-            true => without(&reply, &["radix-tree-keys", "radix-tree-nodes"]),
-            false => reply,
+        leave_out: |request, reply| {
+            if request.name() == "XINFO" && has_deleted(&reply) {
+                without(&reply, &["radix-tree-keys", "radix-tree-nodes"])
+            } else {
+                reply
+            }
         },
     },
     Explained {

@@ -272,9 +272,10 @@ impl Generator {
         if variant > 0 {
             words.say(["=", "~"][variant - 1]);
         }
-        match by_id {
-            true => words.0.push(self.id(key)),
-            false => words.say(&self.number(30)),
+        if by_id {
+            words.0.push(self.id(key))
+        } else {
+            words.say(&self.number(30))
         }
         if (variant == 2 && self.chance(40)) || self.chance(3) {
             words.say("LIMIT");
@@ -376,9 +377,10 @@ impl Generator {
         words.say(self.group_name());
         words.say(self.pick(CONSUMERS));
         words.say(self.pick(IDLE_MS));
-        match self.chance(60) {
-            true => words.say(self.pick(&["0", "-"])),
-            false => words.0.push(self.id(key)),
+        if self.chance(60) {
+            words.say(self.pick(&["0", "-"]))
+        } else {
+            words.0.push(self.id(key))
         }
         if self.chance(50) {
             words.say("COUNT");

@@ -99,9 +99,10 @@ impl Desk {
                 node.upgrade().is_some_and(|node| node.formed_cluster().is_none())
             }
         };
-        match is_unformed {
-            true => Answer::Unformed { peers: self.peers.clone(), token: self.token },
-            false => Answer::Formed,
+        if is_unformed {
+            Answer::Unformed { peers: self.peers.clone(), token: self.token }
+        } else {
+            Answer::Formed
         }
     }
 

@@ -111,9 +111,10 @@ impl DiskGauge {
 
     /// A node's bytes for appends, by its last report. Without one they are unlimited.
     pub(crate) fn free_for_appends(&self, node: NodeId) -> u64 {
-        match node == self.options.node {
-            true => self.router.disk_free(),
-            false => self.router.peer(node).disk_free.unwrap_or(u64::MAX),
+        if node == self.options.node {
+            self.router.disk_free()
+        } else {
+            self.router.peer(node).disk_free.unwrap_or(u64::MAX)
         }
     }
 

@@ -82,9 +82,8 @@ pub(crate) fn fit(options: Options, disk: &dyn Disk) -> Options {
 }
 
 fn fit_to(options: Options, volume: u64) -> Options {
-    let part = |unset: bool, bytes: u64, part: u64| match unset {
-        true => bytes.min(volume / part / MIB * MIB),
-        false => bytes,
+    let part = |unset: bool, bytes: u64, part: u64| {
+        if unset { bytes.min(volume / part / MIB * MIB) } else { bytes }
     };
     let unset = options.unset;
     let segment_bytes = part(unset.segment_bytes, options.segment_bytes, SEGMENT_PART);

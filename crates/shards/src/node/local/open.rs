@@ -48,9 +48,10 @@ pub(super) fn open_store(
     let CommonParts { options, environment, data_dir, .. } = parts;
     let stores = &*environment.stores;
     let dir = options.data_dir.join(guard::STORE_DIR);
-    let opened = match notes.iter().any(repair::is_whole_store) {
-        true => Err(store::Error::Unreadable("damage was recorded while it ran".to_owned())),
-        false => stores.open(&dir),
+    let opened = if notes.iter().any(repair::is_whole_store) {
+        Err(store::Error::Unreadable("damage was recorded while it ran".to_owned()))
+    } else {
+        stores.open(&dir)
     };
     let store = match opened {
         Ok(store) => store,

@@ -204,9 +204,10 @@ impl Mover {
         let new_voters = &voters - &now.voters;
         let is_ready = new_voters.is_subset(&near) && near.len() >= majority_of(voters.len());
         let is_needed = voters != now.voters || !is_settled;
-        match is_ready && is_needed {
-            true => Ok(ChangeMembers::ReplaceAllVoters(raft_ids(&voters))),
-            false => Err(MoveDelay::VotersBehind),
+        if is_ready && is_needed {
+            Ok(ChangeMembers::ReplaceAllVoters(raft_ids(&voters)))
+        } else {
+            Err(MoveDelay::VotersBehind)
         }
     }
 

@@ -134,9 +134,10 @@ impl MemberRounds {
             Some(_) => {}
         }
         if let Some(group) = shards.group(ShardId::META).filter(Group::leads) {
-            match has_placements {
-                true => self.direct(&meta).await,
-                false => self.finish_replacements(shards, &group, &meta).await,
+            if has_placements {
+                self.direct(&meta).await
+            } else {
+                self.finish_replacements(shards, &group, &meta).await
             }
         }
         let meta = shards.meta().unwrap_or(meta);

@@ -200,9 +200,10 @@ impl<'a> Source<'a> {
     async fn fetch(&mut self, known: Option<Bytes>) -> Result<Vec<Bytes>, RefillError> {
         let Self { router, peer, shard, at_least, number, .. } = *self;
         let count = u8::try_from(self.count).expect("a request asks for few chunks");
-        let request = match self.keeps_blocks {
-            true => RefillRequest::Chunks { number, at_least, count },
-            false => RefillRequest::OneChunk { number, at_least },
+        let request = if self.keeps_blocks {
+            RefillRequest::Chunks { number, at_least, count }
+        } else {
+            RefillRequest::OneChunk { number, at_least }
         };
         // The peer has read ahead, so the reply may be as long as an earlier request asked for.
         let bytes = known.as_ref().map_or(self.count_max * CHUNK_BYTES, Bytes::len);

@@ -159,9 +159,10 @@ impl StatusReader {
         let votes =
             |node| meta.placements().get(&ShardId::META).is_none_or(|it| it.voters.contains(&node));
         let replaces_voter = meta.replacements().any(|(lost, new)| new == id && votes(lost));
-        let clock_offset_ms = match is_me {
-            true => Some(0),
-            false => known.and_then(|known| self.leader_clock.offset_ms(&known)),
+        let clock_offset_ms = if is_me {
+            Some(0)
+        } else {
+            known.and_then(|known| self.leader_clock.offset_ms(&known))
         };
         PeerStatus {
             node: id,
@@ -181,10 +182,8 @@ impl StatusReader {
 
     /// `own` has this node's replicas, ordered by shard.
     fn placements(&self, meta: &Meta, own: &[ShardStatus], is_full: bool) -> Vec<ShardPlacement> {
-        let planned = match is_full {
-            true => topology::plan(meta, &self.router.connected()),
-            false => BTreeMap::new(),
-        };
+        let planned =
+            if is_full { topology::plan(meta, &self.router.connected()) } else { BTreeMap::new() };
         let mut placements = Vec::with_capacity(meta.placements().len());
         for (&shard, placed) in meta.placements() {
             let voters = Vec::from_iter(placed.voters.iter().copied());

@@ -41,12 +41,11 @@ fn exposed(meta: &Meta) -> Vec<Problem> {
     }
     let problem = |(zone, shards): (&Zone, Vec<ShardId>)| {
         let are_moving = shards.iter().all(|shard| meta.placements()[shard].is_moving());
-        let next_step = match are_moving {
-            true => "wait: replicas are moving",
-            false => {
-                "run nodes in at least three zones; replicas move once all nodes are up. If one \
+        let next_step = if are_moving {
+            "wait: replicas are moving"
+        } else {
+            "run nodes in at least three zones; replicas move once all nodes are up. If one \
                  zone is intended, remove node.zone from all nodes"
-            }
         };
         let cause =
             format!("without zone {zone}, {} would have no majority", named("shard", shards));

@@ -327,9 +327,10 @@ impl Data {
         events: &mut Option<Vec<Event>>,
     ) -> Result<Reply<EntryRef>, Broken> {
         let Self { state, blocks, dialect, .. } = self;
-        let applied = match run.splits < state.splits() {
-            true => Applied { reply: Reply::Refused(Refusal::ShardSplit), events: Vec::new() },
-            false => blocks.open(|blocks| state.apply_with(*dialect, blocks, stamp, command))?,
+        let applied = if run.splits < state.splits() {
+            Applied { reply: Reply::Refused(Refusal::ShardSplit), events: Vec::new() }
+        } else {
+            blocks.open(|blocks| state.apply_with(*dialect, blocks, stamp, command))?
         };
         self.state.keep(&run.origin, sequence, &applied.reply);
         let has_expired = |event: &&Event| matches!(event, Event::Expired { .. });

@@ -34,9 +34,10 @@ pub(super) fn describe(
 ) -> Option<Follower> {
     let applied = group.replica.applied()?.index;
     // A single reader gains nothing from waiting.
-    let up_to = match expects_large && queries.len() > 1 {
-        true => group.replica.last_index().min(applied + ENTRIES_AWAITED_MAX),
-        false => applied,
+    let up_to = if expects_large && queries.len() > 1 {
+        group.replica.last_index().min(applied + ENTRIES_AWAITED_MAX)
+    } else {
+        applied
     };
     let answers_up_to = queries.iter().all(Query::is_for_followers).then_some(up_to);
     Some(Follower { node, term: group.term()?, answers_up_to })
@@ -51,9 +52,10 @@ pub(super) async fn await_applied(group: &Group, index: u64) -> Result<(), Reque
         let applied = wait.applied_index_at_least(Some(index), "a follower's read");
         drop(tokio::time::timeout(APPLY_TIMEOUT, applied).await);
     }
-    match is_applied() && !group.feed.is_stopped() {
-        true => Ok(()),
-        false => Err(RequestError::OutcomeUnknown),
+    if is_applied() && !group.feed.is_stopped() {
+        Ok(())
+    } else {
+        Err(RequestError::OutcomeUnknown)
     }
 }
 
@@ -86,9 +88,10 @@ impl Confirmed {
     /// Answers the first queries of a call, as far as that needs no store.
     pub(super) async fn answer(self, call: &ReadCall) -> Result<Answered, RequestError> {
         let replies = self.answerer().some_cached(&call.queries.list, &call.callers).await?;
-        Ok(match replies.iter().all(Option::is_some) {
-            true => Answered::All(replies.into_iter().flatten().collect()),
-            false => Answered::Partly(replies, self),
+        Ok(if replies.iter().all(Option::is_some) {
+            Answered::All(replies.into_iter().flatten().collect())
+        } else {
+            Answered::Partly(replies, self)
         })
     }
 }

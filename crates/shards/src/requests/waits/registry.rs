@@ -203,9 +203,10 @@ impl Registry {
     /// The first reader with CLAIM that waits in a queue. Searches the smaller of the two sets.
     fn first_to_claim(&self, name: &QueueName) -> Option<Place> {
         let waiting = &self.queues.get(name)?.waiting;
-        match self.claims.len() < waiting.len() {
-            true => self.claims.iter().copied().find(|place| waiting.contains(place)),
-            false => waiting.iter().copied().find(|place| self.claims.contains(place)),
+        if self.claims.len() < waiting.len() {
+            self.claims.iter().copied().find(|place| waiting.contains(place))
+        } else {
+            waiting.iter().copied().find(|place| self.claims.contains(place))
         }
     }
 
@@ -681,9 +682,10 @@ mod tests {
             shard.add_entry("s", 2);
             shard.waits.time_passed(&shard.state, 100);
             assert_eq!(shard.woken(), [], "paused at 1");
-            match is_resumed {
-                true => shard.pause(Pause::None),
-                false => shard.waits.time_passed(&shard.state, 101),
+            if is_resumed {
+                shard.pause(Pause::None)
+            } else {
+                shard.waits.time_passed(&shard.state, 101)
             }
             assert_eq!(shard.woken(), [1]);
         }

@@ -74,9 +74,10 @@ impl Reader<'_> {
             if !self.admit(id, 0)? {
                 break;
             }
-            match progress.no_ack {
-                true => self.group.order_mut().remove(id, Stage::Blocked),
-                false => self.group.set_pending(id, Pending::of(self.consumer, self.now_ms, 1)),
+            if progress.no_ack {
+                self.group.order_mut().remove(id, Stage::Blocked)
+            } else {
+                self.group.set_pending(id, Pending::of(self.consumer, self.now_ms, 1))
             }
             progress.delivered.push(id);
         }

@@ -16,9 +16,10 @@ pub(crate) fn sparse() -> Stored {
     shard.apply(NOW, &command("set 1 entries 2"));
     for block in 0..3 * PAGE_BLOCKS + 3 {
         let ms = block + 1;
-        let second = match block % PAGE_BLOCKS < 3 {
-            true => format!("xadd s {ms}-1 f w"),
-            false => format!("xdel s {ms}-0"),
+        let second = if block % PAGE_BLOCKS < 3 {
+            format!("xadd s {ms}-1 f w")
+        } else {
+            format!("xdel s {ms}-0")
         };
         shard.apply(NOW, &command(&format!("xadd s {ms}-0 f v")));
         shard.apply(NOW, &command(&second));

@@ -111,9 +111,10 @@ async fn append_all(
         return Ok(Next::GoTo(outcome::link(Link::stream(key), Done::Appended, tally)));
     };
     let refused_count = failures.iter().filter(|it| it.outcome() == Outcome::None).count();
-    match refused_count == answers.len() {
-        true => Err(failure.clone()),
-        false => Err(failure.clone().after_changes()),
+    if refused_count == answers.len() {
+        Err(failure.clone())
+    } else {
+        Err(failure.clone().after_changes())
     }
 }
 

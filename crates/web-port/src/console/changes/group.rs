@@ -22,9 +22,10 @@ pub(super) async fn create(visit: &Visit<'_>) -> Result<Next, CallFailure> {
     let key = visit.name("key")?;
     let nameless = || CallFailure::invalid("NO_GROUP", "the group needs a name");
     let group = form::new_name(visit, "group").ok_or_else(nameless)?;
-    let start = match form::is_checked(visit, "end") {
-        true => GroupStart::Last,
-        false => GroupStart::After(EntryId::MIN),
+    let start = if form::is_checked(visit, "end") {
+        GroupStart::Last
+    } else {
+        GroupStart::After(EntryId::MIN)
     };
     let change = Change {
         operation: Operation::CreateGroup,
@@ -34,9 +35,12 @@ pub(super) async fn create(visit: &Visit<'_>) -> Result<Next, CallFailure> {
         done: Done::Created,
     };
     // The service's own message speaks of policies, which this form doesn't have.
-    change.make(visit).await.map_err(|failure| match failure.code() == Code::AlreadyExists {
-        true => CallFailure::refused(failure.code(), failure.reason(), "the group exists already"),
-        false => failure,
+    change.make(visit).await.map_err(|failure| {
+        if failure.code() == Code::AlreadyExists {
+            CallFailure::refused(failure.code(), failure.reason(), "the group exists already")
+        } else {
+            failure
+        }
     })
 }
 

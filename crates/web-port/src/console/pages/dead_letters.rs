@@ -45,9 +45,10 @@ struct Subject<'a> {
 }
 
 pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
-    match visit.params.has("key") {
-        true => Subject { visit, key: visit.name("key")? }.page().await,
-        false => Ok(list_of_streams(visit).await),
+    if visit.params.has("key") {
+        Subject { visit, key: visit.name("key")? }.page().await
+    } else {
+        Ok(list_of_streams(visit).await)
     }
 }
 

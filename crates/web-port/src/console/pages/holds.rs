@@ -36,9 +36,10 @@ pub(super) async fn read(
     group: &Bytes,
     keys_max: u64,
 ) -> Result<Holds, CallFailure> {
-    match visit.client.may_use(Operation::ListHolds, key) {
-        true => visit.client.doing(Operation::ListHolds)?.holds(key, group, keys_max).await,
-        false => visit.client.doing(Operation::ListGroups)?.holds(key, group, 0).await,
+    if visit.client.may_use(Operation::ListHolds, key) {
+        visit.client.doing(Operation::ListHolds)?.holds(key, group, keys_max).await
+    } else {
+        visit.client.doing(Operation::ListGroups)?.holds(key, group, 0).await
     }
 }
 

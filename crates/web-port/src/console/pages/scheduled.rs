@@ -45,10 +45,8 @@ async fn part(visit: &Visit<'_>, key: &Bytes) -> Result<Markup, CallFailure> {
 
     let first = Link::scheduled(key);
     let next = page.next.map(|position| first.clone().with("after", position));
-    let list = match page.entries.is_empty() {
-        true => nothing(visit, key, &page),
-        false => list(visit, key, &page),
-    };
+    let list =
+        if page.entries.is_empty() { nothing(visit, key, &page) } else { list(visit, key, &page) };
     Ok(html! {
         div.tools {
             span.muted { (units::entries(page.total)) }

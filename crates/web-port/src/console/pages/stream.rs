@@ -46,9 +46,10 @@ enum Order {
 
 pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
     let key = visit.name("key")?;
-    let status = match visit.client.may(Operation::ListStreams, []) {
-        true => Some(visit.client.doing(Operation::ListStreams)?.stream(&key).await?),
-        false => None,
+    let status = if visit.client.may(Operation::ListStreams, []) {
+        Some(visit.client.doing(Operation::ListStreams)?.stream(&key).await?)
+    } else {
+        None
     };
     let (figures, groups, scheduled, entries) = tokio::join!(
         figures(visit, status.as_ref()),

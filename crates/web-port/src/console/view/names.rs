@@ -72,9 +72,10 @@ pub(crate) fn shell_word(name: &[u8]) -> Option<String> {
         return None;
     }
     let is_plain = |char: char| char.is_ascii_alphanumeric() || "-_.:/".contains(char);
-    match !word.is_empty() && word.chars().all(is_plain) {
-        true => Some(word),
-        false => Some(format!("'{}'", word.replace('\'', r#"'"'"'"#))),
+    if !word.is_empty() && word.chars().all(is_plain) {
+        Some(word)
+    } else {
+        Some(format!("'{}'", word.replace('\'', r#"'"'"'"#)))
     }
 }
 

@@ -12,9 +12,10 @@ use super::{names, units};
 
 /// Why an entry is pending, and what happens to it next.
 pub(crate) fn waiting(entry: &PendingStatus, group: &GroupStatus) -> String {
-    let who = match entry.consumer.is_empty() {
-        true => "A consumer".to_owned(),
-        false => names::short(&entry.consumer),
+    let who = if entry.consumer.is_empty() {
+        "A consumer".to_owned()
+    } else {
+        names::short(&entry.consumer)
     };
     let why = match (entry.idle_ms, entry.deliveries) {
         (Some(ms), _) => {

@@ -79,9 +79,10 @@ pub(crate) fn age(id: EntryId, now_ms: u64) -> String {
 /// An exact length of time, which [`parse_ms`] reads back.
 pub(crate) fn exact_span(ms: u64) -> String {
     // `humantime` would write 45 days as a month, days, hours, minutes and seconds.
-    match ms > 0 && ms.is_multiple_of(DAY_MS) {
-        true => format!("{}d", ms / DAY_MS),
-        false => humantime::format_duration(Duration::from_millis(ms)).to_string(),
+    if ms > 0 && ms.is_multiple_of(DAY_MS) {
+        format!("{}d", ms / DAY_MS)
+    } else {
+        humantime::format_duration(Duration::from_millis(ms)).to_string()
     }
 }
 

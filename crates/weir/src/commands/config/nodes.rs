@@ -177,9 +177,10 @@ pub(super) fn write_new(
     for node in nodes {
         node.write(dir, cluster, &node.text(tls))?;
         let own = node.dir(dir);
-        let next = match node.is_packaged {
-            true => format!("copy the files in {} to /etc/weir", own.display()),
-            false => format!("weir server --config {}", shell_word(&own.join("node.toml"))),
+        let next = if node.is_packaged {
+            format!("copy the files in {} to /etc/weir", own.display())
+        } else {
+            format!("weir server --config {}", shell_word(&own.join("node.toml")))
         };
         out::print(format!("{}: {next}", node.title()));
     }
@@ -230,8 +231,9 @@ fn loopback(host: &str) -> Option<&str> {
 /// A path as one word of a shell command.
 pub(super) fn shell_word(path: &Path) -> String {
     let text = path.display().to_string();
-    match text.bytes().all(|it| it.is_ascii_alphanumeric() || b"-._/".contains(&it)) {
-        true => text,
-        false => format!("'{}'", text.replace('\'', "'\\''")),
+    if text.bytes().all(|it| it.is_ascii_alphanumeric() || b"-._/".contains(&it)) {
+        text
+    } else {
+        format!("'{}'", text.replace('\'', "'\\''"))
     }
 }

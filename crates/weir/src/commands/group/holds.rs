@@ -46,9 +46,10 @@ pub(super) async fn show(group: ConsumerGroup, args: &cli::Holds) -> Result<(), 
 }
 
 fn print_pause(pause: Option<Pause>, json: bool) {
-    match json {
-        true => out::print(pause_json(pause)),
-        false => out::print(format!("paused: {}", pause.map_or("no".to_owned(), pause_text))),
+    if json {
+        out::print(pause_json(pause))
+    } else {
+        out::print(format!("paused: {}", pause.map_or("no".to_owned(), pause_text)))
     }
 }
 

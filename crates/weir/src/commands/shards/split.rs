@@ -60,9 +60,10 @@ impl Splitter<'_> {
         slots.sort_by_key(|it| it.first_slot);
         self.bar.finish_and_clear();
         for ShardSlots { shard, first_slot: first, last_slot: last } in slots {
-            out::print(match args.common.json {
-                true => json!({"shard": shard, "first_slot": first, "last_slot": last}).to_string(),
-                false => format!("shard {shard} has slots {first}-{last}"),
+            out::print(if args.common.json {
+                json!({"shard": shard, "first_slot": first, "last_slot": last}).to_string()
+            } else {
+                format!("shard {shard} has slots {first}-{last}")
             });
         }
         out::note(REMINDER);
@@ -148,9 +149,10 @@ impl Splitter<'_> {
             )));
         }
         self.bar.finish_and_clear();
-        out::print(match args.common.json {
-            true => json!({"shard": shard, "cancelled": true}).to_string(),
-            false => format!("the split of shard {shard} is cancelled"),
+        out::print(if args.common.json {
+            json!({"shard": shard, "cancelled": true}).to_string()
+        } else {
+            format!("the split of shard {shard} is cancelled")
         });
         Ok(())
     }

@@ -60,10 +60,13 @@ impl<'a> Surveyor<'a> {
     pub(super) async fn diagnose(&self, survey: &mut Survey) {
         let first = &survey.first;
         let answering = first.nodes.iter().filter(|node| !survey.silent.contains_key(&node.id));
-        let diagnoses = answering.map(async |node| match node.id == first.node_id {
-            // The command may reach this node only at the address that it was given.
-            true => self.client.diagnose().await.ok(),
-            false => self.ask(node, Client::diagnose).await.ok(),
+        let diagnoses = answering.map(async |node| {
+            if node.id == first.node_id {
+                // The command may reach this node only at the address that it was given.
+                self.client.diagnose().await.ok()
+            } else {
+                self.ask(node, Client::diagnose).await.ok()
+            }
         });
         let diagnoses = join_all(diagnoses).await;
         survey.diagnoses.extend(diagnoses.into_iter().flatten().map(|it| (it.node_id, it)));

@@ -49,9 +49,10 @@ impl Formation {
         }
         let formation = self.clone();
         crate::runtime::spawn(async move {
-            match formation.is_current().await {
-                true => responder.send(formation.status_for(to).encode()),
-                false => responder.refuse("this node may not be up to date: ask another one"),
+            if formation.is_current().await {
+                responder.send(formation.status_for(to).encode())
+            } else {
+                responder.refuse("this node may not be up to date: ask another one")
             }
         });
     }
