@@ -144,10 +144,12 @@ fn run_cuts(arguments: &RunArguments) -> Result<ExitCode> {
         std::fs::remove_file(&image)?;
     }
     say(&format!("file systems skipped: {skipped}"));
-    Ok(match good {
-        true if skipped == arguments.fs.len() => ExitCode::from(NOTHING_DONE),
-        true => ExitCode::SUCCESS,
-        false => ExitCode::FAILURE,
+    Ok(if !good {
+        ExitCode::FAILURE
+    } else if skipped == arguments.fs.len() {
+        ExitCode::from(NOTHING_DONE)
+    } else {
+        ExitCode::SUCCESS
     })
 }
 

@@ -74,7 +74,7 @@ impl Machine {
     }
 
     /// Does all background work of the next seconds.
-    fn stripe_for(&self, archive: &Archive, seconds: u64) {
+    fn run_for(&self, archive: &Archive, seconds: u64) {
         for _ in 0..seconds {
             self.clock.advance(Duration::from_secs(1));
             for shard in archive.shards() {
@@ -149,7 +149,7 @@ fn nothing_leaves_the_store_below_the_budget_before_the_format_or_if_it_is_turne
         let archive = machine.open();
         let parts: Vec<Part> = (0..600).map(|number| machine.part(1, number, 500)).collect();
         save(&archive, &parts);
-        machine.stripe_for(&archive, 30);
+        machine.run_for(&archive, 30);
         assert!(!machine.disk.exists(Path::new(DIR)));
         assert_eq!(machine.below.keys(SHARD, b"", None, usize::MAX).unwrap().len(), parts.len());
     }
@@ -163,13 +163,13 @@ fn a_backlog_moves_only_if_the_disk_has_room_for_all_of_it() {
     let machine = Machine { format: Format::NEWEST, ..old };
     machine.disk.set_capacity(machine.disk.used() + 400_000);
     let archive = machine.open();
-    machine.stripe_for(&archive, 30);
+    machine.run_for(&archive, 30);
     assert_eq!(machine.files().len(), 1, "the one that shows how well the parts compress");
     let lacking_bytes = archive.status().lacking_bytes;
     assert!((200_000..300_000).contains(&lacking_bytes), "{lacking_bytes}");
 
     machine.disk.set_capacity(machine.disk.used() + 400_000 + lacking_bytes + 50_000);
-    machine.stripe_for(&archive, 30);
+    machine.run_for(&archive, 30);
     assert_eq!((archive.status().to_move_bytes, archive.status().lacking_bytes), (0, 0));
     assert_readable(&archive, SHARD, &parts);
 }
@@ -185,7 +185,7 @@ fn history_of_an_older_format_moves_out_oldest_first_until_the_budget_is_met() {
     assert!(archive.step(SHARD).unwrap());
     assert!(archive.status().to_move_bytes > 250_000);
 
-    machine.stripe_for(&archive, 30);
+    machine.run_for(&archive, 30);
     assert_eq!(archive.status().to_move_bytes, 0);
     let stored = machine.below.stored_bytes();
     assert!((budget / 2..=budget).contains(&stored), "{stored}");

@@ -12,6 +12,7 @@ mod fields;
 mod format;
 mod ids;
 pub mod planted;
+#[cfg(any(test, feature = "doubles"))]
 mod sim_disk;
 mod slot;
 pub mod sum;
@@ -24,6 +25,7 @@ pub use entropy::{Entropy, OsEntropy, SeededEntropy, random_hex};
 pub use fields::Fields;
 pub use format::{Feature, Format};
 pub use ids::{ClusterId, EntryId, Incarnation, NodeId, ShardId, majority_of};
+#[cfg(any(test, feature = "doubles"))]
 pub use sim_disk::{SECTOR_BYTES, SimDisk};
 pub use slot::{SLOTS_COUNT, SlotId, slot_of};
 pub use threads::threads_of;

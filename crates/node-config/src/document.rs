@@ -257,7 +257,7 @@ impl Found {
     pub(super) fn bytes(&self) -> Result<u64, ConfigError> {
         let (min, max) = self.allowed.bounds();
         let size = match &self.scalar {
-            Scalar::Text(text) => text.parse::<bytesize::ByteSize>().ok().map(|size| size.as_u64()),
+            Scalar::Text(text) => crate::units::size(text),
             scalar => scalar.number(),
         };
         let shown = |bytes: u64| bytesize::ByteSize::b(bytes).display().iec().to_string();

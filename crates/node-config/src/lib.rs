@@ -16,6 +16,7 @@ mod passwords;
 mod security;
 #[cfg(test)]
 mod tests;
+pub mod units;
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};

@@ -6,6 +6,7 @@
 pub mod failure;
 pub mod logging;
 pub mod node;
-pub mod pages;
+#[cfg(test)]
+mod pages;
 pub mod ports;
 mod watchdog;

@@ -1,33 +1,27 @@
-//! Pages under docs/ that end in a reference written from a table of the code. `scripts/fix` writes
-//! them through `examples/pages.rs`. Never a line of the table's own.
+//! Checks the pages under docs/ that end in a reference from a table of the code. `scripts/fix` has the
+//! test write them. What people wrote above the mark stays.
 
-use service::metrics;
+use std::fs;
+use std::path::Path;
 
 /// The line of a page above which people write, and below which `scripts/fix` does.
-pub const MARK: &str = "<!-- scripts/fix writes everything below this line from the code -->\n";
+const MARK: &str = "<!-- scripts/fix writes everything below this line from the code -->\n";
 
-/// The names of the pages, and the text below their [`MARK`].
-pub fn references() -> Vec<(&'static str, String)> {
-    vec![
+#[test]
+fn every_reference_is_what_its_table_says() {
+    let references = [
         ("commands.md", resp_port::manual()),
         ("configuration.md", node_config::page()),
-        ("metrics.md", metrics::page()),
-    ]
-}
-
-#[cfg(test)]
-mod tests {
-    use std::path::Path;
-
-    use super::*;
-
-    #[test]
-    fn every_reference_is_what_its_table_says() {
-        let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
-        for (name, reference) in references() {
-            let page = std::fs::read_to_string(docs.join(name)).unwrap();
-            let written = page.split_once(MARK).map(|(_, below)| below);
-            assert!(written == Some(&reference), "docs/{name} is out of date: run scripts/fix");
+        ("metrics.md", service::metrics::page()),
+    ];
+    for (name, reference) in references {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs").join(name);
+        let page = fs::read_to_string(&path).unwrap();
+        let (head, written) = page.split_once(MARK).expect("the page has its mark");
+        if extent::updates_files() {
+            fs::write(path, format!("{head}{MARK}{reference}")).unwrap();
+        } else {
+            assert!(written == reference, "docs/{name} is out of date: run scripts/fix");
         }
     }
 }

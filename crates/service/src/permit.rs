@@ -68,6 +68,7 @@ impl Permit {
     }
 
     fn check_all(&self, demands: Demands<'_>) -> Result<(), CallFailure> {
+        assert!(!demands.rights.is_empty(), "no step is admitted without a check");
         demands
             .rights
             .into_iter()

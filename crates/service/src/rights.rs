@@ -5,7 +5,8 @@ use acl::{Object, Permission};
 use bytes::Bytes;
 use shards::MemberChange;
 use shards::defaults::DefaultsChange;
-use streams::command::{Command, Reach};
+use streams::Reach;
+use streams::command::Command;
 use streams::policy::Policy;
 use streams::query::Query;
 

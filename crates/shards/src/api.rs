@@ -7,7 +7,6 @@ pub mod defaults;
 pub(crate) mod format;
 pub(crate) mod limits;
 pub(crate) mod node_error;
-pub(crate) mod notice;
 pub(crate) mod options;
 pub mod problem;
 pub(crate) mod reach;

@@ -30,9 +30,9 @@ mod rig;
 mod runtime;
 
 pub use api::answer::{AdminError, Observer, Outcome, Pending, ProposeError};
+pub use api::bus::Notice;
 pub use api::bus::{Bus, BusListener};
 pub use api::node_error::NodeError;
-pub use api::notice::Notice;
 pub use api::options::{Member, Options, Reads, Unset, timeout_scale};
 pub use api::reach::Unreached;
 pub use api::shards::{ClusterView, ReplicaCount, Shards};

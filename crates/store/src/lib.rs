@@ -6,10 +6,12 @@
 
 mod api;
 mod aside;
+#[cfg(any(test, feature = "doubles"))]
 pub mod conformance;
 mod durable;
 mod layout;
 pub mod limits;
+#[cfg(any(test, feature = "doubles"))]
 mod memory;
 mod on_sled;
 mod shrinking;
@@ -22,6 +24,7 @@ pub use api::{
 pub use aside::OnDisk;
 pub use durable::is_in_effect as sync_fence_in_effect;
 pub use limits::{PART_KEY_BYTES_MAX, PARTS_PER_SWEEP, PUT_PARTS_MAX};
+#[cfg(any(test, feature = "doubles"))]
 pub use memory::{Memory, SwitchFault};
 pub use on_sled::{Options, Sled, foreign_copy, install_logger, locate};
 pub use shrinking::{Obstacle, ShrinkStep, ShrinkTerms, Shrinking};

@@ -36,6 +36,7 @@ mod queries;
 mod shard;
 
 pub use api::activity::Activity;
+pub use api::command::properties::{Reach, Routing};
 pub use api::dialect::{Call, Dialect};
 pub use api::key::KeyType;
 pub use api::rules::Rules;

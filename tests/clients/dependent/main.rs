@@ -1,5 +1,5 @@
 //! An application outside the workspace: `dependent NODE PASSWORD DIR` appends with TLS and the client
-//! certificate in DIR. `tests/readme/dependents.rs` builds it with several sets of dependencies.
+//! certificate in DIR. `tests/suites/readme/dependents.rs` builds it with several sets of dependencies.
 
 use weir_client::{Append, Client, Error};
 

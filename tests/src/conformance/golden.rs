@@ -31,7 +31,7 @@ pub struct Verdict {
 /// # Errors
 /// The recording cannot be read, or a node doesn't reply.
 pub fn run(cluster: &Cluster) -> anyhow::Result<Verdict> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("conformance/golden.txt");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("data/conformance/golden.txt");
     let steps = recording::read(&path)?;
     for (request, _) in EXCEPTIONS {
         let is_there = steps.iter().any(|step| step.request == *request);

@@ -1,4 +1,4 @@
-//! Published tests of streams, run from the packages of clients and servers against a node. `tests/conformance/suites` lists
+//! Published tests of streams, run from the packages of clients and servers against a node. `tests/data/conformance/suites` lists
 //! which tests pass, and which are left out and why.
 
 mod list;
@@ -25,7 +25,7 @@ const OF_STRINGS: &str = "test_lock or test_set_ or test_setex or test_setnx or 
 /// Excludes tests that need more than a plain server.
 const TAGS: &str = "-needs:debug -needs:repl";
 
-/// One suite. `tests/conformance/suites/NAME.txt` lists its tests.
+/// One suite. `tests/data/conformance/suites/NAME.txt` lists its tests.
 pub struct Suite {
     pub name: &'static str,
     kind: Kind,
@@ -76,7 +76,7 @@ impl Suite {
         dir.join("installed").join(self.package()).exists()
     }
 
-    /// Its name in `tests/conformance/suites/install`.
+    /// Its name in `tests/data/conformance/suites/install`.
     fn package(&self) -> &'static str {
         self.name.trim_end_matches("-strings")
     }
@@ -135,7 +135,7 @@ impl Suite {
 
 /// The directory of the lists and of the programs that run the suites.
 fn here() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("conformance/suites")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("data/conformance/suites")
 }
 
 fn pytest(dir: &Path, selection: &str, address: &str, protocol: u8) -> Command {

@@ -48,7 +48,7 @@ pub(crate) struct ClusterArguments {
     /// Disable the nodes' syncs by strace and expect losses, to prove that the test can fail
     #[arg(long)]
     pub(crate) control: bool,
-    /// Continue after the last run in tests/ledger.csv, and add a line for each kind of cut
+    /// Continue after the last run in tests/data/ledger.csv, and add a line for each kind of cut
     #[arg(long, conflicts_with_all = ["seed", "moment", "control"])]
     ledger: bool,
 }
@@ -159,10 +159,12 @@ pub(crate) fn run(arguments: &ClusterArguments) -> Result<ExitCode> {
         })?;
     }
     let failures: u64 = sums.values().map(|sum| sum.failures).sum();
-    Ok(match (failures == 0) != arguments.control {
-        _ if tallies.is_empty() => ExitCode::from(NOTHING_DONE),
-        true => ExitCode::SUCCESS,
-        false => ExitCode::FAILURE,
+    Ok(if tallies.is_empty() {
+        ExitCode::from(NOTHING_DONE)
+    } else if (failures == 0) != arguments.control {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
     })
 }
 

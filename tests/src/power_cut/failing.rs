@@ -50,7 +50,7 @@ pub(crate) struct FailingArguments {
     /// File system
     #[arg(long, default_value = "ext4")]
     fs: String,
-    /// Add a line to tests/ledger.csv
+    /// Add a line to tests/data/ledger.csv
     #[arg(long)]
     ledger: bool,
 }

@@ -52,7 +52,7 @@ pub(crate) struct Arguments {
     /// Shards of the cluster
     #[arg(long, value_name = "SHARDS", default_value_t = 8)]
     shards: u16,
-    /// Continue after the last seed of this campaign in tests/ledger.csv, and add a line there
+    /// Continue after the last seed of this campaign in tests/data/ledger.csv, and add a line there
     #[arg(long, value_name = "CAMPAIGN", conflicts_with = "seed")]
     campaign: Option<String>,
 }

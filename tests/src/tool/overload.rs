@@ -36,7 +36,7 @@ pub(crate) struct Arguments {
     /// Rounds with and without a slow follower
     #[arg(long, value_name = "N", default_value_t = 3)]
     rounds: usize,
-    /// Add a line to tests/ledger.csv
+    /// Add a line to tests/data/ledger.csv
     #[arg(long)]
     ledger: bool,
 }

@@ -27,10 +27,10 @@ pub(crate) struct Arguments {
     /// Appends per second
     #[arg(long, value_name = "RATE", default_value_t = 1_000)]
     rate: u32,
-    /// Folder for soak.csv and soak.svg [default: tests/soak]
+    /// Folder for soak.csv and soak.svg [default: tests/data/soak]
     #[arg(long, value_name = "FOLDER")]
     out: Option<PathBuf>,
-    /// Add no line to tests/ledger.csv
+    /// Add no line to tests/data/ledger.csv
     #[arg(long)]
     no_ledger: bool,
 }
@@ -42,7 +42,7 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<()> {
         settled: Duration::from_secs_f64(arguments.settled * 60.0),
         seed: arguments.seed,
         rate: arguments.rate.max(1),
-        out: arguments.out.unwrap_or_else(|| here.join("soak")),
+        out: arguments.out.unwrap_or_else(|| here.join("data/soak")),
     };
     let ledger = (!arguments.no_ledger).then(|| Ledger::find(here)).transpose()?;
     let recorded = ledger.map(|ledger| ledger.begin(CAMPAIGN, plan.seed));

@@ -166,6 +166,7 @@ impl Archive {
                 removed.extend(self.keys_to_remove(shard, series, effects, &before)?);
             }
             let after = edit::apply(&before, &superseded, added);
+            debug_assert!(are_disjoint(&after), "two extents list the same part");
             changes.old.extend(before.into_iter().map(|extent| (extent.record_key(), extent)));
             changes.new.extend(after.into_iter().map(|extent| (extent.record_key(), extent)));
         }
@@ -257,6 +258,12 @@ impl Archive {
         let mut unlisted = listings.iter().filter(|(_, listing)| listing.is_none());
         unlisted.try_for_each(|(file, _)| self.shared.files.delete(*file))
     }
+}
+
+fn are_disjoint(extents: &[Extent]) -> bool {
+    let mut all = Numbers::default();
+    extents.iter().for_each(|extent| all.insert_all(&extent.live));
+    all.count() == extents.iter().map(|extent| extent.live.count()).sum::<u64>()
 }
 
 impl Writing {

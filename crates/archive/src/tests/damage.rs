@@ -8,7 +8,7 @@ use crate::layout::records::FILES;
 fn repair(machine: &Machine, archive: &Archive, parts: &[Part]) -> usize {
     let lost = archive.lost_keys(SHARD, b"", usize::MAX).unwrap();
     assert_eq!(archive.repair(SHARD, parts).unwrap(), lost.len());
-    machine.stripe_for(archive, 1);
+    machine.run_for(archive, 1);
     assert_eq!(archive.lost_keys(SHARD, b"", usize::MAX).unwrap(), Vec::<Bytes>::new());
     assert_eq!(archive.status().damage, []);
     assert_readable(archive, SHARD, parts);
@@ -37,10 +37,10 @@ fn every_flipped_bit_is_noticed_and_costs_one_stripe_at_most() {
 #[test]
 fn the_scrub_finds_a_flipped_bit_that_is_cached_or_never_read() {
     let (machine, archive, parts) = archived(100);
-    machine.stripe_for(&archive, 2);
+    machine.run_for(&archive, 2);
     assert_readable(&archive, SHARD, &parts);
     machine.disk.flip(&machine.files()[0], 100, 1).unwrap();
-    machine.stripe_for(&archive, 6);
+    machine.run_for(&archive, 6);
     let damage = archive.status().damage;
     assert_eq!(damage.len(), 1);
     assert_eq!(damage[0].cause, "it fails its checksum");
@@ -57,11 +57,11 @@ fn the_scrub_goes_on_after_a_restart_and_pauses_at_its_end() {
     let options = Options { scrub_every: Duration::from_secs(1000), ..machine.options.clone() };
     let machine = Machine { options, ..machine };
     let archive = machine.open();
-    machine.stripe_for(&archive, 20);
+    machine.run_for(&archive, 20);
     assert!(first > 0);
     assert_eq!(first + archive.status().scrubbed_bytes, machine.files_bytes() as u64);
     let archive = machine.open();
-    machine.stripe_for(&archive, 20);
+    machine.run_for(&archive, 20);
     assert_eq!(archive.status().scrubbed_bytes, 0);
 }
 
@@ -88,7 +88,7 @@ fn a_missing_cut_or_other_file_is_named_and_replaced() {
         let files = machine.files();
         harm(&machine.disk, &files);
         let archive = machine.open();
-        machine.stripe_for(&archive, 2);
+        machine.run_for(&archive, 2);
         let damage = archive.status().damage;
         assert_eq!((&damage[0].file, &damage[0].cause[..]), (&files[0], cause));
         assert_eq!(repair(&machine, &archive, &parts), 33);
@@ -101,7 +101,7 @@ fn a_file_that_is_put_back_is_no_longer_listed_as_damaged() {
     let (machine, archive, parts) = archived(10);
     let file = machine.files().remove(0);
     machine.disk.rename(&file, Path::new("/data/elsewhere")).unwrap();
-    machine.stripe_for(&archive, 2);
+    machine.run_for(&archive, 2);
     archive.recheck(SHARD).unwrap();
     assert_eq!(archive.lost_keys(SHARD, b"", usize::MAX).unwrap().len(), 10);
     machine.disk.rename(Path::new("/data/elsewhere"), &file).unwrap();
@@ -114,7 +114,7 @@ fn a_file_that_is_put_back_is_no_longer_listed_as_damaged() {
 fn a_part_that_was_removed_meanwhile_is_not_brought_back() {
     let (machine, archive, parts) = archived(10);
     machine.disk.remove(&machine.files()[0]).unwrap();
-    machine.stripe_for(&archive, 2);
+    machine.run_for(&archive, 2);
     remove(&archive, &parts[..1]);
     assert_eq!(archive.repair(SHARD, &parts).unwrap(), 9);
     remove(&archive, &parts[1..2]);
@@ -155,7 +155,7 @@ fn strays_stay_while_a_listed_file_is_missing() {
     machine.disk.rename(&machine.files()[0], &stray).unwrap();
     let archive = machine.open();
     archive.allow_deleting_strays();
-    machine.stripe_for(&archive, 5);
+    machine.run_for(&archive, 5);
     assert!(machine.disk.exists(&stray));
     repair(&machine, &archive, &parts);
     assert!(!machine.disk.exists(&stray));

@@ -21,10 +21,10 @@ fn a_pin_keeps_its_files_and_no_longer() {
     let (machine, archive, parts) = archived(100);
     let pin = archive.pin(SHARD).unwrap().unwrap();
     remove(&archive, &parts);
-    machine.stripe_for(&archive, 1);
+    machine.run_for(&archive, 1);
     assert_eq!(pin.get(&parts[0].key).unwrap().as_ref(), Some(&parts[0].value));
     drop(pin);
-    machine.stripe_for(&archive, 1);
+    machine.run_for(&archive, 1);
     assert_eq!(machine.files_bytes(), 0);
 }
 
@@ -39,7 +39,7 @@ fn a_removed_part_leaves_the_disk_in_time_although_the_node_restarts() {
     for _ in 0..3 {
         assert!(is_on_disk(&parts[50]));
         archive = machine.open();
-        machine.stripe_for(&archive, 4);
+        machine.run_for(&archive, 4);
     }
     assert!(!is_on_disk(&parts[50]));
     assert_readable(&archive, SHARD, &[&parts[..50], &parts[51..]].concat());
@@ -54,17 +54,17 @@ fn files_of_many_slow_streams_are_merged_and_shrink_with_their_streams() {
     for number in 0..40 {
         let new: Vec<Part> = (0..20).map(|stream| machine.part(stream, number, 100)).collect();
         save(&archive, &new);
-        machine.stripe_for(&archive, 1);
+        machine.run_for(&archive, 1);
         parts.extend(new);
     }
-    machine.stripe_for(&archive, 5);
+    machine.run_for(&archive, 5);
     let extents = machine.below.keys(SHARD, b"\xff\xffae", None, usize::MAX).unwrap().len();
     assert!(extents < parts.len() / 4, "{extents}");
 
     let before = machine.files_bytes();
     let dropped_prefixes = (0..20).filter(|it| it % 4 > 0).map(stream_prefix).collect();
     save_to(&archive, SHARD, &[], Switch { dropped_prefixes, ..Switch::default() }).unwrap();
-    machine.stripe_for(&archive, 6);
+    machine.run_for(&archive, 6);
     assert!(machine.files_bytes() < before / 2, "{} of {before}", machine.files_bytes());
     parts.retain(|part| part.key[8] % 4 == 0);
     assert_readable(&archive, SHARD, &parts);
@@ -78,7 +78,7 @@ fn compaction_keeps_to_its_rate() {
     remove(&archive, &parts.iter().step_by(10).cloned().collect::<Vec<_>>());
     machine.clock.advance(machine.options.garbage_age);
     let archive = machine.open();
-    machine.stripe_for(&archive, 12);
+    machine.run_for(&archive, 12);
     let compacted = archive.status().compacted_bytes;
     assert!((30_000..=120_000).contains(&compacted), "{compacted}");
 }
@@ -98,10 +98,10 @@ fn a_split_writes_no_file_and_leaves_no_garbage() {
     }
     archive.replace(new, number, Bytes::new()).unwrap();
     remove(&archive, &parts[50..]);
-    machine.stripe_for(&archive, 30);
+    machine.run_for(&archive, 30);
     assert_eq!(machine.files(), files);
     archive.forget(SHARD).unwrap();
-    machine.stripe_for(&archive, 30);
+    machine.run_for(&archive, 30);
     assert!(machine.files_bytes() < 55 * 500);
     assert_readable(&archive, new, &parts[50..]);
 }
@@ -113,10 +113,10 @@ fn a_job_waits_for_free_space_instead_of_failing() {
     let parts = [machine.part(1, 1, 100)];
     save(&archive, &parts);
     machine.disk.set_capacity(20_000);
-    machine.stripe_for(&archive, 3);
+    machine.run_for(&archive, 3);
     assert_eq!(machine.files_bytes(), 0);
     machine.disk.set_capacity(u64::MAX);
-    machine.stripe_for(&archive, 1);
+    machine.run_for(&archive, 1);
     assert_eq!(machine.below.get(SHARD, &parts[0].key).unwrap(), None);
     assert_readable(&archive, SHARD, &parts);
 }

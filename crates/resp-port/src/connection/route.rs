@@ -6,7 +6,8 @@
 
 use base::ShardId;
 use bytes::Bytes;
-use streams::command::{Command, Routing};
+use streams::Routing;
+use streams::command::Command;
 use topology::slot_of;
 
 use crate::protocol::address::host_and_port;

@@ -6,11 +6,10 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
+use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use streams::event::Event;
 use tokio::sync::Notify;
-
-use crate::api::notice::Notice;
 
 /// A listener on this node. Calls must not block.
 pub trait BusListener: Send + Sync {
@@ -121,6 +120,15 @@ impl Bus {
         listeners.retain(|listener| listener.strong_count() > 0);
         listeners.iter().filter_map(Weak::upgrade).collect()
     }
+}
+
+/// A message that a client published.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Notice {
+    /// Kind of channel. The client ports define the numbers.
+    pub class: u8,
+    pub channel: Bytes,
+    pub payload: Bytes,
 }
 
 #[cfg(test)]

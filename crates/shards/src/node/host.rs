@@ -9,7 +9,7 @@ use streams::Batch;
 use tokio::sync::oneshot;
 
 use crate::api::bus::Bus;
-use crate::api::notice::Notice;
+use crate::api::bus::Notice;
 use crate::group::refills::Refills;
 use crate::group::sessions::Sessions;
 use crate::group::snapshot_receive::IncomingSnapshots;

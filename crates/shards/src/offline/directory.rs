@@ -43,10 +43,12 @@ pub(super) fn open_all(
     for dir in dirs {
         let identity = identity_of(disk, dir)?;
         for (other, theirs, _) in &locked {
-            let clash = match theirs.cluster == identity.cluster {
-                false => "belong to different clusters".to_owned(),
-                true if theirs.node == identity.node => format!("both are node {}", theirs.node),
-                true => continue,
+            let clash = if theirs.cluster != identity.cluster {
+                "belong to different clusters".to_owned()
+            } else if theirs.node == identity.node {
+                format!("both are node {}", theirs.node)
+            } else {
+                continue;
             };
             return Err(NodeError::Config(format!(
                 "{} and {} {clash}: leave one out",

@@ -17,6 +17,7 @@ use super::directory::Directory;
 use super::repair::repair;
 use crate::api::node_error::NodeError;
 use crate::replica::log::to_journal;
+use crate::replica::machine::data::data_of;
 use crate::replica::machine::{Broken, JournalFault, Machine};
 use crate::replica::parts::with_all_parts;
 use crate::replica::state::{RootMeta, blocks_of};
@@ -217,7 +218,7 @@ impl<'a> Candidate<'a> {
         around: &Surroundings<'_>,
     ) -> Result<Replayed<M>, Broken> {
         let (mut replayed, mut saved) = self.load(machine)?;
-        let lost = match replayed.machine.as_data() {
+        let lost = match data_of(&mut replayed.machine) {
             Some(data) => repair(self.directory, &around.sources, self.shard, data)?,
             None => Vec::new(),
         };
@@ -227,7 +228,8 @@ impl<'a> Candidate<'a> {
         let mut index = saved.next;
         loop {
             replayed.follow_write_offs(around.meta, self.shard, index)?;
-            if let Some(data) = replayed.machine.as_data().filter(|_| index == write_off_before) {
+            if let Some(data) = data_of(&mut replayed.machine).filter(|_| index == write_off_before)
+            {
                 replayed.lost = data.write_off(&lost)?;
             }
             if index >= end || replayed.machine.dirty().bytes > DIRTY_BYTES_MAX {
@@ -338,7 +340,7 @@ impl<M: Machine> Replayed<M> {
     /// Applies the operators' write-offs that precede the log entry with this index.
     fn follow_write_offs(&mut self, meta: &Meta, shard: ShardId, index: u64) -> Result<(), Broken> {
         for write_off in meta.write_offs(shard).filter(|it| it.after_index + 1 == index) {
-            if let Some(data) = self.machine.as_data() {
+            if let Some(data) = data_of(&mut self.machine) {
                 data.write_off(&blocks_of(write_off))?;
             }
         }

@@ -25,8 +25,8 @@ use transport::{
     Envelope, Frame, Greeting, Lane, Link, LinkHandler, Message, Rejection, SendError,
 };
 
+use crate::api::bus::Notice;
 use crate::api::format::{InUse, UnsupportedFormat};
-use crate::api::notice::Notice;
 use crate::peers::router::call::{
     CallError, Content, IncomingCall, Method, Responder, send_with_retries,
 };

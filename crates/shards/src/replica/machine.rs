@@ -24,11 +24,6 @@ pub(crate) trait Machine: Any + Send {
     /// trusted.
     fn apply(&mut self, proposal: &Bytes, answer: bool) -> Result<Outcomes, Broken>;
 
-    /// The machine, if it is that of a data shard.
-    fn as_data(&mut self) -> Option<&mut data::Data> {
-        None
-    }
-
     /// What changed since the last [`Machine::checkpoint`].
     fn dirty(&self) -> Dirty;
 

@@ -25,7 +25,7 @@ use topology::WriteOff;
 use crate::replica::fork::{Fork, ForkStatus};
 use crate::replica::holds::Holds;
 use crate::replica::log::to_journal;
-use crate::replica::machine::data::{Source, load_state};
+use crate::replica::machine::data::{Source, data_of, load_state};
 use crate::replica::machine::{Broken, Contents, Dirty, Machine, OnBroken};
 use crate::replica::parts::with_all_parts;
 use crate::runtime::offload::Offload;
@@ -367,6 +367,10 @@ impl Replica {
     /// Applies one log entry. `answer` says whether a caller waits for the outcome.
     pub(crate) fn apply(&self, entry: Entry, answer: bool) -> Result<Applied, Broken> {
         let mut state = self.state.lock();
+        debug_assert!(
+            state.applied.is_none_or(|applied| applied.index + 1 == entry.log_id.index),
+            "each log entry is applied once, in order"
+        );
         // A snapshot may have come from a peer that had yet to learn of a write-off.
         state.reach_applied()?;
         let applied = match entry.payload {
@@ -458,7 +462,7 @@ impl Replica {
             return Ok(false);
         }
         state.in_progress = None;
-        if let Some(source) = state.machine.as_data().map(|data| data.source()) {
+        if let Some(source) = data_of(&mut *state.machine).map(|data| data.source()) {
             drop(state);
             self.replace_data(&source, number, meta)?;
         } else {
@@ -483,8 +487,9 @@ impl Replica {
             load_state(&root.header, parts)
         })?;
         let mut state = self.state.lock();
-        let old =
-            state.machine.as_data().expect("a replica keeps its machine").replace_state(loaded);
+        let old = data_of(&mut *state.machine)
+            .expect("a replica keeps its machine")
+            .replace_state(loaded);
         self.note_loaded(&mut state, number, root);
         // Freeing a large state takes long, too.
         drop(state);

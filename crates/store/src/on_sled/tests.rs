@@ -64,7 +64,7 @@ fn the_format_stays_the_first_until_it_is_raised() {
     let version = || std::fs::read(place.path().join("format")).unwrap()[0];
     switch_to(&place.open(), 1);
     assert_eq!(version(), 1);
-    for (cluster, expected) in [(5u32, 1), (7, 2), (8, 3), (9, 4), (7, 4)] {
+    for (cluster, expected) in [(1u32, 1), (7, 2), (11, 5), (7, 5)] {
         place.open().raise_format(Format::of(cluster)).unwrap();
         assert_eq!(version(), expected);
     }

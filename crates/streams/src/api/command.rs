@@ -17,10 +17,9 @@ use super::split::SplitStep;
 use super::string::StringCommand;
 use super::texts::Texts;
 
-mod properties;
+pub(crate) mod properties;
 mod table;
 
-pub use self::properties::{Reach, Routing};
 pub use super::key::{ExpireCondition, ExpireTime};
 pub use super::read::{Prospect, ReadFrom, ReadGroup, ReadLimits};
 

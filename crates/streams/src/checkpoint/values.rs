@@ -148,13 +148,18 @@ fn version_of(value: &Bytes, newest: u8) -> u8 {
 
 pub(crate) fn put_header(header: &Header) -> Bytes {
     let Header { counters, slots, at_cut } = header;
-    let version = match counters.settings == ShardSettings::default() {
-        _ if counters.defaults.revision > 0 => VERSION_DEFAULTS,
-        _ if counters.rules.are_paged() => VERSION_PAGED,
-        _ if counters.rules.are_strict() => VERSION_RULES,
-        _ if *slots != Ownership::default() => VERSION_SLOTS,
-        false => VERSION_SETTINGS,
-        true => VERSION,
+    let version = if counters.defaults.revision > 0 {
+        VERSION_DEFAULTS
+    } else if counters.rules.are_paged() {
+        VERSION_PAGED
+    } else if counters.rules.are_strict() {
+        VERSION_RULES
+    } else if *slots != Ownership::default() {
+        VERSION_SLOTS
+    } else if counters.settings != ShardSettings::default() {
+        VERSION_SETTINGS
+    } else {
+        VERSION
     };
     let put_counters = |to: &mut Vec<u8>, it: &Counters| {
         to.put_number(it.clock_ms);

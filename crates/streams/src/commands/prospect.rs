@@ -116,10 +116,12 @@ pub(super) fn check_groups(view: View<'_>, read: &ReadGroup) -> Result<(), Refus
 
 /// What the read would do.
 pub(crate) fn prospect(view: View<'_>, read: &ReadGroup) -> Result<Prospect, Refusal> {
-    Ok(match would_deliver(view, read)? {
-        false => Prospect::Nothing,
-        true if stream_with_last(view, read).is_some() => Prospect::LastDelivery,
-        true => Prospect::Change,
+    Ok(if !would_deliver(view, read)? {
+        Prospect::Nothing
+    } else if stream_with_last(view, read).is_some() {
+        Prospect::LastDelivery
+    } else {
+        Prospect::Change
     })
 }
 

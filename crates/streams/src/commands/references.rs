@@ -58,18 +58,16 @@ impl ApplyContext<'_> {
         let mut any = false;
         for id in ids {
             let acked = stream.group_mut(group).is_some_and(|group| group.drop_pending(*id));
-            done.push(match acked {
-                false => Deleted::Missing,
-                true if references == References::Acked && stream.is_referenced(*id) => {
-                    Deleted::Kept
+            done.push(if !acked {
+                Deleted::Missing
+            } else if references == References::Acked && stream.is_referenced(*id) {
+                Deleted::Kept
+            } else {
+                any |= stream.delete_id(blocks, *id, losses)?;
+                if references == References::Delete {
+                    stream.drop_references(&[*id], losses);
                 }
-                true => {
-                    any |= stream.delete_id(blocks, *id, losses)?;
-                    if references == References::Delete {
-                        stream.drop_references(&[*id], losses);
-                    }
-                    Deleted::Done
-                }
+                Deleted::Done
             });
         }
         let acked = done.iter().filter(|it| **it != Deleted::Missing).count();

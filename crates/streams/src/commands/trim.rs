@@ -137,10 +137,12 @@ impl<'a> ReferenceRule<'a> {
             Head::RemovePart => false,
         };
         if self.trim.references == References::Acked {
-            return match span.last() < self.referenced_from {
-                _ if span.first() > self.read => Plan::Stop,
-                true if whole => Plan::Remove(Vec::new()),
-                _ => Plan::ByEntry,
+            return if span.first() > self.read {
+                Plan::Stop
+            } else if whole && span.last() < self.referenced_from {
+                Plan::Remove(Vec::new())
+            } else {
+                Plan::ByEntry
             };
         }
         let pending = stream.pending_between(span.first(), span.last());

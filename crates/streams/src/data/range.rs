@@ -62,10 +62,12 @@ impl RangeRead {
         budget: &mut ReadBudget,
         read: impl Fn(&RawEntry<'_>) -> T,
     ) -> Result<Vec<T>, Fault> {
-        match self.reverse {
-            _ if self.start > self.end => Ok(Vec::new()),
-            true => self.follow(stream.walk_back_from(self.end), stream, blocks, budget, read),
-            false => self.follow(stream.walk_from(self.start), stream, blocks, budget, read),
+        if self.start > self.end {
+            Ok(Vec::new())
+        } else if self.reverse {
+            self.follow(stream.walk_back_from(self.end), stream, blocks, budget, read)
+        } else {
+            self.follow(stream.walk_from(self.start), stream, blocks, budget, read)
         }
     }
 

@@ -153,7 +153,7 @@ mod tests {
     use crate::api::command::Command;
 
     #[test]
-    fn shortening_a_lock_has_these_bytes_and_waits_for_format_8() {
+    fn shortening_a_lock_has_these_bytes_and_waits_for_format_11() {
         let command = Command::String(StringCommand::ExtendLock {
             key: "a".into(),
             owner: "1".into(),

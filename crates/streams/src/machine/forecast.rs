@@ -199,10 +199,12 @@ impl<'a> Forecast<'a> {
     }
 
     pub(super) fn add_range(&mut self, stream: &Stream, range: RangeRead) -> Passed {
-        match range.reverse {
-            _ if range.start > range.end => Passed::default(),
-            true => self.follow(stream, stream.walk_back_from(range.end), range),
-            false => self.follow(stream, stream.walk_from(range.start), range),
+        if range.start > range.end {
+            Passed::default()
+        } else if range.reverse {
+            self.follow(stream, stream.walk_back_from(range.end), range)
+        } else {
+            self.follow(stream, stream.walk_from(range.start), range)
         }
     }
 

@@ -294,7 +294,7 @@ fn an_unfinished_restore_keeps_only_a_summary_for_each_page() {
 }
 
 #[test]
-fn a_piece_is_logged_as_in_format_5() {
+fn a_piece_is_logged_as_in_format_7() {
     let piece =
         Piece { key: "k".into(), number: 2, is_last: true, parts: vec![("n".into(), "v".into())] };
     assert_eq!(

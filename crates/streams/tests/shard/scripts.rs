@@ -169,7 +169,7 @@ fn scripts_get_the_expected_replies() {
         if got == expected {
             continue;
         }
-        if std::env::var_os("WEIR_TEST_UPDATE").is_some() {
+        if extent::updates_files() {
             std::fs::write(&path, got).unwrap();
             continue;
         }

@@ -79,7 +79,7 @@ fn after_any_changes_each_shard_has_its_replicas_and_the_nodes_are_balanced() {
         let mut meta = formed(
             3 + entropy.below(5),
             1 + entropy.below(12) as u16,
-            &[("format", 5), ("replicas", 3)],
+            &[("format", 7), ("replicas", 3)],
         );
         for _ in 0..12 {
             for _ in 0..=entropy.below(3) {
@@ -121,7 +121,7 @@ fn after_any_changes_each_shard_has_its_replicas_and_the_nodes_are_balanced() {
 
 #[test]
 fn only_the_share_of_a_new_node_is_copied() {
-    let mut meta = formed(3, 10, &[("format", 5)]);
+    let mut meta = formed(3, 10, &[("format", 7)]);
     assert!(add(&mut meta, None) && add(&mut meta, None));
     assert_eq!(settle(&mut meta), 12);
     assert!(add(&mut meta, Some(NodeId(1))));
@@ -130,9 +130,9 @@ fn only_the_share_of_a_new_node_is_copied() {
 
 #[test]
 fn an_upgraded_cluster_survives_as_many_losses_as_before() {
-    assert!(formed(5, 2, &[("format", 4)]).placements().is_empty());
+    assert!(formed(5, 2, &[("format", 1)]).placements().is_empty());
     for nodes in 1..=9 {
-        let mut meta = formed(nodes, 2, &[("format", 5)]);
+        let mut meta = formed(nodes, 2, &[("format", 7)]);
         assert_eq!(settle(&mut meta), 0);
         assert_eq!((meta.placements()[&ShardId(0)].voters.len() as u64 - 1) / 2, (nodes - 1) / 2);
     }
@@ -140,7 +140,7 @@ fn an_upgraded_cluster_survives_as_many_losses_as_before() {
 
 #[test]
 fn removing_the_new_node_cancels_a_move() {
-    let mut meta = formed(1, 1, &[("format", 5)]);
+    let mut meta = formed(1, 1, &[("format", 7)]);
     let old = NodeId(1);
     let new = NodeId(2);
     assert!(add(&mut meta, Some(old)) && change(&mut meta, MemberChange::Joined(new)));
@@ -159,7 +159,7 @@ fn removing_the_new_node_cancels_a_move() {
 
 #[test]
 fn a_shard_that_has_lost_a_voter_does_not_wait_for_a_node_that_is_down() {
-    let mut meta = formed(4, 1, &[("format", 5)]);
+    let mut meta = formed(4, 1, &[("format", 7)]);
     settle(&mut meta);
     meta.apply(MetaCommand::Replace { lost: NodeId(3), addresses: addresses(NodeId(5)) });
     assert!(change(&mut meta, MemberChange::Joined(NodeId(5))));
@@ -169,7 +169,7 @@ fn a_shard_that_has_lost_a_voter_does_not_wait_for_a_node_that_is_down() {
 
 #[test]
 fn a_change_that_would_cost_a_majority_is_refused() {
-    let mut meta = formed(5, 1, &[("format", 5), ("replicas", 3)]);
+    let mut meta = formed(5, 1, &[("format", 7), ("replicas", 3)]);
     settle(&mut meta);
     let up = |ids: &[u64]| ids.iter().copied().map(NodeId).collect::<Nodes>();
     assert_eq!(meta.placements()[&ShardId(0)].voters, up(&[1, 2, 3]));
@@ -184,8 +184,8 @@ fn a_change_that_would_cost_a_majority_is_refused() {
 }
 
 #[test]
-fn a_state_with_users_and_placements_is_stored_as_in_format_5() {
-    let mut meta = formed(1, 1, &[("format", 5)]);
+fn a_state_with_users_and_placements_is_stored_as_in_format_7() {
+    let mut meta = formed(1, 1, &[("format", 7)]);
     assert!(add(&mut meta, Some(NodeId(1))));
     meta.apply(MetaCommand::ChangeUsers {
         based_on: 0,
@@ -199,7 +199,7 @@ fn a_state_with_users_and_placements_is_stored_as_in_format_5() {
         [vec![3, 1, 0], number(3), count(2)].concat(),
         [number(1), vec![7], number(2), text("1"), text("").repeat(3)].concat(),
         [number(2), vec![5], text("2"), text("").repeat(3)].concat(),
-        [number(1), count(2), text("format"), number(5), text("replicas"), number(3)].concat(),
+        [number(1), count(2), text("format"), number(7), text("replicas"), number(3)].concat(),
         [number(1), count(1), text("u"), number(1), text("on")].concat(),
         [count(2), vec![0, 0], placement.clone(), vec![255, 255], placement].concat(),
     ];

@@ -7,7 +7,7 @@ pub(crate) enum ValueError {
     #[error("must be from 1 to {max}")]
     Count { max: usize },
     #[error("write a number with a unit, such as 500ms, 30s, 5m, 2h or 7d")]
-    Duration(#[source] humantime::DurationError),
+    Duration,
     #[error("write a size such as 500MB or 2GiB")]
     Size,
     #[error("{0}, an age such as 2h, or a UTC time such as 2026-01-31T12:00:00Z")]

@@ -3,17 +3,17 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use base::{Clock, SystemClock};
+use node_config::units;
 use weir_client::EntryId;
 
 use super::error::ValueError;
 
 pub(crate) fn duration(text: &str) -> Result<Duration, ValueError> {
-    humantime::parse_duration(text).map_err(ValueError::Duration)
+    units::duration(text).ok_or(ValueError::Duration)
 }
 
 pub(crate) fn size(text: &str) -> Result<u64, ValueError> {
-    let size: bytesize::ByteSize = text.parse().map_err(|_| ValueError::Size)?;
-    Ok(size.as_u64())
+    units::size(text).ok_or(ValueError::Size)
 }
 
 /// Parses a share such as `20` or `20%`.

@@ -7,7 +7,6 @@ mod error;
 mod input;
 mod json;
 mod later;
-mod limits;
 mod record;
 
 use std::io::Write;

@@ -84,18 +84,22 @@ fn nodes(args: &Create) -> Result<BTreeMap<u64, String>, CommandError> {
             file.display()
         )));
     }
-    match named.is_empty() && (args.client.is_empty() || !args.shared_name.is_empty()) {
-        false => Ok(named),
-        true if !args.dir.exists() => Err(CommandError::request(format!(
+    let is_only_for_clients = !args.client.is_empty() && args.shared_name.is_empty();
+    if !named.is_empty() || is_only_for_clients {
+        Ok(named)
+    } else if !args.dir.exists() {
+        Err(CommandError::request(format!(
             "there is no directory {}: name that of the authority with --dir, or create a new one \
              with --hosts",
             args.dir.display()
-        ))),
-        true if listed.is_empty() => Err(CommandError::request(format!(
+        )))
+    } else if listed.is_empty() {
+        Err(CommandError::request(format!(
             "{} lists no nodes: name them with --hosts, or name another --dir",
             file.display()
-        ))),
-        true => Ok(listed),
+        )))
+    } else {
+        Ok(listed)
     }
 }
 

@@ -67,10 +67,12 @@ fn init(args: &Init) -> Result<(), CommandError> {
 fn shards_advice(chosen: u16, nodes: usize, replicas: usize, cores: usize) -> String {
     let useful = (cores::default_threads(cores) * nodes.max(replicas)).div_ceil(replicas);
     let limit = "MULTI, RENAME and COPY need their keys in one shard";
-    let advice = match useful > usize::from(chosen) {
-        true => format!("--shards {useful} would use all of them, but {limit}"),
-        false if chosen > 1 => format!("more shards would gain nothing. {limit}"),
-        false => "one shard is enough".to_owned(),
+    let advice = if useful > usize::from(chosen) {
+        format!("--shards {useful} would use all of them, but {limit}")
+    } else if chosen > 1 {
+        format!("more shards would gain nothing. {limit}")
+    } else {
+        "one shard is enough".to_owned()
     };
     format!(
         "For {nodes} nodes with {cores} cores each, like this machine, {advice}. `weir shards split` adds shards later."

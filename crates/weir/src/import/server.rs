@@ -188,9 +188,9 @@ impl Server {
             for key in page {
                 let error = self.reply().await?.as_error().map(ErrorReply::new);
                 if error.is_some_and(|error| error.denies_key()) {
-                    drop(self.denied_keys.insert(key.clone()))
+                    self.denied_keys.insert(key.clone());
                 } else {
-                    readable.push(key.clone())
+                    readable.push(key.clone());
                 }
             }
         }

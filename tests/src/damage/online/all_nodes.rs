@@ -69,10 +69,12 @@ impl Required {
         let mut affected =
             running.iter().filter_map(|case| case.as_ref()).flat_map(|it| &it.found.affected);
         let all_had = affected.all(|shard| running.iter().any(|case| has(case, *shard)));
-        match is_majority(running.len()) && all_had {
-            true => Self::AllEntries,
-            false if is_majority(cases.iter().filter(is_log_whole).count()) => Self::AllOrNoReply,
-            false => Self::SomeEntries,
+        if is_majority(running.len()) && all_had {
+            Self::AllEntries
+        } else if is_majority(cases.iter().filter(is_log_whole).count()) {
+            Self::AllOrNoReply
+        } else {
+            Self::SomeEntries
         }
     }
 }

@@ -113,7 +113,7 @@ fn the_calls_of_scripts_mean_what_they_did_in_released_formats() {
         writeln!(now, "> {request}\n{} #{hash}", shown(&value)).unwrap();
     }
     assert!(unsampled.is_empty(), "add requests to {}: {unsampled:?}", file.display());
-    if std::env::var_os("WEIR_TEST_UPDATE").is_some() {
+    if extent::updates_files() {
         return std::fs::write(&file, now).unwrap();
     }
     let advice =

@@ -282,6 +282,7 @@ impl Repairer<'_> {
             has_none &= !keys.iter().zip(&answers).any(lacks_page);
             let parts = own_parts(storage, replica, &keys, answers).await?;
             let taken = take(storage, shard, parts).await?;
+            debug_assert!(taken.is_sorted(), "keys stay in the order of the archive's list");
             has_none &= taken.len() == offered;
             if !taken.is_empty() {
                 tracing::info!(%shard, %peer, parts = taken.len(), "repaired the archive from a peer");

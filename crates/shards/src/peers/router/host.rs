@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use base::{NodeId, ShardId};
 
-use crate::api::notice::Notice;
+use crate::api::bus::Notice;
 use crate::peers::router::call::IncomingCall;
 use crate::peers::wire::Append;
 

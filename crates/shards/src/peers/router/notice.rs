@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use transport::Message;
 
-use crate::api::notice::Notice;
+use crate::api::bus::Notice;
 use crate::peers::router::kind;
 use crate::peers::router::violation::Violation;
 

@@ -2,6 +2,7 @@
 //! and evicted streams from cache and store, and applies each gateway's commands exactly once. What
 //! a command does is up to `streams`.
 
+use std::any::Any;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -385,11 +386,12 @@ pub(crate) fn load_state(header: &[u8], parts: &mut Parts<'_>) -> Result<State, 
     Ok(loader.finish()?)
 }
 
-impl Machine for Data {
-    fn as_data(&mut self) -> Option<&mut Data> {
-        Some(self)
-    }
+/// The machine, if it is that of a data shard. [`Machine`] knows none of its kinds.
+pub(crate) fn data_of(machine: &mut dyn Machine) -> Option<&mut Data> {
+    (machine as &mut dyn Any).downcast_mut()
+}
 
+impl Machine for Data {
     fn apply(&mut self, proposal: &Bytes, answer: bool) -> Result<Outcomes, Broken> {
         let mut batch = Batch::decode(proposal)?;
         if let Some(clock) = &self.own_clock {

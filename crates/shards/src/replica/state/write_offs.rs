@@ -9,6 +9,7 @@ use streams::lost::LostBlocks;
 use topology::{BlockRange, Meta, WriteOff};
 
 use super::{Replica, ReplicaState};
+use crate::replica::machine::data::data_of;
 use crate::replica::machine::{Broken, JournalFault};
 use crate::runtime::types::decode_entry;
 
@@ -84,7 +85,7 @@ impl ReplicaState {
         let due = self.write_offs.iter().filter(|it| Some(it.after_index) == applied);
         let blocks: Vec<LostBlocks> = due.flat_map(blocks_of).collect();
         if !blocks.is_empty()
-            && let Some(data) = self.machine.as_data()
+            && let Some(data) = data_of(&mut *self.machine)
         {
             // Replicas that can't get this far wait for a checkpoint without the blocks.
             let has_changed = !data.write_off(&blocks)?.is_empty();
@@ -102,7 +103,9 @@ impl ReplicaState {
         }
         // A checkpoint may have been made with the write-off, or without it.
         let has_passed = self.applied.is_some_and(|it| it.index > write_off.after_index);
-        let Some(data) = self.machine.as_data().filter(|_| has_passed) else { return Ok(false) };
+        let Some(data) = data_of(&mut *self.machine).filter(|_| has_passed) else {
+            return Ok(false);
+        };
         match data.lost_entries(&blocks_of(write_off)) {
             // Only a page with other blocks is read, and its loss is a matter of its own.
             Err(Broken::Store(store::Error::ArchiveDamaged { .. })) => Ok(false),

@@ -15,8 +15,8 @@ use crate::api::policy::Policy;
 use crate::api::request_size::{fields_bytes, producer_bytes};
 use crate::api::scripting::Effect;
 
-use super::properties::{Properties, changes, grows};
-use super::{Add, Command, Nack, Producer, Reach, Routing};
+use super::properties::{Properties, Reach, Routing, changes, grows};
+use super::{Add, Command, Nack, Producer};
 
 impl Command {
     #[expect(clippy::too_many_lines, reason = "a table with one row for each command")]

@@ -103,7 +103,7 @@ pub(crate) fn exact_size(bytes: u64) -> String {
 /// Less than a millisecond is refused: it would become 0, which means "no limit".
 pub(crate) fn parse_ms(what: &str, text: &str) -> Result<u64, CallFailure> {
     let unreadable = || invalid(what, text, "a time with its unit, such as 500ms, 30s, 5m or 7d");
-    let duration = humantime::parse_duration(text.trim()).map_err(|_| unreadable())?;
+    let duration = node_config::units::duration(text).ok_or_else(unreadable)?;
     if duration.as_millis() == 0 && !duration.is_zero() {
         return Err(invalid(what, text, "at least 1ms"));
     }
@@ -112,11 +112,8 @@ pub(crate) fn parse_ms(what: &str, text: &str) -> Result<u64, CallFailure> {
 
 /// A bare number is refused: meant as megabytes, it would remove nearly everything.
 pub(crate) fn parse_bytes(what: &str, text: &str) -> Result<u64, CallFailure> {
-    let has_unit = text.contains(char::is_alphabetic);
-    match text.trim().parse() {
-        Ok(ByteSize(bytes)) if has_unit => Ok(bytes),
-        _ => Err(invalid(what, text, "a size with its unit, such as 500 MiB")),
-    }
+    node_config::units::size_with_unit(text)
+        .ok_or_else(|| invalid(what, text, "a size with its unit, such as 500 MiB"))
 }
 
 /// An id, a date or a time in UTC, or a length of time before now.

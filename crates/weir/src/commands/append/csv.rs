@@ -9,8 +9,8 @@ use std::io::{self, BufRead, Chain, Cursor, Read};
 use bytes::Bytes;
 use csv::ByteRecord;
 
+use super::error::ENTRY_BYTES_MAX;
 use super::error::{Flaw, InputError};
-use super::limits::ENTRY_BYTES_MAX;
 use super::record::{Place, Record, Records};
 
 /// The separators that are detected in the first line. A tab wins over the others, because column

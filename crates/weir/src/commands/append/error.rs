@@ -2,7 +2,6 @@
 
 use std::io;
 
-use super::limits::ENTRY_BYTES_MAX;
 use service::entry_json::WithoutPosition;
 
 /// The first invalid line of the input.
@@ -94,3 +93,6 @@ pub(super) enum InvalidObject {
     #[error(transparent)]
     Json(WithoutPosition),
 }
+
+/// The size at which reading fails. No node accepts such an entry, so the input has another format.
+pub(super) const ENTRY_BYTES_MAX: u64 = 64 << 20;

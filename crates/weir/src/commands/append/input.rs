@@ -9,9 +9,9 @@ use weir_client::{Append, IdChoice};
 
 use super::csv::Table;
 use super::decode::Decoded;
+use super::error::ENTRY_BYTES_MAX;
 use super::error::{Flaw, InputError};
 use super::json::Json;
-use super::limits::ENTRY_BYTES_MAX;
 use super::record::{Place, Record, Records};
 use crate::cli;
 use crate::command_error::CommandError;

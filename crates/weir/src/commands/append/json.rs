@@ -9,8 +9,8 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use weir_client::EntryId;
 
+use super::error::ENTRY_BYTES_MAX;
 use super::error::{Flaw, InputError, InvalidObject, Misplaced};
-use super::limits::ENTRY_BYTES_MAX;
 use super::record::{Place, Record, Records};
 use service::entry_json::{self, Parsed, WithoutPosition};
 

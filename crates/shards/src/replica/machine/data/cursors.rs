@@ -375,11 +375,14 @@ impl Cursor {
     /// The size of the next window by the cursor's speed; 0 after a jump.
     fn next_bytes(&self, position: EntryId) -> u64 {
         let has_advanced = (self.stretch.middle..=self.stretch.last).contains(&position);
-        match self.renewed_at.elapsed() < FAST {
-            _ if self.is_in_first_half(position) => self.bytes,
-            _ if !has_advanced => 0,
-            true => self.bytes * 2,
-            false => self.bytes / 2,
+        if self.is_in_first_half(position) {
+            self.bytes
+        } else if !has_advanced {
+            0
+        } else if self.renewed_at.elapsed() < FAST {
+            self.bytes * 2
+        } else {
+            self.bytes / 2
         }
     }
 }

@@ -1,0 +1,171 @@
+//! The released versions: their programs, the data that they stored, and what they answered for it.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use base::Clock;
+use resp::Value;
+use serde_json::Value as Json;
+use tests::client::Client;
+use tests::cluster::{Cluster, Options, Ports, run};
+use tests::machine::clock::Clocks;
+use tests::shell::printed;
+
+/// The first port of the stored clusters, whose addresses are part of their data.
+const STORED_PORT: u16 = 26_000;
+
+/// A released version.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Release {
+    commit: &'static str,
+    /// The Unix time an hour after its stored cluster was written.
+    stored_at_seconds: i64,
+}
+
+/// Format 1.
+pub(crate) const FIRST: Release = Release { commit: "0deac5c", stored_at_seconds: 1_797_899_400 };
+/// Format 7.
+pub(crate) const SECOND: Release = Release { commit: "f68b2b6", stored_at_seconds: 1_798_361_400 };
+/// Format 11.
+pub(crate) const THIRD: Release = Release { commit: "6af96ef", stored_at_seconds: 1_798_550_400 };
+
+impl Release {
+    /// The program, which `scripts/test --all` builds into the directory `WEIR_TEST_RELEASED`.
+    pub(crate) fn program(self) -> PathBuf {
+        let dir = std::env::var_os("WEIR_TEST_RELEASED").expect("`scripts/test --all` sets it");
+        Path::new(&dir).join(self.commit).join("weir")
+    }
+}
+
+/// A reply as the recording has it: each byte of a string is a character.
+fn json(value: &Value) -> Json {
+    if let Some(items) = value.as_items() {
+        return items.iter().map(json).collect();
+    }
+    match (value.as_integer(), value.as_bytes()) {
+        (Some(number), _) => number.into(),
+        (_, Some(bytes)) => bytes.iter().map(|byte| char::from(*byte)).collect::<String>().into(),
+        _ => Json::Null,
+    }
+}
+
+/// Sends the request that a recorded reply's name stands for, such as `range KEY`.
+fn reply_to(client: &mut Client, name: &str) -> Json {
+    let bytes = |text: &str| text.chars().map(|one| one as u8).collect::<Vec<u8>>();
+    let words: Vec<Vec<u8>> = name.split(' ').map(bytes).collect();
+    let key = words.get(1).cloned().unwrap_or_default();
+    let call = |client: &mut Client, words: &[&[u8]]| json(&client.call(words).unwrap());
+    match words[0].as_slice() {
+        b"keys" => {
+            let mut keys = call(client, &[b"KEYS", b"*"]);
+            keys.as_array_mut().unwrap().sort_by_key(ToString::to_string);
+            keys
+        }
+        b"range" => call(client, &[b"XRANGE", &key, b"-", b"+"]),
+        b"ttl" => call(client, &[b"PEXPIRETIME", &key]),
+        b"string" => {
+            Json::from([b"GET".as_slice(), b"PEXPIRETIME"].map(|name| call(client, &[name, &key])))
+        }
+        b"policy" => call(client, &[b"XGROUP", b"GETPOLICY", &key, &words[2]]),
+        b"holds" => call(client, &[b"XGROUP", b"HOLDS", &key, &words[2]]),
+        b"scheduled" => call(client, &[b"XSCHEDULED", &key, b"COUNT", b"1000"]),
+        b"defaults" => call(client, &[b"XDEFAULTS", b"LIST"]),
+        b"users" => call(client, &[b"ACL", b"LIST"]),
+        b"config" => call(client, &[b"CONFIG", b"GET", &key]),
+        b"full" => {
+            let all = call(client, &[b"XINFO", b"STREAM", &key, b"FULL", b"COUNT", b"0"]);
+            let lasts = |pair: &&[Json]| !pair[0].as_str().unwrap().starts_with("radix-tree");
+            all.as_array().unwrap().chunks(2).filter(lasts).flatten().cloned().collect()
+        }
+        b"pending" => {
+            let all = call(client, &[b"XPENDING", &key, &words[2], b"-", b"+", b"1000000"]);
+            // All but the idle time.
+            let lasting = |one: &Json| Json::from([0, 1, 3].map(|at| one[at].clone()).to_vec());
+            all.as_array().unwrap().iter().map(lasting).collect()
+        }
+        other => panic!("a recorded reply of unknown kind: {other:?}"),
+    }
+}
+
+/// The data directories that a released version has stored, and what it answered.
+pub(crate) struct Stored {
+    release: Release,
+    dir: tempfile::TempDir,
+    want: serde_json::Map<String, Json>,
+    clocks: Clocks,
+    _ports: Ports,
+}
+
+impl Stored {
+    pub(crate) fn unpack(release: Release) -> Self {
+        let ports = Ports::take_at(STORED_PORT).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let files =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("data/released").join(release.commit);
+        let python = std::env::var("WEIR_TEST_PYTHON").unwrap_or_else(|_| "python3".into());
+        let unpack = ["-m", "tarfile", "-e"].map(str::to_owned);
+        let unpacked = Command::new(python)
+            .args(unpack)
+            .args([&files.join("data.tar.xz"), dir.path()])
+            .output()
+            .unwrap();
+        assert!(unpacked.status.success(), "{unpacked:?}");
+        let want = std::fs::read_to_string(dir.path().join("want.json")).unwrap();
+        let want: serde_json::Map<String, Json> = serde_json::from_str(&want).unwrap();
+        let clocks = Clocks::find().expect("tests/runner/fault-tools.sh installs it");
+        Self { release, dir, want, clocks, _ports: ports }
+    }
+
+    pub(crate) fn cluster(&self) -> Cluster {
+        let mut cluster = Cluster::of_files(self.dir.path(), STORED_PORT, 3);
+        self.set_clocks_back(&mut cluster);
+        cluster
+    }
+
+    /// The backup that the released version made of the stored cluster.
+    pub(crate) fn backup(&self) -> PathBuf {
+        self.dir.path().join("backup")
+    }
+
+    /// A new cluster with the contents of a backup.
+    pub(crate) fn restore(&self, backup: &Path, options: &Options) -> Cluster {
+        let mut cluster = Cluster::prepare(options).unwrap();
+        self.set_clocks_back(&mut cluster);
+        cluster.start_all().unwrap();
+        printed(&cluster, &["restore", backup.to_str().unwrap()], "");
+        cluster
+    }
+
+    /// Sets the nodes' clocks to the time of the stored cluster, whose request ids expire after a day.
+    fn set_clocks_back(&self, cluster: &mut Cluster) {
+        let variables = self.clocks.variables(0).unwrap().into_iter();
+        let variables: Vec<_> = variables.map(|(name, value)| format!("{name}={value}")).collect();
+        let program: Vec<_> =
+            ["env"].into_iter().chain(variables.iter().map(String::as_str)).collect();
+        cluster.nodes.iter_mut().for_each(|node| node.run_under(&program));
+        let now_seconds = base::SystemClock.wall_ms().cast_signed() / 1000;
+        self.clocks.set(0, self.release.stored_at_seconds - now_seconds).unwrap();
+    }
+
+    pub(crate) fn check(&self, cluster: &Cluster) {
+        let mut checked = 0;
+        for index in 0..cluster.nodes.len() {
+            let mut client = cluster.client(index);
+            for (name, want) in self.want.iter().filter(|(name, _)| *name != "version") {
+                let got = reply_to(&mut client, name);
+                assert!(got == *want, "node {}: {name}: {got}\nis not\n{want}", index + 1);
+                checked += 1;
+            }
+        }
+        assert!(checked > 30 * cluster.nodes.len(), "{checked}");
+    }
+
+    /// Restores a backup of two directories, which no newer program has opened yet.
+    pub(crate) fn check_backup_of_stopped_nodes(&self) {
+        let path = |name| self.dir.path().join(name).display().to_string();
+        let [backup, one, other] = ["rescued", "node-1", "node-3"].map(path);
+        let made = run(&["backup", &backup, "--data-dir", &one, "--data-dir", &other]).unwrap();
+        assert!(made.stdout.ends_with(b"no acknowledged write is missing\n"), "{made:?}");
+        self.check(&self.restore(Path::new(&backup), &Options::one_node()));
+    }
+}

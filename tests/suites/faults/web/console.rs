@@ -1,0 +1,62 @@
+//! The console in a real browser. The steps are in `tests/clients/browser/`.
+
+use std::path::Path;
+use std::process::Command;
+
+use tests::cluster::{Deployment, Ports};
+use tests::shell::clients_dir;
+
+use crate::dev::Dev;
+
+const HOSTILE: &str = "\"><script>alert(1)</script>";
+
+fn browse(script: &str, args: [&str; 2]) {
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/browser").join(script);
+    let mut node = Command::new("node");
+    let output =
+        node.arg(script).args(args).env("NODE_PATH", clients_dir().join("browser/node_modules"));
+    let output = output.output().unwrap();
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "`scripts/test tools` installs what is missing:\n{said}");
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn a_newcomer_sees_entries_flow_kills_a_node_and_redrives_a_failed_order() {
+    let dir = tempfile::tempdir().unwrap();
+    let ports = Ports::take(3).unwrap();
+    let dev = Dev::start(&dir.path().join("data"), &ports, &["--sample"]);
+    browse("scene.cjs", [&dev.node(0, "console"), &dev.pids()[1].as_raw_nonzero().to_string()]);
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn names_stay_text_users_keep_to_their_rights_and_other_sites_change_nothing() {
+    let deployment = Deployment::start(1, "").unwrap();
+    let node = &deployment.nodes[0];
+    let mut client = deployment.client(&node.resp()).unwrap();
+    client.call(&["XADD", HOSTILE, "*", HOSTILE, r#"{"n":18446744073709551617}"#]).unwrap();
+    let ids: Vec<String> = (2..=600).map(|ms| format!("{ms}-0")).collect();
+    client.ask_all((1..=600).map(|ms| format!("XADD orders {ms}-0 note secret-payload"))).unwrap();
+    let lines = [
+        "ACL SETUSER viewer on >v ~* +@read +info",
+        "ACL SETUSER figures on >f ~* +scan +info +xinfo|groups +xinfo|consumers +xpending",
+        "XGROUP CREATE orders billing 0",
+        "XGROUP SETPOLICY orders billing ACKWAIT 600000 MAXDELIVER 3 DEADLETTER {orders}:dead",
+        "XREADGROUP GROUP billing ann STREAMS orders >",
+        &format!("XNACK orders billing FATAL IDS 599 {}", ids.join(" ")),
+    ];
+    client.ask_all(lines.map(str::to_owned)).unwrap();
+
+    browse("guards.cjs", [&node.http(), &deployment.login().password.unwrap()]);
+
+    let left = ["XLEN orders", "XLEN {orders}:dead", "EXISTS made"].map(|line| client.text(line));
+    assert_eq!(left, [":600", ":0", ":0"]);
+    for line in [
+        r#"action="stream trim made to 2 entries" result="OK""#,
+        r#"action="stream delete made" result="OK""#,
+        r#"action="redrive {orders}:dead 250 ids, "#,
+    ] {
+        deployment.wait_logged(0, line).unwrap();
+    }
+}
