@@ -92,6 +92,9 @@ struct ReplicaState {
     number_next: u64,
     staging_last: u64,
     closed: bool,
+    /// A change has begun and not ended, so the machine is between two log positions. That lasts only
+    /// after a failure, until the node has ended. A checkpoint would have its first half applied twice.
+    is_torn: bool,
     /// The next checkpoint is due at once.
     is_requested: bool,
     /// The next checkpoint is due at once, even if nothing is applied until then.
@@ -174,6 +177,7 @@ impl Replica {
             is_requested: false,
             is_forced: false,
             write_offs: Vec::new(),
+            is_torn: false,
             replayed: 0..0,
         };
         let replica = Self {
@@ -368,8 +372,8 @@ impl Replica {
     pub(crate) fn apply(&self, entry: Entry, answer: bool) -> Result<Applied, Broken> {
         let mut state = self.state.lock();
         debug_assert!(
-            state.applied.is_none_or(|applied| applied.index + 1 == entry.log_id.index),
-            "each log entry is applied once, in order"
+            state.applied.is_none_or(|applied| applied.index < entry.log_id.index),
+            "no log entry is applied twice, or before an earlier one"
         );
         // A snapshot may have come from a peer that had yet to learn of a write-off.
         state.reach_applied()?;
@@ -380,7 +384,8 @@ impl Replica {
                 Applied::default()
             }
             EntryPayload::Normal(proposal) => {
-                Applied(Arc::new(state.machine.apply(&proposal.0, answer)?))
+                let outcomes = state.change(|machine| machine.apply(&proposal.0, answer))?;
+                Applied(Arc::new(outcomes))
             }
         };
         state.applied = Some(entry.log_id);
@@ -529,11 +534,23 @@ impl Replica {
 }
 
 impl ReplicaState {
+    /// Changes the machine in a way that may fail halfway.
+    fn change<T>(
+        &mut self,
+        change: impl FnOnce(&mut dyn Machine) -> Result<T, Broken>,
+    ) -> Result<T, Broken> {
+        let was_torn = std::mem::replace(&mut self.is_torn, true);
+        let result = change(&mut *self.machine)?;
+        self.is_torn = was_torn;
+        Ok(result)
+    }
+
     fn may_freeze(&self) -> bool {
         let done = self.checkpoint.as_ref().and_then(|checkpoint| checkpoint.meta.last_log_id);
         let is_wanted =
             self.applied.is_some() && (self.is_forced || self.machine.wants_checkpoint());
-        !self.closed && self.in_progress.is_none() && (self.applied > done || is_wanted)
+        let is_sound = !self.closed && !self.is_torn;
+        is_sound && self.in_progress.is_none() && (self.applied > done || is_wanted)
     }
 
     fn snapshot_meta(&self) -> SnapshotMeta {

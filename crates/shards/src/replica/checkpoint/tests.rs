@@ -2,11 +2,13 @@
 //! between any two steps, the replica is never ahead of the journal after a restart, and reaches
 //! the same state.
 
+use openraft::EntryPayload;
 use store::{CheckpointNumber, PUT_PARTS_MAX, Part, Store, Switch, SwitchFault};
 
 use super::*;
 use crate::replica::machine::cells::Cells;
-use crate::rig::{NodeStorage, Process, SHARD};
+use crate::rig::{NodeStorage, Process, SHARD, apply, entry};
+use crate::runtime::types::{Entry, Proposal};
 
 fn cuts() -> u64 {
     extent::of(200, 5_000)
@@ -37,6 +39,17 @@ fn a_replica_that_loses_power_in_any_write_is_never_ahead_of_the_journal() {
         drop(process);
         storage.crash_and_check();
     }
+}
+
+#[test]
+fn a_log_entry_that_has_failed_halfway_reaches_no_checkpoint() {
+    let storage = NodeStorage::new(1);
+    let process = storage.start();
+    let failing = Entry { payload: EntryPayload::Normal(Proposal("no cell".into())), ..entry(2) };
+    assert!(apply(&process.replica, vec![entry(1), failing]).is_err());
+    assert_eq!(process.replica.applied().map(|applied| applied.index), Some(1));
+    process.replica.force_checkpoint();
+    assert!(process.replica.freeze().is_none());
 }
 
 #[test]

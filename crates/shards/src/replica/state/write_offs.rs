@@ -9,7 +9,7 @@ use streams::lost::LostBlocks;
 use topology::{BlockRange, Meta, WriteOff};
 
 use super::{Replica, ReplicaState};
-use crate::replica::machine::data::data_of;
+use crate::replica::machine::data::{Data, data_of};
 use crate::replica::machine::{Broken, JournalFault};
 use crate::runtime::types::decode_entry;
 
@@ -84,12 +84,11 @@ impl ReplicaState {
         }
         let due = self.write_offs.iter().filter(|it| Some(it.after_index) == applied);
         let blocks: Vec<LostBlocks> = due.flat_map(blocks_of).collect();
-        if !blocks.is_empty()
-            && let Some(data) = data_of(&mut *self.machine)
-        {
+        if !blocks.is_empty() {
+            let write_off = |data: &mut Data| data.write_off(&blocks);
+            let lost = self.change(|machine| data_of(machine).map(write_off).transpose())?;
             // Replicas that can't get this far wait for a checkpoint without the blocks.
-            let has_changed = !data.write_off(&blocks)?.is_empty();
-            self.is_forced |= has_changed;
+            self.is_forced |= lost.is_some_and(|entries| !entries.is_empty());
         }
         Ok(())
     }
