@@ -12,6 +12,7 @@ image:
   pullSecrets: []
 
 # The names of all objects begin with this. By default it is the release's name, with "-weir" unless it has that word.
+# Set it only at the installation: under other names, an upgrade forms a new, empty cluster.
 fullnameOverride: ""
 
 # Both count only when the cluster forms. Later, use `weir shards split` and `weir node replicas`.
@@ -36,7 +37,7 @@ resources:
   limits:
     memory: 2Gi
 
-# Keys of docs/configuration.md, by section. Example: {limits: {memory: 3GiB}, log: {format: json}}
+# Keys of docs/configuration.md, by section. Example: {limits: {memory: 1200MiB}, log: {format: json}}
 config: {}
 
 auth:

@@ -6,6 +6,7 @@ mod pods;
 use std::fs;
 
 use pods::{Pods, is_settled, list, name, text};
+use rustix::process::Signal;
 use serde_json::json;
 use tests::cluster::{Cluster, Options};
 
@@ -64,6 +65,16 @@ fn a_further_name_gets_replicas_and_after_its_removal_comes_back_only_with_an_em
     pods.start_all(&[4]);
     pods.wait_for_members(&[(1, 1), (2, 2), (3, 3), (4, 5)]);
     pods.assert_has_entries(4);
+}
+
+#[test]
+fn a_frozen_node_is_not_taken_for_an_emptied_one() {
+    let pods = Pods::formed();
+    pods.signal(3, Signal::STOP);
+    let error = pods.run(&format!("node replace {}", name(3))).unwrap_err().to_string();
+    assert!(error.contains("still have its data"), "{error}");
+    pods.signal(3, Signal::CONT);
+    pods.wait_for_members(&[(1, 1), (2, 2), (3, 3)]);
 }
 
 #[test]

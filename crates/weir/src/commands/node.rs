@@ -34,7 +34,7 @@ pub(super) fn run(command: &Command) -> Result<(), CommandError> {
         Command::Replace(args) => match (&args.config, &args.old) {
             (Some(config), _) => replace(args, config),
             (None, IdOrName::Name(name)) => change(&args.cluster, async |client| {
-                replace_lost(client, named::renewal(client, name).await?).await
+                replace_lost(client, named::renewal(client, &args.cluster, name).await?).await
             }),
             (None, IdOrName::Id(id)) => Err(CommandError::request(format!(
                 "name the new node's file with --config FILE; if node {id} is a node by name, give \

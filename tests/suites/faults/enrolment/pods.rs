@@ -115,6 +115,10 @@ impl Pods {
         self.running.remove(&pod);
     }
 
+    pub(super) fn signal(&self, pod: u8, signal: Signal) {
+        kill_process(Pid::from_child(&self.running[&pod].child), signal).unwrap();
+    }
+
     pub(super) fn lose_volume(&mut self, pod: u8) {
         self.kill(pod);
         fs::remove_dir_all(self.volume(pod)).unwrap();

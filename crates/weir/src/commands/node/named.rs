@@ -1,9 +1,17 @@
 //! Finds members by name. A node's name is the host of its address for peers, with or without the
 //! domain.
 
+use std::time::Duration;
+
 use weir_client::{Client, Detail, Error, Node, NodeStatus, Replacement};
 
+use crate::cli::Cluster;
 use crate::cli::node::IdOrName;
+use crate::commands::cluster;
+
+/// A client shows why a node refuses it only when it stops retrying, so the short timeouts come first.
+const TIMEOUTS: [Duration; 3] =
+    [Duration::from_millis(500), Duration::from_secs(2), Duration::from_secs(8)];
 
 /// The id of a member.
 pub(super) async fn id_of(client: &Client, node: &IdOrName) -> Result<u64, Error> {
@@ -14,7 +22,11 @@ pub(super) async fn id_of(client: &Client, node: &IdOrName) -> Result<u64, Error
 }
 
 /// The replacement of an emptied node by itself: the one that is under way, or else a new one.
-pub(super) async fn renewal(client: &Client, name: &str) -> Result<Replacement, Error> {
+pub(super) async fn renewal(
+    client: &Client,
+    args: &Cluster,
+    name: &str,
+) -> Result<Replacement, Error> {
     let status = client.status().await?;
     let (oldest, newest) = with_name(&status, name)?;
     if oldest.id != newest.id {
@@ -28,7 +40,28 @@ pub(super) async fn renewal(client: &Client, name: &str) -> Result<Replacement, 
             "nothing runs at {peer}: first start {name} with an empty volume"
         )));
     }
+    check_emptied(args, name, &new.grpc).await?;
     Ok(Replacement { old: oldest.id, new })
+}
+
+/// Fails unless the node itself says that it waits for an id. Its peers cannot tell an empty node from
+/// one that is frozen or cut off.
+async fn check_emptied(args: &Cluster, name: &str, address: &str) -> Result<(), Error> {
+    for timeout in TIMEOUTS {
+        let only = std::iter::once(address.to_owned());
+        let Ok(client) = cluster::client_within(timeout, args, only) else { break };
+        match client.status().await {
+            Ok(NodeStatus { node_id, .. }) => {
+                return Err(refused(format!("node {node_id} answers at {address}, with its data")));
+            }
+            Err(Error::Unavailable(it)) if it.reason == grpc_port::NOT_ENROLLED => return Ok(()),
+            Err(_) => {}
+        }
+    }
+    Err(refused(format!(
+        "{name} does not say at {address} that its volume is empty. It may be frozen, cut off or \
+         starting, and still have its data; see `weir status`"
+    )))
 }
 
 /// The first and the last id of a name. They differ while a node replaces its former self.
