@@ -167,17 +167,17 @@ tests:
               summary: 'A certificate of a expires within 30 days.'
               runbook: docs/recovery.md#a-certificate-expires
   - input_series:
-      - {series: 'weir_backup_timestamp_seconds{job="weir",instance="a",shard="0"}', values: '60x10 0x1700'}
-      - {series: 'weir_backup_timestamp_seconds{job="weir",instance="a",shard="1"}', values: '0x1710'}
+      - {series: 'weir_backup_success_timestamp_seconds{job="weir",instance="a"}', values: '60x10 0x1700'}
+      - {series: 'weir_backup_success_timestamp_seconds{job="weir",instance="b"}', values: '0x1710'}
     interval: 1m
     alert_rule_test:
       - {alertname: WeirBackupOld, eval_time: 1m}
       - alertname: WeirBackupOld
         eval_time: 27h
         exp_alerts:
-          - exp_labels: {severity: "warning", job: "weir", shard: "0"}
+          - exp_labels: {severity: "warning", job: "weir"}
             exp_annotations:
-              summary: 'The last backup of shard 0 is more than a day old.'
+              summary: 'The last good backup is more than a day old.'
               runbook: docs/recovery.md#the-last-backup-is-old
   - input_series:
       - {series: 'weir_group_oldest_unacknowledged_milliseconds{job="weir",instance="a",stream="s",group="g"}', values: '0+60000x21'}

@@ -93,10 +93,10 @@ groups:
           summary: "A certificate of {{ $labels.instance }} expires within 30 days."
           runbook: docs/recovery.md#a-certificate-expires
       - alert: WeirBackupOld
-        expr: (time() - (max by (job, shard) (max_over_time(weir_backup_timestamp_seconds[14d])) > 0)) / 3600 > 26
+        expr: (time() - (max by (job) (max_over_time(weir_backup_success_timestamp_seconds[14d])) > 0)) / 3600 > 26
         labels: {severity: warning}
         annotations:
-          summary: "The last backup of shard {{ $labels.shard }} is more than a day old."
+          summary: "The last good backup is more than a day old."
           runbook: docs/recovery.md#the-last-backup-is-old
       - alert: WeirScheduledOverdue
         expr: max by (job, shard) (weir_shard_scheduled_overdue_milliseconds) / 1000 > 60

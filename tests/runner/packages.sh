@@ -90,11 +90,18 @@ main_job() { # tar or deb
     stop "$1-1" "$1-2" "$1-3"
 }
 
+back_up() { # machine; as the systemd unit does
+    local command=$(sed -n 's/^ExecStart=//p' "$work/$1/usr/lib/systemd/system/weir-backup.service")
+    [ "$(stat -c %a "$work/$1/etc/weir/backup.env")" = 600 ] || fail "others can read the keys of a bucket"
+    on "$1" install -d -m 700 -o weir -g weir /var/lib/weir-backups
+    on "$1" sh -c "set -a; . /etc/weir/backup.env; exec setpriv --reuid weir --regid weir --init-groups $command"
+}
+
 package_alone() { # one machine, as it is after `dpkg -i`; then again, and gone
     machine alone
     install_deb alone
     touch "$work/unit.log"
-    ! command -v systemd-analyze >/dev/null || on alone systemd-analyze verify /usr/lib/systemd/system/weir.service 2>&1 | tee "$work/unit.log"
+    ! command -v systemd-analyze >/dev/null || on alone systemd-analyze verify /usr/lib/systemd/system/weir{.service,-backup.service,-backup.timer} 2>&1 | tee "$work/unit.log"
     ! grep -q weir "$work/unit.log" || fail "systemd finds faults in the unit"
     for shell in bash-completion/completions/weir zsh/vendor-completions/_weir fish/vendor_completions.d/weir.fish; do
         grep -q append "$work/alone/usr/share/$shell" || fail "no completions in $shell"
@@ -108,6 +115,7 @@ package_alone() { # one machine, as it is after `dpkg -i`; then again, and gone
     wait_for "an answer after a kill and an upgrade" 60 at XLEN orders
     [ "$(at XLEN orders)" = 1 ] || fail "the entry is lost"
     grep -q '# mine' "$work/alone/etc/weir/node.toml" || fail "an upgrade changed the configuration"
+    back_up alone >>"$work/alone.log" 2>&1 || fail "the scheduled backup"
     stop alone
     echo 'oops = 1' >>"$work/alone/etc/weir/node.toml"
     start alone && wait "${pids[alone]}" && code=0 || code=$?
@@ -115,6 +123,7 @@ package_alone() { # one machine, as it is after `dpkg -i`; then again, and gone
         fail "systemd would restart a node whose configuration is wrong: $code"
     on alone dpkg --purge weir >>"$work/alone.log" 2>&1 || fail "dpkg --purge"
     for path in etc/weir var/lib/weir usr/bin/weir; do [ ! -e "$work/alone/$path" ] || fail "a purge leaves /$path"; done
+    [ -n "$(ls "$work/alone/var/lib/weir-backups/backups")" ] || fail "no backup has outlived the purge"
 }
 
 package_alone

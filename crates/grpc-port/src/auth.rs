@@ -62,6 +62,7 @@ pub(super) const METHODS: &[(&str, Operation)] = &[
     ("Cluster/Backup", Operation::Backup),
     ("Cluster/BackupCluster", Operation::ListUsers),
     ("Cluster/BackupIncrement", Operation::Backup),
+    ("Cluster/ReportBackup", Operation::Backup),
     ("Cluster/Restore", Operation::Restore),
     ("Cluster/FinishUpgrade", Operation::FinishUpgrade),
     ("Cluster/SetUser", Operation::SetUser),

@@ -199,6 +199,13 @@ impl Backups {
     }
 }
 
+/// Only a caller who may back up all keys can have done so.
+pub(super) fn report(backend: &Backend) -> Result<v1::ReportBackupResponse, CallFailure> {
+    check_permission(backend, &[])?;
+    metrics::observe_good_backup();
+    Ok(v1::ReportBackupResponse {})
+}
+
 fn check_permission(backend: &Backend, streams: &[Bytes]) -> Result<(), CallFailure> {
     match streams {
         [] => backend.permit.check(Operation::Backup, [Object::AllKeys(Permission::READ)]),

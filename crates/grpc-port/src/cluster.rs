@@ -218,6 +218,13 @@ impl Cluster for ClusterService {
         )
     }
 
+    async fn report_backup(
+        &self,
+        request: Request<v1::ReportBackupRequest>,
+    ) -> Answer<v1::ReportBackupResponse> {
+        answer(super::backup::report(&self.backend.of(&request)))
+    }
+
     type BackupStream = Responses<v1::BackupResponse>;
 
     async fn backup(&self, request: Request<v1::BackupRequest>) -> Answer<Self::BackupStream> {

@@ -27,6 +27,7 @@ const READS: &[&str] = &[
     "/weir.v1.Cluster/Backup",
     "/weir.v1.Cluster/BackupCluster",
     "/weir.v1.Cluster/BackupIncrement",
+    "/weir.v1.Cluster/ReportBackup",
     "/weir.v1.Cluster/ListUsers",
 ];
 

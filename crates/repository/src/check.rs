@@ -1,22 +1,25 @@
 //! Verifies backups by reading all their chunks. It changes nothing.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use futures::{StreamExt, stream};
 
 use crate::chunk::ChunkId;
 use crate::error::{Damage, Error};
+use crate::loss::{Flaw, Loss, Losses};
 use crate::manifest::Backup;
 use crate::objects::PARALLEL_REQUESTS;
+use crate::records::Place;
 use crate::repository::Repository;
 use crate::usage::Usage;
+use crate::walk::{Step, Walk};
 
 /// The result of a check.
 #[derive(Debug, Default)]
 pub struct Checked {
     pub intact_count: usize,
-    /// The name of each damaged backup, with its first damaged object.
-    pub damaged: Vec<(String, Error)>,
+    /// The name of each damaged backup, with all its damaged chunks.
+    pub damaged: Vec<(String, Vec<Loss>)>,
 }
 
 impl Repository {
@@ -28,40 +31,79 @@ impl Repository {
         progress: impl Fn(usize),
     ) -> Result<Checked, Error> {
         let mut usage = Usage::new(self);
-        let mut verified = HashMap::new();
+        let mut verifier = Verifier { repository: self, verified: HashMap::new(), progress };
         let mut checked = Checked::default();
         for backup in backups {
-            match self.check_one(backup, &mut usage, &mut verified, &progress).await {
-                Ok(()) => checked.intact_count += 1,
-                Err(error @ Error::Damaged { .. }) => {
-                    if self.has(backup).await? {
-                        checked.damaged.push((backup.name.clone(), error));
-                    }
-                }
+            let is_intact = match usage.chunks_of(backup).await {
+                Ok(needed) => verifier.verify(needed.into_keys()).await?,
+                Err(Error::Damaged { .. }) => false,
                 Err(error) => return Err(error),
+            };
+            if is_intact {
+                checked.intact_count += 1;
+                continue;
+            }
+            let losses = verifier.losses_of(backup).await?;
+            if self.has(backup).await? {
+                checked.damaged.push((backup.name.clone(), losses));
             }
         }
         Ok(checked)
     }
+}
 
-    async fn check_one(
-        &self,
-        backup: &Backup,
-        usage: &mut Usage<'_>,
-        verified: &mut HashMap<ChunkId, Option<Damage>>,
-        progress: &impl Fn(usize),
-    ) -> Result<(), Error> {
-        let needed = usage.chunks_of(backup).await?;
-        let unread: Vec<_> = needed.iter().filter(|id| !verified.contains_key(id)).collect();
-        let read = |&id: &ChunkId| async move { (id, self.chunk(id).await) };
+struct Verifier<'a, P> {
+    repository: &'a Repository,
+    verified: HashMap<ChunkId, Option<Damage>>,
+    progress: P,
+}
+
+impl<P: Fn(usize)> Verifier<'_, P> {
+    /// Whether all these chunks are intact.
+    async fn verify(&mut self, chunks: impl Iterator<Item = ChunkId>) -> Result<bool, Error> {
+        let repository = self.repository;
+        let chunks: BTreeSet<ChunkId> = chunks.collect();
+        let unread: Vec<_> = chunks.iter().filter(|id| !self.verified.contains_key(id)).collect();
+        let read = |&id: &ChunkId| async move { (id, repository.chunk(id).await) };
         let mut all = stream::iter(unread).map(read).buffer_unordered(PARALLEL_REQUESTS);
         while let Some((id, result)) = all.next().await {
-            match result.map(|content| progress(content.len())) {
-                Ok(()) => verified.insert(id, None),
-                Err(Error::Damaged { damage, .. }) => verified.insert(id, Some(damage)),
+            match result.map(|content| (self.progress)(content.len())) {
+                Ok(()) => self.verified.insert(id, None),
+                Err(Error::Damaged { damage, .. }) => self.verified.insert(id, Some(damage)),
                 Err(error) => return Err(error),
             };
         }
-        needed.iter().try_for_each(|id| verified[id].map_or(Ok(()), |damage| Err(damage.of(id))))
+        Ok(chunks.iter().all(|id| self.verified[id].is_none()))
+    }
+
+    /// Names every key with a span in a damaged chunk, although a restore may find that span whole.
+    async fn losses_of(&mut self, backup: &Backup) -> Result<Vec<Loss>, Error> {
+        let mut walk = Walk::new(self.repository.clone(), backup.clone());
+        let mut losses = Losses::default();
+        let mut key = None;
+        while let Some((shard, steps)) = walk.next().await? {
+            let chunk_of =
+                |step: &Step| if let Step::Span(it) = step { Some(it.chunk) } else { None };
+            self.verify(steps.iter().filter_map(chunk_of)).await?;
+            for step in steps {
+                match step {
+                    Step::Key(next) => key = Some(next),
+                    Step::Part(..) => {}
+                    Step::Span(Place { chunk, .. }) => {
+                        if let Some(damage) = self.verified[&chunk] {
+                            losses.by(Flaw { chunk, damage }).keys.extend(key.clone());
+                        }
+                    }
+                    Step::Unplaced(flaw) => losses.by(flaw).keys.extend(key.clone()),
+                    Step::Gap(flaw) => {
+                        let loss = losses.by(flaw);
+                        loss.keys.extend(key.take());
+                        loss.unnamed_in = Some(shard);
+                    }
+                    Step::EndOfKey => key = None,
+                }
+            }
+        }
+        Ok(losses.to_vec())
     }
 }

@@ -39,6 +39,8 @@ impl Error {
 pub enum Damage {
     #[error("is missing")]
     Missing,
+    #[error("is cut short")]
+    Truncated,
     #[error("has a wrong checksum")]
     Checksum,
     #[error("does not decode")]

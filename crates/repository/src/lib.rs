@@ -20,6 +20,7 @@ mod chunk;
 mod error;
 mod guard;
 mod location;
+mod loss;
 mod manifest;
 mod objects;
 mod prune;
@@ -30,12 +31,14 @@ mod retention;
 #[cfg(test)]
 mod tests;
 mod usage;
+mod walk;
 mod write;
 
 pub use check::Checked;
 pub use error::{Damage, Error, SetupError};
 pub use location::{Location, LocationError};
-pub use manifest::{Backup, Totals};
+pub use loss::Loss;
+pub use manifest::{Backup, Source, Totals};
 pub use prune::Swept;
 pub use read::Reader;
 pub use repository::{Listing, Repository};

@@ -1,8 +1,9 @@
 //! The manifest of a backup in a repository, and its name.
 //!
 //! ```text
-//! manifest   "WEIRREPO", version 1 u8, number u64, keys u64, bytes u64, uploaded bytes u64,
+//! manifest   "WEIRREPO", version 1 u8, source u8, number u64, keys u64, bytes u64, uploaded bytes u64,
 //!            the first section of a backup in a file: text, shard ..., SHA-256 of all before [32]
+//! source     0 running nodes | 1 stopped nodes | 2 stopped nodes that lack data
 //! shard      the chunks of its outline: list, the chunks with the places of its spans: list
 //! ```
 //! A list is its count as u32 and its items. `records` describes texts and the names of chunks, the
@@ -33,8 +34,20 @@ pub struct Backup {
     /// Above that of every backup that was complete when this one began. Clocks decide no order.
     pub number: u64,
     pub manifest: Manifest,
+    pub source: Source,
     pub totals: Totals,
     pub(crate) shards: Vec<ShardChunks>,
+}
+
+/// Where the data of a backup came from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Source {
+    Running = 0,
+    /// Directories of stopped nodes. They may be older than an earlier backup, so the time in the
+    /// manifest is that of their last write.
+    Stopped = 1,
+    /// Such directories, and data is known to be missing.
+    Partial = 2,
 }
 
 /// The size of a backup.
@@ -72,10 +85,23 @@ pub(crate) fn object_of(name: &str) -> String {
 }
 
 impl Backup {
-    /// Whether a backup with this manifest has the same keys of the same cluster. Only then does one
-    /// replace the other.
+    /// Whether a backup with this manifest has the same keys of the same cluster.
     pub fn is_in_series_of(&self, manifest: &Manifest) -> bool {
         self.manifest.cluster == manifest.cluster && self.has_keys_of(manifest)
+    }
+
+    /// Whether this backup makes one that was made before it unnecessary.
+    pub fn replaces(&self, earlier: &Self) -> bool {
+        self.is_in_series_of(&earlier.manifest) && !self.may_lack_data_of(earlier)
+    }
+
+    /// Whether a backup of the same cluster that was made before this one may have more data.
+    pub fn may_lack_data_of(&self, earlier: &Self) -> bool {
+        match self.source {
+            Source::Running => false,
+            Source::Stopped => self.manifest.began_ms < earlier.manifest.began_ms,
+            Source::Partial => true,
+        }
     }
 
     pub(crate) fn has_keys_of(&self, manifest: &Manifest) -> bool {
@@ -86,6 +112,7 @@ impl Backup {
     pub(crate) fn encode(&self) -> Bytes {
         let mut out = MAGIC.to_vec();
         out.put_u8(VERSION);
+        out.put_u8(self.source as u8);
         let Totals { keys, bytes, uploaded_bytes } = self.totals;
         [self.number, keys, bytes, uploaded_bytes].into_iter().for_each(|it| out.put_u64_le(it));
         let mut section = Vec::new();
@@ -110,6 +137,12 @@ impl Backup {
             (MAGIC, version) => return Err(Damage::Newer(version)),
             _ => return Err(Damage::Malformed),
         }
+        let source = match from.u8()? {
+            0 => Source::Running,
+            1 => Source::Stopped,
+            2 => Source::Partial,
+            _ => return Err(Damage::Malformed),
+        };
         let number = from.u64()?;
         let totals = Totals { keys: from.u64()?, bytes: from.u64()?, uploaded_bytes: from.u64()? };
         let manifest = match backup::Reader::open(from.bytes()?) {
@@ -124,7 +157,7 @@ impl Backup {
         if shards.len() != manifest.shards as usize {
             return Err(Damage::Malformed);
         }
-        Ok(Self { name: name.to_owned(), number, manifest, totals, shards })
+        Ok(Self { name: name.to_owned(), number, manifest, source, totals, shards })
     }
 }
 

@@ -38,7 +38,7 @@ impl Repository {
         let mut usage = Usage::new(self);
         let mut checked = HashSet::new();
         for backup in expired {
-            let successor = kept().rfind(|kept| kept.is_in_series_of(&backup.manifest));
+            let successor = kept().rfind(|kept| kept.replaces(backup));
             let successor = successor.ok_or_else(|| Error::OnlyBackup(backup.name.clone()))?;
             if checked.insert(&successor.name)
                 && let Err(error) = usage.check_complete(successor, &existing).await
@@ -121,7 +121,7 @@ impl Repository {
         }
         for backup in &listing.backups {
             match usage.chunks_of(backup).await {
-                Ok(used) => used.iter().for_each(|id| _ = unused.remove(id)),
+                Ok(used) => used.keys().for_each(|id| _ = unused.remove(id)),
                 Err(Error::Damaged { .. }) if !self.has(backup).await? => {}
                 Err(error) => return Err(in_the_way(&backup.name, error)),
             }

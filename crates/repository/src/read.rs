@@ -1,21 +1,22 @@
 //! Reads a backup as the pieces that a restore sends. Each is returned only after its checksum was
-//! verified.
+//! verified. A key that needs a damaged chunk never gets its last piece, so it never appears.
 
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use base::sum::crc32c;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use streams::limits::PIECE_BYTES;
-use streams::restore::{Fingerprint, Item, Piece};
+use streams::restore::Piece;
 
 use crate::chunk::ChunkId;
 use crate::error::{Damage, Error};
-use crate::manifest::{self, Backup};
+use crate::loss::{Flaw, Loss, Losses};
+use crate::manifest::Backup;
 use crate::objects::PARALLEL_REQUESTS;
-use crate::records::{Place, read_outline, read_span};
+use crate::records::{Place, read_span};
 use crate::repository::Repository;
-use crate::usage::Usage;
+use crate::walk::{Step, Walk};
 
 /// Spans are fetched in batches of about this size, which bounds the memory.
 const BATCH_BYTES: u64 = 32 << 20;
@@ -25,138 +26,175 @@ type Parts = Vec<(Bytes, Bytes)>;
 /// Reads one shard after the other.
 pub struct Reader {
     repository: Repository,
-    backup: Backup,
+    walk: Walk,
     /// Empty for all keys.
     only: BTreeSet<Bytes>,
-    /// The number of shards that were begun; the other fields are about the last of them.
-    begun_count: u32,
-    places: HashMap<Fingerprint, Place>,
-    /// The rest of the outline: chunks that are not read, and the wanted items of those that are.
-    outline: VecDeque<ChunkId>,
-    items: VecDeque<Item>,
+    /// The size of each chunk that exists.
+    sizes: BTreeMap<ChunkId, u64>,
+    /// The shard of `steps` and `pieces`.
+    shard: u32,
+    /// The steps of wanted keys that are not yet pieces.
+    steps: VecDeque<Step>,
     is_key_wanted: bool,
+    /// The key of the next step, also if it is lost.
+    key: Option<Bytes>,
     pieces: Pieces,
+    losses: Losses,
 }
 
 /// Gathers parts into pieces.
 #[derive(Default)]
 struct Pieces {
     complete: VecDeque<Piece>,
+    /// `None` while the parts of a lost key go by.
     open: Option<Piece>,
     open_bytes: usize,
 }
 
 impl Repository {
-    /// Reads these keys of a backup, or all if none are named. Fails at once if a chunk is missing.
+    /// Reads these keys of a backup, or all if none are named.
     pub async fn read(&self, backup: Backup, only: BTreeSet<Bytes>) -> Result<Reader, Error> {
-        if only.is_empty() {
-            Usage::new(self).check_complete(&backup, &self.chunks().await?).await?;
-        }
         Ok(Reader {
             repository: self.clone(),
-            backup,
+            walk: Walk::new(self.clone(), backup),
             only,
-            begun_count: 0,
-            places: HashMap::new(),
-            outline: VecDeque::new(),
-            items: VecDeque::new(),
+            sizes: self.chunks().await?,
+            shard: 0,
+            steps: VecDeque::new(),
             is_key_wanted: false,
+            key: None,
             pieces: Pieces::default(),
+            losses: Losses::default(),
         })
-    }
-
-    /// The parts of spans that follow each other in one chunk.
-    async fn spans(&self, places: &[Place]) -> Result<Vec<Parts>, Error> {
-        let (Some(first), Some(last)) = (places.first(), places.last()) else {
-            return Ok(Vec::new());
-        };
-        let object = first.chunk.to_string();
-        let range = first.range().start..last.range().end;
-        let content = self.objects.get_range(&object, range).await?;
-        let mut content = content.ok_or_else(|| Damage::Missing.of(&object))?;
-        let span = |place: &Place| {
-            let bytes = content.split_to(content.len().min(place.length as usize));
-            if crc32c(&bytes) != place.crc {
-                return Err(Damage::Checksum.of(&object));
-            }
-            read_span(&bytes).map_err(|()| Damage::Malformed.of(&object))
-        };
-        places.iter().map(span).collect()
     }
 }
 
 impl Reader {
     pub fn backup(&self) -> &Backup {
-        &self.backup
+        self.walk.backup()
+    }
+
+    /// The keys that were left out so far.
+    pub fn losses(&self) -> Vec<Loss> {
+        self.losses.to_vec()
     }
 
     /// The next piece and its shard; `None` at the end. After an error the reader is useless.
     pub async fn next_piece(&mut self) -> Result<Option<(u32, Piece)>, Error> {
         loop {
             if let Some(piece) = self.pieces.complete.pop_front() {
-                return Ok(Some((self.begun_count - 1, piece)));
+                return Ok(Some((self.shard, piece)));
             }
-            if !self.items.is_empty() {
+            if !self.steps.is_empty() {
                 self.read_batch().await?;
-            } else if !self.outline.is_empty() {
-                self.read_outline().await?;
-            } else if self.pieces.open.is_some() {
-                self.pieces.end_key();
-            } else if let Some(shard) = self.backup.shards.get(self.begun_count as usize) {
-                self.places = self.repository.places(&shard.places).await?.into_iter().collect();
-                self.outline = shard.outline.iter().copied().collect();
-                self.begun_count += 1;
+            } else if let Some((shard, steps)) = self.walk.next().await? {
+                self.shard = shard;
+                steps.into_iter().for_each(|step| self.keep_if_wanted(step));
             } else {
                 return Ok(None);
             }
         }
     }
 
-    async fn read_outline(&mut self) -> Result<(), Error> {
-        let count = self.outline.len().min(PARALLEL_REQUESTS);
-        let chunks: Vec<ChunkId> = self.outline.drain(..count).collect();
-        for item in self.repository.records(&chunks, read_outline).await? {
-            if let Item::Key(key) = &item {
+    fn keep_if_wanted(&mut self, step: Step) {
+        match &step {
+            Step::Key(key) => {
+                let was_wanted = self.is_key_wanted;
                 self.is_key_wanted = self.only.is_empty() || self.only.contains(key);
+                // It still ends the wanted key before it, which a later gap then cannot affect.
+                if was_wanted && !self.is_key_wanted {
+                    self.steps.push_back(Step::EndOfKey);
+                }
             }
-            self.items.extend(self.is_key_wanted.then_some(item));
+            Step::Gap(_) | Step::EndOfKey => {
+                self.is_key_wanted = false;
+                return self.steps.push_back(step);
+            }
+            Step::Part(..) | Step::Span(_) | Step::Unplaced(_) => {}
         }
-        Ok(())
+        self.steps.extend(self.is_key_wanted.then_some(step));
     }
 
-    /// Turns some items into pieces.
+    /// Turns some steps into pieces.
     async fn read_batch(&mut self) -> Result<(), Error> {
         let mut batch = Vec::new();
         let mut places = Vec::new();
         let mut bytes = 0;
         while bytes < BATCH_BYTES
-            && let Some(item) = self.items.pop_front()
+            && let Some(step) = self.steps.pop_front()
         {
-            if let Item::Span(fingerprint, _) = &item {
-                let malformed = || Damage::Malformed.of(manifest::object_of(&self.backup.name));
-                let place = self.places.get(fingerprint).ok_or_else(malformed)?;
+            if let Step::Span(place) = &step {
                 bytes += u64::from(place.length);
                 places.push(*place);
             }
-            batch.push(item);
+            batch.push(step);
         }
         let are_adjacent = |one: &Place, next: &Place| {
             one.chunk == next.chunk && one.range().end == next.range().start
         };
-        let requests = places.chunk_by(are_adjacent).map(|run| self.repository.spans(run));
-        let spans: Vec<Parts> =
-            stream::iter(requests).buffered(PARALLEL_REQUESTS).try_concat().await?;
+        let requests = places.chunk_by(are_adjacent).map(|adjacent| self.spans(adjacent));
+        let spans: Vec<_> = stream::iter(requests).buffered(PARALLEL_REQUESTS).try_concat().await?;
         let mut spans = spans.into_iter();
-        for item in batch {
-            match item {
-                Item::Key(key) => self.pieces.begin_key(key),
-                Item::Part(name, value) => self.pieces.add((name, value)),
-                Item::Span(..) => {
-                    spans.next().into_iter().flatten().for_each(|it| self.pieces.add(it))
+        for step in batch {
+            match step {
+                Step::Key(key) => {
+                    self.key = Some(key.clone());
+                    self.pieces.begin_key(key);
+                }
+                Step::Part(name, value) => self.pieces.add((name, value)),
+                Step::Span(_) => match spans.next().expect("each span was read") {
+                    Ok(parts) => parts.into_iter().for_each(|part| self.pieces.add(part)),
+                    Err(flaw) => self.lose_key(flaw),
+                },
+                Step::Unplaced(flaw) => self.lose_key(flaw),
+                Step::Gap(flaw) => {
+                    self.lose_key(flaw);
+                    self.losses.by(flaw).unnamed_in = Some(self.shard);
+                    self.key = None;
+                }
+                Step::EndOfKey => {
+                    self.pieces.end_key();
+                    self.key = None;
                 }
             }
         }
         Ok(())
+    }
+
+    fn lose_key(&mut self, flaw: Flaw) {
+        self.pieces.drop_key();
+        self.losses.by(flaw).keys.extend(self.key.clone());
+    }
+
+    /// The parts of each of some spans that follow each other in one chunk.
+    async fn spans(&self, places: &[Place]) -> Result<Vec<Result<Parts, Flaw>>, Error> {
+        let (Some(first), Some(last)) = (places.first(), places.last()) else {
+            return Ok(Vec::new());
+        };
+        let chunk = first.chunk;
+        let size = self.sizes.get(&chunk).copied();
+        // A store refuses a range that begins behind the end.
+        let range = first.range().start..last.range().end.min(size.unwrap_or(0));
+        let mut content = match size {
+            None => None,
+            Some(_) if range.is_empty() => Some(Bytes::new()),
+            Some(_) => self.repository.objects.get_range(&chunk.to_string(), range).await?,
+        };
+        let mut read = |place: &Place| {
+            let content = content.as_mut().ok_or(Damage::Missing)?;
+            let bytes = content.split_to(content.len().min(place.length as usize));
+            if bytes.len() < place.length as usize {
+                return Err(Damage::Truncated);
+            }
+            if crc32c(&bytes) != place.crc {
+                return Err(Damage::Checksum);
+            }
+            read_span(&bytes).map_err(|()| Damage::Malformed)
+        };
+        Ok(places
+            .iter()
+            .map(|place| read(place).map_err(|damage| Flaw { chunk, damage }))
+            .collect())
     }
 }
 
@@ -177,6 +215,12 @@ impl Pieces {
         }
         piece.parts.push(part);
         self.open_bytes += bytes;
+    }
+
+    /// Leaves the open key unfinished, and takes back its pieces that are still here.
+    fn drop_key(&mut self) {
+        let Some(open) = self.open.take() else { return };
+        self.complete.retain(|piece| piece.key != open.key);
     }
 
     fn end_key(&mut self) {

@@ -109,7 +109,11 @@ impl Repository {
     pub async fn backup(&self, name: &str) -> Result<Backup, Error> {
         let object = manifest::object_of(name);
         let found = if manifest::is_name(name) { self.objects.get(&object).await? } else { None };
-        let bytes = found.ok_or_else(|| Error::NoSuchBackup(name.to_owned()))?;
+        let Some(bytes) = found else {
+            // Only a listing tells a missing bucket from a missing object.
+            self.names().await?;
+            return Err(Error::NoSuchBackup(name.to_owned()));
+        };
         Backup::decode(name, &bytes).map_err(|damage| damage.of(object))
     }
 

@@ -20,8 +20,7 @@ impl Retention {
     /// backup with a time in the future from making the others look old.
     pub fn expired<'a>(&self, backups: &'a [Backup], now_ms: u64) -> Vec<&'a Backup> {
         let is_expired = |at: usize, backup: &Backup| {
-            let is_in_series = |other: &&Backup| other.is_in_series_of(&backup.manifest);
-            let newer: Vec<_> = backups[at + 1..].iter().filter(is_in_series).collect();
+            let newer: Vec<_> = backups[at + 1..].iter().filter(|it| it.replaces(backup)).collect();
             let Some(newest) = newer.last() else { return false };
             let age_ms =
                 newest.manifest.began_ms.min(now_ms).saturating_sub(backup.manifest.began_ms);
@@ -38,20 +37,26 @@ mod tests {
     use backup::Manifest;
 
     use super::*;
-    use crate::manifest::Totals;
+    use crate::manifest::{Source, Totals};
 
     const NOW_MS: u64 = 100;
 
     /// Each word is a backup: the letter of its cluster, then when it began. `s` has a single key of `a`.
+    /// `o` is from stopped nodes of `a`, and `p` from some that lack data.
     fn expired(words: &str, last: usize, within_ms: Option<u64>) -> String {
         let backup = |word: &str| Backup {
             name: word.to_owned(),
             number: 0,
             manifest: Manifest {
-                cluster: word[..1].replace('s', "a").into(),
+                cluster: word[..1].replace(['s', 'o', 'p'], "a").into(),
                 streams: word.starts_with('s').then(|| "key".into()).into_iter().collect(),
                 began_ms: word[1..].parse().unwrap(),
                 ..Manifest::default()
+            },
+            source: match &word[..1] {
+                "o" => Source::Stopped,
+                "p" => Source::Partial,
+                _ => Source::Running,
             },
             totals: Totals::default(),
             shards: Vec::new(),
@@ -74,6 +79,14 @@ mod tests {
     fn the_newest_backup_of_each_series_always_stays() {
         assert_eq!(expired("a1 b2 a3 s4 b5 s6", 0, None), "a1 b2 s4");
         assert_eq!(expired("a1 a2 b3 b4 b5 s6 s7", 2, None), "b3");
+    }
+
+    #[test]
+    fn a_backup_of_stopped_nodes_displaces_none_that_may_have_more() {
+        assert_eq!(expired("a10 a30 o20", 1, None), "a10");
+        assert_eq!(expired("a10 p20 p30", 1, None), "");
+        assert_eq!(expired("p10 o20 o30", 1, None), "p10 o20");
+        assert_eq!(expired("o10 p20 a30", 1, None), "o10 p20");
     }
 
     #[test]

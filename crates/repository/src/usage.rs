@@ -8,13 +8,31 @@ use crate::chunk::ChunkId;
 use crate::error::{Damage, Error};
 use crate::manifest::Backup;
 use crate::objects::PARALLEL_REQUESTS;
+use crate::records::Place;
 use crate::repository::Repository;
+
+/// Chunks, each with the size that it must have at least.
+pub(crate) type Needed = BTreeMap<ChunkId, u64>;
+
+/// The chunks in which some spans are.
+pub(crate) fn needed_for<'a>(places: impl Iterator<Item = &'a Place>) -> Needed {
+    joined(places.map(|place| (place.chunk, place.range().end)))
+}
+
+fn joined(ends: impl Iterator<Item = (ChunkId, u64)>) -> Needed {
+    let mut needed = Needed::new();
+    for (chunk, end) in ends {
+        let size = needed.entry(chunk).or_default();
+        *size = end.max(*size);
+    }
+    needed
+}
 
 /// Reads each list once, however many backups share it.
 pub(crate) struct Usage<'a> {
     repository: &'a Repository,
     /// For each chunk with places, the chunks that they are in.
-    named: HashMap<ChunkId, BTreeSet<ChunkId>>,
+    named: HashMap<ChunkId, Needed>,
 }
 
 impl<'a> Usage<'a> {
@@ -22,31 +40,36 @@ impl<'a> Usage<'a> {
         Self { repository, named: HashMap::new() }
     }
 
-    pub(crate) async fn chunks_of(&mut self, backup: &Backup) -> Result<BTreeSet<ChunkId>, Error> {
+    pub(crate) async fn chunks_of(&mut self, backup: &Backup) -> Result<Needed, Error> {
         let repository = self.repository;
         let lists = || backup.shards.iter().flat_map(|shard| &shard.places).copied();
         let unread: BTreeSet<ChunkId> = lists().filter(|id| !self.named.contains_key(id)).collect();
         let read = |id: ChunkId| async move {
             let places = repository.places(&[id]).await?;
-            Ok::<_, Error>((id, places.iter().map(|(_, place)| place.chunk).collect()))
+            Ok::<_, Error>((id, needed_for(places.iter().map(|(_, place)| place))))
         };
         let mut all = stream::iter(unread).map(read).buffer_unordered(PARALLEL_REQUESTS);
         while let Some((id, named)) = all.try_next().await? {
             self.named.insert(id, named);
         }
         let outlines = backup.shards.iter().flat_map(|shard| &shard.outline);
-        let spans = lists().flat_map(|id| &self.named[&id]);
-        Ok(outlines.chain(spans).copied().chain(lists()).collect())
+        let spans = lists().flat_map(|id| &self.named[&id]).map(|(id, end)| (*id, *end));
+        Ok(joined(outlines.copied().chain(lists()).map(|id| (id, 1)).chain(spans)))
     }
 
-    /// Fails unless all chunks of a backup are among those that exist.
+    /// Fails unless all chunks of a backup exist, and are long enough for its spans.
     pub(crate) async fn check_complete(
         &mut self,
         backup: &Backup,
         existing: &BTreeMap<ChunkId, u64>,
     ) -> Result<(), Error> {
-        let needed = self.chunks_of(backup).await?;
-        let missing = needed.into_iter().find(|id| !existing.contains_key(id));
-        missing.map_or(Ok(()), |id| Err(Damage::Missing.of(id)))
+        for (id, size_min) in self.chunks_of(backup).await? {
+            match existing.get(&id) {
+                None => return Err(Damage::Missing.of(id)),
+                Some(size) if *size < size_min => return Err(Damage::Truncated.of(id)),
+                Some(_) => {}
+            }
+        }
+        Ok(())
     }
 }

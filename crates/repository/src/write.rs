@@ -14,10 +14,11 @@ use tokio::task::JoinSet;
 
 use crate::chunk::{ChunkId, Cuts, Sum, sum_of};
 use crate::error::{Damage, Error};
-use crate::manifest::{self, Backup, ShardChunks, Totals};
+use crate::manifest::{self, Backup, ShardChunks, Source, Totals};
 use crate::objects::PARALLEL_REQUESTS;
 use crate::records::{Place, count, put_outline, put_place, put_span};
 use crate::repository::Repository;
+use crate::usage::needed_for;
 
 /// How often a backup shows prunes that it makes progress.
 const ALIVE_EVERY: Duration = Duration::from_secs(60);
@@ -40,8 +41,8 @@ pub struct Writer {
     alive_at: Duration,
     /// With the shards that are finished.
     backup: Backup,
-    /// The chunks that may be used: they exist or are being uploaded, and are not doomed.
-    usable: HashMap<Sum, ChunkId>,
+    /// The chunks that may be used, and their sizes: they exist or are being uploaded, and are not doomed.
+    usable: HashMap<Sum, (ChunkId, u64)>,
     /// The spans in usable chunks.
     places: HashMap<Fingerprint, Place>,
     /// Those spans by the shard in which they were last seen, and whether keys have stayed in their
@@ -73,6 +74,7 @@ impl Repository {
     pub async fn begin(
         &self,
         manifest: Manifest,
+        source: Source,
         reuse: Reuse,
         clock: Arc<dyn Clock>,
     ) -> Result<Writer, Error> {
@@ -85,6 +87,7 @@ impl Repository {
                 name: manifest::name_of(&manifest),
                 number: earlier.last().map_or(0, |newest| newest.number.saturating_add(1)),
                 manifest,
+                source,
                 totals: Totals::default(),
                 shards: Vec::new(),
             },
@@ -119,7 +122,7 @@ impl Writer {
     ) -> Result<(), Error> {
         let mut sizes = self.repository.chunks().await?;
         sizes.retain(|id, _| !doomed.contains(id));
-        self.usable = sizes.keys().map(|id| (id.sum, *id)).collect();
+        self.usable = sizes.iter().map(|(id, size)| (id.sum, (*id, *size))).collect();
         // Another cluster has the same spans if this one was restored from it.
         let manifest = &self.backup.manifest;
         let base = earlier.iter().rfind(|it| it.is_in_series_of(manifest));
@@ -142,7 +145,7 @@ impl Writer {
             // Of two chunks with one checksum, the other may be a damaged one that this has replaced.
             let spans = places.iter().map(|(_, place)| &place.chunk);
             let used = spans.chain(&chunks.outline).chain(&chunks.places);
-            self.usable.extend(used.filter(|id| sizes.contains_key(id)).map(|id| (id.sum, *id)));
+            self.usable.extend(used.filter_map(|id| Some((id.sum, (*id, *sizes.get(id)?)))));
             self.spans_by_shard.insert(shard, places.iter().map(|(span, _)| *span).collect());
             self.places.extend(places);
         }
@@ -150,8 +153,11 @@ impl Writer {
         for place in self.places.values() {
             *used_bytes.entry(place.chunk).or_default() += u64::from(place.length);
         }
+        let needed = needed_for(self.places.values());
         self.places.retain(|_, Place { chunk, .. }| {
-            sizes.get(chunk).is_some_and(|size| used_bytes[chunk] >= size / SPARSE_DIVISOR)
+            let is_good =
+                |size: &u64| *size >= needed[chunk] && used_bytes[chunk] >= size / SPARSE_DIVISOR;
+            sizes.get(chunk).is_some_and(is_good)
         });
         Ok(())
     }
@@ -181,6 +187,11 @@ impl Writer {
         }
     }
 
+    /// Waits until all chunks are stored. After an error, the backup must be abandoned.
+    pub async fn flush(&mut self) -> Result<(), Error> {
+        self.wait_for_uploads(0).await
+    }
+
     /// Completes the backup.
     ///
     /// # Panics
@@ -199,7 +210,7 @@ impl Writer {
     }
 
     async fn write_manifest(&mut self) -> Result<(), Error> {
-        self.wait_for_uploads(0).await?;
+        self.flush().await?;
         assert_eq!(self.unconfirmed_count, 0, "no backup goes on after a failed upload");
         self.repository.check_marker(self.id()).await?;
         let object = manifest::object_of(&self.backup.name);
@@ -219,16 +230,17 @@ impl Writer {
     /// Starts the upload of a chunk, unless the repository has it.
     async fn store(&mut self, content: Vec<u8>) -> Result<ChunkId, Error> {
         let sum = sum_of(&content);
-        if let Some(id) = self.usable.get(&sum) {
+        let size = content.len() as u64;
+        if let Some((id, _)) = self.usable.get(&sum).filter(|(_, stored)| *stored == size) {
             return Ok(*id);
         }
         self.wait_for_uploads(PARALLEL_REQUESTS - 1).await?;
         let id = ChunkId { sum, writer: self.id() };
         let objects = self.repository.objects.clone();
-        self.backup.totals.uploaded_bytes += content.len() as u64;
+        self.backup.totals.uploaded_bytes += size;
         self.unconfirmed_count += 1;
         self.uploads.spawn(async move { objects.put(&id.to_string(), content.into()).await });
-        self.usable.insert(sum, id);
+        self.usable.insert(sum, (id, size));
         Ok(id)
     }
 

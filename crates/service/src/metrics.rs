@@ -21,6 +21,7 @@ pub use metered::MeteredShards;
 pub use observations::{CERTIFICATE_EXPIRY, LATENCY_BOUNDS, Port, observe_backup, observe_request};
 pub use observations::{
     observe_connection_closed, observe_connection_opened, observe_connection_refused,
+    observe_good_backup,
 };
 pub use page::page;
 use table::METRICS;

@@ -31,6 +31,15 @@ impl Client {
             .await
     }
 
+    /// Says that a backup of all keys is safely stored. The node shows the time in its metrics.
+    ///
+    /// # Errors
+    /// The call fails.
+    pub async fn report_backup(&self) -> Result<(), Error> {
+        let request = v1::ReportBackupRequest {};
+        self.unary(Effect::Read, request, method!(cluster, report_backup)).await.map(drop)
+    }
+
     /// The keys of a shard as of one moment: those in `streams`, or all if it is empty. The node
     /// must have a replica of the shard. The stream ends without an error only if the shard is
     /// complete. A cluster that has split a shard refuses this call: use [`Client::back_up_one_of`].

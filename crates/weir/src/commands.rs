@@ -5,6 +5,7 @@ mod archive;
 mod backup;
 mod backup_dir;
 mod backup_files;
+mod backup_meter;
 mod backup_replicas;
 mod backup_repository;
 mod backup_stopped;

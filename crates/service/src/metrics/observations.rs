@@ -36,6 +36,9 @@ pub(super) static REFUSALS: [AtomicU64; Refusal::ALL.len()] = [const { AtomicU64
 /// By the number of their [`Port`].
 pub(super) static REQUESTS: [AtomicU64; Port::ALL.len()] = [const { AtomicU64::new(0) }; _];
 pub(super) static REQUEST_LATENCY: [Histogram; Port::ALL.len()] = [const { Histogram::new() }; _];
+/// When a good backup was last reported to this node, in seconds since 1970.
+pub(super) static LAST_GOOD_BACKUP: AtomicU64 = AtomicU64::new(0);
+
 /// When this node has last sent each shard to a backup, in seconds since 1970.
 pub(super) static BACKUPS: Mutex<BTreeMap<ShardId, u64>> = const_mutex(BTreeMap::new());
 
@@ -184,6 +187,11 @@ pub fn observe_request(port: Port, elapsed: Option<Duration>) {
 /// A backup has received a whole shard from this node.
 pub fn observe_backup(shard: ShardId) {
     BACKUPS.lock().insert(shard, SystemClock.wall_ms() / 1000);
+}
+
+/// A client has stored a backup of all keys.
+pub fn observe_good_backup() {
+    LAST_GOOD_BACKUP.store(SystemClock.wall_ms() / 1000, Ordering::Relaxed);
 }
 
 pub(super) fn observe_journal_sync(elapsed: Duration) {

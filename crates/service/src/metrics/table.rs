@@ -10,8 +10,8 @@ use super::facts::{Facts, resident_bytes};
 use super::groups::Backlog;
 use super::observations::{
     APPEND_LATENCY, APPENDS, ATOMIC_APPENDS, CERTIFICATE_EXPIRY, CONNECTIONS, CONNECTIONS_ACCEPTED,
-    CONNECTIONS_REFUSED, DELIVERIES_EXTENDED, Histogram, JOURNAL_SYNCS, LATENCY_BOUNDS, Port,
-    REQUEST_LATENCY, SCRIPTS, WRITES_REFUSED, WRITES_UNKNOWN,
+    CONNECTIONS_REFUSED, DELIVERIES_EXTENDED, Histogram, JOURNAL_SYNCS, LAST_GOOD_BACKUP,
+    LATENCY_BOUNDS, Port, REQUEST_LATENCY, SCRIPTS, WRITES_REFUSED, WRITES_UNKNOWN,
 };
 use super::series::{self, Series};
 use super::text::{Page, label};
@@ -298,6 +298,11 @@ pub(super) static METRICS: &[Metric] = &[
         name: "weir_backup_timestamp_seconds",
         help: "Unix time at which this process last sent the whole shard to a backup, or 0.",
         source: Source::Gauges("shard", series::backups),
+    },
+    Metric {
+        name: "weir_backup_success_timestamp_seconds",
+        help: "Unix time at which `weir backup` last told this process that it has stored all keys, or 0.",
+        source: Source::Gauge(&LAST_GOOD_BACKUP),
     },
     Metric {
         name: "weir_copy_received_bytes",

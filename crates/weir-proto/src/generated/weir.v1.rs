@@ -449,6 +449,10 @@ pub struct DeleteUserResponse {
     pub deleted: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReportBackupRequest {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReportBackupResponse {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupClusterRequest {}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ClusterData {
@@ -1127,6 +1131,31 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("weir.v1.Cluster", "BackupIncrement"));
             self.inner.server_streaming(req, path, codec).await
         }
+        /// Says that a backup of all keys is safely stored. The called node shows the time in its metrics.
+        pub async fn report_backup(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReportBackupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReportBackupResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/ReportBackup",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Cluster", "ReportBackup"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Restores pieces in order, then users and settings. A key appears with its last piece, and never
         /// replaces one that exists. After an error, some of the pieces may have been restored.
         pub async fn restore(
@@ -1325,6 +1354,14 @@ pub mod cluster_server {
             request: tonic::Request<super::BackupIncrementRequest>,
         ) -> std::result::Result<
             tonic::Response<Self::BackupIncrementStream>,
+            tonic::Status,
+        >;
+        /// Says that a backup of all keys is safely stored. The called node shows the time in its metrics.
+        async fn report_backup(
+            &self,
+            request: tonic::Request<super::ReportBackupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReportBackupResponse>,
             tonic::Status,
         >;
         /// Restores pieces in order, then users and settings. A key appears with its last piece, and never
@@ -2247,6 +2284,51 @@ pub mod cluster_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/ReportBackup" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReportBackupSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::ReportBackupRequest>
+                    for ReportBackupSvc<T> {
+                        type Response = super::ReportBackupResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReportBackupRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::report_backup(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReportBackupSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

@@ -10,7 +10,7 @@ use weir_client::{Client, Error};
 
 use super::backup_dir::{BackupDir, check_room};
 use super::backup_files::{MANIFEST_FILE, Source, Tally, began, is_pipe, shard_file};
-use super::backup_replicas::{Stop, connect, from_any_replica, piece_of};
+use super::backup_replicas::{Stop, connect, from_any_replica, piece_of, report};
 use super::{backup_repository, backup_stopped, backups, cluster};
 use crate::cli::backup::{Backup, Command};
 use crate::command_error::CommandError;
@@ -78,6 +78,7 @@ impl Copier<'_> {
             self.copy(shard, || Ok(io::stdout())).await?;
         }
         out::note(format!("backed up {}", self.tally.finish()?));
+        report(&self.client, &self.manifest).await;
         Ok(())
     }
 
@@ -112,6 +113,7 @@ impl Copier<'_> {
             failed.with_hint("nothing was kept")
         })?;
         out::print(format!("backed up {totals} to {}", dir.display()));
+        report(&self.client, &self.manifest).await;
         Ok(())
     }
 

@@ -11,9 +11,9 @@ use std::time::{Duration, UNIX_EPOCH};
 use backup::{Manifest, Piece, Reader};
 use bytes::Bytes;
 use bytesize::ByteSize;
-use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use repository::{Item, Repository};
 
+use super::backup_meter::Meter;
 use crate::command_error::CommandError;
 use crate::out;
 
@@ -126,18 +126,18 @@ impl Read for Files {
     }
 }
 
-/// Counts keys and bytes, and shows them on a terminal.
+/// Counts keys and bytes, and shows the progress.
 pub(super) struct Tally {
     keys: u64,
     missing: BTreeSet<Bytes>,
-    bar: ProgressBar,
+    pub(super) meter: Meter,
 }
 
 impl Tally {
     /// `wanted` are keys that must turn up.
     pub(super) fn new(verb: &'static str, wanted: &[String]) -> Self {
         let missing = wanted.iter().cloned().map(Bytes::from).collect();
-        Self { keys: 0, missing, bar: bytes_bar(verb) }
+        Self { keys: 0, missing, meter: Meter::new(verb) }
     }
 
     pub(super) fn add_item(&mut self, item: &Item) {
@@ -145,7 +145,12 @@ impl Tally {
             self.keys += 1;
             self.missing.remove(key);
         }
-        self.bar.inc(item.bytes() as u64);
+        self.meter.add(item.bytes());
+    }
+
+    /// Whether every wanted key has turned up.
+    pub(super) fn has_all(&self) -> bool {
+        self.missing.is_empty()
     }
 
     pub(super) fn keys(&self) -> u64 {
@@ -153,7 +158,7 @@ impl Tally {
     }
 
     pub(super) fn bytes(&self) -> u64 {
-        self.bar.position()
+        self.meter.bytes()
     }
 
     pub(super) fn add(&mut self, piece: &Piece) {
@@ -161,12 +166,12 @@ impl Tally {
             self.keys += 1;
         }
         self.missing.remove(&piece.key);
-        self.bar.inc(piece.bytes() as u64);
+        self.meter.add(piece.bytes());
     }
 
     /// Prints a line without disturbing the progress.
     pub(super) fn note(&self, line: String) {
-        self.bar.suspend(|| out::note(line));
+        self.meter.note(line);
     }
 
     /// The totals, for people.
@@ -183,14 +188,4 @@ impl Tally {
 /// The size of a backup, for people.
 pub(super) fn totals(keys: u64, bytes: u64) -> String {
     format!("{keys} {}, {}", if keys == 1 { "key" } else { "keys" }, ByteSize(bytes))
-}
-
-/// Shows a growing number of bytes on a terminal.
-pub(super) fn bytes_bar(verb: &'static str) -> ProgressBar {
-    let style = ProgressStyle::with_template("{bytes} {msg}, {bytes_per_sec}")
-        .expect("the template is valid");
-    ProgressBar::no_length()
-        .with_style(style)
-        .with_message(verb)
-        .with_finish(ProgressFinish::AndClear)
 }

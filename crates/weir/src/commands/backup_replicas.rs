@@ -12,6 +12,7 @@ use super::cluster;
 use crate::cli::Cluster;
 use crate::cli::backup::Backup;
 use crate::command_error::CommandError;
+use crate::out;
 
 /// How often the replicas of a shard are tried in turn, and the pause in between: a failover fits
 /// in.
@@ -32,6 +33,18 @@ pub(super) async fn connect(args: &Backup) -> Result<(Client, Manifest), Command
         .await
         .map_err(|error| cluster::failed(&args.cluster, &error))?;
     Ok((client, manifest))
+}
+
+/// Tells a node that a backup of all keys is complete, for its metrics. The backup is good without that.
+pub(super) async fn report(client: &Client, manifest: &Manifest) {
+    if !manifest.streams.is_empty() {
+        return;
+    }
+    match client.report_backup().await {
+        // A node of an earlier version has no such metric.
+        Ok(()) | Err(Error::Unexpected(_)) => {}
+        Err(error) => out::note(format!("the metrics will not show this backup: {error}")),
+    }
 }
 
 async fn manifest(args: &Backup, client: &Client) -> Result<Manifest, Error> {

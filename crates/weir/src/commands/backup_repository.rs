@@ -8,7 +8,7 @@ use base::{ShardId, SystemClock};
 use bytesize::ByteSize;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
-use repository::{Fingerprint, Item, Location, Repository, Reuse, ShardWriter, Writer};
+use repository::{Fingerprint, Item, Location, Repository, Reuse, ShardWriter, Source, Writer};
 use shards::StoppedNodes;
 use weir_client::backup::backup_item::Content;
 use weir_client::backup::{BackupIncrementRequest, BackupItem, KNOWN_SPANS_MAX};
@@ -16,14 +16,14 @@ use weir_client::{Client, Detail, Error};
 
 use super::backup_dir::check_room;
 use super::backup_files::{MANIFEST_FILE, Tally, totals};
-use super::backup_replicas::{Stop, connect, from_any_replica, parts_of, piece_of};
-use super::backup_stopped;
+use super::backup_replicas::{Stop, connect, from_any_replica, parts_of, piece_of, report};
+use super::backup_stopped::{self, Verdict};
 use super::backups::Opened;
 use crate::cli::backup::Backup;
 use crate::command_error::CommandError;
 use crate::files::cannot_write;
 use crate::out;
-use crate::runtime::block_on_with_io;
+use crate::runtime::{StopSignals, block_on_with_io};
 
 pub(super) fn run(args: &Backup, location: &Location) -> Result<(), CommandError> {
     if let Some(dir) = location.directory().filter(|dir| !dir.join(MANIFEST_FILE).exists()) {
@@ -46,7 +46,17 @@ pub(super) fn run(args: &Backup, location: &Location) -> Result<(), CommandError
 /// Where the shards come from.
 enum Origin<'a> {
     Running(Client),
-    Stopped { nodes: &'a StoppedNodes, verdict: &'a str },
+    Stopped { nodes: &'a StoppedNodes, verdict: Verdict },
+}
+
+impl Origin<'_> {
+    fn source(&self) -> Source {
+        match self {
+            Self::Running(_) => Source::Running,
+            Self::Stopped { verdict: Verdict::Partial, .. } => Source::Partial,
+            Self::Stopped { .. } => Source::Stopped,
+        }
+    }
 }
 
 async fn back_up(
@@ -57,17 +67,26 @@ async fn back_up(
 ) -> Result<(), CommandError> {
     let opened = sink.opened;
     let reuse = if args.full { Reuse::Nothing } else { Reuse::Chunks };
-    let begun = opened.repository.begin(manifest.clone(), reuse, Arc::new(SystemClock)).await;
+    // The export of stopped nodes blocks this thread, so there a signal must end the process itself.
+    let is_live = matches!(origin, Origin::Running(_));
+    let clock = Arc::new(SystemClock);
+    let begun = opened.repository.begin(manifest.clone(), origin.source(), reuse, clock).await;
     let mut writer = begun.map_err(|error| opened.failed(error))?;
-    let copied = copy_all(args, &mut sink, &mut writer, &manifest, &origin).await;
+    let mut signals = is_live.then(StopSignals::listen).transpose()?;
+    let copying = copy_all(args, &mut sink, &mut writer, &manifest, &origin);
+    let copied = unless_stopped(&mut signals, copying).await;
     let read = ByteSize(sink.tally.bytes());
     if let Err(failed) = copied.and_then(|()| sink.tally.finish()) {
         writer.abandon(sink.is_unreachable).await;
         return Err(failed.with_hint("no backup was added"));
     }
-    let backup = writer.finish().await.map_err(|error| opened.failed(error))?;
+    let finishing = async { writer.finish().await.map_err(|error| opened.failed(error)) };
+    let backup = unless_stopped(&mut signals, finishing).await?;
     let verdict = match origin {
-        Origin::Running(_) => String::new(),
+        Origin::Running(client) => {
+            report(&client, &manifest).await;
+            String::new()
+        }
         Origin::Stopped { verdict, .. } => format!("; {verdict}"),
     };
     out::print(format!(
@@ -79,8 +98,20 @@ async fn back_up(
     if args.keep.keep_last.is_none() && args.keep.keep_within.is_none() {
         return Ok(());
     }
-    let pruned = opened.prune(&args.keep, Some(&backup)).await;
+    let pruned = unless_stopped(&mut signals, opened.prune(&args.keep, Some(&backup))).await;
     pruned.map_err(|failed| failed.with_context("the backup is complete, but the prune has failed"))
+}
+
+/// Ends work at Ctrl-C or SIGTERM, so that the backup can take its marker away.
+async fn unless_stopped<T>(
+    signals: &mut Option<StopSignals>,
+    work: impl Future<Output = Result<T, CommandError>>,
+) -> Result<T, CommandError> {
+    let Some(signals) = signals else { return work.await };
+    tokio::select! {
+        result = work => result,
+        () = signals.requested() => Err(CommandError::machine("stopped by a signal")),
+    }
 }
 
 async fn copy_all(
@@ -103,7 +134,7 @@ async fn copy_all(
         }
         sink.tally.note(format!("{} of {} shards", shard + 1, manifest.shards));
     }
-    Ok(())
+    writer.flush().await.map_err(|error| sink.failed(error))
 }
 
 /// Passes items to the repository, and counts them.

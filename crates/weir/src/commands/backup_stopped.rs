@@ -1,6 +1,7 @@
 //! `weir backup --data-dir`: an ordinary backup from the directories of stopped nodes, with a report
 //! on what may be missing. It never changes those directories.
 
+use std::fmt;
 use std::fs::Permissions;
 use std::io::{self, BufWriter, Write};
 use std::ops::RangeInclusive;
@@ -44,7 +45,7 @@ pub(super) fn run(args: &Backup) -> Result<(), CommandError> {
 /// the last line.
 pub(super) fn with_nodes(
     args: &Backup,
-    copy: impl FnOnce(&StoppedNodes, Manifest, &str) -> Result<(), CommandError>,
+    copy: impl FnOnce(&StoppedNodes, Manifest, Verdict) -> Result<(), CommandError>,
 ) -> Result<(), CommandError> {
     let parent = args.scratch.clone().unwrap_or_else(std::env::temp_dir);
     let scratch = tempfile::Builder::new()
@@ -169,15 +170,32 @@ impl Copier<'_> {
 }
 
 /// The sum of the findings, for the last line.
-fn verdict(findings: &[Finding]) -> &'static str {
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Whole,
+    Doubtful,
+    Partial,
+}
+
+impl fmt::Display for Verdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Whole => "no acknowledged write is missing",
+            Self::Doubtful => "the last acknowledged writes may be missing",
+            Self::Partial => "data is missing",
+        })
+    }
+}
+
+fn verdict(findings: &[Finding]) -> Verdict {
     let is_doubt =
         |it: &Finding| matches!(it, Finding::NoMajority { .. } | Finding::BeforeSplit { .. });
     if findings.iter().any(Finding::is_loss) {
-        "data is missing"
+        Verdict::Partial
     } else if findings.iter().any(is_doubt) {
-        "the last acknowledged writes may be missing"
+        Verdict::Doubtful
     } else {
-        "no acknowledged write is missing"
+        Verdict::Whole
     }
 }
 

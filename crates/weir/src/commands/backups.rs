@@ -5,10 +5,13 @@ use std::path::Path;
 use backup::Manifest;
 use base::{Clock, OsEntropy, SystemClock};
 use bytesize::ByteSize;
-use repository::{Backup, Damage, Error, Listing, Location, Repository, Retention, Swept};
+use repository::{
+    Backup, Damage, Error, Listing, Location, Loss, Repository, Retention, Source, Swept,
+};
 use serde_json::json;
 
-use super::backup_files::{MANIFEST_FILE, began, bytes_bar};
+use super::backup_files::{MANIFEST_FILE, began};
+use super::backup_meter::Meter;
 use crate::cli::backup::{Command, Keep};
 use crate::command_error::CommandError;
 use crate::out;
@@ -80,7 +83,10 @@ impl Opened {
             out::note(format!("{} has no backups", self.location));
         } else {
             let rows: Vec<_> = listing.backups.iter().map(row_of).collect();
-            out::print(out::table(&["name", "cluster", "keys", "size", "uploaded", "only"], &rows));
+            out::print(out::table(
+                &["name", "cluster", "nodes", "keys", "size", "uploaded", "only"],
+                &rows,
+            ));
         }
         match listing.unreadable.iter().map(unreadable).inspect(|line| out::note(line)).count() {
             0 => Ok(()),
@@ -96,16 +102,17 @@ impl Opened {
             }
             None => self.list_some().await?,
         };
-        let bar = bytes_bar("verified");
-        let checked = self.repository.check(&listing.backups, |bytes| bar.inc(bytes as u64)).await;
+        let meter = Meter::new("verified");
+        let checked = self.repository.check(&listing.backups, |bytes| meter.add(bytes)).await;
         let checked = checked.map_err(|error| self.failed(error))?;
-        let read = ByteSize(bar.position());
-        drop(bar);
-        let damaged = checked.damaged.iter().map(|(name, error)| format!("{name}: {error}"));
-        let lines: Vec<_> = damaged.chain(listing.unreadable.iter().map(unreadable)).collect();
-        lines.iter().for_each(out::print);
+        let read = ByteSize(meter.bytes());
+        drop(meter);
+        for (name, losses) in &checked.damaged {
+            losses.iter().for_each(|loss| out::print(format!("{name}: {}", text_of(loss))));
+        }
+        listing.unreadable.iter().map(unreadable).for_each(out::print);
         out::print(format!("{} intact; read {read}", counted(checked.intact_count)));
-        match lines.len() {
+        match checked.damaged.len() + listing.unreadable.len() {
             0 => Ok(()),
             count => Err(CommandError::data(format!(
                 "{} damaged: run `weir backup --full`, then `weir backups rm` for each",
@@ -174,6 +181,29 @@ fn failed(location: &Location, error: Error) -> CommandError {
     }
 }
 
+/// A damaged chunk, with all keys that it costs.
+pub(super) fn text_of(loss: &Loss) -> String {
+    let Loss { object, damage, keys, unnamed_in } = loss;
+    let names: Vec<String> = keys.iter().map(|key| out::word(key)).collect();
+    let named = (!names.is_empty()).then(|| names.join(" "));
+    let unnamed = unnamed_in.map(|shard| format!("keys of shard {shard} whose names it had"));
+    let affected: Vec<String> = named.into_iter().chain(unnamed).collect();
+    if affected.is_empty() {
+        format!("{object} {damage}")
+    } else {
+        format!("{object} {damage}, and affects {}", affected.join(", and "))
+    }
+}
+
+/// Where a backup came from, for people and in JSON.
+fn name_of(source: Source) -> &'static str {
+    match source {
+        Source::Running => "running",
+        Source::Stopped => "stopped",
+        Source::Partial => "partial",
+    }
+}
+
 fn counted(count: usize) -> String {
     format!("{count} {}", if count == 1 { "backup" } else { "backups" })
 }
@@ -186,10 +216,11 @@ fn keys_of(manifest: &Manifest) -> Vec<String> {
     manifest.streams.iter().map(|key| out::word(key)).collect()
 }
 
-fn row_of(Backup { name, manifest, totals, .. }: &Backup) -> Vec<String> {
+fn row_of(Backup { name, manifest, source, totals, .. }: &Backup) -> Vec<String> {
     vec![
         name.clone(),
         out::word(&manifest.cluster),
+        name_of(*source).to_owned(),
         totals.keys.to_string(),
         ByteSize(totals.bytes).to_string(),
         ByteSize(totals.uploaded_bytes).to_string(),
@@ -197,12 +228,13 @@ fn row_of(Backup { name, manifest, totals, .. }: &Backup) -> Vec<String> {
     ]
 }
 
-fn json_of(Backup { name, manifest, totals, .. }: &Backup) -> serde_json::Value {
+fn json_of(Backup { name, manifest, source, totals, .. }: &Backup) -> serde_json::Value {
     let only: Vec<_> = manifest.streams.iter().map(|key| String::from_utf8_lossy(key)).collect();
     json!({
         "name": name,
         "began": began(manifest).to_string(),
         "cluster": String::from_utf8_lossy(&manifest.cluster),
+        "nodes": name_of(*source),
         "keys": totals.keys,
         "bytes": totals.bytes,
         "uploaded_bytes": totals.uploaded_bytes,

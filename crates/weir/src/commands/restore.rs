@@ -124,7 +124,9 @@ async fn restore(args: &Restore, mut source: Input, target: &Cluster) -> Result<
         outlines: BTreeMap::new(),
         comparison: Comparison::new(&client, target, &defaults),
     };
-    let totals = sender.send_all(&mut source, &defaults).await?;
+    let tally = sender.send_all(&mut source, &defaults).await?;
+    let is_complete = source.check_losses(&tally, &args.stream);
+    let totals = source.totals(tally, &args.stream)?;
     // Last, because the users of the backup may end this client's rights. The cluster of the backup
     // itself keeps its own: it may have removed a user since.
     let added = if is_whole && status.cluster_id != manifest.cluster {
@@ -138,7 +140,8 @@ async fn restore(args: &Restore, mut source: Input, target: &Cluster) -> Result<
     if !added.is_empty() {
         out::print(format!("added users and settings: {}", added.join(", ")));
     }
-    sender.comparison.finish()
+    let compared = sender.comparison.finish();
+    is_complete.and(compared)
 }
 
 const RESUME: &str = "the keys restored so far stay: continue with --resume";
@@ -190,14 +193,14 @@ struct Sender<'a> {
 }
 
 impl Sender<'_> {
-    /// Sends the wanted keys, and returns their totals.
+    /// Sends the wanted keys.
     async fn send_all(
         &mut self,
         source: &mut Input,
         defaults: &[Defaults],
-    ) -> Result<String, CommandError> {
+    ) -> Result<Tally, CommandError> {
         let Restore { stream: only, rename, .. } = self.args;
-        let mut tally = Tally::new("restored", only);
+        let mut tally = source.tally("restored", only);
         // A stream that sends dead letters gets its last piece at the end of its shard. Otherwise a
         // dead letter could create its stream before that is restored.
         let mut deferred = Vec::new();
@@ -239,6 +242,8 @@ impl Sender<'_> {
                     out::word(&piece.key)
                 ));
             }
+            // The key before may have been lost, and then had no last piece.
+            is_deferred &= piece.number > 0;
             is_deferred |= backup::names_dead_letter(&piece);
             if piece.is_last && is_deferred {
                 is_deferred = false;
@@ -253,7 +258,7 @@ impl Sender<'_> {
             self.push(piece).await?;
         }
         self.flush().await?;
-        source.totals(tally, only)
+        Ok(tally)
     }
 
     async fn push(&mut self, piece: Piece) -> Result<(), CommandError> {

@@ -34,6 +34,9 @@ impl Input {
             None => newest(&opened, &args.stream).await?,
         };
         out::note(format!("reading the backup {}", backup.name));
+        if backup.source == repository::Source::Partial {
+            out::note("it was made with --partial, and lacks data");
+        }
         Self::of_backup(opened, backup, args).await
     }
 
@@ -48,7 +51,7 @@ impl Input {
     }
 
     /// Finds damage and missing keys before anything is changed, where the input can be read twice. A
-    /// whole backup in a repository is not downloaded twice: it is only known to have all its chunks.
+    /// whole backup in a repository is not downloaded twice: all of it that is intact is restored.
     pub(super) async fn verified(mut self, args: &Restore) -> Result<Self, CommandError> {
         let is_read_twice = match self {
             Self::Files(_) => !is_pipe(&args.from) && (args.from.is_dir() || args.from.is_file()),
@@ -68,18 +71,52 @@ impl Input {
 
     /// Reads to the end, and checks that these keys are there.
     pub(super) async fn verify(&mut self, wanted: &[String]) -> Result<String, CommandError> {
-        let mut tally = Tally::new("verified", wanted);
+        let mut tally = self.tally("verified", wanted);
         while let Some((_, piece)) = self.next_piece().await? {
             tally.add(&piece);
         }
+        self.check_losses(&tally, wanted)?;
         self.totals(tally, wanted)
+    }
+
+    pub(super) fn tally(&self, verb: &'static str, wanted: &[String]) -> Tally {
+        let tally = Tally::new(verb, wanted);
+        if let (Self::Repository(_, reader), []) = (self, wanted) {
+            tally.meter.expect(reader.backup().totals.bytes);
+        }
+        tally
+    }
+
+    /// After the last piece: names the damaged chunks and fails, if they have cost a wanted key.
+    pub(super) fn check_losses(
+        &self,
+        tally: &Tally,
+        wanted: &[String],
+    ) -> Result<(), CommandError> {
+        let Self::Repository(opened, reader) = self else { return Ok(()) };
+        let mut losses = reader.losses();
+        if !wanted.is_empty() && tally.has_all() {
+            losses.retain(|loss| !loss.keys.is_empty());
+        }
+        if losses.is_empty() {
+            return Ok(());
+        }
+        losses.iter().for_each(|loss| tally.note(backups::text_of(loss)));
+        let Backup { name, totals, .. } = reader.backup();
+        let all_count = if wanted.is_empty() { totals.keys } else { wanted.len() as u64 };
+        Err(CommandError::data(format!(
+            "{}: {name} has lost {} of {all_count} keys: take those from another backup, with its \
+             name and --stream",
+            opened.location,
+            all_count.saturating_sub(tally.keys()),
+        )))
     }
 
     /// The totals of what was read, for people. For a whole backup in a repository, the size comes
     /// from its manifest. The tally counts headers differently, and a mismatch would look like a loss.
     pub(super) fn totals(&self, tally: Tally, wanted: &[String]) -> Result<String, CommandError> {
         match self {
-            Self::Repository(_, reader) if wanted.is_empty() => {
+            Self::Repository(_, reader) if wanted.is_empty() && reader.losses().is_empty() => {
                 Ok(totals(tally.keys(), reader.backup().totals.bytes))
             }
             Self::Repository(..) | Self::Files(_) => tally.finish(),
@@ -125,6 +162,18 @@ async fn newest(opened: &Opened, wanted: &[String]) -> Result<Backup, CommandErr
             opened.location
         ))
     })?;
+    let has_more = |it: &&Backup| {
+        it.manifest.cluster == chosen.manifest.cluster
+            && it.name != chosen.name
+            && chosen.may_lack_data_of(it)
+    };
+    if let Some(other) = fitting().rfind(has_more) {
+        return Err(CommandError::request(format!(
+            "the newest backup, {}, is from stopped nodes, and may lack data that {} has: name the \
+             one to restore after the URL",
+            chosen.name, other.name
+        )));
+    }
     let mut others: BTreeMap<_, _> = fitting().map(|it| (&it.manifest.cluster, it)).collect();
     others.remove(&chosen.manifest.cluster);
     // After a disaster, the schedule may have backed up the new and empty cluster already.

@@ -1,11 +1,15 @@
 //! Backups in a repository, with real nodes: in a directory, and in SeaweedFS behind a proxy that spoils requests.
 
+use std::collections::BTreeSet;
+use std::io::Write;
+use std::net::TcpStream;
 use std::process::{Command, Output};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
 use base::{Entropy, SeededEntropy};
+use rustix::process::{Pid, Signal, kill_process};
 use tests::bucket::cost::{append, measure};
 use tests::bucket::proxy::{Fate, Proxy};
 use tests::bucket::{Bucket, URL, point_at};
@@ -38,6 +42,17 @@ fn printed(command: &mut Command, code: i32) -> String {
 
 fn directory(deployment: &Deployment) -> String {
     format!("file://{}", deployment.path("repository").display())
+}
+
+/// When the node's metrics say that the last backup was made.
+fn last_backup(deployment: &Deployment) -> u64 {
+    let password = deployment.login().password.unwrap();
+    let mut stream = TcpStream::connect(deployment.nodes[0].http()).unwrap();
+    write!(stream, "GET /metrics HTTP/1.0\r\nauthorization: Bearer {password}\r\n\r\n").unwrap();
+    let page = std::io::read_to_string(stream).unwrap();
+    let value =
+        page.lines().find_map(|line| line.strip_prefix("weir_backup_success_timestamp_seconds "));
+    value.unwrap_or_else(|| panic!("{page}")).parse().unwrap()
 }
 
 /// The name in what `weir backup` prints.
@@ -126,6 +141,11 @@ fn errors_and_delays_of_the_bucket_are_outlasted_and_refusals_are_not_repeated()
     let denied = printed(direct(&format!("backup {URL}")).env("AWS_SECRET_ACCESS_KEY", "wrong"), 1);
     assert!(denied.contains("SignatureDoesNotMatch") && !denied.contains("attempt"), "{denied}");
     assert!(printed(&mut direct("backup s3://missing/weir"), 1).contains("NoSuchBucket"));
+    let named = "restore s3://missing/weir 2026-01-01T000000Z-00000000";
+    assert!(printed(&mut direct(named), 1).contains("NoSuchBucket"));
+    let elsewhere = Proxy::of_http(String::new(), |_| Fate::Status(301)).unwrap();
+    let mut far = command(&deployment, &elsewhere.address(), &format!("backup {URL}"));
+    assert!(printed(&mut far, 1).contains("set AWS_REGION"));
     assert!(printed(&mut direct("restore s3://backups/wei"), 1).contains("has no backups"));
 }
 
@@ -326,16 +346,15 @@ fn a_slip_with_a_repository_is_refused_and_loses_nothing() {
     assert_eq!(texts(&client(&other).ask("KEYS *")), ["copy"]);
 
     deployment.nodes[0].stop().unwrap();
-    deployment.run(&format!("backup {url} --data-dir node-1/data")).unwrap();
+    let stopped =
+        name_in(&deployment.run(&format!("backup {url} --data-dir node-1/data")).unwrap());
     client(&other).ask("FLUSHALL");
-    other.run(&format!("restore {url}")).unwrap();
+    // Nothing was written since the first backup began, but only the operator can know that.
+    other.assert_refused(&format!("restore {url}"), &format!("may lack data that {first} has"));
+    other.run(&format!("restore {url} {stopped}")).unwrap();
     assert!(state(&other) == before);
-    assert!(
-        other
-            .run(&format!("backups prune {url} --keep-last 1 --dry-run"))
-            .unwrap()
-            .contains(&first)
-    );
+    let expired = other.run(&format!("backups prune {url} --keep-last 1 --dry-run")).unwrap();
+    assert!(!expired.contains(&first), "{expired}");
     assert_eq!(other.run(&format!("backups list {url} --json")).unwrap().lines().count(), 4);
 
     for chunk in deployment.path("repository/chunks").read_dir().unwrap() {
@@ -343,6 +362,74 @@ fn a_slip_with_a_repository_is_refused_and_loses_nothing() {
     }
     let checked = printed(&mut other.command(&format!("backups check {url}")).unwrap(), 2);
     assert!(checked.contains(&format!("{first}: chunks/")), "{checked}");
+}
+
+#[test]
+fn a_restore_names_the_streams_of_a_missing_chunk_and_restores_the_others() {
+    let deployment = Deployment::start(1, "").unwrap();
+    let url = directory(&deployment);
+    let chunks = || -> BTreeSet<_> {
+        deployment
+            .path("repository/chunks")
+            .read_dir()
+            .unwrap()
+            .map(|it| it.unwrap().path())
+            .collect()
+    };
+    append(&deployment, 1, 200_000).unwrap();
+    client(&deployment).ask("RENAME s0 old");
+    let first = name_in(&deployment.run(&format!("backup {url}")).unwrap());
+    let earlier = chunks();
+    client(&deployment).ask_all((0..300).map(|n| format!("XADD new * f {n:01000}"))).unwrap();
+    deployment.run(&format!("backup {url}")).unwrap();
+    let added = &chunks() - &earlier;
+    std::fs::remove_file(added.iter().max_by_key(|it| it.metadata().unwrap().len()).unwrap())
+        .unwrap();
+
+    let old = client(&deployment).text("XRANGE old - +");
+    client(&deployment).ask("FLUSHALL");
+    let run = |line: String, code| printed(&mut deployment.command(&line).unwrap(), code);
+    for line in
+        [format!("backups check {url}"), format!("restore {url} -s new"), format!("restore {url}")]
+    {
+        let said = run(line, 2);
+        assert!(said.contains("is missing, and affects new\n"), "{said}");
+    }
+    assert_eq!(texts(&client(&deployment).ask("KEYS *")), ["old"]);
+    assert!(client(&deployment).text("XRANGE old - +") == old);
+    run(format!("restore {url} --check -s old"), 0);
+    run(format!("restore {url} {first} --check"), 0);
+}
+
+#[test]
+#[ignore = "needs SeaweedFS"]
+fn only_a_backup_that_is_stored_counts_in_the_metrics_and_an_interrupted_one_leaves_no_marker() {
+    let Some(bucket) = Bucket::start().unwrap() else { return };
+    let deployment = Deployment::start(1, "").unwrap();
+    let has_backup = || last_backup(&deployment) > 0;
+    let run = |line: &str| printed(&mut command(&deployment, &bucket.address(), line), 0);
+    let backup = &format!("backup {URL}");
+    append(&deployment, 1, 200_000).unwrap();
+
+    let refuse_manifest = |line: &str| {
+        if line.starts_with("PUT /backups/weir/backups/") {
+            Fate::Status(403)
+        } else {
+            Fate::Passed
+        }
+    };
+    let proxy = Proxy::of_http(bucket.address(), refuse_manifest).unwrap();
+    printed(&mut command(&deployment, &proxy.address(), backup), 1);
+    run(&format!("{backup} -s s0"));
+    assert!(!has_backup());
+
+    append(&deployment, 1, 200_000).unwrap();
+    let mut held = Held::at(&deployment, &bucket, backup, "PUT /backups/weir/chunks/", 0);
+    kill_process(Pid::from_child(&held.program.child), Signal::INT).unwrap();
+    assert!(!held.program.child.wait().unwrap().success(), "{}", held.program.output());
+    assert!(!has_backup());
+    assert!(run(&format!("{backup} --keep-last 1")).contains("; freed"));
+    assert!(has_backup());
 }
 
 /// The endpoint and the metadata service are a proxy that counts, and passes nothing on.
