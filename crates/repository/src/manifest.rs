@@ -3,7 +3,7 @@
 //! ```text
 //! manifest   "WEIRREPO", version 1 u8, source u8, number u64, keys u64, bytes u64, uploaded bytes u64,
 //!            the first section of a backup in a file: text, shard ..., SHA-256 of all before [32]
-//! source     0 running nodes | 1 stopped nodes | 2 stopped nodes that lack data
+//! source     0 running nodes | 1 stopped nodes | 2 stopped nodes that may lack data
 //! shard      the chunks of its outline: list, the chunks with the places of its spans: list
 //! ```
 //! A list is its count as u32 and its items. `records` describes texts and the names of chunks, the
@@ -46,7 +46,7 @@ pub enum Source {
     /// Directories of stopped nodes. They may be older than an earlier backup, so the time in the
     /// manifest is that of their last write.
     Stopped = 1,
-    /// Such directories, and data is known to be missing.
+    /// Such directories, which lack data or cannot show that they have all.
     Partial = 2,
 }
 

@@ -57,7 +57,8 @@ impl<'a> Usage<'a> {
         Ok(joined(outlines.copied().chain(lists()).map(|id| (id, 1)).chain(spans)))
     }
 
-    /// Fails unless all chunks of a backup exist, and are long enough for its spans.
+    /// Fails unless all chunks of a backup exist, and are long enough for its spans. Nothing records
+    /// the sizes of the outline's chunks, so those are read.
     pub(crate) async fn check_complete(
         &mut self,
         backup: &Backup,
@@ -70,6 +71,8 @@ impl<'a> Usage<'a> {
                 Some(_) => {}
             }
         }
-        Ok(())
+        let outlines = backup.shards.iter().flat_map(|shard| &shard.outline);
+        let reads = stream::iter(outlines).map(|id| self.repository.chunk(*id));
+        reads.buffer_unordered(PARALLEL_REQUESTS).try_for_each(async |_| Ok(())).await
     }
 }

@@ -122,11 +122,13 @@ async fn neither_a_backup_nor_a_prune_relies_on_a_chunk_that_is_cut_short() {
         assert!(restored(&repository, &next).await.unwrap() == flat(&shards), "{how:?} {id}");
     }
 
-    let repository = in_memory();
-    back_up(&repository, 1, &[shard([7], 800)]).await.unwrap();
-    let newest = back_up(&repository, 2, &shards).await.unwrap();
-    let places = repository.places(&newest.shards[0].places).await.unwrap();
-    harm(&repository, places[0].1.chunk, Harm::Cut).await;
-    assert!(matches!(prune(&repository, &random).await, Err(Error::InTheWay { .. })));
-    assert_eq!(repository.list().await.unwrap().backups.len(), 2);
+    for at in 0..3 {
+        let repository = in_memory();
+        back_up(&repository, 1, &[shard([7], 800)]).await.unwrap();
+        let newest = back_up(&repository, 2, &shards).await.unwrap();
+        let mut own = repository.chunks().await.unwrap().into_keys().filter(|id| id.writer == 2);
+        harm(&repository, own.nth(at).unwrap(), Harm::Cut).await;
+        assert!(matches!(prune(&repository, &random).await, Err(Error::InTheWay { .. })));
+        assert_eq!(repository.list().await.unwrap().backups.len(), 2, "{}", newest.name);
+    }
 }

@@ -53,8 +53,11 @@ impl Origin<'_> {
     fn source(&self) -> Source {
         match self {
             Self::Running(_) => Source::Running,
-            Self::Stopped { verdict: Verdict::Partial, .. } => Source::Partial,
-            Self::Stopped { .. } => Source::Stopped,
+            // Without a write, nothing says how old the directories are.
+            Self::Stopped { verdict: Verdict::Whole, nodes } if nodes.last_write_ms() > 0 => {
+                Source::Stopped
+            }
+            Self::Stopped { .. } => Source::Partial,
         }
     }
 }

@@ -35,7 +35,7 @@ impl Input {
         };
         out::note(format!("reading the backup {}", backup.name));
         if backup.source == repository::Source::Partial {
-            out::note("it was made with --partial, and lacks data");
+            out::note("it is from stopped nodes, and may lack data");
         }
         Self::of_backup(opened, backup, args).await
     }

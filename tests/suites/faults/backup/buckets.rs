@@ -345,16 +345,15 @@ fn a_slip_with_a_repository_is_refused_and_loses_nothing() {
     other.run(&format!("restore {url} {first} -s s1 --as copy")).unwrap();
     assert_eq!(texts(&client(&other).ask("KEYS *")), ["copy"]);
 
+    // A write that is later than the first backup.
+    client(&deployment).ask_all(["SET later 1".to_owned(), "DEL later".to_owned()]).unwrap();
     deployment.nodes[0].stop().unwrap();
-    let stopped =
-        name_in(&deployment.run(&format!("backup {url} --data-dir node-1/data")).unwrap());
+    deployment.run(&format!("backup {url} --data-dir node-1/data")).unwrap();
     client(&other).ask("FLUSHALL");
-    // Nothing was written since the first backup began, but only the operator can know that.
-    other.assert_refused(&format!("restore {url}"), &format!("may lack data that {first} has"));
-    other.run(&format!("restore {url} {stopped}")).unwrap();
+    other.run(&format!("restore {url}")).unwrap();
     assert!(state(&other) == before);
     let expired = other.run(&format!("backups prune {url} --keep-last 1 --dry-run")).unwrap();
-    assert!(!expired.contains(&first), "{expired}");
+    assert!(expired.contains(&first), "{expired}");
     assert_eq!(other.run(&format!("backups list {url} --json")).unwrap().lines().count(), 4);
 
     for chunk in deployment.path("repository/chunks").read_dir().unwrap() {
@@ -362,6 +361,25 @@ fn a_slip_with_a_repository_is_refused_and_loses_nothing() {
     }
     let checked = printed(&mut other.command(&format!("backups check {url}")).unwrap(), 2);
     assert!(checked.contains(&format!("{first}: chunks/")), "{checked}");
+}
+
+#[test]
+fn a_backup_of_an_old_directory_neither_displaces_a_later_one_nor_is_restored_unasked() {
+    let mut deployment = Deployment::start(1, "").unwrap();
+    let url = directory(&deployment);
+    client(&deployment).ask("XADD s * written early");
+    deployment.nodes[0].stop().unwrap();
+    let mut copy = Command::new("cp");
+    printed(copy.arg("-r").arg(deployment.path("node-1/data")).arg(deployment.path("old")), 0);
+    deployment.nodes[0].start().unwrap();
+    deployment.wait_ready().unwrap();
+    client(&deployment).ask("XADD s * written late");
+    let later = name_in(&deployment.run(&format!("backup {url}")).unwrap());
+
+    let pruned = deployment.run(&format!("backup {url} --data-dir old --keep-last 1")).unwrap();
+    assert!(pruned.contains("kept 2 backups"), "{pruned}");
+    deployment
+        .assert_refused(&format!("restore {url}"), &format!("may lack data that {later} has"));
 }
 
 #[test]
