@@ -36,6 +36,8 @@ pub(super) struct PendingRequest {
     pub(super) exec: Option<ExecReply>,
     /// Whether the answer counts towards `rdb_changes_since_last_save`. A history read doesn't.
     pub(super) counts_as_change: bool,
+    /// The read began without memory for a large reply, and may have ended before it had all entries.
+    pub(super) is_small_only: bool,
     /// CLIENT REPLY: the client wants no reply.
     pub(super) is_silent: bool,
     /// The protocol at the time of the request: HELLO may follow in the same pipeline.
@@ -352,8 +354,8 @@ impl PendingRequest {
     /// Replaces a large answer to a read by an error if the node has no memory for it.
     fn refuse_if_full(&mut self, port: &PortState) {
         let is_read = self.kind == RequestKind::Read;
-        if is_read && port.is_reply_memory_full() && self.answer_bytes() > limits::REPLY_BYTES_SMALL
-        {
+        let lacks_memory = self.is_small_only || (is_read && port.is_reply_memory_full());
+        if lacks_memory && self.answer_bytes() > limits::REPLY_BYTES_SMALL {
             self.outcome =
                 Some(Err(ProposeError::Overloaded("memory for replies is exhausted on this node")));
         }

@@ -11,6 +11,7 @@ use resp::{Parsed, Writer};
 use service::access::audit;
 use shards::Shards;
 use streams::command::{Command, ReadFrom};
+use streams::query::Query;
 use tokio::io::{AsyncReadExt, ReadBuf};
 use tokio::time::Instant;
 
@@ -40,15 +41,24 @@ pub(super) struct ShardRequest {
     pub(super) form: ReplyForm,
     pub(super) counts_as_change: bool,
     pub(super) exec: Option<ExecReply>,
+    /// See [`PendingRequest::is_small_only`].
+    pub(super) is_small_only: bool,
 }
 
 impl ShardRequest {
     pub(super) fn read(answer: PendingAnswer, form: ReplyForm) -> Self {
-        Self { answer, kind: RequestKind::Read, form, counts_as_change: false, exec: None }
+        Self {
+            answer,
+            kind: RequestKind::Read,
+            form,
+            counts_as_change: false,
+            exec: None,
+            is_small_only: false,
+        }
     }
 
     pub(super) fn write(answer: PendingAnswer, form: ReplyForm, counts_as_change: bool) -> Self {
-        Self { answer, kind: RequestKind::Write, form, counts_as_change, exec: None }
+        Self { kind: RequestKind::Write, counts_as_change, ..Self::read(answer, form) }
     }
 
     fn of_defaults(request: DefaultsRequest, shards: &dyn Shards) -> Self {
@@ -269,28 +279,17 @@ impl<S: Socket> Connection<S> {
         let shards = &self.port.shards;
         let args = &self.args;
         Ok(Some(match &row.handler {
-            Handler::Read(parse) => {
-                let query = parse(args)?;
-                let answer = match route {
-                    Route::Leaders => PendingAnswer::read(shards, query),
-                    Route::LocalReplica(shard) => {
-                        PendingAnswer::One(shards.read_here(shard, query))
-                    }
-                };
-                ShardRequest::read(answer, ReplyForm::NullArray)
-            }
+            Handler::Read(parse) => self.read(parse(args)?, route),
             Handler::Write(parse) => self.propose(parse(args)?)?,
             Handler::Script(parse) => self.propose_script(row, parse(&self.port, args)?)?,
-            Handler::ReadStreams(parse) => {
-                let (query, block) = parse(args)?;
-                let answer = match block {
-                    None => PendingAnswer::read(shards, query),
-                    Some(block) => {
-                        PendingAnswer::block(shards, StreamRead::Plain(query), block.deadline())
-                    }
-                };
-                ShardRequest::read(answer, ReplyForm::NullArray)
-            }
+            Handler::ReadStreams(parse) => match parse(args)? {
+                (query, None) => self.read(query, Route::Leaders),
+                (query, Some(block)) => {
+                    let read = StreamRead::Plain(query);
+                    let answer = PendingAnswer::block(shards, read, block.deadline());
+                    ShardRequest::read(answer, ReplyForm::NullArray)
+                }
+            },
             Handler::ReadGroup(parse) => {
                 let (read, block) = parse(args)?;
                 let reads_new = read.streams.iter().any(|(_, from)| *from == ReadFrom::New);
@@ -333,6 +332,19 @@ impl<S: Socket> Connection<S> {
         }))
     }
 
+    /// Sends a query. A large reply for which the node has no memory is not even made: that work
+    /// would be taken from the requests that can succeed.
+    fn read(&self, mut query: Query, route: Route) -> ShardRequest {
+        let shards = &self.port.shards;
+        let is_small_only =
+            self.port.is_reply_memory_full() && query.end_beyond(limits::REPLY_BYTES_SMALL);
+        let answer = match route {
+            Route::Leaders => PendingAnswer::read(shards, query),
+            Route::LocalReplica(shard) => PendingAnswer::One(shards.read_here(shard, query)),
+        };
+        ShardRequest { is_small_only, ..ShardRequest::read(answer, ReplyForm::NullArray) }
+    }
+
     fn propose(&self, command: Command) -> Result<ShardRequest, SyntaxError> {
         let answer = PendingAnswer::write(&self.port.shards, check_command(command, &self.port)?);
         Ok(ShardRequest::write(answer, ReplyForm::NullString, true))
@@ -346,7 +358,7 @@ impl<S: Socket> Connection<S> {
     /// Queues a request that the shards have received until its answer arrives. Its arguments are
     /// in `args`.
     pub(super) fn send(&mut self, spec: &'static Spec, request: ShardRequest) {
-        let ShardRequest { answer, kind, form, counts_as_change, exec } = request;
+        let ShardRequest { answer, kind, form, counts_as_change, exec, is_small_only } = request;
         self.session.client.audit(spec, &self.args, audit::STARTED);
         if kind == RequestKind::Write {
             let shards = &self.port.shards;
@@ -363,6 +375,7 @@ impl<S: Socket> Connection<S> {
             form,
             exec,
             counts_as_change,
+            is_small_only,
             is_silent: !self.session.take_wants_reply(),
             protocol: self.session.protocol,
             request_bytes: memory_of(&self.args),

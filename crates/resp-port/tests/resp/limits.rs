@@ -207,6 +207,36 @@ async fn clients_that_read_nothing_leave_a_part_of_the_memory_unread_together() 
     assert!(server.handle.stats().clients <= deaf.len(), "no client was closed");
 }
 
+/// Large replies that were made only to be refused left appends a tenth of their rate.
+#[tokio::test(start_paused = true)]
+async fn a_read_without_memory_for_its_reply_ends_early_and_is_never_answered_in_part() {
+    let server = TestServer::open_with(|options| options.memory_bytes = 8 << 20);
+    let mut client = server.client().await;
+    for number in 1..=300 {
+        client.call(&format!("XADD short {number} f v")).await;
+    }
+    for _ in 0..100 {
+        client.call(&format!("XADD long * f {}", "x".repeat(60_000))).await;
+    }
+    for read in ["XRANGE short - +", "XREAD STREAMS short 0"] {
+        let deaf = server.client().await;
+        (0..8).for_each(|_| drop(deaf.stream.try_write(&request("XRANGE long - +"))));
+        while !is_busy(&client.call(read).await) {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        assert_eq!(client.call("XRANGE short 300 + COUNT 9999").await, "*1[*2['300-0', *2['f', 'v']]]");
+
+        server.shards.hold();
+        client.send(request(read)).await;
+        server.wait_for_held(1).await;
+        drop(deaf);
+        server.wait_until(|stats| stats.clients == 1).await;
+        server.shards.release();
+        assert!(is_busy(&client.reply_text().await), "it began without memory");
+        assert!(client.call(read).await.contains("300-0"));
+    }
+}
+
 /// Answers that arrive before their turn take memory as well. Without them, a node under overload
 /// used twice its limit.
 #[tokio::test(start_paused = true)]

@@ -5,6 +5,7 @@
 use bytes::Bytes;
 
 use super::error::Refusal;
+use super::query::Query;
 use super::reply::{Claimed, Entry, EntryRef, GroupFullInfo, Reply};
 use super::scripting::ScriptRefusal;
 use super::texts::Texts;
@@ -202,6 +203,29 @@ impl Reply<EntryRef> {
         let mut bytes = self.listed_bytes();
         self.each_entry(&mut |_| bytes += ITEM_BYTES);
         bytes
+    }
+}
+
+impl Query {
+    /// Has a read of entries end once its reply certainly exceeds `bytes`, by
+    /// [`Reply::approximate_bytes`]. Returns whether it may end earlier than asked: only a reply
+    /// within `bytes` is then the reply to the original query.
+    pub fn end_beyond(&mut self, bytes: usize) -> bool {
+        let smallest_entry_bytes = ITEM_BYTES + 2 * FIELD_BYTES;
+        let count_max = (bytes / smallest_entry_bytes + 1) as u64;
+        if let Self::Range { count, .. } = self
+            && count.is_none_or(|count| count > count_max)
+        {
+            *count = Some(count_max);
+            return true;
+        }
+        if let Self::Read { count, .. } = self
+            && (*count == 0 || *count > count_max)
+        {
+            *count = count_max;
+            return true;
+        }
+        false
     }
 }
 
