@@ -1,8 +1,8 @@
 //! History outside sled: immutable, compressed files, behind the interface of the store.
 //!
 //! [`Archive`] wraps a store. It keeps parts of a *series*, such as the blocks of a stream, in files
-//! once the store exceeds its budget, and lists them in the store's own checkpoints. Its users can't
-//! tell where a part is. The contents of parts are opaque bytes.
+//! once the store exceeds its budget or soon would, and lists them in the store's own checkpoints. Its
+//! users can't tell where a part is. The contents of parts are opaque bytes.
 //!
 //! ```text
 //! file     stripe | stripe | ...            the parts of one series each
@@ -13,9 +13,11 @@
 mod archive;
 mod catalogue;
 mod compaction;
+mod compressor;
 mod damage;
 mod edit;
 mod files;
+mod inflow;
 mod inventory;
 mod layout;
 mod numbers;

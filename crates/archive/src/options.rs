@@ -12,6 +12,9 @@ pub struct Options {
     /// Bytes in the store beyond which parts go to files. With `None` they stay in the store; files
     /// that exist are still read, compacted and scrubbed.
     pub budget_bytes: Option<u64>,
+    /// Long stripes go to files at once while parts arrive at a rate that fills the budget within
+    /// this time. They would soon have to move anyway. With `None` only the budget counts.
+    pub filled_within: Option<Duration>,
     /// A file ends at this size. Space comes back in steps of one file, and the store has a record
     /// for each.
     pub file_bytes: u64,
@@ -52,6 +55,7 @@ impl Default for Options {
     fn default() -> Self {
         Self {
             budget_bytes: Some(512 * MIB),
+            filled_within: Some(Duration::from_secs(120)),
             file_bytes: 64 * MIB,
             stripe_bytes: 16 * MIB,
             frame_bytes: 30 * KIB,
@@ -73,6 +77,7 @@ impl Options {
     pub fn tiny(budget_bytes: u64) -> Self {
         Self {
             budget_bytes: Some(budget_bytes),
+            filled_within: None,
             file_bytes: 16 * KIB,
             stripe_bytes: 4 * KIB,
             frame_bytes: KIB,

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use base::DiskFile;
 use base::planted::{Bug, is_planted};
-use zstd::bulk::Compressor;
 
+use crate::compressor::Compressor;
 use crate::files::{Files, about};
 use crate::inventory::Claim;
 use crate::layout::records::{Extent, FileFacts, Stripe};
@@ -15,9 +15,6 @@ use crate::layout::stripe::{self, Place, Table};
 use crate::numbers::Numbers;
 use crate::options::Options;
 use crate::series::Series;
-
-/// zstd's fastest level that still codes entropy, which ids and numbers in text need.
-const LEVEL: i32 = 1;
 
 /// Bytes that are collected for one write.
 const WRITE_BYTES: usize = 1 << 20;
@@ -32,7 +29,7 @@ pub(crate) struct FileWriter {
     path: PathBuf,
     frame_bytes: u64,
     stripe_bytes: u64,
-    zstd: Compressor<'static>,
+    compressor: Compressor,
     /// Bytes that follow the `written` ones.
     unwritten: Vec<u8>,
     written: u64,
@@ -68,7 +65,7 @@ impl FileWriter {
             claim,
             frame_bytes: options.frame_bytes,
             stripe_bytes: options.stripe_bytes,
-            zstd: Compressor::new(LEVEL)?,
+            compressor: Compressor::new()?,
             unwritten: Vec::new(),
             written: 0,
             synced: 0,
@@ -137,17 +134,18 @@ impl FileWriter {
     fn end_frame(&mut self) {
         let place = self.end();
         let Some(open) = self.open.as_mut().filter(|open| open.content_parts > 0) else { return };
-        let frame = stripe::encode_frame(place, &open.content, &mut self.zstd);
-        let pushed = open.table.push(narrow(frame.len() as u64), open.content_parts);
+        let bytes =
+            stripe::put_frame(&mut self.unwritten, place, &open.content, &mut self.compressor);
+        let pushed = open.table.push(narrow(bytes as u64), open.content_parts);
         pushed.expect("a stripe is far below 4 GiB");
         open.content.clear();
         open.content_parts = 0;
-        self.unwritten.extend_from_slice(&frame);
     }
 
     fn end_stripe(&mut self) {
         self.end_frame();
         let Some(open) = self.open.take() else { return };
+        self.compressor.restart();
         let place = self.end();
         let table = open.table.encode(place);
         self.unwritten.extend_from_slice(&table);

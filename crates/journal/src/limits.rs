@@ -10,6 +10,10 @@ pub const SEGMENT_BYTES_MIN: u64 = 4 * 1024;
 /// one, large enough that the file's length changes seldom.
 pub(crate) const FILL_BYTES: u64 = 1024 * 1024;
 
+/// No zeros are written ahead of batches of this size. Writing their bytes twice would cost more than
+/// making a new length durable does.
+pub(crate) const LARGE_BATCH_BYTES: usize = 128 * 1024;
+
 /// Recycled segment files kept for reuse. Each new segment takes one; more would only occupy disk.
 pub(crate) const SPARES_MAX: usize = 2;
 

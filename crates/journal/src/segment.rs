@@ -10,7 +10,7 @@ use base::{Access, Disk, DiskFile};
 
 use crate::error::{DiskError, IoContext};
 use crate::format::{Seed, SegmentHead, put_segment_head};
-use crate::limits::FILL_BYTES;
+use crate::limits::{FILL_BYTES, LARGE_BATCH_BYTES};
 use crate::options::Options;
 use crate::types::Position;
 
@@ -131,6 +131,8 @@ pub(crate) struct ActiveSegment {
     filled: u64,
     /// Whether anything was written since the last sync.
     dirty: bool,
+    /// The size of recent batches: a mean in which each counts less than the next.
+    batch_bytes: usize,
 }
 
 impl ActiveSegment {
@@ -164,6 +166,7 @@ impl ActiveSegment {
             start,
             filled,
             dirty: true,
+            batch_bytes: 0,
         })
     }
 
@@ -189,6 +192,7 @@ impl ActiveSegment {
         self.dirty = true;
         self.segment.file.write_at(batch, self.offset).doing("writing to", &self.segment.path)?;
         self.offset += batch.len() as u64;
+        self.batch_bytes = (3 * self.batch_bytes + batch.len()) / 4;
         if self.offset > self.filled {
             self.filled = self.offset;
             self.segment.bytes.store(self.filled, Ordering::Relaxed);
@@ -215,7 +219,8 @@ impl ActiveSegment {
         let segment_bytes = options.segment_bytes;
         let slice = FILL_BYTES.min(segment_bytes / 4);
         let margin = slice / 2 + options.salt % slice;
-        if self.filled >= segment_bytes || self.offset + margin < self.filled {
+        let has_enough = self.filled >= segment_bytes || self.offset + margin < self.filled;
+        if has_enough || self.batch_bytes >= LARGE_BATCH_BYTES {
             return Ok(true);
         }
         let mut has_room = true;
@@ -246,15 +251,19 @@ mod tests {
     use super::*;
     use crate::format::ShardStates;
 
-    /// The batches after which a segment gets more zeros.
-    fn filled_after(salt: u64) -> Vec<usize> {
-        let options = Options { segment_bytes: 400_000, salt, ..Options::default() };
+    fn new_segment(salt: u64) -> ActiveSegment {
         let disk = SimDisk::new(1);
         let dir = Path::new("/journal");
         disk.create_dir_all(dir).unwrap();
         let head =
             SegmentHead { number: 1, salt, previous_end: 0, oldest: 1, shards: ShardStates::new() };
-        let mut active = ActiveSegment::prepare(&disk, dir, &head, None).unwrap();
+        ActiveSegment::prepare(&disk, dir, &head, None).unwrap()
+    }
+
+    /// The batches after which a segment gets more zeros.
+    fn filled_after(salt: u64) -> Vec<usize> {
+        let options = Options { segment_bytes: 400_000, salt, ..Options::default() };
+        let mut active = new_segment(salt);
         active.fill_ahead(&options).unwrap();
         let fills = |_: &usize| {
             let before = active.filled;
@@ -264,6 +273,18 @@ mod tests {
             active.filled > before
         };
         (0..390).filter(fills).collect()
+    }
+
+    #[test]
+    fn large_batches_are_written_once_and_small_ones_get_their_zeros_again() {
+        let mut active = new_segment(0);
+        let mut zeros_after = |bytes: usize| {
+            active.write(&vec![1; bytes]).unwrap();
+            active.fill_ahead(&Options::default()).unwrap();
+            active.filled - active.offset
+        };
+        assert_eq!([600_000; 3].map(&mut zeros_after), [0; 3]);
+        assert!([1000; 5].map(&mut zeros_after)[4] > 0);
     }
 
     #[test]

@@ -383,7 +383,8 @@ pub(super) static ARCHIVE: SectionSpec = SectionSpec {
             "after_bytes",
             Size(64 * KIB, 4 * GIB),
             Default("512MiB"),
-            "The store's budget: beyond it, entries go to the archive. More makes a start take longer.",
+            "The store's budget: entries go to the archive beyond it, or if they would fill it within two \
+             minutes. More makes a start take longer.",
         ),
     ],
 };

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use store::{CheckpointNumber, Error, PUT_PARTS_MAX, Part};
 
 use super::state::{Archive, Staged};
+use crate::inflow::Inflow;
 use crate::layout::records::{Extent, RESERVED};
 use crate::numbers::Numbers;
 use crate::series::{Selection, Series};
@@ -41,10 +42,14 @@ impl Archive {
         }
         self.check_number(shard, number)?;
         let mut writing = self.writing.lock();
+        let is_fast = self.note_inflow(&mut writing.inflow, parts);
         let staged = writing.staged.entry((shard, number)).or_default();
         self.check_new(staged, parts)?;
 
-        let may_file = self.is_beyond_budget() && self.has_room_for(parts);
+        let is_beyond_budget = self.is_beyond_budget();
+        let may_file = (is_beyond_budget || is_fast) && self.has_room_for(parts);
+        // No job relieves the store before the switch, and a snapshot may be of any size.
+        let files_all = is_beyond_budget && staged.in_store_bytes >= self.options.file_bytes;
         let mut for_store = Vec::new();
         let mut stored_stripes = Vec::new();
         let mut filed_stripes = Vec::new();
@@ -53,7 +58,9 @@ impl Archive {
             left -= chunk.len();
             let may_go_on = left == 0 && parts.len() == PUT_PARTS_MAX;
             match self.stripe_of(chunk) {
-                Some(stripe) if may_file && self.is_for_file(staged, &stripe, may_go_on) => {
+                Some(stripe)
+                    if may_file && (files_all || self.is_for_file(staged, &stripe, may_go_on)) =>
+                {
                     filed_stripes.push(stripe);
                 }
                 stripe => {
@@ -119,6 +126,15 @@ impl Archive {
         })
     }
 
+    /// Counts the parts of series, and returns whether they arrive too fast to stay in the store.
+    fn note_inflow(&self, inflow: &mut Inflow, parts: &[Part]) -> bool {
+        let Some(budget_bytes) = self.budget_bytes() else { return false };
+        let Some(within) = self.options.filled_within else { return false };
+        let of_series = parts.iter().filter(|part| self.place_in_series(part).is_some());
+        let bytes = of_series.map(|part| part.value.len() as u64).sum();
+        inflow.add(bytes, self.clock.monotonic(), budget_bytes, within)
+    }
+
     /// Whether the archive's volume takes these parts. If it doesn't, the store must: that may be on
     /// another volume, and a checkpoint that fails ends the node.
     fn has_room_for(&self, parts: &[Part]) -> bool {
@@ -128,10 +144,6 @@ impl Archive {
     }
 
     fn is_for_file(&self, staged: &Staged, stripe: &PutStripe<'_>, may_go_on: bool) -> bool {
-        // No job relieves the store before the switch, and a snapshot may be of any size.
-        if staged.in_store_bytes >= self.options.file_bytes {
-            return true;
-        }
         // Free space inside the store's file is then all that appends can count on.
         if self.is_disk_short() {
             return false;

@@ -14,6 +14,7 @@ use store::{CheckpointNumber, Error, Store};
 
 use crate::damage::DamageList;
 use crate::files::Files;
+use crate::inflow::Inflow;
 use crate::inventory::{Claim, Inventory};
 use crate::layout::FileId;
 use crate::layout::records::{Extent, ScrubPosition};
@@ -88,6 +89,7 @@ pub(super) struct Writing {
     /// False in a directory that is only read, and after a switch whose outcome is unknown: the
     /// store may then list other files than the inventory does.
     pub(super) may_delete: bool,
+    pub(super) inflow: Inflow,
     /// The times from which the next steps keep to their rates.
     pub(super) compact_at: Duration,
     pub(super) scrub_at: Duration,

@@ -13,11 +13,12 @@ use base::Fields;
 use base::sum::{crc32c, crc32c_append};
 use bytes::{BufMut, Bytes};
 use store::limits::PART_VALUE_BYTES_MAX;
-use zstd::bulk::{Compressor, Decompressor};
+use zstd::bulk::Decompressor;
 
 use super::{
     FileId, Malformed, VERSION, check_end, put_count, put_numbers, read_numbers, versioned,
 };
+use crate::compressor::Compressor;
 use crate::numbers::Numbers;
 use crate::series::Series;
 
@@ -68,12 +69,20 @@ pub(crate) fn value_at(content: &[u8], position: u64) -> Result<Bytes, Malformed
     fields.bytes().map(Bytes::copy_from_slice)
 }
 
-pub(crate) fn encode_frame(place: Place, content: &[u8], zstd: &mut Compressor<'_>) -> Vec<u8> {
-    let compressed = zstd.compress(content).expect("zstd gets room for its worst case");
-    let mut frame = vec![VERSION];
-    put_count(&mut frame, content.len());
-    frame.put_slice(&compressed);
-    place.seal(frame)
+/// Appends a frame to `out`, whose end is at `place`. Returns the size of the frame.
+pub(crate) fn put_frame(
+    out: &mut Vec<u8>,
+    place: Place,
+    content: &[u8],
+    compressor: &mut Compressor,
+) -> usize {
+    let start = out.len();
+    out.push(VERSION);
+    put_count(out, content.len());
+    compressor.compress(content, out);
+    let checksum = place.checksum(&out[start..]);
+    out.put_slice(&checksum);
+    out.len() - start
 }
 
 /// The content of a frame.

@@ -2,11 +2,12 @@
 
 use base::ShardId;
 use bytes::Bytes;
-use zstd::bulk::{Compressor, Decompressor};
+use zstd::bulk::Decompressor;
 
 use super::records::{EXTENTS, Extent, FileFacts, Listing, ScrubPosition, Stripe};
 use super::stripe::{self, Place, Table};
 use super::{FileId, Malformed};
+use crate::compressor::Compressor;
 use crate::numbers::Numbers;
 use crate::series::Series;
 
@@ -80,7 +81,9 @@ fn stripes_have_the_documented_bytes() {
     let frame = with_checksum(b"\x01\x06\0\0\0\x28\xb5\x2f\xfd\x20\x06\x31\0\0\x02\0\0\0hi");
     let content = stripe::decode_frame(PLACE, &frame, &mut Decompressor::default()).unwrap();
     assert_eq!(stripe::value_at(&content, 0).unwrap(), "hi");
-    assert_eq!(stripe::encode_frame(PLACE, &content, &mut Compressor::new(1).unwrap()), frame);
+    let mut written = Vec::new();
+    stripe::put_frame(&mut written, PLACE, &content, &mut Compressor::new().unwrap());
+    assert_eq!(written, frame);
 }
 
 #[test]

@@ -71,3 +71,21 @@ fn parts_that_do_not_compress_take_one_percent_more_at_most() {
     let bytes = 100 * PART_BYTES;
     assert!((bytes..=bytes + bytes / 100).contains(&machine.files_bytes()));
 }
+
+#[test]
+fn only_the_first_burst_of_a_fast_stream_passes_through_the_store() {
+    let stored_bytes = |checkpoint_every: Duration| {
+        let machine = Machine::new(1, Options::default());
+        let archive = machine.open();
+        let value = Bytes::from(vec![7; PART_BYTES]);
+        for checkpoint in 0..5 {
+            machine.clock.advance(checkpoint_every);
+            let numbers = (checkpoint * PARTS_PER_CHECKPOINT..).take(PARTS_PER_CHECKPOINT as usize);
+            let part = |number| Part { key: series(1).key(number), value: value.clone() };
+            save(&archive, &numbers.map(part).collect::<Vec<_>>());
+        }
+        machine.below.stored_bytes()
+    };
+    assert_eq!(stored_bytes(Duration::from_millis(100)) >> 20, 16);
+    assert_eq!(stored_bytes(Duration::from_secs(2)) >> 20, 40);
+}
