@@ -15,6 +15,7 @@ pub mod queue;
 pub mod range;
 pub mod side;
 pub mod table;
+pub mod volume;
 pub mod wake;
 
 use std::time::Duration;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use anyhow::Context;
 use load::Load;
 
 use crate::cluster::{Cluster, Node, resident_bytes};
@@ -129,10 +130,28 @@ impl Side {
 /// Units per second in which Linux reports the time of processes.
 const TICKS: f64 = 100.0;
 
-/// User and system time of a process, from the fields after its name in `proc_pid_stat(5)`.
+/// User and system time of a process.
 pub(super) fn cpu_seconds(pid: u32) -> Option<f64> {
+    let [user, system] = stat_fields(pid, [11, 12])?;
+    Some((user + system) as f64 / TICKS)
+}
+
+/// The page faults of a process that have needed no disk.
+pub(super) fn page_faults(pid: u32) -> Option<u64> {
+    stat_fields(pid, [7]).map(|[faults]| faults)
+}
+
+/// Numbers by their places after the name of a process in `proc_pid_stat(5)`.
+fn stat_fields<const N: usize>(pid: u32, places: [usize; N]) -> Option<[u64; N]> {
     let text = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     let fields: Vec<&str> = text.rsplit_once(')')?.1.split_whitespace().collect();
-    let ticks = |at: usize| fields.get(at)?.parse::<f64>().ok();
-    Some((ticks(11)? + ticks(12)?) / TICKS)
+    let numbers = places.iter().map(|at| fields.get(*at)?.parse().ok());
+    numbers.collect::<Option<Vec<u64>>>()?.try_into().ok()
+}
+
+/// A counter of `proc_pid_io(5)`.
+pub(super) fn io_counter(pid: u32, name: &str) -> anyhow::Result<u64> {
+    let counters = std::fs::read_to_string(format!("/proc/{pid}/io"))?;
+    let text = counters.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+    text.and_then(|text| text.trim().parse().ok()).with_context(|| format!("no {name}"))
 }

@@ -16,9 +16,10 @@ use crate::wait;
 
 const STREAM: &str = "weir-wake";
 /// The blocking reads.
-pub const READS: [(&str, &str); 2] = [
+pub const READS: [(&str, &str); 3] = [
     ("XREAD", "XREAD BLOCK 0 STREAMS weir-wake $"),
-    ("XREADGROUP", "XREADGROUP GROUP g c NOACK BLOCK 0 STREAMS weir-wake >"),
+    ("XREADGROUP", "XREADGROUP GROUP g c BLOCK 0 STREAMS weir-wake >"),
+    ("XREADGROUP NOACK", "XREADGROUP GROUP g c NOACK BLOCK 0 STREAMS weir-wake >"),
 ];
 
 /// A reader and a producer.

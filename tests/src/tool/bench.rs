@@ -13,7 +13,7 @@ use tests::compared::redis::Redis;
 use tests::speed::history::{self, History, Kind};
 use tests::speed::{
     Plan, Side, Table, chart, commands, comparison, conditions, cycle, groups, long_stream,
-    production, queue, range, wake,
+    production, queue, range, volume, wake,
 };
 
 /// Compare Weir with Redis: appends, queue cycles, wake-ups, ranges, many groups, and every stream command
@@ -23,7 +23,7 @@ use tests::speed::{
 /// take part in the comparison of appends. Progress goes to stderr, tables to stdout.
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
-    /// What to measure, separated by commas [default: all but history]
+    /// What to measure, separated by commas [default: all but history and volume]
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<What>,
     /// Measure only commands with these prefixes, such as XINFO, separated by commas
@@ -53,9 +53,9 @@ pub(crate) struct Arguments {
     /// Entries of the long stream; 100,000,000 take ten minutes and 15 GB of disk
     #[arg(long, default_value_t = 1_000_000)]
     entries: usize,
-    /// Size of the history, in units of 1,000,000,000 bytes
-    #[arg(long, default_value_t = 4.0)]
-    gigabytes: f64,
+    /// Size of the history or the volume, in units of 1,000,000,000 bytes [default: 4 and 1]
+    #[arg(long)]
+    gigabytes: Option<f64>,
     /// Entries of the history
     #[arg(long, value_enum, default_value_t = Kind::Random)]
     kind: Kind,
@@ -68,6 +68,9 @@ pub(crate) struct Arguments {
     /// Send single commands to Weir's leader only, not to the three nodes in turn
     #[arg(long)]
     at_leader: bool,
+    /// Run Weir with `reads = "lease"`
+    #[arg(long)]
+    lease: bool,
     /// Measure Weir alone
     #[arg(long)]
     alone: bool,
@@ -103,6 +106,8 @@ enum What {
     LongStream,
     /// One stream of many gigabytes: appends, disk, replay, ranges, a producer beside them, a restart.
     History,
+    /// The first gigabyte of a cluster at full speed, by XADD, XADDALL and gRPC.
+    Volume,
     /// Many groups on one stream.
     Groups,
     /// Every stream command.
@@ -116,10 +121,14 @@ enum What {
 impl Arguments {
     fn wants(&self, what: What) -> bool {
         match self.only.as_slice() {
-            // It takes gigabytes of disk.
-            [] => what != What::History,
+            // They take gigabytes of disk.
+            [] => !matches!(what, What::History | What::Volume),
             only => only.contains(&what),
         }
+    }
+
+    fn bytes_or(&self, gigabytes: f64) -> u64 {
+        (self.gigabytes.unwrap_or(gigabytes) * 1e9) as u64
     }
 
     fn plan<'a>(&self, sides: &'a [Side]) -> Plan<'a> {
@@ -136,12 +145,16 @@ impl Arguments {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
-    // The history has a cluster of its own, and idle servers beside it would take processor time.
-    if arguments.only == [What::History] {
-        return Ok(show(&measure_history(arguments)?, arguments.json)?);
+    // These have clusters of their own, and idle servers beside them would take processor time.
+    match arguments.only[..] {
+        [What::History] => return Ok(show(&measure_history(arguments)?, arguments.json)?),
+        [What::Volume] => return Ok(show(&volume::run(arguments.bytes_or(1.0))?, arguments.json)?),
+        _ => {}
     }
     let redis = if arguments.alone { None } else { Some(Redis::start()?) };
-    let mut cluster = Cluster::start(&Options { shards: arguments.shards, ..Options::default() })?;
+    let options = Options { shards: arguments.shards, ..Options::default() };
+    let reads = if arguments.lease { "[read]\nreads = \"lease\"\n" } else { "" };
+    let mut cluster = Cluster::start(&options.with(reads))?;
     let mut sides: Vec<Side> = redis.iter().map(Side::redis).collect();
     sides.push(Side::weir(&cluster));
     let plan = arguments.plan(&sides);
@@ -164,6 +177,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
             What::Range => range::run(&plan)?,
             What::LongStream => long_stream::run(&plan, arguments.entries)?,
             What::History => measure_history(arguments)?,
+            What::Volume => volume::run(arguments.bytes_or(1.0))?,
             What::Groups => groups::run(&plan)?,
             What::Commands if arguments.at_leader => {
                 let sides: Vec<Side> = sides.iter().map(Side::at_leader).collect();
@@ -179,9 +193,9 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
 }
 
 fn measure_history(arguments: &Arguments) -> anyhow::Result<Table> {
-    let Arguments { nodes, gigabytes, kind, .. } = *arguments;
+    let Arguments { nodes, kind, .. } = *arguments;
     anyhow::ensure!(matches!(nodes, 1 | 3), "--nodes must be 1 or 3");
-    let bytes = (gigabytes * 1e9) as u64;
+    let bytes = arguments.bytes_or(4.0);
     history::run(&arguments.plan(&[]), History { nodes, bytes, kind })
 }
 

@@ -68,6 +68,13 @@ fn every_load_runs_on_both_servers_and_every_stream_command_is_measured() {
 }
 
 #[test]
+fn the_volume_is_measured_for_each_kind_of_request() {
+    let table = speed::volume::run(5_000_000).unwrap();
+    assert_eq!(measured(&table, "request"), ["XADD", "XADDALL", "AppendMany"]);
+    assert_figures(&table, "CPU us");
+}
+
+#[test]
 fn every_system_takes_part_in_the_comparison() {
     let cluster = Cluster::start(&Options::one_shard()).unwrap();
     let redis = Redis::start().unwrap();

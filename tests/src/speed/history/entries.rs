@@ -68,7 +68,7 @@ pub(super) fn batches(kind: Kind, stream: &str) -> Vec<Batch> {
 }
 
 impl Kind {
-    pub(super) fn value(self, number: u64, entropy: &dyn Entropy) -> Vec<u8> {
+    pub(crate) fn value(self, number: u64, entropy: &dyn Entropy) -> Vec<u8> {
         match self {
             Self::Random => {
                 let words = (0..RANDOM_BYTES / size_of::<u64>()).map(|_| entropy.next_u64());

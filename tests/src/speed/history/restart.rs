@@ -8,6 +8,7 @@ use anyhow::{Context, Result};
 use rustix::fs::{Advice, fadvise};
 
 use crate::cluster::Cluster;
+use crate::speed::side::io_counter;
 use crate::wait;
 
 /// Long enough for a program that reads its whole history at a start.
@@ -37,15 +38,10 @@ pub(super) fn measure(cluster: &mut Cluster) -> Result<Restart> {
     let time = wait::now() - begin;
 
     let pid = node.pid().context("the node has ended")?;
-    let counters = std::fs::read_to_string(format!("/proc/{pid}/io"))?;
-    let counter = |name: &str| {
-        let text = counters.lines().find_map(|line| line.strip_prefix(name));
-        text.and_then(|text| text.trim().parse().ok()).with_context(|| format!("no {name}"))
-    };
     Ok(Restart {
         time,
-        read_bytes: counter("rchar:")?,
-        disk_bytes: counter("read_bytes:")?,
+        read_bytes: io_counter(pid, "rchar")?,
+        disk_bytes: io_counter(pid, "read_bytes")?,
         resident_bytes: node.resident_bytes().context("the node has ended")?,
     })
 }
