@@ -77,6 +77,8 @@ pub enum Feature {
     FormerProducers,
     /// Scripts call commands in the second edition of their dialect.
     SecondEdition,
+    /// A leader proposes the reads of blocked consumers, which have sessions of their own.
+    StandingReads,
 }
 
 impl Feature {
@@ -115,7 +117,8 @@ impl Feature {
             | Self::CarefulRules
             | Self::WriteOffs
             | Self::FormerProducers
-            | Self::SecondEdition => const { Format::supported(12) },
+            | Self::SecondEdition
+            | Self::StandingReads => const { Format::supported(12) },
         }
     }
 }

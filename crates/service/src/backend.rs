@@ -1,12 +1,13 @@
 //! `Backend`: the shards for one caller and operation. Every refusal and missing reply becomes a
 //! [`CallFailure`].
 
+use std::future::poll_fn;
 use std::sync::Arc;
 
 use base::ShardId;
 use bytes::Bytes;
 use futures::future::try_join_all;
-use shards::{Outcome, Shards, Subscription};
+use shards::{Outcome, Shards, Subscription, Wait, Wake};
 use streams::command::Command;
 use streams::error::Refusal;
 use streams::query::Query;
@@ -106,18 +107,44 @@ impl Backend {
     }
 
     /// Subscribes to a wake-up for a read of one stream.
-    pub fn subscribe(&self, query: Query) -> Subscription {
-        let shard = self.shard_of(query.keys().next());
-        self.shards.notify_when(shard, query)
+    pub fn subscribe(&self, wait: Wait) -> Subscription {
+        let shard = self.shard_of(wait.query.keys().next());
+        self.shards.notify_when(shard, wait)
     }
 
     /// Waits for a wake-up, for [`RECHECK_INTERVAL`] at most. Fails when the node stops.
-    pub async fn wait(&self, subscription: &mut Subscription) -> Result<(), CallFailure> {
+    pub async fn wait(&self, subscription: &mut Subscription) -> Result<Option<Wake>, CallFailure> {
         tokio::select! {
             biased;
             () = self.stopping.cancelled() => Err(CallFailure::stopping()),
-            () = std::future::poll_fn(|context| subscription.poll_woken(context)) => Ok(()),
-            () = tokio::time::sleep(RECHECK_INTERVAL) => Ok(()),
+            wake = poll_fn(|context| subscription.poll_woken(context)) => Ok(Some(wake)),
+            () = tokio::time::sleep(RECHECK_INTERVAL) => Ok(None),
+        }
+    }
+
+    /// As [`Backend::wait`], with a standing read of a shard, and until `ended` at most. Returns the
+    /// reply to that read, which is [`Reply::Nil`] if it has taken nothing.
+    pub async fn wait_standing(
+        &self,
+        shard: ShardId,
+        subscription: &mut Subscription,
+        ended: impl Future<Output = ()>,
+    ) -> Answer {
+        let woken = tokio::select! {
+            biased;
+            () = ended => Ok(None),
+            woken = self.wait(subscription) => woken,
+        };
+        let (outcome, stopping) = match woken {
+            Ok(Some(Wake::Hint)) => (Ok(Reply::Nil), None),
+            Ok(Some(Wake::Read(outcome))) => (outcome, None),
+            Ok(None) | Err(_) => {
+                (poll_fn(|context| subscription.poll_withdrawn(context)).await, woken.err())
+            }
+        };
+        match (outcome, stopping) {
+            (Ok(Reply::Nil), Some(stopping)) => Err(stopping),
+            (outcome, _) => self.answer(shard, Effect::Write, outcome),
         }
     }
 

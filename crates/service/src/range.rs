@@ -2,6 +2,7 @@
 
 use base::EntryId;
 use bytes::Bytes;
+use shards::Wait;
 use streams::Texts;
 use streams::command::ReadLimits;
 use streams::query::{After, Query};
@@ -91,7 +92,7 @@ impl Cursor {
             let after = After::Id(start.previous().unwrap_or(EntryId::MIN));
             let streams = vec![(self.key.clone(), after)];
             let query = Query::Read { count: 1, limits: ReadLimits::default(), streams };
-            backend.wait(&mut backend.subscribe(query)).await?;
+            backend.wait(&mut backend.subscribe(Wait::for_hint(query))).await?;
         }
     }
 }

@@ -39,7 +39,7 @@ pub use api::shards::{ClusterView, ReplicaCount, Shards};
 pub use api::status::{
     DiskUsage, NodeStatus, PeerStatus, ShardPlacement, ShardStatus, SplitStatus, reaches_majority,
 };
-pub use api::subscription::{Subscriber, Subscription, SubscriptionChange};
+pub use api::subscription::{Subscriber, Subscription, SubscriptionChange, Wait, Wake};
 pub use api::users::KnownUsers;
 pub use api::{defaults, problem, settings};
 pub use archive::{Options as ArchiveOptions, Status as ArchiveStatus};

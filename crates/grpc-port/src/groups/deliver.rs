@@ -6,14 +6,15 @@
 use std::mem::take;
 use std::time::Duration;
 
+use base::ShardId;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use service::failure::CallFailure;
-use shards::Subscription;
+use service::rights::Step;
+use shards::{Subscription, Wait};
 use streams::command::Command;
 use streams::delivery::{Action, Fetch, Fetched, Token};
-use streams::query::Query;
 use streams::reply::{Entry, Reply};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
@@ -107,7 +108,7 @@ impl GroupCall {
         })
     }
 
-    /// Repeats a fetch after each wake-up, until it delivers entries or the wait ends.
+    /// Fetches, and waits with a standing fetch, until there are entries or the wait ends.
     async fn wait_for_entries(
         self,
         mut fetch: Fetch,
@@ -116,8 +117,8 @@ impl GroupCall {
         sender: &mut UnsentSender,
     ) -> Result<Option<Unsent>, CallFailure> {
         let last_delivery = &recipient.last_delivery;
-        let mut subscription: Option<Subscription> = None;
-        let mut shard = None;
+        let is_late = || until.is_some_and(|until| until <= Instant::now());
+        let mut subscription: Option<(ShardId, Subscription)> = None;
         loop {
             let defers_last = last_delivery.is_unsettled(&self).await;
             if fetch.defers_last != defers_last {
@@ -125,37 +126,54 @@ impl GroupCall {
                 subscription = None;
             }
             // Without the deadline: a late reply is needed to release its entries.
-            match self.backend.write(Command::Fetch(fetch.clone()), None).await? {
-                Reply::Fetched { entries, ack_wait_ms, is_last } => {
-                    if is_last && let Some(fetched) = entries.first() {
-                        last_delivery.receive(fetched);
-                    }
-                    return Ok(Some(Unsent { call: self, entries, ack_wait_ms }));
-                }
-                Reply::Nil if until.is_some_and(|until| until <= Instant::now()) => {
-                    return Ok(None);
-                }
-                Reply::Nil => {}
-                _ => return Err(CallFailure::unexpected_reply("a fetch")),
+            let reply = self.backend.write(Command::Fetch(fetch.clone()), None).await?;
+            if reply != Reply::Nil || is_late() {
+                return self.unsent_of(reply, last_delivery);
             }
+
             // After a split, another shard may have the stream.
             let owner = self.backend.shards.shard_of(&fetch.key);
-            if shard != Some(owner) {
-                shard = Some(owner);
-                subscription = None;
+            subscription.take_if(|(shard, _)| *shard != owner);
+            subscription.iter_mut().for_each(|(_, earlier)| earlier.resume());
+            let subscribe = || (owner, self.backend.subscribe(Wait::with_fetch(fetch.clone())));
+            let (_, standing) = subscription.get_or_insert_with(subscribe);
+            let ended = async {
+                tokio::select! {
+                    biased;
+                    () = sender.closed() => {}
+                    () = recipient.stop.cancelled() => {}
+                    () = sleep_until(until.unwrap_or_else(Instant::now)), if until.is_some() => {}
+                    () = last_delivery.maybe_settled(), if defers_last => {}
+                }
+            };
+            let reply = self.backend.wait_standing(owner, standing, ended).await?;
+            if reply != Reply::Nil {
+                let unsent = self.unsent_of(reply, last_delivery)?;
+                // The user may have lost a permission during the wait.
+                self.backend.permit.admit(Step::Write(&Command::Fetch(fetch)))?;
+                return Ok(unsent);
             }
-            if let Some(subscription) = &mut subscription {
-                subscription.resume();
+            if sender.is_closed() || recipient.stop.is_cancelled() || is_late() {
+                return Ok(None);
             }
-            let subscribe = || self.backend.subscribe(Query::WouldDeliver(fetch.as_read()));
-            tokio::select! {
-                biased;
-                () = sender.closed() => return Ok(None),
-                () = recipient.stop.cancelled() => return Ok(None),
-                () = sleep_until(until.unwrap_or_else(Instant::now)), if until.is_some() => return Ok(None),
-                () = last_delivery.maybe_settled(), if defers_last => {}
-                woken = self.backend.wait(subscription.get_or_insert_with(subscribe)) => woken?,
+        }
+    }
+
+    /// The deliveries in the reply to a fetch, if it has any.
+    fn unsent_of(
+        &self,
+        reply: Reply<Entry>,
+        last_delivery: &LastDelivery,
+    ) -> Result<Option<Unsent>, CallFailure> {
+        match reply {
+            Reply::Fetched { entries, ack_wait_ms, is_last } => {
+                if is_last && let Some(fetched) = entries.first() {
+                    last_delivery.receive(fetched);
+                }
+                Ok(Some(Unsent { call: self.clone(), entries, ack_wait_ms }))
             }
+            Reply::Nil => Ok(None),
+            _ => Err(CallFailure::unexpected_reply("a fetch")),
         }
     }
 

@@ -12,7 +12,7 @@ use shards::{
     AdminError, Bus, ClusterView, Member, NodeStatus, Outcome, PeerStatus, Pending, ReplicaCount,
     ShardStatus, Shards,
 };
-use shards::{Subscriber, Subscription, SubscriptionChange};
+use shards::{Subscriber, Subscription, SubscriptionChange, Wait, Wake};
 use streams::command::{Add, Command};
 use streams::defaults::PrefixDefaults;
 use streams::delivery::{Action, Settled, Token};
@@ -140,11 +140,13 @@ impl FakeShards {
     }
 
     /// Waits for the next subscription. It is woken when the sender is used.
-    pub(super) async fn subscription(&self) -> (Query, oneshot::Sender<()>) {
+    pub(super) async fn subscription(&self) -> (Query, oneshot::Sender<Wake>) {
         loop {
             match self.subscriptions.lock().await.recv().await.unwrap() {
-                SubscriptionChange::Add { query, woken, .. } => return (query, woken),
-                SubscriptionChange::Resume { .. } | SubscriptionChange::Remove { .. } => {}
+                SubscriptionChange::Add { wait, woken, .. } => return (wait.query, woken),
+                SubscriptionChange::Resume { .. }
+                | SubscriptionChange::Withdraw { .. }
+                | SubscriptionChange::Remove { .. } => {}
             }
         }
     }
@@ -290,9 +292,9 @@ impl Shards for FakeShards {
         self.read(shard, query)
     }
 
-    fn notify_when(&self, shard: ShardId, query: Query) -> Subscription {
+    fn notify_when(&self, shard: ShardId, wait: Wait) -> Subscription {
         assert_eq!(shard, SHARD);
-        self.subscriber.subscribe(query)
+        self.subscriber.subscribe(Wait::for_hint(wait.query))
     }
 
     fn replicas_synced(&self, _: ShardId, _: usize, _: Option<Instant>) -> ReplicaCount {

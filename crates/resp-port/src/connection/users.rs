@@ -24,7 +24,7 @@ impl<S: Socket> Connection<S> {
         let is_current = access.is_current();
         self.lacks_users = !is_current;
         if !is_current {
-            self.replies.unblock(Unblock::Timeout);
+            self.replies.unblock(Unblock::Denied);
         } else {
             self.held_since = None;
             if std::mem::take(&mut self.session.is_provisional) {
@@ -49,6 +49,7 @@ impl<S: Socket> Connection<S> {
                 self.port.clients.set_monitor(&self.session.client, false);
                 self.port.channels.unsubscribe_all(&self.session.client);
                 self.session.client.inbox.clear();
+                self.replies.unblock(Unblock::Denied);
                 self.waiting = None;
                 self.quit();
             }
@@ -59,7 +60,7 @@ impl<S: Socket> Connection<S> {
                     .requests_if_exclusive()
                     .any(|it| permissions::check(&login.user, it.spec, &it.args).is_err()) =>
             {
-                self.replies.unblock(Unblock::Timeout)
+                self.replies.unblock(Unblock::Denied)
             }
             Some(_) => {}
         }

@@ -1,8 +1,9 @@
 //! XREAD and XREADGROUP with BLOCK: if there is nothing to read, the read registers with its shards
 //! and is repeated when one of them wakes it, until its deadline passes.
 //!
-//! A wake-up is only a hint. A read that is dropped between wake-up and repetition loses nothing:
-//! entries are delivered by the repeated read alone.
+//! A group read of one shard *stands*: the leader repeats it, and the wake-up brings its reply. It
+//! must be withdrawn before its client is told that there is nothing. For other reads a wake-up is
+//! only a hint, and entries are delivered by the repeated read alone.
 //!
 //! A split wakes the reads whose keys it takes away. They register anew, by the new map.
 
@@ -15,7 +16,7 @@ use std::task::{Context, Poll, ready};
 use base::EntryId;
 use base::ShardId;
 use bytes::Bytes;
-use shards::{Outcome, ProposeError, Shards, Subscription};
+use shards::{Outcome, Pending, ProposeError, Shards, Subscription, Wait, Wake};
 use streams::command::{ReadGroup, ReadLimits};
 use streams::error::Refusal;
 use streams::query::{After, Query};
@@ -52,6 +53,9 @@ pub(crate) enum Unblock {
     Timeout,
     /// With an error: `CLIENT UNBLOCK id ERROR`.
     Error,
+    /// As with a timeout, because its user may read no more. The client gets no entries, even if its
+    /// standing read has taken some.
+    Denied,
 }
 
 pub(crate) struct BlockingRead {
@@ -96,7 +100,9 @@ impl BlockingRead {
 
     /// Ends it as soon as it is blocked. A read that is under way completes first.
     pub(super) fn unblock(&mut self, how: Unblock) {
-        self.unblock.get_or_insert(how);
+        if how == Unblock::Denied || self.unblock.is_none() {
+            self.unblock = Some(how);
+        }
     }
 
     pub(super) fn is_blocked(&self) -> bool {
@@ -134,14 +140,15 @@ impl BlockingRead {
                         .as_mut()
                         .is_some_and(|sleep| sleep.as_mut().poll(context).is_ready());
                     if is_late || self.unblock.is_some() {
-                        return Poll::Ready(Ok(Reply::Nil));
-                    }
-                    let woken = self.woken(context);
-                    if woken.is_empty() {
-                        return Poll::Pending;
-                    }
-                    if !self.restart_after_split() {
-                        self.read_again(&woken);
+                        match ready!(self.poll_withdrawn(context)) {
+                            Ok(Reply::Nil) => return Poll::Ready(Ok(Reply::Nil)),
+                            _ if self.unblock == Some(Unblock::Denied) => {
+                                return Poll::Ready(Err(ProposeError::Unknown));
+                            }
+                            outcome => self.take_outcome(outcome),
+                        }
+                    } else {
+                        ready!(self.poll_woken(context));
                     }
                 }
             }
@@ -160,13 +167,40 @@ impl BlockingRead {
         has_changed
     }
 
-    /// The shards that woke this read.
-    fn woken(&mut self, context: &mut Context<'_>) -> Vec<ShardId> {
+    /// Goes on to read once a shard has woken this read.
+    fn poll_woken(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        let mut woken = Vec::new();
         // Every watch is polled, so that each one can wake the task.
-        let is_woken = |(shard, watch): &mut (ShardId, Subscription)| {
-            watch.poll_woken(context).is_ready().then_some(*shard)
-        };
-        self.watches.iter_mut().filter_map(is_woken).collect()
+        for (shard, watch) in &mut self.watches {
+            match watch.poll_woken(context) {
+                Poll::Pending => {}
+                Poll::Ready(Wake::Hint) => woken.push(*shard),
+                Poll::Ready(Wake::Read(outcome)) => {
+                    self.take_outcome(outcome);
+                    return Poll::Ready(());
+                }
+            }
+        }
+        if woken.is_empty() {
+            return Poll::Pending;
+        }
+        if !self.restart_after_split() {
+            self.read_again(&woken);
+        }
+        Poll::Ready(())
+    }
+
+    /// Ends the wait. Only a read of one shard may have taken something meanwhile.
+    fn poll_withdrawn(&mut self, context: &mut Context<'_>) -> Poll<Outcome> {
+        match &mut self.watches[..] {
+            [(_, watch)] => watch.poll_withdrawn(context),
+            _ => Poll::Ready(Ok(Reply::Nil)),
+        }
+    }
+
+    /// Goes on with the outcome of the standing read, as with that of a repeated one.
+    fn take_outcome(&mut self, outcome: Outcome) {
+        self.stage = Stage::Reading(Box::new(PendingAnswer::One(Pending::ready(outcome))));
     }
 
     /// Replaces each `$` by the stream's last id when the request arrived, for all repetitions.
@@ -290,7 +324,8 @@ fn watch_streams(shards: &dyn Shards, query: &mut Query) -> Vec<(ShardId, Subscr
     let limits = ReadLimits::default();
     let (parts, _): (StreamParts<After>, _) = split_streams(shards, streams.clone(), limits);
     let watch = |(shard, streams)| {
-        (shard, shards.notify_when(shard, Query::Read { count: 1, limits, streams }))
+        let query = Query::Read { count: 1, limits, streams };
+        (shard, shards.notify_when(shard, Wait::for_hint(query)))
     };
     parts.into_iter().map(watch).collect()
 }
@@ -300,9 +335,16 @@ fn watch_group(shards: &dyn Shards, read: &mut ReadGroup) -> Vec<(ShardId, Subsc
     let keys = read.streams.iter_mut().map(|(key, _)| key);
     keys.chain([&mut read.group, &mut read.consumer]).for_each(detach);
     let (parts, _) = split_streams(shards, read.streams.clone(), ReadLimits::default());
+    // An entry that NOACK delivers to a client which has just left would be lost for the group.
+    let stands = parts.len() == 1 && !read.no_ack;
     let watch = |(shard, streams)| {
         let read = ReadGroup { streams, ..read.clone() };
-        (shard, shards.notify_when(shard, Query::WouldDeliver(read)))
+        let wait = if stands {
+            Wait::with_group_read(read)
+        } else {
+            Wait::for_hint(Query::WouldDeliver(read))
+        };
+        (shard, shards.notify_when(shard, wait))
     };
     parts.into_iter().map(watch).collect()
 }

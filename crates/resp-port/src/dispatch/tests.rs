@@ -6,7 +6,7 @@ use base::NodeId;
 use base::{EntryId, Format};
 use shards::defaults::{DefaultsChange, PendingDefaults};
 use shards::problem::Diagnosis;
-use shards::{Bus, ClusterView, NodeStatus, ProposeError, ReplicaCount, Subscription};
+use shards::{Bus, ClusterView, NodeStatus, ProposeError, ReplicaCount, Subscription, Wait};
 use streams::SCAN_POSITION_BITS;
 use streams::command::{Prospect, ReadFrom, ReadLimits};
 use streams::defaults::PrefixDefaults;
@@ -106,7 +106,7 @@ impl Shards for ScriptedShards {
         self.read(shard, query)
     }
 
-    fn notify_when(&self, _: ShardId, _: Query) -> Subscription {
+    fn notify_when(&self, _: ShardId, _: Wait) -> Subscription {
         Subscription::never()
     }
 

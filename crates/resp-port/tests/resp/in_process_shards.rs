@@ -11,7 +11,7 @@ use shards::problem::Diagnosis;
 use shards::settings::Settings;
 use shards::{
     ClusterView, NodeStatus, Outcome, Pending, ProposeError, Shards, Subscriber, Subscription,
-    SubscriptionChange,
+    SubscriptionChange, Wait, Wake,
 };
 use streams::command::{Command, Stamp};
 use streams::defaults::PrefixDefaults;
@@ -51,7 +51,7 @@ pub(crate) struct InProcessShards {
 struct Waits {
     subscriber: Subscriber,
     work: mpsc::UnboundedReceiver<SubscriptionChange>,
-    open: BTreeMap<u64, (Query, Option<oneshot::Sender<()>>)>,
+    open: BTreeMap<u64, (Query, Option<oneshot::Sender<Wake>>)>,
 }
 
 impl Waits {
@@ -63,19 +63,20 @@ impl Waits {
     fn wake(&mut self, state: &State) {
         while let Ok(work) = self.work.try_recv() {
             match work {
-                SubscriptionChange::Add { id, query, woken } => {
-                    drop(self.open.insert(id, (query, Some(woken))))
+                SubscriptionChange::Add { id, wait, woken } => {
+                    drop(self.open.insert(id, (wait.query, Some(woken))))
                 }
                 SubscriptionChange::Resume { id, woken } => {
                     self.open.get_mut(&id).unwrap().1 = Some(woken)
                 }
+                SubscriptionChange::Withdraw { .. } => unreachable!("no read stands here"),
                 SubscriptionChange::Remove { id } => drop(self.open.remove(&id)),
             }
         }
         for (_, woken) in self.open.values_mut().filter(|(query, _)| state.is_ready(query)) {
             if let Some(woken) = woken.take() {
                 // The read may have ended.
-                let _ = woken.send(());
+                let _ = woken.send(Wake::Hint);
             }
         }
     }
@@ -261,11 +262,11 @@ impl Shards for InProcessShards {
         self.read(shard, query)
     }
 
-    fn notify_when(&self, shard: ShardId, query: Query) -> Subscription {
+    fn notify_when(&self, shard: ShardId, wait: Wait) -> Subscription {
         let at = usize::from(shard.0);
         let state = self.states[at].lock().unwrap();
         let mut waits = self.waits[at].lock().unwrap();
-        let watch = waits.subscriber.subscribe(query);
+        let watch = waits.subscriber.subscribe(Wait::for_hint(wait.query));
         waits.wake(&state);
         watch
     }

@@ -10,7 +10,7 @@ use node_config::{Member, Outside};
 use shards::defaults::{DefaultsChange, PendingDefaults};
 use shards::problem::Diagnosis;
 use shards::settings::Settings;
-use shards::{Bus, ClusterView, NodeStatus, Pending, ReplicaCount, Shards, Subscription};
+use shards::{Bus, ClusterView, NodeStatus, Pending, ReplicaCount, Shards, Subscription, Wait};
 use streams::command::Command;
 use streams::defaults::PrefixDefaults;
 use streams::query::Query;
@@ -101,8 +101,8 @@ impl Shards for OutsideAddresses {
         self.shards.read_here(shard, query)
     }
 
-    fn notify_when(&self, shard: ShardId, query: Query) -> Subscription {
-        self.shards.notify_when(shard, query)
+    fn notify_when(&self, shard: ShardId, wait: Wait) -> Subscription {
+        self.shards.notify_when(shard, wait)
     }
 
     fn replicas_synced(

@@ -7,7 +7,7 @@ use base::{Format, NodeId, ShardId};
 use shards::defaults::{DefaultsChange, PendingDefaults};
 use shards::problem::Diagnosis;
 use shards::settings::Settings;
-use shards::{Bus, ClusterView, NodeStatus, Pending, ReplicaCount, Shards, Subscription};
+use shards::{Bus, ClusterView, NodeStatus, Pending, ReplicaCount, Shards, Subscription, Wait};
 use streams::command::{Command, ReadGroup};
 use streams::defaults::PrefixDefaults;
 use streams::query::Query;
@@ -101,8 +101,8 @@ impl Shards for MeteredShards {
         self.shards.read_here(shard, query)
     }
 
-    fn notify_when(&self, shard: ShardId, query: Query) -> Subscription {
-        self.shards.notify_when(shard, query)
+    fn notify_when(&self, shard: ShardId, wait: Wait) -> Subscription {
+        self.shards.notify_when(shard, wait)
     }
 
     fn replicas_synced(

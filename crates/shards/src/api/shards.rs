@@ -17,7 +17,7 @@ use crate::api::defaults::{DefaultsChange, PendingDefaults};
 use crate::api::problem::Diagnosis;
 use crate::api::settings::Settings;
 use crate::api::status::NodeStatus;
-use crate::api::subscription::Subscription;
+use crate::api::subscription::{Subscription, Wait};
 
 /// What this node knows about the cluster. Every method answers at once, without asking a peer.
 ///
@@ -73,9 +73,8 @@ pub trait Shards: ClusterView {
     /// Runs a query on this node's own replica, without a barrier: the result may be stale.
     fn read_here(&self, shard: ShardId, query: Query) -> Pending;
 
-    /// Wakes the caller when a query is worth running, or running again. The query must be a
-    /// [`Query::Read`] whose places are ids, or a [`Query::WouldDeliver`].
-    fn notify_when(&self, shard: ShardId, query: Query) -> Subscription;
+    /// Wakes the caller when its read is worth repeating, or with the outcome of its standing read.
+    fn notify_when(&self, shard: ShardId, wait: Wait) -> Subscription;
 
     /// Number of followers that have synced every write that the shard acknowledged before this
     /// call. Ready once it reaches `wanted`, or at `deadline`; `None` sets no deadline.

@@ -36,11 +36,11 @@ use crate::peers::router::Router;
 use crate::requests::empty_reads::may_lack_log_entry;
 use crate::requests::gateway::handle::{Budget, GatewayRequest, NextMap, PENDING_OVERHEAD_BYTES};
 use crate::requests::pace::{Pace, Waiting};
-use crate::requests::queued::{QueuedRun, ReadOutcome, RequestError, RunOutcome};
+use crate::requests::queued::{ReadOutcome, RequestError, RunOutcome};
 use crate::requests::route::{Change, Route};
 use crate::requests::routing::Routing;
 
-mod calls;
+pub(crate) mod calls;
 pub(crate) mod codec;
 mod cold;
 pub(crate) mod handle;
@@ -48,7 +48,6 @@ mod own_replica;
 mod reads;
 mod split;
 
-use calls::call_run;
 use own_replica::Confirmed;
 use reads::{PendingRead, ReadQueue};
 
@@ -335,17 +334,8 @@ impl Gateway {
         let run = CommandRun { origin, first, lowest_unanswered, skips: false, splits, commands };
         let results = self.result_sender.clone();
         let attempt = self.attempt;
-        let outcome = if let Some(here) = self.setup.route.here() {
-            let (answer, outcome) = oneshot::channel();
-            drop(here.proposer.send(QueuedRun { run, bytes, answer }));
-            futures::future::Either::Left(async move {
-                outcome.await.unwrap_or(Err(RequestError::OutcomeUnknown))
-            })
-        } else {
-            let router = self.setup.router.clone();
-            let shard = self.setup.shard;
-            futures::future::Either::Right(call_run(router, target, shard, run, bytes))
-        };
+        let GatewaySetup { route, router, shard, .. } = &self.setup;
+        let outcome = calls::send_run(route.here(), router, target, *shard, run, bytes);
         crate::runtime::spawn(async move {
             let outcome = outcome.await;
             drop(results.send(CallResult::Run { attempt, first, count, outcome }));

@@ -1,7 +1,7 @@
 //! Proposes a shard's commands at its leader. Queued runs share one log entry, up to a limit in
 //! bytes; it is encoded once. [`Pace`] decides when it leaves. No run is answered before its entry
 //! is committed and applied here. Group reads that find nothing need no log entry: see
-//! [`EmptyReads`].
+//! [`EmptyReads`]. Standing reads join the log entry that appends something for them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader};
 use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
 use streams::reply::{Entry, Reply};
-use streams::{Batch, Rules};
+use streams::{Batch, Rules, SessionId};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::api::format::InUse;
@@ -26,6 +26,7 @@ use crate::requests::block_check::BlockCheck;
 use crate::requests::empty_reads::EmptyReads;
 use crate::requests::pace::{Pace, Waiting};
 use crate::requests::queued::{QueuedRun, RequestError};
+use crate::requests::waits::serve::StandingReads;
 use crate::runtime::types::{Proposal, TypeConfig};
 
 /// The most log entries of a shard in flight at once. With one, the disk would be idle while the
@@ -49,9 +50,10 @@ pub(crate) struct Proposer {
     arriving: mpsc::UnboundedReceiver<QueuedRun>,
     waiting: VecDeque<QueuedRun>,
     pace: Pace,
-    /// How many runs of each gateway are queued or in flight.
-    unapplied: BTreeMap<NodeId, usize>,
+    /// How many runs of each session are queued or in flight.
+    unapplied: BTreeMap<SessionId, usize>,
     empty_reads: EmptyReads,
+    standing_reads: StandingReads,
     block_check: BlockCheck,
     format: InUse,
     /// The rules that the shard is known to have applied.
@@ -67,6 +69,7 @@ impl Proposer {
         clock: Arc<LeaderClock>,
         arriving: mpsc::UnboundedReceiver<QueuedRun>,
         empty_reads: EmptyReads,
+        standing_reads: StandingReads,
         block_check: BlockCheck,
         format: InUse,
     ) -> Self {
@@ -78,6 +81,7 @@ impl Proposer {
             pace: Pace::default(),
             unapplied: BTreeMap::new(),
             empty_reads,
+            standing_reads,
             block_check,
             format,
             rules: Rules::default(),
@@ -131,7 +135,7 @@ impl Proposer {
     /// Accepts a run. Group reads that find nothing need no log entry, unless earlier runs of their
     /// gateway are still unapplied.
     fn take(&mut self, run: QueuedRun) {
-        let has_unapplied = self.unapplied.contains_key(&run.run.origin.node);
+        let has_unapplied = self.unapplied.contains_key(&run.run.origin.session());
         let run = if has_unapplied { Some(run) } else { self.empty_reads.accept(run) };
         if let Some(run) = run {
             self.push(run);
@@ -142,7 +146,7 @@ impl Proposer {
     fn push(&mut self, run: QueuedRun) {
         let mut runs = self.empty_reads.remove(&run.run.origin);
         runs.push(run);
-        let unapplied = self.unapplied.entry(runs[0].run.origin.node).or_default();
+        let unapplied = self.unapplied.entry(runs[0].run.origin.session()).or_default();
         if *unapplied == 0 {
             runs[0].run.skips = self.empty_reads.skips(&runs[0].run);
         }
@@ -153,11 +157,11 @@ impl Proposer {
     /// Removes answered runs from the counts of unapplied ones.
     fn count_answered(&mut self, runs: &[QueuedRun]) {
         for run in runs {
-            let node = run.run.origin.node;
-            if let Some(count) = self.unapplied.get_mut(&node) {
+            let session = run.run.origin.session();
+            if let Some(count) = self.unapplied.get_mut(&session) {
                 *count -= 1;
                 if *count == 0 {
-                    self.unapplied.remove(&node);
+                    self.unapplied.remove(&session);
                 }
             }
         }
@@ -188,6 +192,10 @@ impl Proposer {
             runs.push(waiting);
         }
         self.pace.sent(runs.iter().map(|one| one.run.commands.len()).sum());
+        for read in self.standing_reads.behind(&runs) {
+            *self.unapplied.entry(read.run.origin.session()).or_default() += 1;
+            runs.push(read);
+        }
         // The batch borrows the runs: they are needed again if the log entry is refused.
         let lent = runs.iter_mut().map(|one| std::mem::take(&mut one.run)).collect();
         let mut batch = Batch { stamp: self.clock.stamp(), rules: self.new_rules(), runs: lent };

@@ -11,6 +11,7 @@
 //! | 1 | the first release |
 //! | 2 | parts that hold several blocks of a stream |
 //! | 5 | the strict and paged rules, parts in the archive, scheduled entries, controls, defaults, replies of scripts |
+//! | 6 | the careful rules, the sessions of seats |
 //!
 //! Versions 3 and 4 are subsets of 5. They are read, and never written.
 
@@ -21,7 +22,7 @@ use super::frame::{frame_as, opened};
 
 /// The version of a new store, which every program can read.
 pub(crate) const FIRST: u8 = 1;
-pub(crate) const NEWEST: u8 = 5;
+pub(crate) const NEWEST: u8 = 6;
 
 pub(crate) const FILE: &str = "format";
 const KEY: &[u8] = b"format";
@@ -29,7 +30,9 @@ const PAYLOAD: &[u8] = b"weir store";
 
 /// The version of a store in a cluster with this format.
 pub(crate) fn version_for(format: Format) -> u8 {
-    if format.has(Feature::Archive) {
+    if format.has(Feature::StandingReads) {
+        6
+    } else if format.has(Feature::Archive) {
         5
     } else if format.has(Feature::Bundles) {
         2
@@ -66,9 +69,9 @@ mod tests {
         let mut file = encode(FIRST);
         file[0] = 2;
         assert_eq!(newer(&file), Err(FormatError("fails its checksum")));
-        let sum = crc32c(b"format\x06weir store with more");
-        let file = [&[6], &sum.to_le_bytes()[..], b"weir store with more"].concat();
-        assert_eq!(newer(&file), Ok(Some(6)));
+        let sum = crc32c(b"format\x07weir store with more");
+        let file = [&[7], &sum.to_le_bytes()[..], b"weir store with more"].concat();
+        assert_eq!(newer(&file), Ok(Some(7)));
         assert!(newer(b"").is_err());
         assert!(newer(&frame_as(FIRST, KEY, b"another store")).is_err());
     }

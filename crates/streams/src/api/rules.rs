@@ -31,6 +31,9 @@ pub enum Rules {
 }
 
 impl Rules {
+    /// In the order of the numbers by which they are encoded.
+    pub(crate) const ALL: [Self; 4] = [Self::Lenient, Self::Strict, Self::Paged, Self::Careful];
+
     /// The newest rules that a cluster with this format allows.
     pub fn of(format: Format) -> Self {
         if format.has(Feature::CarefulRules) {

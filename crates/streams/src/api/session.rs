@@ -11,7 +11,28 @@ pub const SEQUENCE_FIRST: u64 = 1;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Origin {
     pub node: NodeId,
+    /// Set for a standing read, which is numbered apart from the gateway's other commands.
+    pub seat: Option<Seat>,
     pub incarnation: Incarnation,
+}
+
+/// A further sequence of numbers of a node, for one standing read at a time. Such a read may wait at
+/// the leader for any time, and would hold up all later numbers of the gateway.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Seat(pub u16);
+
+/// Names the session of a gateway or of one of its seats, in all incarnations.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SessionId {
+    pub node: NodeId,
+    pub seat: Option<Seat>,
+}
+
+impl Origin {
+    /// The session that numbers its commands.
+    pub fn session(&self) -> SessionId {
+        SessionId { node: self.node, seat: self.seat }
+    }
 }
 
 /// Whether a command is to be applied.

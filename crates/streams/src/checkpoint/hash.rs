@@ -63,9 +63,12 @@ impl State {
             }
             hasher.drain();
         }
-        hasher.buffer.put_size(self.sessions.by_node.len());
-        for (node, session) in &self.sessions.by_node {
-            hasher.buffer.put_number(node.0);
+        hasher.buffer.put_size(self.sessions.by_id.len());
+        for (id, session) in &self.sessions.by_id {
+            hasher.buffer.put_number(id.node.0);
+            if let Some(seat) = id.seat {
+                hasher.buffer.put_number(seat.0.into());
+            }
             hasher.buffer.put_number(session.incarnation.count);
             hasher.buffer.put_u64_le(session.incarnation.random);
             hasher.buffer.put_number(session.last_applied);

@@ -102,9 +102,9 @@ impl Loader {
             PartKey::Timetable(number, part) => self.timetable(number, part, value)?,
             PartKey::Piece(number, _) => self.piece(number, value)?,
             PartKey::Progress(number) => self.progress(number, value)?,
-            PartKey::Session(node) => {
+            PartKey::Session(id) => {
                 let session = values::read_session(value)?;
-                self.state.sessions.by_node.insert(node, session);
+                self.state.sessions.by_id.insert(id, session);
             }
             PartKey::Stream(number) => {
                 self.close()?;

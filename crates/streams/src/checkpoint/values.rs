@@ -134,8 +134,6 @@ impl Header {
     }
 }
 
-const RULES: [Rules; 4] = [Rules::Lenient, Rules::Strict, Rules::Paged, Rules::Careful];
-
 const PROGRESS: [SplitProgress; 4] =
     [SplitProgress::Over, SplitProgress::Begun, SplitProgress::Cut, SplitProgress::Ending];
 
@@ -168,7 +166,7 @@ pub(crate) fn put_header(header: &Header) -> Bytes {
             it.settings.numbers().into_iter().for_each(|number| to.put_number(number));
         }
         if version >= VERSION_RULES {
-            to.put_choice(&RULES, &it.rules);
+            to.put_choice(&Rules::ALL, &it.rules);
         }
         if version >= VERSION_DEFAULTS {
             put_defaults(to, &it.defaults);
@@ -199,7 +197,8 @@ pub(crate) fn read_header(value: &Bytes) -> Result<Header, Fault> {
             VERSION => ShardSettings::default(),
             _ => read_settings(from)?,
         };
-        let rules = if version >= VERSION_RULES { from.choice(&RULES)? } else { Rules::Lenient };
+        let rules =
+            if version >= VERSION_RULES { from.choice(&Rules::ALL)? } else { Rules::Lenient };
         let defaults = (version >= VERSION_DEFAULTS).then(|| read_defaults(from)).transpose()?;
         let defaults = Arc::new(defaults.unwrap_or_default());
         Ok(Counters { clock_ms, stream_next, settings, rules, defaults })

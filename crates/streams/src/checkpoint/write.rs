@@ -72,11 +72,11 @@ impl State {
                 self.frozen.push(number);
             }
         }
-        for node in std::mem::take(&mut self.sessions.changed) {
-            if let Some(session) = self.sessions.by_node.get_mut(&node)
+        for id in std::mem::take(&mut self.sessions.changed) {
+            if let Some(session) = self.sessions.by_id.get_mut(&id)
                 && std::mem::take(&mut session.changed)
             {
-                parts.put.push((PartKey::Session(node).encode(), values::put_session(session)));
+                parts.put.push((PartKey::Session(id).encode(), values::put_session(session)));
             }
         }
         for (name, restoring) in &mut self.restoring {

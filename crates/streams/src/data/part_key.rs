@@ -24,6 +24,7 @@
 //! "r" stream u64 piece u64                a piece of a stream that is being restored
 //! "r" stream 255                          how far that is, under the paged rules
 //! "x" node u64                            the session of a gateway
+//! "x" node u64 seat u16                   the session of one of its seats
 //! ```
 //! Numbers are big-endian, so that the keys have the order of the numbers.
 
@@ -34,6 +35,7 @@ use crate::api::id::{BlockKey, BlockNumber, PageNumber, StreamNumber};
 use crate::api::limits::PAGE_BLOCKS;
 use crate::api::lost::LostBlocks;
 use crate::api::schedule::TimetableKey;
+use crate::api::session::{Seat, SessionId};
 
 use super::group::GroupNumber;
 
@@ -83,7 +85,7 @@ pub(crate) enum PartKey {
     Watch(StreamNumber),
     ProducerChunk(StreamNumber, u64),
     Timetable(StreamNumber, TimetablePart),
-    Session(NodeId),
+    Session(SessionId),
     Piece(StreamNumber, u64),
     Progress(StreamNumber),
 }
@@ -101,9 +103,10 @@ impl PartKey {
     pub(crate) fn encode(self) -> Bytes {
         let mut key = Vec::with_capacity(27);
         match self {
-            Self::Session(node) => {
+            Self::Session(SessionId { node, seat }) => {
                 key.push(SESSION);
                 key.extend_from_slice(&node.0.to_be_bytes());
+                key.extend(seat.iter().flat_map(|seat| seat.0.to_be_bytes()));
             }
             Self::Piece(stream, piece) => {
                 key.extend_from_slice(&pieces_prefix(stream));
@@ -177,7 +180,10 @@ impl PartKey {
         let owner = number(from)?;
         let stream = StreamNumber(owner);
         let kind = match first {
-            SESSION => return Ok(Self::Session(NodeId(owner))),
+            SESSION => {
+                let seat = from.array().ok().map(u16::from_be_bytes).map(Seat);
+                return Ok(Self::Session(SessionId { node: NodeId(owner), seat }));
+            }
             RESTORING if from.rest() == [PROGRESS] => {
                 return from.u8().map(|_| Self::Progress(stream));
             }
@@ -356,7 +362,7 @@ mod tests {
         let stream = StreamNumber(0x0102);
         let group = GroupNumber(3);
         let block = BlockKey { stream, block: BlockNumber(9) };
-        let keys: [(PartKey, &[u8]); 12] = [
+        let keys: [(PartKey, &[u8]); 13] = [
             (PartKey::Stream(stream), b"s\0\0\0\0\0\0\x01\x02\x01"),
             (PartKey::IndexChunk(stream, 7), b"s\0\0\0\0\0\0\x01\x02\x02\0\0\0\0\0\0\0\x07"),
             (PartKey::Tail(stream), b"s\0\0\0\0\0\0\x01\x02\x03"),
@@ -377,7 +383,11 @@ mod tests {
             ),
             (PartKey::SummaryChunk(stream, 2), b"s\0\0\0\0\0\0\x01\x02\x08\0\0\0\0\0\0\0\x02"),
             (PartKey::Progress(stream), b"r\0\0\0\0\0\0\x01\x02\xff"),
-            (PartKey::Session(NodeId(1)), b"x\0\0\0\0\0\0\0\x01"),
+            (PartKey::Session(SessionId { node: NodeId(1), seat: None }), b"x\0\0\0\0\0\0\0\x01"),
+            (
+                PartKey::Session(SessionId { node: NodeId(1), seat: Some(Seat(2)) }),
+                b"x\0\0\0\0\0\0\0\x01\0\x02",
+            ),
         ];
         for (key, bytes) in keys {
             assert_eq!(&key.encode()[..], bytes);

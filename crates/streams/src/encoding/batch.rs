@@ -1,14 +1,15 @@
 //! One Raft entry of a data shard.
 //!
 //! ```text
-//! version u8 | stamp | runs count | run ...
+//! version u8 | stamp | in 7: rules u8 | runs count | run ...
 //! run: node | incarnation count, random | first sequence | lowest unanswered | from 2 on: skips u8
-//!      | from 3 on: splits | commands count | command ...
+//!      | from 3 on: splits | in 7: seat, optional | commands count | command ...
 //! ```
 //! Version 2 is written only if a run skips sequence numbers, which needs format 7 of the cluster.
 //! Version 3 is written only for a shard that has been split, which needs format 7.
 //! Versions 4 and 5 switch the shard to the strict and the paged rules, which need format 11.
 //! Version 6 switches it to the careful rules, which needs format 12.
+//! Version 7 is written only if a run has a seat, which needs format 12.
 
 use base::{Incarnation, NodeId};
 use bytes::Bytes;
@@ -16,7 +17,7 @@ use bytes::Bytes;
 use crate::api::command::{Command, Stamp};
 use crate::api::error::Fault;
 use crate::api::rules::Rules;
-use crate::api::session::Origin;
+use crate::api::session::{Origin, Seat};
 
 use super::command::{put_command, read_command};
 use super::primitives::{Put, Reader};
@@ -32,6 +33,8 @@ const VERSION_STRICT: u8 = 4;
 const VERSION_PAGED: u8 = 5;
 /// The version of a batch that begins the careful rules.
 const VERSION_CAREFUL: u8 = 6;
+/// The version of a batch in which a run has a seat.
+const VERSION_SEATS: u8 = 7;
 
 /// The commands of one Raft entry. After decoding, their byte strings are slices of the entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -69,11 +72,17 @@ impl Batch {
         let mut buffer = Vec::with_capacity(OTHER_BYTES + bytes);
         buffer.put_u8(version);
         buffer.put_number(self.stamp.now_ms);
+        if version == VERSION_SEATS {
+            buffer.put_choice(&Rules::ALL, &self.rules);
+        }
         buffer.put_list(&self.runs, |to, run| put_run(to, run, version));
         Bytes::from(buffer)
     }
 
     fn version(&self) -> u8 {
+        if self.runs.iter().any(|run| run.origin.seat.is_some()) {
+            return VERSION_SEATS;
+        }
         let of_run = |run: &CommandRun| match run {
             CommandRun { splits: 1.., .. } => VERSION_SPLITS,
             CommandRun { skips: true, .. } => VERSION_SKIPS,
@@ -89,11 +98,12 @@ impl Batch {
 
     /// Decodes the result of [`Batch::encode`]; any other bytes are a [`Fault`].
     pub fn decode(bytes: &Bytes) -> Result<Self, Fault> {
-        let version = bytes.first().copied().filter(|it| (VERSION..=VERSION_CAREFUL).contains(it));
+        let version = bytes.first().copied().filter(|it| (VERSION..=VERSION_SEATS).contains(it));
         let version = version.unwrap_or(VERSION);
         Reader::decode(bytes, "batch", version, |from| {
             let stamp = Stamp { now_ms: from.number()? };
             let rules = match version {
+                VERSION_SEATS => from.choice(&Rules::ALL)?,
                 VERSION_CAREFUL => Rules::Careful,
                 VERSION_PAGED => Rules::Paged,
                 VERSION_STRICT => Rules::Strict,
@@ -128,20 +138,23 @@ fn put_run(buffer: &mut Vec<u8>, run: &CommandRun, version: u8) {
     if version >= VERSION_SPLITS {
         buffer.put_number(run.splits.into());
     }
+    if version == VERSION_SEATS {
+        buffer.put_option(run.origin.seat, |to, seat| to.put_number(seat.0.into()));
+    }
     buffer.put_list(&run.commands, put_command);
 }
 
 fn read_run(reader: &mut Reader, version: u8) -> Result<CommandRun, Fault> {
     let node = NodeId(reader.number()?);
     let incarnation = Incarnation { count: reader.number()?, random: reader.u64_le()? };
-    let run = CommandRun {
-        origin: Origin { node, incarnation },
-        first: reader.number()?,
-        lowest_unanswered: reader.number()?,
-        skips: version >= VERSION_SKIPS && reader.bool()?,
-        splits: if version >= VERSION_SPLITS { reader.u16()? } else { 0 },
-        commands: reader.list(read_command)?,
-    };
+    let first = reader.number()?;
+    let lowest_unanswered = reader.number()?;
+    let skips = version >= VERSION_SKIPS && reader.bool()?;
+    let splits = if version >= VERSION_SPLITS { reader.u16()? } else { 0 };
+    let seat = if version == VERSION_SEATS { reader.option(Reader::u16)? } else { None };
+    let origin = Origin { node, seat: seat.map(Seat), incarnation };
+    let commands = reader.list(read_command)?;
+    let run = CommandRun { origin, first, lowest_unanswered, skips, splits, commands };
     if run.first.checked_add(run.commands.len() as u64).is_none() {
         return Err(reader.damaged("sequence"));
     }

@@ -82,7 +82,7 @@ impl State {
     /// The last sequence number applied for an incarnation of a gateway; `None` if the incarnation
     /// is unknown or not the newest one.
     pub fn last_applied(&self, origin: &Origin) -> Option<u64> {
-        let session = self.sessions.by_node.get(&origin.node)?;
+        let session = self.sessions.by_id.get(&origin.session())?;
         (session.incarnation == origin.incarnation).then_some(session.last_applied)
     }
 }

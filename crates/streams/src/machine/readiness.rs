@@ -63,6 +63,13 @@ impl State {
         group.paused_until_ms.or_else(next_ms)
     }
 
+    /// How many of `count` entries a group would probably deliver if they were appended now.
+    pub fn deliverable(&self, key: &[u8], group: &[u8], count: u64) -> u64 {
+        let group = self.loaded(key).and_then(|stream| stream.groups.get(group));
+        let running = group.filter(|group| !group.is_paused(self.clock.now_ms));
+        running.map_or(0, |group| count.min(group.room()))
+    }
+
     /// The entries of a stream that the readers of a group would get at `now_ms`, up to `max` of
     /// each kind. Of a sealed block or a folded page that was delivered in part all entries count
     /// as new, so that nothing has to be fetched.

@@ -59,11 +59,11 @@ impl State {
     /// if their commands are sent again, the outcome is unknown.
     fn resolve_kept(&mut self, blocks: &dyn Blocks) -> Result<(), Fault> {
         let mut departing = Vec::new();
-        for (node, session) in &self.sessions.by_node {
+        for (id, session) in &self.sessions.by_id {
             let kept = session.kept.iter().enumerate().filter(|(_, it)| self.names_departing(it));
-            departing.push((*node, kept.map(|(at, it)| (at, it.clone())).collect::<Vec<_>>()));
+            departing.push((*id, kept.map(|(at, it)| (at, it.clone())).collect::<Vec<_>>()));
         }
-        for (node, replies) in departing {
+        for (id, replies) in departing {
             let mut bytes = 0;
             for (at, reply) in replies {
                 self.load_for_reply(blocks, &reply)?;
@@ -73,7 +73,7 @@ impl State {
                 } else {
                     Reply::Refused(Refusal::Stale)
                 };
-                self.sessions.replace_kept(node, at, kept);
+                self.sessions.replace_kept(id, at, kept);
             }
         }
         Ok(())

@@ -3,17 +3,17 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use base::{Incarnation, NodeId};
+use base::Incarnation;
 
 use crate::api::reply::{EntryRef, Reply};
-use crate::api::session::{Origin, SEQUENCE_FIRST};
+use crate::api::session::{Origin, SEQUENCE_FIRST, SessionId};
 
 /// The sessions of all gateways.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Sessions {
-    pub(crate) by_node: BTreeMap<NodeId, Session>,
-    /// The gateways whose sessions changed since the last checkpoint. May name one twice.
-    pub(crate) changed: Vec<NodeId>,
+    pub(crate) by_id: BTreeMap<SessionId, Session>,
+    /// The sessions that changed since the last checkpoint. May name one twice.
+    pub(crate) changed: Vec<SessionId>,
 }
 
 /// The session of a gateway's newest incarnation.
@@ -57,9 +57,9 @@ impl Session {
 
 impl Sessions {
     /// Replaces one of the replies that are kept for a gateway.
-    pub(crate) fn replace_kept(&mut self, node: NodeId, at: usize, reply: Reply<EntryRef>) {
-        let Some(incarnation) = self.by_node.get(&node).map(|it| it.incarnation) else { return };
-        let session = self.of(&Origin { node, incarnation });
+    pub(crate) fn replace_kept(&mut self, id: SessionId, at: usize, reply: Reply<EntryRef>) {
+        let Some(incarnation) = self.by_id.get(&id).map(|it| it.incarnation) else { return };
+        let session = self.of(&Origin { node: id.node, seat: id.seat, incarnation });
         session.kept_bytes =
             session.kept_bytes + reply.kept_bytes() - session.kept[at].kept_bytes();
         session.kept[at] = reply;
@@ -68,15 +68,15 @@ impl Sessions {
     /// The session of a gateway. It counts as changed, and a newer incarnation starts a new one.
     pub(crate) fn of(&mut self, origin: &Origin) -> &mut Session {
         let session = self
-            .by_node
-            .entry(origin.node)
+            .by_id
+            .entry(origin.session())
             .or_insert_with(|| Session::begin(origin.incarnation, false));
         if origin.incarnation > session.incarnation {
             *session = Session::begin(origin.incarnation, session.changed);
         }
         if !session.changed {
             session.changed = true;
-            self.changed.push(origin.node);
+            self.changed.push(origin.session());
         }
         session
     }

@@ -457,7 +457,7 @@ pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
 
 fn origin() -> Origin {
     let incarnation = Incarnation { count: 3, random: 0x0123_4567_89ab_cdef };
-    Origin { node: NodeId(2), incarnation }
+    Origin { node: NodeId(2), seat: None, incarnation }
 }
 
 pub(crate) fn batches() -> Vec<Batch> {
@@ -479,13 +479,16 @@ pub(crate) fn batches() -> Vec<Batch> {
         commands: Vec::new(),
     };
     let skipping = CommandRun { skips: true, ..run.clone() };
+    let seat = Some(streams::Seat(200));
+    let seated = CommandRun { origin: Origin { seat, ..origin() }, ..empty.clone() };
     vec![
         Batch { stamp, rules: Rules::Lenient, runs: vec![run, empty.clone()] },
         Batch::default(),
         Batch { stamp, rules: Rules::Lenient, runs: vec![skipping, empty.clone()] },
         Batch { stamp, rules: Rules::Strict, runs: vec![empty.clone()] },
         Batch { stamp, rules: Rules::Paged, runs: vec![empty.clone()] },
-        Batch { stamp, rules: Rules::Careful, runs: vec![empty] },
+        Batch { stamp, rules: Rules::Careful, runs: vec![empty.clone()] },
+        Batch { stamp, rules: Rules::Careful, runs: vec![empty, seated] },
     ]
 }
 

@@ -14,7 +14,7 @@ use streams::{Admit, NoBlocks, NotAdmitted, Origin, State, Texts};
 const STAMP: Stamp = Stamp { now_ms: 100 };
 
 fn incarnation(node: u64, count: u64) -> Origin {
-    Origin { node: NodeId(node), incarnation: Incarnation { count, random: count * 7 } }
+    Origin { node: NodeId(node), seat: None, incarnation: Incarnation { count, random: count * 7 } }
 }
 
 fn key() -> Bytes {
@@ -104,7 +104,11 @@ fn an_older_incarnation_is_refused_and_a_newer_one_starts_a_new_session() {
 #[test]
 fn incarnations_with_the_same_count_are_told_apart() {
     let mut state = State::new();
-    let twin = |random| Origin { node: NodeId(1), incarnation: Incarnation { count: 1, random } };
+    let twin = |random| Origin {
+        node: NodeId(1),
+        seat: None,
+        incarnation: Incarnation { count: 1, random },
+    };
     send(&mut state, twin(5), 1, 1, &add());
     assert_eq!(send(&mut state, twin(4), 1, 1, &add()), refused(NotAdmitted::Stale));
     assert_eq!(send(&mut state, twin(6), 1, 1, &add()), Admit::Apply);

@@ -30,6 +30,7 @@ mod scale;
 mod scripts;
 mod settings;
 mod splits;
+mod standing_reads;
 mod transfers;
 mod users;
 mod waits;

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use shards::defaults::{DefaultsChange, PendingDefaults};
 use shards::problem::Diagnosis;
 use shards::{
-    Bus, ClusterView, NodeStatus, Pending, ReplicaCount, ShardStatus, Shards, Subscription,
+    Bus, ClusterView, NodeStatus, Pending, ReplicaCount, ShardStatus, Shards, Subscription, Wait,
 };
 use streams::command::{Add, AddId, Command, GroupStart, ReadFrom, ReadGroup, ReadLimits, Stamp};
 use streams::defaults::PrefixDefaults;
@@ -163,7 +163,7 @@ impl Shards for SmallShard {
         self.read(shard, query)
     }
 
-    fn notify_when(&self, _: ShardId, _: Query) -> Subscription {
+    fn notify_when(&self, _: ShardId, _: Wait) -> Subscription {
         Subscription::never()
     }
 

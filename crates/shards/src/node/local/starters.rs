@@ -37,8 +37,9 @@ use crate::requests::propose::Proposer;
 use crate::requests::route::Route;
 use crate::requests::routing::Routing;
 use crate::requests::shard::Shard;
+use crate::requests::waits::serve::WaitServer;
 use crate::requests::waits::subscriptions::{Subscriptions, SubscriptionsSetup};
-use crate::requests::{read, scheduled, upkeep, waits};
+use crate::requests::{read, scheduled, upkeep};
 
 /// Starts the gateway and the subscriptions of a data shard, which need no replica on this node.
 pub(super) struct GatewayStarter {
@@ -53,7 +54,7 @@ pub(super) struct GatewayStarter {
 impl GatewayStarter {
     pub(super) fn new(parts: &CommonParts, identity: Identity) -> Self {
         Self {
-            origin: Origin { node: identity.node, incarnation: identity.incarnation },
+            origin: Origin { node: identity.node, seat: None, incarnation: identity.incarnation },
             router: parts.router.clone(),
             routing: parts.routing.clone(),
             budget: parts.budget.clone(),
@@ -88,7 +89,8 @@ impl GatewayStarter {
         let (subscriber, changes) = Subscriber::new();
         let setup = SubscriptionsSetup {
             shard,
-            epoch: self.origin.incarnation.random,
+            origin: self.origin,
+            timeout: self.request_timeout,
             route: route(),
             router: self.router.clone(),
             routing: self.routing.clone(),
@@ -160,8 +162,10 @@ impl GroupStarter {
         let empty_reads =
             EmptyReads::new(group.clone(), clock.clone(), barrier.clone(), format.clone());
         let check = BlockCheck::new(group.clone(), self.archive.clone(), format.clone());
+        let wait_server = WaitServer::new(group.clone(), clock.clone(), router.clone());
+        let standing = wait_server.standing_reads();
         let proposing =
-            Proposer::new(group.clone(), clock.clone(), runs, empty_reads, check, format);
+            Proposer::new(group.clone(), clock.clone(), runs, empty_reads, standing, check, format);
         tasks.spawn(proposing.run());
 
         let (reader, reads) = mpsc::unbounded_channel();
@@ -169,8 +173,7 @@ impl GroupStarter {
 
         let (waits, wait_requests) = mpsc::unbounded_channel();
         if !group.shard.is_meta() {
-            let events = group.replica.with::<Data, _>(Data::events);
-            tasks.spawn(waits::serve::serve(group.clone(), clock.clone(), events, wait_requests));
+            tasks.spawn(wait_server.run(wait_requests, proposer.clone()));
         }
         Ok(Arc::new(Shard { group, proposer, reader, waits }))
     }

@@ -18,7 +18,7 @@ use crate::api::problem::Diagnosis;
 use crate::api::settings::Settings;
 use crate::api::shards::{ClusterView, ReplicaCount, Shards};
 use crate::api::status::NodeStatus;
-use crate::api::subscription::Subscription;
+use crate::api::subscription::{Subscription, Wait};
 use crate::node::common::CommonParts;
 use crate::requests::replica_acks;
 
@@ -80,9 +80,9 @@ impl Shards for ShardService {
         self.intake.read_here(shard, query)
     }
 
-    fn notify_when(&self, shard: ShardId, query: Query) -> Subscription {
+    fn notify_when(&self, shard: ShardId, wait: Wait) -> Subscription {
         match self.groups.shards().and_then(|shards| shards.subscriber(shard)) {
-            Some(subscriber) => subscriber.subscribe(query),
+            Some(subscriber) => subscriber.subscribe(wait),
             None => Subscription::never(),
         }
     }

@@ -80,19 +80,13 @@ struct EventSender {
     events: mpsc::UnboundedSender<Vec<Event>>,
 }
 
-/// Receives a shard's events in order, while it is enabled. The queue is unbounded: the owner must
-/// read every event or disable the receiver.
+/// Receives a shard's events in order, while they are wanted. The queue is unbounded: the owner must
+/// read every event or stop wanting them.
 pub(crate) struct EventReceiver {
-    wanted: Arc<AtomicBool>,
     events: mpsc::UnboundedReceiver<Vec<Event>>,
 }
 
 impl EventReceiver {
-    /// Enables or disables the receiver.
-    pub(crate) fn enable(&self, wanted: bool) {
-        self.wanted.store(wanted, Ordering::SeqCst);
-    }
-
     /// The events of one or more log entries; `None` when the shard's machine is gone.
     pub(crate) async fn next(&mut self) -> Option<Vec<Event>> {
         self.events.recv().await
@@ -139,16 +133,11 @@ impl Data {
         Self { forked: state.map(Box::new), ..self }
     }
 
-    /// Receives the shard's events. The receiver is disabled at first.
-    pub(crate) fn events(&mut self) -> EventReceiver {
-        self.events_while(Arc::default())
-    }
-
     /// Receives the shard's events while `wanted` is set.
     pub(crate) fn events_while(&mut self, wanted: Arc<AtomicBool>) -> EventReceiver {
         let (events, receiver) = mpsc::unbounded_channel();
-        self.event_senders.push(EventSender { wanted: wanted.clone(), events });
-        EventReceiver { wanted, events: receiver }
+        self.event_senders.push(EventSender { wanted, events });
+        EventReceiver { events: receiver }
     }
 
     /// Notified when the time changes at which the next scheduled entry is due.
@@ -301,8 +290,12 @@ impl Data {
                     cost_bytes += self.state.take_cost_bytes();
                     reply
                 }
-                // No caller waits for the reply any more.
-                Admit::Duplicate(_) if matches!(command, Command::Void) => Reply::Nil,
+                // No caller waits for the reply any more. A seat asks for its reply in this way.
+                Admit::Duplicate(_)
+                    if matches!(command, Command::Void) && run.origin.seat.is_none() =>
+                {
+                    Reply::Nil
+                }
                 Admit::Duplicate(reply) => {
                     self.blocks.open(|blocks| self.state.load_for_reply(blocks, &reply))?;
                     reply

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use base::{NodeId, ShardId};
 use bytes::Bytes;
+use futures::future::Either;
 use streams::command::Command;
 use streams::{Batch, CommandRun};
 use tokio::sync::oneshot;
@@ -14,7 +15,9 @@ use super::own_replica::{self, Answered, Confirmed, ReadCall};
 use crate::api::limits::time_on_slowest_line;
 use crate::peers::router::Router;
 use crate::peers::router::call::{CallError, Content, Method};
-use crate::requests::queued::{Asker, Follower, ReadReply, ReadRequest, RequestError, RunOutcome};
+use crate::requests::queued::{
+    Asker, Follower, QueuedRun, ReadReply, ReadRequest, RequestError, RunOutcome,
+};
 use crate::requests::shard::Shard;
 
 /// How long a remote leader may take to answer a run before the run is sent again. The answer comes
@@ -26,8 +29,25 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(4);
 /// over a slow line. A new leader or a lost connection ends the wait at once.
 const ENTRIES_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Sends a run of about `bytes` bytes to the leader and returns its outcome.
-pub(super) async fn call_run(
+/// Sends a run of about `bytes` bytes to the leader, and returns its outcome. A leader that is `here`
+/// gets it at once.
+pub(crate) fn send_run(
+    here: Option<&Arc<Shard>>,
+    router: &Arc<Router>,
+    leader: NodeId,
+    shard: ShardId,
+    run: CommandRun,
+    bytes: usize,
+) -> impl Future<Output = RunOutcome> + use<> {
+    let Some(here) = here else {
+        return Either::Right(call_run(router.clone(), leader, shard, run, bytes));
+    };
+    let (answer, outcome) = oneshot::channel();
+    drop(here.proposer.send(QueuedRun { run, bytes, answer }));
+    Either::Left(async move { outcome.await.unwrap_or(Err(RequestError::OutcomeUnknown)) })
+}
+
+async fn call_run(
     router: Arc<Router>,
     leader: NodeId,
     shard: ShardId,
@@ -35,7 +55,7 @@ pub(super) async fn call_run(
     bytes: usize,
 ) -> RunOutcome {
     let mut timeout = CALL_TIMEOUT + 2 * time_on_slowest_line(bytes);
-    if run.commands.iter().any(Command::returns_data) {
+    if run.origin.seat.is_some() || run.commands.iter().any(Command::returns_data) {
         timeout += ENTRIES_TIMEOUT;
     }
     let content = Batch { runs: vec![run], ..Batch::default() }.encode();

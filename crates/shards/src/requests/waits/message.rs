@@ -3,22 +3,36 @@
 //! ```text
 //! update   version u8, 1, epoch u64, first u8, count u32, each: id u64, length u32, query
 //!          | done: count u32, ids u64 | again: count u32, ids u64
+//!          version u8, 3, the same | standing: count u32, ids u64, length u32, batch with a run for each
 //! poll     version u8, 2, epoch u64
 //! reply    version u8, 1, count u32, ids u64 | 2 | 3, 0 | 3, 1, node u64
+//!          version u8, 4, count u32, ids u64, count u32, each: seat u16, number u64, result
+//! result   1, length u32, reply | 2 | 3
 //! ```
+//! Update 3 and reply 4 are written only for standing reads, which need format 12.
 
 use base::NodeId;
 use bytes::{BufMut, Bytes, BytesMut};
 use streams::query::Query;
+use streams::reply::{Entry, Reply};
+use streams::{Batch, CommandRun, Seat};
 
+use crate::requests::waits::seats::Ticket;
 use crate::runtime::types::{DecodeError, Reader};
 
 const VERSION: u8 = 1;
 const UPDATE: u8 = 1;
 const POLL: u8 = 2;
+const UPDATE_WITH_READS: u8 = 3;
+
 const WOKEN: u8 = 1;
 const UNKNOWN: u8 = 2;
 const NOT_LEADER: u8 = 3;
+const WOKEN_WITH_READS: u8 = 4;
+
+const APPLIED: u8 = 1;
+const NOT_PROPOSED: u8 = 2;
+const UNTOLD: u8 = 3;
 
 /// A message from a node to the leader about the waits of its clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,13 +55,41 @@ pub(crate) struct Update {
     pub(crate) done: Vec<u64>,
     /// Waits of readers that were woken, found nothing and wait again in their old places.
     pub(crate) again: Vec<u64>,
+    /// The standing reads of waits in `add` and `again`. Each run has a seat and one command.
+    pub(crate) standing: Vec<(u64, CommandRun)>,
+}
+
+/// The readers to wake.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Woken {
+    /// The waits that get a hint.
+    pub(crate) hinted: Vec<u64>,
+    /// Each standing read is listed once, unless its epoch ends before.
+    pub(crate) reads: Vec<(Ticket, ReadResult)>,
+}
+
+impl Woken {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.hinted.is_empty() && self.reads.is_empty()
+    }
+}
+
+/// What became of a standing read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum ReadResult {
+    /// Any reply but [`Reply::Nil`] has ended the wait at the leader.
+    Applied(Reply<Entry>),
+    /// It was not proposed, and this leader has forgotten it.
+    NotProposed,
+    /// The leader doesn't know, or has no room for the reply.
+    Untold,
 }
 
 /// The leader's reply to a [`Message`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum WaitReply {
     /// To a poll: the readers to wake. To changes: empty, as a confirmation.
-    Woken(Vec<u64>),
+    Woken(Woken),
     /// The leader doesn't know this epoch, or has dropped it: all waits must be sent again.
     Unknown,
     /// This node doesn't lead the shard; the given one may.
@@ -58,19 +100,22 @@ pub(crate) fn encode_message(message: &Message) -> Bytes {
     let mut out = BytesMut::new();
     out.put_u8(VERSION);
     match message {
-        Message::Update(Update { epoch, first, add, done, again }) => {
-            out.put_u8(UPDATE);
+        Message::Update(Update { epoch, first, add, done, again, standing }) => {
+            out.put_u8(if standing.is_empty() { UPDATE } else { UPDATE_WITH_READS });
             out.put_u64_le(*epoch);
             out.put_u8(u8::from(*first));
             out.put_u32_le(length(add.len()));
             for (id, query) in add {
-                let query = query.encode();
                 out.put_u64_le(*id);
-                out.put_u32_le(length(query.len()));
-                out.put_slice(&query);
+                put_bytes(&mut out, &query.encode());
             }
             put_ids(&mut out, done);
             put_ids(&mut out, again);
+            if !standing.is_empty() {
+                let (ids, runs): (Vec<u64>, _) = standing.iter().cloned().unzip();
+                put_ids(&mut out, &ids);
+                put_bytes(&mut out, &Batch { runs, ..Batch::default() }.encode());
+            }
         }
         Message::Poll { epoch } => {
             out.put_u8(POLL);
@@ -84,20 +129,19 @@ pub(crate) fn decode_message(bytes: &Bytes) -> Result<Message, DecodeError> {
     let mut reader = Reader::new("wait", bytes);
     reader.version()?;
     let message = match reader.u8()? {
-        UPDATE => {
+        tag @ (UPDATE | UPDATE_WITH_READS) => {
             let epoch = reader.u64()?;
             let first = reader.u8()? != 0;
             let mut add = Vec::new();
             for _ in 0..reader.u32()? {
                 let id = reader.u64()?;
-                let length = reader.u32()?;
-                let query = reader.take(usize::try_from(length).expect("u32 is a usize"))?;
-                let query = Query::decode(&bytes.slice_ref(query));
+                let query = Query::decode(&bytes.slice_ref(reader.bytes()?));
                 add.push((id, query.map_err(|_| reader.error("a malformed query"))?));
             }
             let done = ids(&mut reader)?;
             let again = ids(&mut reader)?;
-            Message::Update(Update { epoch, first, add, done, again })
+            let standing = if tag == UPDATE { Vec::new() } else { standing(&mut reader, bytes)? };
+            Message::Update(Update { epoch, first, add, done, again, standing })
         }
         POLL => Message::Poll { epoch: reader.u64()? },
         _ => return Err(reader.error("unknown tag")),
@@ -106,13 +150,30 @@ pub(crate) fn decode_message(bytes: &Bytes) -> Result<Message, DecodeError> {
     Ok(message)
 }
 
+fn standing(reader: &mut Reader<'_>, bytes: &Bytes) -> Result<Vec<(u64, CommandRun)>, DecodeError> {
+    let ids = ids(reader)?;
+    let batch = Batch::decode(&bytes.slice_ref(reader.bytes()?));
+    let runs = batch.map_err(|_| reader.error("malformed reads"))?.runs;
+    let is_standing = |run: &CommandRun| run.origin.seat.is_some() && run.commands.len() == 1;
+    if runs.len() != ids.len() || !runs.iter().all(is_standing) {
+        return Err(reader.error("a run that is no standing read"));
+    }
+    Ok(ids.into_iter().zip(runs).collect())
+}
+
 pub(crate) fn encode_reply(answer: &WaitReply) -> Bytes {
     let mut out = BytesMut::new();
     out.put_u8(VERSION);
     match answer {
-        WaitReply::Woken(ids) => {
+        WaitReply::Woken(Woken { hinted, reads }) if reads.is_empty() => {
             out.put_u8(WOKEN);
-            put_ids(&mut out, ids);
+            put_ids(&mut out, hinted);
+        }
+        WaitReply::Woken(Woken { hinted, reads }) => {
+            out.put_u8(WOKEN_WITH_READS);
+            put_ids(&mut out, hinted);
+            out.put_u32_le(length(reads.len()));
+            reads.iter().for_each(|(ticket, result)| put_result(&mut out, *ticket, result));
         }
         WaitReply::Unknown => out.put_u8(UNKNOWN),
         WaitReply::NotLeader(leader) => {
@@ -126,11 +187,16 @@ pub(crate) fn encode_reply(answer: &WaitReply) -> Bytes {
     out.freeze()
 }
 
-pub(crate) fn decode_reply(bytes: &[u8]) -> Result<WaitReply, DecodeError> {
+pub(crate) fn decode_reply(bytes: &Bytes) -> Result<WaitReply, DecodeError> {
     let mut reader = Reader::new("reply about waits", bytes);
     reader.version()?;
     let answer = match reader.u8()? {
-        WOKEN => WaitReply::Woken(ids(&mut reader)?),
+        WOKEN => WaitReply::Woken(Woken { hinted: ids(&mut reader)?, reads: Vec::new() }),
+        WOKEN_WITH_READS => {
+            let hinted = ids(&mut reader)?;
+            let reads = (0..reader.u32()?).map(|_| result(&mut reader, bytes));
+            WaitReply::Woken(Woken { hinted, reads: reads.collect::<Result<_, _>>()? })
+        }
         UNKNOWN => WaitReply::Unknown,
         NOT_LEADER if reader.u8()? == 0 => WaitReply::NotLeader(None),
         NOT_LEADER => WaitReply::NotLeader(Some(NodeId(reader.u64()?))),
@@ -138,6 +204,38 @@ pub(crate) fn decode_reply(bytes: &[u8]) -> Result<WaitReply, DecodeError> {
     };
     reader.end()?;
     Ok(answer)
+}
+
+fn put_result(out: &mut BytesMut, ticket: Ticket, result: &ReadResult) {
+    out.put_u16_le(ticket.seat.0);
+    out.put_u64_le(ticket.number);
+    match result {
+        ReadResult::Applied(reply) => {
+            out.put_u8(APPLIED);
+            put_bytes(out, &reply.encode());
+        }
+        ReadResult::NotProposed => out.put_u8(NOT_PROPOSED),
+        ReadResult::Untold => out.put_u8(UNTOLD),
+    }
+}
+
+fn result(reader: &mut Reader<'_>, bytes: &Bytes) -> Result<(Ticket, ReadResult), DecodeError> {
+    let ticket = Ticket { seat: Seat(reader.u16()?), number: reader.u64()? };
+    let result = match reader.u8()? {
+        APPLIED => {
+            let reply = Reply::<Entry>::decode(&bytes.slice_ref(reader.bytes()?));
+            ReadResult::Applied(reply.map_err(|_| reader.error("a malformed reply"))?)
+        }
+        NOT_PROPOSED => ReadResult::NotProposed,
+        UNTOLD => ReadResult::Untold,
+        _ => return Err(reader.error("unknown result")),
+    };
+    Ok((ticket, result))
+}
+
+fn put_bytes(out: &mut BytesMut, bytes: &[u8]) {
+    out.put_u32_le(length(bytes.len()));
+    out.put_slice(bytes);
 }
 
 fn length(length: usize) -> u32 {
@@ -157,7 +255,8 @@ fn ids(reader: &mut Reader<'_>) -> Result<Vec<u64>, DecodeError> {
 #[cfg(test)]
 mod tests {
     use base::EntryId;
-    use streams::command::ReadLimits;
+    use streams::Origin;
+    use streams::command::{Command, ReadLimits};
     use streams::query::After;
 
     use super::*;
@@ -174,8 +273,14 @@ mod tests {
             ],
             done: vec![1, 2],
             again: vec![3],
+            standing: Vec::new(),
         };
-        for message in [Message::Update(update), Message::Poll { epoch: 7 }] {
+        let origin = Origin { seat: Some(Seat(2)), ..Origin::default() };
+        let run = CommandRun { origin, commands: vec![Command::Void], ..CommandRun::default() };
+        let with_reads = Update { standing: vec![(3, run)], ..update.clone() };
+        for message in
+            [Message::Update(update), Message::Update(with_reads), Message::Poll { epoch: 7 }]
+        {
             let bytes = encode_message(&message);
             assert_eq!(decode_message(&bytes), Ok(message));
             for cut in 0..bytes.len() {
@@ -186,16 +291,20 @@ mod tests {
 
     #[test]
     fn replies_round_trip_and_truncated_ones_are_refused() {
+        let results =
+            [ReadResult::Applied(Reply::Nil), ReadResult::NotProposed, ReadResult::Untold];
+        let reads = results.map(|result| (Ticket { seat: Seat(300), number: 9 }, result)).to_vec();
         for answer in [
-            WaitReply::Woken(vec![1, u64::MAX]),
-            WaitReply::Woken(Vec::new()),
+            WaitReply::Woken(Woken { hinted: vec![1, u64::MAX], reads: Vec::new() }),
+            WaitReply::Woken(Woken { hinted: vec![1], reads }),
+            WaitReply::Woken(Woken::default()),
             WaitReply::Unknown,
             WaitReply::NotLeader(None),
             WaitReply::NotLeader(Some(NodeId(2))),
         ] {
             let bytes = encode_reply(&answer);
             assert_eq!(decode_reply(&bytes), Ok(answer));
-            (0..bytes.len()).for_each(|cut| assert!(decode_reply(&bytes[..cut]).is_err()));
+            (0..bytes.len()).for_each(|cut| assert!(decode_reply(&bytes.slice(..cut)).is_err()));
         }
     }
 }

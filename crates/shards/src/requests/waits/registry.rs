@@ -117,15 +117,34 @@ impl Registry {
 
     /// Wakes readers after a change to a key.
     pub(crate) fn key_changed(&mut self, state: &State, key: &Bytes) {
-        let from = (key.clone(), None);
-        let names: Vec<QueueName> = self
-            .queues
-            .range(from..)
-            .map(|(name, _)| name)
-            .take_while(|(of, _)| of == key)
-            .cloned()
-            .collect();
-        self.wake_ready(state, &names);
+        self.wake_ready(state, &self.queues_of_key(key));
+    }
+
+    /// Wakes the first readers of each group for `count` entries that are about to be appended. Only
+    /// a reader whose read `stands` can follow the append into the log, and none overtakes another.
+    pub(crate) fn expect_entries(
+        &mut self,
+        state: &State,
+        key: &Bytes,
+        count: u64,
+        stands: impl Fn(WaitId) -> bool,
+    ) {
+        for name in self.queues_of_key(key) {
+            let (_, Some(group)) = &name else { continue };
+            let mut left = state.deliverable(key, group, count);
+            while left > 0
+                && let Some(place) = self.queues[&name].waiting.first().copied()
+                && stands(self.waits[&place].id)
+            {
+                left = left.saturating_sub(entries_wanted(&self.waits[&place].query));
+                self.wake(place);
+            }
+        }
+    }
+
+    fn queues_of_key(&self, key: &Bytes) -> Vec<QueueName> {
+        let names = self.queues.range((key.clone(), None)..).map(|(name, _)| name);
+        names.take_while(|(of, _)| of == key).cloned().collect()
     }
 
     /// Wakes readers for which an entry has been pending for long enough by now: by their CLAIM, or
@@ -495,6 +514,30 @@ mod tests {
         shard.wait(9, in_group(0));
         shard.serve(1, 5);
         assert_eq!(shard.woken(), [], "the first took all");
+    }
+
+    #[test]
+    fn entries_about_to_be_appended_wake_standing_reads_in_their_order() {
+        let mut shard = Shard::with_group();
+        (1..=5).for_each(|id| shard.wait(id, in_group(2)));
+        let mut expect = |count| {
+            shard.waits.expect_entries(&shard.state, &key("s"), count, |(_, id)| id != 4);
+            shard.woken()
+        };
+        assert_eq!(expect(3), [1, 2]);
+        assert_eq!(expect(10), [3], "5 must not overtake 4");
+    }
+
+    #[test]
+    fn no_entries_are_expected_for_a_group_that_would_not_deliver_them() {
+        let mut shard =
+            Shard::with_controls(Controls { pending_max: Some(2), ..Controls::default() });
+        (1..=3).for_each(|id| shard.wait(id, in_group(1)));
+        for (pause, woken) in [(Pause::ForMs(100), vec![]), (Pause::None, vec![1, 2])] {
+            shard.pause(pause);
+            shard.waits.expect_entries(&shard.state, &key("s"), 3, |_| true);
+            assert_eq!(shard.woken(), woken);
+        }
     }
 
     #[test]

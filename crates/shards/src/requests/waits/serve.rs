@@ -1,25 +1,39 @@
-//! Keeps a shard's waits at its leader, and tells each node which of its clients to wake. What a
-//! reader receives is not decided here.
+//! Keeps a shard's waits at its leader. It tells each node which of its clients to wake, and passes
+//! standing reads to the proposer. What a reader receives is not decided here.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use base::NodeId;
 use bytes::Bytes;
 use openraft::async_runtime::watch::WatchReceiver;
+use parking_lot::Mutex;
+use streams::CommandRun;
+use streams::command::{Command, Step};
 use streams::event::Event;
 use streams::query::Query;
+use streams::reply::Reply;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use crate::group::shard::Group;
 use crate::peers::clock::LeaderClock;
+use crate::peers::router::Router;
 use crate::peers::router::call::Responder;
 use crate::replica::machine::Broken;
-use crate::replica::machine::data::{Data, EventReceiver};
-use crate::requests::waits::message::{Message, Update, WaitReply, encode_reply};
-use crate::requests::waits::registry::Registry;
+use crate::replica::machine::data::Data;
+use crate::requests::queued::{QueuedRun, RequestError, RunOutcome};
+use crate::requests::waits::message::{
+    Message, ReadResult, Update, WaitReply, Woken, encode_reply,
+};
+use crate::requests::waits::registry::{Registry, WaitId};
+use crate::requests::waits::seats::Ticket;
+
+/// The replies that one poll carries, so that it arrives in time over the slowest line. The node
+/// asks for any other by voiding its ticket.
+const CARRIED_BYTES_MAX: usize = 256 << 10;
 
 /// How long a poll is held while there is no reader to wake.
 const POLL_KEPT: Duration = Duration::from_secs(1);
@@ -59,51 +73,130 @@ pub(crate) struct WaitRequest {
 struct Session {
     epoch: u64,
     poll: Option<(ReplyTo, Instant)>,
-    woken: Vec<u64>,
+    woken: Woken,
+    /// The size of the replies in `woken`.
+    carried_bytes: usize,
     last_message: Instant,
+}
+
+/// A standing read that the proposer has received.
+struct ProposedRead {
+    id: WaitId,
+    epoch: u64,
+    ticket: Ticket,
 }
 
 /// The waits on a shard, and the nodes that they belong to.
 struct Waits {
     group: Group,
     clock: Arc<LeaderClock>,
+    router: Arc<Router>,
     registry: Registry,
     sessions: BTreeMap<NodeId, Session>,
-    events: EventReceiver,
+    /// The reads that have not been proposed. Each belongs to the current session of its node.
+    standing: BTreeMap<WaitId, (Ticket, CommandRun)>,
+    wants_events: Arc<AtomicBool>,
+    outcomes: mpsc::UnboundedSender<(ProposedRead, RunOutcome)>,
 }
 
-/// Keeps the waits on a shard until the shard's group on this node ends.
-pub(crate) async fn serve(
-    group: Group,
-    clock: Arc<LeaderClock>,
-    events: EventReceiver,
-    mut requests: mpsc::UnboundedReceiver<WaitRequest>,
-) {
-    let mut server = group.raft.server_metrics();
-    let registry = Registry::default();
-    let sessions = BTreeMap::new();
-    let mut waits = Waits { group, clock, registry, sessions, events };
-    let mut tick = tokio::time::interval(TICK);
-    tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    loop {
-        let busy = !waits.sessions.is_empty();
-        tokio::select! {
-            biased;
-            _ = tick.tick(), if busy => waits.tick(),
-            Some(events) = waits.events.next() => waits.wake_for_changes(&events),
-            one = requests.recv() => {
-                let Some(one) = one else { return };
-                waits.answer(one);
-            }
-            changed = server.changed() => {
-                if changed.is_err() {
-                    return;
+/// Lets the proposer add standing reads to a log entry. Its lock is taken before the replica's.
+#[derive(Clone)]
+pub(crate) struct StandingReads(Arc<Mutex<Waits>>);
+
+impl StandingReads {
+    /// The reads for which these runs append entries. They must be proposed behind the runs.
+    pub(crate) fn behind(&self, runs: &[QueuedRun]) -> Vec<QueuedRun> {
+        let mut waits = self.0.lock();
+        if waits.standing.is_empty() {
+            return Vec::new();
+        }
+        let mut appended = BTreeMap::new();
+        let commands = runs.iter().flat_map(|one| &one.run.commands);
+        commands.for_each(|command| count_appends(command, &mut appended));
+        waits.expect_entries(&appended);
+        waits.wake()
+    }
+}
+
+/// Adds the entries that a command appends, if it succeeds, to the counts by key. Readers of entries
+/// that are not counted are woken when those are applied.
+fn count_appends<'a>(command: &'a Command, counts: &mut BTreeMap<&'a Bytes, u64>) {
+    match command {
+        Command::Add(add) | Command::AddIfLast { add, .. } => {
+            *counts.entry(&add.key).or_default() += 1;
+        }
+        Command::AddAll(add) => *counts.entry(&add.key).or_default() += add.entries.len() as u64,
+        Command::Transaction(transaction) => {
+            for step in &transaction.steps {
+                if let Step::Command(command) = step {
+                    count_appends(command, counts);
                 }
-                drop(server.borrow_and_update());
-                waits.leave_unless_leading();
             }
         }
-        waits.wake();
+        _ => {}
+    }
+}
+
+/// The task that keeps the waits on a shard.
+pub(crate) struct WaitServer {
+    waits: Arc<Mutex<Waits>>,
+    outcomes: mpsc::UnboundedReceiver<(ProposedRead, RunOutcome)>,
+}
+
+impl WaitServer {
+    pub(crate) fn new(group: Group, clock: Arc<LeaderClock>, router: Arc<Router>) -> Self {
+        let (outcome_sender, outcomes) = mpsc::unbounded_channel();
+        let waits = Waits {
+            group,
+            clock,
+            router,
+            registry: Registry::default(),
+            sessions: BTreeMap::new(),
+            standing: BTreeMap::new(),
+            wants_events: Arc::default(),
+            outcomes: outcome_sender,
+        };
+        Self { waits: Arc::new(Mutex::new(waits)), outcomes }
+    }
+
+    pub(crate) fn standing_reads(&self) -> StandingReads {
+        StandingReads(self.waits.clone())
+    }
+
+    /// Runs until the group of a data shard ends on this node.
+    pub(crate) async fn run(
+        mut self,
+        mut requests: mpsc::UnboundedReceiver<WaitRequest>,
+        proposer: mpsc::UnboundedSender<QueuedRun>,
+    ) {
+        let waits = self.waits;
+        let group = waits.lock().group.clone();
+        let wanted = waits.lock().wants_events.clone();
+        let mut events = group.replica.with(|data: &mut Data| data.events_while(wanted));
+        let mut server = group.raft.server_metrics();
+        let mut tick = tokio::time::interval(TICK);
+        tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        loop {
+            let busy = !waits.lock().sessions.is_empty();
+            tokio::select! {
+                biased;
+                _ = tick.tick(), if busy => waits.lock().tick(),
+                Some(events) = events.next() => waits.lock().wake_for_changes(&events),
+                Some((read, outcome)) = self.outcomes.recv() => waits.lock().finish(&read, outcome),
+                one = requests.recv() => {
+                    let Some(one) = one else { return };
+                    waits.lock().answer(one);
+                }
+                changed = server.changed() => {
+                    if changed.is_err() {
+                        return;
+                    }
+                    drop(server.borrow_and_update());
+                    waits.lock().leave_unless_leading();
+                }
+            }
+            waits.lock().wake().into_iter().for_each(|read| drop(proposer.send(read)));
+        }
     }
 }
 
@@ -120,7 +213,7 @@ impl Waits {
             Message::Poll { epoch } => match self.session(request.from, epoch) {
                 Some(session) => {
                     if let Some((older, _)) = session.poll.take() {
-                        older.send(WaitReply::Woken(Vec::new()));
+                        older.send(WaitReply::Woken(Woken::default()));
                     }
                     session.poll = Some((request.answer, Instant::now()));
                 }
@@ -132,14 +225,28 @@ impl Waits {
     fn update(&mut self, from: NodeId, update: Update) -> WaitReply {
         if update.first {
             self.forget(from);
-            let last_message = Instant::now();
-            let session =
-                Session { epoch: update.epoch, poll: None, woken: Vec::new(), last_message };
+            let session = Session {
+                epoch: update.epoch,
+                poll: None,
+                woken: Woken::default(),
+                carried_bytes: 0,
+                last_message: Instant::now(),
+            };
             self.sessions.insert(from, session);
-            self.events.enable(true);
+            self.wants_events.store(true, Ordering::SeqCst);
         }
         if self.session(from, update.epoch).is_none() {
             return WaitReply::Unknown;
+        }
+        for id in &update.done {
+            if let Some((ticket, _)) = self.standing.remove(&(from, *id)) {
+                self.report(from, ticket, ReadResult::NotProposed);
+            }
+        }
+        for (id, run) in update.standing {
+            if let Some(ticket) = Ticket::of(&run).filter(|_| run.origin.node == from) {
+                self.standing.insert((from, id), (ticket, run));
+            }
         }
         let registry = &mut self.registry;
         // Holds the lock on the state, so that nothing is applied between the check of a read and
@@ -164,7 +271,7 @@ impl Waits {
             drop(self.group.replica.break_with(&broken));
             return WaitReply::NotLeader(None);
         }
-        WaitReply::Woken(Vec::new())
+        WaitReply::Woken(Woken::default())
     }
 
     /// The session of a node, if it has this epoch. Also renews the session.
@@ -185,22 +292,83 @@ impl Waits {
         });
     }
 
-    /// Answers the polls of nodes that have readers to wake.
-    fn wake(&mut self) {
+    fn expect_entries(&mut self, appended: &BTreeMap<&Bytes, u64>) {
+        let Self { group, registry, standing, .. } = self;
+        group.replica.with::<Data, _>(|data| {
+            for (key, count) in appended {
+                registry.expect_entries(data.state(), key, *count, |id| standing.contains_key(&id));
+            }
+        });
+    }
+
+    /// Answers the polls of nodes that have readers to wake. Returns the standing reads to propose.
+    fn wake(&mut self) -> Vec<QueuedRun> {
+        let mut reads = Vec::new();
         for (node, id) in self.registry.take_woken() {
-            if let Some(session) = self.sessions.get_mut(&node) {
-                session.woken.push(id);
+            let is_reachable = self.is_reachable(node);
+            let Some(session) = self.sessions.get_mut(&node) else { continue };
+            match self.standing.remove(&(node, id)) {
+                None => session.woken.hinted.push(id),
+                Some((ticket, run)) if is_reachable => {
+                    let read = ProposedRead { id: (node, id), epoch: session.epoch, ticket };
+                    reads.push(self.queue(read, run));
+                }
+                // Its client may be gone with the node.
+                Some((ticket, _)) => self.report(node, ticket, ReadResult::NotProposed),
             }
         }
         for session in self.sessions.values_mut().filter(|session| !session.woken.is_empty()) {
             if let Some((answer, _)) = session.poll.take() {
+                session.carried_bytes = 0;
                 answer.send(WaitReply::Woken(std::mem::take(&mut session.woken)));
             }
+        }
+        reads
+    }
+
+    fn is_reachable(&self, node: NodeId) -> bool {
+        node == self.router.me().node || self.router.is_connected(node)
+    }
+
+    /// A run for the proposer, whose outcome comes to [`Waits::finish`].
+    fn queue(&self, read: ProposedRead, run: CommandRun) -> QueuedRun {
+        let (answer, outcome) = oneshot::channel();
+        let outcomes = self.outcomes.clone();
+        crate::runtime::spawn(async move {
+            let outcome = outcome.await.unwrap_or(Err(RequestError::OutcomeUnknown));
+            drop(outcomes.send((read, outcome)));
+        });
+        let bytes = run.commands.iter().map(Command::approximate_bytes).sum();
+        QueuedRun { run, bytes, answer }
+    }
+
+    /// Passes the outcome of a standing read to its node.
+    fn finish(&mut self, read: &ProposedRead, outcome: RunOutcome) {
+        let (node, _) = read.id;
+        let session = self.sessions.get_mut(&node).filter(|session| session.epoch == read.epoch);
+        let Some(session) = session else { return };
+        let reply = outcome.ok().and_then(|mut replies| replies.pop());
+        let bytes = session.carried_bytes + reply.as_ref().map_or(0, Reply::approximate_bytes);
+        let Some(reply) = reply.filter(|_| bytes <= CARRIED_BYTES_MAX) else {
+            return self.report(node, read.ticket, ReadResult::Untold);
+        };
+        session.carried_bytes = bytes;
+        if reply != Reply::Nil {
+            let registry = &mut self.registry;
+            self.group.replica.with::<Data, _>(|data| registry.remove(data.state(), read.id));
+        }
+        self.report(node, read.ticket, ReadResult::Applied(reply));
+    }
+
+    fn report(&mut self, node: NodeId, ticket: Ticket, result: ReadResult) {
+        if let Some(session) = self.sessions.get_mut(&node) {
+            session.woken.reads.push((ticket, result));
         }
     }
 
     fn forget(&mut self, node: NodeId) {
         if self.sessions.remove(&node).is_some() {
+            self.standing.retain(|(of, _), _| *of != node);
             let registry = &mut self.registry;
             self.group.replica.with::<Data, _>(|data| registry.remove_node(data.state(), node));
         }
@@ -211,8 +379,9 @@ impl Waits {
         if self.sessions.is_empty() || self.group.leads() {
             return;
         }
-        self.events.enable(false);
+        self.wants_events.store(false, Ordering::SeqCst);
         self.registry = Registry::default();
+        self.standing.clear();
         let leader = self.group.leader();
         for (_, session) in std::mem::take(&mut self.sessions) {
             if let Some((answer, _)) = session.poll {
@@ -231,11 +400,11 @@ impl Waits {
         gone.into_iter().for_each(|node| self.forget(node));
         for session in self.sessions.values_mut() {
             if let Some((answer, _)) = session.poll.take_if(|(_, at)| at.elapsed() > POLL_KEPT) {
-                answer.send(WaitReply::Woken(Vec::new()));
+                answer.send(WaitReply::Woken(Woken::default()));
             }
         }
         if self.sessions.is_empty() {
-            self.events.enable(false);
+            self.wants_events.store(false, Ordering::SeqCst);
         }
     }
 }

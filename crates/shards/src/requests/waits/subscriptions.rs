@@ -5,25 +5,43 @@
 //! there is one poll, which the leader answers when there are readers to wake. The leader keeps the
 //! waits under an epoch. If it loses them, all are sent again under the next epoch.
 //!
+//! A standing read goes with its wait, under a ticket. Until the node knows what became of that, the
+//! client gets no hint and can't withdraw. When an epoch ends, all its tickets are voided.
+//!
 //! A wait for a key that a split has taken away is woken at once. Its client subscribes anew.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::{NodeId, ShardId};
-use streams::query::Query;
+use base::{Feature, NodeId, ShardId};
+use streams::command::Command;
+use streams::error::Refusal;
+use streams::reply::{Entry, Reply};
+use streams::{CommandRun, Origin};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
+use crate::api::answer::ProposeError;
 use crate::api::limits::MESSAGE_BYTES;
-use crate::api::subscription::SubscriptionChange;
+use crate::api::subscription::{SubscriptionChange, Wait, Wake};
 use crate::peers::router::Router;
 use crate::peers::router::call::{CallError, Method};
+use crate::requests::gateway::calls::send_run;
+use crate::requests::queued::{RequestError, RunOutcome};
 use crate::requests::route::{Change, Route};
 use crate::requests::routing::Routing;
-use crate::requests::waits::message::{Message, Update, WaitReply, decode_reply, encode_message};
+use crate::requests::waits::message::{
+    Message, ReadResult, Update, WaitReply, Woken, decode_reply, encode_message,
+};
+use crate::requests::waits::seats::{Seats, Ticket, Usage};
 use crate::requests::waits::serve::{ReplyTo, WaitRequest};
+
+/// The largest reply that a shard keeps for a free seat.
+const KEPT_BYTES_MAX: usize = 64 << 10;
+
+/// The largest read that may stand. Those of all seats fit into a message.
+const STANDING_BYTES_MAX: usize = 2 << 10;
 
 /// The most new waits in one message.
 const NEW_WAITS_MAX: usize = 500;
@@ -33,29 +51,39 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A client's wait that has not ended.
 struct OpenWait {
-    query: Query,
+    wait: Wait,
     /// `None` while the client repeats its read.
-    woken: Option<oneshot::Sender<()>>,
-    /// Whether the wait was sent to the leader under the current epoch.
+    woken: Option<oneshot::Sender<Wake>>,
+    /// Whether the leader has the wait under the current epoch, or will get it.
     sent: bool,
+    /// Set while the standing read may take effect.
+    ticket: Option<Ticket>,
+}
+
+/// A client that waits to learn what became of its ticket.
+struct Withdrawal {
+    id: u64,
+    ticket: Ticket,
+    deadline: Instant,
 }
 
 /// The arguments of [`Subscriptions::new`].
 pub(crate) struct SubscriptionsSetup {
     pub(crate) shard: ShardId,
-    /// The first epoch. Almost certainly differs from the epochs of this node's earlier
-    /// incarnations.
-    pub(crate) epoch: u64,
+    pub(crate) origin: Origin,
+    /// How long a withdrawal may take.
+    pub(crate) timeout: Duration,
     pub(crate) route: Route,
     pub(crate) router: Arc<Router>,
     pub(crate) routing: Arc<Routing>,
     pub(crate) changes: mpsc::UnboundedReceiver<SubscriptionChange>,
 }
 
-/// The leader's reply to a message; `None` if there was none.
-enum Reply {
-    Update { epoch: u64, answered: Option<WaitReply> },
-    Poll { epoch: u64, answered: Option<WaitReply> },
+/// The leader's reply to a call; `None` if there was none.
+enum CallResult {
+    Update(Option<WaitReply>),
+    Poll(Option<WaitReply>),
+    Void(Ticket, RunOutcome),
 }
 
 /// The subscriptions of this node's clients on one shard.
@@ -66,6 +94,9 @@ pub(crate) struct Subscriptions {
     add: Vec<u64>,
     done: Vec<u64>,
     again: Vec<u64>,
+    seats: Seats,
+    /// In the order of their deadlines.
+    withdrawals: VecDeque<Withdrawal>,
     epoch: u64,
     /// Whether nothing was sent under this epoch yet.
     first: bool,
@@ -73,27 +104,31 @@ pub(crate) struct Subscriptions {
     confirmed: bool,
     updating: bool,
     polling: bool,
-    reply_sender: mpsc::UnboundedSender<Reply>,
-    replies: mpsc::UnboundedReceiver<Reply>,
+    /// Each result comes with the epoch of its call.
+    result_sender: mpsc::UnboundedSender<(u64, CallResult)>,
+    results: mpsc::UnboundedReceiver<(u64, CallResult)>,
 }
 
 impl Subscriptions {
     pub(crate) fn new(setup: SubscriptionsSetup) -> Self {
-        let (reply_sender, replies) = mpsc::unbounded_channel();
-        let epoch = setup.epoch;
+        let (result_sender, results) = mpsc::unbounded_channel();
+        // This almost certainly differs from the epochs of the node's earlier incarnations.
+        let epoch = setup.origin.incarnation.random;
         Self {
             setup,
             open: BTreeMap::new(),
             add: Vec::new(),
             done: Vec::new(),
             again: Vec::new(),
+            seats: Seats::default(),
+            withdrawals: VecDeque::new(),
             epoch,
             first: true,
             confirmed: false,
             updating: false,
             polling: false,
-            reply_sender,
-            replies,
+            result_sender,
+            results,
         }
     }
 
@@ -105,13 +140,15 @@ impl Subscriptions {
                 self.restart();
             }
             self.send_pending();
-            let retry = self.setup.route.retry_at();
-            let at = retry.unwrap_or_else(Instant::now);
+            let next = [self.setup.route.retry_at(), self.expire()].into_iter().flatten().min();
+            let at = next.unwrap_or_else(Instant::now);
             tokio::select! {
                 biased;
-                reply = self.replies.recv() => {
-                    let reply = reply.expect("this node's subscriptions hold a sender");
-                    self.handle(reply);
+                result = self.results.recv() => {
+                    let (epoch, result) = result.expect("this node's subscriptions hold a sender");
+                    if epoch == self.epoch {
+                        self.handle(result);
+                    }
                 }
                 change = self.setup.changes.recv() => {
                     let Some(change) = change else { return };
@@ -129,15 +166,16 @@ impl Subscriptions {
                     let ids: Vec<u64> = self.open.keys().copied().collect();
                     ids.into_iter().for_each(|id| self.wake_if_moved(id));
                 }
-                () = tokio::time::sleep_until(at), if retry.is_some() => {}
+                () = tokio::time::sleep_until(at), if next.is_some() => {}
             }
         }
     }
 
     fn accept(&mut self, change: SubscriptionChange) {
         match change {
-            SubscriptionChange::Add { id, query, woken } => {
-                self.open.insert(id, OpenWait { query, woken: Some(woken), sent: false });
+            SubscriptionChange::Add { id, wait, woken } => {
+                let open = OpenWait { wait, woken: Some(woken), sent: false, ticket: None };
+                self.open.insert(id, open);
                 self.add.push(id);
                 self.wake_if_moved(id);
             }
@@ -151,6 +189,7 @@ impl Subscriptions {
                 }
                 self.wake_if_moved(id);
             }
+            SubscriptionChange::Withdraw { id } => self.withdraw(id),
             SubscriptionChange::Remove { id } => {
                 let Some(open) = self.open.remove(&id) else { return };
                 if open.sent {
@@ -158,6 +197,30 @@ impl Subscriptions {
                 }
             }
         }
+    }
+
+    /// Wakes a client as soon as its standing read can take effect no more.
+    fn withdraw(&mut self, id: u64) {
+        let Some(open) = self.open.get_mut(&id) else { return };
+        let Some(ticket) = open.ticket else { return self.hint(id) };
+        if std::mem::take(&mut open.sent) {
+            self.done.push(id);
+        }
+        let deadline = Instant::now() + self.setup.timeout;
+        self.withdrawals.push_back(Withdrawal { id, ticket, deadline });
+    }
+
+    /// Ends the withdrawals that have taken too long. Returns the deadline of the next one.
+    fn expire(&mut self) -> Option<Instant> {
+        while let Some(&Withdrawal { id, ticket, deadline }) = self.withdrawals.front() {
+            let is_pending = self.open.get(&id).is_some_and(|open| open.ticket == Some(ticket));
+            if is_pending && deadline > Instant::now() {
+                return Some(deadline);
+            }
+            self.withdrawals.pop_front();
+            self.end_read(id, ticket, Wake::Read(Err(ProposeError::Unknown)));
+        }
+        None
     }
 
     /// Starts a new epoch: all pending waits are sent again, in the order in which they arrived.
@@ -172,6 +235,7 @@ impl Subscriptions {
         self.add =
             self.open.iter().filter(|(_, one)| one.woken.is_some()).map(|(id, _)| *id).collect();
         self.open.values_mut().for_each(|open| open.sent = false);
+        self.seats.void_all();
     }
 
     fn restart_later(&mut self) {
@@ -182,18 +246,17 @@ impl Subscriptions {
     /// Sends pending changes and a poll, unless the previous one is still in flight.
     fn send_pending(&mut self) {
         let Some(target) = self.setup.route.target() else { return };
+        self.seats.take_to_void().into_iter().for_each(|ticket| self.void(target, ticket));
         let changed = !(self.add.is_empty() && self.done.is_empty() && self.again.is_empty());
         if changed && !self.updating {
             self.updating = true;
             let message = Message::Update(self.update());
-            let epoch = self.epoch;
-            self.send(target, message, move |answered| Reply::Update { epoch, answered });
+            self.send(target, message, CallResult::Update);
         }
-        if self.confirmed && !self.polling && !self.open.is_empty() {
+        let is_waiting = !self.open.is_empty() || self.seats.is_any_taken();
+        if self.confirmed && !self.polling && is_waiting {
             self.polling = true;
-            let epoch = self.epoch;
-            let message = Message::Poll { epoch };
-            self.send(target, message, move |answered| Reply::Poll { epoch, answered });
+            self.send(target, Message::Poll { epoch: self.epoch }, CallResult::Poll);
         }
     }
 
@@ -201,6 +264,8 @@ impl Subscriptions {
     fn update(&mut self) -> Update {
         let mut update = Update { epoch: self.epoch, first: self.first, ..Update::default() };
         self.first = false;
+        update.done = std::mem::take(&mut self.done);
+        update.again = std::mem::take(&mut self.again);
         let mut bytes = 0;
         let mut taken = 0;
         while taken < NEW_WAITS_MAX
@@ -208,83 +273,160 @@ impl Subscriptions {
             && let Some(id) = self.add.get(taken).copied()
         {
             taken += 1;
-            // The wait may have ended meanwhile.
-            if let Some(open) = self.open.get_mut(&id) {
+            // The wait may have ended meanwhile, or be listed twice.
+            if let Some(open) = self.open.get_mut(&id).filter(|open| !open.sent) {
                 open.sent = true;
-                bytes += open.query.approximate_bytes();
-                update.add.push((id, open.query.clone()));
+                bytes += open.wait.query.approximate_bytes();
+                update.add.push((id, open.wait.query.clone()));
             }
         }
         self.add.drain(..taken);
-        update.done = std::mem::take(&mut self.done);
-        update.again = std::mem::take(&mut self.again);
+        let waiting = update.again.iter().chain(update.add.iter().map(|(id, _)| id));
+        update.standing = waiting.filter_map(|id| Some((*id, self.hand_over(*id)?))).collect();
         update
     }
 
-    fn send(
-        &self,
-        target: NodeId,
-        message: Message,
-        to_reply: impl FnOnce(Option<WaitReply>) -> Reply + Send + 'static,
-    ) {
-        let reply_sender = self.reply_sender.clone();
-        let answered = if let Some(here) = self.setup.route.here() {
+    /// Gives the standing read of a wait a ticket. Without one, the client gets a hint.
+    fn hand_over(&mut self, id: u64) -> Option<CommandRun> {
+        let open = self.open.get_mut(&id)?;
+        let is_waiting = open.sent && open.woken.is_some() && open.ticket.is_none();
+        let may_stand = is_waiting && self.setup.router.format.has(Feature::StandingReads);
+        let is_small = |read: &&Command| read.approximate_bytes() <= STANDING_BYTES_MAX;
+        let read = open.wait.standing.as_deref().filter(|_| may_stand).filter(is_small)?.clone();
+        let ticket = self.seats.take(id)?;
+        open.ticket = Some(ticket);
+        Some(self.run_of(ticket, read))
+    }
+
+    fn run_of(&self, ticket: Ticket, command: Command) -> CommandRun {
+        let SubscriptionsSetup { origin, routing, shard, .. } = &self.setup;
+        CommandRun {
+            origin: Origin { seat: Some(ticket.seat), ..*origin },
+            first: ticket.number,
+            lowest_unanswered: ticket.number,
+            skips: false,
+            splits: routing.table().map.splits_of(*shard),
+            commands: vec![command],
+        }
+    }
+
+    fn void(&self, target: NodeId, ticket: Ticket) {
+        let SubscriptionsSetup { route, router, shard, .. } = &self.setup;
+        let run = self.run_of(ticket, Command::Void);
+        let bytes = Command::Void.approximate_bytes();
+        let outcome = send_run(route.here(), router, target, *shard, run, bytes);
+        self.spawn_call(async move { CallResult::Void(ticket, outcome.await) });
+    }
+
+    fn send(&self, target: NodeId, message: Message, result: fn(Option<WaitReply>) -> CallResult) {
+        if let Some(here) = self.setup.route.here() {
             let (answer, answered) = oneshot::channel();
             let request = WaitRequest { from: target, message, answer: ReplyTo::ThisNode(answer) };
             drop(here.waits.send(request));
-            futures::future::Either::Left(async move { answered.await.ok() })
+            self.spawn_call(async move { result(answered.await.ok()) });
         } else {
-            let router = self.setup.router.clone();
-            let shard = self.setup.shard;
-            futures::future::Either::Right(call(router, target, shard, message))
-        };
-        crate::runtime::spawn(async move {
-            let answered = answered.await;
-            drop(reply_sender.send(to_reply(answered)));
-        });
+            let answered = call(self.setup.router.clone(), target, self.setup.shard, message);
+            self.spawn_call(async move { result(answered.await) });
+        }
     }
 
-    fn handle(&mut self, reply: Reply) {
-        let (epoch, answered, is_update) = match reply {
-            Reply::Update { epoch, answered } => (epoch, answered, true),
-            Reply::Poll { epoch, answered } => (epoch, answered, false),
-        };
-        if epoch != self.epoch {
-            return;
-        }
-        match answered {
-            Some(WaitReply::Woken(ids)) => {
-                if is_update {
-                    self.updating = false;
-                    self.confirmed = true;
-                } else {
-                    self.polling = false;
-                }
-                ids.into_iter().for_each(|id| self.wake(id));
+    fn spawn_call(&self, call: impl Future<Output = CallResult> + Send + 'static) {
+        let results = self.result_sender.clone();
+        let epoch = self.epoch;
+        crate::runtime::spawn(async move { drop(results.send((epoch, call.await))) });
+    }
+
+    fn handle(&mut self, result: CallResult) {
+        match result {
+            CallResult::Update(Some(WaitReply::Woken(_))) => {
+                self.updating = false;
+                self.confirmed = true;
             }
-            Some(WaitReply::NotLeader(leader)) => {
+            CallResult::Poll(Some(WaitReply::Woken(woken))) => {
+                self.polling = false;
+                self.wake(woken);
+            }
+            CallResult::Void(ticket, Ok(mut replies)) => match replies.pop() {
+                Some(reply) => drop(self.applied(ticket, reply)),
+                None => self.restart_later(),
+            },
+            CallResult::Update(Some(WaitReply::Unknown))
+            | CallResult::Poll(Some(WaitReply::Unknown)) => self.restart_later(),
+            CallResult::Update(Some(WaitReply::NotLeader(leader)))
+            | CallResult::Poll(Some(WaitReply::NotLeader(leader)))
+            | CallResult::Void(_, Err(RequestError::NotLeader(leader))) => {
                 self.setup.route.refused(leader);
                 self.restart_later();
             }
-            Some(WaitReply::Unknown) => self.restart_later(),
-            None => {
+            CallResult::Update(None)
+            | CallResult::Poll(None)
+            | CallResult::Void(_, Err(RequestError::OutcomeUnknown)) => {
                 self.setup.route.refused(None);
                 self.restart_later();
             }
         }
     }
 
-    fn wake_if_moved(&mut self, id: u64) {
-        let SubscriptionsSetup { routing, shard, .. } = &self.setup;
-        if self.open.get(&id).is_some_and(|it| routing.table().has_moved(*shard, it.query.keys())) {
-            self.wake(id);
+    fn wake(&mut self, woken: Woken) {
+        woken.hinted.into_iter().for_each(|id| self.hint(id));
+        for (ticket, result) in woken.reads {
+            match result {
+                ReadResult::Applied(reply) => {
+                    let has_ended = reply != Reply::Nil;
+                    let id = self.applied(ticket, reply).filter(|_| has_ended);
+                    if let Some(open) = id.and_then(|id| self.open.get_mut(&id)) {
+                        open.sent = false;
+                    }
+                }
+                ReadResult::NotProposed => {
+                    if let Some(id) = self.seats.give_back(ticket, Usage::Unused) {
+                        self.end_read(id, ticket, Wake::Read(Ok(Reply::Nil)));
+                    }
+                }
+                ReadResult::Untold => self.seats.void(ticket),
+            }
         }
     }
 
-    fn wake(&mut self, id: u64) {
-        let woken = self.open.get_mut(&id).and_then(|open| open.woken.take());
-        if let Some(woken) = woken {
-            let _ = woken.send(());
+    /// Passes the reply to a ticket's number to the wait that has it, and returns that wait.
+    fn applied(&mut self, ticket: Ticket, reply: Reply<Entry>) -> Option<u64> {
+        let is_large = reply.approximate_bytes() > KEPT_BYTES_MAX;
+        let usage = if is_large { Usage::UsedWithLargeReply } else { Usage::Used };
+        let id = self.seats.give_back(ticket, usage)?;
+        let wake = match reply {
+            // The gateway finds the shard that has the key now.
+            Reply::Refused(Refusal::ShardSplit | Refusal::Misplaced) => Wake::Hint,
+            // A split has made the shard forget the reply.
+            Reply::Refused(Refusal::Stale) => Wake::Read(Err(ProposeError::Unknown)),
+            reply => Wake::Read(Ok(reply)),
+        };
+        self.end_read(id, ticket, wake);
+        Some(id)
+    }
+
+    /// Wakes a client, if it still waits for this ticket.
+    fn end_read(&mut self, id: u64, ticket: Ticket, wake: Wake) {
+        let Some(open) = self.open.get_mut(&id) else { return };
+        if open.ticket.take_if(|own| *own == ticket).is_some()
+            && let Some(woken) = open.woken.take()
+        {
+            drop(woken.send(wake));
+        }
+    }
+
+    /// A client with a ticket needs no hint: it will be woken, and its next wait is checked anew.
+    fn hint(&mut self, id: u64) {
+        let open = self.open.get_mut(&id).filter(|open| open.ticket.is_none());
+        if let Some(woken) = open.and_then(|open| open.woken.take()) {
+            drop(woken.send(Wake::Hint));
+        }
+    }
+
+    fn wake_if_moved(&mut self, id: u64) {
+        let SubscriptionsSetup { routing, shard, .. } = &self.setup;
+        let has_moved = |open: &OpenWait| routing.table().has_moved(*shard, open.wait.query.keys());
+        if self.open.get(&id).is_some_and(has_moved) {
+            self.withdraw(id);
         }
     }
 }
@@ -308,7 +450,7 @@ async fn call(
 mod tests {
     use bytes::Bytes;
     use streams::command::ReadLimits;
-    use streams::query::After;
+    use streams::query::{After, Query};
 
     use super::*;
     use crate::api::subscription::Subscriber;
@@ -323,13 +465,20 @@ mod tests {
         let route = Route::new(ShardId(0), current, router.clone());
         let (subscriber, changes) = Subscriber::new();
         let routing = Arc::new(Routing::new(topology::ShardMap::new(1).unwrap()));
-        let setup =
-            SubscriptionsSetup { shard: ShardId(0), epoch: 1, route, router, routing, changes };
+        let setup = SubscriptionsSetup {
+            shard: ShardId(0),
+            origin: Origin::default(),
+            timeout: CALL_TIMEOUT,
+            route,
+            router,
+            routing,
+            changes,
+        };
         let mut subscriptions = Subscriptions::new(setup);
         let streams = vec![(Bytes::from(vec![b'k'; 200 << 10]), After::Last)];
         let query = Query::Read { count: 0, limits: ReadLimits::default(), streams };
         let waits: Vec<Subscription> =
-            (0..8).map(|_| subscriber.subscribe(query.clone())).collect();
+            (0..8).map(|_| subscriber.subscribe(Wait::for_hint(query.clone()))).collect();
         while let Ok(change) = subscriptions.setup.changes.try_recv() {
             subscriptions.accept(change);
         }

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use base::{Feature, Format, NodeId, ShardId};
-use shards::{Reads, Shards};
+use shards::{Reads, Shards, Wait};
 use streams::command::ReadLimits;
 use streams::query::{After, Query};
 use streams::reply::Reply;
@@ -59,7 +59,7 @@ impl Cluster {
         let last = append(&producer, key(0), "before").await;
         let streams = vec![(key(0), After::Id(last))];
         let query = Query::Read { count: 1, limits: ReadLimits::default(), streams };
-        let mut reader = self.node(followers[1]).notify_when(SHARD, query);
+        let mut reader = self.node(followers[1]).notify_when(SHARD, Wait::for_hint(query));
         let term = self.term();
         let began = Instant::now();
         fault(self, leader);

@@ -4,7 +4,7 @@ use std::future::poll_fn;
 use std::time::Duration;
 
 use base::{EntryId, NodeId};
-use shards::{ClusterView, Shards, Subscription};
+use shards::{ClusterView, Shards, Subscription, Wait};
 use streams::command::ReadLimits;
 use streams::query::{After, Query};
 use tokio::time::{sleep, timeout};
@@ -23,7 +23,7 @@ fn block_readers(cluster: &Cluster, on: &[NodeId], after: EntryId) -> Vec<Subscr
         let node = cluster.node(*id);
         let streams = vec![(key(0), After::Id(after))];
         let query = Query::Read { count: 1, limits: ReadLimits::default(), streams };
-        node.notify_when(node.shard_of(&key(0)), query)
+        node.notify_when(node.shard_of(&key(0)), Wait::for_hint(query))
     };
     on.iter().flat_map(|id| [id, id]).map(block).collect()
 }

@@ -16,7 +16,7 @@ use crate::replica::parts::stored_parts;
 const SHARD: ShardId = ShardId(1);
 
 fn origin(node: u64) -> Origin {
-    Origin { node: NodeId(node), incarnation: Incarnation { count: 1, random: 7 } }
+    Origin { node: NodeId(node), seat: None, incarnation: Incarnation { count: 1, random: 7 } }
 }
 
 fn data(store: &Memory, cache_bytes: usize) -> Data {
