@@ -131,6 +131,7 @@ impl<S: Socket> Connection<S> {
             self.follow_users();
             self.end_blocking();
             self.advance().await;
+            self.replies.reduce_read(&self.port);
             self.check_client()?;
             if self.should_close() {
                 if self.has_new_input().await? {
@@ -283,6 +284,7 @@ impl<S: Socket> Connection<S> {
             ),
             (stalled(self.port.output_stalled_max()), Some(Ended::OutputStalled)),
             (self.output_stalled_since.map(|_| now + limits::OUTPUT_CHECK_EVERY), None),
+            (self.replies.has_reducible_read().then(|| now + limits::REDUCE_CHECK_EVERY), None),
             (checks_disconnect.then(|| now + limits::DISCONNECT_CHECK_EVERY), None),
             (
                 self.unauthenticated_since.map(|since| since + limits::AUTHENTICATE_WITHIN),

@@ -54,6 +54,10 @@ pub(crate) const OUTPUT_PART: u64 = 8;
 /// A reply of this size is sent even when unsent replies exceed [`OUTPUT_PART`].
 pub(crate) const REPLY_BYTES_SMALL: usize = 16 << 10;
 
+/// How often a read that may have a large reply checks, while it waits, whether unsent replies exceed
+/// [`OUTPUT_PART`] by now. A shard makes only a few large replies in this time.
+pub(crate) const REDUCE_CHECK_EVERY: Duration = Duration::from_millis(50);
+
 /// Replaces [`OUTPUT_BYTES_SOFT`] when unsent replies exceed [`OUTPUT_PART`].
 pub(crate) const OUTPUT_BYTES_SOFT_FULL: usize = 32 << 10;
 

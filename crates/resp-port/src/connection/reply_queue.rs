@@ -10,6 +10,7 @@ use std::time::Duration;
 use bytes::{BufMut, Bytes, BytesMut};
 use resp::{Protocol, Writer};
 use shards::{Outcome, ProposeError};
+use streams::query::Query;
 use streams::reply::{Entry, Reply};
 
 use crate::dispatch::PendingAnswer;
@@ -36,8 +37,7 @@ pub(super) struct PendingRequest {
     pub(super) exec: Option<ExecReply>,
     /// Whether the answer counts towards `rdb_changes_since_last_save`. A history read doesn't.
     pub(super) counts_as_change: bool,
-    /// The read began without memory for a large reply, and may have ended before it had all entries.
-    pub(super) is_small_only: bool,
+    pub(super) size: ReplySize,
     /// CLIENT REPLY: the client wants no reply.
     pub(super) is_silent: bool,
     /// The protocol at the time of the request: HELLO may follow in the same pipeline.
@@ -50,6 +50,34 @@ pub(super) struct PendingRequest {
     pub(super) outcome: Option<Outcome>,
     /// Memory of an outcome that was collected before its turn.
     pub(super) early_bytes: usize,
+}
+
+/// How large the reply to a request may get. One for which the node has no memory is not even made:
+/// that work would be taken from the requests that can succeed.
+pub(super) enum ReplySize {
+    Any,
+    /// It may be large. This query takes its place if the memory for replies fills up meanwhile.
+    Reducible(Box<Query>),
+    /// The read ends early, so a reply above [`limits::REPLY_BYTES_SMALL`] lacks entries.
+    SmallOnly,
+}
+
+impl ReplySize {
+    /// Reduces a query if the memory for replies is full.
+    pub(super) fn fit(query: &mut Query, port: &PortState) -> Self {
+        if !matches!(query, Query::Range { .. } | Query::Read { .. }) {
+            return Self::Any;
+        }
+        let mut reduced = query.clone();
+        if !reduced.end_beyond(limits::REPLY_BYTES_SMALL) {
+            return Self::Any;
+        }
+        if !port.is_reply_memory_full() {
+            return Self::Reducible(Box::new(reduced));
+        }
+        *query = reduced;
+        Self::SmallOnly
+    }
 }
 
 /// Redis's error for CLIENT UNBLOCK with ERROR.
@@ -188,6 +216,27 @@ impl ReplyQueue {
             Handler::ReadGroup(_) | Handler::Transaction(Control::Exec) => is_idle,
             Handler::Transaction(Control::Watch) => may_write(),
             Handler::Transaction(_) => true,
+        }
+    }
+
+    /// Whether the only pending request is a read that [`ReplyQueue::reduce_read`] may replace.
+    pub(super) fn has_reducible_read(&self) -> bool {
+        let front = self.replies.front().and_then(PendingReply::request);
+        let unanswered = front.filter(|request| self.reads == 1 && request.outcome.is_none());
+        unanswered.is_some_and(|request| matches!(request.size, ReplySize::Reducible(_)))
+    }
+
+    /// Sends a read again in its small form if the memory for replies has filled up while it waited.
+    /// The shard skips a read that nobody waits for. With later reads pending, it would see a newer
+    /// state than they do.
+    pub(super) fn reduce_read(&mut self, port: &PortState) {
+        if self.has_reducible_read()
+            && port.is_reply_memory_full()
+            && let Some(PendingReply::Request(request)) = self.replies.front_mut()
+            && let ReplySize::Reducible(query) =
+                std::mem::replace(&mut request.size, ReplySize::SmallOnly)
+        {
+            request.answer = PendingAnswer::read(&port.shards, *query);
         }
     }
 
@@ -354,7 +403,8 @@ impl PendingRequest {
     /// Replaces a large answer to a read by an error if the node has no memory for it.
     fn refuse_if_full(&mut self, port: &PortState) {
         let is_read = self.kind == RequestKind::Read;
-        let lacks_memory = self.is_small_only || (is_read && port.is_reply_memory_full());
+        let is_small_only = matches!(self.size, ReplySize::SmallOnly);
+        let lacks_memory = is_small_only || (is_read && port.is_reply_memory_full());
         if lacks_memory && self.answer_bytes() > limits::REPLY_BYTES_SMALL {
             self.outcome =
                 Some(Err(ProposeError::Overloaded("memory for replies is exhausted on this node")));

@@ -15,7 +15,7 @@ use streams::query::Query;
 use tokio::io::{AsyncReadExt, ReadBuf};
 use tokio::time::Instant;
 
-use super::reply_queue::PendingRequest;
+use super::reply_queue::{PendingRequest, ReplySize};
 use super::route::{Route, check_command, route};
 use super::socket::Socket;
 use super::{Connection, Phase, WaitingRequest};
@@ -41,8 +41,7 @@ pub(super) struct ShardRequest {
     pub(super) form: ReplyForm,
     pub(super) counts_as_change: bool,
     pub(super) exec: Option<ExecReply>,
-    /// See [`PendingRequest::is_small_only`].
-    pub(super) is_small_only: bool,
+    pub(super) size: ReplySize,
 }
 
 impl ShardRequest {
@@ -53,7 +52,7 @@ impl ShardRequest {
             form,
             counts_as_change: false,
             exec: None,
-            is_small_only: false,
+            size: ReplySize::Any,
         }
     }
 
@@ -332,17 +331,20 @@ impl<S: Socket> Connection<S> {
         }))
     }
 
-    /// Sends a query. A large reply for which the node has no memory is not even made: that work
-    /// would be taken from the requests that can succeed.
     fn read(&self, mut query: Query, route: Route) -> ShardRequest {
         let shards = &self.port.shards;
-        let is_small_only =
-            self.port.is_reply_memory_full() && query.end_beyond(limits::REPLY_BYTES_SMALL);
-        let answer = match route {
-            Route::Leaders => PendingAnswer::read(shards, query),
-            Route::LocalReplica(shard) => PendingAnswer::One(shards.read_here(shard, query)),
+        let size = ReplySize::fit(&mut query, &self.port);
+        let (answer, size) = match (route, size) {
+            (Route::Leaders, size) => (PendingAnswer::read(shards, query), size),
+            // It waits in no queue.
+            (Route::LocalReplica(shard), ReplySize::Reducible(_)) => {
+                (PendingAnswer::One(shards.read_here(shard, query)), ReplySize::Any)
+            }
+            (Route::LocalReplica(shard), size) => {
+                (PendingAnswer::One(shards.read_here(shard, query)), size)
+            }
         };
-        ShardRequest { is_small_only, ..ShardRequest::read(answer, ReplyForm::NullArray) }
+        ShardRequest { size, ..ShardRequest::read(answer, ReplyForm::NullArray) }
     }
 
     fn propose(&self, command: Command) -> Result<ShardRequest, SyntaxError> {
@@ -358,7 +360,7 @@ impl<S: Socket> Connection<S> {
     /// Queues a request that the shards have received until its answer arrives. Its arguments are
     /// in `args`.
     pub(super) fn send(&mut self, spec: &'static Spec, request: ShardRequest) {
-        let ShardRequest { answer, kind, form, counts_as_change, exec, is_small_only } = request;
+        let ShardRequest { answer, kind, form, counts_as_change, exec, size } = request;
         self.session.client.audit(spec, &self.args, audit::STARTED);
         if kind == RequestKind::Write {
             let shards = &self.port.shards;
@@ -375,7 +377,7 @@ impl<S: Socket> Connection<S> {
             form,
             exec,
             counts_as_change,
-            is_small_only,
+            size,
             is_silent: !self.session.take_wants_reply(),
             protocol: self.session.protocol,
             request_bytes: memory_of(&self.args),

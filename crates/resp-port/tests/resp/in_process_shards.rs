@@ -139,6 +139,12 @@ impl InProcessShards {
         self.answer_all(held);
     }
 
+    /// Answers the oldest request that is held back.
+    pub(crate) fn answer_first_held(&self) {
+        let first = self.held.lock().unwrap().as_mut().map(|held| held.remove(0));
+        self.answer_all(Vec::from_iter(first));
+    }
+
     /// Answers the requests that are held back, oldest first, and later ones at once.
     pub(crate) fn release(&self) {
         let held = self.held.lock().unwrap().take().unwrap_or_default();

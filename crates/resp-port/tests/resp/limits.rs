@@ -224,7 +224,10 @@ async fn a_read_without_memory_for_its_reply_ends_early_and_is_never_answered_in
         while !is_busy(&client.call(read).await) {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
-        assert_eq!(client.call("XRANGE short 300 + COUNT 9999").await, "*1[*2['300-0', *2['f', 'v']]]");
+        assert_eq!(
+            client.call("XRANGE short 300 + COUNT 9999").await,
+            "*1[*2['300-0', *2['f', 'v']]]"
+        );
 
         server.shards.hold();
         client.send(request(read)).await;
@@ -235,6 +238,29 @@ async fn a_read_without_memory_for_its_reply_ends_early_and_is_never_answered_in
         assert!(is_busy(&client.reply_text().await), "it began without memory");
         assert!(client.call(read).await.contains("300-0"));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_read_that_waits_while_the_memory_for_replies_fills_up_is_sent_again_in_its_small_form() {
+    let server = TestServer::open_with(|options| options.memory_bytes = 8 << 20);
+    let mut client = server.client().await;
+    for _ in 0..100 {
+        client.call(&format!("XADD s * f {}", "x".repeat(60_000))).await;
+    }
+    let mut deaf = server.client().await;
+    server.shards.hold();
+    deaf.send(request("XRANGE s - + COUNT 100")).await;
+    server.wait_for_held(1).await;
+    client.send(request("XRANGE none - +")).await;
+    server.wait_for_held(2).await;
+    server.shards.answer_first_held();
+    let began = Instant::now();
+    while server.shards.held_count() < 2 {
+        assert!(began.elapsed() < Duration::from_secs(5), "the read is not sent again");
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    server.shards.release();
+    assert_eq!(client.reply_text().await, "*0[]");
 }
 
 /// Answers that arrive before their turn take memory as well. Without them, a node under overload

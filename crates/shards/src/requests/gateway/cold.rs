@@ -74,8 +74,8 @@ impl Gateway {
     }
 }
 
-/// Answers the first of a caller's reads, until the earliest deadline at most, or until the gateway
-/// recalls them. There must be one.
+/// Answers the first of a caller's reads, until the earliest deadline at most, until the gateway recalls
+/// them, or until nobody waits for the first. There must be one.
 async fn answer(
     caller: Caller,
     mut reads: Vec<PendingRead>,
@@ -84,11 +84,13 @@ async fn answer(
 ) -> Fetched {
     let queries: Vec<_> = reads.iter().map(|read| read.query.clone()).collect();
     let mut replies = Vec::new();
+    let deadline = reads[0].deadline;
     let failure = tokio::select! {
         biased;
+        () = reads[0].abandoned() => None,
         answered = confirmed.answerer().some_fetching(&queries, &mut replies) => answered.err(),
         // The gateway answers what has expired.
-        () = sleep_until(reads[0].deadline) => None,
+        () = sleep_until(deadline) => None,
         _ = recall.changed() => None,
     };
     // The gateway learns of a split from its next call.

@@ -44,6 +44,13 @@ impl PendingRead {
         self.waiter.as_ref().is_some_and(|waiter| !waiter.is_closed())
     }
 
+    /// Returns once no client waits for the reply.
+    pub(super) async fn abandoned(&mut self) {
+        if let Some(waiter) = &mut self.waiter {
+            waiter.closed().await;
+        }
+    }
+
     pub(super) fn answer(&mut self, outcome: Outcome) {
         if let Some(waiter) = self.waiter.take() {
             drop(waiter.send(outcome));
