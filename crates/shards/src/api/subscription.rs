@@ -148,7 +148,7 @@ impl Subscription {
         })
     }
 
-    /// Waits again, in its old place in line.
+    /// Waits again, in its old place in line unless it was withdrawn.
     pub fn resume(&mut self) {
         let Some(registration) = &mut self.registration else { return };
         let (woken, wake) = oneshot::channel();

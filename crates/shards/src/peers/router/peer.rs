@@ -15,7 +15,7 @@ const CLOCK_KEPT: Duration = Duration::from_secs(5);
 pub(crate) struct Peer {
     pub(crate) connected: bool,
     /// When its last connection opened.
-    pub(super) connected_at: Duration,
+    pub(crate) connected_at: Duration,
     /// When its last greeting arrived.
     pub(super) greeted_at: Duration,
     /// Its connection has closed, and it has neither taken nor sent a greeting since. Its process

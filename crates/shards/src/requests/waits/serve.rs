@@ -77,6 +77,16 @@ struct Session {
     /// The size of the replies in `woken`.
     carried_bytes: usize,
     last_message: Instant,
+    /// The connection of that message. Behind a later one there may be another process.
+    connection: Connection,
+}
+
+/// How a node is reached.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Connection {
+    ThisNode,
+    Since(Duration),
+    Lost,
 }
 
 /// A standing read that the proposer has received.
@@ -231,6 +241,7 @@ impl Waits {
                 woken: Woken::default(),
                 carried_bytes: 0,
                 last_message: Instant::now(),
+                connection: self.connection_of(from),
             };
             self.sessions.insert(from, session);
             self.wants_events.store(true, Ordering::SeqCst);
@@ -276,7 +287,9 @@ impl Waits {
 
     /// The session of a node, if it has this epoch. Also renews the session.
     fn session(&mut self, node: NodeId, epoch: u64) -> Option<&mut Session> {
+        let connection = self.connection_of(node);
         let session = self.sessions.get_mut(&node).filter(|session| session.epoch == epoch)?;
+        session.connection = connection;
         session.last_message = Instant::now();
         Some(session)
     }
@@ -305,8 +318,9 @@ impl Waits {
     fn wake(&mut self) -> Vec<QueuedRun> {
         let mut reads = Vec::new();
         for (node, id) in self.registry.take_woken() {
-            let is_reachable = self.is_reachable(node);
+            let connection = self.connection_of(node);
             let Some(session) = self.sessions.get_mut(&node) else { continue };
+            let is_reachable = connection == session.connection && connection != Connection::Lost;
             match self.standing.remove(&(node, id)) {
                 None => session.woken.hinted.push(id),
                 Some((ticket, run)) if is_reachable => {
@@ -326,8 +340,12 @@ impl Waits {
         reads
     }
 
-    fn is_reachable(&self, node: NodeId) -> bool {
-        node == self.router.me().node || self.router.is_connected(node)
+    fn connection_of(&self, node: NodeId) -> Connection {
+        if node == self.router.me().node {
+            return Connection::ThisNode;
+        }
+        let peer = self.router.peer(node);
+        if peer.connected { Connection::Since(peer.connected_at) } else { Connection::Lost }
     }
 
     /// A run for the proposer, whose outcome comes to [`Waits::finish`].

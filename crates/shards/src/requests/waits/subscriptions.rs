@@ -58,13 +58,8 @@ struct OpenWait {
     sent: bool,
     /// Set while the standing read may take effect.
     ticket: Option<Ticket>,
-}
-
-/// A client that waits to learn what became of its ticket.
-struct Withdrawal {
-    id: u64,
-    ticket: Ticket,
-    deadline: Instant,
+    /// Set while the client waits to learn what became of its ticket.
+    withdrawn_until: Option<Instant>,
 }
 
 /// The arguments of [`Subscriptions::new`].
@@ -95,8 +90,8 @@ pub(crate) struct Subscriptions {
     done: Vec<u64>,
     again: Vec<u64>,
     seats: Seats,
-    /// In the order of their deadlines.
-    withdrawals: VecDeque<Withdrawal>,
+    /// The deadlines of withdrawals in their order, each with its wait. Some may have ended.
+    withdrawals: VecDeque<(Instant, u64)>,
     epoch: u64,
     /// Whether nothing was sent under this epoch yet.
     first: bool,
@@ -174,7 +169,13 @@ impl Subscriptions {
     fn accept(&mut self, change: SubscriptionChange) {
         match change {
             SubscriptionChange::Add { id, wait, woken } => {
-                let open = OpenWait { wait, woken: Some(woken), sent: false, ticket: None };
+                let open = OpenWait {
+                    wait,
+                    woken: Some(woken),
+                    sent: false,
+                    ticket: None,
+                    withdrawn_until: None,
+                };
                 self.open.insert(id, open);
                 self.add.push(id);
                 self.wake_if_moved(id);
@@ -202,23 +203,27 @@ impl Subscriptions {
     /// Wakes a client as soon as its standing read can take effect no more.
     fn withdraw(&mut self, id: u64) {
         let Some(open) = self.open.get_mut(&id) else { return };
-        let Some(ticket) = open.ticket else { return self.hint(id) };
+        if open.ticket.is_none() {
+            return self.hint(id);
+        }
         if std::mem::take(&mut open.sent) {
             self.done.push(id);
         }
         let deadline = Instant::now() + self.setup.timeout;
-        self.withdrawals.push_back(Withdrawal { id, ticket, deadline });
+        self.withdrawals.push_back((*open.withdrawn_until.insert(deadline), id));
     }
 
     /// Ends the withdrawals that have taken too long. Returns the deadline of the next one.
     fn expire(&mut self) -> Option<Instant> {
-        while let Some(&Withdrawal { id, ticket, deadline }) = self.withdrawals.front() {
-            let is_pending = self.open.get(&id).is_some_and(|open| open.ticket == Some(ticket));
-            if is_pending && deadline > Instant::now() {
-                return Some(deadline);
+        while let Some(&(deadline, id)) = self.withdrawals.front() {
+            let open = self.open.get(&id).filter(|open| open.withdrawn_until == Some(deadline));
+            if let Some(ticket) = open.and_then(|open| open.ticket) {
+                if deadline > Instant::now() {
+                    return Some(deadline);
+                }
+                self.end_read(id, ticket, Wake::Read(Err(ProposeError::Unknown)));
             }
             self.withdrawals.pop_front();
-            self.end_read(id, ticket, Wake::Read(Err(ProposeError::Unknown)));
         }
         None
     }
@@ -254,9 +259,15 @@ impl Subscriptions {
             self.send(target, message, CallResult::Update);
         }
         let is_waiting = !self.open.is_empty() || self.seats.is_any_taken();
-        if self.confirmed && !self.polling && is_waiting {
+        if !self.confirmed || self.polling {
+            return;
+        }
+        if is_waiting {
             self.polling = true;
             self.send(target, Message::Poll { epoch: self.epoch }, CallResult::Poll);
+        } else if !self.updating {
+            // Without polls the leader forgets this epoch, and the next ticket would have to be voided.
+            self.restart();
         }
     }
 
@@ -406,10 +417,11 @@ impl Subscriptions {
 
     /// Wakes a client, if it still waits for this ticket.
     fn end_read(&mut self, id: u64, ticket: Ticket, wake: Wake) {
-        let Some(open) = self.open.get_mut(&id) else { return };
-        if open.ticket.take_if(|own| *own == ticket).is_some()
-            && let Some(woken) = open.woken.take()
-        {
+        let open = self.open.get_mut(&id).filter(|open| open.ticket == Some(ticket));
+        let Some(open) = open else { return };
+        open.ticket = None;
+        open.withdrawn_until = None;
+        if let Some(woken) = open.woken.take() {
             drop(woken.send(wake));
         }
     }
@@ -448,6 +460,8 @@ async fn call(
 
 #[cfg(test)]
 mod tests {
+    use std::task::{Context, Poll, Waker};
+
     use bytes::Bytes;
     use streams::command::ReadLimits;
     use streams::query::{After, Query};
@@ -456,10 +470,7 @@ mod tests {
     use crate::api::subscription::Subscriber;
     use crate::api::subscription::Subscription;
 
-    /// One message with all of them would be too large for the link, and break the connection every
-    /// time.
-    #[tokio::test]
-    async fn many_large_waits_are_sent_in_several_messages() {
+    fn without_leader() -> (Subscriber, Subscriptions) {
         let router = crate::rig::router_without_peers();
         let (_here, current) = tokio::sync::watch::channel(None);
         let route = Route::new(ShardId(0), current, router.clone());
@@ -474,14 +485,50 @@ mod tests {
             routing,
             changes,
         };
-        let mut subscriptions = Subscriptions::new(setup);
+        (subscriber, Subscriptions::new(setup))
+    }
+
+    fn accept_all(subscriptions: &mut Subscriptions) {
+        while let Ok(change) = subscriptions.setup.changes.try_recv() {
+            subscriptions.accept(change);
+        }
+    }
+
+    /// A ticket that was not used is handed out again, and may go to the same wait.
+    #[tokio::test(start_paused = true)]
+    async fn the_deadline_of_a_withdrawal_that_has_ended_does_not_fail_the_next_read() {
+        let (subscriber, mut subscriptions) = without_leader();
+        let mut waits = [0, 1].map(|_| subscriber.subscribe(Wait::for_hint(Query::KeysCount)));
+        accept_all(&mut subscriptions);
+        let hand_over = |subscriptions: &mut Subscriptions, id| {
+            let ticket = subscriptions.seats.take(id);
+            subscriptions.open.get_mut(&id).unwrap().ticket = ticket;
+            ticket.unwrap()
+        };
+        let tickets = [0, 1].map(|id| hand_over(&mut subscriptions, id));
+        (0..2).for_each(|id| subscriptions.withdraw(id));
+        let reads = vec![(tickets[1], ReadResult::NotProposed)];
+        subscriptions.wake(Woken { hinted: Vec::new(), reads });
+        waits[1].resume();
+        accept_all(&mut subscriptions);
+        assert_eq!(hand_over(&mut subscriptions, 1), tickets[1]);
+
+        tokio::time::sleep(CALL_TIMEOUT).await;
+        assert_eq!(subscriptions.expire(), None);
+        let woken = waits.map(|mut it| it.poll_woken(&mut Context::from_waker(Waker::noop())));
+        assert_eq!(woken, [Poll::Ready(Wake::Read(Err(ProposeError::Unknown))), Poll::Pending]);
+    }
+
+    /// One message with all of them would be too large for the link, and break the connection every
+    /// time.
+    #[tokio::test]
+    async fn many_large_waits_are_sent_in_several_messages() {
+        let (subscriber, mut subscriptions) = without_leader();
         let streams = vec![(Bytes::from(vec![b'k'; 200 << 10]), After::Last)];
         let query = Query::Read { count: 0, limits: ReadLimits::default(), streams };
         let waits: Vec<Subscription> =
             (0..8).map(|_| subscriber.subscribe(Wait::for_hint(query.clone()))).collect();
-        while let Ok(change) = subscriptions.setup.changes.try_recv() {
-            subscriptions.accept(change);
-        }
+        accept_all(&mut subscriptions);
         let waits_sent: Vec<usize> = (0..4).map(|_| subscriptions.update().add.len()).collect();
         assert_eq!(waits_sent, [3, 3, 2, 0]);
         drop(waits);

@@ -7,6 +7,7 @@ use std::time::Duration;
 use base::{Feature, NodeId, ShardId};
 use futures::future::join_all;
 use resp::Value;
+use shards::{ShardService, Shards};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use weir_proto::v1;
@@ -34,8 +35,10 @@ fn with_group(test: impl AsyncFn(&mut Cluster) + Sync) {
         async |cluster| {
             ask(cluster, NodeId(1), "XGROUP CREATE jobs g $ MKSTREAM").await;
             ask(cluster, NodeId(1), "XGROUP CREATECONSUMER jobs g c").await;
-            // The leader adds the cluster's settings to the log in its own time.
-            sleep(Duration::from_secs(2)).await;
+            // Otherwise the leader would add the cluster's settings to the log in its own time.
+            let configure = async |node: &ShardService| node.configure(Default::default()).await;
+            cluster.call(NodeId(1), configure).await.unwrap();
+            sleep(MOMENT).await;
             test(cluster).await;
         },
     );
@@ -138,7 +141,9 @@ fn consume_gets_an_entry_from_the_log_entry_that_appends_it() {
 fn a_read_that_has_timed_out_or_left_writes_nothing_and_takes_nothing() {
     with_group(async |cluster| {
         let before = last_index(cluster);
-        for at in cluster.all() {
+        for at in cluster.all().repeat(2) {
+            // The leader forgets a node that has had no waits for seconds.
+            sleep(Duration::from_secs(3)).await;
             block(cluster, at, "BLOCK 0").await.abort();
             assert!(block(cluster, at, "BLOCK 300").await.await.unwrap().unwrap().is_null());
         }
@@ -211,16 +216,22 @@ fn a_reader_that_cannot_learn_whether_it_got_an_entry_is_told_so() {
 }
 
 #[test]
-fn a_reader_at_a_node_that_is_gone_takes_nothing() {
+fn a_reader_at_a_node_that_is_gone_or_has_restarted_takes_nothing() {
     with_group(async |cluster| {
-        let leader = cluster.leader(SHARD);
-        let gone = cluster.other(leader);
-        let _first = block(cluster, gone, "BLOCK 0").await;
-        let second = block(cluster, leader, "BLOCK 0").await;
-        cluster.crash(gone);
-        sleep(MOMENT).await;
-        let id = ask(cluster, leader, ADD).await;
-        assert_has(second.await.unwrap(), &id);
+        for restarts in [true, false] {
+            let leader = cluster.leader(SHARD);
+            let gone = cluster.other(leader);
+            let _first = block(cluster, gone, "BLOCK 0").await;
+            let second = block(cluster, leader, "BLOCK 0").await;
+            cluster.crash(gone);
+            if restarts {
+                cluster.start(gone).await.unwrap();
+                cluster.ready().await;
+            }
+            sleep(MOMENT).await;
+            let id = ask(cluster, leader, ADD).await;
+            assert_has(second.await.unwrap(), &id);
+        }
     });
 }
 
