@@ -92,8 +92,8 @@ struct ReplicaState {
     number_next: u64,
     staging_last: u64,
     closed: bool,
-    /// A change has begun and not ended, so the machine is between two log positions. That lasts only
-    /// after a failure, until the node has ended. A checkpoint would have its first half applied twice.
+    /// A log entry has failed halfway, and the node is about to end. Until then, neither a checkpoint
+    /// nor a reply may show the half that is applied.
     is_torn: bool,
     /// The next checkpoint is due at once.
     is_requested: bool,
@@ -293,6 +293,11 @@ impl Replica {
         self.state.lock().closed
     }
 
+    /// Whether a log entry has failed halfway. What was read from the machine may then be wrong.
+    pub(crate) fn is_torn(&self) -> bool {
+        self.state.lock().is_torn
+    }
+
     /// Gives access to the machine, which is of type `M`, between two log entries.
     ///
     /// # Panics
@@ -376,7 +381,7 @@ impl Replica {
             "no log entry is applied twice, or before an earlier one"
         );
         // A snapshot may have come from a peer that had yet to learn of a write-off.
-        state.reach_applied()?;
+        state.apply_due_write_offs()?;
         let applied = match entry.payload {
             EntryPayload::Blank => Applied::default(),
             EntryPayload::Membership(membership) => {
@@ -389,7 +394,7 @@ impl Replica {
             }
         };
         state.applied = Some(entry.log_id);
-        state.reach_applied()?;
+        state.apply_due_write_offs()?;
         let dirty = state.machine.dirty().bytes + state.in_progress_bytes;
         drop(state);
         (self.report_dirty)(dirty);

@@ -79,14 +79,14 @@ impl<'a> Answerer<'a> {
     /// Answers a query, and reads the store on this thread if it is cold.
     pub(crate) fn blocking(self, query: &Query) -> Result<Reply<Entry>, RequestError> {
         let answered = self.group.replica.with(|data: &mut Data| self.answer(data, query));
-        answered.map_err(|broken| self.break_with(&broken))
+        self.unless_torn(answered.map_err(|broken| self.break_with(&broken))?)
     }
 
     /// Answers a query; `None` if it is cold.
     pub(crate) fn cached(self, query: &Query) -> Result<Option<Reply<Entry>>, RequestError> {
         let attempt = |data: &mut Data| data.without_store(|data| self.answer(data, query));
         let answered = self.group.replica.with(attempt).ok();
-        answered.transpose().map_err(|broken| self.break_with(&broken))
+        self.unless_torn(answered.transpose().map_err(|broken| self.break_with(&broken))?)
     }
 
     /// Answers a query, and waits for the store if it is cold.
@@ -165,7 +165,7 @@ impl<'a> Answerer<'a> {
         fetcher: &mut Fetcher<'_>,
     ) -> Result<Reply<Entry>, RequestError> {
         match fetcher.run(queries, |data| self.answer(data, &queries[0])).await {
-            Ok(reply) => Ok(reply),
+            Ok(reply) => self.unless_torn(reply),
             Err(Unanswered::Closed) => Err(RequestError::OutcomeUnknown),
             Err(Unanswered::Broken(Broken::Store(store::Error::ArchiveDamaged { .. }))) => {
                 Ok(Reply::Refused(Refusal::ArchiveDamaged))
@@ -185,6 +185,11 @@ impl<'a> Answerer<'a> {
             data.note_seen(read, self.stamp);
         }
         data.answer(query, self.stamp)
+    }
+
+    /// A torn replica stays so, which is why asking after the read is enough.
+    fn unless_torn<T>(self, read: T) -> Result<T, RequestError> {
+        if self.group.replica.is_torn() { Err(RequestError::OutcomeUnknown) } else { Ok(read) }
     }
 
     fn break_with(self, broken: &Broken) -> RequestError {

@@ -43,7 +43,7 @@ impl Replica {
                 continue;
             }
             state.write_offs.push(write_off.clone());
-            state.reach_applied()?;
+            state.apply_due_write_offs()?;
             if state.has_missed(write_off)? {
                 return Err(self.damaged(
                     "of a write-off",
@@ -76,7 +76,7 @@ impl Replica {
 impl ReplicaState {
     /// Notes how far the log is applied, and applies the write-offs that belong there. A repetition
     /// changes nothing.
-    pub(super) fn reach_applied(&mut self) -> Result<(), Broken> {
+    pub(super) fn apply_due_write_offs(&mut self) -> Result<(), Broken> {
         let applied = self.applied.map(|applied| applied.index);
         if let Some(index) = applied {
             let goes_on = (self.replayed.end..=self.replayed.end + 1).contains(&index);
