@@ -24,7 +24,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bounds::{Cost, Violation};
-pub use memory::{allocated_bytes, allocations};
+pub use memory::{allocated_bytes, allocations, allocations_bytes};
 use progress::Checked;
 pub use random::Random;
 

@@ -19,6 +19,8 @@ thread_local! {
     static HIGHEST: Cell<isize> = const { Cell::new(0) };
     /// How often the thread has allocated memory, or grown an allocation.
     static ALLOCATIONS: Cell<u64> = const { Cell::new(0) };
+    /// The bytes of all those allocations.
+    static ALLOCATIONS_BYTES: Cell<u64> = const { Cell::new(0) };
     /// The number of the input that is being checked.
     static INPUT: Cell<Option<u64>> = const { Cell::new(None) };
 }
@@ -52,9 +54,16 @@ pub fn allocations() -> u64 {
     ALLOCATIONS.get()
 }
 
+/// The bytes of all [`allocations`], whether or not they were freed since.
+pub fn allocations_bytes() -> u64 {
+    ALLOCATIONS_BYTES.get()
+}
+
 /// Adds to the thread's count. Does nothing on a thread that is ending and has dropped its count.
 fn count(bytes: isize) {
     let _ = ALLOCATIONS.try_with(|all| all.set(all.get() + u64::from(bytes > 0)));
+    let _ =
+        ALLOCATIONS_BYTES.try_with(|all| all.set(all.get() + u64::try_from(bytes).unwrap_or(0)));
     let _ = ALLOCATED.try_with(|allocated| {
         allocated.set(allocated.get().wrapping_add(bytes));
         let _ = HIGHEST.try_with(|highest| highest.set(highest.get().max(allocated.get())));

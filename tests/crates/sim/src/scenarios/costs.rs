@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use base::ShardId;
 use futures::future::join_all;
+use resp::Value;
 use tokio::time::{Instant, sleep};
 
 use super::{append, scenario_with};
@@ -76,6 +77,30 @@ fn appends_cost_no_more_syncs_frames_and_allocations_than_they_did() {
         ] {
             measure(cluster, connections, pipeline, turns).await.assert_within(&limits);
         }
+    });
+}
+
+/// Nearly every copy of a payload needs new memory, so one more copy shows here.
+#[test]
+fn a_payload_takes_new_memory_no_more_often_than_it_did() {
+    const PIPELINE: usize = 256;
+    const PAYLOAD_BYTES: usize = 1024;
+    scenario_with(fast, async |cluster| {
+        let value = "x".repeat(PAYLOAD_BYTES);
+        let requests = vec![vec!["XADD", "stream", "*", "data", &value]; PIPELINE];
+        let follower = cluster.process(cluster.other(cluster.leader(ShardId(0))));
+        let delay: Delay = Arc::new(|| Duration::ZERO);
+        let mut connection = Connection::open(&follower, &delay);
+        // Buffers that are reused grow first.
+        connection.send(&requests).await;
+        let before = fuzz::allocations_bytes();
+        let mut appended = 0;
+        for _ in 0..8 {
+            appended += connection.send(&requests).await.iter().filter_map(Value::as_text).count();
+        }
+        let times = (fuzz::allocations_bytes() - before) as f64 / (appended * PAYLOAD_BYTES) as f64;
+        println!("{times:.2} bytes are allocated for each one");
+        assert!(times <= 99.0, "{times:.2}");
     });
 }
 
