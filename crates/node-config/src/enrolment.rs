@@ -14,12 +14,30 @@ use super::{Config, Listen, Member, Outside};
 /// The longest name that DNS allows.
 const NAME_BYTES_MAX: usize = 253;
 
+/// As `former_domain`: the nodes were reached at their names alone.
+const NO_DOMAIN: &str = ".";
+
+/// A node's data is from a cluster in another domain. It may be a copy, which must not join that one.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "has the data of the node at {stored}, and this is {own}. A copy must not start: restore a \
+     backup instead. If the whole cluster has moved and its old nodes have stopped for good, set \
+     enrolment.former_domain = \"{former_domain}\""
+)]
+pub struct OtherDomain {
+    stored: String,
+    own: String,
+    former_domain: String,
+}
+
 /// `[enrolment]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Enrolment {
     /// Sorted. When they form the cluster, the first gets the id 1, and so on.
     pub peers: Vec<String>,
     pub domain: Option<String>,
+    /// The domain from which the whole cluster has moved, or [`NO_DOMAIN`].
+    former_domain: Option<String>,
     pub record: RecordPlace,
     pub may_replace: bool,
 }
@@ -84,6 +102,7 @@ impl Enrolment {
         Ok(Some(Self {
             peers: peers.into_iter().collect(),
             domain: name_if_given(&section, "domain")?,
+            former_domain: non_empty(&section, "former_domain").map(|it| it.text()).transpose()?,
             record,
             may_replace: section.get("replace_empty")?.flag()?,
         }))
@@ -160,6 +179,33 @@ impl Config {
         Some(member_at(self.node.id, &host, &self.node.listen))
     }
 
+    /// The addresses for peers that a node by name has stored, with the domain and the port of this
+    /// configuration. So nodes that have all moved at once still find each other.
+    pub fn follow_move(
+        &self,
+        id: NodeId,
+        members: &BTreeMap<NodeId, String>,
+    ) -> Result<BTreeMap<NodeId, String>, OtherDomain> {
+        let by_name = self.cluster.enrolment.as_ref().zip(self.node.by_name.as_ref());
+        let Some(((enrolment, ByName { name, .. }), stored)) = by_name.zip(members.get(&id)) else {
+            return Ok(members.clone());
+        };
+        let stored = host_in(stored);
+        let suffix = stored.strip_prefix(name).unwrap_or_default();
+        let former_domain = suffix.strip_prefix('.').unwrap_or(NO_DOMAIN);
+        let own = enrolment.host_of(name);
+        let is_stated = |domain: &String| domain.eq_ignore_ascii_case(former_domain);
+        if stored != own && !enrolment.former_domain.as_ref().is_some_and(is_stated) {
+            let former_domain = former_domain.to_owned();
+            return Err(OtherDomain { stored: stored.to_owned(), own, former_domain });
+        }
+        let moved = |peer: &String| match host_in(peer).strip_suffix(suffix) {
+            Some(name) => enrolment.peer_address(name, &self.node.listen),
+            None => peer.clone(),
+        };
+        Ok(members.iter().map(|(id, peer)| (*id, moved(peer))).collect())
+    }
+
     /// This configuration as if it had `node.id`, and a `[[node]]` for each of these addresses for
     /// peers.
     pub fn with_id(&self, id: NodeId, members: &BTreeMap<NodeId, String>) -> Self {
@@ -169,13 +215,16 @@ impl Config {
             if *other == id {
                 config.advertised()
             } else {
-                let host = peer.rsplit_once(':').map_or(&**peer, |(host, _)| host);
-                Member { peer: peer.clone(), ..member_at(*other, host, &self.node.listen) }
+                Member { peer: peer.clone(), ..member_at(*other, host_in(peer), &self.node.listen) }
             }
         };
         config.cluster.members = members.iter().map(member).collect();
         config
     }
+}
+
+fn host_in(address: &str) -> &str {
+    address.rsplit_once(':').map_or(address, |(host, _)| host)
 }
 
 fn member_at(id: NodeId, host: &str, listen: &Listen) -> Member {

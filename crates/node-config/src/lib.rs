@@ -27,7 +27,7 @@ use topology::Zone;
 
 pub use document::{ConfigError, Environment};
 use document::{Document, Section, nearest, variable};
-pub use enrolment::{ByName, Enrolment, Kubernetes, RecordPlace};
+pub use enrolment::{ByName, Enrolment, Kubernetes, OtherDomain, RecordPlace};
 pub use files::TlsFiles;
 use keys::{CLUSTER_FILE, NODE_FILE};
 pub use keys::{FORMING_SHARDS_MAX, SHARDS_DEFAULT};

@@ -68,6 +68,19 @@ fn a_further_name_gets_replicas_and_after_its_removal_comes_back_only_with_an_em
 }
 
 #[test]
+fn nodes_that_all_move_at_once_find_each_other_and_a_copy_in_another_domain_does_not_start() {
+    let mut pods = Pods::formed();
+    pods.change_ports();
+    pods.start_with(1, &[("WEIR_ENROLMENT__DOMAIN", "copy.invalid")]);
+    let log = pods.wait_for_exit(1, 1);
+    assert!(log.contains("A copy must not start"), "{log}");
+
+    pods.start_all(&[1, 2, 3]);
+    pods.wait_for_members(&[(1, 1), (2, 2), (3, 3)]);
+    pods.assert_has_entries(2);
+}
+
+#[test]
 fn a_frozen_node_is_not_taken_for_an_emptied_one() {
     let pods = Pods::formed();
     pods.signal(3, Signal::STOP);

@@ -25,6 +25,14 @@ pub(crate) static ENROLMENT: SectionSpec = SectionSpec {
              `[listen]`.",
         ),
         key(
+            "former_domain",
+            Text,
+            Computed("none"),
+            "Set it to the earlier `domain` when all nodes [have moved](operations.md#nodes-by-name) to a \
+             new one, or to `.` if they had none. Otherwise a node refuses data from another domain, \
+             which may be a copy.",
+        ),
+        key(
             "record_file",
             Path,
             Computed("none"),

@@ -58,3 +58,30 @@ fn each_slip_is_refused_with_its_cause() {
         assert!(error.contains(words), "{variable}={value}: {error}");
     }
 }
+
+#[test]
+fn data_from_another_domain_is_refused_unless_the_cluster_has_moved_from_there() {
+    let members =
+        |peers: [&str; 2]| (1..).map(base::NodeId).zip(peers.map(str::to_owned)).collect();
+    let follow = |former: &str, stored| {
+        let variables = [("WEIR_ENROLMENT__FORMER_DOMAIN", former)];
+        let config = load_with(NAMED_CLUSTER, NAMED_NODE, &variables).unwrap();
+        config.follow_move(base::NodeId(2), &members(stored)).map_err(|error| error.to_string())
+    };
+    let current = Ok(members(["a.peers.svc:6382", "b.peers.svc:6382"]));
+    assert_eq!(follow("", ["a.peers.svc:7000", "b.peers.svc:7000"]), current);
+    assert_eq!(follow("old.svc", ["a.old.svc:6382", "b.old.svc:6382"]), current);
+    assert_eq!(follow(".", ["a:6382", "b:6382"]), current);
+    for former in ["", "svc", "."] {
+        let refusal = follow(former, ["a.old.svc:6382", "b.old.svc:6382"]).unwrap_err();
+        assert!(refusal.ends_with("former_domain = \"old.svc\""), "{refusal}");
+    }
+}
+
+#[test]
+fn the_example_for_compose_is_valid() {
+    let cluster = include_str!("../../../../cluster-config/by-name/cluster.toml");
+    let node = include_str!("../../../../cluster-config/by-name/node.toml");
+    let config = load_with(cluster, node, &[("WEIR_NODE__NAME", "weir-3")]).unwrap();
+    assert_eq!(config.advertised().peer, "weir-3:6382");
+}

@@ -124,12 +124,27 @@ impl<'a> Enroller<'a> {
             Some((identity, Named { stage: Stage::Removed, .. })) => {
                 match self.stay_removed(identity.node).await {}
             }
-            Some((identity, named)) => (identity.node, self.refresh_zone(named).await?),
+            Some((identity, named)) => {
+                let named = self.follow_move(identity.node, named)?;
+                (identity.node, self.refresh_zone(named).await?)
+            }
             None => self.enrol().await?,
         };
         let mut config = self.config.with_id(node, &named.members);
         config.node.zone = named.zone.parse().ok();
         Ok(Identified { config, lobby })
+    }
+
+    /// Stores the members' addresses anew if the cluster has another domain or port now.
+    fn follow_move(&self, node: NodeId, mut named: Named) -> Result<Named, NodeError> {
+        let dir = &self.config.node.data_dir;
+        let members = self.config.follow_move(node, &named.members);
+        let members = members.map_err(|it| NodeError::Config(format!("{} {it}", dir.display())))?;
+        if members != named.members {
+            named.members = members;
+            named.save(self.disk, dir)?;
+        }
+        Ok(named)
     }
 
     /// The zone in the configuration, or else that of the pod's Node. Empty if there is none.

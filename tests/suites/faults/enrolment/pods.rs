@@ -111,6 +111,12 @@ impl Pods {
         self.running.insert(pod, Program::start(command, self.path(&format!("{pod}.log"))));
     }
 
+    /// Ends all pods. They listen on other ports when they start again.
+    pub(super) fn change_ports(&mut self) {
+        self.running.clear();
+        self.ports = Ports::take(1).unwrap();
+    }
+
     pub(super) fn kill(&mut self, pod: u8) {
         self.running.remove(&pod);
     }
