@@ -16,10 +16,10 @@ pub(crate) type Needed = BTreeMap<ChunkId, u64>;
 
 /// The chunks in which some spans are.
 pub(crate) fn needed_for<'a>(places: impl Iterator<Item = &'a Place>) -> Needed {
-    joined(places.map(|place| (place.chunk, place.range().end)))
+    needed_up_to(places.map(|place| (place.chunk, place.range().end)))
 }
 
-fn joined(ends: impl Iterator<Item = (ChunkId, u64)>) -> Needed {
+fn needed_up_to(ends: impl Iterator<Item = (ChunkId, u64)>) -> Needed {
     let mut needed = Needed::new();
     for (chunk, end) in ends {
         let size = needed.entry(chunk).or_default();
@@ -54,7 +54,7 @@ impl<'a> Usage<'a> {
         }
         let outlines = backup.shards.iter().flat_map(|shard| &shard.outline);
         let spans = lists().flat_map(|id| &self.named[&id]).map(|(id, end)| (*id, *end));
-        Ok(joined(outlines.copied().chain(lists()).map(|id| (id, 1)).chain(spans)))
+        Ok(needed_up_to(outlines.copied().chain(lists()).map(|id| (id, 1)).chain(spans)))
     }
 
     /// Fails unless all chunks of a backup exist, and are long enough for its spans. Nothing records

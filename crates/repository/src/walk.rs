@@ -56,7 +56,7 @@ impl Walk {
         if self.outline.is_none() {
             self.places.clear();
             self.damaged_places.clear();
-            for list in self.repository.each(&chunks.places, read_places).await? {
+            for list in self.repository.records_by_chunk(&chunks.places, read_places).await? {
                 match list {
                     Ok(places) => self.places.extend(places),
                     Err(flaw) => self.damaged_places.push(flaw),
@@ -71,7 +71,7 @@ impl Walk {
         }
         let next: Vec<ChunkId> = outline.drain(..outline.len().min(PARALLEL_REQUESTS)).collect();
         let mut steps = Vec::new();
-        for items in self.repository.each(&next, read_outline).await? {
+        for items in self.repository.records_by_chunk(&next, read_outline).await? {
             match items {
                 Ok(items) => items.into_iter().try_for_each(|item| self.add(item, &mut steps))?,
                 Err(flaw) => steps.push(Step::Gap(flaw)),
@@ -98,7 +98,7 @@ impl Walk {
 
 impl Repository {
     /// The records of each chunk, in order, or what is wrong with it.
-    async fn each<T>(
+    async fn records_by_chunk<T>(
         &self,
         chunks: &[ChunkId],
         decode: fn(&Bytes) -> Result<Vec<T>, ()>,

@@ -1,6 +1,7 @@
 //! Shows how many bytes a long backup, restore or check has done: as a bar on a terminal, and
-//! otherwise as a line now and then, for the log of a scheduled job.
+//! otherwise as a line now and then, for the log of a scheduled job. Work without a size shows its time.
 
+use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use crate::out;
 
 const LINE_EVERY: Duration = Duration::from_secs(30);
+const SPIN_EVERY: Duration = Duration::from_millis(200);
 
 pub(super) struct Meter {
     bar: ProgressBar,
@@ -63,6 +65,25 @@ impl Meter {
             self.bar.message(),
             elapsed.as_secs()
         ))
+    }
+}
+
+/// Runs work whose size is unknown, and says what is being done while it lasts.
+pub(super) async fn while_doing<T>(what: &'static str, work: impl Future<Output = T>) -> T {
+    let spinner = ProgressBar::new_spinner()
+        .with_style(style("{spinner} {msg}, {elapsed}"))
+        .with_message(what)
+        .with_finish(ProgressFinish::AndClear);
+    let every = if spinner.is_hidden() { LINE_EVERY } else { SPIN_EVERY };
+    let mut work = pin!(work);
+    loop {
+        match tokio::time::timeout(every, &mut work).await {
+            Ok(done) => return done,
+            Err(_) if spinner.is_hidden() => {
+                out::note(format!("still {what} after {} s", spinner.elapsed().as_secs()));
+            }
+            Err(_) => spinner.tick(),
+        }
     }
 }
 

@@ -11,7 +11,7 @@ use repository::{
 use serde_json::json;
 
 use super::backup_files::{MANIFEST_FILE, began};
-use super::backup_meter::Meter;
+use super::backup_meter::{Meter, while_doing};
 use crate::cli::backup::{Command, Keep};
 use crate::command_error::CommandError;
 use crate::out;
@@ -140,7 +140,10 @@ impl Opened {
         expired.retain(|it| {
             after.is_none_or(|own| it.is_in_series_of(&own.manifest) && it.name != own.name)
         });
-        self.repository.forget(&listing, &expired).await.map_err(|error| self.failed(error))?;
+        let forget = self.repository.forget(&listing, &expired);
+        while_doing("checking the backups that stay", forget)
+            .await
+            .map_err(|error| self.failed(error))?;
         expired.iter().for_each(|backup| out::print(format!("deleted {}", backup.name)));
         self.sweep(&format!("kept {}", counted(listing.backups.len() - expired.len()))).await
     }
@@ -152,7 +155,11 @@ impl Opened {
     }
 
     async fn sweep(&self, done: &str) -> Result<(), CommandError> {
-        match self.repository.sweep(&OsEntropy).await.map_err(|error| self.failed(error))? {
+        let sweep = self.repository.sweep(&OsEntropy);
+        match while_doing("freeing unused chunks", sweep)
+            .await
+            .map_err(|error| self.failed(error))?
+        {
             Swept::Freed { bytes } => out::print(format!("{done}; freed {}", ByteSize(bytes))),
             Swept::Deferred => out::print(format!(
                 "{done}; a later prune frees the space, because a backup is running or was within \

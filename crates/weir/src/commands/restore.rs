@@ -125,7 +125,7 @@ async fn restore(args: &Restore, mut source: Input, target: &Cluster) -> Result<
         comparison: Comparison::new(&client, target, &defaults),
     };
     let tally = sender.send_all(&mut source, &defaults).await?;
-    let is_complete = source.check_losses(&tally, &args.stream);
+    let complete = source.check_losses(&tally, &args.stream);
     let totals = source.totals(tally, &args.stream)?;
     // Last, because the users of the backup may end this client's rights. The cluster of the backup
     // itself keeps its own: it may have removed a user since.
@@ -141,7 +141,7 @@ async fn restore(args: &Restore, mut source: Input, target: &Cluster) -> Result<
         out::print(format!("added users and settings: {}", added.join(", ")));
     }
     let compared = sender.comparison.finish();
-    is_complete.and(compared)
+    complete.and(compared)
 }
 
 const RESUME: &str = "the keys restored so far stay: continue with --resume";
