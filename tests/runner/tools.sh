@@ -43,11 +43,9 @@ install_nextest() {
 }
 # The S3 server for the tests of backups.
 install_seaweedfs() { command -v weed >/dev/null || install_from_conda "$cache/seaweedfs" seaweedfs=4.18; }
-# helm, and for the long form Kubernetes's control plane.
+# helm, and Kubernetes's control plane.
 install_kubernetes() {
-    local program=helm packages=(kubernetes-helm=4.2.0)
-    if [ -n "${WEIR_TEST_LONG:-}" ]; then program=kube-apiserver packages+=(kubernetes-server=1.34.3); fi
-    [ -x "$WEIR_TEST_KUBERNETES/$program" ] || install_from_conda "$cache/kubernetes" "${packages[@]}"
+    [ -x "$WEIR_TEST_KUBERNETES/kube-apiserver" ] || install_from_conda "$cache/kubernetes" kubernetes-helm=4.2.0 kubernetes-server=1.34.3
 }
 python_libraries() {
     [ -x "$WEIR_TEST_PYTHON" ] || python3 -m venv "$cache/python" || return
@@ -59,7 +57,7 @@ python_libraries() {
 install_tools() {
     local libraries=(node browser)
     install_programs redis-server:redis-server redis-cli:redis-tools git:git curl:curl openssl:openssl python3:python3 npm:npm \
-        chromium:chromium nginx:nginx promtool:prometheus
+        chromium:chromium nginx:nginx promtool:prometheus etcd:etcd-server
     python3 -c 'import ensurepip' 2>/dev/null || installing "Debian's package python3-venv" apt_install python3-venv
     installing "what is missing of the tools for faults" as_root tests/runner/fault-tools.sh
     install_nextest

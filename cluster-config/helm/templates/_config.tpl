@@ -9,6 +9,9 @@ cluster.toml: |
   [enrolment]
   peers = {{ include "weir.firstPods" . }}
   domain = {{ include "weir.domain" . | quote }}
+  {{- with .Values.formerDomain }}
+  former_domain = {{ quote . }}
+  {{- end }}
   record_config_map = "{{ include "weir.name" . }}-formed"
   replace_empty = {{ .Values.replaceEmptyVolumes }}
 node.toml: |

@@ -45,6 +45,16 @@
 {{- end }}
 {{- end }}
 
+{{- /* Pods restart one at a time, and the first with another authority would never join the others. */}}
+{{- $peerSecret := include "weir.peerSecret" . }}
+{{- range lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "template" "spec" "volumes" list }}
+{{- if and (eq .name "peers") (not $values.tls.peers.existingSecret) }}
+{{- if ne .secret.secretName $peerSecret }}
+{{- fail (printf "the nodes would get a certificate from another authority, and refuse each other: keep theirs with tls.peers.existingSecret=%s" .secret.secretName) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{- /* A removed node is never ready, so a pod that is ready is still a member. */}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 {{- range untilStep (int $values.replicaCount) (int .spec.replicas) 1 }}

@@ -35,6 +35,14 @@ spec:
 {{- /* Each metric gets this release's job, so that two releases don't raise each other's alerts. */}}
 {{- $job := printf "job=%q" (include "weir.job" $) }}
 {{- $file := $.Files.Get "monitoring/alerts.yml" | required "monitoring/alerts.yml is missing" | fromYaml }}
+{{- /* Only here is it known that there should be backups. */}}
+{{- if $.Values.backup.enabled }}
+{{- $missing := dict "alert" "WeirBackupMissing" "for" "26h" "labels" (dict "severity" "warning") }}
+{{- $_ := set $missing "expr" "max by (job) (max_over_time(weir_backup_success_timestamp_seconds[14d])) == 0" }}
+{{- $_ = set $missing "annotations" (dict "summary" "No backup has succeeded." "runbook" "docs/recovery.md#the-last-backup-is-old") }}
+{{- $group := first $file.groups }}
+{{- $_ = set $group "rules" (append $group.rules $missing) }}
+{{- end }}
 {{- range $file.groups }}
 {{- range .rules }}
 {{- $expr := regexReplaceAll `\b(weir_\w+)\{` .expr `${1}{job="weir",` }}

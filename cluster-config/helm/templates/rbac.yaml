@@ -21,7 +21,7 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
 subjects:
   - {kind: ServiceAccount, name: {{ $name }}, namespace: {{ quote .Release.Namespace }}}
-{{- if .Values.spread.readZoneFromNode }}
+{{- if and .Values.spread.readZoneFromNode (ne .Values.spread.zones "ignored") }}
 {{- $role := printf "%s:%s:zone" .Release.Namespace $name | quote }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

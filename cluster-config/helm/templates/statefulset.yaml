@@ -29,13 +29,19 @@ spec:
       {{- end }}
       # After the hook, a node hands over its leaderships and answers pending requests.
       terminationGracePeriodSeconds: {{ add .Values.stopWaitSeconds 60 }}
+      {{- if ne .Values.spread.zones "ignored" }}
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
+          {{- if eq .Values.spread.zones "required" }}
+          # Otherwise a zone without machines at the moment would not count, and all pods could share one.
+          minDomains: {{ min .Values.replicaCount 3 }}
+          {{- end }}
           whenUnsatisfiable: {{ eq .Values.spread.zones "required" | ternary "DoNotSchedule" "ScheduleAnyway" }}
           labelSelector:
             matchLabels:
               {{- include "weir.nodeLabels" . | nindent 14 }}
+      {{- end }}
       affinity:
         {{- with .Values.nodeAffinity }}
         nodeAffinity:
@@ -59,6 +65,7 @@ spec:
             - name: WEIR_NODE__NAME
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
+            {{- if ne .Values.spread.zones "ignored" }}
             - name: WEIR_NODE__ZONE
               valueFrom:
                 fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
@@ -66,6 +73,7 @@ spec:
             - name: WEIR_KUBERNETES__NODE
               valueFrom:
                 fieldRef: {fieldPath: spec.nodeName}
+            {{- end }}
             {{- end }}
             {{- range $section, $keys := .Values.config }}
             {{- range $key, $value := $keys }}

@@ -3,6 +3,7 @@
 
 mod container;
 mod control_plane;
+mod forming;
 mod helm;
 mod kubelet;
 mod long;

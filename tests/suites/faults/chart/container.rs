@@ -102,8 +102,10 @@ impl Container {
         let volume = volumes.iter().find(|it| it["name"] == mount["name"]).unwrap();
         let number = |value: &Value| u32::try_from(value.as_u64().unwrap()).unwrap();
         let group = Some(number(&pod["spec"]["securityContext"]["fsGroup"]));
-        if let Some(claim) = volume["persistentVolumeClaim"]["claimName"].as_str() {
-            let dir = claimed_dir(api, claim);
+        let claim = volume["persistentVolumeClaim"]["claimName"].as_str();
+        if claim.is_some() || volume["emptyDir"].is_object() {
+            let dir = claim.map_or_else(|| self.inside(at), |claim| claimed_dir(api, claim));
+            std::fs::create_dir_all(&dir).unwrap();
             chown(&dir, None, group).unwrap();
             std::fs::set_permissions(&dir, Permissions::from_mode(0o2775)).unwrap();
             return self.bind(&dir, at, "rw");

@@ -1,20 +1,20 @@
 //! The tasks of docs/kubernetes.md, with real nodes under Kubernetes's own controllers. Only in the
 //! long form: each test starts a control plane.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use serde_json::{Value, json};
-use tests::client::{Client, http_get};
+use tests::client::http_get;
 use tests::wait::now;
 use tls::Connector;
 
 use super::container::{claimed_dir, secret};
-use super::control_plane::{ZONES, certificates, items, text};
-use super::helm::{NAMESPACE, output};
+use super::control_plane::{certificates, text};
+use super::helm::{NAMESPACE, chart, output};
 use super::kubelet::ADDRESSES_COUNT;
 use super::release::Release;
+use super::rendering::objects_of;
 
 fn recorded_cluster(release: &Release) -> Value {
     release.api.get("configmaps/weir-formed").unwrap()["data"]["cluster-id"].clone()
@@ -48,19 +48,12 @@ fn lose_volume(release: &Release, name: &str) {
 
 #[test]
 #[ignore = "only in the long form"]
-fn an_installation_without_values_forms_in_three_zones_and_an_upgrade_loses_nothing() {
+fn an_upgrade_loses_nothing_and_keeps_the_authority() {
     let Some(mut release) = Release::prepare() else { return };
     release.roll_out("");
-    let status = release.wait_members(&[1, 2, 3]);
-    let zones = items(&status["nodes"]).iter().filter_map(|it| it["zone"].as_str());
-    assert_eq!(zones.collect::<BTreeSet<_>>(), ZONES.into(), "{status}");
-    let mut stranger = Client::open(&format!("{}:6379", release.kubelet.pods["weir-0"].host()));
-    assert!(stranger.as_mut().unwrap().text("XLEN orders").contains("NOAUTH"));
-    let budget = format!("/apis/policy/v1/namespaces/{NAMESPACE}/poddisruptionbudgets/weir");
-    release.wait("the budget to allow one eviction", |release| {
-        ensure!(release.api.get(&budget)?["status"]["disruptionsAllowed"] == 1);
-        Ok(())
-    });
+    release.wait_members(&[1, 2, 3]);
+    let refusal = release.apply("tls.certManager.enabled=true").unwrap_err().to_string();
+    assert!(refusal.contains("tls.peers.existingSecret=weir-peer-tls"), "{refusal}");
 
     let kept = |release: &Release| {
         let secrets = ["weir-password", "weir-peer-tls"].map(|name| secret(&release.api, name));
@@ -196,10 +189,7 @@ fn add_client_certificate(release: &mut Release) {
 fn one_node_with_tls_for_clients_grows_to_three_and_is_backed_up_by_its_job() {
     let Some(mut release) = Release::prepare() else { return };
     add_client_certificate(&mut release);
-    let spec =
-        json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}});
-    let claim = json!({"metadata": {"name": "backups"}, "spec": spec});
-    release.api.create("persistentvolumeclaims", &claim);
+    add_claim_for_backups(&release);
     release.roll_out(
         "replicaCount=1 tls.clients.enabled=true tls.clients.existingSecret=clients \
          backup.enabled=true backup.url=file:///backups/orders backup.existingClaim=backups",
@@ -214,13 +204,61 @@ fn one_node_with_tls_for_clients_grows_to_three_and_is_backed_up_by_its_job() {
     let schedule = release.api.get(&format!("{batch}/cronjobs/weir-backup")).unwrap();
     let job = json!({"metadata": {"name": "now"}, "spec": schedule["spec"]["jobTemplate"]["spec"]});
     release.api.create(&format!("{batch}/jobs"), &job);
-    release.wait("the backup", |release| {
-        let status = &release.api.get(&format!("{batch}/jobs/now"))?["status"];
+    wait_for_backup(&mut release, "now");
+}
+
+#[test]
+#[ignore = "only in the long form"]
+fn the_last_volume_is_checked_and_backed_up_by_the_offline_job() {
+    let Some(mut release) = Release::prepare() else { return };
+    add_claim_for_backups(&release);
+    let settings = "stopWaitSeconds=1 spread.zones=required backup.existingClaim=backups";
+    release.roll_out(settings);
+    append_one(&release);
+    let refusal = release.apply("offline.pod=weir-0 offline.command=verify").unwrap_err();
+    assert!(refusal.to_string().contains("only for `helm template`"), "{refusal}");
+
+    let set = format!("/apis/apps/v1/namespaces/{NAMESPACE}/statefulsets/weir");
+    release.api.send("PATCH", &set, &json!({"spec": {"replicas": 0}})).unwrap();
+    release.wait("the pods to end", |it| it.kubelet.pods.is_empty().then_some(()).context("no"));
+    let commands =
+        [("verify", "verify /data"), ("rescue", "backup file:///backups/orders --data-dir /data")];
+    for (name, command) in commands {
+        let command = format!("offline.pod=weir-0,offline.command={command}");
+        let args =
+            ["template", "weir", &chart(), "-s", "templates/offline.yaml", "--set", &command];
+        let mut job = objects_of(&release.helm.run(&args, settings).unwrap()).unwrap().remove(0);
+        job["metadata"]["name"] = name.into();
+        release.api.create(&format!("/apis/batch/v1/namespaces/{NAMESPACE}/jobs"), &job);
+        wait_for_job(&mut release, name);
+    }
+    wait_for_backup(&mut release, "rescue");
+}
+
+fn add_claim_for_backups(release: &Release) {
+    let spec =
+        json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}});
+    let claim = json!({"metadata": {"name": "backups"}, "spec": spec});
+    release.api.create("persistentvolumeclaims", &claim);
+}
+
+fn wait_for_job(release: &mut Release, name: &str) {
+    let job = format!("/apis/batch/v1/namespaces/{NAMESPACE}/jobs/{name}");
+    release.wait(&format!("the job {name}"), |release| {
+        let status = &release.api.get(&job)?["status"];
         ensure!(status["succeeded"] == 1, "{status}");
         Ok(())
     });
+}
+
+/// Waits until a job has backed up one key to the claim for backups.
+fn wait_for_backup(release: &mut Release, job: &str) {
+    wait_for_job(release, job);
     let url = format!("file://{}/orders", claimed_dir(&release.api, "backups").display());
-    let checked = tests::cluster::run(&["restore", &url, "--check"]).unwrap();
+    let listed = tests::cluster::run(&["backups", "list", &url, "--json"]).unwrap();
+    let listed: Value = serde_json::from_slice(&listed.stdout).unwrap();
+    let checked =
+        tests::cluster::run(&["restore", &url, text(&listed["name"]), "--check"]).unwrap();
     let said = String::from_utf8_lossy(&[checked.stdout, checked.stderr].concat()).into_owned();
     assert!(checked.status.success() && said.contains("1 key"), "{said}");
 }

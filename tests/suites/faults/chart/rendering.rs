@@ -19,7 +19,8 @@ const EVERY_OPTION: &str = "replicaCount=5 initialShards=4 replaceEmptyVolumes=t
     monitoring.podMonitor.labels.release=stack monitoring.alerts.enabled=true \
     monitoring.dashboard.enabled=true backup.enabled=true backup.url=s3://bucket/weir \
     backup.existingSecret=bucket backup.serviceAccountName=backups nodeSelector.disk=ssd \
-    tolerations[0].operator=Exists priorityClassName=high podLabels.a=b podAnnotations.a=b";
+    tolerations[0].operator=Exists priorityClassName=high podLabels.a=b podAnnotations.a=b \
+    formerDomain=old.svc offline.pod=orders-weir-0 offline.command=verify";
 
 /// Nothing is generated, and nothing is outside the namespace.
 const OWN_SECRETS: &str = "replicaCount=1 auth.existingSecret=own tls.peers.existingSecret=peers \
@@ -29,13 +30,18 @@ const OWN_SECRETS: &str = "replicaCount=1 auth.existingSecret=own tls.peers.exis
 /// Lints and renders the chart. Returns the objects, which Kubernetes's schemas accept.
 fn render(settings: &str) -> Option<Vec<Value>> {
     let helm = Helm::find()?;
+    helm.run(&["lint", "--strict", &chart()], settings).unwrap();
+    objects_of(&helm.run(&["template", "orders", &chart()], settings).unwrap())
+}
+
+/// The objects in what helm has rendered, which Kubernetes's schemas accept.
+pub(super) fn objects_of(rendered: &str) -> Option<Vec<Value>> {
     let Some(python) = std::env::var_os("WEIR_TEST_PYTHON") else {
         skip("the Helm chart's schemas: WEIR_TEST_PYTHON is not set");
         return None;
     };
-    helm.run(&["lint", "--strict", &chart()], settings).unwrap();
     let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&file, helm.run(&["template", "orders", &chart()], settings).unwrap()).unwrap();
+    std::fs::write(&file, rendered).unwrap();
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/suites/faults/chart/validate.py");
     let objects = output(Command::new(python).arg(script).arg(file.path())).unwrap();
     Some(serde_json::from_str(&objects).unwrap())
@@ -78,6 +84,23 @@ fn with_every_option_the_objects_are_valid_and_fit_together() {
 
 const JOB: &str = "shop/orders-weir";
 
+/// One more case for the rules' tests, about the alert that only the chart has.
+const NO_BACKUP: &str = r#"
+  - interval: 1m
+    input_series:
+      - {series: 'weir_backup_success_timestamp_seconds{job="weir",instance="a"}', values: '0x1620 60x10'}
+    alert_rule_test:
+      - {alertname: WeirBackupMissing, eval_time: 25h}
+      - alertname: WeirBackupMissing
+        eval_time: 27h
+        exp_alerts:
+          - exp_labels: {job: "weir", severity: warning}
+            exp_annotations:
+              summary: No backup has succeeded.
+              runbook: docs/recovery.md#the-last-backup-is-old
+      - {alertname: WeirBackupMissing, eval_time: 27h5m}
+"#;
+
 fn monitoring_file(name: &str) -> String {
     std::fs::read_to_string(format!("{}/monitoring/{name}", chart())).unwrap()
 }
@@ -93,7 +116,8 @@ fn assert_alerts_fire_for_this_release_alone(rules: &Value) {
         return skip("the Helm chart's alert rules: promtool is missing");
     }
     let dir = tempfile::tempdir().unwrap();
-    let cases = monitoring_file("alerts.test.yml").replace("\"weir\"", &format!("\"{JOB}\""));
+    let cases = monitoring_file("alerts.test.yml") + NO_BACKUP;
+    let cases = cases.replace("\"weir\"", &format!("\"{JOB}\""));
     std::fs::write(dir.path().join("alerts.test.yml"), cases).unwrap();
     std::fs::write(dir.path().join("alerts.yml"), rules.to_string()).unwrap();
     let mut promtool = Command::new("promtool");
@@ -106,6 +130,14 @@ fn with_secrets_of_the_user_nothing_is_generated_and_no_right_leaves_the_namespa
     let Some(objects) = render(OWN_SECRETS) else { return };
     assert!(of_kind(&objects, "Secret").is_empty());
     assert!(objects.iter().all(|it| it["metadata"]["namespace"] == "shop"));
+}
+
+#[test]
+#[ignore = "needs helm"]
+fn where_zones_are_ignored_no_node_learns_one() {
+    let Some(objects) = render("spread.zones=ignored") else { return };
+    let all = Value::from(objects).to_string();
+    assert!(!all.contains("topology.kubernetes.io/zone") && !all.contains("ClusterRole"));
 }
 
 #[test]
@@ -128,6 +160,9 @@ fn a_slip_in_the_values_is_refused_by_name() {
         ("initialReplicas=4", "/initialReplicas"),
         ("persistence.size=20GB", "/persistence/size"),
         ("resources.limits.memory=512m", "/resources/limits/memory"),
+        ("resources.limits.memory=2M", "/resources/limits/memory"),
+        ("resources.limits.memroy=2Gi", "memroy"),
+        ("offline.pod=weir-0", "needs offline.command"),
         ("image.repository=weir:0.2.0", "/image/repository"),
         ("config.security.insecure=true", "'security' not allowed"),
         ("fullnameOverride=1st.weir", "cannot name pods"),
