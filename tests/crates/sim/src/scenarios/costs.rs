@@ -100,7 +100,7 @@ fn a_payload_takes_new_memory_no_more_often_than_it_did() {
         }
         let times = (fuzz::allocations_bytes() - before) as f64 / (appended * PAYLOAD_BYTES) as f64;
         println!("{times:.2} bytes are allocated for each one");
-        assert!(times <= 99.0, "{times:.2}");
+        assert!(times <= 21.5, "{times:.2}");
     });
 }
 

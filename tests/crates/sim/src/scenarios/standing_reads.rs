@@ -140,14 +140,16 @@ fn consume_gets_an_entry_from_the_log_entry_that_appends_it() {
 #[test]
 fn a_read_that_has_timed_out_or_left_writes_nothing_and_takes_nothing() {
     with_group(async |cluster| {
+        // A new cluster adds a log entry of its own during its first minute.
+        sleep(Duration::from_secs(60)).await;
         let before = last_index(cluster);
         for at in cluster.all().repeat(2) {
             // The leader forgets a node that has had no waits for seconds.
             sleep(Duration::from_secs(3)).await;
             block(cluster, at, "BLOCK 0").await.abort();
             assert!(block(cluster, at, "BLOCK 300").await.await.unwrap().unwrap().is_null());
+            assert_eq!(last_index(cluster), before, "at node {at}");
         }
-        assert_eq!(last_index(cluster), before);
         ask(cluster, NodeId(1), ADD).await;
         assert_eq!(pending_count(cluster, NodeId(1)).await, 0);
     });
