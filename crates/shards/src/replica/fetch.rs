@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use streams::Need;
 use streams::query::Query;
+use tokio::sync::MutexGuard;
 
 use crate::replica::cache::Reservation;
 use crate::replica::machine::Broken;
@@ -55,6 +56,8 @@ pub(crate) struct Fetcher<'a> {
     reservation: Reservation,
     /// How often it may still wait for a peer's copy of a lost part.
     waits_left: u32,
+    takes_turns: bool,
+    turn: Option<MutexGuard<'a, ()>>,
 }
 
 impl<'a> Fetcher<'a> {
@@ -66,12 +69,25 @@ impl<'a> Fetcher<'a> {
             held: Held::default(),
             reservation: data.reservation(),
             waits_left: REPAIRING_WAITS_MAX,
+            takes_turns: false,
+            turn: None,
         })
     }
 
     /// Fails at once at a part that the archive has lost.
     pub(crate) fn impatient(self) -> Self {
         Self { waits_left: 0, ..self }
+    }
+
+    /// After an operation has succeeded, no other such fetcher of the replica runs one until
+    /// [`Fetcher::end_turn`]. Hundreds of readers may wait for the same blocks, and would otherwise
+    /// all make their replies before any of those is counted.
+    pub(crate) fn in_turns(self) -> Self {
+        Self { takes_turns: true, ..self }
+    }
+
+    pub(crate) fn end_turn(&mut self) {
+        self.turn = None;
     }
 
     /// Repeats an operation until it lacks nothing. It must not change what replicas share.
@@ -82,10 +98,14 @@ impl<'a> Fetcher<'a> {
         mut operation: impl FnMut(&mut Data) -> Result<T, Broken>,
     ) -> Result<T, Unanswered> {
         for fetches in 0..FETCHES_MAX {
+            if self.takes_turns && self.turn.is_none() {
+                self.turn = Some(self.replica.cold_turn.lock().await);
+            }
             let lacked = match self.with_held(|data| data.without_store(&mut operation)) {
                 Ok(done) => return done.map_err(Unanswered::Broken),
                 Err(lacked) => lacked,
             };
+            self.end_turn();
             if let Some(broken) = self.held.take_failure(lacked) {
                 self.wait_for_repairing(broken).await?;
             }

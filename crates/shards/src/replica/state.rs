@@ -63,6 +63,8 @@ pub(crate) struct Replica {
     /// Runs calls of the store, so that they don't block the shard's thread.
     pub(crate) offload: Offload,
     pub(crate) holds: Holds,
+    /// See [`Fetcher::in_turns`](crate::replica::fetch::Fetcher::in_turns).
+    pub(super) cold_turn: tokio::sync::Mutex<()>,
     /// Held during every change to the shard's state in the store.
     pub(crate) writing: Mutex<Writing>,
     /// The status of the fork in `writing`, which can be read without waiting for the disk.
@@ -186,6 +188,7 @@ impl Replica {
             store: setup.store,
             offload: setup.offload,
             holds: Holds::default(),
+            cold_turn: tokio::sync::Mutex::default(),
             writing: Mutex::default(),
             fork_status: Mutex::default(),
             state: Mutex::new(state),

@@ -149,10 +149,11 @@ impl<'a> Answerer<'a> {
     ) -> Result<(), RequestError> {
         let bytes = replies.iter().map(Reply::approximate_bytes).sum();
         let mut replied = Replied { bytes, since_turn: 0 };
-        let mut fetcher = Fetcher::new(&self.group.replica);
+        let mut fetcher = Fetcher::new(&self.group.replica).in_turns();
         while replies.len() < queries.len() && !replied.is_full() {
             let mut reply = self.first_of(&queries[replies.len()..], &mut fetcher).await?;
             replied.add(&mut reply).await;
+            fetcher.end_turn();
             replies.push(reply);
         }
         Ok(())
