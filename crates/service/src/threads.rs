@@ -21,6 +21,10 @@ pub const BLOCKING: &str = "blocking";
 /// as much time as an ordinary one.
 const BLOCKING_NICENESS: i32 = 5;
 
+/// The most blocking threads of a runtime: twice what the shards use at once. tokio starts another
+/// whenever none is idle yet, which under overload made hundreds, each with memory of its own.
+const BLOCKING_THREADS_MAX: usize = 40;
+
 /// The runtime for one thread.
 pub fn runtime() -> io::Result<Runtime> {
     let give_way = || {
@@ -32,6 +36,7 @@ pub fn runtime() -> io::Result<Runtime> {
     Builder::new_current_thread()
         .enable_all()
         .thread_name(BLOCKING)
+        .max_blocking_threads(BLOCKING_THREADS_MAX)
         .on_thread_start(give_way)
         .build()
 }
@@ -91,6 +96,21 @@ mod tests {
         let runtime = runtime().unwrap();
         let blocking = runtime.block_on(runtime.spawn_blocking(niceness)).unwrap();
         assert_eq!((niceness(), blocking), (before, (before + BLOCKING_NICENESS).min(19)));
+    }
+
+    #[test]
+    fn blocking_calls_beyond_the_limit_wait_for_a_thread() {
+        let runtime = runtime().unwrap();
+        let gate = Arc::new(std::sync::RwLock::new(()));
+        let closed = gate.write().unwrap();
+        let call = |_| {
+            let gate = gate.clone();
+            runtime.spawn_blocking(move || gate.read().map(|_| std::thread::current().id()).ok())
+        };
+        let calls: Vec<_> = (0..3 * BLOCKING_THREADS_MAX).map(call).collect();
+        drop(closed);
+        let ids = calls.into_iter().map(|call| format!("{:?}", runtime.block_on(call).unwrap()));
+        assert!(ids.collect::<BTreeSet<_>>().len() <= BLOCKING_THREADS_MAX);
     }
 
     #[tokio::test]
