@@ -40,6 +40,7 @@ use crate::requests::queued::{ReadOutcome, RequestError, RunOutcome};
 use crate::requests::route::{Change, Route};
 use crate::requests::routing::Routing;
 
+mod backlog;
 pub(crate) mod calls;
 pub(crate) mod codec;
 mod cold;
@@ -48,6 +49,7 @@ mod own_replica;
 mod reads;
 mod split;
 
+use backlog::Backlog;
 use own_replica::Confirmed;
 use reads::{PendingRead, ReadQueue};
 
@@ -131,6 +133,7 @@ pub(crate) struct Gateway {
     /// Runs of this attempt that are in flight.
     calls: usize,
     pace: Pace,
+    backlog: Backlog,
     reads: ReadQueue,
     /// See [`Gateway::splits`]. `None` before the first request, when the node may have no map.
     splits: Option<u16>,
@@ -148,6 +151,7 @@ impl Gateway {
     pub(crate) fn new(setup: GatewaySetup) -> Self {
         let (result_sender, results) = mpsc::unbounded_channel();
         Self {
+            backlog: Backlog::new(setup.timeout),
             setup,
             writes: VecDeque::new(),
             lowest: 1,
@@ -170,6 +174,7 @@ impl Gateway {
     pub(crate) async fn run(mut self) {
         loop {
             if self.setup.route.update_target() {
+                self.backlog.forget();
                 self.restart();
             }
             self.follow_split();
@@ -201,17 +206,26 @@ impl Gateway {
 
     /// Accepts a request that was taken from the queue, and all that are still in it.
     fn accept_queued(&mut self, taken: Option<GatewayRequest>) {
-        let deadline = Instant::now() + self.setup.timeout;
+        let now = Instant::now();
         if let Some(request) = taken {
-            self.accept(request, deadline);
+            self.accept(request, now);
         }
         while let Ok(request) = self.setup.requests.try_recv() {
-            self.accept(request, deadline);
+            self.accept(request, now);
         }
     }
 
-    fn accept(&mut self, request: GatewayRequest, deadline: Instant) {
+    fn accept(&mut self, request: GatewayRequest, now: Instant) {
+        let deadline = now + self.setup.timeout;
         match request {
+            GatewayRequest::Write { answer, bytes, .. }
+                if !self.backlog.admits(now, self.writes.len()) =>
+            {
+                self.setup.budget.give_back(bytes + PENDING_OVERHEAD_BYTES);
+                let over =
+                    ProposeError::Overloaded("more commands wait than the shard answers in time");
+                drop(answer.send(Err(over)));
+            }
             GatewayRequest::Write { command, answer, bytes, send_state } => {
                 let waiter = Some(answer);
                 self.writes.push_back(PendingWrite {
@@ -441,11 +455,14 @@ impl Gateway {
     }
 
     fn drop_answered(&mut self) {
+        let pending_before = self.writes.len();
         while let Some(write) = self.writes.pop_front_if(|write| write.answered) {
             self.setup.budget.give_back(write.charged_bytes);
             self.lowest += 1;
         }
         self.unsent = self.unsent.max(self.lowest);
+        let pending = self.writes.len();
+        self.backlog.note_answered(Instant::now(), pending_before - pending, pending);
     }
 
     /// Answers requests whose deadline has passed.
