@@ -22,7 +22,7 @@ pub const BLOCKING: &str = "blocking";
 const BLOCKING_NICENESS: i32 = 5;
 
 /// The most blocking threads of a runtime: twice what the shards use at once. tokio starts another
-/// whenever none is idle yet, which under overload made hundreds, each with memory of its own.
+/// whenever none is idle, so without a limit overload starts hundreds, and each keeps memory.
 const BLOCKING_THREADS_MAX: usize = 40;
 
 /// The runtime for one thread.

@@ -49,7 +49,7 @@ impl Archive {
         let is_beyond_budget = self.is_beyond_budget();
         let may_file = (is_beyond_budget || is_fast) && self.has_room_for(parts);
         // No job relieves the store before the switch, and a snapshot may be of any size.
-        let files_all = is_beyond_budget && staged.in_store_bytes >= self.options.file_bytes;
+        let is_store_full = is_beyond_budget && staged.in_store_bytes >= self.options.file_bytes;
         let mut for_store = Vec::new();
         let mut stored_stripes = Vec::new();
         let mut filed_stripes = Vec::new();
@@ -59,7 +59,8 @@ impl Archive {
             let may_go_on = left == 0 && parts.len() == PUT_PARTS_MAX;
             match self.stripe_of(chunk) {
                 Some(stripe)
-                    if may_file && (files_all || self.is_for_file(staged, &stripe, may_go_on)) =>
+                    if may_file
+                        && (is_store_full || self.is_for_file(staged, &stripe, may_go_on)) =>
                 {
                     filed_stripes.push(stripe);
                 }

@@ -32,7 +32,7 @@ const WOKEN_WITH_READS: u8 = 4;
 
 const APPLIED: u8 = 1;
 const NOT_PROPOSED: u8 = 2;
-const UNTOLD: u8 = 3;
+const RESULT_UNKNOWN: u8 = 3;
 
 /// A message from a node to the leader about the waits of its clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,7 +82,7 @@ pub(crate) enum ReadResult {
     /// It was not proposed, and this leader has forgotten it.
     NotProposed,
     /// The leader doesn't know, or has no room for the reply.
-    Untold,
+    Unknown,
 }
 
 /// The leader's reply to a [`Message`].
@@ -215,7 +215,7 @@ fn put_result(out: &mut BytesMut, ticket: Ticket, result: &ReadResult) {
             put_bytes(out, &reply.encode());
         }
         ReadResult::NotProposed => out.put_u8(NOT_PROPOSED),
-        ReadResult::Untold => out.put_u8(UNTOLD),
+        ReadResult::Unknown => out.put_u8(RESULT_UNKNOWN),
     }
 }
 
@@ -227,7 +227,7 @@ fn result(reader: &mut Reader<'_>, bytes: &Bytes) -> Result<(Ticket, ReadResult)
             ReadResult::Applied(reply.map_err(|_| reader.error("a malformed reply"))?)
         }
         NOT_PROPOSED => ReadResult::NotProposed,
-        UNTOLD => ReadResult::Untold,
+        RESULT_UNKNOWN => ReadResult::Unknown,
         _ => return Err(reader.error("unknown result")),
     };
     Ok((ticket, result))
@@ -292,7 +292,7 @@ mod tests {
     #[test]
     fn replies_round_trip_and_truncated_ones_are_refused() {
         let results =
-            [ReadResult::Applied(Reply::Nil), ReadResult::NotProposed, ReadResult::Untold];
+            [ReadResult::Applied(Reply::Nil), ReadResult::NotProposed, ReadResult::Unknown];
         let reads = results.map(|result| (Ticket { seat: Seat(300), number: 9 }, result)).to_vec();
         for answer in [
             WaitReply::Woken(Woken { hinted: vec![1, u64::MAX], reads: Vec::new() }),

@@ -77,7 +77,7 @@ struct Session {
     /// The size of the replies in `woken`.
     carried_bytes: usize,
     last_message: Instant,
-    /// The connection of that message. Behind a later one there may be another process.
+    /// The connection of that message. A newer connection may come from a restarted process.
     connection: Connection,
 }
 
@@ -368,7 +368,7 @@ impl Waits {
         let reply = outcome.ok().and_then(|mut replies| replies.pop());
         let bytes = session.carried_bytes + reply.as_ref().map_or(0, Reply::approximate_bytes);
         let Some(reply) = reply.filter(|_| bytes <= CARRIED_BYTES_MAX) else {
-            return self.report(node, read.ticket, ReadResult::Untold);
+            return self.report(node, read.ticket, ReadResult::Unknown);
         };
         session.carried_bytes = bytes;
         if reply != Reply::Nil {

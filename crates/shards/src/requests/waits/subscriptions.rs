@@ -394,7 +394,7 @@ impl Subscriptions {
                         self.end_read(id, ticket, Wake::Read(Ok(Reply::Nil)));
                     }
                 }
-                ReadResult::Untold => self.seats.void(ticket),
+                ReadResult::Unknown => self.seats.void(ticket),
             }
         }
     }
