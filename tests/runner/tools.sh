@@ -55,9 +55,9 @@ python_libraries() {
         ln -sf "$(find "$cache/python/lib" -name valkey-server | head -1)" "$WEIR_TEST_VALKEY"
 }
 install_tools() {
-    local libraries=(node browser)
+    local libraries=(node browser php)
     install_programs redis-server:redis-server redis-cli:redis-tools git:git curl:curl openssl:openssl python3:python3 npm:npm \
-        chromium:chromium nginx:nginx promtool:prometheus etcd:etcd-server
+        chromium:chromium nginx:nginx promtool:prometheus etcd:etcd-server phpcs:php-codesniffer
     python3 -c 'import ensurepip' 2>/dev/null || installing "Debian's package python3-venv" apt_install python3-venv
     installing "what is missing of the tools for faults" as_root tests/runner/fault-tools.sh
     install_nextest

@@ -49,7 +49,18 @@ const TABLE: &[(&str, Permission, &str)] = &[
     ("pubsub slow", Permission::ANY,
         "psubscribe pubsub|channels pubsub|numpat pubsub|numsub pubsub|shardchannels \
          pubsub|shardnumsub punsubscribe ssubscribe subscribe sunsubscribe unsubscribe"),
+    ("read hash fast", Permission::ANY, "hexists hlen hstrlen"),
+    ("read hash fast", Permission::READ, "hget hmget"),
+    ("read hash slow", Permission::READ, "hgetall hkeys hrandfield hscan hvals"),
+    ("read set fast", Permission::ANY, "scard sismember"),
+    ("read set fast", Permission::READ, "smismember"),
+    ("read set slow", Permission::READ, "smembers srandmember sscan"),
     ("read slow", Permission::ANY, "memory|usage"),
+    ("read sortedset fast", Permission::ANY, "zcard"),
+    ("read sortedset fast", Permission::READ, "zcount zlexcount zmscore zrank zrevrank zscore"),
+    ("read sortedset slow", Permission::READ,
+        "zrandmember zrange zrangebylex zrangebyscore zrevrange zrevrangebylex zrevrangebyscore \
+         zscan"),
     ("read stream fast", Permission::ANY, "xlen"),
     ("read stream slow", Permission::READ,
         "xgroup|getpolicy xgroup|holds xinfo|consumers xinfo|groups xinfo|stream xpending xrange \
@@ -77,7 +88,14 @@ const TABLE: &[(&str, Permission, &str)] = &[
     ("slow scripting", Permission::READ, "eval_ro evalsha_ro"),
     ("slow transaction", Permission::ANY, "exec"),
     ("stream slow", Permission::ANY, "xdefaults|help xgroup|help xinfo|help"),
+    ("write hash fast", Permission::BOTH, "hincrby"),
+    ("write hash fast", Permission::WRITE, "hdel hmset hset hsetnx"),
+    ("write set fast", Permission::BOTH, "spop"),
+    ("write set fast", Permission::WRITE, "sadd srem"),
     ("write slow scripting", Permission::ANY, "function|flush"),
+    ("write sortedset fast", Permission::BOTH, "zincrby zpopmax zpopmin"),
+    ("write sortedset fast", Permission::WRITE, "zadd zrem"),
+    ("write sortedset slow", Permission::WRITE, "zremrangebylex zremrangebyrank zremrangebyscore"),
     ("write stream fast", Permission::WRITE,
         "xack xackdel xadd xautoclaim xcfgset xclaim xdel xdelex xextend xnack xschedule xsetid \
          xunschedule"),

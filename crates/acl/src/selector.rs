@@ -153,6 +153,10 @@ impl Selector {
         self.keys.iter().map(rule).chain(self.all_keys.then(|| b"~*".to_vec())).collect()
     }
 
+    pub(crate) fn channel_patterns(&self) -> Vec<Vec<u8>> {
+        if self.all_channels { vec![b"*".to_vec()] } else { self.channels.clone() }
+    }
+
     /// The rules for channels.
     pub fn channel_rules(&self) -> Vec<Vec<u8>> {
         self.channels

@@ -4,6 +4,7 @@
 use sha2::{Digest, Sha256};
 use subtle::{Choice, ConstantTimeEq};
 
+use crate::command::Command;
 use crate::request::{Denial, Object, Request};
 use crate::rule::{AcceptsOther, InvalidRule, RuleError, join_selectors, shown};
 use crate::selector::Selector;
@@ -164,6 +165,15 @@ impl User {
     /// Whether any selector allows a key or channel, with whichever command.
     pub fn allows(&self, object: Object<'_>) -> bool {
         self.selectors().any(|selector| selector.allows(object))
+    }
+
+    /// The patterns of the channels that the user may use with all of these commands.
+    pub fn channel_patterns(&self, commands: &[&'static Command]) -> Vec<Vec<u8>> {
+        let allows_all = |selector: &&Selector| {
+            let request = |command| Request { command, first_argument: None, objects: Vec::new() };
+            commands.iter().all(|command| selector.allows_command(&request(command)))
+        };
+        self.selectors().filter(allows_all).flat_map(Selector::channel_patterns).collect()
     }
 
     /// The user's own permissions, then those in parentheses.

@@ -75,7 +75,9 @@ pub enum Feature {
     WriteOffs,
     /// A request id is also looked up under the former name of its producer.
     FormerProducers,
-    /// Scripts call commands in the second edition of their dialect.
+    /// Keys that are hashes, sets or sorted sets.
+    Collections,
+    /// Scripts have the second edition of their language and their dialect, and may publish.
     SecondEdition,
     /// A leader proposes the reads of blocked consumers, which have sessions of their own.
     StandingReads,
@@ -117,6 +119,7 @@ impl Feature {
             | Self::CarefulRules
             | Self::WriteOffs
             | Self::FormerProducers
+            | Self::Collections
             | Self::SecondEdition
             | Self::StandingReads => const { Format::supported(12) },
         }

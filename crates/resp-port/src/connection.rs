@@ -26,6 +26,7 @@ use crate::table::Row;
 
 pub(crate) mod listener;
 mod output;
+mod publishing;
 mod reply_queue;
 mod requests;
 mod route;

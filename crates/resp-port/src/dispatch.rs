@@ -105,6 +105,7 @@ impl PendingAnswer {
             | Query::StreamPage { .. }
             | Query::GroupPage { .. }
             | Query::String { .. }
+            | Query::Collection { .. }
             | Query::Type { .. }
             | Query::LastIds { .. }
             | Query::Lifetime { .. }

@@ -22,9 +22,12 @@ Each command names its cost beyond its own work:
 ";
 
 /// The groups in the order of the page, with their titles.
-const GROUPS: [(Group, &str); 10] = [
+const GROUPS: [(Group, &str); 13] = [
     (Group::Stream, "Streams"),
     (Group::String, "Strings"),
+    (Group::Hash, "Hashes"),
+    (Group::Set, "Sets"),
+    (Group::SortedSet, "Sorted sets"),
     (Group::Scripting, "Scripts"),
     (Group::Generic, "Keys"),
     (Group::Transactions, "Transactions"),

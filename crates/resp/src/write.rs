@@ -137,9 +137,14 @@ impl<'a> Writer<'a> {
             value if value.is_infinite() => if value > 0.0 { "inf" } else { "-inf" }.to_owned(),
             value => value.to_string(),
         };
+        self.double_text(&text);
+    }
+
+    /// As [`Self::double`], for a number that the caller has written as text.
+    pub fn double_text(&mut self, text: &str) {
         match self.protocol {
             Protocol::Resp2 => self.bulk(text),
-            Protocol::Resp3 => self.line(b',', &text),
+            Protocol::Resp3 => self.line(b',', text),
         }
     }
 

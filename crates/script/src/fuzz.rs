@@ -5,7 +5,7 @@ use bytes::Bytes;
 use fuzz::{Random, Target};
 
 use crate::tests::strings::Strings;
-use crate::tests::{generate, run_alone};
+use crate::tests::{generate, run_alone, texts};
 use crate::{Program, Value, compile};
 
 /// Words to put into a script, which changing its bytes would rarely make.
@@ -37,8 +37,12 @@ const WORDS: &[&str] = &[
     "unpack(out)",
 ];
 
+fn made_script(random: &mut Random) -> String {
+    if random.below(3) == 0 { texts::script(random) } else { generate::script(random) }
+}
+
 fn made_text(random: &mut Random) -> Vec<u8> {
-    let mut text = generate::script(random).into_bytes();
+    let mut text = made_script(random).into_bytes();
     for _ in 0..random.below(3) {
         let at = random.below(text.len());
         text.splice(at..at, random.pick(WORDS).bytes());
@@ -48,7 +52,7 @@ fn made_text(random: &mut Random) -> Vec<u8> {
 
 /// A valid program with some instructions in the place of others, which passes the decoder.
 fn made_program(random: &mut Random) -> Vec<u8> {
-    let mut program = compile(generate::script(random).as_bytes()).expect("it is in the subset");
+    let mut program = compile(made_script(random).as_bytes()).expect("it is in the subset");
     for _ in 0..random.below(4) {
         let other = random.pick(&program.instructions).clone();
         let at = random.below(program.instructions.len());

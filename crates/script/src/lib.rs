@@ -21,6 +21,7 @@ mod tests;
 mod value;
 
 pub use compile::{CompileError, compile};
-pub use program::{Access, CallSite, Damaged, Program};
+pub use number::exact_text;
+pub use program::{Access, CallSite, Damaged, Program, Version};
 pub use run::run;
 pub use value::{Cost, Host, Value};

@@ -36,6 +36,13 @@ pub const BYTES_MAX: usize = 16 * 1024 * 1024;
 /// list can contain itself. The deepest reply of a command has less than half as many levels.
 pub const REPLY_DEPTH_MAX: usize = 24;
 
+/// How deep JSON may nest. Reading and writing it recurse on it, and a table can contain itself.
+pub const JSON_DEPTH_MAX: usize = 100;
+
+/// The captures, repetitions and options of a pattern that may be open at once. Matching recurses on
+/// them.
+pub const PATTERN_DEPTH_MAX: usize = 200;
+
 const _: () = assert!(SOURCE_BYTES_MAX + 11 * INSTRUCTIONS_MAX < PROGRAM_BYTES_MAX);
 const _: () = assert!(INSTRUCTIONS_MAX < u16::MAX as usize);
 const _: () = assert!(2 * TARGETS_MAX < u8::MAX as usize);

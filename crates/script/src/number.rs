@@ -52,8 +52,8 @@ pub(crate) fn general(number: f64, precision: usize) -> String {
     }
 }
 
-/// As Redis 8 passes it to a command: a text that reads back as the same number.
-pub(crate) fn to_argument(number: f64) -> String {
+/// A text that reads back as the same number, as Redis 8 writes an argument of a call or a score.
+pub fn exact_text(number: f64) -> String {
     /// With more zeros at its end or more decimal places, a number gets an exponent.
     const PLAIN_SCALES: std::ops::RangeInclusive<i32> = -6..=7;
     /// A fraction whose exponent is this small never shows it.

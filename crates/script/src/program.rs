@@ -32,6 +32,20 @@ impl Program {
     pub fn access(&self) -> Access {
         self.access
     }
+
+    /// The first version of the encoding that has all its instructions.
+    pub fn version(&self) -> Version {
+        let versions = self.instructions.iter().map(|instruction| instruction.op.since());
+        versions.max().unwrap_or(Version::First)
+    }
+}
+
+/// A version of the encoding. Each has all instructions of those before it, with the same meaning.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Version {
+    First = 1,
+    /// Adds method calls, patterns and JSON.
+    Second = 2,
 }
 
 /// A place in a script that calls a command.
@@ -66,6 +80,8 @@ pub(crate) enum Op {
     Nil,
     False,
     True,
+    /// `cjson.null`
+    Null,
     /// The bits of a double.
     Number(u64),
     Text(Bytes),
@@ -110,6 +126,18 @@ pub(crate) enum Op {
     EndTry,
     /// Returns the marked values from a function, or the first of them from the script.
     Return,
+}
+
+impl Op {
+    fn since(&self) -> Version {
+        use Builtin::{Decode, Encode, Find, Gsub, Match};
+        match self {
+            Self::Null
+            | Self::Unary(Unary::Receiver)
+            | Self::Builtin(Find | Gsub | Match | Decode | Encode) => Version::Second,
+            _ => Version::First,
+        }
+    }
 }
 
 /// Defines an enum whose numbers are part of the encoding, with the list of its variants.
@@ -166,6 +194,8 @@ numbered! {
         Not = 0,
         Minus = 1,
         Length = 2,
+        /// Fails unless the value has methods: only strings do.
+        Receiver = 3,
     }
 }
 
@@ -207,6 +237,9 @@ numbered! {
         Lower = 22,
         Sub = 23,
         Upper = 24,
+        Find = 25,
+        Gsub = 26,
+        Match = 27,
         Concat = 30,
         GetN = 31,
         Insert = 32,
@@ -214,6 +247,8 @@ numbered! {
         ErrorReply = 40,
         ReplicateCommands = 41,
         StatusReply = 42,
+        Decode = 50,
+        Encode = 51,
     }
 }
 
@@ -238,6 +273,9 @@ impl Builtin {
             Self::Lower => "string.lower",
             Self::Sub => "string.sub",
             Self::Upper => "string.upper",
+            Self::Find => "string.find",
+            Self::Gsub => "string.gsub",
+            Self::Match => "string.match",
             Self::Concat => "table.concat",
             Self::GetN => "table.getn",
             Self::Insert => "table.insert",
@@ -245,6 +283,8 @@ impl Builtin {
             Self::ErrorReply => "redis.error_reply",
             Self::ReplicateCommands => "redis.replicate_commands",
             Self::StatusReply => "redis.status_reply",
+            Self::Decode => "cjson.decode",
+            Self::Encode => "cjson.encode",
         }
     }
 }

@@ -8,10 +8,13 @@ mod error;
 mod format;
 mod heap;
 mod item;
+mod json;
 mod library;
 mod loops;
 mod machine;
 mod operators;
+mod pattern;
+mod search;
 mod stack;
 mod table;
 

@@ -6,6 +6,7 @@ mod encoding;
 pub(crate) mod generate;
 mod reference;
 pub(crate) mod strings;
+pub(crate) mod texts;
 
 use bytes::Bytes;
 use strings::Strings;

@@ -288,8 +288,8 @@ pub fn refusal_failure(refusal: &Refusal) -> CallFailure {
         Refusal::IdsAreNoTimes => {
             failed("IDS_ARE_NO_TIMES", "an age needs ids that are times in milliseconds")
         }
-        Refusal::WrongType | Refusal::String(_) => {
-            failed("WRONG_TYPE", "the key is a string, not a stream")
+        Refusal::WrongType | Refusal::String(_) | Refusal::Collection(_) => {
+            failed("WRONG_TYPE", "the key has another type: it is not a stream")
         }
         Refusal::Script(_) => failed("SCRIPT", "the script was refused"),
         Refusal::Stale => {

@@ -63,7 +63,7 @@ impl Backend {
         }
     }
 
-    /// Whether a stream or a string has this key.
+    /// Whether the key exists, with any type.
     pub async fn exists(&self, key: &Bytes) -> Result<bool, CallFailure> {
         match self.read(Query::Exists { keys: vec![key.clone()] }).await? {
             Reply::Count(count) => Ok(count > 0),

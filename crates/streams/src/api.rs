@@ -2,6 +2,7 @@
 //! and settings that bound them.
 
 pub(crate) mod activity;
+pub mod collection;
 pub mod command;
 pub mod controls;
 pub mod defaults;

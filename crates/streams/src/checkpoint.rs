@@ -2,6 +2,7 @@
 //! replicas compare their states is here too, the eviction of streams that a checkpoint has, and the
 //! folding of their indexes.
 
+mod collection;
 mod defaults_values;
 mod evict;
 pub(crate) mod export;
@@ -13,6 +14,7 @@ mod index_values;
 pub(crate) mod load;
 mod order_values;
 pub(crate) mod outline;
+mod restore_values;
 mod spans;
 mod timetable;
 mod timetable_import;

@@ -1,10 +1,11 @@
-//! One stream: entries in blocks, consumer groups, producers' ids, and reading within bounds.
-//! Nothing here knows a command.
+//! One key: a stream's entries in blocks, its consumer groups and producers' ids, and reading within
+//! bounds; a string; a collection. Nothing here knows a command.
 
 pub(crate) mod block;
 pub(crate) mod budget;
 pub(crate) mod chunks;
 pub(crate) mod claim_order;
+pub(crate) mod collection;
 mod controls;
 pub(crate) mod deadlines;
 pub(crate) mod deletions;
@@ -15,6 +16,8 @@ pub(crate) mod index_entry;
 pub(crate) mod index_page;
 mod jitter;
 mod key_queue;
+pub(crate) mod key_value;
+pub(crate) mod listing;
 mod listpack;
 pub(crate) mod losses;
 pub(crate) mod order;
@@ -22,6 +25,7 @@ mod ordered_group;
 mod paging;
 pub(crate) mod part_key;
 pub(crate) mod range;
+mod ranked;
 pub(crate) mod resp_size;
 pub(crate) mod retention;
 pub(crate) mod section;

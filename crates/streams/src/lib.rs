@@ -19,7 +19,7 @@
 //! |---|---|
 //! | `api` | what callers exchange with the state machine: commands, queries, replies, events |
 //! | `encoding` | the bytes of commands, queries, replies and batches |
-//! | `data` | one stream: blocks, groups, producers' ids |
+//! | `data` | one key: a stream's blocks, groups and producers' ids; a string; a collection |
 //! | `shard` | the state of one shard: its streams by key, its slots, and the sessions of gateways |
 //! | `checkpoint` | saving and loading that state, evicting streams, folding indexes, and the hash |
 //! | `commands` | what each command does |
@@ -44,14 +44,14 @@ pub use api::session::{Admit, NotAdmitted, Origin, SEQUENCE_FIRST, Seat, Session
 pub use api::settings::ShardSettings;
 pub use api::texts::Texts;
 pub use api::{
-    command, controls, defaults, delivery, error, event, glob, id, limits, lost, policy, query,
-    reply, restore, schedule, scripting, split, string,
+    collection, command, controls, defaults, delivery, error, event, glob, id, limits, lost,
+    policy, query, reply, restore, schedule, scripting, split, string,
 };
 pub use checkpoint::export::{Exporter, names_dead_letter, remove_own_dead_letter};
 pub use checkpoint::fold::PageCheck;
 pub use checkpoint::increment::{IncrementExporter, StoredParts};
 pub use checkpoint::load::Loader;
-pub use checkpoint::outline::Outline;
+pub use checkpoint::outline::{Outline, ValueOutline};
 pub use checkpoint::write::{CheckpointParts, Released};
 pub use commands::story::ReadStory;
 pub use data::block::{Block, Blocks, NoBlocks};

@@ -1,6 +1,7 @@
 //! How each query is answered. A query changes nothing.
 
 pub(crate) mod answer;
+mod collection;
 pub(crate) mod found;
 pub(crate) mod holds;
 pub(crate) mod info;

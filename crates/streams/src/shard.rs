@@ -7,6 +7,7 @@ pub(crate) mod dirty;
 pub(crate) mod evictable;
 pub(crate) mod evicted;
 pub(crate) mod folding;
+mod key_values;
 pub(crate) mod listed;
 pub(crate) mod restoring;
 pub(crate) mod scan_index;

@@ -50,7 +50,7 @@ pub struct GroupStatus {
     pub last_delivered_id: EntryId,
     /// The length of the dead-letter stream, which other groups may share.
     pub dead_letters_count: u64,
-    /// The dead-letter key is a string or is being restored. Entries to give up stay pending.
+    /// The dead-letter key has another type or is being restored. Entries to give up stay pending.
     pub dead_letter_blocked: bool,
     /// The number of entries that were trimmed or deleted before the group acknowledged them. Only a
     /// group with a policy counts them.

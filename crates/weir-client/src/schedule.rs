@@ -173,7 +173,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// If no node answers, or the key is a string.
+    /// If no node answers, or the key is no stream.
     pub async fn scheduled_count(&self, stream: impl Into<Bytes>) -> Result<u64, Error> {
         let stream_bytes = stream.into();
         let message = v1::ListScheduledRequest { stream_bytes, page_size: 1, ..Default::default() };

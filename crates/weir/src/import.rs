@@ -1,10 +1,11 @@
-//! Copies streams, groups, pending entries and strings from a running Redis over RESP, and compares
-//! both sides at the end. It never writes to the source.
+//! Copies streams, groups, pending entries, strings and collections from a running Redis over RESP, and
+//! compares both sides at the end. It never writes to the source.
 //!
 //! Entries keep their ids and arrive without gaps, so an interrupted import continues after the
 //! target's last entry. Memory holds the names of the keys and a page of each side, never a whole
 //! stream.
 
+mod collections;
 mod compare;
 mod copy;
 mod cursor;
@@ -15,15 +16,16 @@ mod rules;
 mod server;
 mod strings;
 mod survey;
+mod values;
 
 use bytes::Bytes;
 
 pub(crate) use compare::Summary;
 pub(crate) use error::{Cause, ImportError, Side};
-pub(crate) use progress::{Numbered, Observer, REPORTED_ENTRIES, Step};
+pub(crate) use progress::{Family, Numbered, Observer, REPORTED_ENTRIES, Step};
 pub(crate) use server::{Endpoint, Server};
-pub(crate) use strings::{copy_strings, delete_strings};
 pub(crate) use survey::{check_servers, left_behind, only_at_target};
+pub(crate) use values::{copy_values, delete_keys, values_only_at_target};
 
 /// Copies every stream, and returns the totals if both sides are equal afterwards. With `prunes`,
 /// it also deletes the entries and consumers of an earlier copy that the source no longer has.

@@ -24,6 +24,8 @@ pub struct Program {
     environment: &'static str,
     /// Path below `tests/clients`, or the name of the binary for programs in Rust.
     file: &'static str,
+    /// With `--pause` it waits for the leader's death at a chosen moment.
+    pauses: bool,
 }
 
 /// Every program.
@@ -44,6 +46,8 @@ pub const PROGRAMS: &[Program] = &[
     program("redis-rs", "rust", "redis_rs"),
     program("fred", "rust", "fred"),
     program("redis-rb", "ruby", "ruby/redis_rb.rb"),
+    Program { pauses: true, ..program("Symfony Messenger", "php", "php/symfony_messenger.php") },
+    Program { pauses: true, ..program("prefect-redis", "prefect", "python/prefect_events.py") },
 ];
 
 /// Programs of cluster-aware clients, which use the nodes' `resp_cluster` ports.
@@ -56,7 +60,7 @@ pub const CLUSTER_PROGRAMS: &[Program] = &[
 ];
 
 const fn program(name: &'static str, environment: &'static str, file: &'static str) -> Program {
-    Program { name, environment, file }
+    Program { name, environment, file, pauses: false }
 }
 
 impl Program {
@@ -74,7 +78,7 @@ impl Program {
         };
         match self.environment {
             "rust" => Command::new(dir.join("rust/debug").join(self.file)),
-            "ruby" => run("ruby".into()),
+            "ruby" | "php" => run(self.environment.into()),
             "node" => {
                 let mut command = run("node".into());
                 command.env("NODE_PATH", dir.join("node/node_modules"));
@@ -89,12 +93,16 @@ impl Program {
     }
 
     fn start(&self, dir: &Path, address: &str, seconds: &str) -> anyhow::Result<Child> {
+        Ok(self.command_for(dir, address, seconds).spawn()?)
+    }
+
+    fn command_for(&self, dir: &Path, address: &str, seconds: &str) -> Command {
         let port = address.rsplit(':').next().unwrap_or_default();
         let stream = format!("{}:{port}:{seconds}", self.name.replace(' ', "-"));
         let mut command = self.command(dir);
         command.args([port, &stream, seconds]);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        Ok(command.spawn()?)
+        command
     }
 
     /// Runs one instance against each node, all at the same time. Returns the last line of output.
@@ -119,14 +127,36 @@ impl Program {
     pub fn through_a_kill(&self, cluster: &mut Cluster, dir: &Path) -> anyhow::Result<String> {
         let leader = cluster.leader_of_most().unwrap_or_default();
         let other = (leader + 1) % cluster.nodes.len();
-        let child = self.start(dir, &cluster.nodes[other].resp(), SECONDS.1)?;
-        wait::pause(BEFORE_KILL);
-        cluster.nodes[leader].kill();
-        wait::pause(AWAY);
-        cluster.nodes[leader].start()?;
-        let said = finish(child);
+        let address = cluster.nodes[other].resp();
+        let said = if self.pauses {
+            let child = self.start_until_paused(dir, &address)?;
+            cluster.nodes[leader].kill();
+            let said = finish(child);
+            cluster.nodes[leader].start()?;
+            said
+        } else {
+            let child = self.start(dir, &address, SECONDS.1)?;
+            wait::pause(BEFORE_KILL);
+            cluster.nodes[leader].kill();
+            wait::pause(AWAY);
+            cluster.nodes[leader].start()?;
+            finish(child)
+        };
         cluster.wait_ready(HANG_LIMIT)?;
         said
+    }
+
+    /// The program goes on when its input is closed.
+    fn start_until_paused(&self, dir: &Path, address: &str) -> anyhow::Result<Child> {
+        let mut command = self.command_for(dir, address, "0");
+        let mut child = command.arg("--pause").stdin(Stdio::piped()).spawn()?;
+        let mut said = String::new();
+        BufReader::new(child.stdout.as_mut().expect("it was piped")).read_line(&mut said)?;
+        if said.trim() == "producing" {
+            return Ok(child);
+        }
+        let ended = finish(child).unwrap_or_else(|error| error.to_string());
+        Err(anyhow!("it did not pause: {said}{ended}"))
     }
 
     /// Runs a cluster-aware program as [`through_a_death`] does. Returns the last line of output.
@@ -186,6 +216,7 @@ pub fn through_a_death(
 
 /// Waits for a program. Returns the last line of its output if it succeeded.
 fn finish(mut child: Child) -> anyhow::Result<String> {
+    drop(child.stdin.take());
     let ended = wait::until("the program to end", HANG_LIMIT, || match child.try_wait() {
         Ok(Some(_)) => Ok(()),
         Ok(None) => Err(anyhow!("it runs")),

@@ -1,7 +1,9 @@
 //! Sends random sequences of commands to a cluster and to reference servers, and compares the replies. A sequence that
 //! differs is shortened and printed with its seed.
 
+mod collections;
 mod explained;
+mod forms;
 mod generate;
 mod sequence;
 mod shrink;
@@ -22,8 +24,8 @@ pub use explained::reasons;
 
 /// Random commands of a sequence; reads at its end compare the resulting state.
 const SEQUENCE_COMMANDS: usize = 100;
-/// One of this many sequences is about strings.
-const STRINGS_EVERY: u64 = 5;
+/// Of this many sequences, one is about strings and two are about collections.
+const SEQUENCE_KINDS: u64 = 7;
 /// Sequences in parallel, each with keys of its own.
 const LANES: usize = 8;
 /// Attempts for a sequence that meets a moment without a leader.
@@ -185,10 +187,10 @@ impl Lane {
 
     /// Compares one sequence.
     fn compare(&mut self, seed: u64) -> anyhow::Result<Verdict> {
-        let requests = if seed.is_multiple_of(STRINGS_EVERY) {
-            strings::sequence(seed, SEQUENCE_COMMANDS)
-        } else {
-            generate::sequence(seed, SEQUENCE_COMMANDS)
+        let requests = match seed % SEQUENCE_KINDS {
+            0 => strings::sequence(seed, SEQUENCE_COMMANDS),
+            1 | 2 => collections::sequence(seed, SEQUENCE_COMMANDS),
+            _ => generate::sequence(seed, SEQUENCE_COMMANDS),
         };
         self.turn += 1;
         let node = self.turn % self.nodes.len();

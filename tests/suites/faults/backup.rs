@@ -11,7 +11,7 @@ use tests::cluster::{Cluster, Deployment, Ports, edit};
 use tests::extent;
 
 /// One of everything that a backup has. The ids and times are fixed, for the stored backup.
-const CONTENTS: [&str; 14] = [
+const CONTENTS: [&str; 15] = [
     "CONFIG SET stream-node-max-entries 2",
     "ACL SETUSER u on >secret ~s +@read",
     "XADD s 1-1 f a",
@@ -25,10 +25,11 @@ const CONTENTS: [&str; 14] = [
     "XADD {s}dead 1-1 f d",
     "PEXPIREAT s 99999999999999",
     "SET text value",
+    "ZADD delayed 2 a 1.5 b",
     "XGROUP CREATE empty g $ MKSTREAM",
 ];
 
-const QUESTIONS: [&str; 10] = [
+const QUESTIONS: [&str; 11] = [
     "CONFIG GET stream-node-max-entries",
     "ACL LIST",
     "XRANGE s - +",
@@ -38,6 +39,7 @@ const QUESTIONS: [&str; 10] = [
     "XRANGE {s}dead - +",
     "PEXPIRETIME s",
     "GET text",
+    "ZRANGE delayed 0 -1 WITHSCORES",
     "XINFO GROUPS empty",
 ];
 
@@ -51,7 +53,7 @@ fn filled(nodes: u64) -> Deployment {
     deployment
 }
 
-fn answers(deployment: &Deployment) -> [String; 10] {
+fn answers(deployment: &Deployment) -> [String; 11] {
     QUESTIONS.map(|line| client(deployment).text(line))
 }
 
@@ -217,10 +219,12 @@ fn a_resumed_restore_names_what_differs_and_fails_if_entries_are_missing() {
     assert_eq!(deployment.run("restore all --resume").unwrap().lines().count(), 2);
 
     let deleted = client.ask("XADD s * f deleted").as_text().unwrap().to_owned();
-    let changes = ["XADD s * f later", "SET text other", &format!("XDEL s {deleted}")];
+    let changes =
+        ["XADD s * f later", "SET text other", "ZREM delayed a", &format!("XDEL s {deleted}")];
     client.ask_all(changes.map(String::from)).unwrap();
     let said = deployment.run("restore all --resume").unwrap();
     assert!(said.contains("text has another value") && said.contains("s has "), "{said}");
+    assert!(said.contains("delayed has another value"), "{said}");
 
     client.ask_all(["DEL s text", "XADD s * f early"].map(String::from)).unwrap();
     deployment.assert_refused("restore all --resume", "--stream s --as s.restored");

@@ -23,6 +23,7 @@ mod distance;
 mod encryption;
 mod enrolment;
 mod failover;
+mod frameworks;
 mod grpc;
 mod history;
 mod keys;

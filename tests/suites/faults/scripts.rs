@@ -120,6 +120,53 @@ fn the_scripts_of_libraries_do_what_they_do_in_redis() {
 }
 
 #[test]
+fn a_script_publishes_only_to_the_channels_of_its_user() {
+    const PUBLISH: &str = "return redis.pcall('PUBLISH', ARGV[1], 'text')";
+    const DENIED: &str = "-NOPERM No permissions to access a channel";
+    let cluster = Cluster::start(&Options::one_node()).unwrap();
+    let mut admin = cluster.client(0);
+    admin.ask("ACL SETUSER u on >secret +@scripting +@transaction &read:* (+publish &news:*)");
+    let mut user = cluster.client(0);
+    user.ask("AUTH u secret");
+    assert_eq!(eval(&mut user, PUBLISH, "0 news:sport").to_string(), ":0");
+    assert_eq!(eval(&mut user, PUBLISH, "0 read:only").to_string(), DENIED);
+
+    // The channels at EXEC count.
+    user.ask("MULTI");
+    eval(&mut user, PUBLISH, "0 news:sport");
+    eval(&mut user, PUBLISH, "0 other");
+    admin.ask("ACL SETUSER u clearselectors +publish &other");
+    assert_eq!(user.text("EXEC"), format!("*2[{DENIED}, :0]"));
+
+    admin.ask("ACL SETUSER u -publish");
+    assert!(eval(&mut user, PUBLISH, "0 other").to_string().contains("the 'publish' command"));
+}
+
+#[test]
+fn the_messages_of_scripts_arrive_once_through_a_failover_and_a_replay() {
+    const PUBLISH: &str = "redis.call('PUBLISH', 'news', redis.call('INCR', KEYS[1]))";
+    let mut cluster = Cluster::start(&Options::one_shard()).unwrap();
+    let leader = cluster.leader_of_most().unwrap_or_default();
+    let survivor = (leader + 1) % 3;
+    let mut subscriber = cluster.client(survivor);
+    subscriber.ask("SUBSCRIBE news");
+    let mut client = cluster.client(survivor);
+    let mut publish = |count: u64| {
+        assert_eq!(eval(&mut client, PUBLISH, "1 count").to_string(), "nil");
+        assert_eq!(
+            subscriber.reply().unwrap().to_string(),
+            format!("*3['message', 'news', '{count}']")
+        );
+    };
+    (1..=3).for_each(&mut publish);
+    cluster.nodes[leader].kill();
+    publish(4);
+    cluster.nodes[leader].start().unwrap();
+    cluster.wait_equal(HANG_LIMIT).unwrap();
+    publish(5);
+}
+
+#[test]
 fn a_script_may_do_no_more_than_its_user() {
     const READ: &str = "return redis.call('GET', KEYS[1])";
     const WRITE: &str = "if ARGV[1] then redis.call('DEL', KEYS[1]) end";

@@ -24,7 +24,7 @@ use tests::{grpc, wait};
 const TAGS: [&str; 3] = ["{b}", "{c}", "{a}"];
 
 /// One of everything that a shard has, for the hash tag in place of `#`.
-const CONTENTS: [&str; 12] = [
+const CONTENTS: [&str; 14] = [
     "XADD #s 1-1 f a",
     "XADD #s 1-2 f b",
     "XADD #s 1-3 f c",
@@ -35,11 +35,13 @@ const CONTENTS: [&str; 12] = [
     "XGROUP SETPOLICY #s jobs MAXDELIVER 3 DEADLETTER #dead",
     "XADD #once IDMP producer 1 * f v",
     "SET #text value PXAT 99999999999999",
+    "HSET #hash b 1 a 2",
+    "ZADD #sorted 2 a 1.5 b",
     "XGROUP CREATE #empty g $ MKSTREAM",
     "XGROUP CREATECONSUMER #empty g c",
 ];
 
-const QUESTIONS: [&str; 9] = [
+const QUESTIONS: [&str; 11] = [
     "XRANGE #s - +",
     "XINFO GROUPS #s",
     "XPENDING #s g",
@@ -48,6 +50,8 @@ const QUESTIONS: [&str; 9] = [
     "XLEN #once",
     "GET #text",
     "PEXPIRETIME #text",
+    "HGETALL #hash",
+    "ZRANGE #sorted 0 -1 WITHSCORES",
     "XINFO GROUPS #empty",
 ];
 

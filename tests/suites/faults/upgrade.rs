@@ -76,8 +76,18 @@ fn data_and_backup_of_the_third_release_are_read_completely() {
     cluster.start_all().unwrap();
     stored.check(&cluster);
     assert_eq!(cluster.status().unwrap()["format"], 11);
+    assert_refused_until_finished(&cluster, 0, &OF_FORMAT_12);
+    let mut client = cluster.client(0);
+    assert_eq!(client.text("SCAN 0 TYPE hash"), "*2['0', *0[]]");
+    assert_eq!(
+        client.call(&["EVAL", "while true do return 1 end", "0"]).unwrap().to_string(),
+        ":1"
+    );
     let (done, said) = finish(&cluster);
     assert!(done, "{said}");
+    let is_accepted = || !client.text("HLEN newest").contains("weir upgrade finish");
+    tests::wait::until_true("the node to learn the format", HANG_LIMIT, is_accepted).unwrap();
+    client.ask_all(OF_FORMAT_12.map(String::from)).unwrap();
     cluster.restart(0).unwrap();
     stored.check(&cluster);
     cluster.wait_equal(HANG_LIMIT).unwrap();
@@ -123,6 +133,16 @@ const NEWEST: [&str; 13] = [
     "XDEFAULTS SET newest KEEP-LEN 10",
     "XDEFAULTS DEL newest",
     "EVAL return(1) 1 newest",
+];
+
+/// Requests that nodes of the third release couldn't apply. Together they leave nothing behind.
+const OF_FORMAT_12: [&str; 6] = [
+    "HSET newest f v",
+    "HGET newest f",
+    "EVAL redis.call('hdel',KEYS[1],'f') 1 newest",
+    "EVAL redis.call('publish','news','text') 0",
+    "EVAL return(cjson.encode(ARGV)) 0",
+    "EVAL return(ARGV[1]:len()) 0 text",
 ];
 
 fn assert_refused_until_finished(cluster: &Cluster, index: usize, requests: &[&str]) {

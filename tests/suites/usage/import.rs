@@ -294,7 +294,7 @@ fn strings_that_match_are_imported_and_the_rest_is_named() {
     ask(&mut redis, &lines);
     let ended = import(&source, &cluster, &["--strings", "session:*"]);
     assert!(ended.stdout.ends_with("equal: 2 strings that match session:*\n"), "{ended:?}");
-    ended.assert_says(0, "not copied: keys that are neither streams nor chosen by --strings: 2\n");
+    ended.assert_says(0, "neither streams nor chosen by --strings or --collections: 2\n");
     ended.assert_says(0, "not copied: the keys of database 3: 1\n");
     ended.assert_says(0, "not copied: times to live of streams, such as expiring: 1\n");
     assert_eq!(weir.text("MGET session:1 session:2 cached"), "*3['ann', 'bob', nil]");
@@ -306,6 +306,42 @@ fn strings_that_match_are_imported_and_the_rest_is_named() {
     assert_eq!(weir.text("GET session:2"), "'newer'");
     assert_eq!(import(&source, &cluster, &["--strings", "session:*", "--replace-strings"]).code, 0);
     assert_eq!(weir.text("GET session:2"), "'bob'");
+}
+
+#[test]
+#[ignore = "needs Redis"]
+fn collections_that_match_are_imported_and_replaced_only_on_request() {
+    let cluster = one_node();
+    let (source, mut redis) = redis();
+    let mut weir = cluster.client(0);
+    let lines = ["HSET app:h f 1", "EXPIRE app:h 1000", "SADD app:s a b", "HSET cached f 1"];
+    ask(&mut redis, &lines);
+    let scores = ["0.1", "-0", "-inf", "1798600909831", "1e300"].into_iter().cycle();
+    redis.ask_all((0..1_200).zip(scores).map(|(at, it)| format!("ZADD app:z {it} m{at}"))).unwrap();
+    // An interrupted import has left this.
+    weir.ask("SADD app:s a");
+    let import =
+        |more: &[&str]| import(&source, &cluster, &[&["--collections", "app:*"], more].concat());
+    let ended = import(&[]);
+    assert!(ended.stdout.ends_with("equal: 3 collections that match app:*\n"), "{ended:?}");
+    assert_eq!(weir.text("SMEMBERS app:s"), "*2['a', 'b']");
+    assert_eq!(
+        weir.text("ZMSCORE app:z m0 m1 m2 m1198"),
+        "*4['0.1', '0', '-inf', '1798600909831']"
+    );
+    assert!(matches!(weir.ask("TTL app:h").as_integer(), Some(900..=1000)));
+    assert_eq!(weir.text("EXISTS cached"), ":0");
+
+    ask(&mut weir, &["HSET app:h f newer g 2", "SADD app:own a"]);
+    import(&[]).assert_says(1, "--replace-collections");
+    assert_eq!(weir.text("HGET app:h f"), "'newer'");
+    import(&["--replace-collections"]).assert_says(0, "--prune-collections: collections: app:own");
+    assert_eq!(weir.text("HGETALL app:h"), "*2['f', '1']");
+    import(&["--prune-collections"]).assert_says(0, "deleted: collections: app:own");
+
+    ask(&mut weir, &["DEL app:s", "XADD app:s 1-1 f v"]);
+    import(&["--replace-collections"]).assert_says(1, "a key of another type: rename one of them");
+    assert_eq!(weir.text("XLEN app:s"), ":1");
 }
 
 #[test]

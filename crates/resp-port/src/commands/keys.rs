@@ -38,7 +38,8 @@ pub(crate) static TOUCH: Doc = Doc {
 };
 
 pub(crate) static TYPE: Doc = Doc {
-    summary: "Returns the type of a key: `stream`, `string`, or `none` if it does not exist.",
+    summary: "Returns the type of a key: `stream`, `string`, `hash`, `set`, `zset`, or `none` if \
+              it does not exist.",
     group: Group::Generic,
     since: "1.0.0",
     complexity: "O(1)",

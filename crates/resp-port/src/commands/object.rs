@@ -17,7 +17,7 @@ pub(crate) static OBJECT: Doc = Doc {
 };
 
 pub(crate) static ENCODING: Doc = Doc {
-    summary: "Returns the encoding of a key: always `stream`.",
+    summary: "Returns the encoding of a key, such as `stream`.",
     group: Group::Generic,
     since: "2.2.3",
     complexity: "O(1)",
@@ -52,8 +52,8 @@ pub(crate) static MEMORY: Doc = Doc {
 };
 
 pub(crate) static USAGE: Doc = Doc {
-    summary: "Estimates the size of a stream in bytes: entries, groups and pending entries. Most \
-              entries may be on disk only.",
+    summary: "Estimates the size of a key in bytes. Of a stream it counts entries, groups and \
+              pending entries; most entries may be on disk only.",
     group: Group::Server,
     since: "4.0.0",
     complexity: "O(N) in the number of blocks and groups",

@@ -3,9 +3,10 @@
 
 use bytes::Bytes;
 use streams::glob::{self, Case};
+use streams::scripting::Message;
 
 use crate::commands::help::write_help;
-use crate::protocol::arguments::Args;
+use crate::protocol::arguments::{Args, is_word};
 use crate::protocol::error::{Echo, SyntaxError};
 use crate::session::HandlerContext;
 use crate::shared::channels::Channels;
@@ -235,35 +236,31 @@ pub(super) fn reply_to_ping(context: &mut HandlerContext<'_>, message: &[u8]) ->
     is_subscribed
 }
 
+/// PUBLISH and SPUBLISH.
 pub(crate) fn publish(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(), SyntaxError> {
-    send(context, ChannelKind::Channel, args)
-}
-
-pub(crate) fn publish_sharded(
-    context: &mut HandlerContext<'_>,
-    args: Args<'_>,
-) -> Result<(), SyntaxError> {
-    send(context, ChannelKind::Sharded, args)
-}
-
-fn send(
-    context: &mut HandlerContext<'_>,
-    kind: ChannelKind,
-    args: Args<'_>,
-) -> Result<(), SyntaxError> {
-    let channel = &args[1];
-    let payload = &args[2];
-    if channel.len() + payload.len() > context.port.options.entry_bytes_max {
-        return Err(SyntaxError::MessageTooBig);
-    }
-    if sentinel::is_for_events(kind, channel) {
-        return Err(SyntaxError::SentinelChannel(Echo::new(channel)));
-    }
+    let message = message_of(args, context.port.options.entry_bytes_max)?;
     let bus = context.port.shards.bus().ok_or(SyntaxError::NoBus)?;
-    let reached = context.port.channels.count_reached(kind, channel);
-    bus.publish(&Channels::notice(kind == ChannelKind::Sharded, channel, payload));
+    let reached = context.port.channels.count_reached(kind_of(&message), &message.channel);
+    bus.publish(&Channels::notice(&message));
     context.out.unsigned(reached as u64);
     Ok(())
+}
+
+/// Parses PUBLISH or SPUBLISH. Scripts call this inside `apply`.
+pub(crate) fn message_of(args: Args<'_>, bytes_max: usize) -> Result<Message, SyntaxError> {
+    let is_sharded = is_word(&args[0], "SPUBLISH");
+    let message = Message { is_sharded, channel: args[1].clone(), payload: args[2].clone() };
+    if message.channel.len() + message.payload.len() > bytes_max {
+        return Err(SyntaxError::MessageTooBig);
+    }
+    if sentinel::is_for_events(kind_of(&message), &message.channel) {
+        return Err(SyntaxError::SentinelChannel(Echo::new(&message.channel)));
+    }
+    Ok(message)
+}
+
+fn kind_of(message: &Message) -> ChannelKind {
+    if message.is_sharded { ChannelKind::Sharded } else { ChannelKind::Channel }
 }
 
 pub(crate) fn channels(

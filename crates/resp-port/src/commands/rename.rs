@@ -8,22 +8,22 @@ use crate::protocol::error::SyntaxError;
 use crate::spec::{Doc, Group};
 
 pub(crate) static RENAME: Doc = Doc {
-    summary: "Renames a stream and overwrites the destination. Both names must be in one shard.",
+    summary: "Renames a key and overwrites the destination. Both names must be in one shard.",
     group: Group::Generic,
     since: "1.0.0",
     complexity: "O(1)",
 };
 
 pub(crate) static RENAMENX: Doc = Doc {
-    summary: "Renames a stream if the new name is free. Both names must be in one shard.",
+    summary: "Renames a key if the new name is free. Both names must be in one shard.",
     group: Group::Generic,
     since: "1.0.0",
     complexity: "O(1)",
 };
 
 pub(crate) static COPY: Doc = Doc {
-    summary: "Copies a stream of up to 64 MiB, groups and pending entries included. Both names \
-              must be in one shard.",
+    summary: "Copies a key of up to 64 MiB, with the groups and pending entries of a stream. Both \
+              names must be in one shard.",
     group: Group::Generic,
     since: "6.2.0",
     complexity: "O(N) in the number of blocks and pending entries",

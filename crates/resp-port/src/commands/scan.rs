@@ -2,11 +2,12 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use streams::KeyType;
+use bytes::Bytes;
 use streams::query::Query;
 
 use crate::protocol::arguments::{Args, integer, is_word, unsigned};
 use crate::protocol::error::SyntaxError;
+use crate::protocol::key_type;
 use crate::spec::{Doc, Group};
 
 /// Redis's default for COUNT.
@@ -35,36 +36,54 @@ pub(crate) static RANDOMKEY: Doc = Doc {
     complexity: "O(1) for each shard",
 };
 
-pub(crate) fn scan(args: Args<'_>) -> Result<Query, SyntaxError> {
-    let position = unsigned(&args[1]).map_err(|_| SyntaxError::Cursor)?;
-    let mut count = COUNT_DEFAULT;
-    let mut pattern = None;
-    let mut type_name = None;
-    let mut options = &args[2..];
-    while let [option, value, rest @ ..] = options {
-        if is_word(option, "COUNT") {
-            count = u64::try_from(integer(value)?).unwrap_or(0);
-            if count == 0 {
+/// The options of SCAN and its relatives. Each command refuses those that are not its own.
+pub(super) struct ScanOptions<'a> {
+    pub(super) count: u64,
+    pub(super) pattern: Option<Bytes>,
+    pub(super) type_name: Option<&'a Bytes>,
+    pub(super) has_no_values: bool,
+}
+
+impl<'a> ScanOptions<'a> {
+    pub(super) fn parse(mut args: Args<'a>) -> Result<Self, SyntaxError> {
+        let mut options =
+            Self { count: COUNT_DEFAULT, pattern: None, type_name: None, has_no_values: false };
+        while let Some(option) = args.split_off_first() {
+            if is_word(option, "NOVALUES") {
+                options.has_no_values = true;
+                continue;
+            }
+            let value = args.split_off_first().ok_or(SyntaxError::Syntax)?;
+            if is_word(option, "COUNT") {
+                let count = u64::try_from(integer(value)?).ok().filter(|count| *count > 0);
+                options.count = count.ok_or(SyntaxError::Syntax)?;
+            } else if is_word(option, "MATCH") {
+                options.pattern = Some(value.clone()).filter(|pattern| pattern != "*");
+            } else if is_word(option, "TYPE") {
+                options.type_name = Some(value);
+            } else {
                 return Err(SyntaxError::Syntax);
             }
-        } else if is_word(option, "MATCH") {
-            pattern = Some(value.clone()).filter(|pattern| pattern != "*");
-        } else if is_word(option, "TYPE") {
-            type_name = Some(value);
-        } else {
-            return Err(SyntaxError::Syntax);
         }
-        options = rest;
+        Ok(options)
     }
-    if !options.is_empty() {
+}
+
+pub(super) fn cursor(arg: &[u8]) -> Result<u64, SyntaxError> {
+    unsigned(arg).map_err(|_| SyntaxError::Cursor)
+}
+
+pub(crate) fn scan(args: Args<'_>) -> Result<Query, SyntaxError> {
+    let position = cursor(&args[1])?;
+    let ScanOptions { count, pattern, type_name, has_no_values } = ScanOptions::parse(&args[2..])?;
+    if has_no_values {
         return Err(SyntaxError::Syntax);
     }
-    let (position, only) = match type_name {
+    let (position, only) = match type_name.map(|name| key_type::named(name)) {
         None => (position, None),
-        Some(name) if is_word(name, "STREAM") => (position, Some(KeyType::Stream)),
-        Some(name) if is_word(name, "STRING") => (position, Some(KeyType::String)),
+        Some(Some(only)) => (position, Some(only)),
         // There are no keys of other types: this cursor ends the scan.
-        Some(_) => (u64::MAX, None),
+        Some(None) => (u64::MAX, None),
     };
     Ok(Query::Scan { position, count, pattern, only })
 }
@@ -77,9 +96,9 @@ pub(crate) fn random_key(_: Args<'_>) -> Result<Query, SyntaxError> {
     Ok(Query::KeyAt { position: next_position() })
 }
 
-/// The position at which RANDOMKEY looks next. Multiples of the golden ratio spread evenly, which
-/// leaves no part of the keys out for long.
-fn next_position() -> u64 {
+/// The position at which RANDOMKEY looks next, and the seed of a sample. Multiples of the golden ratio
+/// spread evenly, which leaves no part of the keys out for long.
+pub(super) fn next_position() -> u64 {
     const GOLDEN: u64 = 0x9e37_79b9_7f4a_7c15;
     static CALLS: AtomicU64 = AtomicU64::new(1);
     let calls = CALLS.fetch_add(1, Ordering::Relaxed);
@@ -89,6 +108,8 @@ fn next_position() -> u64 {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+
+    use streams::KeyType;
 
     use super::*;
     use crate::protocol::arguments::tests::args;

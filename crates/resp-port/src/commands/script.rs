@@ -112,13 +112,16 @@ fn command(
 ) -> Result<Command, SyntaxError> {
     match script {
         Runnable::Lock(script) => lock_command(script, keys, values).map(Command::String),
-        Runnable::Program { program, effect } => Ok(Command::Script(Script {
+        Runnable::Program { program, effect, since, publishes } => Ok(Command::Script(Script {
             program,
             keys: keys.to_vec(),
             args: values.to_vec(),
             effect,
             entry_bytes_max: port.options.entry_bytes_max as u64,
-            edition: Edition::of(port.shards.format()),
+            // The shards refuse an edition that the cluster's format lacks.
+            edition: Edition::of(port.shards.format()).max(since),
+            // The connection adds those of its user.
+            channels: publishes.then(Vec::new),
         })),
     }
 }

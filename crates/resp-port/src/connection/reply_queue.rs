@@ -4,15 +4,17 @@
 use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use resp::{Protocol, Writer};
-use shards::{Outcome, ProposeError};
+use shards::{Outcome, ProposeError, Shards};
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
 
+use super::publishing;
 use crate::dispatch::PendingAnswer;
 use crate::dispatch::blocking_read::{StreamRead, Unblock};
 use crate::limits;
@@ -64,12 +66,12 @@ pub(super) enum ReplySize {
 
 impl ReplySize {
     /// Reduces a query if the memory for replies is full.
-    pub(super) fn fit(query: &mut Query, port: &PortState) -> Self {
+    pub(super) fn reduce_if_full(query: &mut Query, port: &PortState) -> Self {
         if !matches!(query, Query::Range { .. } | Query::Read { .. }) {
             return Self::Any;
         }
         let mut reduced = query.clone();
-        if !reduced.end_beyond(limits::REPLY_BYTES_SMALL) {
+        if !reduced.limit_reply_to(limits::REPLY_BYTES_SMALL) {
             return Self::Any;
         }
         if !port.is_reply_memory_full() {
@@ -124,6 +126,17 @@ pub(super) struct ReplyQueue {
     early_memory: MemoryShare,
     /// `request_bytes`, as part of the node's total.
     request_memory: MemoryShare,
+    shards: Arc<dyn Shards>,
+}
+
+impl Drop for ReplyQueue {
+    fn drop(&mut self) {
+        let unanswered = self.replies.drain(..).filter_map(|reply| match reply {
+            PendingReply::Request(request) => Some(*request),
+            PendingReply::Written(_) => None,
+        });
+        publishing::publish_later(&self.shards, unanswered);
+    }
 }
 
 impl ReplyQueue {
@@ -138,6 +151,7 @@ impl ReplyQueue {
             reads_max: 1,
             early_memory: MemoryShare::of(&port.reply_memory),
             request_memory: MemoryShare::of(&port.request_memory),
+            shards: Arc::clone(&port.shards),
         }
     }
 
@@ -425,6 +439,7 @@ impl PendingRequest {
                 Some(UNBLOCKED.into())
             }
             Some(Ok(reply)) => {
+                publishing::publish(&*port.shards, &reply);
                 if self.counts_as_change {
                     port.counters.changes.add(changes_count(&reply));
                 }

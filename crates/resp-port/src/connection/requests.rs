@@ -333,10 +333,10 @@ impl<S: Socket> Connection<S> {
 
     fn read(&self, mut query: Query, route: Route) -> ShardRequest {
         let shards = &self.port.shards;
-        let size = ReplySize::fit(&mut query, &self.port);
+        let size = ReplySize::reduce_if_full(&mut query, &self.port);
         let (answer, size) = match (route, size) {
             (Route::Leaders, size) => (PendingAnswer::read(shards, query), size),
-            // It waits in no queue.
+            // A local replica answers at once, so the memory for replies cannot fill up meanwhile.
             (Route::LocalReplica(shard), ReplySize::Reducible(_)) => {
                 (PendingAnswer::One(shards.read_here(shard, query)), ReplySize::Any)
             }
@@ -352,8 +352,9 @@ impl<S: Socket> Connection<S> {
         Ok(ShardRequest::write(answer, ReplyForm::NullString, true))
     }
 
-    fn propose_script(&self, row: &Row, command: Command) -> Result<ShardRequest, SyntaxError> {
+    fn propose_script(&self, row: &Row, mut command: Command) -> Result<ShardRequest, SyntaxError> {
         self.authorize_calls(&row.spec, &self.args, &command)?;
+        self.grant_channels(&mut command);
         Ok(ShardRequest { counts_as_change: row.writes(), ..self.propose(command)? })
     }
 

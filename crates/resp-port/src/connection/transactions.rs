@@ -176,10 +176,11 @@ impl<S: Socket> Connection<S> {
             let placement_of = |key: &[u8]| placement_of(&self.port, key);
             Ok((plan(watched, steps, placement_of, has_one_shard)?, parts))
         });
-        let (plan, parts) = match taken {
+        let (mut plan, parts) = match taken {
             Ok(taken) => taken,
             Err(error) => return self.reject(spec, &error),
         };
+        plan.commands_mut().for_each(|command| self.grant_channels(command));
         let Some(parts) = self.run_local_requests(parts) else { return };
         for (spec, args) in &audited {
             self.session.client.audit(spec, args, audit::STARTED);

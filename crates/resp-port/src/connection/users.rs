@@ -117,6 +117,16 @@ impl<S: Socket> Connection<S> {
             .map_err(|denial| self.no_permission(&denial))
     }
 
+    /// Lets a script publish to the channels of the connection's user.
+    pub(super) fn grant_channels(&self, command: &mut Command) {
+        if let Command::Script(script) = command
+            && script.channels.is_some()
+            && let Some(login) = self.session.login()
+        {
+            script.channels = Some(permissions::channels_of(&login.user, script));
+        }
+    }
+
     fn no_permission(&self, denial: &Denial) -> SyntaxError {
         SyntaxError::NoPermission(match denial {
             Denial::Command(_) => denial.explain(&self.session.client.user()),

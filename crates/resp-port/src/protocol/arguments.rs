@@ -22,6 +22,11 @@ pub(crate) fn integer(arg: &[u8]) -> Result<i64, SyntaxError> {
     resp::signed(arg).ok_or(SyntaxError::NotInteger)
 }
 
+/// Parses a decimal number, `inf` or `nan`.
+pub(crate) fn float(arg: &[u8]) -> Option<f64> {
+    std::str::from_utf8(arg).ok()?.parse().ok()
+}
+
 /// Parses a number; a negative one becomes 0.
 pub(crate) fn at_least_zero(arg: &[u8]) -> Result<u64, SyntaxError> {
     integer(arg).map(|value| u64::try_from(value).unwrap_or(0))

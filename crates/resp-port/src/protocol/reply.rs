@@ -5,16 +5,17 @@ use std::borrow::Cow;
 use base::EntryId;
 use bytes::Bytes;
 use resp::Writer;
+use streams::Texts;
 use streams::policy::Redriven;
 use streams::reply::{
     Claimed, Deleted, Delivery, Entry, PendingEntry, PendingSummary, PreviousDelivery, Reply,
 };
-use streams::{KeyType, Texts};
 
-use crate::protocol::error::refusal_text;
-use crate::protocol::script_reply;
+use crate::protocol::refusal::refusal_text;
+use crate::protocol::{key_type, script_reply};
 
 mod info;
+mod listing;
 mod queues;
 
 /// The form of a reply where it depends on the command and not on the shard's answer.
@@ -63,7 +64,8 @@ pub(crate) fn write(
         Reply::Policy(Some(found)) => queues::policy(out, found),
         Reply::Holds(holds) => queues::holds(out, holds),
         Reply::Scheduled(page) => queues::scheduled(out, page),
-        Reply::Type(found) => out.simple(type_name(*found)),
+        Reply::Type(found) => out.simple(found.map_or("none", key_type::name)),
+        Reply::Listing(found) => listing::write(out, found),
         Reply::Strings(values) => each(out, values, |out, it| bulk_or_null(out, it.as_ref())),
         // A connection handles these before it writes: see `WatchedKeys` and `ExecReply`.
         Reply::Watched(_) | Reply::Transaction(_) => out.simple("OK"),
@@ -75,7 +77,9 @@ pub(crate) fn write(
         | Reply::GroupPage(_)
         | Reply::PendingPage(_) => out.null(),
         Reply::Resolved(reply) => return write(out, reply, form),
-        Reply::Script(items) => return script_reply::write(out, items),
+        Reply::Script(items) | Reply::Publishing { items, .. } => {
+            return script_reply::write(out, items);
+        }
         Reply::NoKey => out.null(),
         Reply::Signed(number) => out.integer(*number),
         Reply::Text(text) => out.bulk(text),
@@ -118,14 +122,6 @@ fn redriven(out: &mut Writer<'_>, redriven: &Redriven) {
     match redriven.rest {
         Some((start, end)) => ids(out, &[start, end]),
         None => out.null(),
-    }
-}
-
-fn type_name(found: Option<KeyType>) -> &'static str {
-    match found {
-        Some(KeyType::Stream) => "stream",
-        Some(KeyType::String) => "string",
-        None => "none",
     }
 }
 
@@ -263,6 +259,8 @@ mod tests {
     use bytes::BytesMut;
     use resp::{Protocol, ReplyParser};
     use streams::error::Refusal;
+
+    use streams::KeyType;
 
     use super::*;
 

@@ -200,6 +200,20 @@ pub(crate) enum ExecPlan {
     Single(Step),
 }
 
+impl ExecPlan {
+    pub(crate) fn commands_mut(&mut self) -> impl Iterator<Item = &mut Command> {
+        let steps = match self {
+            Self::Empty => &mut [],
+            Self::Atomic(transaction) => &mut transaction.steps[..],
+            Self::Single(step) => std::slice::from_mut(step),
+        };
+        steps.iter_mut().filter_map(|step| match step {
+            Step::Command(command) => Some(command),
+            Step::Query(_) => None,
+        })
+    }
+}
+
 /// Chooses the plan for these steps. A step without keys, such as DBSIZE, concerns every shard; if
 /// there is only one, it may be part of a transaction.
 pub(crate) fn plan(

@@ -11,6 +11,7 @@ use service::number::Number;
 use shards::{BusListener, Notice};
 use streams::event::Event;
 use streams::glob::{self, Case};
+use streams::scripting::Message;
 
 use super::clients::Client;
 use super::inbox::{Published, PushMessage};
@@ -139,10 +140,10 @@ impl Channels {
     }
 
     /// A published message as it is sent to every node.
-    pub(crate) fn notice(sharded: bool, channel: &Bytes, payload: &Bytes) -> Notice {
+    pub(crate) fn notice(message: &Message) -> Notice {
         let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
-        let class = if sharded { CLASS_SHARDED } else { CLASS_CHANNEL };
-        Notice { class, channel: copy(channel), payload: copy(payload) }
+        let class = if message.is_sharded { CLASS_SHARDED } else { CLASS_CHANNEL };
+        Notice { class, channel: copy(&message.channel), payload: copy(&message.payload) }
     }
 }
 

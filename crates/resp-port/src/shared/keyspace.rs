@@ -2,6 +2,7 @@
 //! becomes.
 
 use bytes::Bytes;
+use streams::collection::{CollectionEvent, CollectionType, End};
 use streams::event::Event;
 
 /// The letters of `notify-keyspace-events` in the order of CONFIG GET. `A` stands for the first
@@ -103,6 +104,7 @@ fn described(event: &Event) -> Option<(u8, &'static str)> {
         Event::StringSet { .. } => (b'$', "set"),
         Event::StringAppended { .. } => (b'$', "append"),
         Event::Incremented { .. } => (b'$', "incrby"),
+        Event::Collection { event, .. } => of_collection(*event),
         Event::Removed { .. } => (b'g', "del"),
         Event::Expired { .. } => (b'x', "expired"),
         Event::RenamedFrom { .. } => (b'g', "rename_from"),
@@ -112,6 +114,25 @@ fn described(event: &Event) -> Option<(u8, &'static str)> {
         Event::Persisted { .. } => (b'g', "persist"),
         Event::PolicySet { .. } | Event::Released { .. } | Event::Flushed { .. } => return None,
     })
+}
+
+fn of_collection(event: CollectionEvent) -> (u8, &'static str) {
+    match event {
+        CollectionEvent::Put(CollectionType::Hash) => (b'h', "hset"),
+        CollectionEvent::FieldIncremented => (b'h', "hincrby"),
+        CollectionEvent::Removed(CollectionType::Hash) => (b'h', "hdel"),
+        CollectionEvent::Put(CollectionType::Set) => (b's', "sadd"),
+        CollectionEvent::Removed(CollectionType::Set) => (b's', "srem"),
+        CollectionEvent::PoppedAny => (b's', "spop"),
+        CollectionEvent::Put(CollectionType::SortedSet) => (b'z', "zadd"),
+        CollectionEvent::ScoreIncremented => (b'z', "zincr"),
+        CollectionEvent::Removed(CollectionType::SortedSet) => (b'z', "zrem"),
+        CollectionEvent::RemovedByRank => (b'z', "zremrangebyrank"),
+        CollectionEvent::RemovedByScore => (b'z', "zremrangebyscore"),
+        CollectionEvent::RemovedByName => (b'z', "zremrangebylex"),
+        CollectionEvent::Popped(End::Lowest) => (b'z', "zpopmin"),
+        CollectionEvent::Popped(End::Highest) => (b'z', "zpopmax"),
+    }
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use script::Access;
-use streams::scripting::Effect;
+use streams::scripting::{Edition, Effect};
 
 use crate::limits::{SCRIPTS_BYTES_MAX, SCRIPTS_MAX};
 use crate::protocol::callable;
@@ -17,10 +17,14 @@ use crate::protocol::lock_script::{LockScript, hash};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Runnable {
     Lock(LockScript),
-    /// An encoded program, and the most that its calls may do.
     Program {
+        /// Encoded.
         program: Bytes,
+        /// The most that its calls may do.
         effect: Effect,
+        /// The first edition that has its instructions and its commands.
+        since: Edition,
+        publishes: bool,
     },
 }
 
@@ -30,12 +34,16 @@ impl Runnable {
             return Ok(Self::Lock(lock_script));
         }
         let program = script::compile(text)?;
-        let effects = callable::named_by(&program)?.into_values();
+        let named = callable::named_by(&program)?;
+        let effects = named.values().map(|command| command.effect);
         let effect = match program.access() {
             Access::ReadOnly => Effect::Reads,
             Access::ReadWrite => effects.max().unwrap_or(Effect::Reads),
         };
-        Ok(Self::Program { program: program.encode(), effect })
+        let editions = named.values().map(|command| command.since);
+        let since = editions.fold(Edition::of_program(&program), Edition::max);
+        let publishes = named.into_keys().any(callable::publishes);
+        Ok(Self::Program { program: program.encode(), effect, since, publishes })
     }
 
     fn bytes(&self) -> usize {
@@ -160,7 +168,12 @@ mod tests {
         let mut cache = Cache::default();
         let program = Bytes::from(vec![0; SCRIPTS_BYTES_MAX / 4]);
         for number in 0..10 {
-            let script = Runnable::Program { program: program.clone(), effect: Effect::Reads };
+            let script = Runnable::Program {
+                program: program.clone(),
+                effect: Effect::Reads,
+                since: Edition::First,
+                publishes: false,
+            };
             cache.insert(number.to_string(), script, SentBy::Load);
         }
         assert_eq!(Vec::from_iter(cache.by_hash.keys()), ["6", "7", "8", "9"]);

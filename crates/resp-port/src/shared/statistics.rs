@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use streams::collection::Value;
 use streams::error::Refusal;
 use streams::reply::{Entry, Reply};
 
@@ -165,6 +166,9 @@ pub(crate) fn lookups(name: &str, keys_count: usize, reply: &Reply<Entry>) -> (u
         Reply::Signed(number) => one(*number != -2),
         Reply::NoKey | Reply::Refused(Refusal::NoKey) => one(false),
         Reply::Count(count) => found(usize::from(*count > 0)),
+        Reply::Listing(listing) => found(
+            listing.values.iter().any(|it| !matches!(it, Value::Nil | Value::Count(0))).into(),
+        ),
         Reply::Entries(entries) => found(usize::from(!entries.is_empty())),
         Reply::Streams(streams) => {
             found(streams.iter().filter(|(_, entries)| !entries.is_empty()).count())
@@ -192,6 +196,7 @@ pub(crate) fn lookups(name: &str, keys_count: usize, reply: &Reply<Entry>) -> (u
         | Reply::PendingPage(_)
         | Reply::Holds(_)
         | Reply::Script(_)
+        | Reply::Publishing { .. }
         | Reply::Scheduled(_)
         | Reply::Watched(_)
         | Reply::Transaction(_)

@@ -11,9 +11,9 @@ use streams::scripting::Script;
 use streams::{Call, Dialect};
 
 use super::{Handler, find};
-use crate::commands::{info, xschedule};
+use crate::commands::{info, pubsub, xschedule};
 use crate::protocol::arguments::{Args, integer};
-use crate::protocol::callable::CALLABLE;
+use crate::protocol::callable;
 use crate::protocol::entry_size::check_entry_size;
 use crate::protocol::error::SyntaxError;
 use crate::protocol::reply::{self, ReplyForm};
@@ -38,9 +38,10 @@ fn call_of(words: Args<'_>, script: &Script, now: Stamp) -> Result<Call, SyntaxE
         SyntaxError::Arity(_) => SyntaxError::CallArity,
         _ => SyntaxError::CallNotAllowed,
     })?;
-    if !CALLABLE.contains_key(row.spec.path().as_str()) {
+    if !callable::is_in(script.edition, &row.spec.path()) {
         return Err(SyntaxError::CallNotAllowed);
     }
+    let bytes_max = usize::try_from(script.entry_bytes_max).unwrap_or(usize::MAX);
     // BLOCK is ignored, as in a transaction.
     let step = match row.handler {
         Handler::Read(parse) => Step::Query(parse(words)?),
@@ -51,9 +52,11 @@ fn call_of(words: Args<'_>, script: &Script, now: Stamp) -> Result<Call, SyntaxE
                 "XSCHEDULE" => xschedule::schedule_in(script.edition, words)?,
                 _ => parse(words)?,
             };
-            let bytes_max = usize::try_from(script.entry_bytes_max).unwrap_or(usize::MAX);
             check_entry_size(&command, bytes_max)?;
             Step::Command(command)
+        }
+        Handler::Local(_) if row.spec.publishes() => {
+            return pubsub::message_of(words, bytes_max).map(Call::Publish);
         }
         Handler::Local(_) if row.spec.name == "TIME" => {
             return Ok(Call::Answered(written(|out| info::write_time(out, now.now_ms))));

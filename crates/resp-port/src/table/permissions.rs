@@ -1,6 +1,7 @@
 //! The permissions that a request needs, and the subcommands of ACL that look commands up.
 
 use acl::{Denial, Object, Permission, Request, User};
+use bytes::Bytes;
 use script::Program;
 use service::rights;
 use streams::command::Command;
@@ -53,11 +54,12 @@ pub(crate) fn check_calls(user: &User, script: &Script) -> Result<(), Denial> {
     if user.may_do_everything() {
         return Ok(());
     }
-    let program = Program::decode(&script.program).expect("this node has encoded it");
-    let named = callable::named_by(&program).expect("this node has checked its calls");
-    for path in named.into_keys() {
-        let command = acl::Command::named(path).ok_or(Denial::Command(path))?;
-        let permission = match path {
+    for command in commands_of(script) {
+        if callable::publishes(command.name) {
+            user.check(&Request { command, first_argument: None, objects: Vec::new() })?;
+            continue;
+        }
+        let permission = match command.name {
             // Their use of a key depends on arguments that only a run knows.
             "copy" | "set" | "xgroup|setpolicy" => Permission::BOTH,
             _ => command.keys,
@@ -66,6 +68,22 @@ pub(crate) fn check_calls(user: &User, script: &Script) -> Result<(), Denial> {
         user.check(&Request { command, first_argument: None, objects })?;
     }
     Ok(())
+}
+
+/// The patterns of the channels to which a user's script may publish. Only its run knows the channels,
+/// so the replicas compare them.
+pub(crate) fn channels_of(user: &User, script: &Script) -> Vec<Bytes> {
+    let mut commands = commands_of(script);
+    commands.retain(|command| callable::publishes(command.name));
+    user.channel_patterns(&commands).into_iter().map(Bytes::from).collect()
+}
+
+/// The commands that a script names.
+fn commands_of(script: &Script) -> Vec<&'static acl::Command> {
+    let program = Program::decode(&script.program).expect("this node has encoded it");
+    let named = callable::named_by(&program).expect("this node has checked its calls");
+    let command = |path| acl::Command::named(path).expect("rules can name every callable command");
+    named.into_keys().map(command).collect()
 }
 
 /// What a user must be allowed to use for these subscriptions.

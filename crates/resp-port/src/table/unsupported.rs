@@ -4,6 +4,9 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Reason {
     OtherTypes,
+    Blocking,
+    FieldExpiry,
+    SeveralSets,
     Scripts,
     OneDatabase,
     RawBytes,
@@ -22,7 +25,12 @@ enum Reason {
 impl Reason {
     fn text(self) -> &'static str {
         match self {
-            Self::OtherTypes => "Weir has only streams and the basic commands for strings",
+            Self::OtherTypes => {
+                "Weir has only streams and the basic commands for strings, hashes, sets and sorted sets"
+            }
+            Self::Blocking => "Weir blocks only on streams",
+            Self::FieldExpiry => "in Weir only whole keys expire",
+            Self::SeveralSets => "Weir has no commands across several sets",
             Self::Scripts => "Weir has no functions, and cannot debug or kill scripts",
             Self::OneDatabase => "Weir has only database 0",
             Self::RawBytes => "Weir does not import or export keys as raw bytes",
@@ -46,24 +54,26 @@ static COMMANDS: &[(Reason, &[&str])] = &[
         "ARCOUNT", "ARDEL", "ARDELRANGE", "ARGET", "ARGETRANGE", "ARGREP", "ARINFO", "ARINSERT",
         "ARLASTITEMS", "ARLEN", "ARMGET", "ARMSET", "ARNEXT", "AROP", "ARRING", "ARSCAN", "ARSEEK",
         "ARSET", "BITCOUNT", "BITFIELD", "BITFIELD_RO", "BITOP", "BITPOS", "BLMOVE", "BLMPOP",
-        "BLPOP", "BRPOP", "BRPOPLPUSH", "BZMPOP", "BZPOPMAX", "BZPOPMIN", "GEOADD", "GEODIST",
-        "GEOHASH", "GEOPOS", "GEORADIUS", "GEORADIUSBYMEMBER", "GEORADIUSBYMEMBER_RO",
-        "GEORADIUS_RO", "GEOSEARCH", "GEOSEARCHSTORE", "GETBIT", "GETRANGE", "HDEL", "HEXISTS",
-        "HEXPIRE", "HEXPIREAT", "HEXPIRETIME", "HGET", "HGETALL", "HGETDEL", "HGETEX", "HINCRBY",
-        "HINCRBYFLOAT", "HKEYS", "HLEN", "HMGET", "HMSET", "HPERSIST", "HPEXPIRE", "HPEXPIREAT",
-        "HPEXPIRETIME", "HPTTL", "HRANDFIELD", "HSCAN", "HSET", "HSETEX", "HSETNX", "HSTRLEN",
-        "HTTL", "HVALS", "INCRBYFLOAT", "INCREX", "LCS", "LINDEX", "LINSERT", "LLEN", "LMOVE",
-        "LMPOP", "LPOP", "LPOS", "LPUSH", "LPUSHX", "LRANGE", "LREM", "LSET", "LTRIM", "PFADD",
-        "PFCOUNT", "PFDEBUG", "PFMERGE", "PFSELFTEST", "RPOP", "RPOPLPUSH", "RPUSH", "RPUSHX",
-        "SADD", "SCARD", "SDIFF", "SDIFFSTORE", "SETBIT", "SETRANGE", "SINTER", "SINTERCARD",
-        "SINTERSTORE", "SISMEMBER", "SMEMBERS", "SMISMEMBER", "SMOVE", "SORT", "SORT_RO", "SPOP",
-        "SRANDMEMBER", "SREM", "SSCAN", "SUBSTR", "SUNION", "SUNIONSTORE", "VADD", "VCARD", "VDIM",
-        "VEMB", "VGETATTR", "VINFO", "VISMEMBER", "VLINKS", "VRANDMEMBER", "VRANGE", "VREM",
-        "VSETATTR", "VSIM", "ZADD", "ZCARD", "ZCOUNT", "ZDIFF", "ZDIFFSTORE", "ZINCRBY", "ZINTER",
-        "ZINTERCARD", "ZINTERSTORE", "ZLEXCOUNT", "ZMPOP", "ZMSCORE", "ZPOPMAX", "ZPOPMIN",
-        "ZRANDMEMBER", "ZRANGE", "ZRANGEBYLEX", "ZRANGEBYSCORE", "ZRANGESTORE", "ZRANK", "ZREM",
-        "ZREMRANGEBYLEX", "ZREMRANGEBYRANK", "ZREMRANGEBYSCORE", "ZREVRANGE", "ZREVRANGEBYLEX",
-        "ZREVRANGEBYSCORE", "ZREVRANK", "ZSCAN", "ZSCORE", "ZUNION", "ZUNIONSTORE",
+        "BLPOP", "BRPOP", "BRPOPLPUSH", "GEOADD", "GEODIST", "GEOHASH", "GEOPOS", "GEORADIUS",
+        "GEORADIUSBYMEMBER", "GEORADIUSBYMEMBER_RO", "GEORADIUS_RO", "GEOSEARCH", "GEOSEARCHSTORE",
+        "GETBIT", "GETRANGE", "HGETDEL", "HINCRBYFLOAT", "INCRBYFLOAT", "INCREX", "LCS", "LINDEX",
+        "LINSERT", "LLEN", "LMOVE", "LMPOP", "LPOP", "LPOS", "LPUSH", "LPUSHX", "LRANGE", "LREM",
+        "LSET", "LTRIM", "PFADD", "PFCOUNT", "PFDEBUG", "PFMERGE", "PFSELFTEST", "RPOP",
+        "RPOPLPUSH", "RPUSH", "RPUSHX", "SETBIT", "SETRANGE", "SORT", "SORT_RO", "SUBSTR", "VADD",
+        "VCARD", "VDIM", "VEMB", "VGETATTR", "VINFO", "VISMEMBER", "VLINKS", "VRANDMEMBER",
+        "VRANGE", "VREM", "VSETATTR", "VSIM",
+    ]),
+    (Reason::Blocking, &[
+        "BZMPOP", "BZPOPMAX", "BZPOPMIN",
+    ]),
+    (Reason::FieldExpiry, &[
+        "HEXPIRE", "HEXPIREAT", "HEXPIRETIME", "HGETEX", "HPERSIST", "HPEXPIRE", "HPEXPIREAT",
+        "HPEXPIRETIME", "HPTTL", "HSETEX", "HTTL",
+    ]),
+    (Reason::SeveralSets, &[
+        "SDIFF", "SDIFFSTORE", "SINTER", "SINTERCARD", "SINTERSTORE", "SMOVE", "SUNION",
+        "SUNIONSTORE", "ZDIFF", "ZDIFFSTORE", "ZINTER", "ZINTERCARD", "ZINTERSTORE", "ZMPOP",
+        "ZRANGESTORE", "ZUNION", "ZUNIONSTORE",
     ]),
     (Reason::Scripts, &["FCALL", "FCALL_RO"]),
     (Reason::OneDatabase, &["MOVE", "SWAPDB"]),

@@ -253,3 +253,38 @@ async fn newer_commands_send_notifications_only_for_deletions() {
         assert_eq!(subscriber.reply_text().await, notification(event), "{command}");
     }
 }
+
+#[tokio::test]
+async fn commands_on_collections_notify_only_if_they_change_something() {
+    let server = TestServer::open();
+    let mut client = server.client().await;
+    let mut subscriber = subscribed(&server, 3, "SUBSCRIBE __keyspace@0__:k").await;
+    assert_eq!(client.call("CONFIG SET notify-keyspace-events Kghsz").await, "+OK");
+    for (command, events) in [
+        ("HSET k a 1", "hset"),
+        ("HSETNX k a 2", ""),
+        ("HINCRBY k a 1", "hincrby"),
+        ("HDEL k b", ""),
+        ("HDEL k a", "hdel del"),
+        ("SADD k a b", "sadd"),
+        ("SADD k a", ""),
+        ("SREM k a", "srem"),
+        ("SPOP k", "spop del"),
+        ("ZADD k XX 1 a", ""),
+        ("ZADD k 0 a 0 b 0 c 0 d 0 e 0 f", "zadd"),
+        ("ZADD k 0 a", ""),
+        ("ZREMRANGEBYLEX k - [a", "zremrangebylex"),
+        ("ZINCRBY k 1 b", "zincr"),
+        ("ZREMRANGEBYSCORE k 1 1", "zremrangebyscore"),
+        ("ZREMRANGEBYRANK k 0 0", "zremrangebyrank"),
+        ("ZREM k d", "zrem"),
+        ("ZPOPMIN k", "zpopmin"),
+        ("ZPOPMAX k", "zpopmax del"),
+    ] {
+        client.call(command).await;
+        for event in events.split_whitespace() {
+            let expected = format!(">3['message', '__keyspace@0__:k', '{event}']");
+            assert_eq!(subscriber.reply_text().await, expected, "{command}");
+        }
+    }
+}

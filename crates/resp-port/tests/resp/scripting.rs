@@ -89,3 +89,58 @@ async fn no_status_or_error_of_a_script_begins_another_reply() {
     let echo = load(&mut client, "return {{ok = ARGV[1]}, {err = ARGV[1]}}").await;
     assert_eq!(client.call(&format!("EVALSHA {echo} 0 A\r\n:1")).await, "*2[+A  :1, -A  :1]");
 }
+
+const PUBLISHING: &str =
+    "redis.call('INCR', KEYS[1]) return redis.call('PUBLISH', 'news', ARGV[1])";
+
+async fn assert_received(subscriber: &mut Client, payloads: &[&str]) {
+    for payload in payloads {
+        assert_eq!(subscriber.reply_text().await, format!("*3['message', 'news', '{payload}']"));
+    }
+}
+
+#[tokio::test]
+async fn scripts_publish_in_the_order_of_their_connection_and_only_if_they_run() {
+    let server = TestServer::open();
+    let mut subscriber = server.client().await;
+    subscriber.call("SUBSCRIBE news").await;
+    let mut client = server.client().await;
+    let hash = load(&mut client, PUBLISHING).await;
+    let fails = load(&mut client, "redis.call('PUBLISH', 'news', 'before') error('no')").await;
+    let lines = [
+        format!("EVALSHA {hash} 1 k first"),
+        format!("EVALSHA {fails} 0"),
+        format!("EVALSHA_RO {fails} 0"),
+        "WATCH k".to_owned(),
+        "INCR k".to_owned(),
+        "MULTI".to_owned(),
+        format!("EVALSHA {hash} 1 k discarded"),
+        "EXEC".to_owned(),
+        "MULTI".to_owned(),
+        format!("EVALSHA {hash} 1 k queued"),
+        "EXEC".to_owned(),
+        "PUBLISH news last".to_owned(),
+    ];
+    client.send(lines.map(|line| request(&line)).concat()).await;
+    assert_eq!(client.reply_text().await, ":0");
+    assert_received(&mut subscriber, &["first", "before", "queued", "last"]).await;
+}
+
+#[tokio::test]
+async fn a_script_publishes_with_its_reply_although_its_client_has_left() {
+    let server = TestServer::open();
+    let mut subscriber = server.client().await;
+    subscriber.call("SUBSCRIBE news").await;
+    let mut client = server.client().await;
+    let hash = load(&mut client, PUBLISHING).await;
+    let id = client.call("CLIENT ID").await.replace(':', "");
+    server.shards.hold();
+    client.send(request(&format!("EVALSHA {hash} 1 k committed"))).await;
+    server.wait_for_held(1).await;
+    let mut other = server.client().await;
+    assert_eq!(other.call(&format!("CLIENT KILL ID {id}")).await, ":1");
+    server.wait_until(|stats| stats.clients == 2).await;
+    other.call("PUBLISH news earlier").await;
+    server.shards.release();
+    assert_received(&mut subscriber, &["earlier", "committed"]).await;
+}

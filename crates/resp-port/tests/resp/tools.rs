@@ -80,8 +80,13 @@ async fn unsupported_commands_get_an_error_with_the_reason() {
     let server = TestServer::open();
     let mut client = server.client().await;
     for (command, why) in [
-        ("SETBIT k 1 1", "'SETBIT': Weir has only streams and the basic commands for strings"),
-        ("hgetall h", "'hgetall': Weir has only streams and the basic commands for strings"),
+        (
+            "lpush k 1",
+            "'lpush': Weir has only streams and the basic commands for strings, hashes, sets and sorted sets",
+        ),
+        ("BZPOPMIN k 0", "'BZPOPMIN': Weir blocks only on streams"),
+        ("HEXPIRE k 1", "'HEXPIRE': in Weir only whole keys expire"),
+        ("SUNION a b", "'SUNION': Weir has no commands across several sets"),
         ("FCALL x 0", "'FCALL': Weir has no functions, and cannot debug or kill scripts"),
         ("SWAPDB 0 1", "'SWAPDB': Weir has only database 0"),
         ("RESTORE k 0 x", "'RESTORE': Weir does not import or export keys as raw bytes"),

@@ -9,7 +9,8 @@ use super::builder::{Binding, Builder, Callee, Compiled};
 use super::error::{Cause, Construct, quoted};
 use super::expressions::{as_simple, as_suffixed};
 use super::parse::Word;
-use crate::program::{Builtin, CallSite, OnError, Op};
+use crate::limits::NESTING_MAX;
+use crate::program::{Builtin, CallSite, OnError, Op, Unary};
 use crate::template;
 
 /// A name and the field after it, if there is one, such as `math.floor`.
@@ -43,6 +44,13 @@ impl Path {
         let builtins = Builtin::ALL.iter().map(|it| (it.path(), Callee::Builtin(*it)));
         let mut library = special.into_iter().chain(builtins);
         library.find(|(path, _)| self.is(path)).map(|(_, callee)| callee)
+    }
+
+    /// The instruction that pushes the constant of the library with this name.
+    pub(super) fn constant(&self) -> Option<Op> {
+        let constants =
+            [("math.huge", Op::Number(f64::INFINITY.to_bits())), ("cjson.null", Op::Null)];
+        constants.into_iter().find(|(path, _)| self.is(path)).map(|(_, op)| op)
     }
 
     pub(super) fn quoted(&self) -> String {
@@ -102,8 +110,11 @@ impl Builder {
         if let PrimaryExpression::Name(name) = primary {
             self.line = name.line;
         }
-        let CallSuffix::Function(arguments) = call else {
-            return self.refuse(Construct::MethodCall);
+        let arguments = match call {
+            CallSuffix::Function(arguments) => arguments,
+            CallSuffix::Method(name, arguments) => {
+                return self.method_call(primary, suffixes, name, arguments);
+            }
         };
         let Some(callee) = self.named_callee(primary, suffixes)? else {
             return match self.library_path(primary, suffixes) {
@@ -122,13 +133,52 @@ impl Builder {
         Ok(())
     }
 
+    /// Only strings have methods, so `text:name(..)` is `string.name(text, ..)`.
+    fn method_call(
+        &mut self,
+        primary: &PrimaryExpression<Word>,
+        suffixes: &[SuffixPart<Word>],
+        name: &Word,
+        arguments: &[Expression<Word>],
+    ) -> Compiled {
+        let path = Path([b"string.", &name.text[..]].concat());
+        let Some(Callee::Builtin(builtin)) = path.callee() else {
+            return Err(Cause::Unknown(path.quoted()).at(name.line));
+        };
+        // Each call of a chain recurses into those before it.
+        if suffixes.iter().filter(|it| matches!(it, SuffixPart::Call(_))).count() >= NESTING_MAX {
+            return self.refuse(Cause::TooDeep);
+        }
+        if builtin == Builtin::Format {
+            self.check_format(match (primary, suffixes) {
+                (PrimaryExpression::GroupedExpression(receiver), []) => Some(receiver),
+                _ => None,
+            })?;
+        }
+        self.emit(Op::Mark);
+        self.suffixed(primary, suffixes)?;
+        self.line = name.line;
+        self.emit(Op::Unary(Unary::Receiver));
+        self.values(arguments)?;
+        self.line = name.line;
+        self.emit(Op::Builtin(builtin));
+        Ok(())
+    }
+
+    fn check_format(&self, format: Option<&Expression<Word>>) -> Compiled {
+        match format.and_then(as_literal).and_then(|word| template::pieces(&word.text)) {
+            Some(_) => Ok(()),
+            None => self.refuse(Cause::Format),
+        }
+    }
+
     /// An error in an argument is not caught: Lua evaluates arguments before it calls `pcall`.
     fn pcall(&mut self, arguments: &[Expression<Word>]) -> Compiled {
         let Some((function, arguments)) = arguments.split_first() else {
             return self.refuse(Construct::CallOfValue);
         };
         let Some(callee) = self.as_callee(function)? else {
-            // This names an unknown function, such as `cjson.decode`.
+            // This names an unknown function, such as `cmsgpack.unpack`.
             self.value(function)?;
             return self.refuse(Construct::CallOfValue);
         };
@@ -147,10 +197,7 @@ impl Builder {
         let op = match callee {
             Callee::Local(entry) => Op::Call(entry),
             Callee::Builtin(Builtin::Format) => {
-                let format = arguments.first().and_then(as_literal);
-                if format.and_then(|word| template::pieces(&word.text)).is_none() {
-                    return self.refuse(Cause::Format);
-                }
+                self.check_format(arguments.first())?;
                 Op::Builtin(Builtin::Format)
             }
             Callee::Builtin(builtin) => Op::Builtin(builtin),

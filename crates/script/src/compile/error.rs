@@ -37,7 +37,7 @@ pub(super) enum Cause {
     FirstLine(String),
     #[error("the script is longer than {SOURCE_BYTES_MAX} bytes")]
     TooLong,
-    #[error("blocks and brackets are nested more than {NESTING_MAX} deep")]
+    #[error("blocks, brackets or method calls are nested more than {NESTING_MAX} deep")]
     TooDeep,
     #[error("the expression has too many operators")]
     TooManyOperators,
@@ -52,8 +52,6 @@ pub(super) enum Cause {
 /// A part of Lua that is outside the subset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Construct {
-    #[error("a 'while' loop")]
-    While,
     #[error("a 'repeat' loop")]
     Repeat,
     #[error("'goto'")]
@@ -66,8 +64,6 @@ pub(super) enum Construct {
     FunctionValue,
     #[error("calling a value")]
     CallOfValue,
-    #[error("a method call with ':'")]
-    MethodCall,
     #[error("'pcall' of 'pcall'")]
     NestedPcall,
     #[error("'...'")]

@@ -51,6 +51,11 @@ impl Builder {
     /// Pushes a mark and a list of values. Only a call at its end gives more or less than one.
     pub(super) fn marked_values(&mut self, expressions: &[Expression<Word>]) -> Compiled {
         self.emit(Op::Mark);
+        self.values(expressions)
+    }
+
+    /// As [`Self::marked_values`], behind a mark that is there.
+    pub(super) fn values(&mut self, expressions: &[Expression<Word>]) -> Compiled {
         let Some((last, others)) = expressions.split_last() else { return Ok(()) };
         for expression in others {
             self.value(expression)?;
@@ -176,8 +181,8 @@ impl Builder {
             self.emit(Op::Mark);
             self.call(primary, callee, call)?;
             self.emit(Op::Adjust(1));
-        } else if self.library_path(primary, fields).is_some_and(|path| path.is("math.huge")) {
-            self.number(f64::INFINITY);
+        } else if let Some(op) = self.library_path(primary, fields).and_then(|it| it.constant()) {
+            self.emit(op);
             return Ok(());
         } else {
             match primary {

@@ -4,6 +4,7 @@
 use ottavino::compiler::parser::{
     AssignmentStatement, AssignmentTarget, Block, CallSuffix, Expression, ForStatement,
     FunctionDefinition, IfStatement, LocalStatement, PrimaryExpression, Statement, SuffixPart,
+    WhileStatement,
 };
 
 use super::builder::{Binding, Builder, Callee, Compiled};
@@ -11,7 +12,7 @@ use super::error::{Cause, Construct, quoted};
 use super::expressions::as_suffixed;
 use super::parse::{Word, line_of};
 use crate::limits::TARGETS_MAX;
-use crate::program::{LoopKind, Op};
+use crate::program::{Address, LoopKind, Op};
 
 impl Builder {
     /// The block of the script or of a function, which returns nothing if it reaches its end.
@@ -59,7 +60,7 @@ impl Builder {
                 self.emit(Op::Adjust(0));
                 Ok(())
             }
-            Statement::While(_) => self.refuse(Construct::While),
+            Statement::While(statement) => self.while_statement(statement),
             Statement::Repeat(_) => self.refuse(Construct::Repeat),
             Statement::Function(_) => self.refuse(Construct::GlobalFunction),
             Statement::Label(_) | Statement::Goto(_) => self.refuse(Construct::Goto),
@@ -168,10 +169,25 @@ impl Builder {
             (LoopKind::Ipairs | LoopKind::Pairs, None) => self.emit(Op::Pop),
         }
         self.emit(Op::Set(slot));
+        self.loop_body(top, body)?;
+        self.resolve(next, |end| Op::Next(slot, end));
+        Ok(())
+    }
+
+    fn while_statement(&mut self, statement: &WhileStatement<Word>) -> Compiled {
+        let top = self.here();
+        self.value(&statement.condition)?;
+        let exit = self.reserve();
+        self.loop_body(top, &statement.block)?;
+        self.resolve(exit, Op::JumpUnless);
+        Ok(())
+    }
+
+    /// A block that goes back to the top of its loop, and that `break` leaves.
+    fn loop_body(&mut self, top: Address, body: &Block<Word>) -> Compiled {
         let outer_breaks = self.breaks.replace(Vec::new());
         self.block(body)?;
         self.emit(Op::Jump(top));
-        self.resolve(next, |end| Op::Next(slot, end));
         for exit in std::mem::replace(&mut self.breaks, outer_breaks).unwrap_or_default() {
             self.resolve(exit, Op::Jump);
         }

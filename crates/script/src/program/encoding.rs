@@ -1,11 +1,13 @@
 //! The bytes of a program, as they are in the log. Numbers are little-endian.
 //!
 //! ```text
-//! program      version u8 = 1 | access u8 | count u16 | call site.. | count u16 | instruction..
+//! program      version u8 | access u8 | count u16 | call site.. | count u16 | instruction..
 //! call site    line u32 | command text | 0, or 1 and the first argument as a text
 //! instruction  line u16 | tag u8 | the operands of its `Op`, in their order
 //! text         length u32 | bytes
 //! ```
+//!
+//! The version is the lowest that has all instructions, so that older nodes read what they can run.
 //!
 //! The decoder checks every length, tag, address and call site. It never checks the use of the stack:
 //! the machine does, and ends a run that misuses it with an error.
@@ -14,16 +16,15 @@ use base::Fields;
 use bytes::{BufMut, Bytes};
 
 use super::{
-    Access, Binary, Builtin, CallSite, Instruction, LoopKind, OnError, Op, Program, Unary, numbered,
+    Access, Binary, Builtin, CallSite, Instruction, LoopKind, OnError, Op, Program, Unary, Version,
+    numbered,
 };
 use crate::limits::{INSTRUCTIONS_MAX, PROGRAM_BYTES_MAX};
-
-const VERSION: u8 = 1;
 
 /// Why bytes are no program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Damaged {
-    #[error("the script's program has the unknown version {0}")]
+    #[error("the script's program has an unknown or wrong version: {0}")]
     Version(u8),
     #[error("the script's program is cut short, or has bytes after its end")]
     Length,
@@ -68,13 +69,14 @@ numbered! {
         Try = 26,
         EndTry = 27,
         Return = 28,
+        Null = 29,
     }
 }
 
 impl Program {
     /// At most [`PROGRAM_BYTES_MAX`] bytes.
     pub fn encode(&self) -> Bytes {
-        let mut out = vec![VERSION, self.access as u8];
+        let mut out = vec![self.version() as u8, self.access as u8];
         out.put_u16_le(self.calls.len() as u16);
         for site in &self.calls {
             out.put_u32_le(site.line);
@@ -99,7 +101,7 @@ impl Program {
         }
         let mut reader = Reader { bytes, fields: Fields::new(bytes, Damaged::Length) };
         let version = reader.fields.u8()?;
-        if version != VERSION {
+        if !(Version::First as u8..=Version::Second as u8).contains(&version) {
             return Err(Damaged::Version(version));
         }
         let access = reader.tag(Access::of_number)?;
@@ -109,6 +111,9 @@ impl Program {
             return Err(Damaged::Length);
         }
         let program = Self { access, calls, instructions };
+        if program.version() as u8 != version {
+            return Err(Damaged::Version(version));
+        }
         if !program.instructions.iter().all(|it| program.has_target_of(&it.op)) {
             return Err(Damaged::Reference);
         }
@@ -128,6 +133,7 @@ impl Program {
             Op::Nil
             | Op::False
             | Op::True
+            | Op::Null
             | Op::Number(_)
             | Op::Text(_)
             | Op::Get(_)
@@ -164,6 +170,7 @@ fn put_op(out: &mut Vec<u8>, op: &Op) {
         Op::Nil => put(Tag::Nil, &[]),
         Op::False => put(Tag::False, &[]),
         Op::True => put(Tag::True, &[]),
+        Op::Null => put(Tag::Null, &[]),
         Op::Number(bits) => put(Tag::Number, &[&bits.to_le_bytes()]),
         Op::Text(ref text) => put(Tag::Text, &[&(text.len() as u32).to_le_bytes(), text]),
         Op::Get(slot) => put(Tag::Get, &[&[slot]]),
@@ -236,6 +243,7 @@ impl Reader<'_> {
             Tag::Nil => Op::Nil,
             Tag::False => Op::False,
             Tag::True => Op::True,
+            Tag::Null => Op::Null,
             Tag::Number => Op::Number(self.fields.u64()?),
             Tag::Text => Op::Text(self.text()?),
             Tag::Get => Op::Get(self.fields.u8()?),

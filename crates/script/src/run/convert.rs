@@ -30,9 +30,9 @@ pub(super) fn to_word(item: Item, heap: &mut Heap) -> Result<Option<Bytes>, Abor
         Item::Text(text) => text,
         Item::Number(number) => {
             item::charge_writing(number, &mut heap.budget)?;
-            number::to_argument(number).into()
+            number::exact_text(number).into()
         }
-        Item::Nil | Item::Boolean(_) | Item::Table(_) => return Ok(None),
+        Item::Nil | Item::Boolean(_) | Item::Table(_) | Item::Null => return Ok(None),
     };
     Ok(Some(word))
 }
@@ -62,7 +62,7 @@ pub(super) fn to_result(item: Item, depth: usize, heap: &mut Heap) -> Result<Val
     heap.budget.steps(1)?;
     heap.budget.bytes(ITEM_BYTES)?;
     match item {
-        Item::Nil | Item::Boolean(false) => Ok(Value::Nil),
+        Item::Nil | Item::Null | Item::Boolean(false) => Ok(Value::Nil),
         Item::Boolean(true) => Ok(Value::Integer(1)),
         Item::Number(number) => Ok(Value::Integer(number::truncate(number))),
         Item::Text(text) => {

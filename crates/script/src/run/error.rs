@@ -1,7 +1,7 @@
 //! What can go wrong in a run. Never a fault of the host, which the machine doesn't see.
 
 use super::item::{Item, Type};
-use crate::limits::{BYTES_MAX, REPLY_DEPTH_MAX, STEPS_MAX};
+use crate::limits::{BYTES_MAX, JSON_DEPTH_MAX, REPLY_DEPTH_MAX, STEPS_MAX};
 
 pub(super) type Outcome<T = ()> = Result<T, Failure>;
 
@@ -43,6 +43,42 @@ pub(super) enum Mistake {
     ConcatItem(Type, i64),
     #[error("an exponent must be a whole number")]
     Exponent,
+    #[error("attempt to call a method of a table: only strings have methods")]
+    Method,
+    #[error(transparent)]
+    Pattern(BadPattern),
+    #[error("invalid replacement value (a {0})")]
+    Replacement(Type),
+    #[error("Cannot serialise {0}: {1}")]
+    Unwritable(Type, &'static str),
+    #[error("Cannot serialise, excessive nesting ({})", JSON_DEPTH_MAX + 1)]
+    TableTooDeep,
+    #[error("Expected {expected} but found {found} at character {position}")]
+    Json { expected: &'static str, found: &'static str, position: usize },
+    #[error("Found too many nested data structures ({}) at character {position}", JSON_DEPTH_MAX + 1)]
+    JsonTooDeep { position: usize },
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum BadPattern {
+    #[error("malformed pattern (ends with '%')")]
+    EndsWithEscape,
+    #[error("malformed pattern (missing ']')")]
+    OpenSet,
+    #[error("missing '[' after '%f' in pattern")]
+    FrontierWithoutSet,
+    #[error("unbalanced pattern")]
+    BalanceWithoutEnds,
+    #[error("invalid capture index")]
+    CaptureIndex,
+    #[error("invalid pattern capture")]
+    NoCaptureOpen,
+    #[error("unfinished capture")]
+    CaptureOpen,
+    #[error("too many captures")]
+    TooManyCaptures,
+    #[error("pattern too complex")]
+    TooDeep,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -57,6 +93,10 @@ pub(super) enum BadArgument {
     NoValue,
     #[error("base out of range")]
     Base,
+    #[error("string/function/table expected")]
+    Replacement,
+    #[error("expected 1 argument")]
+    NotOne,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -77,6 +117,12 @@ pub(super) enum Abort {
 impl From<Mistake> for Failure {
     fn from(mistake: Mistake) -> Self {
         Self::Mistake(mistake)
+    }
+}
+
+impl From<BadPattern> for Failure {
+    fn from(problem: BadPattern) -> Self {
+        Self::Mistake(Mistake::Pattern(problem))
     }
 }
 

@@ -32,6 +32,8 @@ pub(super) enum Item {
     Number(f64),
     Text(Bytes),
     Table(TableId),
+    /// `cjson.null`
+    Null,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +43,7 @@ pub(super) enum Type {
     Number,
     Text,
     Table,
+    Null,
 }
 
 impl Type {
@@ -51,6 +54,7 @@ impl Type {
             Self::Number => "number",
             Self::Text => "string",
             Self::Table => "table",
+            Self::Null => "userdata",
         }
     }
 }
@@ -73,6 +77,7 @@ impl Item {
             Self::Number(_) => Type::Number,
             Self::Text(_) => Type::Text,
             Self::Table(_) => Type::Table,
+            Self::Null => Type::Null,
         }
     }
 
@@ -92,7 +97,7 @@ impl Item {
                 charge_reading(text, budget)?;
                 Ok(number::parse(text))
             }
-            Self::Nil | Self::Boolean(_) | Self::Table(_) => Ok(None),
+            Self::Nil | Self::Boolean(_) | Self::Table(_) | Self::Null => Ok(None),
         }
     }
 
@@ -104,7 +109,7 @@ impl Item {
                 charge_writing(*number, budget)?;
                 Ok(Some(number::to_text(*number).into()))
             }
-            Self::Nil | Self::Boolean(_) | Self::Table(_) => Ok(None),
+            Self::Nil | Self::Boolean(_) | Self::Table(_) | Self::Null => Ok(None),
         }
     }
 
@@ -117,6 +122,7 @@ impl Item {
             Self::Number(number) => number::to_text(*number).into(),
             Self::Text(text) => text.clone(),
             Self::Table(TableId(number)) => format!("table: {number:#010x}").into(),
+            Self::Null => "userdata: (nil)".into(),
         }
     }
 }

@@ -6,8 +6,8 @@ use super::error::{BadArgument, Failure, Mistake, Outcome, located};
 use super::format::format;
 use super::heap::Heap;
 use super::item::{self, Item};
-use super::operators;
 use super::table::Key;
+use super::{json, operators, search};
 use crate::number;
 use crate::program::Builtin;
 
@@ -29,6 +29,11 @@ pub(super) fn call(
         Builtin::Unpack => return unpack(args),
         Builtin::Insert => return insert(args).map(|()| Vec::new()),
         Builtin::Remove => return remove(args).map(Vec::from_iter),
+        Builtin::Find => return search::find(args),
+        Builtin::Match => return search::first_match(args),
+        Builtin::Gsub => return search::replace(args),
+        Builtin::Decode => json::decode(args)?,
+        Builtin::Encode => json::encode(args)?,
         Builtin::ToNumber => to_number(args)?.map_or(Item::Nil, Item::Number),
         Builtin::ToString => to_string(args)?,
         Builtin::Type => Item::of_static(args.any(1)?.type_of().name()),

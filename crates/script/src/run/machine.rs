@@ -107,6 +107,7 @@ impl<'a> Machine<'a> {
             Op::Nil => self.stack.push(Item::Nil),
             Op::False => self.stack.push(Item::Boolean(false)),
             Op::True => self.stack.push(Item::Boolean(true)),
+            Op::Null => self.stack.push(Item::Null),
             Op::Number(bits) => self.stack.push(Item::Number(f64::from_bits(bits))),
             Op::Text(ref text) => self.stack.push(Item::Text(text.clone())),
             Op::Get(slot) => self.stack.push(self.get(slot)),
@@ -274,7 +275,7 @@ impl<'a> Machine<'a> {
         };
         let coded = match error {
             Item::Table(id) => convert::text_field(id, ERROR_FIELD, &self.heap),
-            Item::Nil | Item::Boolean(_) | Item::Number(_) | Item::Text(_) => None,
+            Item::Nil | Item::Boolean(_) | Item::Number(_) | Item::Text(_) | Item::Null => None,
         };
         if let Some(handler) = self.handlers.pop() {
             self.heap.budget.steps(CATCH_STEPS)?;

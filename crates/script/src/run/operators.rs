@@ -19,6 +19,9 @@ pub(super) fn unary(operator: Unary, operand: &Item, heap: &mut Heap) -> Outcome
         (Unary::Length, Item::Text(text)) => Ok(Item::Number(text.len() as f64)),
         (Unary::Length, Item::Table(id)) => Ok(Item::Number(heap.length(*id) as f64)),
         (Unary::Length, other) => Err(Mistake::Length(other.type_of()).into()),
+        (Unary::Receiver, Item::Text(_)) => Ok(operand.clone()),
+        (Unary::Receiver, Item::Table(_)) => Err(Mistake::Method.into()),
+        (Unary::Receiver, other) => Err(Mistake::Index(other.type_of()).into()),
     }
 }
 

@@ -24,6 +24,7 @@ pub(super) enum Key {
     Text(Bytes),
     Boolean(bool),
     Table(TableId),
+    Null,
 }
 
 impl Key {
@@ -38,6 +39,7 @@ impl Key {
             Item::Text(text) => Some(Self::Text(text)),
             Item::Boolean(boolean) => Some(Self::Boolean(boolean)),
             Item::Table(table) => Some(Self::Table(table)),
+            Item::Null => Some(Self::Null),
         }
     }
 
@@ -52,6 +54,7 @@ impl Key {
             Self::Text(text) => Item::Text(text),
             Self::Boolean(boolean) => Item::Boolean(boolean),
             Self::Table(table) => Item::Table(table),
+            Self::Null => Item::Null,
         }
     }
 
@@ -130,6 +133,13 @@ impl Table {
         while let Some(item) = self.fields.remove(&Key::of_index(self.list.len())) {
             self.list.push(item);
         }
+    }
+
+    /// All keys and values, in the order of `pairs`.
+    pub(super) fn pairs(&self) -> impl Iterator<Item = (Key, &Item)> {
+        let listed = self.list.iter().enumerate().filter(|(_, item)| !item.is_nil());
+        let listed = listed.map(|(index, item)| (Key::of_index(index), item));
+        listed.chain(self.fields.iter().map(|(key, item)| (key.clone(), item)))
     }
 
     /// The first field outside the list, or the first one after a key.

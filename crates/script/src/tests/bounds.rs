@@ -29,6 +29,8 @@ fn no_nesting_overflows_the_stack() {
         ("return ", "not not not not tostring(", "1", ")"),
         ("", "do ", "", " end"),
         ("", "if true then ", "", " end"),
+        ("", "while false do ", "", " end"),
+        ("return ", "ARGV[2]:lower():sub(", "1", ")"),
         ("", "for i = 1, 1 do ", "", " end"),
         ("", "local function f() ", "", " end"),
     ];
@@ -37,7 +39,8 @@ fn no_nesting_overflows_the_stack() {
         // The brackets of a function's parameters are one more level.
         let deepest = outcome_on_small_stack(of_depth(NESTING_MAX - 1));
         assert!(!deepest.starts_with("refused"), "{open}: {deepest}");
-        let refusal = "refused: line 1: blocks and brackets are nested more than 32 deep";
+        let refusal =
+            "refused: line 1: blocks, brackets or method calls are nested more than 32 deep";
         assert_eq!(outcome_on_small_stack(of_depth(NESTING_MAX + 1)), refusal);
         assert_eq!(outcome_on_small_stack(of_depth(2_000)), refusal);
     }
@@ -55,6 +58,9 @@ fn no_chain_overflows_the_stack() {
     assert_eq!(outcome_on_small_stack(format!("return ('')[1]{}", " or 1".repeat(8_000))), "1");
     let fields = format!("local t = {{}} t.t = t return #t{}", ".t".repeat(8_000));
     assert_eq!(outcome_on_small_stack(fields), "0");
+    let methods = |count| format!("return ARGV[1]{}", ":upper()".repeat(count));
+    assert_eq!(outcome_on_small_stack(methods(NESTING_MAX)), "\"ONE\"");
+    assert!(outcome_on_small_stack(methods(8_000)).starts_with("refused"));
     let linked = "local t for i = 1, 15000 do t = {t} end return #t";
     assert_eq!(outcome_on_small_stack(linked.to_owned()), "1");
 }

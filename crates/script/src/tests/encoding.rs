@@ -32,17 +32,30 @@ fn a_program_keeps_its_bytes_and_its_result() {
     assert_eq!(shown(&run_alone(&program, &mut Strings::default())), r#"[1, "number"]"#);
 }
 
+/// Older nodes decode only the first version, so nothing newer may pass for it.
+#[test]
+fn a_program_has_the_first_version_that_has_its_instructions() {
+    let version = |source: &str| compile(source.as_bytes()).unwrap().encode()[0];
+    assert_eq!(version("while false do end return string.sub('a', 1)"), 1);
+    for source in ["return ('a'):sub(1)", "return cjson.null", "string.find()", "cjson.encode()"] {
+        assert_eq!(version(source), 2, "{source}");
+        let encoded = compile(source.as_bytes()).unwrap().encode();
+        let disguised = [&[1], &encoded[1..]].concat().into();
+        assert_eq!(Program::decode(&disguised), Err(Damaged::Version(1)), "{source}");
+    }
+}
+
 #[test]
 fn operators_and_functions_keep_their_numbers() {
     let mut names = Vec::new();
     names.extend(Unary::ALL.iter().map(|it| format!("{}{it:?}", *it as u8)));
     names.extend(Binary::ALL.iter().map(|it| format!("{}{it:?}", *it as u8)));
     names.extend(Builtin::ALL.iter().map(|it| format!("{}{it:?}", *it as u8)));
-    let expected = "0Not 1Minus 2Length 0Add 1Subtract 2Multiply 3Divide 4Modulo 5Power 6Concat \
+    let expected = "0Not 1Minus 2Length 3Receiver 0Add 1Subtract 2Multiply 3Divide 4Modulo 5Power 6Concat \
         7Equal 8NotEqual 9Less 10LessOrEqual 11Greater 12GreaterOrEqual 0Assert 1Error 2ToNumber \
         3ToString 4Type 5Unpack 10Abs 11Ceil 12Floor 13Max 14Min 15Pow 20Format 21Len 22Lower \
-        23Sub 24Upper 30Concat 31GetN 32Insert 33Remove 40ErrorReply 41ReplicateCommands \
-        42StatusReply";
+        23Sub 24Upper 25Find 26Gsub 27Match 30Concat 31GetN 32Insert 33Remove 40ErrorReply \
+        41ReplicateCommands 42StatusReply 50Decode 51Encode";
     assert_eq!(names.join(" "), expected);
 }
 
@@ -56,10 +69,10 @@ fn instructions_keep_their_costs() {
         run_alone(&compile(source.as_bytes()).unwrap(), &mut host);
         rounds_counts.push(host.calls.len());
     }
-    assert_eq!(rounds_counts, [2272, 1396, 957, 720, 1366, 1582, 1524, 1033, 466]);
+    assert_eq!(rounds_counts, [2272, 1396, 957, 720, 1366, 1582, 1524, 1033, 466, 1592, 1358, 833]);
 }
 
-const BODIES: [&str; 9] = [
+const BODIES: [&str; 12] = [
     "",
     "local t = {1, nil, 3, name = 4} for k, v in pairs(t) do t[k] = t.name end",
     "local s = i .. 'a' .. 0.5 if s < ARGV[1] or s == ARGV[2] then s = ARGV[3] ^ 2 end",
@@ -69,6 +82,9 @@ const BODIES: [&str; 9] = [
     "redis.call('mget', 0.5, i)",
     "for j = 1, 9 do local t = {a = 1} end",
     "local n = '0.12345678901234567890' + 1",
+    "local a, b = ('17-5 (x) aa'):match('^(%d+)%-(.-) %b() %f[%w](a)%3') local c = a:find('7', 1, true)",
+    "local s = ('a-b'):gsub('(%w)', '<%1>'):gsub('%w', {a = 1})",
+    r#"local s = cjson.encode(cjson.decode('{"a": [1.5, null, true], "b": "x\\n/"}'))"#,
 ];
 
 #[test]
@@ -78,7 +94,7 @@ fn a_program_that_is_cut_or_has_more_bytes_is_damaged() {
         assert_eq!(Program::decode(&golden.slice(..length)), Err(Damaged::Length));
     }
     assert_eq!(Program::decode(&[&golden[..], &[0]].concat().into()), Err(Damaged::Length));
-    assert_eq!(Program::decode(&Bytes::from_static(&[2])), Err(Damaged::Version(2)));
+    assert_eq!(Program::decode(&Bytes::from_static(&[3])), Err(Damaged::Version(3)));
 }
 
 fn program_of(ops: &[Op]) -> Program {

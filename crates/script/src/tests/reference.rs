@@ -14,7 +14,7 @@ use resp::ReplyParser;
 use tempfile::TempDir;
 
 use super::cases::{AS_IN_REDIS, cases_of};
-use super::{ARGV, KEYS, generate, outcome, shown};
+use super::{ARGV, KEYS, generate, outcome, shown, texts};
 use crate::Value;
 
 /// How often, and with what pause, the test tries to reach a server that is starting.
@@ -153,4 +153,18 @@ fn redis_gives_the_same_results_for_generated_scripts() {
     }
     let expected = scripts_count / 100..scripts_count / 4;
     assert!(expected.contains(&errors_count), "{errors_count} scripts ended with an error");
+}
+
+#[test]
+#[ignore = "needs Redis"]
+fn redis_gives_the_same_results_for_generated_patterns_and_json() {
+    let mut servers = Server::all();
+    let scripts_count = extent::of(5_000, 300_000);
+    let mut results_count = 0;
+    for seed in 0..scripts_count {
+        let source = texts::script(&mut Random::new(seed));
+        let outcome = compare(&source, &format!("seed {seed}"), &mut servers);
+        results_count += u64::from(!outcome.starts_with('-') && outcome != "[]");
+    }
+    assert!(results_count > scripts_count / 4, "{results_count} scripts had a result");
 }

@@ -107,7 +107,7 @@ pub(super) static METRICS: &[Metric] = &[
     },
     Metric {
         name: "weir_group_dead_letter_blocked",
-        help: "1 while the dead-letter key is a string or being restored: entries stay pending.",
+        help: "1 while the dead-letter key is no stream or being restored: entries stay pending.",
         source: Source::Group(|group| group.is_blocked.into()),
     },
     Metric {

@@ -11,23 +11,23 @@ use streams::query::Query;
 use topology::meta::FORMAT_SETTING;
 use topology::{Meta, MetaCommand};
 
-/// Rewrites a scan for one type of keys for a cluster without [`Feature::Strings`], whose keys are
-/// all streams.
-pub(crate) fn scan_without_types(query: &mut Query) {
+/// Rewrites a scan for one type of keys if a cluster with this format can't be asked for the type.
+pub(crate) fn fit_scan(query: &mut Query, format: Format) {
     let Query::Scan { position, only, .. } = query else { return };
-    if *only == Some(KeyType::String) {
-        // There are no strings, so the scan begins at its end.
-        *position = u64::MAX;
+    match only.take_if(|only| !format.has(only.feature())) {
+        // Such a cluster has nothing but streams.
+        None | Some(KeyType::Stream) => {}
+        // There are no such keys, so the scan begins at its end.
+        Some(KeyType::String | KeyType::Collection(_)) => *position = u64::MAX,
     }
-    *only = None;
 }
 
-/// [`scan_without_types`] for the steps of a transaction.
-pub(crate) fn scans_without_types(command: &mut Command) {
+/// [`fit_scan`] for the steps of a transaction.
+pub(crate) fn fit_scans(command: &mut Command, format: Format) {
     let Command::Transaction(transaction) = command else { return };
     for step in &mut transaction.steps {
         if let Step::Query(query) = step {
-            scan_without_types(query);
+            fit_scan(query, format);
         }
     }
 }

@@ -11,7 +11,7 @@
 //! | 1 | the first release |
 //! | 2 | parts that hold several blocks of a stream |
 //! | 5 | the strict and paged rules, parts in the archive, scheduled entries, controls, defaults, replies of scripts |
-//! | 6 | the careful rules, the sessions of seats |
+//! | 6 | the careful rules, the sessions of seats, collections, messages of scripts |
 //!
 //! Versions 3 and 4 are subsets of 5. They are read, and never written.
 

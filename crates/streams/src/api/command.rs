@@ -3,6 +3,7 @@
 use base::EntryId;
 use bytes::Bytes;
 
+use super::collection::Change;
 use super::controls::Pause;
 use super::defaults::Defaults;
 use super::delivery::{Action, Fetch, Token};
@@ -115,6 +116,8 @@ pub enum Command {
     AutoClaim(AutoClaim),
     /// A change of strings. All keys belong to this shard.
     String(StringCommand),
+    /// A change of a hash, a set or a sorted set.
+    Collection { key: Bytes, change: Change },
     /// DEL and UNLINK. All keys belong to this shard.
     DeleteKeys { keys: Vec<Bytes> },
     /// EXPIRE, PEXPIRE, EXPIREAT, PEXPIREAT.

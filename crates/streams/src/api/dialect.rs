@@ -5,7 +5,7 @@ use script::Value;
 
 use super::command::{Stamp, Step};
 use super::reply::{Entry, Reply};
-use super::scripting::Script;
+use super::scripting::{Message, Script};
 
 /// Translates between a script and the state machine.
 ///
@@ -23,6 +23,7 @@ pub trait Dialect: Sync {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Call {
     Step(Box<Step>),
+    Publish(Message),
     /// The call needs no state, or is malformed: this is its value.
     Answered(Value),
 }

@@ -3,6 +3,7 @@
 use base::EntryId;
 use bytes::Bytes;
 
+use super::collection::CollectionRefusal;
 use super::id::{BlockKey, PageKey, StreamNumber};
 use super::scripting::ScriptRefusal;
 
@@ -71,10 +72,12 @@ pub enum Refusal {
     ScheduledNameInvalid,
     /// XSCHEDULE for a time beyond [`SCHEDULED_AHEAD_MS_MAX`](crate::limits::SCHEDULED_AHEAD_MS_MAX).
     ScheduledTooFarAhead,
-    /// A request for streams names a string, or one for strings names a stream.
+    /// A key has another type than the request needs.
     WrongType,
     /// A command on strings can't be applied.
     String(StringRefusal),
+    /// A request on a collection can't be carried out.
+    Collection(CollectionRefusal),
     /// A script, or one of its calls, can't be run.
     Script(ScriptRefusal),
     /// The shard doesn't own the keys: the node that routed the request has an outdated shard map.
@@ -95,7 +98,7 @@ pub enum StringRefusal {
     TooLong,
     /// The shard's strings would exceed [`STRINGS_BYTES_MAX`](crate::limits::STRINGS_BYTES_MAX).
     Full,
-    /// DELEX with a condition names a stream.
+    /// DELEX with a condition names a key that is no string.
     ConditionOnStream,
 }
 
@@ -153,6 +156,12 @@ impl From<Refusal> for Stop {
 impl From<StringRefusal> for Stop {
     fn from(refusal: StringRefusal) -> Self {
         Self::Refused(Refusal::String(refusal))
+    }
+}
+
+impl From<CollectionRefusal> for Stop {
+    fn from(refusal: CollectionRefusal) -> Self {
+        Self::Refused(Refusal::Collection(refusal))
     }
 }
 

@@ -4,6 +4,8 @@
 use base::EntryId;
 use bytes::Bytes;
 
+use super::collection::CollectionEvent;
+
 /// A change that a client may be waiting for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
@@ -36,6 +38,8 @@ pub enum Event {
     StringAppended { key: Bytes },
     /// INCR and its relatives.
     Incremented { key: Bytes },
+    /// The elements of a collection changed.
+    Collection { key: Bytes, event: CollectionEvent },
     /// The key was removed.
     Removed { key: Bytes },
     /// The key was removed because it had expired.
@@ -72,6 +76,7 @@ impl Event {
             | Self::StringSet { key }
             | Self::StringAppended { key }
             | Self::Incremented { key }
+            | Self::Collection { key, .. }
             | Self::Removed { key }
             | Self::Expired { key }
             | Self::Flushed { key }

@@ -26,13 +26,18 @@ impl Case {
 /// Whether the pattern matches the whole text. Returns `false` if that takes more than
 /// [`PATTERN_STEPS_MAX`] steps.
 pub fn matches(pattern: &[u8], text: &[u8], case: Case) -> bool {
+    matches_with_steps(pattern, text, case).0
+}
+
+/// The result of [`matches()`], and the steps that it took.
+pub(crate) fn matches_with_steps(pattern: &[u8], text: &[u8], case: Case) -> (bool, usize) {
     let mut at = 0;
     let mut text_at = 0;
     let mut star: Option<(usize, usize)> = None;
     let mut steps = 0;
     while steps < PATTERN_STEPS_MAX {
         let matched = match (pattern.get(at), text.get(text_at)) {
-            (None, None) => return true,
+            (None, None) => return (true, steps),
             (Some(b'*'), _) => {
                 star = Some((at + 1, text_at));
                 at += 1;
@@ -59,10 +64,10 @@ pub fn matches(pattern: &[u8], text: &[u8], case: Case) -> bool {
                 at = after_star;
                 text_at = from + 1;
             }
-            (None, _) => return false,
+            (None, _) => return (false, steps),
         }
     }
-    false
+    (false, steps)
 }
 
 /// Whether the pattern's first element matches the byte, and the length of that element.

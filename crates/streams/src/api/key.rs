@@ -1,10 +1,25 @@
 //! What every key has: a type, and perhaps an expiry.
 
+use base::Feature;
+
+use super::collection::CollectionType;
+
 /// The type of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyType {
     Stream,
     String,
+    Collection(CollectionType),
+}
+
+impl KeyType {
+    /// What the cluster's format must have before a scan may ask for this type.
+    pub fn feature(self) -> Feature {
+        match self {
+            Self::Stream | Self::String => Feature::Strings,
+            Self::Collection(_) => Feature::Collections,
+        }
+    }
 }
 
 /// The time at which a key expires.

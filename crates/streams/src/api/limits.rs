@@ -168,6 +168,32 @@ pub const STRINGS_BYTES_MAX: usize = 128 << 20;
 /// The memory that a string is charged in addition to its key and its value.
 pub const STRING_OVERHEAD_BYTES: usize = 1024;
 
+/// The most bytes in the name and the value of an element. A checkpoint writes a changed one whole.
+pub const ELEMENT_BYTES_MAX: usize = 1 << 20;
+
+/// The most memory that the collections of one shard take: all of them stay in memory.
+pub const COLLECTIONS_BYTES_MAX: usize = 128 << 20;
+
+/// The memory that a collection is charged in addition to its key and its elements.
+pub const COLLECTION_OVERHEAD_BYTES: usize = 2048;
+
+/// The memory that an element is charged in addition to its name and its value.
+pub const ELEMENT_OVERHEAD_BYTES: usize = 256;
+
+/// The largest reply about a collection. It must fit a message, and that of a pop is kept for a retry.
+pub const LISTING_BYTES_MAX: usize = 32 << 20;
+
+/// One step of a scan examines at least so many elements, or all. Programs written for Redis count on
+/// getting a small collection whole.
+pub const ELEMENT_SCAN_MIN: u64 = 128;
+
+/// One step of a scan examines at most so many elements, whatever its COUNT.
+pub const ELEMENT_SCAN_MAX: u64 = 1000;
+
+/// One step of a scan examines no further element once it has seen this many bytes. Each step of
+/// matching a pattern counts as a byte.
+pub const ELEMENT_SCAN_BYTES: usize = 1 << 20;
+
 /// The most dead letters that one step of a redrive examines: each is read and deleted on its own.
 pub const REDRIVE_ENTRIES_MAX: u64 = 250;
 

@@ -3,6 +3,7 @@
 use base::EntryId;
 use bytes::Bytes;
 
+use super::collection::{CollectionType, Reading};
 use super::key::KeyType;
 use super::read::{ReadGroup, ReadLimits};
 use super::string::StringAttribute;
@@ -50,6 +51,8 @@ pub enum Query {
     String { key: Bytes, attribute: StringAttribute },
     /// MGET.
     Strings { keys: Vec<Bytes> },
+    /// A read of a hash, a set or a sorted set.
+    Collection { key: Bytes, of_type: CollectionType, reading: Reading },
     /// EXISTS: how many of these keys exist. A key that is named twice counts twice.
     Exists { keys: Vec<Bytes> },
     /// What holds a group back, with `keys_max` of its blocking keys at most.

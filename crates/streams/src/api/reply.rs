@@ -7,6 +7,7 @@
 use base::EntryId;
 use bytes::Bytes;
 
+use super::collection::Listing;
 use super::controls::Holds;
 use super::delivery::{Fetched, Settled};
 use super::error::Refusal;
@@ -15,7 +16,7 @@ use super::key::KeyType;
 use super::policy::{Due, Policy, Redriven, Retention};
 use super::read::{ReadFrom, ReadGroup};
 use super::schedule::ScheduledPage;
-use super::scripting::Item;
+use super::scripting::{Item, Message};
 use super::texts::Texts;
 
 /// An entry, named by its stream and id.
@@ -92,6 +93,8 @@ pub enum Reply<E> {
     Type(Option<KeyType>),
     /// MGET: the value of each key that is a string.
     Strings(Vec<Option<Bytes>>),
+    /// Elements of a collection, or their contents.
+    Listing(Listing),
     /// GET, OBJECT, MEMORY USAGE, RANDOMKEY: there is no such key.
     NoKey,
     /// INCR, TTL, PTTL, EXPIRETIME, PEXPIRETIME: a number that may be negative.
@@ -102,6 +105,8 @@ pub enum Reply<E> {
     Transaction(Vec<Reply<E>>),
     /// EVAL: the items of the one value that the script returned, or of the error that ended it.
     Script(Vec<Item>),
+    /// As `Script`, with the messages that the client's node is to publish.
+    Publishing { items: Vec<Item>, messages: Vec<Message> },
     /// A reply that already contains its entries. Ranges are read that way at once. Other replies
     /// are resolved early if a split, or a later step of their transaction, may remove the entries.
     Resolved(Box<Reply<Entry>>),
@@ -334,7 +339,7 @@ pub struct GroupStatus {
     pub policy: Option<Policy>,
     /// The length of the dead-letter stream.
     pub dead_letters_count: u64,
-    /// Whether the dead-letter key is a string or is being restored, so that the group can't give
+    /// Whether the dead-letter key has another type or is being restored, so that the group can't give
     /// entries up.
     pub is_dead_letter_blocked: bool,
     /// Entries that were trimmed or deleted before the group had handled them, while it had a policy.

@@ -4,10 +4,11 @@
 
 use bytes::Bytes;
 
+use super::collection::Value;
 use super::error::Refusal;
 use super::query::Query;
 use super::reply::{Claimed, Entry, EntryRef, GroupFullInfo, Reply};
-use super::scripting::ScriptRefusal;
+use super::scripting::{Item, ScriptRefusal};
 use super::texts::Texts;
 
 /// An item of a list without its name; also the reply itself.
@@ -54,6 +55,8 @@ impl<E> Reply<E> {
             | Self::PendingPage(_)
             | Self::Holds(_)
             | Self::Script(_)
+            | Self::Publishing { .. }
+            | Self::Listing(_)
             | Self::Scheduled(_)
             | Self::Type(_)
             | Self::Strings(_)
@@ -115,7 +118,12 @@ impl<E> Reply<E> {
                 let order_by = policy.controls.order_by.as_ref().map_or(0, Bytes::len);
                 ITEM_BYTES * (1 + policy.backoff_ms.len()) + dead_letter + order_by
             }
-            Self::Script(items) => items.iter().map(|item| ITEM_BYTES + item.text_bytes()).sum(),
+            Self::Script(items) => items_bytes(items),
+            Self::Publishing { items, messages } => {
+                let texts = messages.iter().flat_map(|it| [&it.channel, &it.payload]);
+                items_bytes(items) + named_items(texts)
+            }
+            Self::Listing(listing) => listing.values.iter().map(Value::approximate_bytes).sum(),
             Self::Text(text) => text.len(),
             Self::Strings(values) => {
                 values.len() * ITEM_BYTES + values.iter().flatten().map(Bytes::len).sum::<usize>()
@@ -180,6 +188,8 @@ impl Reply<Entry> {
             | Self::PendingPage(_)
             | Self::Holds(_)
             | Self::Script(_)
+            | Self::Publishing { .. }
+            | Self::Listing(_)
             | Self::Scheduled(_)
             | Self::Type(_)
             | Self::Strings(_)
@@ -210,7 +220,7 @@ impl Query {
     /// Has a read of entries end once its reply certainly exceeds `bytes`, by
     /// [`Reply::approximate_bytes`]. Returns whether it may end earlier than asked: only a reply
     /// within `bytes` is then the reply to the original query.
-    pub fn end_beyond(&mut self, bytes: usize) -> bool {
+    pub fn limit_reply_to(&mut self, bytes: usize) -> bool {
         let smallest_entry_bytes = ITEM_BYTES + 2 * FIELD_BYTES;
         let count_max = (bytes / smallest_entry_bytes + 1) as u64;
         if let Self::Range { count, .. } = self
@@ -227,6 +237,17 @@ impl Query {
         }
         false
     }
+}
+
+impl Value {
+    /// What the value adds to the size of its reply.
+    pub(crate) fn approximate_bytes(&self) -> usize {
+        ITEM_BYTES + self.text_bytes()
+    }
+}
+
+fn items_bytes(items: &[Item]) -> usize {
+    items.iter().map(|item| ITEM_BYTES + item.text_bytes()).sum()
 }
 
 fn entry_bytes(entry: &Entry) -> usize {
@@ -282,6 +303,7 @@ fn refusal_bytes(refusal: &Refusal) -> usize {
         | Refusal::WrongType
         | Refusal::Script(_)
         | Refusal::String(_)
+        | Refusal::Collection(_)
         | Refusal::Misplaced
         | Refusal::ShardSplit => 0,
     }

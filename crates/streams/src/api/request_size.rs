@@ -3,11 +3,13 @@
 
 use bytes::Bytes;
 
+use super::collection::{Change, Reading};
 use super::command::{AddAll, Producer, Step};
 use super::defaults::Defaults;
 use super::delivery::{Action, Token};
 use super::named_keys::Keys;
 use super::policy::Policy;
+use super::query::Query;
 use super::restore::Piece;
 use super::scripting::Script;
 use super::texts::Texts;
@@ -42,7 +44,19 @@ impl List for Vec<(Token, Action)> {
 
 impl List for Script {
     fn list_bytes(&self) -> usize {
-        self.program.len() + slices_bytes(&self.args)
+        self.program.len() + slices_bytes(self.args.iter().chain(self.channels.iter().flatten()))
+    }
+}
+
+impl List for Change {
+    fn list_bytes(&self) -> usize {
+        slices_bytes(self.texts())
+    }
+}
+
+impl List for Reading {
+    fn list_bytes(&self) -> usize {
+        slices_bytes(self.texts())
     }
 }
 
@@ -94,6 +108,7 @@ fn slices_bytes<'a>(slices: impl IntoIterator<Item = &'a Bytes>) -> usize {
 fn step_bytes(step: &Step) -> usize {
     match step {
         Step::Command(command) => command.approximate_bytes(),
+        Step::Query(query @ Query::Collection { .. }) => query.approximate_bytes(),
         Step::Query(query) => query.keys().map(Bytes::len).sum(),
     }
 }

@@ -27,6 +27,7 @@ pub enum Rules {
     /// * A stream is not idle while a paused group has unread entries, nor right after the pause.
     /// * A rejected entry leaves the pending list once its stream no longer has it.
     /// * A redrive that appends an entry anew appends the later ones of its key, too.
+    /// * A restore accepts collections.
     Careful,
 }
 

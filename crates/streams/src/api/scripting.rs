@@ -2,6 +2,7 @@
 
 use base::{Feature, Format};
 use bytes::Bytes;
+use script::{Program, Version};
 
 /// EVAL and its relatives: a program that calls commands on its declared keys, with nothing in
 /// between. The client's node fixes everything here that depends on its configuration.
@@ -18,6 +19,19 @@ pub struct Script {
     /// The size limit of the entries that it adds.
     pub entry_bytes_max: u64,
     pub edition: Edition,
+    /// The patterns of the channels to which its user may publish; `None` if no call publishes. Only
+    /// from the second edition on.
+    pub channels: Option<Vec<Bytes>>,
+}
+
+/// What a script publishes. It is part of the reply, so only the client's node sends it, and only once
+/// the script is committed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Message {
+    /// SPUBLISH.
+    pub is_sharded: bool,
+    pub channel: Bytes,
+    pub payload: Bytes,
 }
 
 /// The edition of the dialect in which a script calls commands. Each has its own tag in the log, so
@@ -26,7 +40,8 @@ pub struct Script {
 pub enum Edition {
     /// Format 11.
     First,
-    /// From format 12 on: XSCHEDULE refuses the options of XADD.
+    /// From format 12 on: collections, PUBLISH, patterns and JSON. XSCHEDULE refuses the options of
+    /// XADD.
     Second,
 }
 
@@ -34,6 +49,14 @@ impl Edition {
     /// The newest edition that a cluster with this format allows.
     pub fn of(format: Format) -> Self {
         if format.has(Feature::SecondEdition) { Self::Second } else { Self::First }
+    }
+
+    /// The first edition that runs a program.
+    pub fn of_program(program: &Program) -> Self {
+        match program.version() {
+            Version::First => Self::First,
+            Version::Second => Self::Second,
+        }
     }
 
     pub(crate) fn feature(self) -> Feature {
@@ -88,4 +111,6 @@ pub enum ScriptRefusal {
     OverBudget,
     /// The program doesn't decode.
     Undecodable,
+    /// The call publishes to a channel that is not among the script's.
+    ChannelDenied,
 }

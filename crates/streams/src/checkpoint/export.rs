@@ -90,6 +90,12 @@ impl Piece {
         let features = self.parts.iter().map(|(name, value)| feature_of_part(name, value));
         features.max_by_key(|feature| feature.since()).unwrap_or(Feature::Restore)
     }
+
+    /// Whether it has a part with elements of a collection.
+    pub(crate) fn has_elements(&self) -> bool {
+        let keys = self.parts.iter().map(|(name, _)| part_key(StreamNumber(0), name));
+        keys.filter_map(|key| PartKey::decode(&key)).any(|it| matches!(it, PartKey::Elements(..)))
+    }
 }
 
 /// What a part of a piece needs. An invalid part needs nothing new: every program refuses it.
@@ -105,9 +111,13 @@ fn feature_of_part(name: &[u8], value: &Bytes) -> Feature {
             Ok((_, group)) if group.has_controls_or_pause() => Feature::Controls,
             Ok(_) | Err(_) => Feature::Restore,
         },
+        PartKey::Elements(..) => Feature::Collections,
+        PartKey::Stream(number) => match values::read_stream(number, value) {
+            Ok(record) if record.collection().is_some() => Feature::Collections,
+            Ok(_) | Err(_) => Feature::Restore,
+        },
         PartKey::Session(_)
         | PartKey::Block(_)
-        | PartKey::Stream(_)
         | PartKey::IndexChunk(..)
         | PartKey::IndexPage(..)
         | PartKey::SummaryChunk(..)

@@ -10,8 +10,10 @@ use crate::data::deletions::put_deletions;
 use crate::data::group::{Group, Owner};
 use crate::data::idempotence::Idempotence;
 use crate::data::index_entry::IndexEntry;
+use crate::data::key_value::KeyValue;
 use crate::data::stream::Stream;
 use crate::data::tail::Tail;
+use crate::encoding::collections::COLLECTION_TYPES;
 use crate::encoding::primitives::{Put, Reader};
 use crate::encoding::reply::put_reply;
 use crate::encoding::{put_policy, put_retention};
@@ -23,8 +25,9 @@ use crate::shard::stub::Stub;
 
 use super::defaults_values::put_defaults;
 use super::order_values::put_key;
+use super::restore_values::put_progress;
 use super::timetable;
-use super::values::{Header, put_header, put_progress};
+use super::values::{Header, put_header};
 
 impl State {
     /// A hash that is equal on all replicas which applied the same commands, whatever was saved,
@@ -201,10 +204,8 @@ impl Hasher {
             self.buffer.put_raw(b"watched");
             self.buffer.put_number(number);
         }
-        if let Some(value) = &stream.string {
-            self.buffer.put_raw(b"string");
-            self.buffer.put_u64_le(xxh3_64(value));
-            self.drain();
+        if let Some(value) = &stream.value {
+            self.value(value);
         }
         if stream.retention.is_set() {
             self.buffer.put_raw(b"retention");
@@ -218,6 +219,21 @@ impl Hasher {
         for (name, group) in &stream.groups {
             self.group(name, group);
         }
+    }
+
+    fn value(&mut self, value: &KeyValue) {
+        match value {
+            KeyValue::String(value) => {
+                self.buffer.put_raw(b"string");
+                self.buffer.put_u64_le(xxh3_64(value));
+            }
+            KeyValue::Collection(collection) => {
+                self.buffer.put_raw(b"collection");
+                self.buffer.put_choice(&COLLECTION_TYPES, &collection.of_type);
+                self.buffer.put_u64_le(collection.hash());
+            }
+        }
+        self.drain();
     }
 
     fn producers(&mut self, idempotence: &Idempotence) {

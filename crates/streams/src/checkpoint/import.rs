@@ -12,10 +12,12 @@ use bytes::Bytes;
 use super::export::part_key;
 use super::index_values;
 use super::load::Loader;
-use super::values;
+use super::restore_values;
 use crate::api::id::{BlockNumber, PageNumber};
+use crate::api::limits::ELEMENT_BYTES_MAX;
 use crate::api::restore::Piece;
 use crate::data::block::{Block, NoBlocks};
+use crate::data::collection::Collection;
 use crate::data::group::Group;
 use crate::data::index_entry::IndexEntry;
 use crate::data::index_page::IndexPage;
@@ -58,7 +60,7 @@ impl Restoring {
             }
         }
         if !is_paged || !kept.parts.is_empty() {
-            self.pieces.push(values::put_restored(now_ms, self.attempt, &kept));
+            self.pieces.push(restore_values::put_restored(now_ms, self.attempt, &kept));
         }
         if let Some(progress) = &mut self.progress {
             progress.pieces_count += 1;
@@ -76,7 +78,7 @@ impl Restoring {
         if let Some(progress) = &self.progress {
             return Some(progress.last_name.clone());
         }
-        let (_, _, mut piece) = values::read_restored(self.pieces.last()?).ok()?;
+        let (_, _, mut piece) = restore_values::read_restored(self.pieces.last()?).ok()?;
         piece.parts.pop().map(|(name, _)| name)
     }
 
@@ -135,7 +137,7 @@ impl Restoring {
         let mut summaries = BTreeMap::new();
         let mut digests = Vec::new();
         for piece in &self.pieces {
-            let (_, _, piece) = values::read_restored(piece).ok()?;
+            let (_, _, piece) = restore_values::read_restored(piece).ok()?;
             for (name, value) in piece.parts {
                 let key = part_key(number, &name);
                 match PartKey::decode(&key)? {
@@ -201,7 +203,20 @@ fn is_consistent(stream: &Stream) -> bool {
         && stream.groups.values().all(is_group_consistent)
         && stream.last_live_id() <= stream.last_id
         && stream.length <= stream.entries_added
-        && !(stream.string.is_some() && stream.has_scheduled())
+        && !(stream.string().is_some() && stream.has_scheduled())
+        && !(stream.collection().is_some() && has_parts_of_stream(stream))
+        && stream.collection().is_none_or(has_elements_within_limits)
+}
+
+fn has_elements_within_limits(collection: &Collection) -> bool {
+    collection.in_order(0..collection.len()).all(|(name, element)| {
+        element.number < COUNTER_MAX && element.content.bytes_with(name) <= ELEMENT_BYTES_MAX
+    })
+}
+
+/// Whether a key has groups, producers or scheduled entries. Its length and counters tell of entries.
+fn has_parts_of_stream(record: &Stream) -> bool {
+    !record.groups.is_empty() || record.timetable.is_some() || record.idempotence.is_used()
 }
 
 /// Whether numbers differ from each other and are below the next one.

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use crate::api::command::Stamp;
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
+use crate::data::collection::Collection;
 use crate::data::group::{Group, GroupNumber};
 use crate::data::index::Index;
 use crate::data::part_key::{PartKey, TimetablePart};
@@ -21,6 +22,7 @@ use crate::shard::stubs::Stubs;
 
 use super::index_values;
 use super::order_values;
+use super::restore_values;
 use super::timetable::TimetableLoader;
 use super::values::{self, Counters, Header};
 
@@ -133,6 +135,7 @@ impl Loader {
                 stream.tail = Some(values::read_tail(value)?);
                 stream.changed.tail_stored = true;
             }
+            PartKey::Elements(number, part) => self.collection(number)?.load_part(part, value)?,
             PartKey::Touched(number) => self.stream(number)?.load_touched(value)?,
             PartKey::Expiry(number) => self.stream(number)?.load_expiry(value)?,
             PartKey::Watch(number) => self.stream(number)?.load_watch(value)?,
@@ -191,7 +194,7 @@ impl Loader {
     }
 
     fn piece(&mut self, number: StreamNumber, value: &Bytes) -> Result<(), Fault> {
-        let (touched_ms, attempt, piece) = values::read_restored(value)?;
+        let (touched_ms, attempt, piece) = restore_values::read_restored(value)?;
         let restoring = self.state.restoring.entry(Bytes::copy_from_slice(&piece.key)).or_default();
         restoring.pieces.push(value.clone());
         restoring.attempt = attempt;
@@ -203,7 +206,7 @@ impl Loader {
     }
 
     fn progress(&mut self, number: StreamNumber, value: &Bytes) -> Result<(), Fault> {
-        let (key, mut restoring) = values::read_progress(value)?;
+        let (key, mut restoring) = restore_values::read_progress(value)?;
         restoring.pieces = self.state.restoring.remove(&key).unwrap_or_default().pieces;
         restoring.stored = restoring.pieces.len();
         restoring.blocks.number = number;
@@ -235,6 +238,11 @@ impl Loader {
     fn stream(&mut self, number: StreamNumber) -> Result<&mut Stream, Fault> {
         let open = self.open.as_mut().filter(|stream| stream.number == number);
         open.ok_or_else(|| damaged("part without its stream"))
+    }
+
+    fn collection(&mut self, number: StreamNumber) -> Result<&mut Collection, Fault> {
+        let collection = self.stream(number)?.collection_mut();
+        collection.ok_or_else(|| damaged("elements without their collection"))
     }
 
     fn group(&mut self, stream: StreamNumber, number: GroupNumber) -> Result<&mut Group, Fault> {
@@ -270,7 +278,7 @@ impl Loader {
             let is_new = stubs.insert(Stub(&Stub::bytes_of(&stream, rules)));
             return if is_new { Ok(()) } else { Err(damaged("stream twice")) };
         }
-        state.strings_bytes += stream.string_charge();
+        state.charges = state.charges + stream.charges();
         if stream.needs_upkeep() {
             state.upkeep.insert(number);
         }
@@ -327,6 +335,9 @@ fn checked(mut stream: Stream) -> Result<Stream, Fault> {
     let tail_live = stream.tail.as_ref().map_or(0, |tail| tail.live);
     if stream.index.totals().live + u64::from(tail_live) != stream.length {
         return Err(damaged("length of a stream"));
+    }
+    if stream.collection().is_some_and(|collection| collection.len() == 0) {
+        return Err(damaged("collection without elements"));
     }
     Ok(stream)
 }

@@ -14,6 +14,7 @@
 //!                 | in 3: retention
 //!   idempotence   duration ms? | ids a producer? | next number | added | duplicates | dropped
 //! string          4 | key | value; in the place of a stream
+//! collection      5 | key | type u8; in the place of a stream. `collection` has its elements
 //! producer chunk  1 | count | (number | added ms | producer | its id | entry id) ...
 //! open block      1 | number | listpack bytes | deletions? | the block as if sealed
 //!   retention     age ms? | bytes? | entries?
@@ -33,7 +34,6 @@
 //! touched         1 | ms
 //! watch           1 | number
 //! session         1 | incarnation count | random u64 LE | last sequence | count | kept reply ...
-//! restore         1 | key | attempt | touched ms | pieces | name of the last part | balance u64 LE
 //! ```
 
 use std::num::NonZeroU64;
@@ -46,23 +46,23 @@ use bytes::Bytes;
 use crate::api::error::Fault;
 use crate::api::id::{BlockNumber, StreamNumber};
 use crate::api::limits::BLOCK_ENTRIES_MAX;
-use crate::api::restore::Piece;
 use crate::api::rules::Rules;
 use crate::api::settings::ShardSettings;
 use crate::api::split::SplitProgress;
 use crate::data::block::{Block, OpenBlock};
+use crate::data::collection::Collection;
 use crate::data::deletions::{put_deletions, read_deletions};
 use crate::data::group::{Consumer, ConsumerNumber, Group, GroupNumber, Owner, Pending};
 use crate::data::idempotence::{Addition, Idempotence};
+use crate::data::key_value::KeyValue;
 use crate::data::stream::{Changed, Stream};
 use crate::data::tail::Tail;
+use crate::encoding::collections::COLLECTION_TYPES;
 use crate::encoding::primitives::{Put, Reader};
 use crate::encoding::reply::{put_reply, read_reply};
-use crate::encoding::restore::{put_piece, read_piece};
 use crate::encoding::split::read_slot;
 use crate::encoding::{put_policy, put_retention, read_policy, read_retention, read_settings};
 use crate::shard::defaults::ShardDefaults;
-use crate::shard::restoring::{RestoredSoFar, Restoring};
 use crate::shard::session::Session;
 use crate::shard::slots::Ownership;
 use crate::shard::state::State;
@@ -88,6 +88,8 @@ const VERSION_RETENTION: u8 = 3;
 
 /// The version of a stream part that describes a string.
 const VERSION_STRING: u8 = 4;
+/// The version of a stream part that describes a collection.
+const VERSION_COLLECTION: u8 = 5;
 /// The version of a group whose consumers are in chunks. In version 1 the group contains them.
 const VERSION_CHUNKED: u8 = 2;
 /// The version of a group with a policy, or with deleted consumers that have entries to give back.
@@ -221,11 +223,8 @@ pub(crate) fn read_header(value: &Bytes) -> Result<Header, Fault> {
 }
 
 pub(crate) fn put_stream(stream: &Stream) -> Bytes {
-    if let Some(value) = &stream.string {
-        let mut to = vec![VERSION_STRING];
-        to.put_bytes(&stream.key);
-        to.put_bytes(value);
-        return Bytes::from(to);
+    if let Some(value) = &stream.value {
+        return put_key_value(&stream.key, value);
     }
     let retention = stream.retention.is_set();
     let producers = retention || stream.idempotence.is_used();
@@ -256,14 +255,29 @@ pub(crate) fn put_stream(stream: &Stream) -> Bytes {
     Bytes::from(to)
 }
 
+fn put_key_value(key: &Bytes, value: &KeyValue) -> Bytes {
+    let mut to = Vec::new();
+    match value {
+        KeyValue::String(value) => to.put_tagged(VERSION_STRING, &[key, value]),
+        KeyValue::Collection(collection) => {
+            to.put_tagged(VERSION_COLLECTION, &[key]);
+            to.put_choice(&COLLECTION_TYPES, &collection.of_type);
+        }
+    }
+    to.into()
+}
+
 pub(crate) fn read_stream(number: StreamNumber, value: &Bytes) -> Result<Stream, Fault> {
-    let version = version_of(value, VERSION_STRING);
+    let version = version_of(value, VERSION_COLLECTION);
     Reader::decode(value, "stream", version, |from| {
         let key = Bytes::copy_from_slice(&from.bytes()?);
         let changed = Changed { stored: true, ..Changed::default() };
-        if version == VERSION_STRING {
-            let string = Some(Bytes::copy_from_slice(&from.bytes()?));
-            return Ok(Stream { number, key, changed, string, ..Stream::default() });
+        if version >= VERSION_STRING {
+            let value = Some(match version {
+                VERSION_STRING => KeyValue::String(Bytes::copy_from_slice(&from.bytes()?)),
+                _ => KeyValue::Collection(Collection::new(from.choice(&COLLECTION_TYPES)?).into()),
+            });
+            return Ok(Stream { number, key, changed, value, ..Stream::default() });
         }
         let mut stream = Stream {
             number,
@@ -543,48 +557,5 @@ pub(crate) fn read_session(value: &Bytes) -> Result<Session, Fault> {
             return Err(from.damaged("last sequence number"));
         }
         Ok(session)
-    })
-}
-
-/// A piece of a key that is being restored: the version, when it arrived, then as in the log.
-pub(super) fn put_restored(now_ms: u64, attempt: u64, piece: &Piece) -> Bytes {
-    let mut to = vec![VERSION];
-    to.put_number(now_ms);
-    put_piece(&mut to, attempt, piece);
-    Bytes::from(to)
-}
-
-pub(super) fn read_restored(value: &Bytes) -> Result<(u64, u64, Piece), Fault> {
-    Reader::decode(value, "restored piece", VERSION, |from| {
-        let now_ms = from.number()?;
-        read_piece(from).map(|(attempt, piece)| (now_ms, attempt, piece))
-    })
-}
-
-/// How far a restore under the paged rules is.
-pub(super) fn put_progress(key: &[u8], restoring: &Restoring, progress: &RestoredSoFar) -> Bytes {
-    let mut to = vec![VERSION];
-    to.put_bytes(key);
-    to.put_number(restoring.attempt);
-    to.put_number(restoring.touched_ms);
-    to.put_number(progress.pieces_count);
-    to.put_bytes(&progress.last_name);
-    to.put_u64_le(progress.balance);
-    Bytes::from(to)
-}
-
-/// The key that is being restored, and its restore without pieces and blocks.
-pub(super) fn read_progress(value: &Bytes) -> Result<(Bytes, Restoring), Fault> {
-    Reader::decode(value, "restore", VERSION, |from| {
-        let key = Bytes::copy_from_slice(&from.bytes()?);
-        let attempt = from.number()?;
-        let touched_ms = from.number()?;
-        let progress = Some(RestoredSoFar {
-            pieces_count: from.number()?,
-            last_name: Bytes::copy_from_slice(&from.bytes()?),
-            balance: from.u64_le()?,
-            changed: false,
-        });
-        Ok((key, Restoring { attempt, touched_ms, progress, ..Restoring::default() }))
     })
 }

@@ -18,6 +18,7 @@ use crate::shard::state::State;
 
 use super::index_values;
 use super::order_values;
+use super::restore_values;
 use super::values::{self, Header};
 
 /// Everything that changed since the last checkpoint.
@@ -91,7 +92,7 @@ impl State {
                 restoring.progress.as_mut().is_some_and(|it| std::mem::take(&mut it.changed));
             if let Some(progress) = restoring.progress.as_ref().filter(|_| is_changed) {
                 let key = PartKey::Progress(restoring.blocks.number).encode();
-                parts.put.push((key, values::put_progress(name, restoring, progress)));
+                parts.put.push((key, restore_values::put_progress(name, restoring, progress)));
             }
         }
         if let Some(departed) = &mut self.departed {
@@ -164,6 +165,9 @@ impl Stream {
         }
         self.checkpoint_pages(parts);
         self.checkpoint_timetable(parts);
+        if let Some(collection) = self.collection_mut() {
+            collection.checkpoint(number, parts);
+        }
         parts.removed.append(&mut self.changed.removed);
         self.changed.freed_bytes = 0;
         self.changed.unfolded_blocks = 0;

@@ -29,9 +29,8 @@ impl ApplyContext<'_> {
         if !replace && self.state.stream(to).is_some() {
             return Ok(Reply::Count(0));
         }
-        if let Some(value) = &stream.string {
-            self.check_room([(to, value.len())], 0)?;
-        }
+        self.check_replacing(stream, to)?;
+        self.check_room(stream.charges_as(to), self.charges_of(to))?;
         let copied = self.state.copied_bytes;
         // The blocks alone limit the first stream; a second one must fit with everything it
         // contains.
@@ -51,7 +50,7 @@ impl ApplyContext<'_> {
 
 /// The approximate size of everything in a stream except its blocks.
 fn other_bytes(stream: &Stream) -> u64 {
-    let mut bytes = stream.idempotence.bytes() + stream.string_charge() as u64;
+    let mut bytes = stream.idempotence.bytes() + stream.charges().total() as u64;
     for (name, group) in &stream.groups {
         let names: usize = group.consumers.iter().map(|(_, consumer)| consumer.name.len()).sum();
         let count = 1 + group.pending.len() + group.consumers.len();
@@ -73,7 +72,7 @@ impl Stream {
             groups: self.groups.clone(),
             idempotence: self.idempotence.clone(),
             timetable: None,
-            string: self.string.clone(),
+            value: self.value.clone(),
             changed: Changed::default(),
             ..*self
         };
@@ -100,6 +99,9 @@ impl Stream {
             group.changed = true;
             group.listed = true;
             group.stored = false;
+        }
+        if let Some(collection) = self.collection_mut() {
+            collection.mark_unsaved();
         }
         let groups = self.groups.keys().cloned().collect();
         let changed =

@@ -92,7 +92,7 @@ impl State {
         stream: &Stream,
         now_ms: u64,
     ) -> Result<Option<u64>, Fault> {
-        let limit = self.defaults.idle_limit(&stream.key).filter(|_| stream.string.is_none());
+        let limit = self.defaults.idle_limit(&stream.key).filter(|_| stream.value.is_none());
         let Some(limit) = limit else { return Ok(None) };
         let due_ms = limit.due_ms(stream.touched_ms, stream.last_id, now_ms);
         let is_kept = due_ms <= now_ms && stream.is_still_needed(blocks, self.rules)?;

@@ -6,6 +6,7 @@ use crate::api::error::Refusal;
 use crate::api::event::Event;
 use crate::api::reply::Reply;
 use crate::data::group::Group;
+use crate::data::stream::Stream;
 
 use super::context::{ApplyContext, Outcome};
 
@@ -37,16 +38,24 @@ impl ApplyContext<'_> {
         if base::slot_of(key) != base::slot_of(to) && groups.any(names_dead_letter) {
             return Err(Refusal::DeadLetterElsewhere.into());
         }
-        if let Some(source) = self.state.stream(key)
-            && let Some(value) = &source.string
-        {
-            self.check_room([(to, value.len())], source.string_charge())?;
+        if let Some(source) = self.state.stream(key) {
+            self.check_replacing(source, to)?;
+            self.check_room(source.charges_as(to), source.charges() + self.charges_of(to))?;
         }
         self.state.drop_stream(to);
         self.state.rename_stream(key, to);
         self.events.push(Event::RenamedFrom { key: key.clone() });
         self.events.push(Event::RenamedTo { key: to.clone() });
         Ok(reply(true))
+    }
+
+    /// Refuses a collection in the place of a stream, so that no typing error deletes a queue.
+    pub(super) fn check_replacing(&self, source: &Stream, to: &[u8]) -> Result<(), Refusal> {
+        let replaces_stream = self.state.stream(to).is_some_and(|it| it.value.is_none());
+        if replaces_stream && source.collection().is_some() {
+            return Err(Refusal::WrongType);
+        }
+        Ok(())
     }
 
     pub(super) fn flush(&mut self) -> Outcome {

@@ -6,6 +6,7 @@ use crate::api::error::{Refusal, Stop};
 use crate::api::event::Event;
 use crate::api::reply::Reply;
 use crate::api::restore::Piece;
+use crate::data::key_value::Charges;
 use crate::data::part_key::pieces_prefix;
 use crate::data::stream::Stream;
 use crate::shard::restoring::{RestoredSoFar, Restoring};
@@ -50,6 +51,10 @@ impl ApplyContext<'_> {
 
     /// Returns the stream if this is its last piece.
     fn add_piece(&self, restoring: &mut Restoring, piece: &Piece) -> Result<Option<Stream>, Stop> {
+        // A node with an older program may have logged the piece, and its replica refuses it here.
+        if !self.state.rules.are_careful() && piece.has_elements() {
+            return Err(Refusal::NotRestorable.into());
+        }
         restoring.add(self.now_ms, piece).ok_or(Refusal::NotRestorable)?;
         if !piece.is_last {
             return Ok(None);
@@ -67,7 +72,8 @@ impl ApplyContext<'_> {
         for policy in stream.groups.values().filter_map(|group| group.policy.as_ref()) {
             policy.check(&piece.key)?;
         }
-        self.check_room(stream.string.iter().map(|value| (&piece.key, value.len())), 0)?;
+        self.check_strings(stream.string().map(|value| (&piece.key, value.len())))?;
+        self.check_room(stream.charges_as(&piece.key), Charges::default())?;
         Ok(Some(stream))
     }
 

@@ -79,6 +79,7 @@ impl ApplyContext<'_> {
             Command::Claim(claim) => self.claim(claim),
             Command::AutoClaim(claim) => self.auto_claim(claim),
             Command::String(command) => self.run_on_strings(command),
+            Command::Collection { key, change } => self.change_collection(key, change),
             Command::DeleteKeys { keys } => self.delete_keys(keys),
             Command::Rename { key, to, only_new } => self.rename(key, to, *only_new),
             Command::Copy { key, to, replace } => self.copy(key, to, *replace),
@@ -117,7 +118,7 @@ impl ApplyContext<'_> {
             return Err(Refusal::NameTooLong);
         }
         let view = self.state.at(self.now_ms);
-        if command.needs_streams() && command.keys().any(|key| view.is_string(key)) {
+        if command.needs_streams() && command.keys().any(|key| view.has_other_type(key)) {
             Err(Refusal::WrongType)
         } else {
             Ok(())

@@ -8,11 +8,11 @@ use bytes::{Bytes, BytesMut};
 use crate::api::error::{Refusal, Stop, StringRefusal};
 use crate::api::event::Event;
 use crate::api::key::{ExpireCondition, ExpireTime};
-use crate::api::limits::{NAME_BYTES_MAX, STRING_BYTES_MAX, STRINGS_BYTES_MAX};
+use crate::api::limits::{NAME_BYTES_MAX, STRING_BYTES_MAX};
 use crate::api::reply::Reply;
 use crate::api::string::{Condition, Expiry, Extension, SetReply, StringCommand};
-use crate::data::stream::Stream;
-use crate::data::string::{charge, integer};
+use crate::data::key_value::Charges;
+use crate::data::string::integer;
 
 use super::context::{ApplyContext, Outcome};
 
@@ -67,7 +67,7 @@ impl ApplyContext<'_> {
         let mut is_met = true;
         for (key, _) in pairs {
             is_met &= match condition {
-                // NX replaces nothing, so a stream counts as any other existing key.
+                // NX replaces nothing, so a key of another type counts as any existing one.
                 Condition::Missing => self.state.stream(key).is_none(),
                 _ => condition.is_met_by(self.string(key)?),
             };
@@ -80,7 +80,7 @@ impl ApplyContext<'_> {
             (SetReply::Count, _) => Reply::Count(if is_met { pairs.len() as u64 } else { 0 }),
         };
         if is_met {
-            self.check_room(pairs.iter().map(|(key, value)| (key, value.len())), 0)?;
+            self.check_strings(pairs.iter().map(|(key, value)| (key, value.len())))?;
             for (key, value) in pairs {
                 self.set_string(key, value, expiry)?;
             }
@@ -105,7 +105,7 @@ impl ApplyContext<'_> {
 
     fn append(&mut self, key: &Bytes, suffix: &[u8]) -> Outcome {
         let length = self.string(key)?.map_or(0, Bytes::len) + suffix.len();
-        self.check_room([(key, length)], 0)?;
+        self.check_strings([(key, length)])?;
         self.state.change_string(key, |value| {
             // Copies the value only if a reply shares it.
             let mut value = BytesMut::from(value);
@@ -121,7 +121,7 @@ impl ApplyContext<'_> {
         let sum = before.ok_or(StringRefusal::NotInteger)?.checked_add(by);
         let sum = sum.ok_or(StringRefusal::Overflow)?;
         let text = sum.to_string();
-        self.check_room([(key, text.len())], 0)?;
+        self.check_strings([(key, text.len())])?;
         self.state.change_string(key, |_| text.into());
         self.events.push(Event::Incremented { key: key.clone() });
         Ok(Reply::Signed(sum))
@@ -161,15 +161,15 @@ impl ApplyContext<'_> {
     }
 
     /// Refuses strings with these keys and lengths if they would exceed a limit. They replace what
-    /// their keys have now, and the command frees `freed` more bytes.
-    pub(super) fn check_room<'a>(
+    /// their keys have now.
+    pub(super) fn check_strings<'a>(
         &self,
         strings: impl IntoIterator<Item = (&'a Bytes, usize)>,
-        freed: usize,
     ) -> Result<(), Stop> {
         // Of a key that is named twice, the last value stays.
         let strings: BTreeMap<&Bytes, usize> = strings.into_iter().collect();
-        let mut bytes = self.state.strings_bytes - freed;
+        let mut added = Charges::default();
+        let mut freed = Charges::default();
         for (key, length) in strings {
             if key.len() > NAME_BYTES_MAX {
                 return Err(Refusal::NameTooLong.into());
@@ -177,10 +177,10 @@ impl ApplyContext<'_> {
             if length > STRING_BYTES_MAX {
                 return Err(StringRefusal::TooLong.into());
             }
-            bytes += charge(key, length);
-            bytes -= self.state.stream(key).map_or(0, Stream::string_charge);
+            added = added + Charges::of_string(key, length);
+            freed = freed + self.charges_of(key);
         }
-        if bytes > STRINGS_BYTES_MAX { Err(StringRefusal::Full.into()) } else { Ok(()) }
+        self.check_room(added, freed)
     }
 
     fn string(&self, key: &[u8]) -> Result<Option<&Bytes>, Refusal> {

@@ -18,6 +18,7 @@
 //! "s" stream 10 chunk u64                 a chunk of the summaries of its pages of scheduled entries
 //! "s" stream 11 chunk u64                 a chunk of the summaries of its pages of their names
 //! "s" stream 12 number u64                such a page, or the long fields of a scheduled entry
+//! "s" stream 13 part u64                  elements, if the key is a collection
 //! "s" stream 20                           when it was last touched, for IDLE-MS
 //! "s" stream 60                           its expiry
 //! "s" stream 61                           its number for WATCH
@@ -55,6 +56,7 @@ const TIMETABLE: u8 = 9;
 const TIMETABLE_ENTRIES: u8 = 10;
 const TIMETABLE_NAMES: u8 = 11;
 const TIMETABLE_FETCHED: u8 = 12;
+const ELEMENTS: u8 = 13;
 const TOUCHED: u8 = 20;
 const EXPIRY: u8 = 60;
 const WATCH: u8 = 61;
@@ -85,6 +87,7 @@ pub(crate) enum PartKey {
     Watch(StreamNumber),
     ProducerChunk(StreamNumber, u64),
     Timetable(StreamNumber, TimetablePart),
+    Elements(StreamNumber, u64),
     Session(SessionId),
     Piece(StreamNumber, u64),
     Progress(StreamNumber),
@@ -139,6 +142,7 @@ impl PartKey {
             Self::Watch(stream) => put(&mut key, stream, WATCH, &[]),
             Self::Block(block) => put(&mut key, block.stream, BLOCK, &[block.block.0]),
             Self::ProducerChunk(stream, chunk) => put(&mut key, stream, PRODUCERS, &[chunk]),
+            Self::Elements(stream, part) => put(&mut key, stream, ELEMENTS, &[part]),
             Self::Timetable(stream, part) => put_timetable(&mut key, stream, part),
         }
         Bytes::from(key)
@@ -164,6 +168,7 @@ impl PartKey {
             | Self::Watch(stream)
             | Self::ProducerChunk(stream, _)
             | Self::Timetable(stream, _)
+            | Self::Elements(stream, _)
             | Self::Piece(stream, _) => Some(stream),
         }
     }
@@ -215,6 +220,7 @@ impl PartKey {
             }
             TIMETABLE_NAMES => Self::Timetable(stream, TimetablePart::NameSummaries(number(from)?)),
             TIMETABLE_FETCHED => Self::Timetable(stream, TimetablePart::Fetched(number(from)?)),
+            ELEMENTS => Self::Elements(stream, number(from)?),
             TOUCHED => Self::Touched(stream),
             EXPIRY => Self::Expiry(stream),
             WATCH => Self::Watch(stream),
@@ -362,7 +368,7 @@ mod tests {
         let stream = StreamNumber(0x0102);
         let group = GroupNumber(3);
         let block = BlockKey { stream, block: BlockNumber(9) };
-        let keys: [(PartKey, &[u8]); 13] = [
+        let keys: [(PartKey, &[u8]); 14] = [
             (PartKey::Stream(stream), b"s\0\0\0\0\0\0\x01\x02\x01"),
             (PartKey::IndexChunk(stream, 7), b"s\0\0\0\0\0\0\x01\x02\x02\0\0\0\0\0\0\0\x07"),
             (PartKey::Tail(stream), b"s\0\0\0\0\0\0\x01\x02\x03"),
@@ -382,6 +388,7 @@ mod tests {
                 b"s\0\0\0\0\0\0\x01\x02\x07\0\0\0\0\0\0\0\x04",
             ),
             (PartKey::SummaryChunk(stream, 2), b"s\0\0\0\0\0\0\x01\x02\x08\0\0\0\0\0\0\0\x02"),
+            (PartKey::Elements(stream, 2), b"s\0\0\0\0\0\0\x01\x02\x0d\0\0\0\0\0\0\0\x02"),
             (PartKey::Progress(stream), b"r\0\0\0\0\0\0\x01\x02\xff"),
             (PartKey::Session(SessionId { node: NodeId(1), seat: None }), b"x\0\0\0\0\0\0\0\x01"),
             (

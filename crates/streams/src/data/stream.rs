@@ -30,6 +30,7 @@ use super::group::{Group, GroupNumber};
 use super::idempotence::Idempotence;
 use super::index::Index;
 use super::index_entry::IndexEntry;
+use super::key_value::KeyValue;
 use super::part_key;
 use super::section::Span;
 use super::tail::Tail;
@@ -105,8 +106,8 @@ pub(crate) struct Stream {
     pub(crate) touched_ms: Option<u64>,
     /// The scheduled entries; `None` until the first is scheduled.
     pub(crate) timetable: Option<Box<Timetable>>,
-    /// The value, if the key is a string: see [`super::string`].
-    pub(crate) string: Option<Bytes>,
+    /// `None` if the key is a stream: see [`super::key_value`].
+    pub(crate) value: Option<KeyValue>,
     pub(crate) changed: Changed,
 }
 

@@ -1,30 +1,9 @@
-//! A key of the type string. It has the record of a [`Stream`], with a value and without entries or
-//! groups, so that expiry, WATCH, SCAN, RENAME and COPY exist once for both types.
+//! What commands find in the value of a string: its digest, an integer, whether it meets a condition.
 
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::api::key::KeyType;
-use crate::api::limits::STRING_OVERHEAD_BYTES;
 use crate::api::string::Condition;
-
-use super::stream::Stream;
-
-impl Stream {
-    pub(crate) fn key_type(&self) -> KeyType {
-        if self.string.is_some() { KeyType::String } else { KeyType::Stream }
-    }
-
-    /// The [`charge`] of a string; 0 for a stream.
-    pub(crate) fn string_charge(&self) -> usize {
-        self.string.as_ref().map_or(0, |value| charge(&self.key, value.len()))
-    }
-}
-
-/// The bytes that a string counts against the limit of its shard.
-pub(crate) fn charge(key: &[u8], value_bytes: usize) -> usize {
-    STRING_OVERHEAD_BYTES + key.len() + value_bytes
-}
 
 /// The reply to DIGEST: 16 hexadecimal digits.
 pub(crate) fn digest(value: &[u8]) -> Bytes {

@@ -14,6 +14,7 @@ use super::arguments::{
     put_time, put_trim, read_add, read_add_all, read_claim, read_condition, read_nack,
     read_references, read_settings, read_settlement, read_time, read_trim,
 };
+use super::collections::{put_change, read_change};
 use super::controls::{put_pause, read_pause};
 use super::defaults::{put_defaults, read_defaults};
 use super::lost::{put_lost_blocks, read_lost_blocks};
@@ -107,6 +108,10 @@ pub(super) fn put_command(to: &mut Vec<u8>, command: &Command) {
         Command::String(command) => {
             to.put_tag(Tag::String);
             strings::put_command(to, command);
+        }
+        Command::Collection { key, change } => {
+            to.put_tagged(Tag::Collection, &[key]);
+            put_change(to, change);
         }
         Command::Script(script) => put_script(to, script),
         Command::WriteOff(all) => {
@@ -348,6 +353,7 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
         Tag::ReadGroupLimited => Command::ReadGroup(read_limited_group_read(from)?),
         Tag::ReadGroupDeferring => Command::ReadGroup(read_deferring_group_read(from)?),
         Tag::Transaction => Command::Transaction(read_transaction(from)?),
+        Tag::Collection => Command::Collection { key: from.bytes()?, change: read_change(from)? },
         Tag::String => Command::String(strings::read_command(from)?),
         Tag::Script => Command::Script(read_script(from, Edition::First)?),
         Tag::ScriptSecondEdition => Command::Script(read_script(from, Edition::Second)?),

@@ -9,6 +9,7 @@ use crate::api::query::{After, KeyAttribute, Query};
 use crate::api::read::ReadLimits;
 use crate::api::string::StringAttribute;
 
+use super::collections::{COLLECTION_TYPES, put_reading, read_reading};
 use super::primitives::{Put, Reader};
 use super::reads::{
     ReadTags, put_read_limits, put_tagged_read, read_deferring_group_read, read_group_read,
@@ -84,6 +85,11 @@ pub(super) fn put_query(to: &mut Vec<u8>, query: &Query) {
         Query::Type { key } => to.put_tagged(Tag::Type, &[key]),
         Query::KeysCount => to.put_tag(Tag::KeysCount),
         Query::LastIds { keys } => put_keys(to, Tag::LastIds, keys),
+        Query::Collection { key, of_type, reading } => {
+            to.put_tagged(Tag::Collection, &[key]);
+            to.put_choice(&COLLECTION_TYPES, of_type);
+            put_reading(to, reading);
+        }
         Query::Strings { keys } => put_keys(to, Tag::Strings, keys),
         Query::String { key, attribute } => {
             to.put_tagged(Tag::String, &[key]);
@@ -116,11 +122,15 @@ pub(super) fn put_query(to: &mut Vec<u8>, query: &Query) {
         }
         Query::Policy { key, group } => to.put_tagged(Tag::Policy, &[key, group]),
         Query::Scan { position, count, pattern, only } => {
-            to.put_tag(match only {
-                None => Tag::Scan,
-                Some(KeyType::Stream) => Tag::ScanStreams,
-                Some(KeyType::String) => Tag::ScanStrings,
-            });
+            match only {
+                None => to.put_tag(Tag::Scan),
+                Some(KeyType::Stream) => to.put_tag(Tag::ScanStreams),
+                Some(KeyType::String) => to.put_tag(Tag::ScanStrings),
+                Some(KeyType::Collection(of_type)) => {
+                    to.put_tag(Tag::ScanCollections);
+                    to.put_choice(&COLLECTION_TYPES, of_type);
+                }
+            }
             to.put_number(*position);
             to.put_number(*count);
             to.put_option(pattern.as_ref(), |to, pattern| to.put_bytes(pattern));
@@ -214,6 +224,15 @@ pub(super) fn read_query(from: &mut Reader) -> Result<Query, Fault> {
         },
         Tag::Policy => Query::Policy { key: from.bytes()?, group: from.bytes()? },
         Tag::Scan => read_scan(from, None)?,
+        Tag::Collection => Query::Collection {
+            key: from.bytes()?,
+            of_type: from.choice(&COLLECTION_TYPES)?,
+            reading: read_reading(from)?,
+        },
+        Tag::ScanCollections => {
+            let of_type = from.choice(&COLLECTION_TYPES)?;
+            read_scan(from, Some(KeyType::Collection(of_type)))?
+        }
         Tag::ScanStreams => read_scan(from, Some(KeyType::Stream))?,
         Tag::ScanStrings => read_scan(from, Some(KeyType::String))?,
         Tag::Keys => Query::Keys { pattern: from.bytes()? },

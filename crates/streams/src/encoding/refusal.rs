@@ -3,6 +3,7 @@
 
 use crate::api::error::{Fault, Refusal, StringRefusal};
 
+use super::collections;
 use super::primitives::{Put, Reader};
 use super::scripting::{put_script_refusal, read_script_refusal};
 use super::tags::{RefusalTag as Tag, StringRefusalTag};
@@ -48,6 +49,10 @@ pub(super) fn put_refusal(to: &mut impl Put, refusal: &Refusal) {
             to.put_tag(Tag::Script);
             return put_script_refusal(to, refusal);
         }
+        Refusal::Collection(refusal) => {
+            to.put_tag(Tag::Collection);
+            return to.put_choice(&collections::REFUSALS, refusal);
+        }
         Refusal::String(refusal) => {
             to.put_tag(Tag::String);
             return to.put_tag(string_tag(*refusal));
@@ -87,6 +92,7 @@ pub(super) fn read_refusal(from: &mut Reader) -> Result<Refusal, Fault> {
         Tag::ArchiveDamaged => Refusal::ArchiveDamaged,
         Tag::WrongType => Refusal::WrongType,
         Tag::String => Refusal::String(read_string_refusal(from)?),
+        Tag::Collection => Refusal::Collection(from.choice(&collections::REFUSALS)?),
         Tag::Script => Refusal::Script(read_script_refusal(from)?),
         Tag::LastIdDiffers => Refusal::LastIdDiffers(from.id()?),
         Tag::DeadLetterIsSource => Refusal::DeadLetterIsSource,

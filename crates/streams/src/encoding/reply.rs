@@ -4,6 +4,7 @@
 
 use bytes::Bytes;
 
+use crate::api::collection::CollectionType;
 use crate::api::delivery::{Fetched, Settled};
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
@@ -14,6 +15,7 @@ use crate::api::reply::{
     StreamFullInfo, StreamInfo,
 };
 
+use super::collections::{put_listing, read_listing};
 use super::controls::{put_holds, read_holds};
 use super::descriptions::{
     put_group, put_group_full, put_group_page, put_page, put_pending_status, put_stream_status,
@@ -25,13 +27,20 @@ use super::policy_values::{put_policy, read_policy};
 use super::primitives::{Put, Reader};
 use super::refusal::{put_refusal, read_refusal};
 use super::schedule::{put_scheduled_page, read_scheduled_page};
-use super::scripting::{put_items, read_items};
+use super::scripting::{put_items, put_message, read_items, read_message};
 use super::tags::ReplyTag as Tag;
 
 const VERSION: u8 = 1;
 
 const SETTLED: [Settled; 3] = [Settled::Done, Settled::NotYours, Settled::Parked];
-const KEY_TYPES: [Option<KeyType>; 3] = [None, Some(KeyType::Stream), Some(KeyType::String)];
+const KEY_TYPES: [Option<KeyType>; 6] = [
+    None,
+    Some(KeyType::Stream),
+    Some(KeyType::String),
+    Some(KeyType::Collection(CollectionType::Hash)),
+    Some(KeyType::Collection(CollectionType::Set)),
+    Some(KeyType::Collection(CollectionType::SortedSet)),
+];
 
 /// An entry inside a reply: its name, or the entry with its fields.
 pub(crate) trait EncodedEntry: Sized {
@@ -271,6 +280,15 @@ pub(crate) fn put_reply<E: EncodedEntry>(to: &mut impl Put, reply: &Reply<E>) {
             to.put_tag(Tag::Script);
             put_items(to, items);
         }
+        Reply::Publishing { items, messages } => {
+            to.put_tag(Tag::Publishing);
+            put_items(to, items);
+            to.put_list(messages, put_message);
+        }
+        Reply::Listing(listing) => {
+            to.put_tag(Tag::Listing);
+            put_listing(to, listing);
+        }
         Reply::NoKey => to.put_tag(Tag::NoKey),
         Reply::Watched(numbers) => {
             to.put_tag(Tag::Watched);
@@ -398,6 +416,10 @@ pub(crate) fn read_reply<E: EncodedEntry>(from: &mut Reader) -> Result<Reply<E>,
         Tag::PendingPage => Reply::PendingPage(from.list(read_pending_status)?),
         Tag::Holds => Reply::Holds(read_holds(from)?),
         Tag::Scheduled => Reply::Scheduled(read_scheduled_page(from)?),
+        Tag::Publishing => {
+            Reply::Publishing { items: read_items(from)?, messages: from.list(read_message)? }
+        }
+        Tag::Listing => Reply::Listing(read_listing(from)?),
         Tag::Script => Reply::Script(read_items(from)?),
         Tag::NoKey => Reply::NoKey,
         Tag::Watched => Reply::Watched(from.list(|from| from.option(Reader::number))?),

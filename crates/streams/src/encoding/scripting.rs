@@ -1,7 +1,7 @@
 //! Scripts, their replies and their refusals as bytes.
 
 use crate::api::error::Fault;
-use crate::api::scripting::{Edition, Effect, Item, Script, ScriptRefusal};
+use crate::api::scripting::{Edition, Effect, Item, Message, Script, ScriptRefusal};
 
 use super::primitives::{Put, Reader};
 use super::tags::CommandTag as Tag;
@@ -19,6 +19,7 @@ const UNDECLARED_KEY: u8 = 1;
 const READ_ONLY: u8 = 2;
 const OVER_BUDGET: u8 = 3;
 const UNDECODABLE: u8 = 4;
+const CHANNEL_DENIED: u8 = 5;
 
 pub(super) fn put_script(to: &mut Vec<u8>, script: &Script) {
     to.put_tag(match script.edition {
@@ -30,6 +31,11 @@ pub(super) fn put_script(to: &mut Vec<u8>, script: &Script) {
     to.put_list(&script.args, |to, arg| to.put_bytes(arg));
     to.put_choice(&EFFECTS, &script.effect);
     to.put_number(script.entry_bytes_max);
+    if script.edition >= Edition::Second {
+        to.put_option(script.channels.as_deref(), |to, patterns| {
+            to.put_list(patterns, |to, pattern| to.put_bytes(pattern));
+        });
+    }
 }
 
 pub(super) fn read_script(from: &mut Reader, edition: Edition) -> Result<Script, Fault> {
@@ -40,7 +46,21 @@ pub(super) fn read_script(from: &mut Reader, edition: Edition) -> Result<Script,
         effect: from.choice(&EFFECTS)?,
         entry_bytes_max: from.number()?,
         edition,
+        channels: match edition {
+            Edition::First => None,
+            Edition::Second => from.option(|from| from.list(Reader::bytes))?,
+        },
     })
+}
+
+pub(super) fn put_message(to: &mut impl Put, message: &Message) {
+    to.put_bool(message.is_sharded);
+    to.put_bytes(&message.channel);
+    to.put_bytes(&message.payload);
+}
+
+pub(super) fn read_message(from: &mut Reader) -> Result<Message, Fault> {
+    Ok(Message { is_sharded: from.bool()?, channel: from.bytes()?, payload: from.bytes()? })
 }
 
 /// The items of one value. Their number follows from the lengths of its lists.
@@ -95,6 +115,7 @@ pub(super) fn put_script_refusal(to: &mut impl Put, refusal: &ScriptRefusal) {
         ScriptRefusal::ReadOnly => to.put_u8(READ_ONLY),
         ScriptRefusal::OverBudget => to.put_u8(OVER_BUDGET),
         ScriptRefusal::Undecodable => to.put_u8(UNDECODABLE),
+        ScriptRefusal::ChannelDenied => to.put_u8(CHANNEL_DENIED),
     }
 }
 
@@ -104,6 +125,7 @@ pub(super) fn read_script_refusal(from: &mut Reader) -> Result<ScriptRefusal, Fa
         READ_ONLY => ScriptRefusal::ReadOnly,
         OVER_BUDGET => ScriptRefusal::OverBudget,
         UNDECODABLE => ScriptRefusal::Undecodable,
+        CHANNEL_DENIED => ScriptRefusal::ChannelDenied,
         _ => return Err(from.damaged("unknown refusal of a script")),
     })
 }

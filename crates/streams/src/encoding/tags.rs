@@ -96,6 +96,7 @@ tags! {
         ScriptSecondEdition = 171,
         WriteOff = 180,
         Damaged = 181,
+        Collection = 190,
     }
 }
 
@@ -133,6 +134,36 @@ tags! {
         Policy = 100,
         Holds = 140,
         Scheduled = 141,
+        Collection = 190,
+        ScanCollections = 191,
+    }
+}
+
+tags! {
+    ChangeTag, "unknown change of a collection" {
+        SetFields = 1,
+        IncrementField = 2,
+        AddMembers = 3,
+        SetScores = 4,
+        IncrementScore = 5,
+        Remove = 6,
+        RemoveRange = 7,
+        Pop = 8,
+        PopAny = 9,
+    }
+}
+
+tags! {
+    ReadingTag, "unknown read of a collection" {
+        Length = 1,
+        One = 2,
+        Many = 3,
+        All = 4,
+        Range = 5,
+        Count = 6,
+        Rank = 7,
+        Scan = 8,
+        Sample = 9,
     }
 }
 
@@ -183,6 +214,8 @@ tags! {
         Holds = 140,
         Scheduled = 141,
         Script = 170,
+        Publishing = 171,
+        Listing = 190,
     }
 }
 
@@ -222,6 +255,7 @@ tags! {
         ScheduledNameInvalid = 140,
         ScheduledTooFarAhead = 141,
         Script = 170,
+        Collection = 190,
     }
 }
 

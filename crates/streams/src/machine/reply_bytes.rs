@@ -1,6 +1,10 @@
-//! The memory that a reply takes, with the blocks that its entries are in.
+//! The memory that a reply takes, with the blocks that its entries are in, and what a step is charged.
 
-use crate::api::error::Fault;
+use crate::api::collection::{CollectionRefusal, Reading};
+use crate::api::command::Step;
+use crate::api::error::{Fault, Refusal};
+use crate::api::limits::{ELEMENT_SCAN_BYTES, LISTING_BYTES_MAX};
+use crate::api::query::Query;
 use crate::api::reply::{EntryRef, Reply};
 use crate::data::block::Blocks;
 use crate::data::section::Span;
@@ -28,6 +32,31 @@ impl State {
             }
         });
         fault.map_or(Ok(blocks_bytes + reply.kept_bytes() as u64), Err)
+    }
+
+    /// What a step counts against the limit of its transaction or script: its reply, and the work that
+    /// the reply doesn't show.
+    pub(super) fn step_bytes(
+        &self,
+        blocks: &dyn Blocks,
+        step: &Step,
+        reply: &Reply<EntryRef>,
+    ) -> Result<u64, Fault> {
+        let discarded_bytes = match (step, reply) {
+            // The reply was built up to its limit.
+            (_, Reply::Refused(Refusal::Collection(CollectionRefusal::ReplyTooLarge))) => {
+                LISTING_BYTES_MAX
+            }
+            (
+                Step::Query(Query::Collection {
+                    reading: Reading::Scan { pattern: Some(_), .. },
+                    ..
+                }),
+                _,
+            ) => ELEMENT_SCAN_BYTES,
+            _ => 0,
+        };
+        Ok(self.reply_bytes(blocks, reply)? + discarded_bytes as u64)
     }
 }
 

@@ -48,6 +48,8 @@ pub(crate) fn resolve(
         Reply::Holds(holds) => Reply::Holds(holds),
         Reply::Scheduled(page) => Reply::Scheduled(page),
         Reply::Script(items) => Reply::Script(items),
+        Reply::Publishing { items, messages } => Reply::Publishing { items, messages },
+        Reply::Listing(listing) => Reply::Listing(listing),
         Reply::Ok => Reply::Ok,
         Reply::Nil => Reply::Nil,
         Reply::Count(count) => Reply::Count(count),

@@ -10,9 +10,10 @@ use crate::api::command::{Command, Stamp, Step};
 use crate::api::dialect::{Call, Dialect};
 use crate::api::error::{Fault, Refusal};
 use crate::api::event::Event;
+use crate::api::glob::{self, Case};
 use crate::api::limits::{SCRIPT_REPLY_BYTES_MAX, SCRIPT_STEP_BYTES, SCRIPTS_BYTES_MAX};
 use crate::api::reply::{Entry, EntryRef, Reply};
-use crate::api::scripting::{Item, Script, ScriptRefusal};
+use crate::api::scripting::{Edition, Effect, Item, Message, Script, ScriptRefusal};
 use crate::data::block::Blocks;
 use crate::shard::state::State;
 
@@ -36,6 +37,7 @@ impl State {
             script,
             declared: script.keys.iter().collect(),
             events: applied.events,
+            messages: Vec::new(),
         };
         let reply = run.reply()?;
         Ok(Applied { reply, events: run.events })
@@ -51,6 +53,7 @@ struct RunningScript<'a> {
     declared: BTreeSet<&'a Bytes>,
     /// The changes so far, in order.
     events: Vec<Event>,
+    messages: Vec<Message>,
 }
 
 /// Why a script is stopped. It can't catch that.
@@ -72,7 +75,8 @@ impl RunningScript<'_> {
             return Ok(refused(ScriptRefusal::OverBudget));
         }
         // A fault would stop every replica, at every start.
-        let Ok(program) = Program::decode(&script.program) else {
+        let program = Program::decode(&script.program).ok();
+        let Some(program) = program.filter(|it| Edition::of_program(it) <= script.edition) else {
             return Ok(refused(ScriptRefusal::Undecodable));
         };
         let value = match script::run(&program, &script.keys, &script.args, self) {
@@ -81,7 +85,13 @@ impl RunningScript<'_> {
             Err(Halt::OverBudget) => self.dialect.value_of(&refused(ScriptRefusal::OverBudget)),
             Err(Halt::Fault(fault)) => return Err(fault),
         };
-        Ok(Reply::Script(items_of(&value)))
+        let items = items_of(&value);
+        let messages = std::mem::take(&mut self.messages);
+        Ok(if messages.is_empty() {
+            Reply::Script(items)
+        } else {
+            Reply::Publishing { items, messages }
+        })
     }
 
     fn is_over_budget(&self) -> bool {
@@ -100,8 +110,26 @@ impl RunningScript<'_> {
             }
             Step::Query(query) => self.state.answer_step(self.blocks, query)?,
         };
-        self.state.script_bytes += self.state.reply_bytes(self.blocks, &reply)?;
+        self.state.script_bytes += self.state.step_bytes(self.blocks, step, &reply)?;
         self.state.resolve(self.blocks, reply)
+    }
+
+    /// Adds a message to the reply. No replica knows how many subscribers it will reach.
+    fn publish(&mut self, message: &Message) -> Reply<Entry> {
+        if self.script.effect == Effect::Reads {
+            return refused(ScriptRefusal::ReadOnly);
+        }
+        let mut patterns = self.script.channels.iter().flatten();
+        if !patterns.any(|pattern| glob::matches(pattern, &message.channel, Case::Sensitive)) {
+            return refused(ScriptRefusal::ChannelDenied);
+        }
+        // Copies: the reply may be kept for long.
+        self.messages.push(Message {
+            is_sharded: message.is_sharded,
+            channel: Bytes::copy_from_slice(&message.channel),
+            payload: Bytes::copy_from_slice(&message.payload),
+        });
+        Reply::Count(0)
     }
 
     /// The client's node has checked permissions, placement and disk space for what the script
@@ -134,6 +162,7 @@ impl Host for RunningScript<'_> {
         let reply = match self.dialect.parse(&words, self.script, self.state.clock) {
             Call::Answered(value) => return Ok(value),
             Call::Step(step) => self.apply(&step)?,
+            Call::Publish(message) => self.publish(&message),
         };
         if reply.approximate_bytes() > SCRIPT_REPLY_BYTES_MAX {
             return Err(Halt::OverBudget);

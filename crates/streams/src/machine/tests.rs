@@ -3,6 +3,7 @@
 use base::EntryId;
 use bytes::Bytes;
 
+use crate::api::collection::{Change, CollectionType, End, MemberRange, Score, ScoreCondition};
 use crate::api::command::{
     Add, AddId, AutoClaim, Claim, Command, GroupStart, Keep, Nack, NackMode, ReadFrom, ReadGroup,
     References, Stamp, Step, Transaction, Trim,
@@ -264,4 +265,25 @@ fn under_the_paged_rules_the_hash_visits_no_block_of_the_index() {
     };
     assert!(hash_steps(1_000, Rules::Strict) < hash_steps(10_000, Rules::Strict));
     assert_eq!(hash_steps(1_000, Rules::Paged), hash_steps(10_000, Rules::Paged));
+}
+
+#[test]
+fn a_change_of_one_member_visits_as_many_in_a_large_sorted_set_as_in_a_small_one() {
+    let set_scores = |numbers: std::ops::Range<u32>| {
+        let member = |it: u32| (it.to_string().into(), Score::new(it.into()).unwrap());
+        let members = numbers.map(member).collect();
+        Change::SetScores { members, condition: ScoreCondition::ALWAYS, counts_changed: false }
+    };
+    let visits_in = |members_count| {
+        let mut state = State::new();
+        let mut change = |change| apply(&mut state, &Command::Collection { key: KEY, change });
+        change(set_scores(0..members_count));
+        steps::of(|| {
+            change(set_scores(members_count..members_count + 1));
+            change(Change::Remove { of_type: CollectionType::SortedSet, names: vec!["5".into()] });
+            change(Change::Pop { end: End::Lowest, count: None });
+            change(Change::RemoveRange(MemberRange::Ranks { first: -2, last: -2 }));
+        })
+    };
+    assert_eq!(visits_in(100_000), visits_in(10));
 }

@@ -44,7 +44,7 @@ impl State {
                 }
                 Step::Query(query) => self.answer_step(blocks, query)?,
             };
-            replies_bytes += self.reply_bytes(blocks, &reply)?;
+            replies_bytes += self.step_bytes(blocks, step, &reply)?;
             let removed_later = last_removal.is_some_and(|removal| removal > at);
             replies.push(if names_entries(&reply) && removed_later {
                 Reply::Resolved(Box::new(self.resolve(blocks, reply)?))
@@ -92,6 +92,8 @@ fn names_entries(reply: &Reply<EntryRef>) -> bool {
         | Reply::PendingPage(_)
         | Reply::Holds(_)
         | Reply::Script(_)
+        | Reply::Publishing { .. }
+        | Reply::Listing(_)
         | Reply::Scheduled(_)
         | Reply::Type(_)
         | Reply::Strings(_)
@@ -133,6 +135,7 @@ fn removes_entries(step: &Step) -> bool {
                 | Command::AutoClaim(_)
                 | Command::Persist { .. }
                 | Command::String(_)
+                | Command::Collection { .. }
         ),
     }
 }

@@ -17,11 +17,11 @@ use crate::shard::listed::Listed;
 use crate::shard::view::View;
 
 use super::found::Found;
-use super::{holds, info, keys, pages, pending, scheduled, string};
+use super::{collection, holds, info, keys, pages, pending, scheduled, string};
 
 /// Answers a query from a view of the state. `E` is the form of the entries of XRANGE and XREAD.
 pub(crate) fn answer<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Query) -> Outcome {
-    if query.needs_streams() && query.keys().any(|key| view.is_string(key)) {
+    if query.needs_streams() && query.keys().any(|key| view.has_other_type(key)) {
         return Err(Refusal::WrongType.into());
     }
     answer_checked::<E>(view, blocks, query)
@@ -78,6 +78,9 @@ fn answer_checked<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Query) 
         Query::Type { key } => Reply::Type(view.listed(key).map(Listed::key_type)),
         Query::String { key, attribute } => string::one(view, key, *attribute)?,
         Query::Strings { keys } => string::many(view, keys),
+        Query::Collection { key, of_type, reading } => {
+            collection::read(view, key, *of_type, reading)?
+        }
         Query::KeysCount => Reply::Count(view.keys_count()),
         Query::LastIds { keys } => {
             let last =

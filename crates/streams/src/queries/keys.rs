@@ -3,11 +3,13 @@
 
 use bytes::Bytes;
 
+use crate::api::collection::CollectionType;
 use crate::api::error::Refusal;
 use crate::api::glob::{self, Case};
 use crate::api::key::KeyType;
 use crate::api::query::KeyAttribute;
 use crate::api::reply::{EntryRef, Reply};
+use crate::data::key_value::KeyValue;
 use crate::data::stream::Stream;
 use crate::data::string::integer;
 use crate::shard::listed::Listed;
@@ -83,21 +85,27 @@ pub(super) fn object(
         // Accesses are not recorded.
         KeyAttribute::IdleTime => Reply::Count(0),
         KeyAttribute::Frequency => return Err(Refusal::NoFrequency),
-        KeyAttribute::Bytes if stream.string.is_some() => {
-            Reply::Count(stream.string_charge() as u64)
+        KeyAttribute::Bytes if stream.value.is_some() => {
+            Reply::Count(stream.charges().total() as u64)
         }
         KeyAttribute::Bytes => Reply::Count(bytes_of(stream)),
     })
 }
 
-/// The encoding that Redis 7 has after it set this value.
+/// The encoding that Redis 7 typically has for such a value.
 fn encoding(record: &Stream) -> &'static str {
     const EMBEDDED_BYTES_MAX: usize = 44;
-    match &record.string {
+    const LISTPACK_ELEMENTS_MAX: usize = 128;
+    match &record.value {
         None => "stream",
-        Some(value) if value.len() > EMBEDDED_BYTES_MAX => "raw",
-        Some(value) if integer(value).is_some() => "int",
-        Some(_) => "embstr",
+        Some(KeyValue::String(value)) if value.len() > EMBEDDED_BYTES_MAX => "raw",
+        Some(KeyValue::String(value)) if integer(value).is_some() => "int",
+        Some(KeyValue::String(_)) => "embstr",
+        Some(KeyValue::Collection(it)) if it.len() <= LISTPACK_ELEMENTS_MAX => "listpack",
+        Some(KeyValue::Collection(it)) => match it.of_type {
+            CollectionType::Hash | CollectionType::Set => "hashtable",
+            CollectionType::SortedSet => "skiplist",
+        },
     }
 }
 

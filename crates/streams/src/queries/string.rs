@@ -23,5 +23,5 @@ pub(super) fn one(
 
 /// As in Redis, a key of another type counts as missing.
 pub(super) fn many(view: View<'_>, keys: &[Bytes]) -> Reply<EntryRef> {
-    Reply::Strings(keys.iter().map(|key| view.stream(key)?.string.clone()).collect())
+    Reply::Strings(keys.iter().map(|key| view.stream(key)?.string().cloned()).collect())
 }

@@ -56,7 +56,7 @@ impl ShardDefaults {
 
     /// Restarts the idle time of a changed stream, if it has IDLE-MS.
     pub(crate) fn touch(&self, stream: &mut Stream, now_ms: u64) {
-        if stream.string.is_some() || self.idle_limit(&stream.key).is_none() {
+        if stream.value.is_some() || self.idle_limit(&stream.key).is_none() {
             return;
         }
         let touched_ms = (stream.last_id.ms != now_ms).then_some(now_ms);

@@ -40,6 +40,10 @@ pub(crate) const CHANGED_STREAM_PARTS: usize = 2;
 /// writes for the minute that their checkpoint takes.
 pub(crate) const NEW_STREAM_BYTES: usize = 2048;
 
+/// A part of a collection that changes for the first time since the last checkpoint, beside the
+/// elements that are put into it.
+pub(crate) const ELEMENTS_PART_BYTES: usize = 2048;
+
 /// A block that is sealed: the block and its chunk of the index.
 pub(crate) const SEALED_BLOCK_PARTS: usize = 2;
 

@@ -89,12 +89,12 @@ impl Evictable {
     }
 }
 
-/// The approximate memory that evicting a stream frees; `None` if it stays in memory. Strings stay
-/// because they have a limit of their own, and streams with upkeep because the leader examines them
-/// all the time.
+/// The approximate memory that evicting a stream frees; `None` if it stays in memory. Strings and
+/// collections stay because they have limits of their own, and streams with upkeep because the leader
+/// examines them all the time.
 pub(crate) fn evictable_bytes(stream: &Stream, rules: Rules) -> Option<usize> {
     let groups = stream.groups.len();
-    if groups > ITEMS_MAX || stream.string.is_some() || stream.needs_upkeep() {
+    if groups > ITEMS_MAX || stream.value.is_some() || stream.needs_upkeep() {
         return None;
     }
     let in_groups = stream.groups.values().map(|group| group.pending.len() + group.consumers.len());

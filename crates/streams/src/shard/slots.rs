@@ -147,8 +147,8 @@ impl State {
         new.frozen = self.frozen.extract_if(.., |it| departs(it)).collect();
         new.awaiting_release =
             self.awaiting_release.extract_if(.., |it| departs(&it.stream)).collect();
-        new.strings_bytes = new.streams.values().map(|it| it.string_charge()).sum();
-        self.strings_bytes -= new.strings_bytes;
+        new.charges = new.streams.values().fold(new.charges, |sum, it| sum + it.charges());
+        self.charges = self.charges - new.charges;
         new
     }
 }

@@ -4,7 +4,6 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use base::planted::{Bug, is_planted};
 use bytes::Bytes;
 
 use super::agenda::Agenda;
@@ -22,6 +21,7 @@ use crate::api::id::{BlockKey, StreamNumber};
 use crate::api::rules::Rules;
 use crate::api::schedule::ExpiredScheduled;
 use crate::api::settings::ShardSettings;
+use crate::data::key_value::Charges;
 use crate::data::part_key;
 use crate::data::stream::Stream;
 
@@ -62,8 +62,8 @@ pub struct State {
     pub(crate) timers: Timers,
     /// The next number for a stream, a watched key, a token or a scheduled entry. None is used twice.
     pub(crate) stream_next: u64,
-    /// The charges of all strings, derived from `streams`.
-    pub(crate) strings_bytes: usize,
+    /// The charges of all strings and collections, derived from `streams`.
+    pub(crate) charges: Charges,
     pub(crate) settings: ShardSettings,
     pub(crate) defaults: Arc<ShardDefaults>,
     /// Only while this replica searches for what the defaults remove.
@@ -224,7 +224,7 @@ impl State {
     pub(crate) fn drop_stream(&mut self, key: &[u8]) -> bool {
         let loaded = self.names.remove(key).and_then(|number| self.streams.remove(&number));
         let (outline, is_stored) = if let Some(stream) = loaded {
-            self.strings_bytes -= stream.string_charge();
+            self.charges = self.charges - stream.charges();
             (Outline::of(&stream), stream.changed.stored)
         } else if let Some(outline) = self.evicted.remove(key) {
             (outline, true)
@@ -272,7 +272,7 @@ impl State {
         self.expiring.clear();
         self.upkeep.clear();
         self.streams.clear();
-        self.strings_bytes = 0;
+        self.charges = Charges::default();
         self.changed.clear();
         self.dropped_prefixes.retain(|it| !it.starts_with(&part_key::streams_prefix()));
         self.dropped_prefixes.push(part_key::streams_prefix());
@@ -286,12 +286,12 @@ impl State {
         // A copy: the argument is a slice of a whole batch.
         let to = Bytes::copy_from_slice(to);
         let Some(stream) = self.stream_mut(key) else { return };
-        let charge_before = stream.string_charge();
+        let charges_before = stream.charges();
         stream.key = to.clone();
         stream.changed.meta = true;
         let number = stream.number;
-        let charge = stream.string_charge();
-        self.strings_bytes = self.strings_bytes - charge_before + charge;
+        let charges = stream.charges();
+        self.charges = self.charges - charges_before + charges;
         self.names.remove(key);
         self.scan_index.remove(key, number);
         self.insert_name(to, number);
@@ -323,7 +323,7 @@ impl State {
         }
         self.expiring.extend(stream.expires_ms.map(|expires_ms| (expires_ms, number)));
         self.timers.update(&stream);
-        self.strings_bytes += stream.string_charge();
+        self.charges = self.charges + stream.charges();
         self.changed.push(number);
         self.dirty.parts += dirty::CHANGED_STREAM_PARTS;
         self.dirty.bytes += dirty::NEW_STREAM_BYTES;
@@ -348,23 +348,6 @@ impl State {
             self.dropped_prefixes
                 .extend([part_key::pieces_prefix(number), part_key::stream_prefix(number)]);
         }
-    }
-
-    /// Replaces the value of a string by what `change` makes of it. A missing key begins empty.
-    pub(crate) fn change_string(&mut self, key: &[u8], change: impl FnOnce(Bytes) -> Bytes) {
-        let record = match self.stream_mut(key) {
-            Some(record) => record,
-            None => self.add_stream(key),
-        };
-        let charge_before = record.string_charge();
-        let value = change(record.string.take().unwrap_or_default());
-        let written = key.len() + value.len();
-        record.string = Some(value);
-        record.touched_ms = None;
-        record.changed.meta |= !is_planted(Bug::StringNotSaved);
-        let charge = record.string_charge();
-        self.strings_bytes = self.strings_bytes - charge_before + charge;
-        self.dirty.bytes += written;
     }
 
     /// Sets or removes the last millisecond of a key.

@@ -3,10 +3,12 @@
 
 use bytes::Bytes;
 
+use crate::api::collection::CollectionType;
 use crate::api::error::Refusal;
 use crate::api::policy::Retention;
 use crate::api::rules::Rules;
 use crate::api::settings::ShardSettings;
+use crate::data::collection::Collection;
 use crate::data::group::{Consumer, Group};
 use crate::data::stream::Stream;
 
@@ -74,18 +76,30 @@ impl<'a> View<'a> {
         self.state.stream(key).filter(|stream| !stream.is_expired(self.now_ms))
     }
 
-    /// The value of a string; `None` if the key doesn't exist. Fails if it is a stream.
+    /// The value of a string; `None` if the key doesn't exist. Fails if it has another type.
     pub(crate) fn string(&self, key: &[u8]) -> Result<Option<&'a Bytes>, Refusal> {
-        self.stream(key).map(|record| record.string.as_ref().ok_or(Refusal::WrongType)).transpose()
+        self.stream(key).map(|record| record.string().ok_or(Refusal::WrongType)).transpose()
     }
 
-    pub(crate) fn is_string(&self, key: &[u8]) -> bool {
-        // Saves each request a lookup in shards without strings.
-        self.state.strings_bytes > 0
+    /// As [`View::string`], for a collection of a type.
+    pub(crate) fn collection(
+        &self,
+        key: &[u8],
+        of_type: CollectionType,
+    ) -> Result<Option<&'a Collection>, Refusal> {
+        let Some(record) = self.stream(key) else { return Ok(None) };
+        let collection = record.collection().filter(|it| it.of_type == of_type);
+        collection.map(Some).ok_or(Refusal::WrongType)
+    }
+
+    /// Whether a key exists, and is no stream.
+    pub(crate) fn has_other_type(&self, key: &[u8]) -> bool {
+        // Saves each request a lookup in shards that have only streams.
+        self.state.charges.total() > 0
             && self
                 .state
                 .loaded(key)
-                .is_some_and(|it| it.string.is_some() && !it.is_expired(self.now_ms))
+                .is_some_and(|it| it.value.is_some() && !it.is_expired(self.now_ms))
     }
 
     pub(crate) fn has(&self, key: &[u8]) -> bool {
@@ -103,13 +117,13 @@ impl<'a> View<'a> {
         with_prefix.filter(move |listed| !listed.is_expired(self.now_ms))
     }
 
-    /// Whether a group can't give entries up: its dead-letter key is a string, or is being
+    /// Whether a group can't give entries up: its dead-letter key has another type, or is being
     /// restored.
     pub(crate) fn is_dead_letter_blocked(&self, group: &Group) -> bool {
         let is_awaited = |key: &Bytes| {
             self.state.restoring.contains_key(key) && self.state.listed(key).is_none()
         };
-        group.dead_letter_key().is_some_and(|key| self.is_string(key) || is_awaited(key))
+        group.dead_letter_key().is_some_and(|key| self.has_other_type(key) || is_awaited(key))
     }
 
     /// The keys from a SCAN position on, with their positions.

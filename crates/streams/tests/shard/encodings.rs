@@ -135,7 +135,7 @@ fn a_decoded_batch_consists_of_slices_of_its_bytes() {
 }
 
 /// The checkpoints that must stay readable.
-const CHECKPOINTS: [&str; 14] = [
+const CHECKPOINTS: [&str; 15] = [
     "checkpoint.txt",
     // Version 1 of groups, which contains their consumers.
     "checkpoint_consumers_inside.txt",
@@ -151,6 +151,7 @@ const CHECKPOINTS: [&str; 14] = [
     "checkpoint_paged.txt",
     "checkpoint_defaults.txt",
     "checkpoint_scheduled.txt",
+    "checkpoint_collections.txt",
 ];
 
 #[test]
@@ -168,6 +169,7 @@ fn checkpoints() {
     check_checkpoint("checkpoint_paged.txt", samples::paged::state());
     check_checkpoint("checkpoint_defaults.txt", super::defaults::sample());
     check_checkpoint("checkpoint_scheduled.txt", samples::scheduled::state());
+    check_checkpoint("checkpoint_collections.txt", samples::collections::state());
 }
 
 fn check_checkpoint(name: &str, mut state: State) {
@@ -225,6 +227,7 @@ fn a_damaged_checkpoint_is_a_fault_or_another_state_but_no_panic() {
         damaged_checkpoints(name);
     }
     damaged_checkpoints("checkpoint_controls.txt");
+    damaged_checkpoints("checkpoint_collections.txt");
 }
 
 fn damaged_checkpoints(name: &str) {

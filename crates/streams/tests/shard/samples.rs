@@ -1,6 +1,7 @@
 //! Samples of every type that is encoded.
 
 mod careful;
+pub(crate) mod collections;
 mod console;
 pub(crate) mod controls;
 pub(crate) mod deliveries;
@@ -66,6 +67,7 @@ pub(crate) fn commands() -> Vec<Command> {
         queues::commands(),
         scripting::commands(),
         careful::commands(),
+        collections::commands(),
     ]
     .concat()
 }
@@ -266,6 +268,7 @@ pub(crate) fn queries() -> Vec<Query> {
         strict::queries(),
         console::queries(),
         queues::queries(),
+        collections::queries(),
     ]
     .concat()
 }
@@ -452,6 +455,7 @@ pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
     replies.extend(scripting::replies());
     replies
         .extend([Refusal::ScheduledNameInvalid, Refusal::ScheduledTooFarAhead].map(Reply::Refused));
+    replies.extend(collections::replies());
     replies
 }
 

@@ -595,7 +595,7 @@ pub(crate) fn shown(reply: &Reply<Entry>) -> String {
         | Reply::StreamPage(_)
         | Reply::PendingPage(_)
         | Reply::GroupPage(_) => deliveries::shown(reply),
-        Reply::Script(items) => format!("{items:?}"),
+        Reply::Script(_) | Reply::Publishing { .. } | Reply::Listing(_) => format!("{reply:?}"),
         Reply::Scheduled(page) => scheduled::shown(page),
         Reply::NoKey => "no key".to_owned(),
         Reply::Signed(number) => number.to_string(),

@@ -38,6 +38,7 @@ fn script(text: &str) -> Script {
         effect: Effect::Grows,
         entry_bytes_max: u64::MAX,
         edition: Edition::Second,
+        channels: None,
     }
 }
 
@@ -106,4 +107,12 @@ fn a_program_that_does_not_decode_is_refused_and_stops_no_replica() {
 fn a_replica_without_a_dialect_stops_instead_of_skipping_a_script() {
     let applied = State::new().apply(&NoBlocks, NOW, &Command::Script(script("return 1")));
     assert_eq!(applied, Err(Fault::DialectMissing));
+}
+
+/// Nodes of format 11 can't decode it, and all replicas must agree.
+#[test]
+fn a_script_of_the_first_edition_does_not_run_a_newer_program() {
+    let newer = Script { edition: Edition::First, ..script("return cjson.encode(1)") };
+    let reply = run(&mut Stored::default(), newer).reply;
+    assert_eq!(reply, Reply::Refused(Refusal::Script(ScriptRefusal::Undecodable)));
 }

@@ -2535,7 +2535,7 @@ pub struct Group {
     /// The length of the dead-letter stream, which other groups may share.
     #[prost(uint64, tag = "8")]
     pub dead_letters_count: u64,
-    /// The dead-letter key is a string or is being restored. Entries to give up stay pending.
+    /// The dead-letter key has another type or is being restored. Entries to give up stay pending.
     #[prost(bool, tag = "9")]
     pub dead_letter_blocked: bool,
     /// The number of entries that were trimmed or deleted before the group acknowledged them. Only a

@@ -32,6 +32,13 @@ pub(crate) struct Import {
     /// Replace a string that has another value in the cluster, instead of stopping there.
     #[arg(long, requires = "strings")]
     pub(crate) replace_strings: bool,
+    /// Also copy the hashes, sets and sorted sets whose keys match this pattern, such as '*__queue'.
+    /// May be repeated.
+    #[arg(long, value_name = "PATTERN")]
+    pub(crate) collections: Vec<String>,
+    /// Replace a collection that has other elements in the cluster, instead of stopping there.
+    #[arg(long, requires = "collections")]
+    pub(crate) replace_collections: bool,
     /// Delete the entries and consumers of an earlier import that the Redis no longer has.
     #[arg(long)]
     pub(crate) prune: bool,
@@ -39,6 +46,9 @@ pub(crate) struct Import {
     /// written them. Without it, they are named.
     #[arg(long, requires = "strings")]
     pub(crate) prune_strings: bool,
+    /// As --prune-strings, for the keys that match --collections.
+    #[arg(long, requires = "collections")]
+    pub(crate) prune_collections: bool,
     /// Print a line for each step instead of a progress bar.
     #[arg(long, short)]
     pub(crate) verbose: bool,

@@ -1,4 +1,4 @@
-//! `weir import`: copies the streams and strings of a running Redis into a cluster.
+//! `weir import`: copies the streams, strings and collections of a running Redis into a cluster.
 
 mod display;
 
@@ -9,7 +9,7 @@ use bytes::Bytes;
 use super::cluster;
 use crate::cli::{Import, Login, SourceLogin, Tls};
 use crate::command_error::CommandError;
-use crate::import::{self, Cause, Endpoint, ImportError, Server, Side, Step};
+use crate::import::{self, Cause, Endpoint, Family, ImportError, Server, Side, Step};
 use crate::local::ports::{self, Port};
 use crate::out;
 use crate::runtime::block_on;
@@ -54,18 +54,19 @@ async fn copy(args: &Import, source: &Endpoint, target: &Endpoint) -> Result<(),
     let streams = import::only_at_target(source, target, "stream", "*").await?;
     name_keys("only at the target: streams", streams.iter(), args);
 
-    let replaces = args.replace_strings || args.as_script;
     // Patterns may overlap.
-    let mut strings = BTreeSet::new();
-    for pattern in &args.strings {
+    let mut values = BTreeSet::new();
+    for choice in choices(args) {
+        let Choice { family, pattern, replaces, .. } = choice;
         let mut show = |step: Step<'_>| display.show(step);
-        let copied = import::copy_strings(source, target, pattern, replaces, &mut show).await?;
+        let copied =
+            import::copy_values(source, target, family, pattern, replaces, &mut show).await?;
         display.finish();
-        settle_strings(args, source, target, pattern, copied.len()).await?;
-        strings.extend(copied);
+        settle(args, source, target, choice, copied.len()).await?;
+        values.extend(copied);
     }
 
-    let known_keys = summary.streams + (strings.len() + source.denied_keys.len()) as u64;
+    let known_keys = summary.streams + (values.len() + source.denied_keys.len()) as u64;
     name_keys("not copied: keys that the user may not read", source.denied_keys.iter(), args);
     let mut rest = import::left_behind(source, known_keys).await?;
     rest.extend(display.times_to_live());
@@ -75,24 +76,51 @@ async fn copy(args: &Import, source: &Endpoint, target: &Endpoint) -> Result<(),
     Ok(())
 }
 
-/// Deletes or names the strings that only the target has, and prints the result for a pattern. Nothing
+/// One pattern of --strings or --collections, with the options for its family.
+#[derive(Clone, Copy)]
+struct Choice<'a> {
+    family: Family,
+    pattern: &'a str,
+    replaces: bool,
+    prunes: bool,
+}
+
+fn choices(args: &Import) -> impl Iterator<Item = Choice<'_>> {
+    let strings = args.strings.iter().map(|pattern| Choice {
+        family: Family::Strings,
+        pattern,
+        replaces: args.replace_strings || args.as_script,
+        prunes: args.prune_strings,
+    });
+    strings.chain(args.collections.iter().map(|pattern| Choice {
+        family: Family::Collections,
+        pattern,
+        replaces: args.replace_collections,
+        prunes: args.prune_collections,
+    }))
+}
+
+/// Deletes or names the keys that only the target has, and prints the result for a pattern. Nothing
 /// tells those of an earlier import from those of the target's own clients.
-async fn settle_strings(
+async fn settle(
     args: &Import,
     source: &mut Server,
     target: &mut Server,
-    pattern: &str,
+    choice: Choice<'_>,
     copied_count: usize,
 ) -> Result<(), ImportError> {
-    let dropped = import::only_at_target(source, target, "string", pattern).await?;
-    let totals = format!("{copied_count} strings that match {pattern}");
-    if args.prune_strings {
-        import::delete_strings(target, &dropped).await?;
-        name_keys("deleted: strings", dropped.iter(), args);
+    let Choice { family, pattern, prunes, .. } = choice;
+    let dropped = import::values_only_at_target(source, target, family, pattern).await?;
+    let noun = family.plural();
+    let totals = format!("{copied_count} {noun} that match {pattern}");
+    if prunes {
+        import::delete_keys(target, &dropped).await?;
+        name_keys(&format!("deleted: {noun}"), dropped.iter(), args);
     } else if !dropped.is_empty() {
         let count = dropped.len();
         out::print(format!("copied: {totals}; the target has {count} more"));
-        name_keys("only at the target, until --prune-strings: strings", dropped.iter(), args);
+        let what = format!("only at the target, until --prune-{noun}: {noun}");
+        name_keys(&what, dropped.iter(), args);
         return Ok(());
     }
     out::print(format!("equal: {totals}"));
@@ -219,7 +247,15 @@ fn explain(error: &ImportError) -> CommandError {
         ImportError::StringExists { .. } => {
             request.with_hint("to replace such strings, add --replace-strings")
         }
+        ImportError::CollectionExists { .. } => {
+            request.with_hint("to replace such collections, add --replace-collections")
+        }
+        ImportError::CollectionTooLarge { .. } => {
+            request.with_hint("choose a pattern for --collections that leaves it out")
+        }
         ImportError::Malformed { .. }
+        | ImportError::CollectionChanged { .. }
+        | ImportError::CollectionOfOtherType { .. }
         | ImportError::Conflicts { .. }
         | ImportError::StringChanged { .. } => request,
     }

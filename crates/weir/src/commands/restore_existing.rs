@@ -43,9 +43,9 @@ impl<'a> Comparison<'a> {
     /// Prints a line for each key that differs.
     pub(super) async fn compare(&mut self, keys: Vec<(Bytes, Outline)>) {
         self.compared_count += keys.len();
-        let (strings, streams): (Vec<_>, Vec<_>) =
-            keys.into_iter().partition(|(_, saved)| saved.string.is_some());
-        let mut differences = self.of_strings(strings).await;
+        let (values, streams): (Vec<_>, Vec<_>) =
+            keys.into_iter().partition(|(_, saved)| saved.value.is_some());
+        let mut differences = self.of_values(values).await;
         let compared = stream::iter(streams).map(async |(key, saved)| {
             let difference = self.of_stream(&key, &saved).await?;
             Some((key, difference))
@@ -94,12 +94,12 @@ impl<'a> Comparison<'a> {
         compared.await.unwrap_or_else(failed)
     }
 
-    async fn of_strings(&self, saved: Vec<(Bytes, Outline)>) -> Vec<(Bytes, Difference)> {
+    async fn of_values(&self, saved: Vec<(Bytes, Outline)>) -> Vec<(Bytes, Difference)> {
         let keys: Vec<Bytes> = saved.iter().map(|(key, _)| key.clone()).collect();
         let present = self.outlines(&keys).await;
         let difference = |(key, saved): (Bytes, Outline)| {
             let text = match &present {
-                Ok(present) if present.get(&key).is_some_and(|it| it.string == saved.string) => {
+                Ok(present) if present.get(&key).is_some_and(|it| it.value == saved.value) => {
                     return None;
                 }
                 Ok(_) => "has another value than in the backup".to_owned(),
@@ -110,7 +110,7 @@ impl<'a> Comparison<'a> {
         saved.into_iter().filter_map(difference).collect()
     }
 
-    /// gRPC reads a string only as part of a backup.
+    /// gRPC reads a string or a collection only as part of a backup.
     async fn outlines(&self, keys: &[Bytes]) -> Result<BTreeMap<Bytes, Outline>, CommandError> {
         let mut outlines = BTreeMap::<Bytes, Outline>::new();
         if keys.is_empty() {

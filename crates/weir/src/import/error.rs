@@ -74,6 +74,14 @@ pub(crate) enum ImportError {
     StringExists { key: Vec<u8> },
     #[error("string {}: the copy differs: stop the writers of the target", key.escape_ascii())]
     StringChanged { key: Vec<u8> },
+    #[error("collection {}: the target has a key of another type: rename one of them", key.escape_ascii())]
+    CollectionOfOtherType { key: Vec<u8> },
+    #[error("collection {}: the target has other elements", key.escape_ascii())]
+    CollectionExists { key: Vec<u8> },
+    #[error("collection {}: the copy differs: stop the writers of the target", key.escape_ascii())]
+    CollectionChanged { key: Vec<u8> },
+    #[error("collection {}: it is larger than the 128 MiB that a shard has for all", key.escape_ascii())]
+    CollectionTooLarge { key: Vec<u8> },
 }
 
 /// The first thing in which the two sides of a stream differ, as texts for people.

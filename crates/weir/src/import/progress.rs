@@ -15,6 +15,30 @@ pub(crate) struct Numbered<'a> {
     pub(crate) total: usize,
 }
 
+/// The keys that one option chooses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Family {
+    Strings,
+    Collections,
+}
+
+impl Family {
+    pub(crate) fn singular(self) -> &'static str {
+        match self {
+            Self::Strings => "string",
+            Self::Collections => "collection",
+        }
+    }
+
+    /// Also the name of the option.
+    pub(crate) fn plural(self) -> &'static str {
+        match self {
+            Self::Strings => "strings",
+            Self::Collections => "collections",
+        }
+    }
+}
+
 /// A step of an import. Each count includes the earlier ones of its kind.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Step<'a> {
@@ -30,6 +54,6 @@ pub(crate) enum Step<'a> {
     Comparing(Numbered<'a>),
     /// One more entry is equal on both sides.
     Compared,
-    /// Strings of one pattern were copied.
-    Strings { copied: usize, total: usize },
+    /// Keys of one pattern were copied.
+    Values { family: Family, copied: usize, total: usize },
 }

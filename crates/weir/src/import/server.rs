@@ -137,7 +137,7 @@ impl Server {
         let Some(text) = reply.as_error() else { return Ok(()) };
         // The user's values stay out of the message.
         let named_count = match words[0].as_ref() {
-            b"SET" => 2,
+            b"SET" | b"HSET" | b"HDEL" | b"SADD" | b"SREM" | b"ZADD" | b"ZREM" => 2,
             b"XADD" => 3,
             _ => words.len(),
         };
@@ -182,6 +182,9 @@ impl Server {
                 // TYPE would also pass with the right to write only.
                 match of_type {
                     "stream" => self.connection.queue(&[b"XREVRANGE", &key[..], b"0-1", b"0-1"]),
+                    "hash" => self.connection.queue(&[b"HGET", &key[..], b""]),
+                    "set" => self.connection.queue(&[b"SRANDMEMBER", &key[..], b"0"]),
+                    "zset" => self.connection.queue(&[b"ZSCORE", &key[..], b""]),
                     _ => self.connection.queue(&[b"GETRANGE", &key[..], b"0", b"0"]),
                 }
             }

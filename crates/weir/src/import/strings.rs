@@ -1,49 +1,14 @@
-//! Copies strings with their times to live. They are chosen by a pattern, since a Redis often has a
-//! cache beside its streams that is far above Weir's limits for strings.
+//! Copies a string with its time to live, and reads it back.
 
 use bytes::Bytes;
 
-use super::cursor::PAGE_ITEMS_MAX;
 use super::error::ImportError;
-use super::progress::{Observer, Step};
 use super::reply;
 use super::server::{Server, request, word};
-
-/// The reply to `PTTL` for a key that never expires.
-const NO_EXPIRY: i64 = -1;
-
-/// Copies the strings whose keys match `pattern`, reads each one back, and returns their keys. It
-/// stops at a string that has another value at the target, unless it `replaces` those.
-pub(crate) async fn copy_strings(
-    source: &mut Server,
-    target: &mut Server,
-    pattern: &str,
-    replaces: bool,
-    observer: Observer<'_>,
-) -> Result<Vec<Bytes>, ImportError> {
-    let keys = source.readable_keys("string", pattern).await?;
-    let mut copied = Vec::new();
-    for page in keys.chunks(PAGE_ITEMS_MAX) {
-        for key in page {
-            if copy_string(source, target, key, replaces).await? {
-                copied.push(key.clone());
-            }
-        }
-        observer(Step::Strings { copied: copied.len(), total: keys.len() });
-    }
-    Ok(copied)
-}
-
-pub(crate) async fn delete_strings(target: &mut Server, keys: &[Bytes]) -> Result<(), ImportError> {
-    for page in keys.chunks(PAGE_ITEMS_MAX) {
-        let deletions: Vec<_> = page.iter().map(|key| request(&[b"DEL", key])).collect();
-        target.call_all(&deletions).await?;
-    }
-    Ok(())
-}
+use super::values::NO_EXPIRY;
 
 /// Returns `false` if the string has expired meanwhile.
-async fn copy_string(
+pub(super) async fn copy(
     source: &mut Server,
     target: &mut Server,
     key: &[u8],

@@ -174,7 +174,9 @@ fn describe_rest(info: &Info, copied_keys: u64) -> Vec<String> {
             lines.push(format!("the keys of database {database}: {keys}"));
         } else if keys > copied_keys {
             let others = keys - copied_keys;
-            lines.push(format!("keys that are neither streams nor chosen by --strings: {others}"));
+            lines.push(format!(
+                "keys that are neither streams nor chosen by --strings or --collections: {others}"
+            ));
         }
     }
     if info.get("cluster_enabled") == Some("1") {

@@ -1,4 +1,4 @@
-//! Checks the history of a string that clients increment and read: no increment is lost or applied
+//! Checks the history of a number that clients increment and read: no increment is lost or applied
 //! twice, and no read is stale.
 
 use std::time::Duration;

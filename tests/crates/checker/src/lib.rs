@@ -9,10 +9,11 @@
 //! ```
 //!
 //! An operation with an unknown outcome may or may not have happened. Some features have histories of
-//! their own: see [`queue`], [`counter`], [`schedule`], [`ordered`] and [`atomic`].
+//! their own: see [`queue`], [`counter`], [`collection`], [`schedule`], [`ordered`] and [`atomic`].
 
 pub mod atomic;
 mod clock_order;
+pub mod collection;
 pub mod counter;
 mod follow;
 mod groups;

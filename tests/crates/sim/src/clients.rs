@@ -1,6 +1,7 @@
 //! The simulated clients. Each sends one request after another to any node and records requests and
 //! replies for the checker. Each stream has its own workload.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -23,6 +24,7 @@ macro_rules! request {
 }
 
 mod atomic;
+mod collections;
 mod counter;
 mod groups;
 mod jobs;
@@ -65,7 +67,8 @@ pub(crate) struct Shared {
     pub(crate) retried: AtomicU64,
     /// The histories of the features that have a checker of their own.
     jobs: Mutex<Vec<checker::queue::Op>>,
-    counter: Mutex<Vec<checker::counter::Op>>,
+    counters: Mutex<BTreeMap<counter::Counter, Vec<checker::counter::Op>>>,
+    collections: Mutex<BTreeMap<collections::Collection, Vec<checker::collection::Op>>>,
     scheduled: Mutex<Vec<checker::schedule::Op>>,
     ordered: Mutex<Vec<checker::ordered::Op>>,
     atomic: Mutex<Vec<checker::atomic::Op>>,
@@ -86,7 +89,8 @@ impl Shared {
             delivered: Mutex::default(),
             retried: AtomicU64::new(0),
             jobs: Mutex::default(),
-            counter: Mutex::default(),
+            counters: Mutex::default(),
+            collections: Mutex::default(),
             scheduled: Mutex::default(),
             ordered: Mutex::default(),
             atomic: Mutex::default(),
@@ -191,7 +195,8 @@ impl Client {
         self.ops
     }
 
-    /// Schedules entries, appends atomically and works in the order of keys, until writing is stopped.
+    /// Schedules entries, appends atomically, works in the order of keys and uses collections, until
+    /// writing is stopped.
     pub(crate) async fn work_on_events(mut self) {
         while self.shared.writes() {
             sleep(Duration::from_millis(1 + self.entropy.below(EVENTS_THINK_MS_MAX))).await;
@@ -204,6 +209,9 @@ impl Client {
                 3..5 => self.add_ordered().await,
                 _ => self.work_in_order().await,
             }
+            if self.connect() {
+                self.use_collection().await;
+            }
         }
     }
 
@@ -212,6 +220,7 @@ impl Client {
         self.finish_ordered().await;
         self.check_schedule().await;
         self.check_atomic_appends().await;
+        self.check_collections().await;
     }
 
     /// Makes sure that the client has a connection; false if no node runs.

@@ -228,7 +228,7 @@ impl Simulation {
         self.ops.extend(client(self.cluster.options.clients + 100).drain().await);
         self.cluster.set_clocks();
         client(self.cluster.options.clients + 101).finish_jobs().await;
-        client(self.cluster.options.clients + 102).check_counter().await;
+        client(self.cluster.options.clients + 102).check_counters().await;
         client(self.cluster.options.clients + 103).finish_events().await;
         let mut end = Final::default();
         for process in &processes {

@@ -67,6 +67,11 @@ const EXPLAINED: &[Explained] = &[
             _ => reply,
         },
     },
+    Explained {
+        reason: "the order of a set's members, and of a scan, is each server's own",
+        server: None,
+        leave_out: unordered,
+    },
 ];
 
 /// Weir parses a request completely before it sends it to a shard; Redis sometimes looks at the key first.
@@ -83,7 +88,8 @@ pub fn reasons() -> impl Iterator<Item = String> {
 }
 
 /// No typing error deletes a queue.
-const SET: &str = "SET and MSET over a stream are refused with WRONGTYPE: no sequence has them";
+const SET: &str = "SET and MSET over a key of another type are refused with WRONGTYPE, and so are RENAME \
+    and COPY of a collection over a stream: no sequence has them";
 
 /// Why Redis 7.0 gets only the sequences of even seeds, which use nothing that it lacks.
 const NEWER: &str = "Redis 7.0.15: XREAD knew no `+`, and XSETID went below what was deleted: it is \
@@ -162,6 +168,27 @@ fn is_malformed_first(theirs: &Value, ours: &Value) -> bool {
     };
     let is_malformed = |error: &str| MALFORMED.iter().any(|start| error.starts_with(start));
     nothing_there && ours.as_error().is_some_and(is_malformed)
+}
+
+fn unordered(request: &Request, reply: Value) -> Value {
+    let sorted = |items: &[Value], width: usize| {
+        let mut elements: Vec<&[Value]> = items.chunks(width).collect();
+        elements.sort_by_key(|element| element[0].to_string());
+        elements.concat()
+    };
+    match (request.name().as_str(), reply) {
+        ("SMEMBERS" | "SPOP" | "SRANDMEMBER", Value::Array(items)) => {
+            Value::Array(sorted(&items, 1))
+        }
+        ("SMEMBERS" | "SPOP", Value::Set(items)) => Value::Set(sorted(&items, 1)),
+        (name @ ("SSCAN" | "ZSCAN"), Value::Array(mut step)) => {
+            if let [_, Value::Array(items)] = step.as_mut_slice() {
+                *items = sorted(items, if name == "ZSCAN" { 2 } else { 1 });
+            }
+            Value::Array(step)
+        }
+        (_, other) => other,
+    }
 }
 
 fn busy_consumers(request: &Request, reply: Value) -> Value {

@@ -134,7 +134,7 @@ pub(super) fn ask(
     lane: usize,
     requests: &[Request],
 ) -> anyhow::Result<Vec<Value>> {
-    let keys = ALL_KEYS.iter().chain(super::strings::KEYS).map(|name| key(lane, name));
+    let keys = ALL_KEYS.iter().chain(super::forms::KEYS).map(|name| key(lane, name));
     let mut ids = Ids::default();
     let mut replies = Vec::with_capacity(1 + requests.len());
     replies.push(client.call(&["DEL".to_owned()].into_iter().chain(keys).collect::<Vec<_>>())?);

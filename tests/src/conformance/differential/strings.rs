@@ -1,19 +1,15 @@
 //! Generates random sequences of commands on strings from a seed. None sets a string over a stream,
 //! which Weir refuses on purpose.
 
-use base::{Entropy, SeededEntropy};
-
+use super::forms::{Forms, KEYS};
 use super::sequence::{Arg, Request};
 
-/// Strings in one slot.
-pub(super) const KEYS: &[&str] = &["{t}x", "{t}y", "{t}z"];
 const VALUES: &[&str] =
     &["", "0", "1", "-1", "07", "text", "9223372036854775807", "-9223372036854775808"];
 /// Times are absolute, so that all servers report the same ones.
 const TIMES: &[&str] = &["4000000000000", "5000000000000"];
 
-/// `key` stands for a string, `any` for a string or a stream, `value` and `time` for one of the lists above. Of words with
-/// `|` between them one is chosen.
+/// `key` stands for a string, `any` for a string or a stream, `value` and `time` for one of the lists above.
 const FORMS: &[&str] = &[
     "SET key value",
     "SET key value NX|XX|GET|KEEPTTL",
@@ -38,19 +34,12 @@ const FORMS: &[&str] = &[
 
 /// A sequence of this many random commands.
 pub(super) fn sequence(seed: u64, commands: usize) -> Vec<Request> {
-    let entropy = SeededEntropy::new(seed);
-    let pick = |from: &[&'static str]| from[entropy.below(from.len() as u64) as usize];
-    let arg = |word: &'static str| match word {
-        "stream" => Arg::Key("a"),
-        "any" if entropy.below(5) == 0 => Arg::Key("a"),
-        "any" | "key" => Arg::Key(pick(KEYS)),
-        "value" => Arg::Text(pick(VALUES).to_owned()),
-        "time" => Arg::Text(pick(TIMES).to_owned()),
-        words => Arg::Text(pick(&words.split('|').collect::<Vec<_>>()).to_owned()),
-    };
-    let request = |number| {
-        let form = if number == 0 { "XADD stream 1-1 f v" } else { pick(FORMS) };
-        Request { number, args: form.split(' ').map(arg).collect() }
-    };
-    (0..commands).map(request).collect()
+    let forms = Forms::new(seed);
+    forms.sequence(FORMS, commands, |word| match word {
+        "any" if forms.one_in(5) => Arg::Key("a"),
+        "any" | "key" => Arg::Key(forms.pick(KEYS)),
+        "value" => Arg::Text(forms.pick(VALUES).to_owned()),
+        "time" => Arg::Text(forms.pick(TIMES).to_owned()),
+        words => forms.text(words),
+    })
 }

@@ -1,6 +1,7 @@
-//! Pins what the calls of scripts mean. `tests/golden/calls.txt` has the syntax of each callable
-//! command, and requests with their values. Behind each value is a hash over the request's step, and
-//! over the steps and values of its variants: each word left out, or replaced by a wrong one.
+//! Pins what the calls of scripts mean. For each edition, a file in `tests/golden` has the syntax of
+//! the commands that it adds, and requests with their values. Behind each value is a hash over the
+//! request's step, and over the steps and values of its variants: each word left out, or replaced by a
+//! wrong one.
 
 use std::fmt::Write;
 use std::path::Path;
@@ -11,6 +12,7 @@ use streams::{NoBlocks, Rules, State};
 use super::*;
 use crate::manual;
 use crate::protocol::arguments::tests::args;
+use crate::protocol::callable::{CALLABLE, Callable, Commands};
 use crate::protocol::lock_script::hash;
 use crate::table::by_path;
 
@@ -20,17 +22,19 @@ const WRONG_WORDS: [&str; 5] = ["x", "", "-1", "0", "99999999999999999999"];
 const HASH_DIGITS: usize = 12;
 
 /// Applies a call. Returns its step, if it has one, and its value.
-fn call(state: &mut State, words: &[Bytes]) -> (Option<Step>, Value) {
+fn call(edition: Edition, state: &mut State, words: &[Bytes]) -> (Option<Step>, Value) {
     let script = Script {
         program: Bytes::new(),
         keys: Vec::new(),
         args: Vec::new(),
         effect: Effect::Grows,
         entry_bytes_max: ENTRY_BYTES_MAX,
-        edition: Edition::First,
+        edition,
+        channels: None,
     };
     let step = match RedisDialect.parse(words, &script, NOW) {
         Call::Answered(value) => return (None, value),
+        Call::Publish(message) => return (None, Value::Status(format!("{message:?}").into())),
         Call::Step(step) => *step,
     };
     let reply = match &step {
@@ -64,14 +68,17 @@ fn shown(value: &Value) -> String {
 }
 
 /// Hashes what the variants of a request do, and checks that none does more than it may.
-fn hash_of_variants(state: &State, words: &[Bytes]) -> String {
+fn hash_of_variants(edition: Edition, state: &State, words: &[Bytes]) -> String {
     let mut results = Vec::new();
     for variant in variants(words) {
-        let (step, value) = call(&mut state.clone(), &variant);
+        let (step, value) = call(edition, &mut state.clone(), &variant);
         results.extend(shown(&value).bytes());
         let Some(step) = step else { continue };
         let path = find(&variant).unwrap().spec.path();
-        assert!(step.effect() <= CALLABLE[path.as_str()], "{path} is listed with too little");
+        assert!(
+            step.effect() <= CALLABLE[path.as_str()].effect,
+            "{path} is listed with too little"
+        );
         assert!(!step.concerns_all_keys(), "{path}");
         results.extend(match &step {
             Step::Command(command) => command.encode(),
@@ -82,10 +89,10 @@ fn hash_of_variants(state: &State, words: &[Bytes]) -> String {
 }
 
 /// A line for each callable command, with its syntax in the manual: a new option changes it.
-fn syntax_lines() -> String {
+fn syntax_lines(commands: &Commands) -> String {
     let page = manual();
     let mut lines = String::new();
-    for (path, effect) in CALLABLE.iter() {
+    for (path, Callable { effect, .. }) in commands {
         assert!(by_path(path.as_bytes()).is_some(), "{path} is no command");
         let heading = format!("# {}\n", path.to_uppercase().replace('|', " "));
         let (_, entry) = page.split_once(&heading).unwrap();
@@ -97,19 +104,29 @@ fn syntax_lines() -> String {
 
 #[test]
 fn the_calls_of_scripts_mean_what_they_did_in_released_formats() {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/calls.txt");
+    check(Edition::First, "calls.txt");
+}
+
+#[test]
+fn the_calls_that_the_second_edition_adds_keep_their_meaning() {
+    check(Edition::Second, "calls_second.txt");
+}
+
+fn check(edition: Edition, name: &str) {
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(name);
     let golden = std::fs::read_to_string(&file).unwrap();
     let mut state = State::new();
     state.adopt_rules(Rules::Paged);
     let mut unsampled = CALLABLE.clone();
-    let mut now = syntax_lines();
+    unsampled.retain(|_, callable| callable.since == edition);
+    let mut now = syntax_lines(&unsampled);
     for request in golden.lines().filter_map(|line| line.strip_prefix("> ")) {
         let words = args(request);
         if let Ok(row) = find(&words) {
             unsampled.remove(row.spec.path().as_str());
         }
-        let hash = hash_of_variants(&state, &words);
-        let (_, value) = call(&mut state, &words);
+        let hash = hash_of_variants(edition, &state, &words);
+        let (_, value) = call(edition, &mut state, &words);
         writeln!(now, "> {request}\n{} #{hash}", shown(&value)).unwrap();
     }
     assert!(unsampled.is_empty(), "add requests to {}: {unsampled:?}", file.display());

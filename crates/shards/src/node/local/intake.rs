@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::{Feature, NodeId, ShardId};
+use base::{Feature, Format, NodeId, ShardId};
 use streams::command::Command;
 use streams::error::Refusal;
 use streams::query::Query;
@@ -61,9 +61,7 @@ impl Intake {
     }
 
     pub(crate) fn write(&self, shard: ShardId, mut command: Command) -> Pending {
-        if let Err(error) =
-            self.fit_format(&mut command, Command::feature, format::scans_without_types)
-        {
+        if let Err(error) = self.fit_format(&mut command, Command::feature, format::fit_scans) {
             return Pending::ready(Err(error));
         }
         if command.needs_disk_space()
@@ -78,8 +76,7 @@ impl Intake {
     }
 
     pub(crate) fn read(&self, shard: ShardId, mut query: Query) -> Pending {
-        if let Err(error) = self.fit_format(&mut query, Query::feature, format::scan_without_types)
-        {
+        if let Err(error) = self.fit_format(&mut query, Query::feature, format::fit_scan) {
             return Pending::ready(Err(error));
         }
         let (answer, pending) = Pending::new();
@@ -145,11 +142,11 @@ impl Intake {
         &self,
         request: &mut R,
         needed: fn(&R) -> Feature,
-        rewrite: fn(&mut R),
+        rewrite: fn(&mut R, Format),
     ) -> Result<(), ProposeError> {
         match self.groups.check_format(needed(request)) {
-            Err(ProposeError::NeedsFormat { .. }) => {
-                rewrite(request);
+            Err(ProposeError::NeedsFormat { used, .. }) => {
+                rewrite(request, used);
                 self.groups.check_format(needed(request))
             }
             checked => checked,

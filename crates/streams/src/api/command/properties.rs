@@ -168,7 +168,7 @@ impl Command {
             || properties.steps().iter().any(|step| step.effect() == Effect::Grows)
     }
 
-    /// Whether the reply may contain entries or a whole string, and so may be large.
+    /// Whether the reply may contain entries, elements or a whole string, and so may be large.
     pub fn returns_data(&self) -> bool {
         self.properties().returns_data
     }
@@ -197,8 +197,8 @@ impl Command {
         self.properties().needs_streams
     }
 
-    /// The names of keys, groups and consumers that the command may create. Strings, scripts and
-    /// transactions have none here: they check each key when they come to it.
+    /// The names of keys, groups and consumers that the command may create. Strings, collections,
+    /// scripts and transactions have none here: they check each key when they come to it.
     pub(crate) fn new_names(&self) -> impl Iterator<Item = &Bytes> {
         self.properties().new_names.into_iter().flatten()
     }

@@ -115,6 +115,11 @@ impl Command {
                 .returning_data_if(command.returns_value())
                 .on_any_type()
                 .routed(Routing::KeysTogether),
+            Self::Collection { key, change } => changes(Feature::Collections, One(key))
+                .growing_if(change.adds())
+                .returning_data_if(change.pops())
+                .on_any_type()
+                .with_list(change),
             Self::DeleteKeys { keys } => changes(Streams, Many(keys))
                 .on_any_type()
                 .routed(Routing::ByKey(|keys| Self::DeleteKeys { keys })),

@@ -2,11 +2,14 @@
 //! default, so a new query doesn't compile without a row.
 #![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
-use base::Feature::{self, Console, Controls, Policies, Schedules, Streams, Strings, Tokens};
+use base::Feature::{
+    self, Collections, Console, Controls, Policies, Schedules, Streams, Strings, Tokens,
+};
 use bytes::Bytes;
 
+use crate::api::key::KeyType;
 use crate::api::named_keys::Keys::{self, Many, One};
-use crate::api::request_size::OVERHEAD;
+use crate::api::request_size::{List, OVERHEAD};
 
 use super::Query;
 
@@ -44,6 +47,9 @@ impl Query {
             // Keys of any type
             Self::String { key, .. } => reads(Strings, One(key)).on_any_type().on_followers(),
             Self::Strings { keys } => reads(Strings, Many(keys)).on_any_type().on_followers(),
+            Self::Collection { key, reading, .. } => {
+                reads(Collections, One(key)).on_any_type().on_followers().with_list(reading)
+            }
             Self::Exists { keys } => {
                 reads(Streams, Many(keys)).on_any_type().on_followers().in_stub().short()
             }
@@ -56,8 +62,7 @@ impl Query {
             Self::KeyAt { .. } => reads(Streams, Keys::None),
             Self::Keys { pattern } => reads(Streams, Keys::None).with(pattern),
             Self::Scan { pattern, only, .. } => {
-                let feature = if only.is_some() { Strings } else { Streams };
-                reads(feature, Keys::None).with(pattern.as_ref())
+                reads(only.map_or(Streams, KeyType::feature), Keys::None).with(pattern.as_ref())
             }
             Self::StreamPage { prefix, from, .. } => {
                 reads(Tokens, Keys::None).with(prefix).with(from)
@@ -84,8 +89,9 @@ impl Query {
     /// The approximate size of the query in a message. It includes all names, because clients may
     /// send megabytes of them in each query.
     pub fn approximate_bytes(&self) -> usize {
-        let Properties { keys, names_bytes, .. } = self.properties();
-        OVERHEAD + names_bytes + keys.iter().map(|key| key.len() + OVERHEAD).sum::<usize>()
+        let Properties { keys, names_bytes, list, .. } = self.properties();
+        let keys_bytes: usize = keys.iter().map(|key| key.len() + OVERHEAD).sum();
+        OVERHEAD + keys_bytes + names_bytes + list.map_or(0, List::list_bytes)
     }
 
     /// Whether the query is refused if one of its keys is not a stream.
@@ -113,8 +119,9 @@ struct Properties<'a> {
     is_for_followers: bool,
     is_in_stub: bool,
     returns_data: bool,
-    /// The size of the arguments other than the keys.
+    /// The size of the arguments other than `keys` and `list`.
     names_bytes: usize,
+    list: Option<&'a dyn List>,
 }
 
 /// Unless its row says more, a query needs loaded streams and their leader, and may have a long reply.
@@ -127,10 +134,11 @@ fn reads(feature: Feature, keys: Keys<'_>) -> Properties<'_> {
         is_in_stub: false,
         returns_data: true,
         names_bytes: 0,
+        list: None,
     }
 }
 
-impl Properties<'_> {
+impl<'a> Properties<'a> {
     fn on_any_type(self) -> Self {
         Self { needs_streams: false, ..self }
     }
@@ -145,6 +153,10 @@ impl Properties<'_> {
 
     fn short(self) -> Self {
         Self { returns_data: false, ..self }
+    }
+
+    fn with_list(self, list: &'a dyn List) -> Self {
+        Self { list: Some(list), ..self }
     }
 
     /// Counts a further argument towards the size.

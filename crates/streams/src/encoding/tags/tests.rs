@@ -7,7 +7,7 @@ use std::fmt::Debug;
 use base::Format;
 use bytes::Bytes;
 
-use super::{CommandTag, QueryTag, RefusalTag, ReplyTag, StringRefusalTag};
+use super::{ChangeTag, CommandTag, QueryTag, ReadingTag, RefusalTag, ReplyTag, StringRefusalTag};
 use crate::api::command::Command;
 use crate::api::query::Query;
 
@@ -55,6 +55,9 @@ fn every_tag_has_golden_bytes() {
     let refused = u8::from(ReplyTag::Refused);
     assert_sampled(RefusalTag::ALL, &[refused], REPLIES);
     assert_sampled(StringRefusalTag::ALL, &[refused, RefusalTag::String.into()], REPLIES);
+    // The key is `c`, and the readings are of a hash.
+    assert_sampled(ChangeTag::ALL, &[CommandTag::Collection.into(), 1, b'c'], COMMANDS);
+    assert_sampled(ReadingTag::ALL, &[QueryTag::Collection.into(), 1, b'c', 0], QUERIES);
 }
 
 /// A released program ends at a command that it cannot decode.

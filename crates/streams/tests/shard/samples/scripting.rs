@@ -16,6 +16,7 @@ pub(crate) fn commands() -> Vec<Command> {
             effect,
             entry_bytes_max: 1000,
             edition,
+            channels: None,
         })
     };
     vec![

@@ -46,7 +46,7 @@ fn next(entry: &PendingStatus, group: &GroupStatus) -> String {
     let when = units::span(in_ms);
     match (fate, in_ms) {
         (Fate::GiveUp, _) if group.is_dead_letter_blocked => {
-            "it has no delivery left, but the dead-letter key is a string or is being restored"
+            "it has no delivery left, but the dead-letter key has another type or is being restored"
                 .to_owned()
         }
         (Fate::GiveUp, 0) => "it is about to become a dead letter".to_owned(),

@@ -41,7 +41,7 @@ impl Row for (Bytes, GroupStatus) {
         };
         let dead_letters = match policy.and_then(|policy| policy.dead_letter.as_ref()) {
             Some((_, key)) if group.dead_letter_blocked => {
-                format!("{} is a string or being restored", word(key))
+                format!("{} is no stream, or is being restored", word(key))
             }
             dead_letter => or_dash(dead_letter.map(|_| group.dead_letters_count)),
         };

@@ -11,6 +11,7 @@ use resp::Value;
 use tokio::time::{Instant, sleep};
 use weir_proto::v1;
 
+use super::counter::Counter;
 use super::{Client, GROUP};
 use crate::connection::{self, entries_of};
 
@@ -59,7 +60,7 @@ impl Client {
                 14..21 => self.work_over_resp().await,
                 21..33 => self.work_over_grpc(&mut unsettled).await,
                 33 => self.redrive_job().await,
-                number => drop(self.count(number % 3 > 0).await),
+                number => drop(self.count(Counter::String, number % 3 > 0).await),
             }
         }
     }

@@ -16,11 +16,6 @@ const APPEND: &str = "local ids = {} \
     end \
     return ids";
 
-/// Loses or repeats a number unless nothing comes between its read and its write.
-pub(super) const INCREMENT: &str = "local count = tonumber(redis.call('GET', KEYS[1]) or '0') + 1 \
-    redis.call('SET', KEYS[1], count) \
-    return count";
-
 impl Client {
     pub(super) async fn append_by_script(&mut self, stream: Stream) {
         let values: Vec<u64> = (0..1 + self.entropy.below(3)).map(|_| self.value()).collect();

@@ -1,0 +1,49 @@
+//! Publishes the messages of scripts. They come with the reply, which only the client's node gets, once
+//! and after the commit: a replay of the log publishes nothing.
+
+use std::sync::Arc;
+
+use shards::Shards;
+use streams::reply::{Entry, Reply};
+
+use super::reply_queue::PendingRequest;
+use crate::shared::channels::Channels;
+use crate::spec::Group;
+
+/// Publishes the messages in the reply to a script or a transaction.
+pub(super) fn publish(shards: &dyn Shards, reply: &Reply<Entry>) {
+    if let Reply::Transaction(steps) = reply {
+        steps.iter().for_each(|step| publish(shards, step));
+    }
+    if let Reply::Publishing { messages, .. } = reply
+        && let Some(bus) = shards.bus()
+    {
+        messages.iter().for_each(|message| bus.publish(&Channels::notice(message)));
+    }
+}
+
+/// Publishes for a client that has left before its replies. Its scripts run all the same.
+pub(super) fn publish_later(
+    shards: &Arc<dyn Shards>,
+    unanswered: impl Iterator<Item = PendingRequest>,
+) {
+    let may_run_scripts =
+        |it: &PendingRequest| it.spec.doc.group == Group::Scripting || it.exec.is_some();
+    let answers: Vec<_> =
+        unanswered.filter(may_run_scripts).map(|it| (it.outcome, it.answer)).collect();
+    // Without a runtime, the node is ending.
+    let runtime = tokio::runtime::Handle::try_current().ok().filter(|_| !answers.is_empty());
+    let Some(runtime) = runtime else { return };
+    let shards = Arc::clone(shards);
+    runtime.spawn(async move {
+        for (outcome, answer) in answers {
+            let outcome = match outcome {
+                Some(outcome) => outcome,
+                None => answer.await,
+            };
+            if let Ok(reply) = outcome {
+                publish(&*shards, &reply);
+            }
+        }
+    });
+}

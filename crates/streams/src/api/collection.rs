@@ -1,0 +1,348 @@
+//! Commands and queries on collections: the hashes, sets and sorted sets that frameworks keep beside
+//! their streams. A collection has elements, each with a name: a hash's fields, a set's members.
+#![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
+
+use std::cmp::Ordering;
+
+use bytes::Bytes;
+
+/// The type of a collection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CollectionType {
+    Hash,
+    Set,
+    SortedSet,
+}
+
+/// The score of a member. It is never NaN or a negative zero, so scores have one order.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Score(f64);
+
+impl Score {
+    /// `None` for NaN.
+    pub fn new(number: f64) -> Option<Self> {
+        // The sum of both zeros is the positive one.
+        (!number.is_nan()).then_some(Self(number + 0.0))
+    }
+
+    pub fn get(self) -> f64 {
+        self.0
+    }
+}
+
+impl Eq for Score {}
+
+impl Ord for Score {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.0.total_cmp(&other.0)
+    }
+}
+
+impl PartialOrd for Score {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+/// A change of a collection. A missing key counts as an empty collection, and a collection is removed
+/// with its last element. None replaces a key of another type.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Change {
+    /// HSET, HMSET and HSETNX.
+    SetFields { fields: Vec<(Bytes, Bytes)>, mode: FieldMode },
+    /// HINCRBY.
+    IncrementField { field: Bytes, by: i64 },
+    /// SADD.
+    AddMembers { members: Vec<Bytes> },
+    /// ZADD. It counts the new members, and with `counts_changed` those with a new score, too.
+    SetScores { members: Vec<(Bytes, Score)>, condition: ScoreCondition, counts_changed: bool },
+    /// ZINCRBY, and ZADD with INCR.
+    IncrementScore { member: Bytes, by: Score, condition: ScoreCondition },
+    /// HDEL, SREM and ZREM.
+    Remove { of_type: CollectionType, names: Vec<Bytes> },
+    /// ZREMRANGEBYRANK, ZREMRANGEBYSCORE and ZREMRANGEBYLEX.
+    RemoveRange(MemberRange),
+    /// ZPOPMIN and ZPOPMAX.
+    Pop { end: End, count: Option<u64> },
+    /// SPOP.
+    PopAny { count: Option<u64> },
+}
+
+impl Change {
+    /// The type that the key must have.
+    pub(crate) fn of_type(&self) -> CollectionType {
+        match self {
+            Self::SetFields { .. } | Self::IncrementField { .. } => CollectionType::Hash,
+            Self::AddMembers { .. } | Self::PopAny { .. } => CollectionType::Set,
+            Self::SetScores { .. }
+            | Self::IncrementScore { .. }
+            | Self::RemoveRange(_)
+            | Self::Pop { .. } => CollectionType::SortedSet,
+            Self::Remove { of_type, .. } => *of_type,
+        }
+    }
+
+    /// Whether it may add an element, and so create the key.
+    pub(crate) fn adds(&self) -> bool {
+        match self {
+            Self::SetFields { .. }
+            | Self::IncrementField { .. }
+            | Self::AddMembers { .. }
+            | Self::SetScores { .. }
+            | Self::IncrementScore { .. } => true,
+            Self::Remove { .. } | Self::RemoveRange(_) | Self::Pop { .. } | Self::PopAny { .. } => {
+                false
+            }
+        }
+    }
+
+    /// Whether the reply has elements.
+    pub(crate) fn pops(&self) -> bool {
+        matches!(self, Self::Pop { .. } | Self::PopAny { .. })
+    }
+
+    /// Every name and value that it has.
+    pub(crate) fn texts(&self) -> Vec<&Bytes> {
+        match self {
+            Self::SetFields { fields, .. } => {
+                fields.iter().flat_map(|(field, value)| [field, value]).collect()
+            }
+            Self::IncrementField { field: name, .. }
+            | Self::IncrementScore { member: name, .. } => vec![name],
+            Self::AddMembers { members: names } | Self::Remove { names, .. } => {
+                names.iter().collect()
+            }
+            Self::SetScores { members, .. } => members.iter().map(|(member, _)| member).collect(),
+            Self::RemoveRange(range) => range.texts(),
+            Self::Pop { .. } | Self::PopAny { .. } => Vec::new(),
+        }
+    }
+}
+
+/// Which fields [`Change::SetFields`] sets, and what it returns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FieldMode {
+    /// HSET: all; the number of new ones.
+    Counted,
+    /// HMSET: all; OK.
+    Confirmed,
+    /// HSETNX: the new ones; their number.
+    OnlyNew,
+}
+
+/// Which members ZADD gives their score.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ScoreCondition {
+    /// Whether it adds a missing member; not with XX.
+    pub adds: bool,
+    pub updates: Updates,
+}
+
+impl ScoreCondition {
+    pub const ALWAYS: Self = Self { adds: true, updates: Updates::Always };
+
+    /// Whether a member gets the `new` score; `old` is `None` for a missing one.
+    pub(crate) fn is_met_by(self, old: Option<Score>, new: Score) -> bool {
+        old.map_or(self.adds, |old| match self.updates {
+            Updates::Always => true,
+            Updates::Never => false,
+            Updates::IfGreater => new > old,
+            Updates::IfLess => new < old,
+        })
+    }
+}
+
+/// When ZADD changes the score of an existing member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Updates {
+    Always,
+    /// NX.
+    Never,
+    /// GT.
+    IfGreater,
+    /// LT.
+    IfLess,
+}
+
+/// An end of a sorted set.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum End {
+    Lowest,
+    Highest,
+}
+
+/// Consecutive members of a sorted set.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MemberRange {
+    /// Both included. A negative rank counts from the other end.
+    Ranks {
+        first: i64,
+        last: i64,
+    },
+    Scores {
+        min: Edge<Score>,
+        max: Edge<Score>,
+    },
+    /// For a set whose members all have the same score.
+    Names {
+        min: Edge<Bytes>,
+        max: Edge<Bytes>,
+    },
+}
+
+impl MemberRange {
+    fn texts(&self) -> Vec<&Bytes> {
+        match self {
+            Self::Ranks { .. } | Self::Scores { .. } => Vec::new(),
+            Self::Names { min, max } => min.value().into_iter().chain(max.value()).collect(),
+        }
+    }
+}
+
+/// Where a range begins or ends.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Edge<T> {
+    /// Before or behind all members.
+    Beyond(End),
+    Included(T),
+    Excluded(T),
+}
+
+impl<T> Edge<T> {
+    fn value(&self) -> Option<&T> {
+        match self {
+            Self::Beyond(_) => None,
+            Self::Included(value) | Self::Excluded(value) => Some(value),
+        }
+    }
+}
+
+/// What to read of a collection. A missing key counts as an empty one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Reading {
+    /// HLEN, SCARD and ZCARD.
+    Length,
+    /// HGET, HEXISTS, HSTRLEN, SISMEMBER and ZSCORE.
+    One { name: Bytes, attribute: ElementAttribute },
+    /// HMGET, SMISMEMBER and ZMSCORE.
+    Many { names: Vec<Bytes>, attribute: ElementAttribute },
+    /// HKEYS, HVALS, HGETALL and SMEMBERS, in the order in which the elements were added.
+    All { shown: Shown },
+    /// ZRANGE and its relatives. Ranks count from `from`.
+    Range { range: MemberRange, from: End, skipped: u64, count: u64, shown: Shown },
+    /// ZCOUNT and ZLEXCOUNT.
+    Count(MemberRange),
+    /// ZRANK and ZREVRANK.
+    Rank { member: Bytes, from: End, with_score: bool },
+    /// HSCAN, SSCAN and ZSCAN.
+    Scan { position: u64, count: u64, pattern: Option<Bytes>, shown: Shown },
+    /// HRANDFIELD, SRANDMEMBER and ZRANDMEMBER. With a negative count, elements may repeat.
+    Sample { seed: u64, count: Option<i64>, shown: Shown },
+}
+
+impl Reading {
+    /// Every name and pattern that it has.
+    pub(crate) fn texts(&self) -> Vec<&Bytes> {
+        match self {
+            Self::Length | Self::All { .. } | Self::Sample { .. } => Vec::new(),
+            Self::One { name, .. } | Self::Rank { member: name, .. } => vec![name],
+            Self::Many { names, .. } => names.iter().collect(),
+            Self::Range { range, .. } | Self::Count(range) => range.texts(),
+            Self::Scan { pattern, .. } => pattern.iter().collect(),
+        }
+    }
+}
+
+/// What to read of an element.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ElementAttribute {
+    /// A field's value or a member's score; nil if the element is missing.
+    Content,
+    /// 1 or 0.
+    Exists,
+    /// The bytes of a field's value.
+    Length,
+}
+
+/// What a list shows of each element.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Shown {
+    Names,
+    Contents,
+    Both,
+}
+
+/// A reply about the elements of a collection.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Listing {
+    pub shape: Shape,
+    pub values: Vec<Value>,
+}
+
+/// How the values of a [`Listing`] belong together.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Shape {
+    /// Exactly one value.
+    One,
+    List,
+    Set,
+    /// Each name is followed by its content.
+    Map,
+    /// As a map, but the order matters and names may repeat.
+    Pairs,
+    /// A step of a scan, and the position of the next one: 0 at the end.
+    Step {
+        next: u64,
+    },
+}
+
+/// A value of a [`Listing`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Value {
+    Nil,
+    Count(u64),
+    Text(Bytes),
+    Score(Score),
+}
+
+impl Value {
+    /// The length of the value's text; 0 if it has none.
+    pub(crate) fn text_bytes(&self) -> usize {
+        match self {
+            Self::Text(text) => text.len(),
+            Self::Nil | Self::Count(_) | Self::Score(_) => 0,
+        }
+    }
+}
+
+/// What a command has done to a collection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CollectionEvent {
+    /// Fields or scores were set, or members added.
+    Put(CollectionType),
+    FieldIncremented,
+    ScoreIncremented,
+    Removed(CollectionType),
+    RemovedByRank,
+    RemovedByScore,
+    RemovedByName,
+    Popped(End),
+    PoppedAny,
+}
+
+/// Why a request on a collection was refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CollectionRefusal {
+    /// The field to increment is no integer of 64 bits.
+    NotInteger,
+    /// The sum would be no integer of 64 bits.
+    Overflow,
+    /// The sum of the scores would be NaN.
+    NotANumber,
+    /// An element would exceed [`ELEMENT_BYTES_MAX`](crate::limits::ELEMENT_BYTES_MAX).
+    TooLong,
+    /// The shard would exceed [`COLLECTIONS_BYTES_MAX`](crate::limits::COLLECTIONS_BYTES_MAX).
+    Full,
+    /// The reply would exceed [`LISTING_BYTES_MAX`](crate::limits::LISTING_BYTES_MAX).
+    ReplyTooLarge,
+}

@@ -1,0 +1,87 @@
+//! Saves and loads the elements of a collection. Its record is in `values`.
+//!
+//! ```text
+//! elements   1 | count | (number | name | content) ...
+//!   content  in a hash: the value; in a sorted set: the score, a double LE; in a set: nothing
+//! ```
+
+use bytes::Bytes;
+
+use super::write::CheckpointParts;
+use crate::api::collection::CollectionType;
+use crate::api::error::Fault;
+use crate::api::id::StreamNumber;
+use crate::data::collection::{Collection, Content, Element};
+use crate::data::part_key::PartKey;
+use crate::encoding::collections::{put_score, read_score};
+use crate::encoding::primitives::{Put, Reader};
+
+const VERSION: u8 = 1;
+
+/// Twice the number of an element is that of its part, and must not overflow.
+const NUMBER_END: u64 = 1 << 63;
+
+impl Collection {
+    /// Takes the changes since the last call.
+    pub(super) fn checkpoint(&mut self, number: StreamNumber, parts: &mut CheckpointParts) {
+        for part in std::mem::take(&mut self.changed_parts) {
+            let key = PartKey::Elements(number, part).encode();
+            let elements = self.part(part);
+            if !elements.is_empty() {
+                parts.put.push((key, put_elements(&elements)));
+                self.stored_parts.insert(part);
+            } else if self.stored_parts.remove(&part) {
+                parts.removed.push(key);
+            }
+        }
+    }
+
+    /// Adds a part of a checkpoint. Fails if it is damaged, or contradicts another one.
+    pub(super) fn load_part(&mut self, part: u64, value: &Bytes) -> Result<(), Fault> {
+        for (name, element) in read_elements(self.of_type, value)? {
+            if element.part(&name) != part || !self.load(name, element) {
+                let detail = "an element is in the wrong part, or there twice".to_owned();
+                return Err(Fault::Damaged { what: "elements", detail });
+            }
+        }
+        Ok(())
+    }
+}
+
+fn put_elements(elements: &[(&Bytes, &Element)]) -> Bytes {
+    let mut to = vec![VERSION];
+    to.put_list(elements, |to, (name, element)| {
+        to.put_number(element.number);
+        to.put_bytes(name);
+        match &element.content {
+            Content::Nothing => {}
+            Content::Text(text) => to.put_bytes(text),
+            Content::Score(score) => put_score(to, *score),
+        }
+    });
+    to.into()
+}
+
+/// The elements of a part, with copies of their texts.
+pub(super) fn read_elements(
+    of_type: CollectionType,
+    value: &Bytes,
+) -> Result<Vec<(Bytes, Element)>, Fault> {
+    let read_element = |from: &mut Reader| {
+        let number = from.number()?;
+        if number >= NUMBER_END {
+            return Err(from.damaged("number of an element"));
+        }
+        let name = Bytes::copy_from_slice(&from.bytes()?);
+        let content = match of_type {
+            CollectionType::Hash => Content::Text(Bytes::copy_from_slice(&from.bytes()?)),
+            CollectionType::Set => Content::Nothing,
+            CollectionType::SortedSet => Content::Score(read_score(from)?),
+        };
+        Ok((name, Element { number, content }))
+    };
+    Reader::decode(value, "elements", VERSION, |from| {
+        let elements = from.list(read_element)?;
+        if elements.is_empty() { Err(from.damaged("no elements")) } else { Ok(elements) }
+    })
+}

@@ -1,0 +1,58 @@
+//! The values of the parts that describe a key while it is being restored.
+//!
+//! ```text
+//! restore         1 | key | attempt | touched ms | pieces | name of the last part | balance u64 LE
+//! ```
+
+use bytes::Bytes;
+
+use crate::api::error::Fault;
+use crate::api::restore::Piece;
+use crate::encoding::primitives::{Put, Reader};
+use crate::encoding::restore::{put_piece, read_piece};
+use crate::shard::restoring::{RestoredSoFar, Restoring};
+
+const VERSION: u8 = 1;
+
+/// A piece of a key that is being restored: the version, when it arrived, then as in the log.
+pub(super) fn put_restored(now_ms: u64, attempt: u64, piece: &Piece) -> Bytes {
+    let mut to = vec![VERSION];
+    to.put_number(now_ms);
+    put_piece(&mut to, attempt, piece);
+    Bytes::from(to)
+}
+
+pub(super) fn read_restored(value: &Bytes) -> Result<(u64, u64, Piece), Fault> {
+    Reader::decode(value, "restored piece", VERSION, |from| {
+        let now_ms = from.number()?;
+        read_piece(from).map(|(attempt, piece)| (now_ms, attempt, piece))
+    })
+}
+
+/// How far a restore under the paged rules is.
+pub(super) fn put_progress(key: &[u8], restoring: &Restoring, progress: &RestoredSoFar) -> Bytes {
+    let mut to = vec![VERSION];
+    to.put_bytes(key);
+    to.put_number(restoring.attempt);
+    to.put_number(restoring.touched_ms);
+    to.put_number(progress.pieces_count);
+    to.put_bytes(&progress.last_name);
+    to.put_u64_le(progress.balance);
+    Bytes::from(to)
+}
+
+/// The key that is being restored, and its restore without pieces and blocks.
+pub(super) fn read_progress(value: &Bytes) -> Result<(Bytes, Restoring), Fault> {
+    Reader::decode(value, "restore", VERSION, |from| {
+        let key = Bytes::copy_from_slice(&from.bytes()?);
+        let attempt = from.number()?;
+        let touched_ms = from.number()?;
+        let progress = Some(RestoredSoFar {
+            pieces_count: from.number()?,
+            last_name: Bytes::copy_from_slice(&from.bytes()?),
+            balance: from.u64_le()?,
+            changed: false,
+        });
+        Ok((key, Restoring { attempt, touched_ms, progress, ..Restoring::default() }))
+    })
+}

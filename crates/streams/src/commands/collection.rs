@@ -1,0 +1,266 @@
+//! Commands on hashes, sets and sorted sets. Each first finds the elements to put or to remove, and
+//! touches the key only if there are any and all limits hold.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use crate::api::collection::{
+    Change, CollectionEvent, CollectionRefusal, CollectionType, End, FieldMode, MemberRange, Score,
+    ScoreCondition, Shape, Shown, Updates, Value,
+};
+use crate::api::error::{Refusal, Stop};
+use crate::api::event::Event;
+use crate::api::limits::{ELEMENT_BYTES_MAX, NAME_BYTES_MAX};
+use crate::api::reply::{EntryRef, Reply};
+use crate::data::collection::{Collection, Content};
+use crate::data::key_value::Charges;
+use crate::data::listing::{listing, one};
+use crate::data::string::integer;
+
+use super::context::{ApplyContext, Outcome};
+
+/// What a command is about to do.
+struct Plan<'a> {
+    edit: Edit<'a>,
+    event: CollectionEvent,
+    reply: Reply<EntryRef>,
+}
+
+enum Edit<'a> {
+    Put(Puts<'a>),
+    /// The names of elements that exist.
+    Remove(Vec<Bytes>),
+}
+
+/// The elements that a command puts. Of one that it names twice, the last content stays.
+#[derive(Default)]
+struct Puts<'a> {
+    /// In the order in which they were first named.
+    names: Vec<&'a Bytes>,
+    contents: BTreeMap<&'a Bytes, Content>,
+}
+
+impl<'a> Puts<'a> {
+    fn of(name: &'a Bytes, content: Content) -> Self {
+        Self { names: vec![name], contents: BTreeMap::from([(name, content)]) }
+    }
+
+    fn add(&mut self, name: &'a Bytes, content: Content) {
+        if self.contents.insert(name, content).is_none() {
+            self.names.push(name);
+        }
+    }
+
+    /// The content of an element after the puts so far.
+    fn over<'s>(&'s self, collection: &'s Collection, name: &Bytes) -> Option<&'s Content> {
+        self.contents.get(name).or_else(|| collection.get(name))
+    }
+}
+
+impl ApplyContext<'_> {
+    pub(super) fn change_collection(&mut self, key: &Bytes, change: &Change) -> Outcome {
+        let of_type = change.of_type();
+        let empty = Collection::new(of_type);
+        let collection = self.state.at(self.now_ms).collection(key, of_type)?.unwrap_or(&empty);
+        let Plan { edit, event, reply } = plan(collection, change, self.now_ms)?;
+        let event = Event::Collection { key: key.clone(), event };
+        match edit {
+            Edit::Put(puts) if !puts.names.is_empty() => {
+                self.check_puts(key, collection, &puts)?;
+                self.put_elements(key, of_type, puts);
+                self.events.push(event);
+            }
+            Edit::Remove(names) if names.len() == collection.len() && !names.is_empty() => {
+                self.events.push(event);
+                self.delete_keys(std::slice::from_ref(key))?;
+            }
+            Edit::Remove(names) if !names.is_empty() => {
+                self.state.change_collection(key, of_type, |collection| {
+                    names.iter().for_each(|name| collection.remove(name));
+                });
+                self.events.push(event);
+            }
+            Edit::Put(_) | Edit::Remove(_) => {}
+        }
+        Ok(reply)
+    }
+
+    fn check_puts(
+        &self,
+        key: &Bytes,
+        collection: &Collection,
+        puts: &Puts<'_>,
+    ) -> Result<(), Stop> {
+        if key.len() > NAME_BYTES_MAX {
+            return Err(Refusal::NameTooLong.into());
+        }
+        let mut charge = collection.elements_charge();
+        for (name, content) in &puts.contents {
+            if content.bytes_with(name) > ELEMENT_BYTES_MAX {
+                return Err(CollectionRefusal::TooLong.into());
+            }
+            charge += content.charge_with(name);
+            charge -= collection.get(name).map_or(0, |old| old.charge_with(name));
+        }
+        self.check_room(Charges::of_collection(key, charge), self.charges_of(key))
+    }
+
+    fn put_elements(&mut self, key: &Bytes, of_type: CollectionType, puts: Puts<'_>) {
+        let Puts { names, contents } = puts;
+        self.state.change_collection(key, of_type, |collection| {
+            names.into_iter().for_each(|name| collection.put(name, &contents[name]));
+        });
+        let sizes = contents.iter().map(|(name, content)| content.bytes_with(name));
+        self.state.dirty.bytes += sizes.sum::<usize>();
+    }
+}
+
+fn plan<'a>(
+    collection: &Collection,
+    change: &'a Change,
+    now_ms: u64,
+) -> Result<Plan<'a>, CollectionRefusal> {
+    Ok(match change {
+        Change::SetFields { fields, mode } => set_fields(collection, fields, *mode),
+        Change::IncrementField { field, by } => increment_field(collection, field, *by)?,
+        Change::AddMembers { members } => add_members(collection, members),
+        Change::SetScores { members, condition, counts_changed } => {
+            set_scores(collection, members, *condition, *counts_changed)
+        }
+        Change::IncrementScore { member, by, condition } => {
+            increment_score(collection, member, *by, *condition)?
+        }
+        Change::Remove { of_type, names } => {
+            let existing = names.iter().filter(|name| collection.get(name).is_some());
+            let mut names: Vec<Bytes> = existing.cloned().collect();
+            names.sort_unstable();
+            names.dedup();
+            removal(names, CollectionEvent::Removed(*of_type))
+        }
+        Change::RemoveRange(range) => remove_range(collection, range),
+        Change::Pop { end, count } => pop(collection, *end, *count)?,
+        // The seed is the same on every replica, and changes with each pop.
+        Change::PopAny { count } => pop_any(collection, collection.hash() ^ now_ms, *count)?,
+    })
+}
+
+fn set_fields<'a>(hash: &Collection, fields: &'a [(Bytes, Bytes)], mode: FieldMode) -> Plan<'a> {
+    let mut puts = Puts::default();
+    let mut new_count = 0;
+    for (field, value) in fields {
+        let is_new = puts.over(hash, field).is_none();
+        new_count += u64::from(is_new);
+        if is_new || mode != FieldMode::OnlyNew {
+            puts.add(field, Content::Text(value.clone()));
+        }
+    }
+    let reply = match mode {
+        FieldMode::Counted | FieldMode::OnlyNew => Reply::Count(new_count),
+        FieldMode::Confirmed => Reply::Ok,
+    };
+    Plan { edit: Edit::Put(puts), event: CollectionEvent::Put(CollectionType::Hash), reply }
+}
+
+fn increment_field<'a>(
+    hash: &Collection,
+    field: &'a Bytes,
+    by: i64,
+) -> Result<Plan<'a>, CollectionRefusal> {
+    let before = hash.get(field).and_then(Content::text).map_or(Some(0), |value| integer(value));
+    let before = before.ok_or(CollectionRefusal::NotInteger)?;
+    let sum = before.checked_add(by).ok_or(CollectionRefusal::Overflow)?;
+    let edit = Edit::Put(Puts::of(field, Content::Text(sum.to_string().into())));
+    Ok(Plan { edit, event: CollectionEvent::FieldIncremented, reply: Reply::Signed(sum) })
+}
+
+fn add_members<'a>(set: &Collection, members: &'a [Bytes]) -> Plan<'a> {
+    let mut puts = Puts::default();
+    for member in members.iter().filter(|member| set.get(member).is_none()) {
+        puts.add(member, Content::Nothing);
+    }
+    let reply = Reply::Count(puts.names.len() as u64);
+    Plan { edit: Edit::Put(puts), event: CollectionEvent::Put(CollectionType::Set), reply }
+}
+
+fn set_scores<'a>(
+    set: &Collection,
+    members: &'a [(Bytes, Score)],
+    condition: ScoreCondition,
+    counts_changed: bool,
+) -> Plan<'a> {
+    let mut puts = Puts::default();
+    let mut count = 0;
+    for (member, score) in members {
+        let old = puts.over(set, member).and_then(Content::score);
+        if old != Some(*score) && condition.is_met_by(old, *score) {
+            count += u64::from(old.is_none() || counts_changed);
+            puts.add(member, Content::Score(*score));
+        }
+    }
+    let event = CollectionEvent::Put(CollectionType::SortedSet);
+    Plan { edit: Edit::Put(puts), event, reply: Reply::Count(count) }
+}
+
+fn increment_score<'a>(
+    set: &Collection,
+    member: &'a Bytes,
+    by: Score,
+    condition: ScoreCondition,
+) -> Result<Plan<'a>, CollectionRefusal> {
+    let old = set.get(member).and_then(Content::score);
+    let sum = match old {
+        Some(old) if condition.updates != Updates::Never => {
+            Score::new(old.get() + by.get()).ok_or(CollectionRefusal::NotANumber)?
+        }
+        Some(_) | None => by,
+    };
+    let is_met = condition.is_met_by(old, sum);
+    let mut puts = Puts::default();
+    if is_met && old != Some(sum) {
+        puts.add(member, Content::Score(sum));
+    }
+    let reply = one(if is_met { Value::Score(sum) } else { Value::Nil });
+    Ok(Plan { edit: Edit::Put(puts), event: CollectionEvent::ScoreIncremented, reply })
+}
+
+fn remove_range(set: &Collection, range: &MemberRange) -> Plan<'static> {
+    let members = set.ranked(End::Lowest, set.ranks_of(End::Lowest, range));
+    let event = match range {
+        MemberRange::Ranks { .. } => CollectionEvent::RemovedByRank,
+        MemberRange::Scores { .. } => CollectionEvent::RemovedByScore,
+        MemberRange::Names { .. } => CollectionEvent::RemovedByName,
+    };
+    removal(members.map(|(_, name)| name.clone()).collect(), event)
+}
+
+fn removal(names: Vec<Bytes>, event: CollectionEvent) -> Plan<'static> {
+    Plan { reply: Reply::Count(names.len() as u64), edit: Edit::Remove(names), event }
+}
+
+fn pop(set: &Collection, end: End, count: Option<u64>) -> Result<Plan<'static>, CollectionRefusal> {
+    let members = || set.ranked(end, 0..popped_count(count));
+    let values = members().flat_map(|(score, name)| Shown::Both.of(name, Value::Score(*score)));
+    let reply = listing(if count.is_some() { Shape::Pairs } else { Shape::List }, values)?;
+    let edit = Edit::Remove(members().map(|(_, name)| name.clone()).collect());
+    Ok(Plan { edit, event: CollectionEvent::Popped(end), reply })
+}
+
+fn pop_any(
+    set: &Collection,
+    seed: u64,
+    count: Option<u64>,
+) -> Result<Plan<'static>, CollectionRefusal> {
+    let members = set.sample(seed, popped_count(count));
+    let names: Vec<Bytes> = members.map(|(name, _)| name.clone()).collect();
+    let mut values = names.iter().cloned().map(Value::Text);
+    let reply = match count {
+        Some(_) => listing(Shape::Set, values)?,
+        None => one(values.next().unwrap_or(Value::Nil)),
+    };
+    Ok(Plan { edit: Edit::Remove(names), event: CollectionEvent::PoppedAny, reply })
+}
+
+fn popped_count(count: Option<u64>) -> usize {
+    usize::try_from(count.unwrap_or(1)).unwrap_or(usize::MAX)
+}

@@ -1,0 +1,336 @@
+//! A hash, a set or a sorted set. All of it stays in memory.
+//!
+//! Each element has a number, in the order in which it was added. The number is its place in a scan,
+//! and decides which part of a checkpoint has it: a change of one element writes one small part.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use bytes::Bytes;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use crate::api::collection::{CollectionType, Edge, End, MemberRange, Score, Value};
+use crate::api::limits::ELEMENT_OVERHEAD_BYTES;
+
+use super::ranked::Ranked;
+
+/// So many consecutive numbers share a part.
+const PART_NUMBERS: u64 = 32;
+
+/// A larger element has a part of its own, so that changes of its neighbours don't write it again.
+const SHARED_BYTES_MAX: usize = 1024;
+
+/// What an element has beside its name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Content {
+    /// In a set.
+    Nothing,
+    /// In a hash.
+    Text(Bytes),
+    /// In a sorted set.
+    Score(Score),
+}
+
+impl Content {
+    pub(crate) fn text(&self) -> Option<&Bytes> {
+        match self {
+            Self::Text(text) => Some(text),
+            Self::Nothing | Self::Score(_) => None,
+        }
+    }
+
+    pub(crate) fn score(&self) -> Option<Score> {
+        match self {
+            Self::Score(score) => Some(*score),
+            Self::Nothing | Self::Text(_) => None,
+        }
+    }
+
+    pub(crate) fn to_value(&self) -> Value {
+        match self {
+            Self::Nothing => Value::Nil,
+            Self::Text(text) => Value::Text(text.clone()),
+            Self::Score(score) => Value::Score(*score),
+        }
+    }
+
+    /// The size of an element with this content.
+    pub(crate) fn bytes_with(&self, name: &[u8]) -> usize {
+        name.len() + self.text().map_or(0, Bytes::len)
+    }
+
+    /// The bytes that an element with this content counts against the limit of its shard.
+    pub(crate) fn charge_with(&self, name: &[u8]) -> usize {
+        ELEMENT_OVERHEAD_BYTES + self.bytes_with(name)
+    }
+
+    /// The hash of an element with this content.
+    pub(crate) fn hash_with(&self, name: &[u8]) -> u64 {
+        let of_content = match self {
+            Self::Nothing => 0,
+            Self::Text(text) => xxh3_64(text),
+            Self::Score(score) => score.get().to_bits(),
+        };
+        xxh3_64_with_seed(name, of_content)
+    }
+}
+
+/// An element without its name.
+#[derive(Clone, Debug)]
+pub(crate) struct Element {
+    pub(crate) number: u64,
+    pub(crate) content: Content,
+}
+
+impl Element {
+    /// The number of the part that has the element: even if it is shared, odd if not.
+    pub(crate) fn part(&self, name: &[u8]) -> u64 {
+        if self.content.bytes_with(name) <= SHARED_BYTES_MAX {
+            2 * (self.number / PART_NUMBERS)
+        } else {
+            2 * self.number + 1
+        }
+    }
+
+    fn hash(&self, name: &[u8]) -> u64 {
+        xxh3_64_with_seed(&self.number.to_le_bytes(), self.content.hash_with(name))
+    }
+}
+
+/// The elements of a key. It has none only during a command.
+#[derive(Clone, Debug)]
+pub(crate) struct Collection {
+    pub(crate) of_type: CollectionType,
+    by_name: BTreeMap<Bytes, Element>,
+    by_number: Ranked<(u64, Bytes)>,
+    /// Empty unless it is a sorted set.
+    by_score: Ranked<(Score, Bytes)>,
+    /// The sums of the charges and of the hashes of all elements.
+    charge: usize,
+    hash: u64,
+    /// The parts that have changed since the last checkpoint, and those that a checkpoint contains.
+    pub(crate) changed_parts: BTreeSet<u64>,
+    pub(crate) stored_parts: BTreeSet<u64>,
+}
+
+impl Collection {
+    pub(crate) fn new(of_type: CollectionType) -> Self {
+        Self {
+            of_type,
+            by_name: BTreeMap::new(),
+            by_number: Ranked::new(),
+            by_score: Ranked::new(),
+            charge: 0,
+            hash: 0,
+            changed_parts: BTreeSet::new(),
+            stored_parts: BTreeSet::new(),
+        }
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.by_name.len()
+    }
+
+    pub(crate) fn elements_charge(&self) -> usize {
+        self.charge
+    }
+
+    pub(crate) fn hash(&self) -> u64 {
+        self.hash
+    }
+
+    pub(crate) fn get(&self, name: &[u8]) -> Option<&Content> {
+        self.by_name.get(name).map(|element| &element.content)
+    }
+
+    /// Adds an element, or replaces its content.
+    pub(crate) fn put(&mut self, name: &[u8], content: &Content) {
+        // Copies: the arguments are slices of a whole batch.
+        let content = match content {
+            Content::Text(text) => Content::Text(Bytes::copy_from_slice(text)),
+            Content::Nothing | Content::Score(_) => content.clone(),
+        };
+        let (name, number) = self.take(name).unwrap_or_else(|| {
+            let number = self.by_number.last().map_or(0, |(last, _)| last + 1);
+            (Bytes::copy_from_slice(name), number)
+        });
+        let element = Element { number, content };
+        self.changed_parts.insert(element.part(&name));
+        self.insert(name, element);
+    }
+
+    pub(crate) fn remove(&mut self, name: &[u8]) {
+        self.take(name);
+    }
+
+    /// Adds an element of a checkpoint. Returns `false` if its name or its number is taken.
+    pub(crate) fn load(&mut self, name: Bytes, element: Element) -> bool {
+        let next = self.numbered_from(element.number, 1).next();
+        let is_taken = next.is_some_and(|(_, other)| other.number == element.number);
+        if is_taken || self.by_name.contains_key(&name) {
+            return false;
+        }
+        self.stored_parts.insert(element.part(&name));
+        self.insert(name, element);
+        true
+    }
+
+    /// Forgets that checkpoints contain any of it.
+    pub(crate) fn mark_unsaved(&mut self) {
+        self.changed_parts.append(&mut self.stored_parts);
+    }
+
+    fn insert(&mut self, name: Bytes, element: Element) {
+        self.charge += element.content.charge_with(&name);
+        self.hash = self.hash.wrapping_add(element.hash(&name));
+        self.by_number.insert((element.number, name.clone()));
+        if let Some(score) = element.content.score() {
+            self.by_score.insert((score, name.clone()));
+        }
+        self.by_name.insert(name, element);
+    }
+
+    /// Removes an element, and returns its name and number.
+    fn take(&mut self, name: &[u8]) -> Option<(Bytes, u64)> {
+        let (name, element) = self.by_name.remove_entry(name)?;
+        self.charge -= element.content.charge_with(&name);
+        self.hash = self.hash.wrapping_sub(element.hash(&name));
+        self.changed_parts.insert(element.part(&name));
+        self.by_number.remove(&(element.number, name.clone()));
+        if let Some(score) = element.content.score() {
+            self.by_score.remove(&(score, name.clone()));
+        }
+        Some((name, element.number))
+    }
+
+    /// The elements with these ranks, in the order in which they were added.
+    pub(crate) fn in_order(
+        &self,
+        ranks: Range<usize>,
+    ) -> impl Iterator<Item = (&Bytes, &Element)> + use<'_> {
+        self.by_number.range(ranks).map(|(_, name)| (name, &self.by_name[name]))
+    }
+
+    /// At most `count` elements, from a number on.
+    pub(crate) fn numbered_from(
+        &self,
+        number: u64,
+        count: usize,
+    ) -> impl Iterator<Item = (&Bytes, &Element)> + use<'_> {
+        let first = self.by_number.rank(|(other, _)| *other < number);
+        self.in_order(first..first.saturating_add(count))
+    }
+
+    /// The elements of a part, in the order of their numbers.
+    pub(crate) fn part(&self, part: u64) -> Vec<(&Bytes, &Element)> {
+        let candidates = if part.is_multiple_of(2) {
+            self.numbered_from(part / 2 * PART_NUMBERS, PART_NUMBERS as usize)
+        } else {
+            self.numbered_from(part / 2, 1)
+        };
+        candidates.filter(|(name, element)| element.part(name) == part).collect()
+    }
+
+    /// The members of a sorted set with these ranks, which count from an end, beginning there.
+    pub(crate) fn ranked(
+        &self,
+        from: End,
+        ranks: Range<usize>,
+    ) -> impl Iterator<Item = &(Score, Bytes)> + use<'_> {
+        let mut members = self.by_score.range(self.turned(from, ranks));
+        std::iter::from_fn(move || match from {
+            End::Lowest => members.next(),
+            End::Highest => members.next_back(),
+        })
+    }
+
+    /// The rank of a member of a sorted set from an end, and its score.
+    pub(crate) fn rank_of(&self, from: End, member: &Bytes) -> Option<(usize, Score)> {
+        let score = self.get(member)?.score()?;
+        let rank = self.by_score.rank(|(other, name)| (*other, name) < (score, member));
+        Some((self.turned(from, rank..rank + 1).start, score))
+    }
+
+    /// The ranks of the members in a range, counted from an end.
+    pub(crate) fn ranks_of(&self, from: End, range: &MemberRange) -> Range<usize> {
+        let ascending = match range {
+            MemberRange::Ranks { first, last } => return self.ranks_between(*first, *last),
+            MemberRange::Scores { min, max } => {
+                self.ranks_within(min, max, |(score, _), edge| score.cmp(edge))
+            }
+            MemberRange::Names { min, max } => {
+                // If scores differ, names are not sorted. Those of the lowest score still are.
+                let lowest = self.by_score.range(0..1).next().map(|(score, _)| *score);
+                self.ranks_within(min, max, |(score, name), edge| {
+                    (Some(*score), name).cmp(&(lowest, edge))
+                })
+            }
+        };
+        self.turned(from, ascending)
+    }
+
+    fn ranks_between(&self, first: i64, last: i64) -> Range<usize> {
+        let len = self.len() as i64;
+        let absolute = |rank: i64| if rank < 0 { rank + len } else { rank };
+        let start = absolute(first).clamp(0, len);
+        let end = absolute(last).saturating_add(1).clamp(start, len);
+        start as usize..end as usize
+    }
+
+    fn ranks_within<T>(
+        &self,
+        min: &Edge<T>,
+        max: &Edge<T>,
+        compare: impl Fn(&(Score, Bytes), &T) -> std::cmp::Ordering,
+    ) -> Range<usize> {
+        let rank = |edge: &Edge<T>, side: End| match (edge, side) {
+            (Edge::Beyond(End::Lowest), _) => 0,
+            (Edge::Beyond(End::Highest), _) => self.len(),
+            (Edge::Included(value), End::Lowest) | (Edge::Excluded(value), End::Highest) => {
+                self.by_score.rank(|member| compare(member, value).is_lt())
+            }
+            (Edge::Excluded(value), End::Lowest) | (Edge::Included(value), End::Highest) => {
+                self.by_score.rank(|member| compare(member, value).is_le())
+            }
+        };
+        let start = rank(min, End::Lowest);
+        start..rank(max, End::Highest).max(start)
+    }
+
+    /// Converts between ranks from an end and ranks from the lowest member.
+    fn turned(&self, from: End, ranks: Range<usize>) -> Range<usize> {
+        match from {
+            End::Lowest => ranks,
+            End::Highest => {
+                self.len().saturating_sub(ranks.end)..self.len().saturating_sub(ranks.start)
+            }
+        }
+    }
+
+    /// Elements that a seed chooses, each equally likely. They may repeat, and end only if there are none.
+    pub(crate) fn draws(&self, seed: u64) -> impl Iterator<Item = (&Bytes, &Element)> + use<'_> {
+        let turns = (0..).take_while(|_| self.len() > 0);
+        let ranks = turns.map(move |turn| draw(seed, turn, self.len()));
+        self.by_number.at(ranks).map(|(_, name)| (name, &self.by_name[name]))
+    }
+
+    /// At most `count` distinct elements that a seed chooses, by Floyd's algorithm.
+    pub(crate) fn sample(
+        &self,
+        seed: u64,
+        count: usize,
+    ) -> impl Iterator<Item = (&Bytes, &Element)> + use<'_> {
+        let mut ranks = BTreeSet::new();
+        for top in self.len().saturating_sub(count)..self.len() {
+            if !ranks.insert(draw(seed, top, top + 1)) {
+                ranks.insert(top);
+            }
+        }
+        self.by_number.at(ranks.into_iter()).map(|(_, name)| (name, &self.by_name[name]))
+    }
+}
+
+/// A number below `end`, which is not 0.
+fn draw(seed: u64, turn: usize, end: usize) -> usize {
+    (xxh3_64_with_seed(&(turn as u64).to_le_bytes(), seed) % end as u64) as usize
+}

@@ -1,0 +1,45 @@
+//! Builds the replies about the elements of a collection, within their limit.
+
+use bytes::Bytes;
+
+use crate::api::collection::{CollectionRefusal, Listing, Shape, Shown, Value};
+use crate::api::limits::LISTING_BYTES_MAX;
+use crate::api::reply::Reply;
+
+/// The reply with these values. It takes no further one once they are too large.
+pub(crate) fn listing<E>(
+    shape: Shape,
+    all: impl IntoIterator<Item = Value>,
+) -> Result<Reply<E>, CollectionRefusal> {
+    let mut values = Vec::new();
+    let mut bytes = 0;
+    for value in all {
+        bytes += value.approximate_bytes();
+        if bytes > LISTING_BYTES_MAX {
+            return Err(CollectionRefusal::ReplyTooLarge);
+        }
+        values.push(value);
+    }
+    Ok(Reply::Listing(Listing { shape, values }))
+}
+
+/// The reply with one value.
+pub(crate) fn one<E>(value: Value) -> Reply<E> {
+    Reply::Listing(Listing { shape: Shape::One, values: vec![value] })
+}
+
+impl Shown {
+    /// The values for an element.
+    pub(crate) fn of(self, name: &Bytes, content: Value) -> impl Iterator<Item = Value> + use<> {
+        let name = (self != Self::Contents).then(|| Value::Text(name.clone()));
+        name.into_iter().chain((self != Self::Names).then_some(content))
+    }
+
+    /// The shape of a list whose order matters.
+    pub(crate) fn shape(self) -> Shape {
+        match self {
+            Self::Names | Self::Contents => Shape::List,
+            Self::Both => Shape::Pairs,
+        }
+    }
+}

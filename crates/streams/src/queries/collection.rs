@@ -1,0 +1,132 @@
+//! Reads of hashes, sets and sorted sets.
+
+use bytes::Bytes;
+
+use crate::api::collection::{
+    CollectionRefusal, CollectionType, ElementAttribute, End, Reading, Shape, Shown, Value,
+};
+use crate::api::glob::{self, Case};
+use crate::api::limits::{ELEMENT_SCAN_BYTES, ELEMENT_SCAN_MAX, ELEMENT_SCAN_MIN};
+use crate::api::reply::{EntryRef, Reply};
+use crate::commands::context::Outcome;
+use crate::data::collection::{Collection, Content, Element};
+use crate::data::listing::{listing, one};
+use crate::shard::view::View;
+
+type Answer = Result<Reply<EntryRef>, CollectionRefusal>;
+
+pub(super) fn read(
+    view: View<'_>,
+    key: &Bytes,
+    of_type: CollectionType,
+    reading: &Reading,
+) -> Outcome {
+    let empty = Collection::new(of_type);
+    Ok(answer(view.collection(key, of_type)?.unwrap_or(&empty), reading)?)
+}
+
+fn answer(collection: &Collection, reading: &Reading) -> Answer {
+    match reading {
+        Reading::Length => Ok(Reply::Count(collection.len() as u64)),
+        Reading::One { name, attribute } => Ok(one(look_up(collection, name, *attribute))),
+        Reading::Many { names, attribute } => {
+            listing(Shape::List, names.iter().map(|name| look_up(collection, name, *attribute)))
+        }
+        Reading::All { shown } => {
+            let shape = match (collection.of_type, shown) {
+                (_, Shown::Both) => Shape::Map,
+                (CollectionType::Set, _) => Shape::Set,
+                (CollectionType::Hash | CollectionType::SortedSet, _) => Shape::List,
+            };
+            list(shape, *shown, collection.in_order(0..collection.len()))
+        }
+        Reading::Range { range, from, skipped, count, shown } => {
+            let ranks = collection.ranks_of(*from, range);
+            let start = ranks.start.saturating_add(size(*skipped)).min(ranks.end);
+            let end = start.saturating_add(size(*count)).min(ranks.end);
+            let members = collection.ranked(*from, start..end);
+            let values = members.flat_map(|(score, name)| shown.of(name, Value::Score(*score)));
+            listing(shown.shape(), values)
+        }
+        Reading::Count(range) => {
+            Ok(Reply::Count(collection.ranks_of(End::Lowest, range).len() as u64))
+        }
+        Reading::Rank { member, from, with_score } => {
+            match (collection.rank_of(*from, member), with_score) {
+                (None, false) => Ok(Reply::NoKey),
+                (None, true) => Ok(Reply::Nil),
+                (Some((rank, _)), false) => Ok(one(Value::Count(rank as u64))),
+                (Some((rank, score)), true) => {
+                    listing(Shape::List, [Value::Count(rank as u64), Value::Score(score)])
+                }
+            }
+        }
+        Reading::Scan { position, count, pattern, shown } => {
+            scan(collection, *position, *count, pattern.as_deref(), *shown)
+        }
+        Reading::Sample { seed, count, shown } => sample(collection, *seed, *count, *shown),
+    }
+}
+
+fn look_up(collection: &Collection, name: &[u8], attribute: ElementAttribute) -> Value {
+    let content = collection.get(name);
+    match attribute {
+        ElementAttribute::Content => content.map_or(Value::Nil, Content::to_value),
+        ElementAttribute::Exists => Value::Count(content.is_some().into()),
+        ElementAttribute::Length => {
+            Value::Count(content.and_then(Content::text).map_or(0, Bytes::len) as u64)
+        }
+    }
+}
+
+/// The position is the number of an element, which it keeps for as long as it exists.
+fn scan(
+    collection: &Collection,
+    position: u64,
+    count: u64,
+    pattern: Option<&[u8]>,
+    shown: Shown,
+) -> Answer {
+    let count = size(count.clamp(ELEMENT_SCAN_MIN, ELEMENT_SCAN_MAX));
+    let mut found = Vec::new();
+    let mut bytes = 0;
+    let mut next = 0;
+    for (examined, (name, element)) in collection.numbered_from(position, count + 1).enumerate() {
+        if examined == count || bytes >= ELEMENT_SCAN_BYTES {
+            next = element.number;
+            break;
+        }
+        let compare = |pattern| glob::matches_with_steps(pattern, name, Case::Sensitive);
+        let (is_match, steps) = pattern.map_or((true, 0), compare);
+        bytes += element.content.bytes_with(name) + steps;
+        if is_match {
+            found.push((name, element));
+        }
+    }
+    list(Shape::Step { next }, shown, found.into_iter())
+}
+
+fn sample(collection: &Collection, seed: u64, count: Option<i64>, shown: Shown) -> Answer {
+    let Some(count) = count else {
+        let drawn = collection.draws(seed).next();
+        return Ok(one(drawn.map_or(Value::Nil, |(name, _)| Value::Text(name.clone()))));
+    };
+    let wanted = size(count.unsigned_abs());
+    if count < 0 {
+        list(shown.shape(), shown, collection.draws(seed).take(wanted))
+    } else {
+        list(shown.shape(), shown, collection.sample(seed, wanted))
+    }
+}
+
+fn list<'a>(
+    shape: Shape,
+    shown: Shown,
+    elements: impl Iterator<Item = (&'a Bytes, &'a Element)>,
+) -> Answer {
+    listing(shape, elements.flat_map(|(name, it)| shown.of(name, it.content.to_value())))
+}
+
+fn size(count: u64) -> usize {
+    usize::try_from(count).unwrap_or(usize::MAX)
+}

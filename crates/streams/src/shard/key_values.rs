@@ -1,0 +1,62 @@
+//! Changes strings and collections, and keeps their charges up to date. It checks no limit.
+
+use base::planted::{Bug, is_planted};
+use bytes::Bytes;
+
+use super::dirty;
+use super::state::State;
+use crate::api::collection::CollectionType;
+use crate::data::collection::Collection;
+use crate::data::key_value::KeyValue;
+use crate::data::stream::Stream;
+
+impl State {
+    /// Replaces the value of a string by what `change` makes of it. A missing key begins empty.
+    pub(crate) fn change_string(&mut self, key: &[u8], change: impl FnOnce(Bytes) -> Bytes) {
+        let written_bytes = self.change_value(key, KeyValue::String(Bytes::new()), |record| {
+            let Some(KeyValue::String(value)) = &mut record.value else {
+                unreachable!("the command has checked the type")
+            };
+            *value = change(std::mem::take(value));
+            record.changed.meta |= !is_planted(Bug::StringNotSaved);
+            key.len() + value.len()
+        });
+        self.dirty.bytes += written_bytes;
+    }
+
+    /// Changes the elements of a collection. A missing key begins empty.
+    pub(crate) fn change_collection<T>(
+        &mut self,
+        key: &[u8],
+        of_type: CollectionType,
+        change: impl FnOnce(&mut Collection) -> T,
+    ) -> T {
+        let empty = KeyValue::Collection(Box::new(Collection::new(of_type)));
+        let (result, parts_count) = self.change_value(key, empty, |record| {
+            let collection = record.collection_mut().expect("the command has checked the type");
+            let parts_before = collection.changed_parts.len();
+            let result = change(collection);
+            (result, collection.changed_parts.len() - parts_before)
+        });
+        self.dirty.parts += parts_count;
+        self.dirty.bytes += parts_count * dirty::ELEMENTS_PART_BYTES;
+        result
+    }
+
+    fn change_value<T>(
+        &mut self,
+        key: &[u8],
+        empty: KeyValue,
+        change: impl FnOnce(&mut Stream) -> T,
+    ) -> T {
+        if self.stream(key).is_none() {
+            self.put_stream(key, Stream { value: Some(empty), ..Stream::default() });
+        }
+        let record = self.stream_mut(key).expect("the key exists");
+        let charges_before = record.charges();
+        let result = change(record);
+        let charges = record.charges();
+        self.charges = self.charges - charges_before + charges;
+        result
+    }
+}

@@ -1,0 +1,337 @@
+//! Hashes, sets and sorted sets: their limits and costs, and that saving, loading and restoring change
+//! nothing. The server's tests compare the replies with those of Redis.
+
+use std::collections::BTreeSet;
+
+use base::{Entropy, Feature, SeededEntropy};
+use bytes::Bytes;
+use streams::collection::CollectionType::{self, Hash, Set, SortedSet};
+use streams::collection::{
+    Change, CollectionRefusal, End, FieldMode, Listing, Reading, ScoreCondition, Shape, Shown,
+    Value,
+};
+use streams::command::{Command, Stamp, Step, Transaction};
+use streams::error::Refusal;
+use streams::limits::{
+    COLLECTION_OVERHEAD_BYTES, COLLECTIONS_BYTES_MAX, ELEMENT_BYTES_MAX, ELEMENT_OVERHEAD_BYTES,
+};
+use streams::query::Query;
+use streams::reply::{Entry, Reply};
+use streams::{Outline, Rules};
+
+use super::samples::collections::{changes, readings, score};
+use super::script::command;
+use super::stored::Stored;
+
+const NOW: Stamp = Stamp { now_ms: 1000 };
+const FULL: Reply<Entry> = Reply::Refused(Refusal::Collection(CollectionRefusal::Full));
+
+fn on(key: &'static str, change: Change) -> Command {
+    Command::Collection { key: key.into(), change }
+}
+
+fn read(key: &'static str, of_type: CollectionType, reading: Reading) -> Query {
+    Query::Collection { key: key.into(), of_type, reading }
+}
+
+fn name(number: u64) -> Bytes {
+    format!("{number:06}").into()
+}
+
+fn set_field(field: u64, value_bytes: usize) -> Change {
+    let fields = vec![(name(field), vec![b'v'; value_bytes].into())];
+    Change::SetFields { fields, mode: FieldMode::Counted }
+}
+
+fn set_scores(members: impl Iterator<Item = (u64, u64)>) -> Change {
+    let members = members.map(|(member, it)| (name(member), score(it as f64))).collect();
+    Change::SetScores { members, condition: ScoreCondition::ALWAYS, counts_changed: false }
+}
+
+fn listing(reply: Reply<Entry>) -> Listing {
+    let Reply::Listing(listing) = reply else { panic!("{reply:?}") };
+    listing
+}
+
+fn names(values: Vec<Value>) -> impl Iterator<Item = Bytes> {
+    values.into_iter().map(|it| if let Value::Text(name) = it { name } else { panic!("{it:?}") })
+}
+
+/// Fills a shard without collections exactly to its limit, with the hash `h`.
+fn fill(shard: &mut Stored) {
+    let bytes = ELEMENT_BYTES_MAX - ELEMENT_OVERHEAD_BYTES - name(0).len();
+    let first_bytes = bytes - COLLECTION_OVERHEAD_BYTES - "h".len();
+    for field in 0..(COLLECTIONS_BYTES_MAX / ELEMENT_BYTES_MAX) as u64 {
+        let change = set_field(field, if field == 0 { first_bytes } else { bytes });
+        assert_eq!(shard.apply(NOW, &on("h", change)), Reply::Count(1));
+    }
+    assert_eq!(shard.apply(NOW, &on("h", set_field(0, first_bytes + 1))), FULL);
+}
+
+#[test]
+fn a_command_with_one_element_that_is_too_large_changes_nothing() {
+    let mut shard = Stored::default();
+    let add = |bytes| on("s", Change::AddMembers { members: vec![name(0), vec![0; bytes].into()] });
+    let too_long = Reply::Refused(Refusal::Collection(CollectionRefusal::TooLong));
+    assert_eq!(shard.apply(NOW, &add(ELEMENT_BYTES_MAX + 1)), too_long);
+    assert_eq!(shard.state.keys_count(), 0);
+    assert_eq!(shard.apply(NOW, &add(ELEMENT_BYTES_MAX)), Reply::Count(2));
+}
+
+#[test]
+fn a_full_shard_refuses_only_commands_that_need_more_room() {
+    let mut shard = Stored::default();
+    fill(&mut shard);
+    shard.reload();
+    for (request, reply) in [
+        (on("z", set_scores([(1, 1)].into_iter())), FULL),
+        (command("copy h new"), FULL),
+        (command("rename h longer"), FULL),
+        (command("incr string"), Reply::Signed(1)),
+        (command("xgroup create s g 0 mkstream"), Reply::Ok),
+        (on("h", set_field(1, 0)), Reply::Count(0)),
+        (on("z", set_scores([(1, 1)].into_iter())), Reply::Count(1)),
+    ] {
+        assert_eq!(shard.apply(NOW, &request), reply, "{:?}", request.keys().next());
+    }
+}
+
+#[test]
+fn a_pop_whose_reply_would_be_too_large_removes_nothing() {
+    let mut shard = Stored::default();
+    let members = (0..40).map(|byte| vec![byte; ELEMENT_BYTES_MAX].into()).collect();
+    shard.apply(NOW, &on("s", Change::AddMembers { members }));
+    let too_large = Reply::Refused(Refusal::Collection(CollectionRefusal::ReplyTooLarge));
+    assert_eq!(shard.apply(NOW, &on("s", Change::PopAny { count: Some(33) })), too_large);
+    assert_eq!(shard.answer(NOW, &read("s", Set, Reading::All { shown: Shown::Names })), too_large);
+    assert_eq!(shard.answer(NOW, &read("s", Set, Reading::Length)), Reply::Count(40));
+}
+
+/// How many of 100 equal reads a transaction answers before it has read too much.
+fn answered_in_a_transaction(shard: &mut Stored, reading: Reading) -> usize {
+    let steps = vec![Step::Query(read("s", Set, reading)); 100];
+    let transaction = Command::Transaction(Transaction { watched: Vec::new(), steps });
+    let Reply::Transaction(replies) = shard.apply(NOW, &transaction) else { unreachable!() };
+    replies.iter().filter(|it| **it != Reply::Refused(Refusal::TransactionReadsTooMuch)).count()
+}
+
+#[test]
+fn a_read_that_is_refused_as_too_large_counts_against_its_transaction() {
+    let mut shard = Stored::default();
+    shard.apply(NOW, &on("s", Change::AddMembers { members: vec![vec![b'a'; 1000].into()] }));
+    let endless = Reading::Sample { seed: 1, count: Some(i64::MIN), shown: Shown::Names };
+    assert_eq!(answered_in_a_transaction(&mut shard, endless), 2);
+}
+
+#[test]
+fn a_costly_pattern_ends_the_step_of_a_scan_and_counts_against_its_transaction() {
+    let mut shard = Stored::default();
+    let members = (0..100).map(|it| [&[b'a'; 1000][..], &name(it)].concat().into()).collect();
+    shard.apply(NOW, &on("s", Change::AddMembers { members }));
+    let scan = |pattern: String| Reading::Scan {
+        position: 0,
+        count: 1000,
+        pattern: Some(pattern.into()),
+        shown: Shown::Names,
+    };
+    let costly = read("s", Set, scan(format!("*{}b", "a".repeat(200))));
+    let ended_early = Listing { shape: Shape::Step { next: 8 }, values: Vec::new() };
+    assert_eq!(shard.answer(NOW, &costly), Reply::Listing(ended_early));
+    assert_eq!(answered_in_a_transaction(&mut shard, scan("b".into())), 64);
+}
+
+#[test]
+fn under_older_rules_a_restore_refuses_a_collection_as_older_programs_do() {
+    let mut shard = Stored::default();
+    shard.apply(NOW, &on("h", set_field(0, 1)));
+    let mut copy = Stored::default();
+    copy.state.adopt_rules(Rules::Paged);
+    let restore = Command::Restore { attempt: 1, piece: shard.export().remove(0) };
+    assert_eq!(copy.apply(NOW, &restore), Reply::Refused(Refusal::NotRestorable));
+}
+
+#[test]
+fn no_collection_replaces_a_stream() {
+    let mut shard = Stored::default();
+    shard.apply(NOW, &command("xadd s 1-1 f v"));
+    shard.apply(NOW, &on("h", set_field(0, 1)));
+    let hash = shard.state.hash();
+    let others = ["rename h s", "copy h s replace", "xadd h 1-1 f v", "incr h"].map(command);
+    for request in changes().into_iter().map(|change| on("s", change)).chain(others) {
+        assert_eq!(shard.apply(NOW, &request), Reply::Refused(Refusal::WrongType), "{request:?}");
+    }
+    assert_eq!(shard.state.hash(), hash);
+}
+
+/// One of the samples, a change of many elements, or a command for keys of any type.
+fn random_command(random: &SeededEntropy) -> Command {
+    const OTHERS: [&str; 7] = [
+        "rename a b",
+        "copy b c replace",
+        "copy c a replace",
+        "del c",
+        "watch a",
+        "incr c",
+        "tick",
+    ];
+    let pick = |count: usize| random.below(count as u64) as usize;
+    let changes = changes();
+    let change = match random.below(12) {
+        0 => return command(OTHERS[pick(OTHERS.len())]),
+        1 => set_scores((0..40).map(|_| (random.below(200), random.below(9)))),
+        2..5 => set_field(random.below(80), [1, 2000][pick(2)]),
+        5 => Change::Remove {
+            of_type: Hash,
+            names: (0..9).map(|_| name(random.below(80))).collect(),
+        },
+        _ => changes[pick(changes.len())].clone(),
+    };
+    on(["a", "b", "c"][pick(3)], change)
+}
+
+fn contents(shard: &mut Stored) -> Vec<Reply<Entry>> {
+    let mut replies = Vec::new();
+    for key in ["a", "b", "c"] {
+        for of_type in [Hash, Set, SortedSet] {
+            let queries = readings().into_iter().map(|reading| read(key, of_type, reading));
+            replies.extend(queries.map(|query| shard.answer(NOW, &query)));
+        }
+    }
+    replies
+}
+
+#[test]
+fn random_commands_survive_saving_loading_and_backups_and_leak_no_room() {
+    let random = SeededEntropy::new(1);
+    let mut alone = Stored::default();
+    let mut loaded = Stored::default();
+    for step in 0..6_000 {
+        let command = random_command(&random);
+        let expected = alone.apply_with_events(NOW, &command);
+        assert_eq!(loaded.apply_with_events(NOW, &command), expected, "{command:?}");
+        match random.below(6) {
+            0 => loaded.reload(),
+            1 | 2 => loaded.evict_streams(),
+            _ => {}
+        }
+        assert_eq!(alone.state.hash(), loaded.state.hash(), "{command:?}");
+        if step % 50 == 0 {
+            assert_eq!(contents(&mut loaded), contents(&mut alone));
+            assert_eq!(contents(&mut restored(&mut loaded)), contents(&mut alone));
+        }
+    }
+    alone.apply(NOW, &command("del a b c"));
+    fill(&mut alone);
+}
+
+fn restored(shard: &mut Stored) -> Stored {
+    let mut copy = Stored::default();
+    copy.state.adopt_rules(Rules::Careful);
+    for piece in shard.export() {
+        assert_eq!(copy.apply(NOW, &Command::Restore { attempt: 1, piece }), Reply::Count(1));
+    }
+    copy.reload();
+    copy
+}
+
+#[test]
+fn every_piece_of_a_large_collection_waits_for_the_format_with_collections() {
+    let mut shard = Stored::default();
+    shard.apply(NOW, &on("a", set_scores((0..30_000).map(|member| (member, member % 7)))));
+    let pieces = shard.export();
+    assert!(pieces.len() > 1);
+    for piece in pieces {
+        assert_eq!(Command::Restore { attempt: 1, piece }.feature(), Feature::Collections);
+    }
+    assert_eq!(contents(&mut restored(&mut shard)), contents(&mut shard));
+}
+
+#[test]
+fn outlines_of_collections_differ_by_their_elements_and_not_by_their_order() {
+    let outline = |members: [(u64, u64); 2]| {
+        let mut shard = Stored::default();
+        shard.apply(NOW, &on("a", set_scores(members.into_iter())));
+        let mut outline = Outline::default();
+        shard.export().iter().for_each(|piece| outline.add(piece));
+        outline.value.unwrap()
+    };
+    assert_eq!(outline([(1, 5), (2, 6)]), outline([(2, 6), (1, 5)]));
+    assert_ne!(outline([(1, 5), (2, 6)]), outline([(1, 6), (2, 5)]));
+}
+
+/// The parts and the bytes of the checkpoint after a command.
+fn saved_by(shard: &mut Stored, command: &Command) -> (usize, usize) {
+    shard.evict();
+    shard.apply(NOW, command);
+    let parts = shard.state.checkpoint();
+    let bytes = parts.put.iter().map(|(_, value)| value.len()).sum();
+    let count = parts.put.len() + parts.removed.len();
+    shard.store(parts);
+    (count, bytes)
+}
+
+#[test]
+fn a_checkpoint_writes_one_small_part_for_a_changed_member_of_a_large_set() {
+    let mut shard = Stored::default();
+    shard.apply(NOW, &on("z", set_scores((0..100_000).map(|member| (member, member)))));
+    for change in [
+        set_scores([(50_000, 3)].into_iter()),
+        set_scores([(100_000, 70_000)].into_iter()),
+        Change::Remove { of_type: SortedSet, names: vec![name(7)] },
+        Change::Pop { end: End::Lowest, count: None },
+    ] {
+        let (count, bytes) = saved_by(&mut shard, &on("z", change));
+        assert!(count == 1 && bytes < 1024, "{count} parts, {bytes} bytes");
+    }
+}
+
+#[test]
+fn a_checkpoint_does_not_write_the_large_neighbours_of_a_changed_field() {
+    let mut shard = Stored::default();
+    for field in 0..10 {
+        shard.apply(NOW, &on("h", set_field(field, 100_000)));
+    }
+    let (_, bytes) = saved_by(&mut shard, &on("h", set_field(5, 1)));
+    assert!(bytes < 100, "{bytes}");
+}
+
+#[test]
+fn a_scan_returns_each_member_that_stays_once_while_others_come_and_go() {
+    let mut shard = Stored::default();
+    shard.apply(NOW, &on("z", set_scores((0..3_000).map(|member| (member, member)))));
+    let mut seen = Vec::new();
+    let mut position = 0;
+    for step in 0.. {
+        let scan = Reading::Scan { position, count: 10, pattern: None, shown: Shown::Names };
+        let Listing { shape, values } = listing(shard.answer(NOW, &read("z", SortedSet, scan)));
+        assert!(values.len() < 200);
+        seen.extend(names(values));
+        let Shape::Step { next: next @ 1.. } = shape else { break };
+        position = next;
+        shard.apply(NOW, &on("z", Change::Pop { end: End::Highest, count: Some(20) }));
+        shard.apply(NOW, &on("z", set_scores([(step * 70, 0), (5_000 + step, 0)].into_iter())));
+        shard.reload();
+    }
+    seen.retain(|member| *member < name(2_000));
+    assert_eq!(seen, Vec::from_iter((0..2_000).map(name)));
+}
+
+#[test]
+fn samples_reach_every_member_about_equally_often_and_repeat_none() {
+    let mut shard = Stored::default();
+    shard.apply(NOW, &on("s", Change::AddMembers { members: (0..1_000).map(name).collect() }));
+    shard
+        .apply(NOW, &on("s", Change::Remove { of_type: Set, names: (1..991).map(name).collect() }));
+    let mut drawn = Vec::new();
+    for seed in 0..1_000 {
+        let sample = Reading::Sample { seed, count: Some(3), shown: Shown::Names };
+        let distinct =
+            BTreeSet::from_iter(names(listing(shard.answer(NOW, &read("s", Set, sample))).values));
+        assert_eq!(distinct.len(), 3);
+        drawn.extend(distinct);
+    }
+    for member in [0].into_iter().chain(991..1_000).map(name) {
+        let count = drawn.iter().filter(|it| **it == member).count();
+        assert!((240..360).contains(&count), "{member:?}: {count}");
+    }
+}

@@ -1,0 +1,57 @@
+//! Frameworks that keep collections beside their streams. Two of them run, through a killed leader.
+//! For the others, the requests that their sources send must get the replies of a real Redis.
+
+use tests::client::Client;
+use tests::cluster::{Cluster, Options};
+use tests::conformance::clients::PROGRAMS;
+use tests::conformance::{Kind, Server};
+use tests::shell;
+
+fn run_through_a_kill(name: &str) {
+    let libraries = shell::clients_dir();
+    let program = PROGRAMS.iter().find(|program| program.name == name).unwrap();
+    assert!(program.is_installed(&libraries), "{name} is missing: scripts/test tools");
+    let mut cluster = Cluster::start(&Options::one_shard()).unwrap();
+    program.through_a_kill(&mut cluster, &libraries).unwrap();
+}
+
+#[test]
+#[ignore = "needs Symfony Messenger"]
+fn symfony_messenger_sends_delays_retries_and_fails_messages() {
+    run_through_a_kill("Symfony Messenger");
+}
+
+mod long {
+    #[test]
+    #[ignore = "needs Prefect, which takes minutes to install"]
+    fn prefect_gives_up_an_event() {
+        super::run_through_a_kill("prefect-redis");
+    }
+}
+
+/// Each framework's requests in their order. A script stands between backticks. These scripts are ours,
+/// and use the same commands and parts of Lua as the framework's.
+const REQUESTS: &str = include_str!("frameworks.txt");
+
+fn words(line: &str) -> Vec<&str> {
+    let pieces = line.split('`').enumerate();
+    let words = |(at, piece)| {
+        if at % 2 == 1 { vec![piece] } else { str::split_whitespace(piece).collect() }
+    };
+    pieces.flat_map(words).collect()
+}
+
+#[test]
+#[ignore = "needs Redis"]
+fn the_requests_of_other_frameworks_get_the_replies_of_redis() {
+    let cluster = Cluster::start(&Options::one_node()).unwrap();
+    let server = Server::start(Kind::Redis).unwrap();
+    let mut weir = cluster.client(0);
+    let mut redis = Client::open(&server.address()).unwrap();
+    let joined = REQUESTS.replace("\n    ", " ");
+    for line in joined.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        let expected = redis.call(&words(line)).unwrap();
+        assert_eq!(expected.as_error(), None, "{line}");
+        assert_eq!(weir.call(&words(line)).unwrap(), expected, "{line}");
+    }
+}
