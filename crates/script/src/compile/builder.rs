@@ -49,6 +49,8 @@ pub(super) struct Builder {
     pub(super) line: u32,
     /// The `break`s of the innermost loop of this function; `None` outside a loop.
     pub(super) breaks: Option<Vec<Forward>>,
+    /// The calls of methods whose receiver or arguments are being compiled.
+    pub(super) methods_depth: usize,
 }
 
 impl Builder {
@@ -61,6 +63,7 @@ impl Builder {
             declared_count: 0,
             line: 1,
             breaks: None,
+            methods_depth: 0,
         }
     }
 

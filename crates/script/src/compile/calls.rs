@@ -146,7 +146,7 @@ impl Builder {
             return Err(Cause::Unknown(path.quoted()).at(name.line));
         };
         // Each call of a chain recurses into those before it.
-        if suffixes.iter().filter(|it| matches!(it, SuffixPart::Call(_))).count() >= NESTING_MAX {
+        if self.methods_depth == NESTING_MAX {
             return self.refuse(Cause::TooDeep);
         }
         if builtin == Builtin::Format {
@@ -156,10 +156,12 @@ impl Builder {
             })?;
         }
         self.emit(Op::Mark);
+        self.methods_depth += 1;
         self.suffixed(primary, suffixes)?;
         self.line = name.line;
         self.emit(Op::Unary(Unary::Receiver));
         self.values(arguments)?;
+        self.methods_depth -= 1;
         self.line = name.line;
         self.emit(Op::Builtin(builtin));
         Ok(())

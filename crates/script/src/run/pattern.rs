@@ -144,6 +144,8 @@ impl<'a> Matcher<'a> {
     ) -> Outcome<Option<usize>> {
         let mut end = start;
         if repetition == b'-' {
+            // The class was read to find its end, and may never be tried.
+            budget.scan(class.len())?;
             loop {
                 let matched = self.rest(end, behind, depth, budget)?;
                 if matched.is_some() || !self.has(end, class, budget)? {

@@ -61,6 +61,9 @@ fn no_chain_overflows_the_stack() {
     let methods = |count| format!("return ARGV[1]{}", ":upper()".repeat(count));
     assert_eq!(outcome_on_small_stack(methods(NESTING_MAX)), "\"ONE\"");
     assert!(outcome_on_small_stack(methods(8_000)).starts_with("refused"));
+    let chain = format!("){}", ":upper()".repeat(NESTING_MAX));
+    let chains = format!("return {}", nested("(", "ARGV[1]", &chain, NESTING_MAX - 1));
+    assert!(outcome_on_small_stack(chains).starts_with("refused"));
     let linked = "local t for i = 1, 15000 do t = {t} end return #t";
     assert_eq!(outcome_on_small_stack(linked.to_owned()), "1");
 }
@@ -117,6 +120,13 @@ fn a_directive_of_a_format_costs_more_than_the_text_of_its_template() {
     };
     assert_eq!(formats("abcdef"), "nil");
     assert!(formats("%d%d%d").starts_with("-ERR the script exceeded its budget of 250000 steps"));
+}
+
+#[test]
+fn a_long_set_of_a_pattern_is_charged_although_it_is_never_tried() {
+    let text = "a".repeat(4096);
+    let ended = outcome(&format!("local s = '{text}' return s:gsub('[' .. s .. ']-', '')"));
+    assert!(ended.starts_with("-ERR the script exceeded its budget of 250000 steps"), "{ended}");
 }
 
 #[test]

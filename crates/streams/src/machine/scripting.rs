@@ -119,8 +119,7 @@ impl RunningScript<'_> {
         if self.script.effect == Effect::Reads {
             return refused(ScriptRefusal::ReadOnly);
         }
-        let mut patterns = self.script.channels.iter().flatten();
-        if !patterns.any(|pattern| glob::matches(pattern, &message.channel, Case::Sensitive)) {
+        if !self.may_publish_to(&message.channel) {
             return refused(ScriptRefusal::ChannelDenied);
         }
         // Copies: the reply may be kept for long.
@@ -130,6 +129,15 @@ impl RunningScript<'_> {
             payload: Bytes::copy_from_slice(&message.payload),
         });
         Reply::Count(0)
+    }
+
+    /// Each step of matching is charged as a byte.
+    fn may_publish_to(&mut self, channel: &[u8]) -> bool {
+        self.script.channels.iter().flatten().any(|pattern| {
+            let (is_match, steps) = glob::matches_with_steps(pattern, channel, Case::Sensitive);
+            self.state.script_bytes += steps as u64;
+            is_match || pattern == "*"
+        })
     }
 
     /// The client's node has checked permissions, placement and disk space for what the script
