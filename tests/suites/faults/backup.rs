@@ -91,6 +91,8 @@ fn everything_goes_through_a_pipe_into_a_cluster_of_another_shape() {
 #[test]
 fn a_backup_of_the_first_version_is_restored() {
     let deployment = filled(1);
+    // That version had no collections.
+    client(&deployment).ask("DEL delayed");
     let other = Deployment::start(1, "").unwrap();
     let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("data/released/backup-1.weir");
     std::fs::copy(stored, other.path("stored")).unwrap();
@@ -113,7 +115,7 @@ fn a_restore_replaces_nothing() {
     deployment.run("restore all -s s --as earlier").unwrap();
     assert_eq!(client.text("XPENDING earlier g"), client.text("XPENDING s g"));
     assert_eq!(client.text("TTL earlier"), ":-1");
-    client.ask("DEL s text empty");
+    client.ask("DEL s text empty delayed");
     deployment.run("restore some").unwrap();
     assert!(deployment.run("restore all --resume").unwrap().contains("3 of these keys existed"));
     assert_eq!(answers(&deployment), before);

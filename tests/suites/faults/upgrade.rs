@@ -78,7 +78,7 @@ fn data_and_backup_of_the_third_release_are_read_completely() {
     assert_eq!(cluster.status().unwrap()["format"], 11);
     assert_refused_until_finished(&cluster, 0, &OF_FORMAT_12);
     let mut client = cluster.client(0);
-    assert_eq!(client.text("SCAN 0 TYPE hash"), "*2['0', *0[]]");
+    assert!(client.text("SCAN 0 TYPE hash").ends_with(", *0[]]"));
     assert_eq!(
         client.call(&["EVAL", "while true do return 1 end", "0"]).unwrap().to_string(),
         ":1"

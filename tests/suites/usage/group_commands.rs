@@ -86,7 +86,7 @@ fn a_dead_letter_key_of_another_type_shows_in_the_list_and_in_a_metric() {
         .client(0)
         .ask_all(["SET {stuck}:dead 1", "XADD stuck * f v"].map(String::from))
         .unwrap();
-    assert!(printed(&cluster, &words("group ls"), "").contains("{stuck}:dead is a string"));
+    assert!(printed(&cluster, &words("group ls"), "").contains("{stuck}:dead is no stream"));
     wait_for_metric(&cluster, r#"weir_group_dead_letter_blocked{stream="stuck",group="g"} 1"#);
 }
 
