@@ -26,6 +26,8 @@ pub struct Program {
     file: &'static str,
     /// With `--pause` it waits for the leader's death at a chosen moment.
     pauses: bool,
+    /// Its transactions name keys that have no common tag.
+    pub needs_one_shard: bool,
 }
 
 /// Every program.
@@ -47,7 +49,7 @@ pub const PROGRAMS: &[Program] = &[
     program("fred", "rust", "fred"),
     program("redis-rb", "ruby", "ruby/redis_rb.rb"),
     Program { pauses: true, ..program("Symfony Messenger", "php", "php/symfony_messenger.php") },
-    Program { pauses: true, ..program("prefect-redis", "prefect", "python/prefect_events.py") },
+    Program { pauses: true, needs_one_shard: true, ..program("prefect-redis", "prefect", "python/prefect_events.py") },
 ];
 
 /// Programs of cluster-aware clients, which use the nodes' `resp_cluster` ports.
@@ -60,7 +62,7 @@ pub const CLUSTER_PROGRAMS: &[Program] = &[
 ];
 
 const fn program(name: &'static str, environment: &'static str, file: &'static str) -> Program {
-    Program { name, environment, file, pauses: false }
+    Program { name, environment, file, pauses: false, needs_one_shard: false }
 }
 
 impl Program {

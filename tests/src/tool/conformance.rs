@@ -95,12 +95,25 @@ fn run_clients(cluster: &mut Cluster, dir: &Path, only: &str) -> anyhow::Result<
         } else if clients::CLUSTER_PROGRAMS.iter().any(|it| it.name == name) {
             let ended = program.learns_a_new_leader(cluster, dir);
             failed += report(name, "follows a new leader", ended)?;
+        } else if program.needs_one_shard {
+            let mut own = Cluster::start(&Options::one_shard())?;
+            failed += run_client(program, &mut own, dir)?;
+            own.stop()?;
         } else {
-            failed += report(name, "every node", program.against_every_node(cluster, dir))?;
-            failed += report(name, "a leader killed", program.through_a_kill(cluster, dir))?;
+            failed += run_client(program, cluster, dir)?;
         }
     }
     Ok(failed)
+}
+
+/// Returns how many of its two runs failed.
+fn run_client(
+    program: &clients::Program,
+    cluster: &mut Cluster,
+    dir: &Path,
+) -> anyhow::Result<usize> {
+    let failed = report(program.name, "every node", program.against_every_node(cluster, dir))?;
+    Ok(failed + report(program.name, "a leader killed", program.through_a_kill(cluster, dir))?)
 }
 
 /// Runs each suite on a cluster of its own. Returns how many tests differ from their list.

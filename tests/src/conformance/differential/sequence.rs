@@ -109,6 +109,14 @@ impl Ids {
                 },
                 _ => Value::Bulk(text),
             },
+            // An error may quote an argument.
+            Value::Error(text) => {
+                let mut text = String::from_utf8_lossy(&text).into_owned();
+                for (id, number) in &self.by_id {
+                    text = text.replace(&format!("{id}'"), &format!("<id of {number}>'"));
+                }
+                Value::Error(text.into())
+            }
             Value::Array(items) => {
                 Value::Array(items.into_iter().map(|item| self.replace(item)).collect())
             }
@@ -175,5 +183,7 @@ mod tests {
         assert_eq!(ids.insert(1, &Request { number: 6, args }), ["k:1", "(1790000000000-3", "1-1"]);
         let shown = ids.replace(Value::Array(vec![id, Value::bulk("5-1")])).to_string();
         assert_eq!(shown, "*2['<id of 4>', '5-1']");
+        let error = |text: &'static str| Value::Error(text.into());
+        assert_eq!(ids.replace(error("ERR '1790000000000-3'")), error("ERR '<id of 4>'"));
     }
 }
