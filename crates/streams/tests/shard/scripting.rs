@@ -5,7 +5,7 @@ use bytes::Bytes;
 use streams::command::{Command, Stamp, Step};
 use streams::error::{Fault, Refusal};
 use streams::reply::{Entry, Reply};
-use streams::scripting::{Edition, Effect, Item, Script, ScriptRefusal};
+use streams::scripting::{Edition, Effect, Item, Message, Script, ScriptRefusal};
 use streams::{Applied, Call, Dialect, NoBlocks, State};
 
 use crate::script::{Request, Words, command, shown};
@@ -13,11 +13,16 @@ use crate::stored::Stored;
 
 const NOW: Stamp = Stamp { now_ms: 1_000 };
 
-/// The argument of a call is a line of a text script. Its value is the reply as text.
+/// The argument of a call is a line of a text script, or the channel of `publish`. Its value is the
+/// reply as text.
 struct Lines;
 
 impl Dialect for Lines {
     fn parse(&self, words: &[Bytes], _: &Script, _: Stamp) -> Call {
+        if words[0] == "publish" {
+            let channel = words[1].clone();
+            return Call::Publish(Message { is_sharded: false, channel, payload: Bytes::new() });
+        }
         let line = std::str::from_utf8(&words[1]).unwrap();
         Call::Step(Box::new(match Words::new(line).request() {
             Request::Query(query) => Step::Query(query),
@@ -94,6 +99,19 @@ fn the_cost_of_a_script_is_charged_to_no_later_command() {
     run(&mut shard, script("redis.call('line', 'xadd s * f v')"));
     assert!(shard.state.take_cost_bytes() > 0);
     assert_eq!(shard.state.take_cost_bytes(), 0);
+}
+
+#[test]
+fn matching_a_channel_against_the_patterns_of_a_user_is_charged() {
+    let channel_bytes = 1000;
+    let cost_with = |patterns_count| {
+        let channels = Some(vec![Bytes::from_static(b"*x"); patterns_count]);
+        let args = vec![vec![b'c'; channel_bytes].into()];
+        let mut shard = Stored::default();
+        run(&mut shard, Script { channels, args, ..script("redis.call('publish', ARGV[1])") });
+        shard.state.take_cost_bytes()
+    };
+    assert!(cost_with(11) >= cost_with(1) + 10 * channel_bytes as u64);
 }
 
 #[test]
