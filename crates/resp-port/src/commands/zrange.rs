@@ -183,7 +183,11 @@ fn range(by: By, min: &Bytes, max: &Bytes) -> Result<MemberRange, SyntaxError> {
 }
 
 fn score_edge(arg: &[u8]) -> Result<Edge<Score>, SyntaxError> {
-    let score = |text| float(text).and_then(Score::new).ok_or(SyntaxError::ScoreEdge);
+    let score = |text: &[u8]| {
+        // Redis reads an empty bound as 0.
+        let number = if text.is_empty() { Some(0.0) } else { float(text) };
+        number.and_then(Score::new).ok_or(SyntaxError::ScoreEdge)
+    };
     match arg {
         [b'(', excluded @ ..] => score(excluded).map(Edge::Excluded),
         included => score(included).map(Edge::Included),
