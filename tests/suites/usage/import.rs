@@ -391,7 +391,10 @@ fn what_the_source_has_dropped_is_named_and_strings_are_pruned_on_request() {
     redis.ask("DEL session:2 dropped");
     let named = import(&source, &cluster, &["--prune", "--strings", "session:*"]);
     assert!(named.stdout.ends_with("session:*; the target has 1 more\n"), "{named:?}");
-    named.assert_says(0, "until --prune-strings: strings: session:2\n");
+    named.assert_says(
+        0,
+        "only at the target: strings that --prune-strings would delete: session:2\n",
+    );
     named.assert_says(0, "only at the target: streams: dropped\n");
     let pruned = import(&source, &cluster, &["--strings", "session:*", "--prune-strings"]);
     assert!(pruned.stdout.ends_with("equal: 1 strings that match session:*\n"), "{pruned:?}");

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use super::cluster;
 use crate::cli::{Import, Login, SourceLogin, Tls};
 use crate::command_error::CommandError;
-use crate::import::{self, Cause, Endpoint, Family, ImportError, Server, Side, Step};
+use crate::import::{self, Cause, Endpoint, ImportError, Server, Side, Step, ValueKind};
 use crate::local::ports::{self, Port};
 use crate::out;
 use crate::runtime::block_on;
@@ -57,12 +57,12 @@ async fn copy(args: &Import, source: &Endpoint, target: &Endpoint) -> Result<(),
     // Patterns may overlap.
     let mut values = BTreeSet::new();
     for choice in choices(args) {
-        let Choice { family, pattern, replaces, .. } = choice;
+        let Choice { kind, pattern, replaces, .. } = choice;
         let mut show = |step: Step<'_>| display.show(step);
         let copied =
-            import::copy_values(source, target, family, pattern, replaces, &mut show).await?;
+            import::copy_values(source, target, kind, pattern, replaces, &mut show).await?;
         display.finish();
-        settle(args, source, target, choice, copied.len()).await?;
+        finish_pattern(args, source, target, choice, copied.len()).await?;
         values.extend(copied);
     }
 
@@ -76,10 +76,10 @@ async fn copy(args: &Import, source: &Endpoint, target: &Endpoint) -> Result<(),
     Ok(())
 }
 
-/// One pattern of --strings or --collections, with the options for its family.
+/// One pattern of --strings or --collections, with the options for its kind.
 #[derive(Clone, Copy)]
 struct Choice<'a> {
-    family: Family,
+    kind: ValueKind,
     pattern: &'a str,
     replaces: bool,
     prunes: bool,
@@ -87,13 +87,13 @@ struct Choice<'a> {
 
 fn choices(args: &Import) -> impl Iterator<Item = Choice<'_>> {
     let strings = args.strings.iter().map(|pattern| Choice {
-        family: Family::Strings,
+        kind: ValueKind::Strings,
         pattern,
         replaces: args.replace_strings || args.as_script,
         prunes: args.prune_strings,
     });
     strings.chain(args.collections.iter().map(|pattern| Choice {
-        family: Family::Collections,
+        kind: ValueKind::Collections,
         pattern,
         replaces: args.replace_collections,
         prunes: args.prune_collections,
@@ -102,16 +102,16 @@ fn choices(args: &Import) -> impl Iterator<Item = Choice<'_>> {
 
 /// Deletes or names the keys that only the target has, and prints the result for a pattern. Nothing
 /// tells those of an earlier import from those of the target's own clients.
-async fn settle(
+async fn finish_pattern(
     args: &Import,
     source: &mut Server,
     target: &mut Server,
     choice: Choice<'_>,
     copied_count: usize,
 ) -> Result<(), ImportError> {
-    let Choice { family, pattern, prunes, .. } = choice;
-    let dropped = import::values_only_at_target(source, target, family, pattern).await?;
-    let noun = family.plural();
+    let Choice { kind, pattern, prunes, .. } = choice;
+    let dropped = import::values_only_at_target(source, target, kind, pattern).await?;
+    let noun = kind.plural();
     let totals = format!("{copied_count} {noun} that match {pattern}");
     if prunes {
         import::delete_keys(target, &dropped).await?;
@@ -119,7 +119,7 @@ async fn settle(
     } else if !dropped.is_empty() {
         let count = dropped.len();
         out::print(format!("copied: {totals}; the target has {count} more"));
-        let what = format!("only at the target, until --prune-{noun}: {noun}");
+        let what = format!("only at the target: {noun} that --prune-{noun} would delete");
         name_keys(&what, dropped.iter(), args);
         return Ok(());
     }

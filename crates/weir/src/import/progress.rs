@@ -17,12 +17,12 @@ pub(crate) struct Numbered<'a> {
 
 /// The keys that one option chooses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Family {
+pub(crate) enum ValueKind {
     Strings,
     Collections,
 }
 
-impl Family {
+impl ValueKind {
     pub(crate) fn singular(self) -> &'static str {
         match self {
             Self::Strings => "string",
@@ -55,5 +55,5 @@ pub(crate) enum Step<'a> {
     /// One more entry is equal on both sides.
     Compared,
     /// Keys of one pattern were copied.
-    Values { family: Family, copied: usize, total: usize },
+    Values { kind: ValueKind, copied: usize, total: usize },
 }

@@ -6,33 +6,33 @@ use bytes::Bytes;
 use super::collections::{self, CollectionType};
 use super::cursor::PAGE_ITEMS_MAX;
 use super::error::ImportError;
-use super::progress::{Family, Observer, Step};
+use super::progress::{Observer, Step, ValueKind};
 use super::server::{Server, request};
 use super::{strings, survey};
 
 /// The reply to `PTTL` for a key that never expires.
 pub(super) const NO_EXPIRY: i64 = -1;
 
-/// Redis's names for the types of a family. A string has no [`CollectionType`].
-fn types_of(family: Family) -> Vec<(&'static str, Option<&'static CollectionType>)> {
-    match family {
-        Family::Strings => vec![("string", None)],
-        Family::Collections => collections::TYPES.iter().map(|it| (it.name, Some(it))).collect(),
+/// Redis's names for the types of a kind. A string has no [`CollectionType`].
+fn types_of(kind: ValueKind) -> Vec<(&'static str, Option<&'static CollectionType>)> {
+    match kind {
+        ValueKind::Strings => vec![("string", None)],
+        ValueKind::Collections => collections::TYPES.iter().map(|it| (it.name, Some(it))).collect(),
     }
 }
 
-/// Copies the keys of a family that match `pattern`, and returns them. It stops at a key that has
+/// Copies the keys of a kind that match `pattern`, and returns them. It stops at a key that has
 /// another value at the target, unless it `replaces` those.
 pub(crate) async fn copy_values(
     source: &mut Server,
     target: &mut Server,
-    family: Family,
+    kind: ValueKind,
     pattern: &str,
     replaces: bool,
     observer: Observer<'_>,
 ) -> Result<Vec<Bytes>, ImportError> {
     let mut keys = Vec::new();
-    for (name, of_type) in types_of(family) {
+    for (name, of_type) in types_of(kind) {
         let found = source.readable_keys(name, pattern).await?;
         keys.extend(found.into_iter().map(|key| (key, of_type)));
     }
@@ -45,20 +45,20 @@ pub(crate) async fn copy_values(
             };
             copied.extend(exists.then(|| key.clone()));
         }
-        observer(Step::Values { family, copied: copied.len(), total: keys.len() });
+        observer(Step::Values { kind, copied: copied.len(), total: keys.len() });
     }
     Ok(copied)
 }
 
-/// The target's keys of a family that match a pattern, and that the source lacks.
+/// The target's keys of a kind that match a pattern, and that the source lacks.
 pub(crate) async fn values_only_at_target(
     source: &mut Server,
     target: &mut Server,
-    family: Family,
+    kind: ValueKind,
     pattern: &str,
 ) -> Result<Vec<Bytes>, ImportError> {
     let mut keys = Vec::new();
-    for (name, _) in types_of(family) {
+    for (name, _) in types_of(kind) {
         keys.extend(survey::only_at_target(source, target, name, pattern).await?);
     }
     Ok(keys)

@@ -1,7 +1,7 @@
 //! Shows the steps of an import on stderr: as progress bars, or as a line each.
 
 use crate::commands::progress::Progress;
-use crate::import::{Family, Numbered, REPORTED_ENTRIES, Step};
+use crate::import::{Numbered, REPORTED_ENTRIES, Step, ValueKind};
 use crate::out;
 
 /// The part of an import that a bar stands for.
@@ -9,7 +9,7 @@ use crate::out;
 enum Phase {
     Entries,
     Comparison,
-    Values(Family),
+    Values(ValueKind),
 }
 
 #[derive(Default)]
@@ -72,8 +72,8 @@ impl Display {
             Step::Comparing(Numbered { number, total, .. }) => {
                 out::note(format!("comparing stream {number} of {total}"));
             }
-            Step::Values { family, copied, total } => {
-                out::note(format!("{copied} of {total} {}", family.plural()))
+            Step::Values { kind, copied, total } => {
+                out::note(format!("{copied} of {total} {}", kind.plural()))
             }
             Step::Expires(_) | Step::Planned { .. } | Step::Compared => {}
         }
@@ -96,8 +96,8 @@ impl Display {
                 self.progress(Phase::Comparison, None);
             }
             Step::Compared => self.progress(Phase::Comparison, None).add(),
-            Step::Values { family, copied, total } => {
-                self.progress(Phase::Values(family), Some(total as u64)).set(copied as u64);
+            Step::Values { kind, copied, total } => {
+                self.progress(Phase::Values(kind), Some(total as u64)).set(copied as u64);
             }
         }
     }
@@ -110,8 +110,8 @@ impl Display {
         let begin = || match phase {
             Phase::Entries => Progress::new("copied", total),
             Phase::Comparison => Progress::new("compared", total),
-            Phase::Values(family) => {
-                Progress::new("copied", total).of(family.singular(), family.plural())
+            Phase::Values(kind) => {
+                Progress::new("copied", total).of(kind.singular(), kind.plural())
             }
         };
         let (_, progress) = self.bar.get_or_insert_with(|| (phase, begin()));
