@@ -16,7 +16,7 @@ use topology::ShardMap;
 
 use super::busiest::Busiest;
 use super::groups::Groups;
-use super::observations::observer_of;
+use super::observations::{count_failure, observer_of};
 
 /// Shards whose writes are counted. RESP and gRPC both use it, so both are counted alike.
 pub struct MeteredShards {
@@ -102,7 +102,7 @@ impl Shards for MeteredShards {
     }
 
     fn notify_when(&self, shard: ShardId, wait: Wait) -> Subscription {
-        self.shards.notify_when(shard, wait)
+        self.shards.notify_when(shard, wait).observed(count_failure)
     }
 
     fn replicas_synced(

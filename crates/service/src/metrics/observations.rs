@@ -152,11 +152,16 @@ fn script_done(elapsed: Duration, outcome: &Outcome) {
 }
 
 fn write_done(elapsed: Duration, outcome: &Outcome) {
+    if let Ok(Reply::Added(_)) = outcome {
+        APPENDS.fetch_add(1, Ordering::Relaxed);
+        APPEND_LATENCY.observe(elapsed);
+    }
+    count_failure(outcome);
+}
+
+/// Counts a write that was refused, or whose outcome is unknown.
+pub(super) fn count_failure(outcome: &Outcome) {
     match outcome {
-        Ok(Reply::Added(_)) => {
-            APPENDS.fetch_add(1, Ordering::Relaxed);
-            APPEND_LATENCY.observe(elapsed);
-        }
         Ok(_) => {}
         Err(ProposeError::Unknown) => {
             WRITES_UNKNOWN.fetch_add(1, Ordering::Relaxed);

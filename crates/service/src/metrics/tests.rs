@@ -9,7 +9,7 @@ use shards::{Pending, ProposeError};
 use streams::command::{AddAll, Command};
 use streams::reply::Reply;
 
-use super::observations::{APPENDS, Histogram, WRITES_UNKNOWN, observer_of};
+use super::observations::{APPENDS, Histogram, WRITES_UNKNOWN, count_failure, observer_of};
 use super::table::Metric;
 use super::*;
 
@@ -94,6 +94,13 @@ async fn an_added_entry_is_counted_and_a_lost_answer_is_not() {
     lost.observed(observer_of(&Command::Void)).await.unwrap_err();
     assert_eq!(APPENDS.load(Ordering::Relaxed), before + 1);
     assert_eq!(WRITES_UNKNOWN.load(Ordering::Relaxed), unknown + 1);
+
+    // A blocked consumer's read is a write, too. This one ends with the task that would wake it.
+    let read = streams::command::ReadGroup::default();
+    let subscription = shards::Subscriber::new().0.subscribe(shards::Wait::with_group_read(read));
+    let mut subscription = subscription.observed(count_failure);
+    std::future::poll_fn(|context| subscription.poll_woken(context)).await;
+    assert_eq!(WRITES_UNKNOWN.load(Ordering::Relaxed), unknown + 2);
 
     // Claims and extensions reply with ids, too.
     let two_ids = || Pending::ready(Ok(Reply::Ids(vec![base::EntryId::MIN; 2])));

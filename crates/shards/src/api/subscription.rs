@@ -91,7 +91,7 @@ impl Subscriber {
         drop(self.changes.send(SubscriptionChange::Add { id, wait, woken }));
         let changes = self.changes.clone();
         let registration = Registration { id, changes, wake, is_standing, is_withdrawn: false };
-        Subscription { registration: Some(registration) }
+        Subscription { registration: Some(registration), observer: None }
     }
 }
 
@@ -101,6 +101,7 @@ impl Subscriber {
 pub struct Subscription {
     /// `None` if it is never woken.
     registration: Option<Registration>,
+    observer: Option<fn(&Outcome)>,
 }
 
 #[derive(Debug)]
@@ -115,11 +116,25 @@ struct Registration {
 impl Subscription {
     /// A subscription that is never woken.
     pub fn never() -> Self {
-        Self { registration: None }
+        Self { registration: None, observer: None }
+    }
+
+    /// Calls `observer` with each outcome of the standing read.
+    #[must_use]
+    pub fn observed(self, observer: fn(&Outcome)) -> Self {
+        Self { observer: Some(observer), ..self }
     }
 
     /// Ready once for each wait.
     pub fn poll_woken(&mut self, context: &mut Context<'_>) -> Poll<Wake> {
+        let wake = ready!(self.poll_registration(context));
+        if let (Wake::Read(outcome), Some(observer)) = (&wake, self.observer) {
+            observer(outcome);
+        }
+        Poll::Ready(wake)
+    }
+
+    fn poll_registration(&mut self, context: &mut Context<'_>) -> Poll<Wake> {
         let Some(registration) = &mut self.registration else { return Poll::Pending };
         // The sender is dropped only when the node stops. Clients learn of that elsewhere.
         match ready!(Pin::new(&mut registration.wake).poll(context)) {
