@@ -93,14 +93,18 @@ impl Piece {
 
     /// Whether it has a part with elements of a collection.
     pub(crate) fn has_elements(&self) -> bool {
-        let keys = self.parts.iter().map(|(name, _)| part_key(StreamNumber(0), name));
-        keys.filter_map(|key| PartKey::decode(&key)).any(|it| matches!(it, PartKey::Elements(..)))
+        self.parts.iter().any(|(name, _)| matches!(part_named(name), Some(PartKey::Elements(..))))
     }
+}
+
+/// Which part a name in a piece stands for. Its stream has no number yet, and gets 0.
+fn part_named(name: &[u8]) -> Option<PartKey> {
+    PartKey::decode(&part_key(StreamNumber(0), name))
 }
 
 /// What a part of a piece needs. An invalid part needs nothing new: every program refuses it.
 fn feature_of_part(name: &[u8], value: &Bytes) -> Feature {
-    let Some(part) = PartKey::decode(&part_key(StreamNumber(0), name)) else {
+    let Some(part) = part_named(name) else {
         return Feature::Restore;
     };
     match part {

@@ -13,7 +13,7 @@ use crate::api::error::{Refusal, Stop};
 use crate::api::event::Event;
 use crate::api::limits::{ELEMENT_BYTES_MAX, NAME_BYTES_MAX};
 use crate::api::reply::{EntryRef, Reply};
-use crate::data::collection::{Collection, Content};
+use crate::data::collection::{Collection, Content, size};
 use crate::data::key_value::Charges;
 use crate::data::listing::{listing, one};
 use crate::data::string::integer;
@@ -53,7 +53,7 @@ impl<'a> Puts<'a> {
     }
 
     /// The content of an element after the puts so far.
-    fn over<'s>(&'s self, collection: &'s Collection, name: &Bytes) -> Option<&'s Content> {
+    fn content_in<'s>(&'s self, collection: &'s Collection, name: &Bytes) -> Option<&'s Content> {
         self.contents.get(name).or_else(|| collection.get(name))
     }
 }
@@ -149,7 +149,7 @@ fn set_fields<'a>(hash: &Collection, fields: &'a [(Bytes, Bytes)], mode: FieldMo
     let mut puts = Puts::default();
     let mut new_count = 0;
     for (field, value) in fields {
-        let is_new = puts.over(hash, field).is_none();
+        let is_new = puts.content_in(hash, field).is_none();
         new_count += u64::from(is_new);
         if is_new || mode != FieldMode::OnlyNew {
             puts.add(field, Content::Text(value.clone()));
@@ -192,7 +192,7 @@ fn set_scores<'a>(
     let mut puts = Puts::default();
     let mut count = 0;
     for (member, score) in members {
-        let old = puts.over(set, member).and_then(Content::score);
+        let old = puts.content_in(set, member).and_then(Content::score);
         if old != Some(*score) && condition.is_met_by(old, *score) {
             count += u64::from(old.is_none() || counts_changed);
             puts.add(member, Content::Score(*score));
@@ -239,7 +239,7 @@ fn removal(names: Vec<Bytes>, event: CollectionEvent) -> Plan<'static> {
 }
 
 fn pop(set: &Collection, end: End, count: Option<u64>) -> Result<Plan<'static>, CollectionRefusal> {
-    let members = || set.ranked(end, 0..popped_count(count));
+    let members = || set.ranked(end, 0..size(count.unwrap_or(1)));
     let values = members().flat_map(|(score, name)| Shown::Both.of(name, Value::Score(*score)));
     let reply = listing(if count.is_some() { Shape::Pairs } else { Shape::List }, values)?;
     let edit = Edit::Remove(members().map(|(_, name)| name.clone()).collect());
@@ -251,7 +251,7 @@ fn pop_any(
     seed: u64,
     count: Option<u64>,
 ) -> Result<Plan<'static>, CollectionRefusal> {
-    let members = set.sample(seed, popped_count(count));
+    let members = set.sample(seed, size(count.unwrap_or(1)));
     let names: Vec<Bytes> = members.map(|(name, _)| name.clone()).collect();
     let mut values = names.iter().cloned().map(Value::Text);
     let reply = match count {
@@ -259,8 +259,4 @@ fn pop_any(
         None => one(values.next().unwrap_or(Value::Nil)),
     };
     Ok(Plan { edit: Edit::Remove(names), event: CollectionEvent::PoppedAny, reply })
-}
-
-fn popped_count(count: Option<u64>) -> usize {
-    usize::try_from(count.unwrap_or(1)).unwrap_or(usize::MAX)
 }

@@ -145,7 +145,7 @@ impl Collection {
 
     /// Adds an element, or replaces its content.
     pub(crate) fn put(&mut self, name: &[u8], content: &Content) {
-        // Copies: the arguments are slices of a whole batch.
+        // The arguments are slices of a whole batch, which a stored slice would keep in memory.
         let content = match content {
             Content::Text(text) => Content::Text(Bytes::copy_from_slice(text)),
             Content::Nothing | Content::Score(_) => content.clone(),
@@ -203,12 +203,17 @@ impl Collection {
         Some((name, element.number))
     }
 
+    /// An element that exists.
+    fn named<'a>(&'a self, name: &'a Bytes) -> (&'a Bytes, &'a Element) {
+        (name, &self.by_name[name])
+    }
+
     /// The elements with these ranks, in the order in which they were added.
     pub(crate) fn in_order(
         &self,
         ranks: Range<usize>,
     ) -> impl Iterator<Item = (&Bytes, &Element)> + use<'_> {
-        self.by_number.range(ranks).map(|(_, name)| (name, &self.by_name[name]))
+        self.by_number.range(ranks).map(|(_, name)| self.named(name))
     }
 
     /// At most `count` elements, from a number on.
@@ -311,7 +316,7 @@ impl Collection {
     pub(crate) fn draws(&self, seed: u64) -> impl Iterator<Item = (&Bytes, &Element)> + use<'_> {
         let turns = (0..).take_while(|_| self.len() > 0);
         let ranks = turns.map(move |turn| draw(seed, turn, self.len()));
-        self.by_number.at(ranks).map(|(_, name)| (name, &self.by_name[name]))
+        self.by_number.at(ranks).map(|(_, name)| self.named(name))
     }
 
     /// At most `count` distinct elements that a seed chooses, by Floyd's algorithm.
@@ -326,11 +331,16 @@ impl Collection {
                 ranks.insert(top);
             }
         }
-        self.by_number.at(ranks.into_iter()).map(|(_, name)| (name, &self.by_name[name]))
+        self.by_number.at(ranks.into_iter()).map(|(_, name)| self.named(name))
     }
 }
 
 /// A number below `end`, which is not 0.
 fn draw(seed: u64, turn: usize, end: usize) -> usize {
     (xxh3_64_with_seed(&(turn as u64).to_le_bytes(), seed) % end as u64) as usize
+}
+
+/// A count of elements that a client has named. It may be more than any collection has.
+pub(crate) fn size(count: u64) -> usize {
+    usize::try_from(count).unwrap_or(usize::MAX)
 }

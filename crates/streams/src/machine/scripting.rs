@@ -122,7 +122,7 @@ impl RunningScript<'_> {
         if !self.may_publish_to(&message.channel) {
             return refused(ScriptRefusal::ChannelDenied);
         }
-        // Copies: the reply may be kept for long.
+        // A session may keep the reply, and slices would keep their whole batch in memory with it.
         self.messages.push(Message {
             is_sharded: message.is_sharded,
             channel: Bytes::copy_from_slice(&message.channel),
@@ -131,7 +131,7 @@ impl RunningScript<'_> {
         Reply::Count(0)
     }
 
-    /// Each step of matching is charged as a byte.
+    /// Each step of matching is charged as a byte. `*` allows even a name that is too long to match.
     fn may_publish_to(&mut self, channel: &[u8]) -> bool {
         self.script.channels.iter().flatten().any(|pattern| {
             let (is_match, steps) = glob::matches_with_steps(pattern, channel, Case::Sensitive);

@@ -9,7 +9,7 @@ use crate::api::glob::{self, Case};
 use crate::api::limits::{ELEMENT_SCAN_BYTES, ELEMENT_SCAN_MAX, ELEMENT_SCAN_MIN};
 use crate::api::reply::{EntryRef, Reply};
 use crate::commands::context::Outcome;
-use crate::data::collection::{Collection, Content, Element};
+use crate::data::collection::{Collection, Content, Element, size};
 use crate::data::listing::{listing, one};
 use crate::shard::view::View;
 
@@ -125,8 +125,4 @@ fn list<'a>(
     elements: impl Iterator<Item = (&'a Bytes, &'a Element)>,
 ) -> Answer {
     listing(shape, elements.flat_map(|(name, it)| shown.of(name, it.content.to_value())))
-}
-
-fn size(count: u64) -> usize {
-    usize::try_from(count).unwrap_or(usize::MAX)
 }
