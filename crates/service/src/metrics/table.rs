@@ -200,6 +200,16 @@ pub(super) static METRICS: &[Metric] = &[
         source: Source::Counters("shard", |facts| series::led(facts, |it| it.idle_deleted_count)),
     },
     Metric {
+        name: "weir_shard_strings_bytes",
+        help: "What the shard's strings count against their 128 MiB. Shown by the leader.",
+        source: Source::Gauges("shard", |facts| series::led(facts, |it| it.strings_bytes)),
+    },
+    Metric {
+        name: "weir_shard_collections_bytes",
+        help: "What the shard's collections count against their 128 MiB. Shown by the leader.",
+        source: Source::Gauges("shard", |facts| series::led(facts, |it| it.collections_bytes)),
+    },
+    Metric {
         name: "weir_writes_refused_total",
         help: "Writes that certainly did not happen: no leader, overload, disk full, shutdown.",
         source: Source::Counter(&WRITES_REFUSED),

@@ -9,9 +9,13 @@ use std::time::Duration;
 
 use base::{NodeId, ShardId};
 use parking_lot::Mutex;
+use streams::limits::{
+    COLLECTIONS_BYTES_MAX, ELEMENT_BYTES_MAX, STRING_BYTES_MAX, STRINGS_BYTES_MAX,
+};
 use topology::Zone;
 
 use crate::api::limits::CLOCK_OFFSET_MAX_MS;
+use crate::api::status::ShardStatus;
 
 /// A text names this many shards or nodes, and counts the rest.
 const NAMED_MAX: usize = 8;
@@ -78,6 +82,8 @@ pub enum ProblemKind {
     StatesDiffer,
     NoLeader,
     AppendsRefused,
+    /// The strings or the collections of a shard are at their limit.
+    ShardFull,
     NotReady,
     JoinStuck,
     MoveStuck,
@@ -88,7 +94,7 @@ pub enum ProblemKind {
 }
 
 impl ProblemKind {
-    pub const ALL: [Self; 20] = [
+    pub const ALL: [Self; 21] = [
         Self::Unreachable,
         Self::PeerCertificate,
         Self::Enrolment,
@@ -103,6 +109,7 @@ impl ProblemKind {
         Self::StatesDiffer,
         Self::NoLeader,
         Self::AppendsRefused,
+        Self::ShardFull,
         Self::NotReady,
         Self::JoinStuck,
         Self::MoveStuck,
@@ -128,6 +135,7 @@ impl ProblemKind {
             Self::StatesDiffer => "states_differ",
             Self::NoLeader => "no_leader",
             Self::AppendsRefused => "appends_refused",
+            Self::ShardFull => "shard_full",
             Self::NotReady => "not_ready",
             Self::JoinStuck => "join_stuck",
             Self::MoveStuck => "move_stuck",
@@ -311,6 +319,29 @@ pub fn of_leaderless(shards: &[ShardId]) -> Option<Problem> {
     })
 }
 
+/// Names the shards whose strings or collections leave no room for a value of the largest size.
+pub fn of_full_shards(shards: &[ShardStatus]) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    for shard in shards {
+        let limits = [
+            ("strings", shard.strings_bytes, STRING_BYTES_MAX, STRINGS_BYTES_MAX),
+            ("collections", shard.collections_bytes, ELEMENT_BYTES_MAX, COLLECTIONS_BYTES_MAX),
+        ];
+        for (noun, bytes, value_bytes_max, bytes_max) in limits {
+            if bytes + value_bytes_max as u64 > bytes_max as u64 {
+                let cause = format!(
+                    "the {noun} of shard {} fill their {} MiB: writes that don't fit get -OOM",
+                    shard.shard,
+                    bytes_max >> 20
+                );
+                let next_step = format!("delete some, or run `weir shards split {}`", shard.shard);
+                problems.push(ProblemKind::ShardFull.at(None, cause, next_step));
+            }
+        }
+    }
+    problems
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -357,6 +388,21 @@ mod tests {
         assert!(next_step(true).contains("`weir node replace 2`"));
         assert!(next_step(false).contains("`weir backup --data-dir`"));
         assert!(!next_step(false).contains("replace"));
+    }
+
+    #[test]
+    fn a_shard_is_full_once_the_largest_value_does_not_fit() {
+        let causes = |strings_bytes, collections_bytes| -> Vec<_> {
+            let shard = ShardStatus { strings_bytes, collections_bytes, ..ShardStatus::default() };
+            of_full_shards(&[shard]).into_iter().map(|it| it.cause).collect()
+        };
+        let most = 127 << 20;
+        assert!(causes(most, most).is_empty());
+        let full = |noun| {
+            format!("the {noun} of shard 0 fill their 128 MiB: writes that don't fit get -OOM")
+        };
+        assert_eq!(causes(most + 1, most), [full("strings")]);
+        assert_eq!(causes(0, most + 1), [full("collections")]);
     }
 
     #[test]

@@ -201,6 +201,10 @@ pub struct ShardStatus {
     pub expiring_keys: u64,
     /// Keys that have expired since this node's start.
     pub expired_keys: u64,
+    /// What the strings count against their limit.
+    pub strings_bytes: u64,
+    /// What the hashes, sets and sorted sets count against their limit.
+    pub collections_bytes: u64,
     /// The scheduled entries of all streams.
     pub scheduled_count: u64,
     /// How long the most overdue of them has been due; 0 if none is.

@@ -297,6 +297,8 @@ fn counts_of(data: &mut Data) -> ShardStatus {
         keys: data.keys_count(),
         expiring_keys: data.expiring_count(),
         expired_keys: data.expired_count(),
+        strings_bytes: data.state().strings_bytes(),
+        collections_bytes: data.state().collections_bytes(),
         idle_deleted_count: data.state().idle_deleted_count(),
         scheduled_expired_count: data.state().expired_scheduled().count,
         scheduled_count: data.state().scheduled_count(),

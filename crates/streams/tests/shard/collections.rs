@@ -66,6 +66,7 @@ fn fill(shard: &mut Stored) {
         assert_eq!(shard.apply(NOW, &on("h", change)), Reply::Count(1));
     }
     assert_eq!(shard.apply(NOW, &on("h", set_field(0, first_bytes + 1))), FULL);
+    assert_eq!(shard.state.collections_bytes(), COLLECTIONS_BYTES_MAX as u64);
 }
 
 #[test]
@@ -148,6 +149,41 @@ fn under_older_rules_a_restore_refuses_a_collection_as_older_programs_do() {
     copy.state.adopt_rules(Rules::Paged);
     let restore = Command::Restore { attempt: 1, piece: shard.export().remove(0) };
     assert_eq!(copy.apply(NOW, &restore), Reply::Refused(Refusal::NotRestorable));
+}
+
+/// Restores a set whose only member has this number and size, and a part of its own.
+fn restore_of_member(number: u64, bytes: usize) -> Reply<Entry> {
+    let varint = |mut value: u64| {
+        let mut encoded = Vec::new();
+        while value >= 0x80 {
+            encoded.push(value.to_le_bytes()[0] | 0x80);
+            value >>= 7;
+        }
+        encoded.push(value.to_le_bytes()[0]);
+        encoded
+    };
+    let mut shard = Stored::default();
+    shard.apply(NOW, &on("s", Change::AddMembers { members: vec![vec![b'm'; 2000].into()] }));
+    let mut piece = shard.export().remove(0);
+    let (name, value) = piece.parts.iter_mut().max_by_key(|(_, value)| value.len()).unwrap();
+    let version_and_count = &value[..2];
+    let kind_of_part = &name[..1];
+    *value = [version_and_count, &varint(number), &varint(bytes as u64), &vec![b'm'; bytes]]
+        .concat()
+        .into();
+    *name = [kind_of_part, &(2 * number + 1).to_be_bytes()].concat().into();
+    let mut copy = Stored::default();
+    copy.state.adopt_rules(Rules::Careful);
+    copy.apply(NOW, &Command::Restore { attempt: 1, piece })
+}
+
+#[test]
+fn a_restore_refuses_an_element_that_no_command_could_have_made() {
+    let number_end = 1 << 62;
+    let refused = Reply::Refused(Refusal::NotRestorable);
+    assert_eq!(restore_of_member(number_end - 1, ELEMENT_BYTES_MAX), Reply::Count(1));
+    assert_eq!(restore_of_member(number_end, ELEMENT_BYTES_MAX), refused);
+    assert_eq!(restore_of_member(0, ELEMENT_BYTES_MAX + 1), refused);
 }
 
 #[test]

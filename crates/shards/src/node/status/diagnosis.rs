@@ -87,6 +87,7 @@ impl Diagnoser {
         problems.extend(storage::full_archive(self.me, &self.gauge));
         problems.extend(storage::foreign_copy(self.me, &self.data_dir));
         problems.extend(archive_backlog(status));
+        problems.extend(problem::of_full_shards(&status.shards));
         let meta = self.groups.meta().unwrap_or_default();
         problems.extend(zones::problems(&meta));
         if let Some(shards) = self.groups.shards() {
