@@ -2,7 +2,7 @@
 //! each parser.
 
 use std::io::{BufRead, BufReader, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -59,6 +59,10 @@ pub(crate) struct Arguments {
     /// Don't use the address sanitizer; the time limit is then 50 ms instead of 250 ms
     #[arg(long)]
     no_sanitizer: bool,
+    /// Build nothing, and use the test programs that `scripts/test` has listed in this file, such as
+    /// target/long/programs.json
+    #[arg(long, value_name = "FILE", requires = "no_sanitizer")]
+    programs: Option<PathBuf>,
 }
 
 /// The result of a target.
@@ -91,8 +95,10 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
         // The ledger records the commit that each target was built from, which may change between two targets.
         let ledger = Ledger::find(Path::new(env!("CARGO_MANIFEST_DIR")))?;
         let first = ledger.next(&campaign)?;
-        let mut command = command(package, sanitizer.as_deref());
-        build(&mut command)?;
+        let command = match &arguments.programs {
+            Some(list) => listed_program(list, package)?,
+            None => built_program(package, sanitizer.as_deref())?,
+        };
         let recorded = (!arguments.no_ledger).then(|| ledger.begin(&campaign, first));
         let began = wait::now();
         let most = feed(command, name, first, arguments.inputs)?;
@@ -113,8 +119,28 @@ fn say(line: &str) {
     drop(writeln!(std::io::stderr(), "{line}"));
 }
 
-/// The cargo command that runs a crate's tests, optimised and with all of Rust's checks.
-fn command(package: &str, sanitizer: Option<&str>) -> Command {
+/// The program with a crate's tests, from a list that cargo-nextest has written.
+fn listed_program(list: &Path, package: &str) -> anyhow::Result<Command> {
+    let text = std::fs::read(list).with_context(|| format!("can't read {}", list.display()))?;
+    let programs: serde_json::Value = serde_json::from_slice(&text)?;
+    let path = programs["rust-binaries"][package]["binary-path"].as_str();
+    let path = path.with_context(|| format!("{} has no tests of {package}", list.display()))?;
+    let mut command = Command::new(path);
+    command.env("WEIR_TEST_TIME_FACTOR", "1");
+    Ok(command)
+}
+
+/// Builds a crate's tests, and returns the command that runs them.
+fn built_program(package: &str, sanitizer: Option<&str>) -> anyhow::Result<Command> {
+    let status = cargo_test(package, sanitizer).arg("--no-run").status().context("cargo")?;
+    anyhow::ensure!(status.success(), "the tests can't be built");
+    let mut command = cargo_test(package, sanitizer);
+    command.arg("--");
+    Ok(command)
+}
+
+/// `cargo test` for a crate, optimised and with all of Rust's checks.
+fn cargo_test(package: &str, sanitizer: Option<&str>) -> Command {
     let mut command = match sanitizer.and_then(|text| text.split_once(' ')) {
         Some((toolchain, host)) => {
             let mut command = Command::new("rustup");
@@ -140,20 +166,6 @@ fn command(package: &str, sanitizer: Option<&str>) -> Command {
     command
 }
 
-fn build(command: &mut Command) -> anyhow::Result<()> {
-    let mut build = Command::new(command.get_program());
-    build.args(command.get_args()).arg("--no-run");
-    for (name, value) in command.get_envs() {
-        match value {
-            Some(value) => build.env(name, value),
-            None => build.env_remove(name),
-        };
-    }
-    build.current_dir(command.get_current_dir().expect("it was set"));
-    anyhow::ensure!(build.status().context("cargo")?.success(), "the tests can't be built");
-    Ok(())
-}
-
 /// Runs a target and prints its progress. Returns its last line, or none if an input failed.
 fn feed(
     mut command: Command,
@@ -161,7 +173,7 @@ fn feed(
     first: u64,
     inputs: u64,
 ) -> anyhow::Result<Option<String>> {
-    command.arg(format!("fuzz_{name}")).args(["--", "--nocapture"]);
+    command.arg(format!("fuzz_{name}")).arg("--nocapture");
     command.env("WEIR_TEST_FIRST", first.to_string());
     command.env("WEIR_TEST_INPUTS", inputs.to_string());
     let mut child = command.stdout(Stdio::piped()).spawn()?;
