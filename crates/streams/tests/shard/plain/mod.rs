@@ -191,14 +191,15 @@ impl Stream {
     }
 
     fn delete_with(&mut self, id: EntryId, references: References) -> Deleted {
-        if self.get(id).is_none() {
+        // An entry that is gone may still be pending. ACKED then keeps the reference, and DELREF removes it.
+        let is_pending = self.groups.values().any(|group| group.pending.contains_key(&id));
+        if self.get(id).is_none() && !is_pending {
             return Deleted::Missing;
         }
         if !self.lets_go(id, references) {
             return Deleted::Kept;
         }
-        self.delete(id);
-        Deleted::Done
+        if self.delete(id) { Deleted::Done } else { Deleted::Missing }
     }
 
     fn ack_delete(&mut self, group: &Bytes, id: EntryId, references: References) -> Deleted {
