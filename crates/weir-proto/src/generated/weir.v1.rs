@@ -2747,13 +2747,11 @@ pub struct FetchRequest {
     /// How long to wait if there is no entry. The wait also ends shortly before the call's deadline.
     #[prost(uint32, tag = "8")]
     pub wait_ms: u32,
-    /// The largest response that the client accepts, in bytes. 0 is 4 MiB, the default of gRPC
-    /// libraries, or 1 MiB more than the server's `entry_bytes_max` if that is more.
+    /// The largest response that the client accepts, in bytes. 0 means 4 MiB, or `entry_bytes_max` plus
+    /// 1 MiB if that is more.
     ///
-    /// A larger entry fails the call with RESOURCE_EXHAUSTED, reason `ENTRY_ABOVE_MESSAGE_LIMIT`. The
-    /// metadata has its `entry_id`, `entry_bytes` and `token`. It counts as delivered, so the next call
-    /// gets the entries behind it: settle it with the token, or leave it to the group's policy. Servers
-    /// before version 0.2.0 ignore this field.
+    /// A larger entry fails the call with `ENTRY_ABOVE_MESSAGE_LIMIT`, but counts as delivered: settle it
+    /// with the `token` in the error's metadata. Servers before version 0.2.0 ignore this field.
     #[prost(uint64, tag = "9")]
     pub message_bytes_max: u64,
 }
