@@ -335,7 +335,7 @@ fn collections_that_match_are_imported_and_replaced_only_on_request() {
     ask(&mut weir, &["HSET app:h f newer g 2", "SADD app:own a"]);
     import(&[]).assert_says(1, "--replace-collections");
     assert_eq!(weir.text("HGET app:h f"), "'newer'");
-    import(&["--replace-collections"]).assert_says(0, "--prune-collections: collections: app:own");
+    import(&["--replace-collections"]).assert_says(0, "--prune-collections would delete: app:own");
     assert_eq!(weir.text("HGETALL app:h"), "*2['f', '1']");
     import(&["--prune-collections"]).assert_says(0, "deleted: collections: app:own");
 
