@@ -81,6 +81,10 @@ pub enum Feature {
     SecondEdition,
     /// A leader proposes the reads of blocked consumers, which have sessions of their own.
     StandingReads,
+    /// Shards switch to the rules under which no limit cuts a request short.
+    WholeRules,
+    /// Nodes ask each other for the oldest entry that a group has not acknowledged.
+    OldestEntries,
 }
 
 impl Feature {
@@ -122,6 +126,7 @@ impl Feature {
             | Self::Collections
             | Self::SecondEdition
             | Self::StandingReads => const { Format::supported(12) },
+            Self::WholeRules | Self::OldestEntries => const { Format::supported(13) },
         }
     }
 }
@@ -131,7 +136,7 @@ impl Format {
     pub const FIRST: Self = Self(1);
 
     /// The newest format that this program supports.
-    pub const NEWEST: Self = Self(12);
+    pub const NEWEST: Self = Self(13);
 
     /// A format up to [`Format::NEWEST`]. In a `const` block, a higher number fails the build: no
     /// cluster would ever reach its features.

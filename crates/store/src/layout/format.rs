@@ -12,6 +12,7 @@
 //! | 2 | parts that hold several blocks of a stream |
 //! | 5 | the strict and paged rules, parts in the archive, scheduled entries, controls, defaults, replies of scripts |
 //! | 6 | the careful rules, the sessions of seats, collections, messages of scripts |
+//! | 7 | the whole rules with their refusals, the last dead letter of a group |
 //!
 //! Versions 3 and 4 are subsets of 5. They are read, and never written.
 
@@ -22,7 +23,7 @@ use super::frame::{frame_as, opened};
 
 /// The version of a new store, which every program can read.
 pub(crate) const FIRST: u8 = 1;
-pub(crate) const NEWEST: u8 = 6;
+pub(crate) const NEWEST: u8 = 7;
 
 pub(crate) const FILE: &str = "format";
 const KEY: &[u8] = b"format";
@@ -30,7 +31,9 @@ const PAYLOAD: &[u8] = b"weir store";
 
 /// The version of a store in a cluster with this format.
 pub(crate) fn version_for(format: Format) -> u8 {
-    if format.has(Feature::StandingReads) {
+    if format.has(Feature::WholeRules) {
+        7
+    } else if format.has(Feature::StandingReads) {
         6
     } else if format.has(Feature::Archive) {
         5
@@ -69,9 +72,9 @@ mod tests {
         let mut file = encode(FIRST);
         file[0] = 2;
         assert_eq!(newer(&file), Err(FormatError("fails its checksum")));
-        let sum = crc32c(b"format\x07weir store with more");
-        let file = [&[7], &sum.to_le_bytes()[..], b"weir store with more"].concat();
-        assert_eq!(newer(&file), Ok(Some(7)));
+        let sum = crc32c(b"format\xffweir store with more");
+        let file = [&[255], &sum.to_le_bytes()[..], b"weir store with more"].concat();
+        assert_eq!(newer(&file), Ok(Some(255)));
         assert!(newer(b"").is_err());
         assert!(newer(&frame_as(FIRST, KEY, b"another store")).is_err());
     }

@@ -29,15 +29,27 @@ pub enum Rules {
     /// * A redrive that appends an entry anew appends the later ones of its key, too.
     /// * A restore accepts collections.
     Careful,
+    /// From format 13 on. The careful rules hold, and:
+    ///
+    /// * A limit refuses a request, instead of shortening a reply that can't say so.
+    /// * A transaction or script ends at the first limit that it meets, and a large one is undone.
+    /// * Scripts have larger budgets, and a log entry runs only as many as fit into one budget.
+    /// * A trim with ACKED reads only the blocks that a group refers to.
+    /// * A scan of a collection ends, however many elements are added meanwhile.
+    /// * A stream is not idle while one of its dead letters exists.
+    Whole,
 }
 
 impl Rules {
     /// In the order of the numbers by which they are encoded.
-    pub(crate) const ALL: [Self; 4] = [Self::Lenient, Self::Strict, Self::Paged, Self::Careful];
+    pub(crate) const ALL: [Self; 5] =
+        [Self::Lenient, Self::Strict, Self::Paged, Self::Careful, Self::Whole];
 
     /// The newest rules that a cluster with this format allows.
     pub fn of(format: Format) -> Self {
-        if format.has(Feature::CarefulRules) {
+        if format.has(Feature::WholeRules) {
+            Self::Whole
+        } else if format.has(Feature::CarefulRules) {
             Self::Careful
         } else if format.has(Feature::Archive) {
             Self::Paged
@@ -56,5 +68,9 @@ impl Rules {
 
     pub(crate) fn are_careful(self) -> bool {
         self >= Self::Careful
+    }
+
+    pub fn are_whole(self) -> bool {
+        self >= Self::Whole
     }
 }

@@ -56,6 +56,9 @@ impl State {
         if self.rules.are_careful() {
             hasher.buffer.put_raw(b"careful");
         }
+        if self.rules.are_whole() {
+            hasher.buffer.put_raw(b"whole");
+        }
         hasher.buffer.put_number(self.keys_count());
         for listed in self.listed_by_number() {
             hasher.buffer.put_number(listed.number().0);

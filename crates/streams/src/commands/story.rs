@@ -42,7 +42,7 @@ impl Story<'_> {
         let story = NAMES.iter().zip(values).flat_map(|(name, value)| [name.as_bytes(), value]);
         match rules {
             Rules::Lenient => Texts::of(fields.iter().chain(story)),
-            Rules::Strict | Rules::Paged | Rules::Careful => {
+            Rules::Strict | Rules::Paged | Rules::Careful | Rules::Whole => {
                 Texts::of(content(fields).chain(story))
             }
         }

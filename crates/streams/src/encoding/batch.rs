@@ -9,7 +9,7 @@
 //! Version 3 is written only for a shard that has been split, which needs format 7.
 //! Versions 4 and 5 switch the shard to the strict and the paged rules, which need format 11.
 //! Version 6 switches it to the careful rules, which needs format 12.
-//! Version 7 is written only if a run has a seat, which needs format 12.
+//! Version 7 is written only if a run has a seat, which needs format 12, or to switch to later rules.
 
 use base::{Incarnation, NodeId};
 use bytes::Bytes;
@@ -33,7 +33,7 @@ const VERSION_STRICT: u8 = 4;
 const VERSION_PAGED: u8 = 5;
 /// The version of a batch that begins the careful rules.
 const VERSION_CAREFUL: u8 = 6;
-/// The version of a batch in which a run has a seat.
+/// The version of a batch in which a run has a seat, or that begins rules after the careful ones.
 const VERSION_SEATS: u8 = 7;
 
 /// The commands of one Raft entry. After decoding, their byte strings are slices of the entry.
@@ -93,6 +93,7 @@ impl Batch {
             Rules::Strict => VERSION_STRICT,
             Rules::Paged => VERSION_PAGED,
             Rules::Careful => VERSION_CAREFUL,
+            Rules::Whole => VERSION_SEATS,
         }
     }
 

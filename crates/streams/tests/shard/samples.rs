@@ -492,7 +492,8 @@ pub(crate) fn batches() -> Vec<Batch> {
         Batch { stamp, rules: Rules::Strict, runs: vec![empty.clone()] },
         Batch { stamp, rules: Rules::Paged, runs: vec![empty.clone()] },
         Batch { stamp, rules: Rules::Careful, runs: vec![empty.clone()] },
-        Batch { stamp, rules: Rules::Careful, runs: vec![empty, seated] },
+        Batch { stamp, rules: Rules::Careful, runs: vec![empty.clone(), seated] },
+        Batch { stamp, rules: Rules::Whole, runs: vec![empty] },
     ]
 }
 

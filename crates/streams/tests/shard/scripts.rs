@@ -10,6 +10,7 @@
 //! reload                    saves and loads the state
 //! strict                    switches to the strict rules; a script begins with the lenient ones
 //! careful                   switches to the careful rules
+//! whole                     switches to the whole rules
 //! lost s                    shows how many entries each group has lost
 //! upkeep                    applies what the leader proposes as time passes, until nothing is due
 //! ```
@@ -24,8 +25,12 @@ use streams::query::Query;
 use streams::reply::Reply;
 use streams::{Rules, Texts, UpkeepPosition};
 
-/// Scripts that pin what the careful rules do otherwise.
-const CHANGED_BY_CAREFUL_RULES: [&str; 2] = ["before_careful.txt", "order_removals.txt"];
+/// Scripts that pin what later rules do otherwise, with the first such rules.
+const CHANGED_BY: [(&str, Rules); 3] = [
+    ("before_careful.txt", Rules::Careful),
+    ("order_removals.txt", Rules::Careful),
+    ("defaults_idle.txt", Rules::Whole),
+];
 
 #[derive(Default)]
 struct Runner {
@@ -62,6 +67,10 @@ impl Runner {
         if words.take("strict") {
             self.shard.state.adopt_rules(self.strict);
             return "strict".to_owned();
+        }
+        if words.take("whole") {
+            self.shard.state.adopt_rules(Rules::Whole);
+            return "whole".to_owned();
         }
         if words.take("careful") {
             self.shard.state.adopt_rules(Rules::Careful);
@@ -160,9 +169,11 @@ fn scripts_get_the_expected_replies() {
     let mut wrong = Vec::new();
     for path in files {
         let (got, expected) = run_file(&path, false, Rules::Strict);
-        let is_changed = CHANGED_BY_CAREFUL_RULES.iter().any(|name| path.ends_with(name));
-        let later = [Rules::Paged].into_iter().chain((!is_changed).then_some(Rules::Careful));
-        for rules in [Rules::Strict].into_iter().chain(later) {
+        let changed_by = CHANGED_BY.iter().find(|(name, _)| path.ends_with(name));
+        let is_same = |rules: &Rules| changed_by.is_none_or(|(_, first)| rules < first);
+        for rules in
+            [Rules::Strict, Rules::Paged, Rules::Careful, Rules::Whole].into_iter().filter(is_same)
+        {
             let evicted = run_file(&path, true, rules).0;
             assert_eq!(evicted, got, "{} with streams evicted, {rules:?}", path.display());
         }

@@ -29,8 +29,11 @@ fn run(steps: &[Step]) -> Result<(), String> {
         if at == steps.len() / 2 {
             replicas.adopt_rules(streams::Rules::Paged);
         }
-        if at == steps.len() * 3 / 4 {
+        if at == steps.len() * 2 / 3 {
             replicas.adopt_rules(streams::Rules::Careful);
+        }
+        if at == steps.len() * 3 / 4 {
+            replicas.adopt_rules(streams::Rules::Whole);
         }
         let done = match step {
             Step::Command(now_ms, command) => replicas.apply(Stamp { now_ms: *now_ms }, command),
