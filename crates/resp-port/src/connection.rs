@@ -25,7 +25,9 @@ use crate::shared::port::PortState;
 use crate::table::Row;
 
 pub(crate) mod listener;
+mod long_range;
 mod output;
+mod pending_request;
 mod publishing;
 mod reply_queue;
 mod requests;
@@ -34,6 +36,7 @@ pub(crate) mod socket;
 mod transactions;
 mod users;
 
+use long_range::RangeBroken;
 use reply_queue::ReplyQueue;
 use socket::Socket;
 
@@ -52,6 +55,8 @@ enum Ended {
     Killed,
     #[error("the node stopped before every request was answered")]
     NotDrained,
+    #[error(transparent)]
+    RangeBroken(#[from] RangeBroken),
 }
 
 /// The phase of a connection. It only moves forward.
@@ -131,7 +136,7 @@ impl<S: Socket> Connection<S> {
         loop {
             self.follow_users();
             self.end_blocking();
-            self.advance().await;
+            self.advance().await?;
             self.replies.reduce_read(&self.port);
             self.check_client()?;
             if self.should_close() {
@@ -202,7 +207,7 @@ impl<S: Socket> Connection<S> {
     }
 
     /// Starts requests and writes replies until neither makes progress.
-    async fn advance(&mut self) {
+    async fn advance(&mut self) -> Result<(), Ended> {
         loop {
             self.start_requests();
             // One reply may exceed the soft limit; the next one waits until the client has read.
@@ -210,7 +215,7 @@ impl<S: Socket> Connection<S> {
                 && self
                     .replies
                     .write_ready(&mut self.output, &self.port, &self.session.client)
-                    .await;
+                    .await?;
             if self.session.client.are_replies_withheld() {
                 self.output.clear();
                 self.waiting = None;
@@ -224,6 +229,7 @@ impl<S: Socket> Connection<S> {
             }
         }
         self.write_push_messages();
+        Ok(())
     }
 
     /// Waits for input, an answer, room in the socket, the inbox, the node's stop, or a deadline.

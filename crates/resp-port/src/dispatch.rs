@@ -92,6 +92,8 @@ impl PendingAnswer {
             // These have one key, or all their keys in one shard.
             Query::Length { .. }
             | Query::Range { .. }
+            | Query::RangeRest(_)
+            | Query::OldestUnacknowledged { .. }
             | Query::PendingSummary { .. }
             | Query::PendingRange { .. }
             | Query::PendingPage { .. }

@@ -8,7 +8,7 @@ pub(crate) mod entry_size;
 pub(crate) mod error;
 pub(crate) mod key_type;
 pub(crate) mod lock_script;
-mod refusal;
+pub(crate) mod refusal;
 pub(crate) mod reply;
 pub(crate) mod script_reply;
 pub(crate) mod setting_error;

@@ -21,16 +21,8 @@ pub const INSTRUCTIONS_MAX: usize = 16 * 1024;
 /// The length of an encoded program: its texts, and at most 11 bytes for each instruction.
 pub const PROGRAM_BYTES_MAX: usize = 256 * 1024;
 
-/// The steps of a run. A step is an instruction, or work of a similar cost, so that a run holds up
-/// its shard for milliseconds only.
-pub const STEPS_MAX: usize = 250_000;
-
-/// The steps that a command costs. A loop can run over a thousand commands, but not 2,500.
+/// The steps that a command costs.
 pub const COMMAND_STEPS: usize = 100;
-
-/// The bytes that a run may create, pass to commands, get from them and return, in all. Nothing is
-/// given back before the run ends, so this bounds both its memory and the time for copying.
-pub const BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// How deep the lists of a result may nest. Whoever encodes or drops a reply recurses on it, and a
 /// list can contain itself. The deepest reply of a command has less than half as many levels.

@@ -22,27 +22,27 @@ use bytes::Bytes;
 use machine::{Machine, Pause};
 
 use crate::program::Program;
-use crate::value::{Host, Value};
+use crate::value::{Cost, Ending, Host, Run};
 
-/// Runs a program with its `KEYS` and `ARGV`.
-///
-/// An error of the script, or the end of a budget, is a [`Value::Error`]. As in Redis, the commands
-/// that ran before it are not undone.
+/// Runs a program with its `KEYS` and `ARGV`, within a budget.
 pub fn run<H: Host>(
     program: &Program,
     keys: &[Bytes],
     args: &[Bytes],
+    budget: Cost,
     host: &mut H,
-) -> Result<Value, H::Stop> {
-    let mut machine = Machine::new(program, keys, args);
+) -> Run<H::Stop> {
+    let mut machine = Machine::new(program, keys, args, budget);
     let mut pause = machine.advance();
-    loop {
+    let ending = loop {
         pause = match pause {
-            Pause::Command(words, on_error) => machine.resume(host.call(words)?, on_error),
-            Pause::End(result) => {
-                host.ended(machine.cost());
-                return Ok(result);
-            }
+            Pause::Command(words, on_error) => match host.call(words) {
+                Ok(reply) => machine.resume(reply, on_error),
+                Err(stop) => break Ending::Stopped(stop),
+            },
+            Pause::End(result) => break Ending::Returned(result),
+            Pause::OverLimit(error) => break Ending::OverLimit(error),
         };
-    }
+    };
+    Run { ending, cost: machine.cost() }
 }

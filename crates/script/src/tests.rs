@@ -11,17 +11,21 @@ pub(crate) mod texts;
 use bytes::Bytes;
 use strings::Strings;
 
-use crate::{Program, Value, compile, run};
+use crate::{Cost, Ending, Program, Value, compile, run};
 
 /// The keys of every script under test.
 const KEYS: [&str; 2] = ["k1", "k2"];
 /// The arguments of every script under test.
 const ARGV: [&str; 3] = ["one", "2", "3.5"];
 
+const BUDGET: Cost = Cost { steps: 250_000, bytes: 16 << 20 };
+
 /// Runs a program on an empty database.
 pub(crate) fn run_alone(program: &Program, host: &mut Strings) -> Value {
-    let Ok(result) = run(program, &KEYS.map(Bytes::from), &ARGV.map(Bytes::from), host);
-    result
+    match run(program, &KEYS.map(Bytes::from), &ARGV.map(Bytes::from), BUDGET, host).ending {
+        Ending::Returned(result) => result,
+        Ending::OverLimit(error) => Value::Error(error),
+    }
 }
 
 /// The result of a script that has gone through its encoding, or why it is refused.

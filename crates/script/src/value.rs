@@ -21,7 +21,7 @@ pub enum Value {
 
 /// Runs the commands of a script.
 pub trait Host {
-    /// A fault that ends the run at once. No `pcall` catches it.
+    /// A reason to end the run at once. No `pcall` catches it.
     type Stop;
 
     /// Runs a command. The first word is its name, in lower case, from one of
@@ -30,15 +30,31 @@ pub trait Host {
     /// The reply is charged to the run only after it exists, so the host bounds the size of a single
     /// reply and the work of a single command.
     fn call(&mut self, words: Vec<Bytes>) -> Result<Value, Self::Stop>;
-
-    /// Learns what the run has cost, unless the host has stopped it. A host can thus bound several
-    /// runs together.
-    fn ended(&mut self, _cost: Cost) {}
 }
 
-/// What a run has used of its [limits](crate::limits).
+/// What a run may use, or has used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Cost {
+    /// A step is an instruction, or work of a similar cost.
     pub steps: usize,
+    /// What it creates, passes to commands, gets from them and returns. Nothing is given back before
+    /// the run ends, so this bounds both its memory and the time for copying.
     pub bytes: usize,
+}
+
+/// A run that is over. `S` is [`Host::Stop`].
+#[derive(Debug, PartialEq, Eq)]
+pub struct Run<S> {
+    pub ending: Ending<S>,
+    pub cost: Cost,
+}
+
+/// How a run has ended. The commands that it has called are not undone here.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Ending<S> {
+    /// The script's result, which may be an error of its own.
+    Returned(Value),
+    /// The error for a limit that Redis doesn't have, as in [`Value::Error`].
+    OverLimit(Bytes),
+    Stopped(S),
 }

@@ -261,7 +261,7 @@ pub fn refusal_failure(refusal: &Refusal) -> CallFailure {
         Refusal::NameTooLong => {
             CallFailure::invalid("NAME_TOO_LONG", "a name may have at most 1 MiB")
         }
-        Refusal::AnswerTooLarge => {
+        Refusal::AnswerTooLarge | Refusal::ReadTooLarge | Refusal::PatternTooSlow => {
             exhausted("ANSWER_TOO_LARGE", "the reply would be too large; request less")
         }
         Refusal::ArchiveDamaged => CallFailure::damaged(),
@@ -291,7 +291,7 @@ pub fn refusal_failure(refusal: &Refusal) -> CallFailure {
         Refusal::WrongType | Refusal::String(_) | Refusal::Collection(_) => {
             failed("WRONG_TYPE", "the key has another type: it is not a stream")
         }
-        Refusal::Script(_) => failed("SCRIPT", "the script was refused"),
+        Refusal::Script(_) | Refusal::Interrupted(_) => failed("SCRIPT", "the script was refused"),
         Refusal::Stale => {
             CallFailure::unknown("STALE", "the write may have happened; its reply is lost")
         }

@@ -63,7 +63,7 @@ impl Cursor {
         let key = self.key.clone();
         let query = Query::Range { key, start, end, count: Some(count), reverse: self.reverse };
         let entries = match backend.read(query).await? {
-            Reply::Entries(entries) => entries,
+            Reply::Entries(entries) | Reply::LongRange { entries, .. } => entries,
             Reply::Nil => Vec::new(),
             _ => return Err(CallFailure::unexpected_reply("a range")),
         };

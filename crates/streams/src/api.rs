@@ -2,6 +2,7 @@
 //! and settings that bound them.
 
 pub(crate) mod activity;
+pub(crate) mod budgets;
 pub mod collection;
 pub mod command;
 pub mod controls;
@@ -12,6 +13,7 @@ pub mod event;
 pub mod glob;
 pub mod id;
 pub mod limits;
+pub mod long_range;
 pub mod lost;
 pub mod policy;
 pub mod query;
@@ -26,7 +28,7 @@ pub(crate) mod key;
 mod named_keys;
 pub(crate) mod number;
 pub(crate) mod read;
-mod reply_size;
+pub(crate) mod reply_size;
 mod request_size;
 pub mod restore;
 pub(crate) mod rules;

@@ -12,6 +12,7 @@ mod command;
 mod controls;
 mod defaults;
 mod descriptions;
+mod long_range;
 mod lost;
 mod policy_values;
 pub(crate) mod primitives;

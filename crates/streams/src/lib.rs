@@ -36,6 +36,7 @@ mod queries;
 mod shard;
 
 pub use api::activity::Activity;
+pub use api::budgets::Budgets;
 pub use api::command::properties::{Reach, Routing};
 pub use api::dialect::{Call, Dialect};
 pub use api::key::KeyType;
@@ -44,8 +45,8 @@ pub use api::session::{Admit, NotAdmitted, Origin, SEQUENCE_FIRST, Seat, Session
 pub use api::settings::ShardSettings;
 pub use api::texts::Texts;
 pub use api::{
-    collection, command, controls, defaults, delivery, error, event, glob, id, limits, lost,
-    policy, query, reply, restore, schedule, scripting, split, string,
+    collection, command, controls, defaults, delivery, error, event, glob, id, limits, long_range,
+    lost, policy, query, reply, restore, schedule, scripting, split, string,
 };
 pub use checkpoint::export::{Exporter, names_dead_letter, remove_own_dead_letter};
 pub use checkpoint::fold::PageCheck;

@@ -1,7 +1,9 @@
 //! The entry points of the state machine.
 
 mod apply;
+mod compound;
 pub(crate) mod defaults;
+mod estimate;
 mod exactly_once;
 mod finder;
 pub(crate) mod forecast;

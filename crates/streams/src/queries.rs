@@ -2,12 +2,15 @@
 
 pub(crate) mod answer;
 mod collection;
+mod element_scan;
 pub(crate) mod found;
 pub(crate) mod holds;
 pub(crate) mod info;
 mod keys;
 mod lag;
+mod lines;
 mod pages;
 mod pending;
+mod range;
 pub(crate) mod scheduled;
 mod string;

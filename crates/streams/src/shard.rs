@@ -10,6 +10,8 @@ pub(crate) mod folding;
 mod key_values;
 pub(crate) mod listed;
 pub(crate) mod restoring;
+mod rollback;
+pub(crate) mod savepoint;
 pub(crate) mod scan_index;
 pub(crate) mod session;
 pub(crate) mod slots;

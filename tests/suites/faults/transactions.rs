@@ -188,7 +188,8 @@ fn least(cluster: &Cluster, what: &str) -> anyhow::Result<u64> {
 /// The reply is kept for a retry of the client, and goes into the next checkpoint, whose parts have a limited size.
 #[test]
 fn a_transaction_with_a_large_reply_does_not_end_any_node() {
-    const ENTRIES: usize = 75;
+    // As many as one read may return.
+    const ENTRIES: usize = 68;
     // The reply takes about a second of processor time, which a busy machine stretches.
     let extra = "[checkpoint]\ndirty_bytes = \"1MiB\"\n[limits]\nrequest_timeout_ms = 120000\n";
     let mut cluster = Cluster::start(&Options::one_shard().with(extra)).unwrap();
@@ -203,7 +204,7 @@ fn a_transaction_with_a_large_reply_does_not_end_any_node() {
     }
     let executed = client.ask("EXEC");
     let replies = executed.as_items().unwrap_or_else(|| panic!("{executed}"));
-    assert!(ids(&replies[0]).len() > 60, "{} entries", ids(&replies[0]).len());
+    assert_eq!(ids(&replies[0]).len(), ENTRIES);
     // The reply came from one node: the others may still be applying the transaction.
     cluster.wait_level(HANG_LIMIT).unwrap();
     let applied = wait::until("all nodes", HANG_LIMIT, || least(&cluster, "applied")).unwrap();

@@ -6,7 +6,7 @@ use service::backend::Answer;
 use service::checks::at_most;
 use service::failure::{CallFailure, Code, Outcome};
 use streams::command::{Command, Nack, NackMode};
-use streams::limits::{PAGE_NAMES_BYTES, REDRIVE_ENTRIES_MAX};
+use streams::limits::{NAME_BYTES_MAX, PAGE_NAMES_BYTES, READ_BYTES_MAX, REDRIVE_ENTRIES_MAX};
 use streams::policy::RedriveRange;
 use streams::query::Query;
 use streams::reply::{PendingEntry, Reply};
@@ -23,18 +23,25 @@ impl GroupCall {
         request: v1::ListPendingRequest,
     ) -> Result<v1::ListPendingResponse, CallFailure> {
         let (start, end) = page_range(&request.page_token)?;
-        let size = convert::page_size(request.page_size);
-        let query = Query::PendingRange {
-            key: self.key,
-            group: self.group,
+        let mut size = convert::page_size(request.page_size);
+        let consumer = Some(Bytes::from(request.consumer)).filter(|name| !name.is_empty());
+        let query = |size: u64| Query::PendingRange {
+            key: self.key.clone(),
+            group: self.group.clone(),
             min_idle_ms: request.idle_ms_min,
             start,
             end,
             // One more shows whether another page follows.
             count: size + 1,
-            consumer: Some(Bytes::from(request.consumer)).filter(|name| !name.is_empty()),
+            consumer: consumer.clone(),
         };
-        let Reply::Pending(found) = self.backend.read(query).await? else {
+        let mut answer = self.backend.read(query(size)).await;
+        if answer.as_ref().is_err_and(|failure| failure.reason() == "ANSWER_TOO_LARGE") {
+            // So many lines fit one read, however long the names of their consumers are.
+            size = READ_BYTES_MAX / NAME_BYTES_MAX as u64 - 1;
+            answer = self.backend.read(query(size)).await;
+        }
+        let Reply::Pending(found) = answer? else {
             return Err(CallFailure::unexpected_reply("a list of pending entries"));
         };
         let mut response = v1::ListPendingResponse::default();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use shards::Shards;
 use streams::reply::{Entry, Reply};
 
-use super::reply_queue::PendingRequest;
+use super::pending_request::PendingRequest;
 use crate::shared::channels::Channels;
 use crate::spec::Group;
 

@@ -2,100 +2,47 @@
 //! an answer of the shards, and complete ones that wait for an earlier reply.
 
 use std::collections::VecDeque;
-use std::future::{Future, poll_fn};
-use std::pin::Pin;
+use std::future::poll_fn;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
-use std::time::Duration;
+use std::task::{Context, Poll};
 
-use bytes::{BufMut, Bytes, BytesMut};
-use resp::{Protocol, Writer};
-use shards::{Outcome, ProposeError, Shards};
-use streams::query::Query;
-use streams::reply::{Entry, Reply};
+use bytes::{BufMut, BytesMut};
+use shards::Shards;
 
+use super::long_range::{LongRange, RangeBroken};
+use super::pending_request::{PendingRequest, ReplySize};
 use super::publishing;
 use crate::dispatch::PendingAnswer;
 use crate::dispatch::blocking_read::{StreamRead, Unblock};
 use crate::limits;
-use crate::protocol::error::{RequestKind, propose_error_text};
-use crate::protocol::reply::{self, ReplyForm};
-use crate::session::transaction::ExecReply;
+use crate::protocol::error::RequestKind;
 use crate::shared::clients::Client;
-use crate::shared::debezium;
 use crate::shared::output_memory::MemoryShare;
-use crate::shared::port::{AnsweredRequest, PortState, RequestResult};
-use crate::shared::statistics::lookups;
-use crate::spec::Spec;
+use crate::shared::port::PortState;
 use crate::table::{Control, Handler, Row};
-
-/// A request that the shards have yet to answer, and how to write its reply.
-pub(super) struct PendingRequest {
-    pub(super) spec: &'static Spec,
-    pub(super) answer: PendingAnswer,
-    pub(super) kind: RequestKind,
-    pub(super) form: ReplyForm,
-    /// For EXEC: how to write the reply to the transaction.
-    pub(super) exec: Option<ExecReply>,
-    /// Whether the answer counts towards `rdb_changes_since_last_save`. A history read doesn't.
-    pub(super) counts_as_change: bool,
-    pub(super) size: ReplySize,
-    /// CLIENT REPLY: the client wants no reply.
-    pub(super) is_silent: bool,
-    /// The protocol at the time of the request: HELLO may follow in the same pipeline.
-    pub(super) protocol: Protocol,
-    /// Memory that the request takes.
-    pub(super) request_bytes: usize,
-    pub(super) args: Vec<Bytes>,
-    /// By the monotonic clock.
-    pub(super) started_at: Duration,
-    pub(super) outcome: Option<Outcome>,
-    /// Memory of an outcome that was collected before its turn.
-    pub(super) early_bytes: usize,
-}
-
-/// How large the reply to a request may get. One for which the node has no memory is not even made:
-/// that work would be taken from the requests that can succeed.
-pub(super) enum ReplySize {
-    Any,
-    /// It may be large. This query takes its place if the memory for replies fills up meanwhile.
-    Reducible(Box<Query>),
-    /// The read ends early, so a reply above [`limits::REPLY_BYTES_SMALL`] lacks entries.
-    SmallOnly,
-}
-
-impl ReplySize {
-    /// Reduces a query if the memory for replies is full.
-    pub(super) fn reduce_if_full(query: &mut Query, port: &PortState) -> Self {
-        if !matches!(query, Query::Range { .. } | Query::Read { .. }) {
-            return Self::Any;
-        }
-        let mut reduced = query.clone();
-        if !reduced.limit_reply_to(limits::REPLY_BYTES_SMALL) {
-            return Self::Any;
-        }
-        if !port.is_reply_memory_full() {
-            return Self::Reducible(Box::new(reduced));
-        }
-        *query = reduced;
-        Self::SmallOnly
-    }
-}
-
-/// Redis's error for CLIENT UNBLOCK with ERROR.
-const UNBLOCKED: &str = "UNBLOCKED client unblocked via CLIENT UNBLOCK";
 
 enum PendingReply {
     /// The shards have yet to answer, or the answer has yet to be written.
     Request(Box<PendingRequest>),
     /// Complete replies, from requests that the connection answered itself.
     Written(BytesMut),
+    /// The rest of a reply whose beginning is in the output. It counts as a pending read.
+    Begun(Box<LongRange>),
 }
 
 impl PendingReply {
+    /// Ready when something can be written.
+    fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        match self {
+            Self::Request(request) => request.poll(context),
+            Self::Begun(range) => range.poll(context),
+            Self::Written(_) => Poll::Ready(()),
+        }
+    }
+
     fn written_bytes(&self) -> usize {
         match self {
-            Self::Request(_) => 0,
+            Self::Request(_) | Self::Begun(_) => 0,
             Self::Written(written) => written.len(),
         }
     }
@@ -103,7 +50,7 @@ impl PendingReply {
     fn request(&self) -> Option<&PendingRequest> {
         match self {
             Self::Request(request) => Some(request),
-            Self::Written(_) => None,
+            Self::Written(_) | Self::Begun(_) => None,
         }
     }
 }
@@ -133,7 +80,7 @@ impl Drop for ReplyQueue {
     fn drop(&mut self) {
         let unanswered = self.replies.drain(..).filter_map(|reply| match reply {
             PendingReply::Request(request) => Some(*request),
-            PendingReply::Written(_) => None,
+            PendingReply::Written(_) | PendingReply::Begun(_) => None,
         });
         publishing::publish_later(&self.shards, unanswered);
     }
@@ -191,9 +138,9 @@ impl ReplyQueue {
         self.replies.is_empty()
     }
 
-    /// Whether a written reply waits for an earlier answer.
+    /// Whether a reply is written in part, or is written and waits for an earlier answer.
     pub(super) fn has_written(&self) -> bool {
-        self.replies.iter().any(|reply| matches!(reply, PendingReply::Written(_)))
+        self.replies.iter().any(|reply| reply.request().is_none())
     }
 
     /// Whether the limits on pending requests allow another one.
@@ -293,7 +240,7 @@ impl ReplyQueue {
         output: &mut BytesMut,
         port: &PortState,
         client: &Client,
-    ) -> bool {
+    ) -> Result<bool, RangeBroken> {
         poll_fn(|context| Poll::Ready(self.write_ready_now(context, output, port, client))).await
     }
 
@@ -303,12 +250,10 @@ impl ReplyQueue {
         output: &mut BytesMut,
         port: &PortState,
         client: &Client,
-    ) -> bool {
+    ) -> Result<bool, RangeBroken> {
         let mut has_moved = false;
         while let Some(front) = self.replies.front_mut() {
-            if let PendingReply::Request(request) = front
-                && request.poll(context).is_pending()
-            {
+            if front.poll(context).is_pending() {
                 break;
             }
             has_moved = true;
@@ -320,20 +265,31 @@ impl ReplyQueue {
                 }
                 Some(PendingReply::Request(request)) => {
                     self.write_answered(*request, output, port, client);
-                    // Output is counted before the next large reply follows.
-                    if output.len() >= limits::OUTPUT_BYTES_SOFT_FULL {
-                        return true;
-                    }
+                }
+                Some(PendingReply::Begun(range)) => {
+                    self.reads -= 1;
+                    self.continue_with(range.write(output)?);
                 }
                 None => {}
             }
+            // Output is counted before the next large reply follows.
+            if output.len() >= limits::OUTPUT_BYTES_SOFT_FULL {
+                break;
+            }
         }
-        has_moved
+        Ok(has_moved)
+    }
+
+    fn continue_with(&mut self, range: Option<LongRange>) {
+        if let Some(range) = range {
+            self.reads += 1;
+            self.replies.push_front(PendingReply::Begun(Box::new(range)));
+        }
     }
 
     fn write_answered(
         &mut self,
-        request: PendingRequest,
+        mut request: PendingRequest,
         output: &mut BytesMut,
         port: &PortState,
         client: &Client,
@@ -344,6 +300,8 @@ impl ReplyQueue {
         if request.early_bytes > 0 {
             self.early_memory.set(self.early_memory.bytes() - request.early_bytes);
         }
+        request.refuse_if_full(port);
+        self.continue_with(request.long_range(port));
         let kind = request.kind;
         let before = output.len();
         let is_ok = request.write(output, port, client);
@@ -367,8 +325,8 @@ impl ReplyQueue {
             self.collect_early(usize::from(takes_replies), context, port);
             let ready = match self.replies.front_mut() {
                 _ if !takes_replies => return Poll::Pending,
-                Some(PendingReply::Request(request)) => request.poll(context),
-                Some(PendingReply::Written(_)) | None => Poll::Ready(()),
+                Some(front) => front.poll(context),
+                None => Poll::Ready(()),
             };
             if self.blocked_read().is_some() == was_blocked { ready } else { Poll::Ready(()) }
         })
@@ -396,110 +354,9 @@ impl ReplyQueue {
     }
 }
 
-impl PendingRequest {
-    fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        if self.outcome.is_none() {
-            // tokio's budget would otherwise interrupt a batch of answers that are ready.
-            let mut answer = tokio::task::unconstrained(&mut self.answer);
-            self.outcome = Some(ready!(Pin::new(&mut answer).poll(context)));
-        }
-        Poll::Ready(())
-    }
-
-    /// The approximate size of the answer; 0 for an error.
-    fn answer_bytes(&self) -> usize {
-        self.outcome
-            .as_ref()
-            .and_then(|outcome| outcome.as_ref().ok())
-            .map_or(0, Reply::approximate_bytes)
-    }
-
-    /// Replaces a large answer to a read by an error if the node has no memory for it.
-    fn refuse_if_full(&mut self, port: &PortState) {
-        let is_read = self.kind == RequestKind::Read;
-        let is_small_only = matches!(self.size, ReplySize::SmallOnly);
-        let lacks_memory = is_small_only || (is_read && port.is_reply_memory_full());
-        if lacks_memory && self.answer_bytes() > limits::REPLY_BYTES_SMALL {
-            self.outcome =
-                Some(Err(ProposeError::Overloaded("memory for replies is exhausted on this node")));
-        }
-    }
-
-    /// Writes the reply, unless the client wants none. Returns `false` if the reply is an error.
-    fn write(mut self, output: &mut BytesMut, port: &PortState, client: &Client) -> bool {
-        let before = output.len();
-        // An answer that was collected early has its memory already.
-        if self.early_bytes == 0 {
-            self.refuse_if_full(port);
-        }
-        let mut out = Writer::new(output, self.protocol);
-        let error = match self.outcome {
-            _ if self.answer.was_unblocked_with_error() => {
-                out.error(UNBLOCKED);
-                Some(UNBLOCKED.into())
-            }
-            Some(Ok(reply)) => {
-                publishing::publish(&*port.shards, &reply);
-                if self.counts_as_change {
-                    port.counters.changes.add(changes_count(&reply));
-                }
-                if self.kind == RequestKind::Read {
-                    let keys_count = self.spec.keys.of(&self.args).len();
-                    let (hits, misses) = lookups(self.spec.name, keys_count, &reply);
-                    port.counters.hits.add(hits);
-                    port.counters.misses.add(misses);
-                }
-                let reply = port.adapt_reply(&reply);
-                match &self.exec {
-                    Some(exec) => exec.write(&mut out, &reply),
-                    None => reply::write(&mut out, &reply, self.form),
-                }
-            }
-            Some(Err(error)) => {
-                let text = propose_error_text(&error, self.kind);
-                let text = error.explained(text, || port.shards.missing());
-                out.error(&text);
-                Some(text.into())
-            }
-            None => None,
-        };
-        if let Some(text) = &error {
-            port.record_error(text);
-            debezium::check_error(port, client, text);
-        }
-        // The time that a client asked to wait doesn't make its request slow.
-        let took = if self.answer.is_exclusive() {
-            Duration::ZERO
-        } else {
-            port.clock.monotonic() - self.started_at
-        };
-        let spec = self.spec;
-        let failed = error.is_some();
-        let args = &self.args;
-        let result = RequestResult::of(error.as_deref());
-        port.record(&AnsweredRequest { spec, took, result, args, client });
-        if self.is_silent {
-            output.truncate(before);
-        }
-        !failed
-    }
-}
-
 /// How many reads may be pending after a reply of `reply_bytes`. If the next replies are as large,
 /// they fit into the soft limit together. They may be larger, so the number at most doubles.
 fn reads_max(before: usize, reply_bytes: usize) -> usize {
     let fitting = limits::OUTPUT_BYTES_SOFT / reply_bytes.max(1);
     fitting.min(before * 2).clamp(1, limits::READS_IN_FLIGHT_MAX)
-}
-
-/// The number of changes behind the reply to a write, counted as Redis does: a group read with new
-/// entries is one.
-fn changes_count(reply: &Reply<Entry>) -> usize {
-    match reply {
-        Reply::Nil | Reply::Refused(_) => 0,
-        Reply::Count(count) => usize::try_from(*count).unwrap_or(usize::MAX),
-        Reply::Entries(entries) => entries.len(),
-        Reply::Ids(ids) => ids.len(),
-        _ => 1,
-    }
 }

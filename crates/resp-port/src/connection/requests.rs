@@ -15,7 +15,7 @@ use streams::query::Query;
 use tokio::io::{AsyncReadExt, ReadBuf};
 use tokio::time::Instant;
 
-use super::reply_queue::{PendingRequest, ReplySize};
+use super::pending_request::{PendingRequest, ReplySize};
 use super::route::{Route, check_command, route};
 use super::socket::Socket;
 use super::{Connection, Phase, WaitingRequest};

@@ -12,6 +12,7 @@ use super::Connection;
 use super::requests::ShardRequest;
 use super::route::{check_command, route};
 use super::socket::Socket;
+use crate::commands::pubsub;
 use crate::dispatch::PendingAnswer;
 use crate::protocol::error::SyntaxError;
 use crate::protocol::reply::ReplyForm;
@@ -89,7 +90,7 @@ impl<S: Socket> Connection<S> {
         let args_bytes: usize = self.args.iter().map(|arg| arg.len() + size_of::<u32>()).sum();
         self.args = detach(&self.args);
         let queued = route(&self.port, &self.session, row, &self.args).and_then(|_| {
-            let request = self.queued_request(row);
+            let request = self.queued_request(row)?;
             let bytes = match request.command() {
                 // A short hash may stand for a long program.
                 Some(Command::Script(script)) => args_bytes + script.program.len(),
@@ -109,10 +110,12 @@ impl<S: Socket> Connection<S> {
     }
 
     /// Prepares a request for EXEC. The error of a malformed one becomes its part of EXEC's reply.
-    fn queued_request(&self, row: &'static Row) -> QueuedRequest {
+    /// Fails if it exceeds a limit.
+    fn queued_request(&self, row: &'static Row) -> Result<QueuedRequest, SyntaxError> {
         let args = &self.args;
         let protocol = self.session.protocol;
         let read = |query| QueuedRequest::Step(Box::new(Step::Query(query)), ReplyForm::NullArray);
+        let local = || QueuedRequest::Local(&row.spec, args.clone());
         let write = |command| {
             let form = reply_form_of(&command);
             QueuedRequest::Step(Box::new(Step::Command(command)), form)
@@ -122,9 +125,10 @@ impl<S: Socket> Connection<S> {
             drop(self.port.scripts.load(&args[2], SentBy::Load));
         }
         let request = match &row.handler {
-            Handler::Local(_) | Handler::Configure(_) => {
-                Ok(QueuedRequest::Local(&row.spec, args.clone()))
+            Handler::Local(_) if row.spec.publishes() => {
+                pubsub::message_of(args, self.port.options.entry_bytes_max).map(|_| local())
             }
+            Handler::Local(_) | Handler::Configure(_) => Ok(local()),
             Handler::Read(parse) => parse(args).map(read),
             Handler::ReadStreams(parse) => parse(args).map(|(query, _)| read(query)),
             Handler::ReadGroup(parse) => parse(args).map(|(it, _)| write(Command::ReadGroup(it))),
@@ -145,7 +149,12 @@ impl<S: Socket> Connection<S> {
             | Handler::ReadSlot(_) => Err(SyntaxError::NotInMulti),
             Handler::Container(_) => Err(SyntaxError::Syntax),
         };
-        request.unwrap_or_else(|error| QueuedRequest::Replied(written_error(&error, protocol)))
+        match request {
+            Err(error) if !error.is_limit() => {
+                Ok(QueuedRequest::Replied(written_error(&error, protocol)))
+            }
+            request => request,
+        }
     }
 
     fn watch(&mut self, row: &'static Row) {

@@ -475,6 +475,19 @@ pub(crate) fn propose_error_text(error: &ProposeError, kind: RequestKind) -> Cow
     }
 }
 
+impl SyntaxError {
+    /// Whether a request is larger than Weir allows. Its whole transaction or script is refused then.
+    pub(crate) fn is_limit(&self) -> bool {
+        matches!(
+            self,
+            Self::EntryTooBig { .. }
+                | Self::MessageTooBig
+                | Self::StringsTooBig { .. }
+                | Self::TooManyEntries(_)
+        )
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -42,6 +42,17 @@ pub(crate) fn refusal_text(refusal: &Refusal) -> Cow<'static, str> {
         Refusal::TransactionReadsTooMuch => {
             "ERR the transaction reads more than 64 MiB; send some of its reads separately"
         }
+        Refusal::ReadTooLarge => {
+            "ERR the reply would exceed the limit of one read, 64 MiB or 1,000,000 entries; request \
+             less at a time"
+        }
+        Refusal::PatternTooSlow => {
+            "ERR matching a name takes too many steps; use a shorter pattern"
+        }
+        Refusal::Interrupted(limit) => {
+            let limit = refusal_text(limit);
+            return format!("ERR stopped at a limit, and earlier changes stay: {limit}").into();
+        }
         Refusal::NameTooLong => "ERR the name of a key, group or consumer has at most 1 MiB",
         Refusal::AnswerTooLarge => "ERR the reply would exceed 192 MiB; request less at a time",
         Refusal::ArchiveDamaged => {
@@ -95,6 +106,9 @@ fn script_refusal_text(refusal: &ScriptRefusal) -> Cow<'static, str> {
         ScriptRefusal::UndeclaredKey(key) => {
             let key = Echo::new(key);
             return format!("ERR the script uses the key '{key}', which is not in its KEYS").into();
+        }
+        ScriptRefusal::OverLimit(error) => {
+            return String::from_utf8_lossy(error).into_owned().into();
         }
         ScriptRefusal::ReadOnly => READ_ONLY,
         ScriptRefusal::OverBudget => {

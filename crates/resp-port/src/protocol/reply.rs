@@ -49,6 +49,7 @@ pub(crate) fn write(
         Reply::Count(count) => out.unsigned(*count),
         Reply::Added(added) => id(out, *added),
         Reply::Entries(found) => entries(out, found),
+        Reply::LongRange { entries, rest } => first_entries(out, entries, rest.count),
         Reply::Ids(found) => ids(out, found),
         Reply::Deleted(done) => each(out, done, deleted),
         Reply::Streams(streams) => write_streams(out, streams, entry),
@@ -174,8 +175,14 @@ fn entries(out: &mut Writer<'_>, found: &[Entry]) {
     each(out, found, entry);
 }
 
+/// The beginning of a list of entries. The connection writes the others when they arrive.
+fn first_entries(out: &mut Writer<'_>, first: &[Entry], others_count: u64) {
+    out.array(first.len() + others_count as usize);
+    first.iter().for_each(|it| entry(out, it));
+}
+
 /// `[id, [name, value, ...]]`; a deleted entry has null instead of fields.
-fn entry(out: &mut Writer<'_>, entry: &Entry) {
+pub(crate) fn entry(out: &mut Writer<'_>, entry: &Entry) {
     out.array(2);
     id_and_fields(out, entry);
 }

@@ -19,6 +19,7 @@ use super::placement::{Placement, common_placement};
 use crate::dispatch::watched::WatchedKeys;
 use crate::limits;
 use crate::protocol::error::SyntaxError;
+use crate::protocol::refusal::refusal_text;
 use crate::protocol::reply::{self, ReplyForm};
 use crate::spec::Spec;
 
@@ -263,6 +264,14 @@ impl ExecReply {
         let steps = match reply {
             Reply::Transaction(steps) => steps.as_slice(),
             reply if self.is_single => std::slice::from_ref(reply),
+            Reply::Refused(refusal) if refusal.is_limit() => {
+                let text = format!(
+                    "EXECABORT Transaction discarded because of: {}",
+                    refusal_text(refusal)
+                );
+                out.error(&text);
+                return Some(text.into());
+            }
             // A watched key changed, or the shard refused the transaction.
             reply => return reply::write(out, reply, ReplyForm::NullArray),
         };

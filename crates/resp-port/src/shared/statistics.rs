@@ -169,7 +169,9 @@ pub(crate) fn lookups(name: &str, keys_count: usize, reply: &Reply<Entry>) -> (u
         Reply::Listing(listing) => found(
             listing.values.iter().any(|it| !matches!(it, Value::Nil | Value::Count(0))).into(),
         ),
-        Reply::Entries(entries) => found(usize::from(!entries.is_empty())),
+        Reply::Entries(entries) | Reply::LongRange { entries, .. } => {
+            found(usize::from(!entries.is_empty()))
+        }
         Reply::Streams(streams) => {
             found(streams.iter().filter(|(_, entries)| !entries.is_empty()).count())
         }

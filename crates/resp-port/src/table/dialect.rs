@@ -24,8 +24,14 @@ pub struct RedisDialect;
 
 impl Dialect for RedisDialect {
     fn parse(&self, words: &[Bytes], script: &Script, now: Stamp) -> Call {
-        call_of(words, script, now)
-            .unwrap_or_else(|error| Call::Answered(written(|out| out.error(&error.to_string()))))
+        call_of(words, script, now).unwrap_or_else(|error| {
+            let text = error.to_string();
+            if error.is_limit() {
+                Call::OverLimit(text.into())
+            } else {
+                Call::Answered(written(|out| out.error(&text)))
+            }
+        })
     }
 
     fn value_of(&self, reply: &Reply<Entry>) -> Value {

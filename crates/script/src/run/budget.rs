@@ -2,28 +2,28 @@
 //! times, so every replica stops at the same instruction.
 
 use super::error::Abort;
-use crate::limits::{BYTES_MAX, STEPS_MAX};
 use crate::value::Cost;
 
 /// How many bytes of a string are compared or searched in one step.
 const BYTES_PER_STEP: usize = 32;
 
 pub(super) struct Budget {
+    given: Cost,
     steps: usize,
     bytes: usize,
 }
 
 impl Budget {
-    pub(super) fn new() -> Self {
-        Self { steps: STEPS_MAX, bytes: BYTES_MAX }
+    pub(super) fn new(given: Cost) -> Self {
+        Self { given, steps: given.steps, bytes: given.bytes }
     }
 
     pub(super) fn used(&self) -> Cost {
-        Cost { steps: STEPS_MAX - self.steps, bytes: BYTES_MAX - self.bytes }
+        Cost { steps: self.given.steps - self.steps, bytes: self.given.bytes - self.bytes }
     }
 
     pub(super) fn steps(&mut self, count: usize) -> Result<(), Abort> {
-        self.steps = self.steps.checked_sub(count).ok_or(Abort::Steps)?;
+        self.steps = self.steps.checked_sub(count).ok_or(Abort::Steps(self.given.steps))?;
         Ok(())
     }
 
@@ -33,7 +33,7 @@ impl Budget {
     }
 
     pub(super) fn bytes(&mut self, count: usize) -> Result<(), Abort> {
-        self.bytes = self.bytes.checked_sub(count).ok_or(Abort::Bytes)?;
+        self.bytes = self.bytes.checked_sub(count).ok_or(Abort::Bytes(self.given.bytes))?;
         Ok(())
     }
 }

@@ -1,7 +1,7 @@
 //! What can go wrong in a run. Never a fault of the host, which the machine doesn't see.
 
 use super::item::{Item, Type};
-use crate::limits::{BYTES_MAX, JSON_DEPTH_MAX, REPLY_DEPTH_MAX, STEPS_MAX};
+use crate::limits::{JSON_DEPTH_MAX, REPLY_DEPTH_MAX};
 
 pub(super) type Outcome<T = ()> = Result<T, Failure>;
 
@@ -101,10 +101,10 @@ pub(super) enum BadArgument {
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Abort {
-    #[error("the script exceeded its budget of {STEPS_MAX} steps")]
-    Steps,
-    #[error("the script exceeded its budget of {BYTES_MAX} bytes")]
-    Bytes,
+    #[error("the script exceeded its budget of {0} steps")]
+    Steps(usize),
+    #[error("the script exceeded its budget of {0} bytes")]
+    Bytes(usize),
     #[error("the script's result is nested more than {REPLY_DEPTH_MAX} deep")]
     ReplyDepth,
     #[error("a result with the field '{0}' is not supported")]
@@ -112,6 +112,31 @@ pub(super) enum Abort {
     /// The compiler makes no such program.
     #[error("the script's program is malformed")]
     Malformed,
+}
+
+impl Failure {
+    /// Whether a limit that Redis doesn't have is the cause.
+    pub(super) fn is_limit(&self) -> bool {
+        match self {
+            Self::Abort(abort) => abort.is_limit(),
+            Self::Mistake(mistake) => matches!(
+                mistake,
+                Mistake::TableTooDeep
+                    | Mistake::JsonTooDeep { .. }
+                    | Mistake::Pattern(BadPattern::TooDeep)
+            ),
+            Self::Raised(_) => false,
+        }
+    }
+}
+
+impl Abort {
+    pub(super) fn is_limit(&self) -> bool {
+        match self {
+            Self::Steps(_) | Self::Bytes(_) | Self::ReplyDepth => true,
+            Self::ReplyType(_) | Self::Malformed => false,
+        }
+    }
 }
 
 impl From<Mistake> for Failure {

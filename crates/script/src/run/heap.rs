@@ -7,6 +7,7 @@ use super::budget::Budget;
 use super::error::{Abort, Mistake, Outcome};
 use super::item::{Item, TableId};
 use super::table::{Key, Table};
+use crate::value::Cost;
 
 /// The steps for finding a key, or for allocating a table or a string.
 const ACCESS_STEPS: usize = 2;
@@ -19,8 +20,8 @@ pub(super) struct Heap {
 }
 
 impl Heap {
-    pub(super) fn new() -> Self {
-        Self { tables: Vec::new(), budget: Budget::new() }
+    pub(super) fn new(budget: Cost) -> Self {
+        Self { tables: Vec::new(), budget: Budget::new(budget) }
     }
 
     /// Makes `KEYS` or `ARGV`. They are free, since the size of a request is bounded elsewhere.

@@ -24,6 +24,7 @@ const BAD_WORD: &str = "ERR Lua redis lib command arguments must be strings or i
 pub(super) enum Pause {
     Command(Vec<Bytes>, OnError),
     End(Value),
+    OverLimit(Bytes),
 }
 
 /// A `pcall` that is under way.
@@ -50,13 +51,13 @@ pub(super) struct Machine<'a> {
 }
 
 impl<'a> Machine<'a> {
-    pub(super) fn new(program: &'a Program, keys: &[Bytes], args: &[Bytes]) -> Self {
+    pub(super) fn new(program: &'a Program, keys: &[Bytes], args: &[Bytes], budget: Cost) -> Self {
         let mut machine = Self {
             program,
             next: 0,
             line: 1,
             stack: Stack::default(),
-            heap: Heap::new(),
+            heap: Heap::new(budget),
             locals: Vec::new(),
             loops: BTreeMap::new(),
             returns: Vec::new(),
@@ -76,8 +77,8 @@ impl<'a> Machine<'a> {
                 Ok(None) => {}
                 Ok(Some(pause)) => return pause,
                 Err(failure) => {
-                    if let Some(error) = self.fail(failure) {
-                        return Pause::End(error);
+                    if let Some(end) = self.fail(failure) {
+                        return end;
                     }
                 }
             }
@@ -88,7 +89,7 @@ impl<'a> Machine<'a> {
     pub(super) fn resume(&mut self, reply: Value, on_error: OnError) -> Pause {
         let failure = self.receive(reply, on_error).err();
         match failure.and_then(|failure| self.fail(failure)) {
-            Some(error) => Pause::End(error),
+            Some(end) => end,
             None => self.advance(),
         }
     }
@@ -257,11 +258,16 @@ impl<'a> Machine<'a> {
         Ok(())
     }
 
-    /// Hands a failure to the innermost `pcall`. If none catches it, returns the script's result.
-    fn fail(&mut self, failure: Failure) -> Option<Value> {
-        let message = self.raise(failure).unwrap_or_else(|it| Some(format!("ERR {it}").into()))?;
+    /// Hands a failure to the innermost `pcall`. If none catches it, returns the end of the run.
+    fn fail(&mut self, failure: Failure) -> Option<Pause> {
+        let mut is_limit = failure.is_limit();
+        let message = self.raise(failure).unwrap_or_else(|abort| {
+            is_limit = abort.is_limit();
+            Some(format!("ERR {abort}").into())
+        })?;
         let place = format!(" script: on @user_script:{}.", self.line);
-        Some(Value::Error([&message, place.as_bytes()].concat().into()))
+        let error = [&message, place.as_bytes()].concat().into();
+        Some(if is_limit { Pause::OverLimit(error) } else { Pause::End(Value::Error(error)) })
     }
 
     /// Returns the code and the message of an error that no `pcall` catches.

@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 
-use super::outcome;
 use super::strings::Strings;
+use super::{BUDGET, outcome};
 use crate::limits::{LOCALS_MAX, NESTING_MAX, PROGRAM_BYTES_MAX, SOURCE_BYTES_MAX};
-use crate::{Host, Value, compile, run};
+use crate::{Ending, Host, Value, compile, run};
 
 /// Half the stack of a node's thread. Optimised code needs a small part of it.
 const STACK_BYTES: usize = 1024 * 1024;
@@ -101,16 +101,17 @@ fn the_largest_program_can_be_decoded() {
 #[test]
 fn a_script_need_not_be_utf8() {
     let program = compile(b"-- \xff\nreturn '\xfe\x00'").unwrap();
-    let result = run(&program, &[], &[], &mut Strings::default());
-    assert_eq!(result, Ok(Value::Bulk(Bytes::from_static(b"\xfe\x00"))));
+    let result = run(&program, &[], &[], BUDGET, &mut Strings::default());
+    assert_eq!(result.ending, Ending::Returned(Value::Bulk(Bytes::from_static(b"\xfe\x00"))));
 }
 
 #[test]
 fn the_budget_suffices_for_two_commands_on_each_of_a_thousand_keys() {
     let source = "for _, key in ipairs(KEYS) do redis.call('get', key) redis.call('del', key) end";
     let keys = vec![Bytes::from("key"); 1_000];
-    let result = run(&compile(source.as_bytes()).unwrap(), &keys, &[], &mut Strings::default());
-    assert_eq!(result, Ok(Value::Nil));
+    let result =
+        run(&compile(source.as_bytes()).unwrap(), &keys, &[], BUDGET, &mut Strings::default());
+    assert_eq!(result.ending, Ending::Returned(Value::Nil));
 }
 
 #[test]
@@ -142,5 +143,5 @@ fn nothing_catches_the_stop_of_the_host() {
     }
 
     let program = compile(b"pcall(redis.pcall, 'get', 'k') return 1").unwrap();
-    assert_eq!(run(&program, &[], &[], &mut Failing), Err("fault"));
+    assert_eq!(run(&program, &[], &[], BUDGET, &mut Failing).ending, Ending::Stopped("fault"));
 }

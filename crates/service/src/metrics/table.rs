@@ -200,6 +200,11 @@ pub(super) static METRICS: &[Metric] = &[
         source: Source::Counters("shard", |facts| series::led(facts, |it| it.idle_deleted_count)),
     },
     Metric {
+        name: "weir_shard_interrupted_total",
+        help: "Transactions and scripts that met a limit, and whose earlier changes stay. Shown by the leader.",
+        source: Source::Counters("shard", |facts| series::led(facts, |it| it.interrupted_count)),
+    },
+    Metric {
         name: "weir_shard_strings_bytes",
         help: "What the shard's strings count against their 128 MiB. Shown by the leader.",
         source: Source::Gauges("shard", |facts| series::led(facts, |it| it.strings_bytes)),

@@ -212,6 +212,8 @@ pub struct ShardStatus {
     /// Streams that were deleted for IDLE-MS since this replica loaded its state. They count as
     /// expired, too.
     pub idle_deleted_count: u64,
+    /// Transactions and scripts that a limit has ended after a lasting change.
+    pub interrupted_count: u64,
     /// Scheduled entries whose keys have expired since this replica loaded its state.
     pub scheduled_expired_count: u64,
     /// What the groups have done since this replica loaded its state.

@@ -300,6 +300,7 @@ fn counts_of(data: &mut Data) -> ShardStatus {
         strings_bytes: data.state().strings_bytes(),
         collections_bytes: data.state().collections_bytes(),
         idle_deleted_count: data.state().idle_deleted_count(),
+        interrupted_count: data.state().interrupted_count(),
         scheduled_expired_count: data.state().expired_scheduled().count,
         scheduled_count: data.state().scheduled_count(),
         activity: data.state().activity(),

@@ -10,6 +10,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{OptionalSend, Raft};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::replica::snapshot::{Snapshot, SnapshotData, pin_checkpoint};
 use crate::replica::state::{Positions, Replica};
@@ -17,6 +18,11 @@ use crate::runtime::types::{LogId, SnapshotMeta, StoredMembership, TypeConfig};
 
 /// Log entries that are applied before the task yields to others of the thread.
 const APPLY_ENTRIES_MAX: usize = 64;
+
+/// After applying for this long, as a large script may, the task pauses for [`APPLY_PAUSE`]. A heartbeat
+/// passes a timer and several tasks of this thread, so yielding once would not get it out.
+const APPLY_BUSY_MAX: Duration = Duration::from_millis(40);
+const APPLY_PAUSE: Duration = Duration::from_millis(2);
 
 /// A replica behind openraft's state machine trait.
 #[derive(Clone)]
@@ -35,15 +41,21 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         Strm: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
         let mut applied_count = 0;
+        let mut busy = Duration::ZERO;
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
+            let began = Instant::now();
             let applied = self.0.apply(entry, responder.is_some());
+            busy += began.elapsed();
             let applied = applied.map_err(|broken| self.0.break_in_apply(&broken))?;
             if let Some(responder) = responder {
                 responder.send(applied);
             }
             applied_count += 1;
-            if applied_count % APPLY_ENTRIES_MAX == 0 {
+            if busy >= APPLY_BUSY_MAX {
+                busy = Duration::ZERO;
+                tokio::time::sleep(APPLY_PAUSE).await;
+            } else if applied_count % APPLY_ENTRIES_MAX == 0 {
                 tokio::task::yield_now().await;
             }
         }

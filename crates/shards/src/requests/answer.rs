@@ -199,8 +199,8 @@ impl<'a> Answerer<'a> {
     }
 }
 
-/// Leaves out stream entries beyond [`REPLY_BYTES_MAX`], or refuses the query if its reply can't be
-/// split. Returns the size that is left.
+/// Leaves out the entries of an XREAD beyond [`REPLY_BYTES_MAX`], and refuses any other reply of that
+/// size. Returns the size that is left.
 fn limit_size(reply: &mut Reply<Entry>) -> usize {
     let bytes = reply.approximate_bytes();
     if bytes <= REPLY_BYTES_MAX {
@@ -241,7 +241,7 @@ mod tests {
         let entries: Vec<Entry> = (0..200).map(entry).collect();
         let mut range = Reply::Entries(entries.clone());
         limit_size(&mut range);
-        assert_eq!(range, Reply::Entries(entries[..191].to_vec()));
+        assert_eq!(range, Reply::Refused(Refusal::AnswerTooLarge), "it would seem complete");
         let (first, second) = entries.split_at(191);
         let mut read =
             Reply::Streams(vec![("a".into(), first.to_vec()), ("b".into(), second.to_vec())]);

@@ -405,7 +405,7 @@ impl Gateway {
                 if again && current {
                     self.restart_later();
                 } else if !is_whole && current {
-                    // If the replies are large, the shard applies only the first commands of a run,
+                    // If they are costly, the shard applies only the first commands of a run,
                     // and none of the runs sent after it.
                     self.send_again();
                 }

@@ -331,7 +331,7 @@ pub struct AutoClaim {
 }
 
 /// Steps that run one after the other with nothing in between. If a watched key has changed, none
-/// runs. A refused step doesn't stop the others.
+/// runs. A refused step doesn't stop the others, unless it has met a limit.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Transaction {
     /// Watched keys with the numbers that [`Command::Watch`] returned; `None` if the key didn't

@@ -26,4 +26,6 @@ pub enum Call {
     Publish(Message),
     /// The call needs no state, or is malformed: this is its value.
     Answered(Value),
+    /// The call exceeds a limit that Redis doesn't have: this is the error.
+    OverLimit(Bytes),
 }

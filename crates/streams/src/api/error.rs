@@ -8,7 +8,8 @@ use super::id::{BlockKey, PageKey, StreamNumber};
 use super::scripting::ScriptRefusal;
 
 /// Why a command or query was refused. A refusal is deterministic: every replica gives the same
-/// one, and the command has changed nothing. The RESP server words the error message.
+/// one, and the command has changed nothing, unless it is [`Refusal::Interrupted`]. The RESP server
+/// words the error message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Refusal {
     /// XADD with an id that isn't above the stream's last one.
@@ -44,6 +45,13 @@ pub enum Refusal {
     TooBigToCopy,
     /// A step of a transaction whose earlier steps have read as much as a transaction may.
     TransactionReadsTooMuch,
+    /// The reply would exceed the limits of one read, and can't say that more follows.
+    ReadTooLarge,
+    /// Matching a pattern against a name takes too many steps.
+    PatternTooSlow,
+    /// A transaction or script has met this limit after a change that could not be undone. Its earlier
+    /// changes stay, and no later step has run.
+    Interrupted(Box<Refusal>),
     /// The command would create a key, a group or a consumer whose name is longer than
     /// [`NAME_BYTES_MAX`](crate::limits::NAME_BYTES_MAX).
     NameTooLong,
@@ -103,6 +111,64 @@ pub enum StringRefusal {
 }
 
 impl Refusal {
+    /// Whether a limit that Redis doesn't have is the cause. Such a refusal ends a transaction or script.
+    #[deny(clippy::wildcard_enum_match_arm)]
+    pub fn is_limit(&self) -> bool {
+        use {CollectionRefusal as Collection, ScriptRefusal as Script, StringRefusal as String};
+        match self {
+            Self::TooBigToCopy
+            | Self::TransactionReadsTooMuch
+            | Self::ReadTooLarge
+            | Self::PatternTooSlow
+            | Self::NameTooLong
+            | Self::AnswerTooLarge
+            | Self::ScheduledNameInvalid
+            | Self::ScheduledTooFarAhead
+            | Self::String(String::TooLong | String::Full)
+            | Self::Collection(
+                Collection::TooLong | Collection::Full | Collection::ReplyTooLarge,
+            )
+            | Self::Script(Script::OverBudget | Script::OverLimit(_)) => true,
+            Self::IdNotAbove
+            | Self::IdsExhausted
+            | Self::NoKey
+            | Self::GroupNeedsKey
+            | Self::NoGroupForRead { .. }
+            | Self::NoGroup { .. }
+            | Self::NoGroupForKey { .. }
+            | Self::GroupExists
+            | Self::SetIdBelowLast
+            | Self::SetIdBelowDeleted
+            | Self::SetIdBelowGivenDeleted
+            | Self::SetIdAddedBelowLength
+            | Self::Stale
+            | Self::TooManyKept
+            | Self::Interrupted(_)
+            | Self::ArchiveDamaged
+            | Self::NotRestorable
+            | Self::NoFrequency
+            | Self::LastIdDiffers(_)
+            | Self::DeadLetterIsSource
+            | Self::DeadLetterElsewhere
+            | Self::NoPolicy
+            | Self::RedriveNeedsPolicy { .. }
+            | Self::IdsAreNoTimes
+            | Self::WrongType
+            | Self::String(String::NotInteger | String::Overflow | String::ConditionOnStream)
+            | Self::Collection(
+                Collection::NotInteger | Collection::Overflow | Collection::NotANumber,
+            )
+            | Self::Script(
+                Script::UndeclaredKey(_)
+                | Script::ReadOnly
+                | Script::Undecodable
+                | Script::ChannelDenied,
+            )
+            | Self::Misplaced
+            | Self::ShardSplit => false,
+        }
+    }
+
     /// [`Refusal::NoGroup`] with copies of the names. A command's names are slices of a whole
     /// batch, and the reply may be kept for long.
     pub(crate) fn no_group(key: &[u8], group: &[u8]) -> Self {

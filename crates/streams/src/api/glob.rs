@@ -3,7 +3,9 @@
 //! Matching is not recursive, and its time is bounded for every pattern: otherwise one long pattern
 //! and one long name would stall a whole shard.
 
-use super::limits::PATTERN_STEPS_MAX;
+use super::error::Refusal;
+use super::limits::{PATTERN_STEPS_MAX, PATTERN_STEPS_PER_BYTE};
+use super::rules::Rules;
 
 /// Whether matching distinguishes upper and lower case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,13 +33,34 @@ pub fn matches(pattern: &[u8], text: &[u8], case: Case) -> bool {
 
 /// The result of [`matches()`], and the steps that it took.
 pub(crate) fn matches_with_steps(pattern: &[u8], text: &[u8], case: Case) -> (bool, usize) {
+    let (is_match, steps) = matches_within(pattern, text, case, PATTERN_STEPS_MAX);
+    (is_match == Some(true), steps)
+}
+
+/// [`matches_with_steps`] for a list of names, which must not lack one unnoticed.
+pub(crate) fn selects(pattern: &[u8], name: &[u8], rules: Rules) -> Result<(bool, usize), Refusal> {
+    if !rules.are_whole() {
+        return Ok(matches_with_steps(pattern, name, Case::Sensitive));
+    }
+    let steps_max = PATTERN_STEPS_MAX + PATTERN_STEPS_PER_BYTE * name.len();
+    let (is_match, steps) = matches_within(pattern, name, Case::Sensitive, steps_max);
+    Ok((is_match.ok_or(Refusal::PatternTooSlow)?, steps))
+}
+
+/// Whether the pattern matches, unless the steps run out, and how many it took.
+fn matches_within(
+    pattern: &[u8],
+    text: &[u8],
+    case: Case,
+    steps_max: usize,
+) -> (Option<bool>, usize) {
     let mut at = 0;
     let mut text_at = 0;
     let mut star: Option<(usize, usize)> = None;
     let mut steps = 0;
-    while steps < PATTERN_STEPS_MAX {
+    while steps < steps_max {
         let matched = match (pattern.get(at), text.get(text_at)) {
-            (None, None) => return (true, steps),
+            (None, None) => return (Some(true), steps),
             (Some(b'*'), _) => {
                 star = Some((at + 1, text_at));
                 at += 1;
@@ -64,10 +87,10 @@ pub(crate) fn matches_with_steps(pattern: &[u8], text: &[u8], case: Case) -> (bo
                 at = after_star;
                 text_at = from + 1;
             }
-            (None, _) => return (false, steps),
+            (None, _) => return (Some(false), steps),
         }
     }
-    (false, steps)
+    (None, steps)
 }
 
 /// Whether the pattern's first element matches the byte, and the length of that element.

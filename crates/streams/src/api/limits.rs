@@ -1,6 +1,8 @@
 //! Every limit of the state machine, with its reason. `apply` depends on them, so changing one is a
 //! change of format.
 
+use script::Cost;
+
 /// Entries in a block; Redis's `stream-node-max-entries`. Visible in `~` trimming.
 pub const BLOCK_ENTRIES_DEFAULT: u64 = 100;
 
@@ -41,7 +43,7 @@ pub const NAME_BYTES_MAX: usize = 1 << 20;
 pub const RUN_REPLY_BYTES_MAX: u64 = 32 << 20;
 
 /// The most bytes of blocks that one command or query reads, beyond one block. The streams of one
-/// read share them. Entries past the limit are left out, as if COUNT had been smaller.
+/// read share them.
 pub const READ_BYTES_MAX: u64 = 64 << 20;
 
 /// Once a read over several streams has delivered an entry and read this many bytes of blocks, it
@@ -53,6 +55,10 @@ pub const READ_BYTES_ALL_MAX: u64 = 80 << 20;
 /// bytes of memory in addition to its text.
 pub const READ_TEXTS_MAX: u64 = 4 << 20;
 
+/// The bytes of blocks that one query for the rest of a long range reads: about as much as a connection
+/// buffers.
+pub const RANGE_REST_BYTES: u64 = 1 << 20;
+
 /// Once the replies of a transaction take this many bytes, its further reads are refused: every
 /// replica has all replies in memory at once. The step that crosses the limit is still answered.
 pub const TRANSACTION_REPLY_BYTES_MAX: u64 = READ_BYTES_MAX;
@@ -61,22 +67,58 @@ pub const TRANSACTION_REPLY_BYTES_MAX: u64 = READ_BYTES_MAX;
 /// a checkpoint has them. Of the first stream copied, only the blocks count against this limit.
 pub const COPY_BYTES_MAX: u64 = 64 << 20;
 
+/// What one run of a script may use: enough to move 20,000 jobs with two commands each, or to return
+/// 100,000 small entries. Raft's heartbeats wait for it, so it must end well within an election timeout.
+pub const SCRIPT_BUDGET: Cost = Cost { steps: 5_000_000, bytes: 96 << 20 };
+
+/// [`SCRIPT_BUDGET`] before the whole rules.
+pub const SCRIPT_BUDGET_SMALL: Cost = Cost { steps: 250_000, bytes: 16 << 20 };
+
 /// What the scripts of one command may cost, a whole transaction included: the blocks of the
 /// entries that their calls return, the bytes that they handle, and their steps. The call or script
 /// that crosses the limit is still completed.
 pub const SCRIPTS_BYTES_MAX: u64 = 64 << 20;
 
-/// What a step of a script costs. A transaction then takes as long as some 30 scripts that each use
-/// all their steps.
+/// What a step of a script costs. The scripts of a transaction then have about 8 million together.
 pub const SCRIPT_STEP_BYTES: usize = 8;
+
+/// A block that the scripts of a command have read before costs one in so many of its bytes: it is
+/// searched again, but not fetched.
+pub const BLOCK_AGAIN_PART: u64 = 16;
+
+/// Once the copies, savepoints and scripts of a log entry have cost this much, its further transactions
+/// and scripts are not applied. Their gateways send them again, and heartbeats get a turn in between.
+pub const LOG_ENTRY_COST_BYTES_MAX: u64 = 8 << 20;
+
+/// A script gets a savepoint if it has handled this many bytes since its last change: about 1,000 short
+/// values. It would have to spend thousands of steps on each of fewer ones to exceed its budget.
+pub const LARGE_SCRIPT_BYTES: u64 = 32 << 10;
+
+/// A transaction gets a savepoint if its steps may return or copy this many bytes: far less than it may,
+/// because that is only an estimate.
+pub const LARGE_TRANSACTION_BYTES: u64 = 1 << 20;
+
+/// The most elements, pending entries and the like that a savepoint copies: about 0.1 s of work. All
+/// collections of a shard have fewer.
+pub const SAVED_ITEMS_MAX: u64 = 750_000;
+
+/// What the copy of such an item costs, on the scale of [`SCRIPT_STEP_BYTES`].
+pub const SAVED_ITEM_BYTES: u64 = 32;
+
+/// By how much a transaction or script may exceed the limit of strings or of collections, once it has
+/// made a change that can't be undone.
+pub const OVERSHOOT_BYTES_MAX: usize = 32 << 20;
 
 /// A larger reply to a call ends its script. The interpreter has no room for it, and converting it
 /// first would take several times its size.
 pub const SCRIPT_REPLY_BYTES_MAX: usize = 32 << 20;
 
-/// The most steps that matching one name against one pattern takes, some 200 us; a name that needs
-/// more doesn't match. That suffices to try a pattern of 100 bytes at each byte of a name of 1,000.
+/// The most steps that matching one name against one pattern takes, some 200 us.
+/// That suffices to try a pattern of 100 bytes at each byte of a name of 1,000.
 pub const PATTERN_STEPS_MAX: usize = 1 << 17;
+
+/// The further steps that a scan has for each byte of a name, so that simple patterns work on any name.
+pub const PATTERN_STEPS_PER_BYTE: usize = 8;
 
 /// The most expired keys that one tick removes. The rest waits for the next tick, already invisible
 /// to clients.

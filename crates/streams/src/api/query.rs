@@ -5,6 +5,7 @@ use bytes::Bytes;
 
 use super::collection::{CollectionType, Reading};
 use super::key::KeyType;
+use super::long_range::RangeRest;
 use super::read::{ReadGroup, ReadLimits};
 use super::string::StringAttribute;
 
@@ -17,6 +18,8 @@ pub enum Query {
     Length { key: Bytes },
     /// XRANGE, XREVRANGE. Both ends are included; the range is empty if `start > end`.
     Range { key: Bytes, start: EntryId, end: EntryId, count: Option<u64>, reverse: bool },
+    /// The next entries of a [long range](super::reply::Reply::LongRange); none if they are gone.
+    RangeRest(RangeRest),
     /// XREAD without blocking over streams of one shard, in the caller's order.
     Read { count: u64, limits: ReadLimits, streams: Vec<(Bytes, After)> },
     /// XPENDING, the short form.
@@ -57,6 +60,9 @@ pub enum Query {
     Exists { keys: Vec<Bytes> },
     /// What holds a group back, with `keys_max` of its blocking keys at most.
     Holds { key: Bytes, group: Bytes, keys_max: u64 },
+    /// The id of the first entry that is pending, blocked or undelivered in a group, as a list of one id
+    /// or none.
+    OldestUnacknowledged { key: Bytes, group: Bytes },
     /// XSCHEDULED: at most `count` scheduled entries, behind a position or from the first on.
     Scheduled { key: Bytes, after: Option<EntryId>, count: u64 },
     /// TYPE.

@@ -13,6 +13,7 @@ use super::delivery::{Fetched, Settled};
 use super::error::Refusal;
 use super::id::StreamNumber;
 use super::key::KeyType;
+use super::long_range::RangeRest;
 use super::policy::{Due, Policy, Redriven, Retention};
 use super::read::{ReadFrom, ReadGroup};
 use super::schedule::ScheduledPage;
@@ -47,6 +48,9 @@ pub enum Reply<E> {
     Added(EntryId),
     /// XRANGE, XREVRANGE, XCLAIM.
     Entries(Vec<E>),
+    /// XRANGE, XREVRANGE: the first entries of a range that exceeds the limits of one read. Never the
+    /// reply to a step of a transaction or script.
+    LongRange { entries: Vec<E>, rest: Box<RangeRest> },
     /// XDELEX, XACKDEL: the outcome for each id.
     Deleted(Vec<Deleted>),
     /// XCLAIM JUSTID.

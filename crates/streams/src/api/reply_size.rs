@@ -12,7 +12,7 @@ use super::scripting::{Item, ScriptRefusal};
 use super::texts::Texts;
 
 /// An item of a list without its name; also the reply itself.
-const ITEM_BYTES: usize = 24;
+pub(crate) const ITEM_BYTES: usize = 24;
 
 /// A field name or value without its text.
 const FIELD_BYTES: usize = 32;
@@ -22,6 +22,7 @@ impl<E> Reply<E> {
     pub(crate) fn each_entry(&self, visit: &mut dyn FnMut(&E)) {
         match self {
             Self::Entries(entries)
+            | Self::LongRange { entries, .. }
             | Self::AutoClaimed { claimed: Claimed::Entries(entries), .. } => {
                 entries.iter().for_each(visit);
             }
@@ -85,6 +86,7 @@ impl<E> Reply<E> {
             | Self::Redriven(_)
             | Self::Entries(_)
             | Self::Stream(_) => 0,
+            Self::LongRange { rest, .. } => rest.key.len(),
             Self::Ids(ids) => ids.len() * ITEM_BYTES,
             Self::Watched(numbers) => numbers.len() * ITEM_BYTES,
             Self::Deleted(done) => done.len(),
@@ -146,63 +148,17 @@ impl Reply<Entry> {
     }
 
     /// Leaves out the entries past about `bytes_max` bytes, as if COUNT had been smaller. Returns
-    /// `false`, and changes nothing, unless this is the reply to a read that can be continued from
-    /// its last entry.
+    /// `false`, and changes nothing, unless this is the reply to XREAD, whose client reads on.
     pub fn truncate(&mut self, bytes_max: usize) -> bool {
-        let mut left = bytes_max;
-        let mut shorten = |entries: &mut Vec<Entry>| {
-            let fitting = entries.iter().take_while(|entry| {
-                let rest = left.checked_sub(entry_bytes(entry));
-                left = rest.unwrap_or(0);
-                rest.is_some()
+        let Self::Streams(streams) = self else { return false };
+        let mut bytes = 0;
+        for (_, entries) in &mut *streams {
+            entries.retain(|entry| {
+                bytes += entry_bytes(entry);
+                bytes <= bytes_max
             });
-            let fitting = fitting.count();
-            entries.truncate(fitting);
-        };
-        match self {
-            Self::Entries(entries) => shorten(entries),
-            Self::Streams(streams) => {
-                streams.iter_mut().for_each(|(_, entries)| shorten(entries));
-                streams.retain(|(_, entries)| !entries.is_empty());
-            }
-            Self::Ok
-            | Self::Nil
-            | Self::Count(_)
-            | Self::Added(_)
-            | Self::Deleted(_)
-            | Self::Ids(_)
-            | Self::Deliveries(_)
-            | Self::AutoClaimed { .. }
-            | Self::PendingSummary(_)
-            | Self::Pending(_)
-            | Self::Stream(_)
-            | Self::StreamFull(_)
-            | Self::Groups(_)
-            | Self::Consumers(_)
-            | Self::Policy(_)
-            | Self::Fetched { .. }
-            | Self::Settled(_)
-            | Self::Redriven(_)
-            | Self::StreamPage(_)
-            | Self::GroupPage(_)
-            | Self::PendingPage(_)
-            | Self::Holds(_)
-            | Self::Script(_)
-            | Self::Publishing { .. }
-            | Self::Listing(_)
-            | Self::Scheduled(_)
-            | Self::Type(_)
-            | Self::Strings(_)
-            | Self::NoKey
-            | Self::Signed(_)
-            | Self::Watched(_)
-            | Self::Transaction(_)
-            | Self::Resolved(_)
-            | Self::Text(_)
-            | Self::Keys(_)
-            | Self::Scanned { .. }
-            | Self::Refused(_) => return false,
         }
+        streams.retain(|(_, entries)| !entries.is_empty());
         true
     }
 }
@@ -273,6 +229,8 @@ fn refusal_bytes(refusal: &Refusal) -> usize {
         | Refusal::NoGroup { key, group }
         | Refusal::NoGroupForKey { key, group } => key.len() + group.len(),
         Refusal::Script(ScriptRefusal::UndeclaredKey(key)) => key.len(),
+        Refusal::Script(ScriptRefusal::OverLimit(error)) => error.len(),
+        Refusal::Interrupted(limit) => refusal_bytes(limit),
         // Its names are not counted, and replicas of all versions must agree on a size.
         Refusal::RedriveNeedsPolicy { .. } => 0,
         Refusal::IdNotAbove
@@ -288,6 +246,8 @@ fn refusal_bytes(refusal: &Refusal) -> usize {
         | Refusal::TooManyKept
         | Refusal::TooBigToCopy
         | Refusal::TransactionReadsTooMuch
+        | Refusal::ReadTooLarge
+        | Refusal::PatternTooSlow
         | Refusal::NameTooLong
         | Refusal::AnswerTooLarge
         | Refusal::ArchiveDamaged

@@ -113,4 +113,6 @@ pub enum ScriptRefusal {
     Undecodable,
     /// The call publishes to a channel that is not among the script's.
     ChannelDenied,
+    /// The interpreter or the dialect has met a limit, and has worded this error.
+    OverLimit(Bytes),
 }

@@ -27,14 +27,37 @@ use super::dead_letter::GivenUp;
 
 impl ApplyContext<'_> {
     pub(super) fn claim(&mut self, claim: &Claim) -> Outcome {
+        let budget = if self.state.rules.are_whole() {
+            self.check_claim(claim)?;
+            BlockBudget::of_bytes(u64::MAX)
+        } else {
+            BlockBudget::default()
+        };
         let taken = self.with_group(&claim.key, &claim.group, &claim.consumer, |claimer| {
-            claimer.claim(claim)
+            claimer.claim(claim, budget)
         })?;
         let Some(stream) = self.state.stream(&claim.key) else { return Ok(Reply::Nil) };
         if claim.just_id {
             return Ok(Reply::Ids(taken));
         }
         Ok(Reply::Entries(taken.into_iter().map(|id| stream.entry_ref(id)).collect()))
+    }
+
+    /// Refuses a claim that would read too much: its reply has no cursor, and would seem complete.
+    fn check_claim(&self, claim: &Claim) -> Result<(), Stop> {
+        let Some(stream) = self.state.stream(&claim.key) else { return Ok(()) };
+        let Some(group) = stream.groups.get(&claim.group) else { return Ok(()) };
+        let mut budget = BlockBudget::of_bytes(self.state.budgets.read_bytes);
+        let mut named = BTreeSet::new();
+        for id in &claim.ids {
+            let is_read = group.pending.get(id).map_or(claim.force, |pending| {
+                !claim.just_id && pending.is_idle_for(claim.min_idle_ms, self.now_ms)
+            });
+            if is_read && !admits_named(stream, self.blocks, *id, &mut named, &mut budget)? {
+                return Err(Refusal::ReadTooLarge.into());
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn auto_claim(&mut self, claim: &AutoClaim) -> Outcome {
@@ -122,7 +145,7 @@ struct Found {
 }
 
 impl Claimer<'_> {
-    fn claim(&mut self, claim: &Claim) -> Result<Vec<EntryId>, Fault> {
+    fn claim(&mut self, claim: &Claim, mut budget: BlockBudget) -> Result<Vec<EntryId>, Fault> {
         if let Some(last_id) = claim.last_id.filter(|id| *id > self.group.last_id) {
             self.group.move_to(last_id);
         }
@@ -139,7 +162,6 @@ impl Claimer<'_> {
                 }
             }
         };
-        let mut budget = BlockBudget::default();
         let mut taken = Vec::new();
         let mut named = BTreeSet::new();
         for id in &claim.ids {
@@ -147,12 +169,7 @@ impl Claimer<'_> {
             if before.is_none() && !claim.force {
                 continue;
             }
-            let is_repeated = !named.insert(*id);
-            let span = self.stream.locate(self.blocks, *id)?;
-            let may_read = span.is_none_or(|span| {
-                if is_repeated { budget.admit_again(&span) } else { budget.admit(&span) }
-            });
-            if !may_read {
+            if !admits_named(self.stream, self.blocks, *id, &mut named, &mut budget)? {
                 continue;
             }
             if !self.exists(*id, before.is_some())? {
@@ -253,6 +270,20 @@ pub(super) fn admits_entry(
     budget: &mut BlockBudget,
 ) -> Result<bool, Fault> {
     Ok(stream.locate(blocks, id)?.is_none_or(|span| budget.admit(&span)))
+}
+
+/// [`admits_entry`] for an id of a list, which may have `named` it before.
+fn admits_named(
+    stream: &Stream,
+    blocks: &dyn Blocks,
+    id: EntryId,
+    named: &mut BTreeSet<EntryId>,
+    budget: &mut BlockBudget,
+) -> Result<bool, Fault> {
+    if named.insert(id) {
+        return admits_entry(stream, blocks, id, budget);
+    }
+    Ok(stream.locate(blocks, id)?.is_none_or(|span| budget.admit_again(&span)))
 }
 
 fn scans_max(claim: &AutoClaim) -> u64 {

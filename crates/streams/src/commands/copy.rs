@@ -9,7 +9,6 @@ use bytes::Bytes;
 
 use crate::api::error::{Fault, Refusal};
 use crate::api::event::Event;
-use crate::api::limits::COPY_BYTES_MAX;
 use crate::api::policy::Retention;
 use crate::api::reply::Reply;
 use crate::data::block::Blocks;
@@ -32,10 +31,11 @@ impl ApplyContext<'_> {
         self.check_replacing(stream, to)?;
         self.check_room(stream.charges_as(to), self.charges_of(to))?;
         let copied = self.state.copied_bytes;
+        let bytes_max = self.state.budgets.copy_bytes;
         // The blocks alone limit the first stream; a second one must fit with everything it
         // contains.
-        let fits = |bytes: &u64| copied == 0 || copied + bytes <= COPY_BYTES_MAX;
-        let blocks_bytes = Some(stream.blocks_bytes()).filter(|bytes| *bytes <= COPY_BYTES_MAX);
+        let fits = |bytes: &u64| copied == 0 || copied + bytes <= bytes_max;
+        let blocks_bytes = Some(stream.blocks_bytes()).filter(|bytes| *bytes <= bytes_max);
         let bytes = blocks_bytes.map(|bytes| bytes + other_bytes(stream)).filter(fits);
         let Some(bytes) = bytes else { return Err(Refusal::TooBigToCopy.into()) };
         let copy = stream.copy(self.blocks)?;

@@ -35,6 +35,10 @@ impl ApplyContext<'_> {
             let progress = state.rules.are_paged().then(RestoredSoFar::default);
             Restoring { attempt, blocks, progress, ..Restoring::default() }
         });
+        if state.rules.are_whole() {
+            // The shard of the backup may have been above its limits.
+            state.charges_granted = state.charges_with_overshoot();
+        }
         state.dirty.bytes += piece.bytes();
         state.dirty.parts += piece.parts.len();
         match self

@@ -1,8 +1,7 @@
 //! The limits on the memory of a shard's strings and collections.
 
 use crate::api::collection::CollectionRefusal;
-use crate::api::error::{Stop, StringRefusal};
-use crate::api::limits::{COLLECTIONS_BYTES_MAX, STRINGS_BYTES_MAX};
+use crate::api::error::{Refusal, Stop, StringRefusal};
 use crate::data::key_value::Charges;
 use crate::data::stream::Stream;
 use crate::shard::state::State;
@@ -10,28 +9,47 @@ use crate::shard::state::State;
 use super::context::ApplyContext;
 
 impl State {
-    /// What the strings count against [`STRINGS_BYTES_MAX`].
+    /// What the strings count against their limit.
     pub fn strings_bytes(&self) -> u64 {
         self.charges.strings as u64
     }
 
-    /// What the collections count against [`COLLECTIONS_BYTES_MAX`].
+    /// What the collections count against their limit.
     pub fn collections_bytes(&self) -> u64 {
         self.charges.collections as u64
+    }
+
+    /// The limits of the charges.
+    pub(crate) fn charges_max(&self) -> Charges {
+        Charges { strings: self.budgets.strings_bytes, collections: self.budgets.collections_bytes }
+    }
+
+    /// The limits for a command that can't be refused whole any more.
+    pub(crate) fn charges_with_overshoot(&self) -> Charges {
+        let bytes = self.budgets.overshoot_bytes;
+        self.charges_max() + Charges { strings: bytes, collections: bytes }
+    }
+}
+
+impl Charges {
+    /// Refuses charges that exceed others.
+    pub(crate) fn check_within(self, most: Self) -> Result<(), Refusal> {
+        if self.strings > most.strings {
+            return Err(Refusal::String(StringRefusal::Full));
+        }
+        if self.collections > most.collections {
+            return Err(Refusal::Collection(CollectionRefusal::Full));
+        }
+        Ok(())
     }
 }
 
 impl ApplyContext<'_> {
-    /// Refuses a command that would exceed a limit. What it frees is charged now.
+    /// Refuses a command that would raise a charge above its limit. What it frees is charged now.
     pub(super) fn check_room(&self, added: Charges, freed: Charges) -> Result<(), Stop> {
-        let after = self.state.charges + added - freed;
-        if after.strings > STRINGS_BYTES_MAX {
-            return Err(StringRefusal::Full.into());
-        }
-        if after.collections > COLLECTIONS_BYTES_MAX {
-            return Err(CollectionRefusal::Full.into());
-        }
-        Ok(())
+        let state = &*self.state;
+        let most = state.charges_max().max(state.charges).max(state.charges_granted);
+        Ok((state.charges + added - freed).check_within(most)?)
     }
 
     /// What a key is charged now.

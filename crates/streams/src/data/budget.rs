@@ -50,6 +50,12 @@ impl ReadBudget {
         Self::new(ReadLimits::default())
     }
 
+    /// For the first reply to a range. With all the names and values that one read may have, it could
+    /// exceed a message between nodes.
+    pub(crate) fn of_long_range() -> Self {
+        Self { texts: READ_TEXTS_MAX / 2, ..Self::unbounded() }
+    }
+
     /// Continues with another stream.
     pub(crate) fn start_stream(&mut self, key: &[u8]) {
         self.name_bytes = resp_size::stream(key);
@@ -139,7 +145,11 @@ impl Default for BlockBudget {
 impl BlockBudget {
     /// The budget for one of `streams` streams, which share the limit of one command.
     pub(crate) fn of_streams(streams: usize) -> Self {
-        Self { bytes: 0, bytes_max: blocks_bytes_max(streams), last: None }
+        Self::of_bytes(blocks_bytes_max(streams))
+    }
+
+    pub(crate) fn of_bytes(bytes_max: u64) -> Self {
+        Self { bytes: 0, bytes_max, last: None }
     }
 
     /// Whether no further block is admitted.

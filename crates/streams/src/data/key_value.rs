@@ -34,6 +34,14 @@ impl Charges {
         Self { strings: 0, collections: COLLECTION_OVERHEAD_BYTES + key.len() + elements_charge }
     }
 
+    /// The greater of each charge.
+    pub(crate) fn max(self, other: Self) -> Self {
+        Self {
+            strings: self.strings.max(other.strings),
+            collections: self.collections.max(other.collections),
+        }
+    }
+
     pub(crate) fn total(self) -> usize {
         self.strings + self.collections
     }

@@ -2,8 +2,10 @@
 
 use base::EntryId;
 
+use crate::api::budgets::Budgets;
 use crate::api::error::Fault;
-use crate::api::limits::{READ_BYTES_MAX, READ_ENTRIES_MAX};
+use crate::api::limits::{RANGE_REST_BYTES, READ_BYTES_MAX, READ_ENTRIES_MAX};
+use crate::api::long_range::RangeRest;
 
 use super::block::{Blocks, RawEntry};
 use super::budget::{ReadBudget, blocks_bytes_max};
@@ -20,6 +22,13 @@ pub(crate) struct RangeRead {
     pub(crate) entries_max: u64,
     /// No further block is read once the blocks read have this size.
     pub(crate) bytes_max: u64,
+}
+
+/// What a read of a range has found.
+pub(crate) struct Collected<T> {
+    pub(crate) found: Vec<T>,
+    /// The last id, if a limit or the count has ended the read. More may lie behind it.
+    pub(crate) stopped_at: Option<EntryId>,
 }
 
 /// The most entries that a read of `streams` streams delivers of each. A `count` of 0 is no limit.
@@ -44,6 +53,36 @@ impl RangeRead {
         Self { start, end, reverse, entries_max, bytes_max: READ_BYTES_MAX }
     }
 
+    /// The next entries of a long range.
+    pub(crate) fn of_rest(rest: &RangeRest) -> Self {
+        Self {
+            bytes_max: RANGE_REST_BYTES,
+            ..Self::range(rest.start, rest.end, rest.reverse, rest.count)
+        }
+    }
+
+    pub(crate) fn within(self, budgets: &Budgets) -> Self {
+        Self {
+            entries_max: self.entries_max.min(budgets.read_entries),
+            bytes_max: budgets.read_bytes,
+            ..self
+        }
+    }
+
+    /// The ids that follow `last` in the direction of the read; `None` if the range has none.
+    pub(crate) fn behind(self, last: EntryId) -> Option<Self> {
+        let rest = if self.reverse {
+            Self { end: last.previous()?, ..self }
+        } else {
+            Self { start: last.next()?, ..self }
+        };
+        (rest.start <= rest.end).then_some(rest)
+    }
+
+    pub(crate) fn contains(&self, id: EntryId) -> bool {
+        self.start <= id && id <= self.end
+    }
+
     /// The ids in the range that the budget allows, in the direction of the read.
     pub(crate) fn ids(
         &self,
@@ -51,7 +90,7 @@ impl RangeRead {
         blocks: &dyn Blocks,
         budget: &mut ReadBudget,
     ) -> Result<Vec<EntryId>, Fault> {
-        self.collect(stream, blocks, budget, |entry| entry.id)
+        Ok(self.collect(stream, blocks, budget, |entry| entry.id)?.found)
     }
 
     /// The result of `read` for each entry of [`RangeRead::ids`].
@@ -61,9 +100,9 @@ impl RangeRead {
         blocks: &dyn Blocks,
         budget: &mut ReadBudget,
         read: impl Fn(&RawEntry<'_>) -> T,
-    ) -> Result<Vec<T>, Fault> {
+    ) -> Result<Collected<T>, Fault> {
         if self.start > self.end {
-            Ok(Vec::new())
+            Ok(Collected { found: Vec::new(), stopped_at: None })
         } else if self.reverse {
             self.follow(stream.walk_back_from(self.end), stream, blocks, budget, read)
         } else {
@@ -79,23 +118,25 @@ impl RangeRead {
         blocks: &dyn Blocks,
         budget: &mut ReadBudget,
         read: impl Fn(&RawEntry<'_>) -> T,
-    ) -> Result<Vec<T>, Fault> {
+    ) -> Result<Collected<T>, Fault> {
         let mut found = Vec::new();
         let mut bytes = 0;
+        let mut last = None;
         loop {
             let enough = found.len() as u64 >= self.entries_max || bytes >= self.bytes_max;
             if enough || budget.is_spent() {
-                break;
+                return Ok(Collected { found, stopped_at: last });
             }
             let Some(span) = walk.next_span_within(blocks, self.start, self.end)? else { break };
             let wanted = self.entries_max - found.len() as u64;
             found.reserve(wanted.min(u64::from(span.live)) as usize);
             stream.visit(blocks, &span, self.reverse, |entry| {
-                if self.start <= entry.id && entry.id <= self.end {
+                if self.contains(entry.id) {
                     if !budget.admit(|| entry.resp_bytes()) {
                         return false;
                     }
                     found.push(read(entry));
+                    last = Some(entry.id);
                     budget.charge_texts(entry.texts_count as u64);
                 }
                 (found.len() as u64) < self.entries_max
@@ -103,6 +144,6 @@ impl RangeRead {
             bytes += span.bytes;
             budget.charge_blocks(span.bytes);
         }
-        Ok(found)
+        Ok(Collected { found, stopped_at: None })
     }
 }

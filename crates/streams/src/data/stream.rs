@@ -136,11 +136,6 @@ impl Stream {
         EntryRef { stream: self.number, id }
     }
 
-    /// The references to entries of this stream.
-    pub(crate) fn entry_refs(&self, ids: Vec<EntryId>) -> Vec<EntryRef> {
-        ids.into_iter().map(|id| self.entry_ref(id)).collect()
-    }
-
     /// The first live id; 0-0 if the stream is empty.
     pub(crate) fn first_id(&self) -> EntryId {
         self.head().map_or(EntryId::MIN, |section| section.first())

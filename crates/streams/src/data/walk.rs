@@ -62,18 +62,21 @@ impl<I: Iterator<Item = Section>> Walk<'_, I> {
         start: EntryId,
         end: EntryId,
     ) -> Result<Option<Span>, Fault> {
-        while let Some(section) = self.next() {
-            let is_below = section.last() < start;
-            let is_above = section.first() > end;
-            let is_ahead = if self.reverse { is_above } else { is_below };
+        while let Some(section) = self.next_within(start, end) {
             match section {
-                _ if is_ahead => {}
-                _ if is_below || is_above => break,
                 Section::Block(span) => return Ok(Some(span)),
                 Section::Page(page) => self.open(blocks, &page)?,
             }
         }
         Ok(None)
+    }
+
+    /// The next section whose live ids overlap a range; `None` behind the range.
+    pub(crate) fn next_within(&mut self, start: EntryId, end: EntryId) -> Option<Section> {
+        let reverse = self.reverse;
+        let is_reached =
+            |it: &Section| if reverse { it.first() <= end } else { it.last() >= start };
+        self.find(is_reached).filter(|section| start <= section.last() && section.first() <= end)
     }
 }
 
@@ -89,6 +92,25 @@ impl Stream {
         let tail = self.tail_span().filter(|tail| tail.base <= from).map(Section::Block);
         let sections = tail.into_iter().chain(self.index.sections_back_from(from));
         Walk { stream: self, sections, from, reverse: true, opened: None }
+    }
+
+    /// The sections from one end of a range towards the other, and beyond.
+    pub(crate) fn walk_along(
+        &self,
+        start: EntryId,
+        end: EntryId,
+        reverse: bool,
+    ) -> Walk<'_, impl Iterator<Item = Section>> {
+        let back = reverse.then(|| self.walk_back_from(end).sections);
+        let forward = (!reverse).then(|| self.walk_from(start).sections);
+        let sections = back.into_iter().flatten().chain(forward.into_iter().flatten());
+        Walk {
+            stream: self,
+            sections,
+            from: if reverse { end } else { start },
+            reverse,
+            opened: None,
+        }
     }
 
     /// The first section.

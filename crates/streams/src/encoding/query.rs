@@ -10,6 +10,7 @@ use crate::api::read::ReadLimits;
 use crate::api::string::StringAttribute;
 
 use super::collections::{COLLECTION_TYPES, put_reading, read_reading};
+use super::long_range::{put_range_rest, read_range_rest};
 use super::primitives::{Put, Reader};
 use super::reads::{
     ReadTags, put_read_limits, put_tagged_read, read_deferring_group_read, read_group_read,
@@ -52,6 +53,10 @@ pub(super) fn put_query(to: &mut Vec<u8>, query: &Query) {
             to.put_id(*end);
             to.put_option(*count, Put::put_number);
             to.put_bool(*reverse);
+        }
+        Query::RangeRest(rest) => {
+            to.put_tag(Tag::RangeRest);
+            put_range_rest(to, rest);
         }
         Query::Read { count, limits, streams } => {
             let plain = *limits == ReadLimits::default();
@@ -111,6 +116,9 @@ pub(super) fn put_query(to: &mut Vec<u8>, query: &Query) {
             to.put_id(*from);
             to.put_number(*count);
         }
+        Query::OldestUnacknowledged { key, group } => {
+            to.put_tagged(Tag::OldestUnacknowledged, &[key, group]);
+        }
         Query::Holds { key, group, keys_max } => {
             to.put_tagged(Tag::Holds, &[key, group]);
             to.put_number(*keys_max);
@@ -168,6 +176,7 @@ pub(super) fn read_query(from: &mut Reader) -> Result<Query, Fault> {
             count: from.option(Reader::number)?,
             reverse: from.bool()?,
         },
+        Tag::RangeRest => Query::RangeRest(read_range_rest(from)?),
         Tag::Read => {
             let count = from.number()?;
             let streams = read_streams(from)?;
@@ -214,6 +223,9 @@ pub(super) fn read_query(from: &mut Reader) -> Result<Query, Fault> {
             Query::GroupPage { key: from.bytes()?, from: from.bytes()?, count: from.number()? }
         }
         Tag::PendingPage => read_pending_page(from)?,
+        Tag::OldestUnacknowledged => {
+            Query::OldestUnacknowledged { key: from.bytes()?, group: from.bytes()? }
+        }
         Tag::Holds => {
             Query::Holds { key: from.bytes()?, group: from.bytes()?, keys_max: from.number()? }
         }

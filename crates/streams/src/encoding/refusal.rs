@@ -29,6 +29,12 @@ pub(super) fn put_refusal(to: &mut impl Put, refusal: &Refusal) {
         Refusal::NoFrequency => (Tag::NoFrequency, None),
         Refusal::TooBigToCopy => (Tag::TooBigToCopy, None),
         Refusal::TransactionReadsTooMuch => (Tag::TransactionReadsTooMuch, None),
+        Refusal::ReadTooLarge => (Tag::ReadTooLarge, None),
+        Refusal::PatternTooSlow => (Tag::PatternTooSlow, None),
+        Refusal::Interrupted(limit) => {
+            to.put_tag(Tag::Interrupted);
+            return put_refusal(to, limit);
+        }
         Refusal::NameTooLong => (Tag::NameTooLong, None),
         Refusal::AnswerTooLarge => (Tag::AnswerTooLarge, None),
         Refusal::ArchiveDamaged => (Tag::ArchiveDamaged, None),
@@ -86,6 +92,12 @@ pub(super) fn read_refusal(from: &mut Reader) -> Result<Refusal, Fault> {
         Tag::NoFrequency => Refusal::NoFrequency,
         Tag::TooBigToCopy => Refusal::TooBigToCopy,
         Tag::TransactionReadsTooMuch => Refusal::TransactionReadsTooMuch,
+        Tag::ReadTooLarge => Refusal::ReadTooLarge,
+        Tag::PatternTooSlow => Refusal::PatternTooSlow,
+        Tag::Interrupted if from.peek() == Some(Tag::Interrupted.into()) => {
+            return Err(from.damaged("interruption in an interruption"));
+        }
+        Tag::Interrupted => Refusal::Interrupted(Box::new(read_refusal(from)?)),
         Tag::NameTooLong => Refusal::NameTooLong,
         Tag::NotRestorable => Refusal::NotRestorable,
         Tag::AnswerTooLarge => Refusal::AnswerTooLarge,

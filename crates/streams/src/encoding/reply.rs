@@ -23,6 +23,7 @@ use super::descriptions::{
     read_group_status, read_page, read_pending, read_pending_status, read_stream_status,
     read_summary,
 };
+use super::long_range::{put_range_rest, read_range_rest};
 use super::policy_values::{put_policy, read_policy};
 use super::primitives::{Put, Reader};
 use super::refusal::{put_refusal, read_refusal};
@@ -126,6 +127,11 @@ pub(crate) fn put_reply<E: EncodedEntry>(to: &mut impl Put, reply: &Reply<E>) {
         Reply::Entries(entries) => {
             to.put_tag(Tag::Entries);
             put_entries(to, entries);
+        }
+        Reply::LongRange { entries, rest } => {
+            to.put_tag(Tag::LongRange);
+            put_entries(to, entries);
+            put_range_rest(to, rest);
         }
         Reply::Ids(ids) => {
             to.put_tag(Tag::Ids);
@@ -326,6 +332,10 @@ pub(crate) fn read_reply<E: EncodedEntry>(from: &mut Reader) -> Result<Reply<E>,
         Tag::Count => Reply::Count(from.number()?),
         Tag::Added => Reply::Added(from.id()?),
         Tag::Entries => Reply::Entries(from.list(E::read)?),
+        Tag::LongRange => Reply::LongRange {
+            entries: from.list(E::read)?,
+            rest: Box::new(read_range_rest(from)?),
+        },
         Tag::Ids => Reply::Ids(from.list(Reader::id)?),
         Tag::Streams => Reply::Streams(from.list(|from| Ok((from.bytes()?, from.list(E::read)?)))?),
         Tag::Deleted => Reply::Deleted(from.list(|from| match from.u8()? {

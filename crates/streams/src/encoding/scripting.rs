@@ -20,6 +20,7 @@ const READ_ONLY: u8 = 2;
 const OVER_BUDGET: u8 = 3;
 const UNDECODABLE: u8 = 4;
 const CHANNEL_DENIED: u8 = 5;
+const OVER_LIMIT: u8 = 6;
 
 pub(super) fn put_script(to: &mut Vec<u8>, script: &Script) {
     to.put_tag(match script.edition {
@@ -116,6 +117,7 @@ pub(super) fn put_script_refusal(to: &mut impl Put, refusal: &ScriptRefusal) {
         ScriptRefusal::OverBudget => to.put_u8(OVER_BUDGET),
         ScriptRefusal::Undecodable => to.put_u8(UNDECODABLE),
         ScriptRefusal::ChannelDenied => to.put_u8(CHANNEL_DENIED),
+        ScriptRefusal::OverLimit(error) => to.put_tagged(OVER_LIMIT, &[error]),
     }
 }
 
@@ -126,6 +128,7 @@ pub(super) fn read_script_refusal(from: &mut Reader) -> Result<ScriptRefusal, Fa
         OVER_BUDGET => ScriptRefusal::OverBudget,
         UNDECODABLE => ScriptRefusal::Undecodable,
         CHANNEL_DENIED => ScriptRefusal::ChannelDenied,
+        OVER_LIMIT => ScriptRefusal::OverLimit(from.bytes()?),
         _ => return Err(from.damaged("unknown refusal of a script")),
     })
 }

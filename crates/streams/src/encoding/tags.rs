@@ -136,6 +136,8 @@ tags! {
         Scheduled = 141,
         Collection = 190,
         ScanCollections = 191,
+        RangeRest = 200,
+        OldestUnacknowledged = 201,
     }
 }
 
@@ -216,6 +218,7 @@ tags! {
         Script = 170,
         Publishing = 171,
         Listing = 190,
+        LongRange = 200,
     }
 }
 
@@ -256,6 +259,9 @@ tags! {
         ScheduledTooFarAhead = 141,
         Script = 170,
         Collection = 190,
+        ReadTooLarge = 200,
+        PatternTooSlow = 201,
+        Interrupted = 202,
     }
 }
 

@@ -3,12 +3,15 @@
 use crate::api::command::{Command, ReadGroup, Stamp};
 use crate::api::dialect::Dialect;
 use crate::api::error::{Fault, Refusal};
+use crate::api::limits::SAVED_ITEM_BYTES;
 use crate::api::query::Query;
 use crate::api::reply::{Entry, EntryRef, Reply};
 use crate::commands::prospect;
 use crate::data::block::Blocks;
+use crate::data::key_value::Charges;
 use crate::shard::state::State;
 
+use super::compound::Compound;
 use super::resolve::resolve;
 use super::step::{Applied, answer};
 
@@ -41,12 +44,17 @@ impl State {
     ) -> Result<Applied, Fault> {
         self.copied_bytes = 0;
         self.script_bytes = 0;
+        self.saved_items = 0;
+        self.charges_granted = Charges::default();
         if self.slots.owned.is_some() && !self.owns(command.keys()) {
             return Ok(Applied { reply: Reply::Refused(Refusal::Misplaced), events: Vec::new() });
         }
-        let mut applied = self.apply_or_run(dialect, blocks, stamp, command)?;
+        let mut applied = self.apply_step(blocks, stamp, command)?;
         if let Command::Transaction(transaction) = command {
-            applied = self.transact(dialect, blocks, stamp, transaction, applied.events)?;
+            applied = Compound::new(self, dialect, blocks, applied.events)
+                .transact(stamp, transaction)?;
+        } else if let Command::Script(script) = command {
+            applied = Compound::new(self, dialect, blocks, applied.events).run_alone(script)?;
         } else if let Command::Split { number, step } = command {
             self.split(blocks, *number, *step)?;
         }
@@ -54,10 +62,11 @@ impl State {
         Ok(applied)
     }
 
-    /// What the copies and scripts of the last command have cost, in bytes; a transaction counts as
-    /// one command. No checkpoint has this number, so it must not count for a later command.
+    /// What the copies, scripts and savepoint of the last command have cost, in bytes; a transaction
+    /// is one command. No checkpoint has this number, so it must not count for a later command.
     pub fn take_cost_bytes(&mut self) -> u64 {
-        let cost_bytes = self.copied_bytes + std::mem::take(&mut self.script_bytes);
+        let saved_bytes = std::mem::take(&mut self.saved_items) * SAVED_ITEM_BYTES;
+        let cost_bytes = self.copied_bytes + saved_bytes + std::mem::take(&mut self.script_bytes);
         // Programs with the lenient rules keep the cost of a copy, and all replicas must do the same.
         if self.rules.are_strict() {
             self.copied_bytes = 0;

@@ -88,6 +88,9 @@ impl<'a> Forecast<'a> {
                 let range = RangeRead::range(*start, *end, *reverse, count.unwrap_or(0));
                 self.add_range(stream, range);
             }
+            Query::RangeRest(rest) => {
+                self.add_range(stream, RangeRead::of_rest(rest));
+            }
             Query::Stream { .. } => {
                 self.add_first_pages(stream, NODES_BLOCKS_PAGED_MAX);
                 self.add_range(stream, whole(false, 1));

@@ -3,6 +3,7 @@
 use crate::api::collection::{CollectionRefusal, Reading};
 use crate::api::command::Step;
 use crate::api::error::{Fault, Refusal};
+use crate::api::id::StreamNumber;
 use crate::api::limits::{ELEMENT_SCAN_BYTES, LISTING_BYTES_MAX};
 use crate::api::query::Query;
 use crate::api::reply::{EntryRef, Reply};
@@ -14,6 +15,16 @@ impl State {
     /// The memory that a reply takes once it is resolved: its entries are slices of whole blocks.
     /// Reads no block, but the pages of their indexes.
     pub fn reply_bytes(&self, blocks: &dyn Blocks, reply: &Reply<EntryRef>) -> Result<u64, Fault> {
+        self.reply_bytes_by(blocks, reply, |_, span| span.bytes)
+    }
+
+    /// [`State::reply_bytes`], with the `charge` for each block.
+    pub(super) fn reply_bytes_by(
+        &self,
+        blocks: &dyn Blocks,
+        reply: &Reply<EntryRef>,
+        mut charge: impl FnMut(StreamNumber, &Span) -> u64,
+    ) -> Result<u64, Fault> {
         let mut blocks_bytes = 0;
         // The following entries are mostly in the same block.
         let mut last: Option<LastEntry> = None;
@@ -25,7 +36,7 @@ impl State {
             let Some(stream) = self.numbered(entry.stream) else { return };
             match stream.locate(blocks, entry.id) {
                 Ok(span) => {
-                    blocks_bytes += span.map_or(0, |span| span.bytes);
+                    blocks_bytes += span.map_or(0, |span| charge(entry.stream, &span));
                     last = span.map(|span| LastEntry { entry: *entry, span, ascends: None });
                 }
                 Err(failed) => fault = Some(failed),
@@ -33,31 +44,25 @@ impl State {
         });
         fault.map_or(Ok(blocks_bytes + reply.kept_bytes() as u64), Err)
     }
+}
 
-    /// What a step counts against the limit of its transaction or script: its reply, and the work that
-    /// the reply doesn't show.
-    pub(super) fn step_bytes(
-        &self,
-        blocks: &dyn Blocks,
-        step: &Step,
-        reply: &Reply<EntryRef>,
-    ) -> Result<u64, Fault> {
-        let discarded_bytes = match (step, reply) {
-            // The reply was built up to its limit.
-            (_, Reply::Refused(Refusal::Collection(CollectionRefusal::ReplyTooLarge))) => {
-                LISTING_BYTES_MAX
-            }
-            (
-                Step::Query(Query::Collection {
-                    reading: Reading::Scan { pattern: Some(_), .. },
-                    ..
-                }),
-                _,
-            ) => ELEMENT_SCAN_BYTES,
-            _ => 0,
-        };
-        Ok(self.reply_bytes(blocks, reply)? + discarded_bytes as u64)
-    }
+/// The work of a step that its reply doesn't show. It counts against the limit of its transaction or
+/// script.
+pub(super) fn discarded_bytes(step: &Step, reply: &Reply<EntryRef>) -> u64 {
+    let bytes = match (step, reply) {
+        // The reply was built up to its limit.
+        (_, Reply::Refused(Refusal::Collection(CollectionRefusal::ReplyTooLarge))) => {
+            LISTING_BYTES_MAX
+        }
+        (
+            Step::Query(Query::Collection {
+                reading: Reading::Scan { pattern: Some(_), .. }, ..
+            }),
+            _,
+        ) => ELEMENT_SCAN_BYTES,
+        _ => 0,
+    };
+    bytes as u64
 }
 
 /// The last entry visited, and its block.

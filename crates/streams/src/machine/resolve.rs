@@ -20,6 +20,9 @@ pub(crate) fn resolve(
     let mut existing = |entries| existing(&mut finder, entries);
     Ok(match reply {
         Reply::Entries(entries) => Reply::Entries(existing(entries)?),
+        Reply::LongRange { entries, rest } => {
+            Reply::LongRange { entries: existing(entries)?, rest }
+        }
         Reply::Streams(streams) => Reply::Streams(by_stream(streams, |entry| finder.entry(entry))?),
         Reply::Deliveries(streams) => Reply::Deliveries(by_stream(streams, |delivery| {
             Ok(Delivery { entry: finder.entry(delivery.entry)?, previous: delivery.previous })

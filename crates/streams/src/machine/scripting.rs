@@ -1,92 +1,55 @@
 //! Runs scripts. Each call is a step, as in a transaction, and every replica runs all of them. A
-//! script that fails keeps what its earlier calls have changed, as in Redis.
+//! script with an error of its own keeps what its earlier calls have changed, as in Redis.
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use script::{Cost, Host, Program, Value};
+use script::{Ending, Host, Program, Run, Value};
 
-use crate::api::command::{Command, Stamp, Step};
+use crate::api::command::{Command, Step};
 use crate::api::dialect::{Call, Dialect};
 use crate::api::error::{Fault, Refusal};
-use crate::api::event::Event;
 use crate::api::glob::{self, Case};
-use crate::api::limits::{SCRIPT_REPLY_BYTES_MAX, SCRIPT_STEP_BYTES, SCRIPTS_BYTES_MAX};
+use crate::api::limits::{
+    BLOCK_AGAIN_PART, SAVED_ITEMS_MAX, SCRIPT_BUDGET_SMALL, SCRIPT_STEP_BYTES,
+};
 use crate::api::reply::{Entry, EntryRef, Reply};
 use crate::api::scripting::{Edition, Effect, Item, Message, Script, ScriptRefusal};
-use crate::data::block::Blocks;
-use crate::shard::state::State;
 
+use super::compound::{Compound, Halt};
+use super::reply_bytes::discarded_bytes;
 use super::step::Applied;
 
-impl State {
-    /// As [`State::apply_step`], and runs the command if it is a script.
-    pub(super) fn apply_or_run(
-        &mut self,
-        dialect: Option<&dyn Dialect>,
-        blocks: &dyn Blocks,
-        stamp: Stamp,
-        command: &Command,
-    ) -> Result<Applied, Fault> {
-        let applied = self.apply_step(blocks, stamp, command)?;
-        let Command::Script(script) = command else { return Ok(applied) };
-        let mut run = RunningScript {
-            state: self,
-            dialect: dialect.ok_or(Fault::DialectMissing)?,
-            blocks,
-            script,
-            declared: script.keys.iter().collect(),
-            events: applied.events,
-            messages: Vec::new(),
-        };
-        let reply = run.reply()?;
-        Ok(Applied { reply, events: run.events })
+const OVER_BUDGET: Refusal = Refusal::Script(ScriptRefusal::OverBudget);
+
+impl Compound<'_> {
+    /// Runs a script that is not in a transaction.
+    pub(super) fn run_alone(mut self, script: &Script) -> Result<Applied, Fault> {
+        let reply = self.run_script(script).or_else(|halt| self.undo(halt).map(Reply::Refused))?;
+        Ok(self.finish(reply))
     }
-}
 
-/// One run of a script.
-struct RunningScript<'a> {
-    state: &'a mut State,
-    dialect: &'a dyn Dialect,
-    blocks: &'a dyn Blocks,
-    script: &'a Script,
-    declared: BTreeSet<&'a Bytes>,
-    /// The changes so far, in order.
-    events: Vec<Event>,
-    messages: Vec<Message>,
-}
-
-/// Why a script is stopped. It can't catch that.
-enum Halt {
-    OverBudget,
-    Fault(Fault),
-}
-
-impl From<Fault> for Halt {
-    fn from(fault: Fault) -> Self {
-        Self::Fault(fault)
-    }
-}
-
-impl RunningScript<'_> {
-    fn reply(&mut self) -> Result<Reply<EntryRef>, Fault> {
-        let script = self.script;
-        if self.is_over_budget() {
-            return Ok(refused(ScriptRefusal::OverBudget));
+    pub(super) fn run_script(&mut self, script: &Script) -> Result<Reply<EntryRef>, Halt> {
+        let dialect = self.dialect.ok_or(Fault::DialectMissing)?;
+        if self.are_scripts_over_budget() {
+            return self.meet(OVER_BUDGET);
         }
         // A fault would stop every replica, at every start.
         let program = Program::decode(&script.program).ok();
         let Some(program) = program.filter(|it| Edition::of_program(it) <= script.edition) else {
             return Ok(refused(ScriptRefusal::Undecodable));
         };
-        let value = match script::run(&program, &script.keys, &script.args, self) {
-            Ok(value) => value,
-            // No refusal, since its calls may have changed something.
-            Err(Halt::OverBudget) => self.dialect.value_of(&refused(ScriptRefusal::OverBudget)),
-            Err(Halt::Fault(fault)) => return Err(fault),
-        };
-        let items = items_of(&value);
-        let messages = std::mem::take(&mut self.messages);
+        // Only its run tells whether the script drains a full shard or adds to it.
+        let is_full = self.state.charges.check_within(self.state.charges_max()).is_err();
+        if is_full && script.effect == Effect::Grows {
+            self.save(SAVED_ITEMS_MAX);
+        }
+        self.note_handled(script.input_bytes());
+        let declared = script.keys.iter().collect();
+        let mut running =
+            RunningScript { compound: self, dialect, script, declared, messages: Vec::new() };
+        let items = items_of(&running.run(&program)?);
+        let messages = running.messages;
         Ok(if messages.is_empty() {
             Reply::Script(items)
         } else {
@@ -94,24 +57,59 @@ impl RunningScript<'_> {
         })
     }
 
-    fn is_over_budget(&self) -> bool {
-        self.state.script_bytes >= SCRIPTS_BYTES_MAX
+    fn are_scripts_over_budget(&self) -> bool {
+        self.state.script_bytes >= self.state.budgets.scripts_bytes
     }
 
-    fn apply(&mut self, step: &Step) -> Result<Reply<Entry>, Fault> {
-        if let Err(refusal) = self.check(step) {
-            return Ok(refused(refusal));
+    /// Applies the step of a script, and charges it.
+    fn call(&mut self, step: &Step) -> Result<Reply<Entry>, Halt> {
+        if let Step::Command(command) = step {
+            self.note_handled(self.state.command_bytes(command));
         }
-        let reply = match step {
-            Step::Command(command) => {
-                let applied = self.state.apply_step(self.blocks, self.state.clock, command)?;
-                self.events.extend(applied.events);
-                applied.reply
-            }
-            Step::Query(query) => self.state.answer_step(self.blocks, query)?,
-        };
-        self.state.script_bytes += self.state.step_bytes(self.blocks, step, &reply)?;
-        self.state.resolve(self.blocks, reply)
+        let reply = self.step(self.state.clock, step)?;
+        let reply_bytes = self.state.reply_bytes_by(self.blocks, &reply, |stream, span| {
+            let is_again =
+                self.state.rules.are_whole() && !self.blocks_read.insert((stream, span.base));
+            if is_again { span.bytes / BLOCK_AGAIN_PART } else { span.bytes }
+        })?;
+        self.state.script_bytes += reply_bytes + discarded_bytes(step, &reply);
+        Ok(self.state.resolve(self.blocks, reply)?)
+    }
+}
+
+/// One run of a script.
+struct RunningScript<'a, 'state> {
+    compound: &'a mut Compound<'state>,
+    dialect: &'a dyn Dialect,
+    script: &'a Script,
+    declared: BTreeSet<&'a Bytes>,
+    messages: Vec<Message>,
+}
+
+impl RunningScript<'_, '_> {
+    fn run(&mut self, program: &Program) -> Result<Value, Halt> {
+        let script = self.script;
+        let is_whole = self.compound.state.rules.are_whole();
+        let budget =
+            if is_whole { self.compound.state.budgets.script } else { SCRIPT_BUDGET_SMALL };
+        let Run { ending, cost } = script::run(program, &script.keys, &script.args, budget, self);
+        if !is_whole && let Ending::Stopped(Halt::Limit(limit)) = ending {
+            // No refusal, since its calls may have changed something.
+            return Ok(self.dialect.value_of(&Reply::Refused(limit)));
+        }
+        let bytes = script.program.len() + cost.bytes + cost.steps * SCRIPT_STEP_BYTES;
+        self.compound.state.script_bytes += bytes as u64;
+        match ending {
+            Ending::Returned(value) => Ok(value),
+            Ending::OverLimit(error) => self.meet(error),
+            Ending::Stopped(halt) => Err(halt),
+        }
+    }
+
+    /// [`Compound::meet`] for a limit of the interpreter or the dialect.
+    fn meet(&self, error: Bytes) -> Result<Value, Halt> {
+        self.compound.meet(Refusal::Script(ScriptRefusal::OverLimit(error.clone())))?;
+        Ok(Value::Error(error))
     }
 
     /// Adds a message to the reply. No replica knows how many subscribers it will reach.
@@ -135,7 +133,7 @@ impl RunningScript<'_> {
     fn may_publish_to(&mut self, channel: &[u8]) -> bool {
         self.script.channels.iter().flatten().any(|pattern| {
             let (is_match, steps) = glob::matches_with_steps(pattern, channel, Case::Sensitive);
-            self.state.script_bytes += steps as u64;
+            self.compound.state.script_bytes += steps as u64;
             is_match || pattern == "*"
         })
     }
@@ -160,27 +158,28 @@ impl RunningScript<'_> {
     }
 }
 
-impl Host for RunningScript<'_> {
+impl Host for RunningScript<'_, '_> {
     type Stop = Halt;
 
     fn call(&mut self, words: Vec<Bytes>) -> Result<Value, Halt> {
-        if self.is_over_budget() {
-            return Err(Halt::OverBudget);
+        if self.compound.are_scripts_over_budget() {
+            return Err(Halt::Limit(OVER_BUDGET));
         }
-        let reply = match self.dialect.parse(&words, self.script, self.state.clock) {
+        let reply = match self.dialect.parse(&words, self.script, self.compound.state.clock) {
             Call::Answered(value) => return Ok(value),
-            Call::Step(step) => self.apply(&step)?,
+            Call::OverLimit(error) => return self.meet(error),
+            Call::Step(step) => match self.check(&step) {
+                Ok(()) => self.compound.call(&step)?,
+                Err(refusal) => refused(refusal),
+            },
             Call::Publish(message) => self.publish(&message),
         };
-        if reply.approximate_bytes() > SCRIPT_REPLY_BYTES_MAX {
-            return Err(Halt::OverBudget);
+        let reply_bytes = reply.approximate_bytes();
+        if reply_bytes > self.compound.state.budgets.script_reply_bytes {
+            return Err(Halt::Limit(OVER_BUDGET));
         }
+        self.compound.note_handled(reply_bytes as u64);
         Ok(self.dialect.value_of(&reply))
-    }
-
-    fn ended(&mut self, cost: Cost) {
-        let bytes = self.script.program.len() + cost.bytes + cost.steps * SCRIPT_STEP_BYTES;
-        self.state.script_bytes += bytes as u64;
     }
 }
 

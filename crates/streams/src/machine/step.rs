@@ -3,7 +3,6 @@
 use crate::api::command::{Command, Stamp};
 use crate::api::error::{Fault, Refusal, Stop};
 use crate::api::event::Event;
-use crate::api::limits::TRANSACTION_REPLY_BYTES_MAX;
 use crate::api::query::Query;
 use crate::api::reply::{Deleted, EntryRef, Reply};
 use crate::commands::context::ApplyContext;
@@ -53,10 +52,10 @@ impl State {
         blocks: &dyn Blocks,
         query: &Query,
     ) -> Result<Reply<EntryRef>, Fault> {
-        let view = self.at(self.clock.now_ms).replicated_only();
+        let view = self.at(self.clock.now_ms).of_step();
         let reply = answer::<EntryRef>(view, blocks, query)?;
         // Descriptions and lists of names have no limit of their own.
-        Ok(if reply.kept_bytes() as u64 > TRANSACTION_REPLY_BYTES_MAX {
+        Ok(if reply.kept_bytes() as u64 > self.budgets.transaction_reply_bytes {
             Reply::Refused(Refusal::TransactionReadsTooMuch)
         } else {
             reply

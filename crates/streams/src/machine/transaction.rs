@@ -4,57 +4,89 @@
 use bytes::Bytes;
 
 use crate::api::command::{Command, Stamp, Step, Transaction};
-use crate::api::dialect::Dialect;
 use crate::api::error::{Fault, Refusal};
-use crate::api::event::Event;
-use crate::api::limits::TRANSACTION_REPLY_BYTES_MAX;
+use crate::api::limits::SAVED_ITEMS_MAX;
 use crate::api::reply::{EntryRef, Reply};
-use crate::data::block::Blocks;
+use crate::data::key_value::Charges;
 use crate::data::steps;
 use crate::shard::state::State;
 
+use super::compound::{Compound, Halt};
+use super::reply_bytes::discarded_bytes;
 use super::step::Applied;
 
-impl State {
-    /// Runs the steps of a transaction. `events` are those of the command itself: the removal of
-    /// expired keys.
+impl Compound<'_> {
     pub(super) fn transact(
-        &mut self,
-        dialect: Option<&dyn Dialect>,
-        blocks: &dyn Blocks,
+        mut self,
         stamp: Stamp,
         transaction: &Transaction,
-        mut events: Vec<Event>,
     ) -> Result<Applied, Fault> {
-        if !self.is_unchanged(&transaction.watched) {
-            return Ok(Applied { reply: Reply::Nil, events });
+        if !self.state.is_unchanged(&transaction.watched) {
+            return Ok(self.finish(Reply::Nil));
         }
-        let last_removal = transaction.steps.iter().rposition(removes_entries);
-        let mut replies = Vec::with_capacity(transaction.steps.len());
+        let steps = &transaction.steps;
+        if let Err(halt) = self.prepare(steps).and_then(|()| self.run_steps(stamp, steps)) {
+            match self.undo(halt)? {
+                // The replies to the steps that stay may have what those have removed.
+                interrupted @ Refusal::Interrupted(_) => {
+                    self.replies.resize(steps.len(), Reply::Refused(interrupted))
+                }
+                limit => return Ok(self.finish(Reply::Refused(limit))),
+            }
+        }
+        let replies = std::mem::take(&mut self.replies);
+        Ok(self.finish(Reply::Transaction(replies)))
+    }
+
+    /// Refuses steps that would add to strings or collections which are above their limit already. Sets a
+    /// savepoint if the steps may meet a limit.
+    fn prepare(&mut self, steps: &[Step]) -> Result<(), Halt> {
+        let state = &*self.state;
+        // A single command is whole by itself, and a script sets its own savepoint.
+        if !state.rules.are_whole() || steps.len() < 2 {
+            return Ok(());
+        }
+        let growth = steps.iter().fold(Charges::default(), |sum, step| sum + state.growth(step));
+        let growing = Charges {
+            strings: if growth.strings > 0 { state.charges.strings } else { 0 },
+            collections: if growth.collections > 0 { state.charges.collections } else { 0 },
+        };
+        growing.check_within(state.charges_max()).map_err(Halt::Limit)?;
+        let may_overflow = (growing + growth).check_within(state.charges_with_overshoot()).is_err();
+        if may_overflow || state.are_large(self.blocks, steps)? {
+            self.save(SAVED_ITEMS_MAX);
+        }
+        Ok(())
+    }
+
+    fn run_steps(&mut self, stamp: Stamp, steps: &[Step]) -> Result<(), Halt> {
+        let last_removal = steps.iter().rposition(removes_entries);
         let mut replies_bytes = 0;
-        for (at, step) in transaction.steps.iter().enumerate() {
+        self.replies.reserve_exact(steps.len());
+        for (at, step) in steps.iter().enumerate() {
             let reply = match step {
-                step if replies_bytes >= TRANSACTION_REPLY_BYTES_MAX && reads(step) => {
-                    Reply::Refused(Refusal::TransactionReadsTooMuch)
+                step if replies_bytes >= self.state.budgets.transaction_reply_bytes
+                    && reads(step) =>
+                {
+                    self.meet(Refusal::TransactionReadsTooMuch)?
                 }
-                Step::Command(command) => {
-                    let applied = self.apply_or_run(dialect, blocks, stamp, command)?;
-                    events.extend(applied.events);
-                    applied.reply
-                }
-                Step::Query(query) => self.answer_step(blocks, query)?,
+                Step::Command(Command::Script(script)) => self.run_script(script)?,
+                step => self.step(stamp, step)?,
             };
-            replies_bytes += self.step_bytes(blocks, step, &reply)?;
+            replies_bytes +=
+                self.state.reply_bytes(self.blocks, &reply)? + discarded_bytes(step, &reply);
             let removed_later = last_removal.is_some_and(|removal| removal > at);
-            replies.push(if names_entries(&reply) && removed_later {
-                Reply::Resolved(Box::new(self.resolve(blocks, reply)?))
+            self.replies.push(if names_entries(&reply) && removed_later {
+                Reply::Resolved(Box::new(self.state.resolve(self.blocks, reply)?))
             } else {
                 reply
             });
         }
-        Ok(Applied { reply: Reply::Transaction(replies), events })
+        Ok(())
     }
+}
 
+impl State {
     /// Whether every watched stream still has its number, and every missing key is still missing.
     fn is_unchanged(&self, watched: &[(Bytes, Option<u64>)]) -> bool {
         let number = |key| self.stream(key).map(|stream| stream.watched);
@@ -67,6 +99,7 @@ impl State {
 fn names_entries(reply: &Reply<EntryRef>) -> bool {
     match reply {
         Reply::Entries(_)
+        | Reply::LongRange { .. }
         | Reply::Streams(_)
         | Reply::Deliveries(_)
         | Reply::AutoClaimed { .. }

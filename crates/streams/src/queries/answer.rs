@@ -1,4 +1,4 @@
-//! The dispatch of queries, and XREAD and XRANGE.
+//! The dispatch of queries, and XREAD.
 
 use base::EntryId;
 use bytes::Bytes;
@@ -17,6 +17,7 @@ use crate::shard::listed::Listed;
 use crate::shard::view::View;
 
 use super::found::Found;
+use super::range::{self, Range};
 use super::{collection, holds, info, keys, pages, pending, scheduled, string};
 
 /// Answers a query from a view of the state. `E` is the form of the entries of XRANGE and XREAD.
@@ -34,12 +35,11 @@ fn answer_checked<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Query) 
             (None, _) => Reply::Entries(Vec::new()),
             (Some(_), Some(0)) => Reply::Nil,
             (Some(stream), count) => {
-                let range = RangeRead::range(*start, *end, *reverse, count.unwrap_or(0));
-                let budget = &mut ReadBudget::unbounded();
-                let found = range.collect(stream, blocks, budget, |entry| E::of(stream, entry))?;
-                E::reply(Reply::Entries(found))
+                let read = RangeRead::range(*start, *end, *reverse, count.unwrap_or(0));
+                E::reply(Range { view, blocks, stream, read, count: *count }.reply()?)
             }
         },
+        Query::RangeRest(rest) => E::reply(Reply::Entries(range::more(view, blocks, rest)?)),
         Query::Read { count, limits, streams } => {
             E::reply(read(view, blocks, *count, *limits, streams)?)
         }
@@ -66,6 +66,7 @@ fn answer_checked<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Query) 
         Query::PendingPage { key, group, from, count } => {
             pending::page(view, key, group, *from, *count)?
         }
+        Query::OldestUnacknowledged { key, group } => pending::oldest(view, blocks, key, group)?,
         Query::Holds { key, group, keys_max } => {
             holds::of_group(view, blocks, key, group, *keys_max)?
         }
@@ -89,9 +90,9 @@ fn answer_checked<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Query) 
         }
         Query::WouldDeliver(read) => Reply::Count(prospect(view, read)? as u64),
         Query::Scan { position, count, pattern, only } => {
-            keys::scan(view, *position, *count, pattern.as_deref(), *only)
+            keys::scan(view, *position, *count, pattern.as_deref(), *only)?
         }
-        Query::Keys { pattern } => keys::all(view, pattern),
+        Query::Keys { pattern } => keys::all(view, pattern)?,
         Query::KeyAt { position } => keys::at(view, *position),
         Query::Lifetime { key, absolute, in_ms } => keys::lifetime(view, key, *absolute, *in_ms),
         Query::Object { key, attribute } => keys::object(view, key, *attribute)?,
@@ -115,7 +116,9 @@ fn read<E: Found>(
         let Some(stream) = view.stream(key).filter(|stream| stream.length > 0) else { continue };
         budget.start_stream(key);
         let entries = match range_after(stream, *after, count, streams.len()) {
-            Some(range) => range.collect(stream, blocks, &mut budget, |it| E::of(stream, it))?,
+            Some(range) => {
+                range.collect(stream, blocks, &mut budget, |it| E::of(stream, it))?.found
+            }
             None if *after == After::Newest => newest(stream, blocks, &mut budget)?,
             None => Vec::new(),
         };

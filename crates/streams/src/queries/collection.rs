@@ -5,13 +5,14 @@ use bytes::Bytes;
 use crate::api::collection::{
     CollectionRefusal, CollectionType, ElementAttribute, End, Reading, Shape, Shown, Value,
 };
-use crate::api::glob::{self, Case};
-use crate::api::limits::{ELEMENT_SCAN_BYTES, ELEMENT_SCAN_MAX, ELEMENT_SCAN_MIN};
 use crate::api::reply::{EntryRef, Reply};
+use crate::api::rules::Rules;
 use crate::commands::context::Outcome;
 use crate::data::collection::{Collection, Content, Element, size};
 use crate::data::listing::{listing, one};
 use crate::shard::view::View;
+
+use super::element_scan::{Scanned, scan};
 
 type Answer = Result<Reply<EntryRef>, CollectionRefusal>;
 
@@ -22,11 +23,11 @@ pub(super) fn read(
     reading: &Reading,
 ) -> Outcome {
     let empty = Collection::new(of_type);
-    Ok(answer(view.collection(key, of_type)?.unwrap_or(&empty), reading)?)
+    answer(view.collection(key, of_type)?.unwrap_or(&empty), view.rules(), reading)
 }
 
-fn answer(collection: &Collection, reading: &Reading) -> Answer {
-    match reading {
+fn answer(collection: &Collection, rules: Rules, reading: &Reading) -> Outcome {
+    let answer = match reading {
         Reading::Length => Ok(Reply::Count(collection.len() as u64)),
         Reading::One { name, attribute } => Ok(one(look_up(collection, name, *attribute))),
         Reading::Many { names, attribute } => {
@@ -62,10 +63,13 @@ fn answer(collection: &Collection, reading: &Reading) -> Answer {
             }
         }
         Reading::Scan { position, count, pattern, shown } => {
-            scan(collection, *position, *count, pattern.as_deref(), *shown)
+            let Scanned { found, next } =
+                scan(collection, rules, *position, *count, pattern.as_deref())?;
+            list(Shape::Step { next }, *shown, found.into_iter())
         }
         Reading::Sample { seed, count, shown } => sample(collection, *seed, *count, *shown),
-    }
+    };
+    Ok(answer?)
 }
 
 fn look_up(collection: &Collection, name: &[u8], attribute: ElementAttribute) -> Value {
@@ -77,33 +81,6 @@ fn look_up(collection: &Collection, name: &[u8], attribute: ElementAttribute) ->
             Value::Count(content.and_then(Content::text).map_or(0, Bytes::len) as u64)
         }
     }
-}
-
-/// The position is the number of an element, which it keeps for as long as it exists.
-fn scan(
-    collection: &Collection,
-    position: u64,
-    count: u64,
-    pattern: Option<&[u8]>,
-    shown: Shown,
-) -> Answer {
-    let count = size(count.clamp(ELEMENT_SCAN_MIN, ELEMENT_SCAN_MAX));
-    let mut found = Vec::new();
-    let mut bytes = 0;
-    let mut next = 0;
-    for (examined, (name, element)) in collection.numbered_from(position, count + 1).enumerate() {
-        if examined == count || bytes >= ELEMENT_SCAN_BYTES {
-            next = element.number;
-            break;
-        }
-        let compare = |pattern| glob::matches_with_steps(pattern, name, Case::Sensitive);
-        let (is_match, steps) = pattern.map_or((true, 0), compare);
-        bytes += element.content.bytes_with(name) + steps;
-        if is_match {
-            found.push((name, element));
-        }
-    }
-    list(Shape::Step { next }, shown, found.into_iter())
 }
 
 fn sample(collection: &Collection, seed: u64, count: Option<i64>, shown: Shown) -> Answer {

@@ -4,19 +4,20 @@ use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::error::{Fault, Refusal};
-use crate::api::limits::{READ_BYTES_MAX, READ_ENTRIES_MAX};
 use crate::api::reply::{
     ConsumerFullInfo, ConsumerInfo, EntryRef, GroupFullInfo, GroupInfo, PendingDetail, Reply,
     StreamFullInfo, StreamInfo, StreamSummary,
 };
+use crate::commands::context::Outcome;
 use crate::data::block::Blocks;
-use crate::data::budget::ReadBudget;
 use crate::data::group::{Consumer, Group};
 use crate::data::range::RangeRead;
 use crate::data::stream::Stream;
 use crate::shard::view::View;
 
 use super::lag::UnreadCounts;
+use super::lines::LineBudget;
+use super::range::Range;
 
 /// The nodes of Redis's radix tree are counted for this many blocks, and extrapolated for longer
 /// streams: dashboards run XINFO every few seconds.
@@ -44,22 +45,20 @@ pub(super) fn stream_full(
     stream: &Stream,
     blocks: &dyn Blocks,
     count: u64,
-) -> Result<Reply<EntryRef>, Fault> {
-    let range = RangeRead::range(EntryId::MIN, EntryId::MAX, false, count);
-    let ids = range.ids(stream, blocks, &mut ReadBudget::unbounded())?;
-    let shown = if count == 0 { READ_ENTRIES_MAX } else { count.min(READ_ENTRIES_MAX) };
-    let each = usize::try_from(shown).unwrap_or(usize::MAX);
-    let left = usize::try_from(READ_ENTRIES_MAX).unwrap_or(usize::MAX);
-    let mut budget = DetailBudget { each, left, names_bytes: 0 };
+) -> Outcome {
+    let read = RangeRead::range(EntryId::MIN, EntryId::MAX, false, count);
+    let count = (count > 0).then_some(count);
+    let entries = Range { view, blocks, stream, read, count }.all()?;
+    let mut budget = LineBudget::new(view);
     let unread = UnreadCounts::new(stream, blocks)?;
     let groups = stream.groups.iter().map(|(name, group)| {
         let info = group_info(stream, &unread, name, group);
-        group_full(view, info, group, &mut budget)
+        group_full(view, info, group, count.unwrap_or(u64::MAX), &mut budget)
     });
     Ok(Reply::StreamFull(Box::new(StreamFullInfo {
         summary: summary(view, stream, blocks)?,
-        entries: stream.entry_refs(ids),
-        groups: groups.collect(),
+        entries,
+        groups: groups.collect::<Result<_, _>>()?,
     })))
 }
 
@@ -190,35 +189,13 @@ pub(super) fn group_info(
     }
 }
 
-/// How many pending entries XINFO STREAM FULL may still list.
-struct DetailBudget {
-    /// In each list.
-    each: usize,
-    /// In all remaining lists together.
-    left: usize,
-    /// The size of the consumers' names listed so far.
-    names_bytes: u64,
-}
-
-impl DetailBudget {
-    fn take(&mut self, details: impl Iterator<Item = PendingDetail>) -> Vec<PendingDetail> {
-        let fits = |detail: &PendingDetail| {
-            self.names_bytes += detail.consumer.len() as u64;
-            self.names_bytes <= READ_BYTES_MAX
-        };
-        let details = details.take(self.each.min(self.left));
-        let taken: Vec<PendingDetail> = details.take_while(fits).collect();
-        self.left -= taken.len();
-        taken
-    }
-}
-
 fn group_full(
     view: View<'_>,
     info: GroupInfo,
     group: &Group,
-    budget: &mut DetailBudget,
-) -> GroupFullInfo {
+    count: u64,
+    budget: &mut LineBudget<'_>,
+) -> Result<GroupFullInfo, Refusal> {
     let detail = |id: &EntryId| {
         let pending = group.pending.get(id)?;
         let consumer = group.owner_name(pending);
@@ -229,16 +206,20 @@ fn group_full(
             deliveries: pending.deliveries,
         })
     };
-    let pending = budget.take(group.pending.iter().filter_map(|(id, _)| detail(id)));
-    let consumer_full = |consumer: &Consumer| ConsumerFullInfo {
-        name: consumer.name.clone(),
-        seen_ms: view.seen_ms(consumer),
-        active_ms: consumer.active_ms,
-        pending_count: consumer.pending.len() as u64,
-        pending: budget.take(consumer.pending.iter().filter_map(detail)),
-    };
-    let consumers = by_name(group).map(consumer_full).collect();
-    GroupFullInfo { info, pending, consumers }
+    let details = group.pending.iter().filter_map(|(id, _)| detail(id));
+    let pending = budget.take(details, count, |it| &it.consumer)?;
+    let mut consumers = Vec::new();
+    for consumer in by_name(group) {
+        let details = consumer.pending.iter().filter_map(detail);
+        consumers.push(ConsumerFullInfo {
+            name: consumer.name.clone(),
+            seen_ms: view.seen_ms(consumer),
+            active_ms: consumer.active_ms,
+            pending_count: consumer.pending.len() as u64,
+            pending: budget.take(details, count, |it| &it.consumer)?,
+        });
+    }
+    Ok(GroupFullInfo { info, pending, consumers })
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use bytes::Bytes;
 
 use crate::api::collection::CollectionType;
 use crate::api::error::Refusal;
-use crate::api::glob::{self, Case};
+use crate::api::glob;
 use crate::api::key::KeyType;
 use crate::api::query::KeyAttribute;
 use crate::api::reply::{EntryRef, Reply};
@@ -31,27 +31,36 @@ pub(super) fn scan(
     count: u64,
     pattern: Option<&[u8]>,
     only: Option<KeyType>,
-) -> Reply<EntryRef> {
-    let matches = |key: &[u8]| pattern.is_none_or(|it| glob::matches(it, key, Case::Sensitive));
+) -> Result<Reply<EntryRef>, Refusal> {
     let mut keys = Vec::new();
     let count = count.max(1);
     let mut last = None;
     for (examined, (position, listed)) in (0..).zip(view.keys_from(position)) {
         // Keys at the same position stay together: the next step can't start between them.
         if examined >= count && last != Some(position) {
-            return Reply::Scanned { next: position, keys };
+            return Ok(Reply::Scanned { next: position, keys });
         }
         last = Some(position);
-        if only.is_none_or(|only| only == listed.key_type()) && matches(listed.key()) {
+        if only.is_none_or(|only| only == listed.key_type()) && matches(view, pattern, listed)? {
             keys.push(listed.to_key());
         }
     }
-    Reply::Scanned { next: 0, keys }
+    Ok(Reply::Scanned { next: 0, keys })
 }
 
-pub(super) fn all(view: View<'_>, pattern: &[u8]) -> Reply<EntryRef> {
-    let keys = view.keys(&[], &[]).filter(|it| glob::matches(pattern, it.key(), Case::Sensitive));
-    Reply::Keys(keys.map(Listed::to_key).collect())
+pub(super) fn all(view: View<'_>, pattern: &[u8]) -> Result<Reply<EntryRef>, Refusal> {
+    let mut keys = Vec::new();
+    for listed in view.keys(&[], &[]) {
+        if matches(view, Some(pattern), listed)? {
+            keys.push(listed.to_key());
+        }
+    }
+    Ok(Reply::Keys(keys))
+}
+
+fn matches(view: View<'_>, pattern: Option<&[u8]>, listed: Listed<'_>) -> Result<bool, Refusal> {
+    let Some(pattern) = pattern else { return Ok(true) };
+    glob::selects(pattern, listed.key(), view.rules()).map(|(is_match, _)| is_match)
 }
 
 pub(super) fn at(view: View<'_>, position: u64) -> Reply<EntryRef> {

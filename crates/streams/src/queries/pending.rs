@@ -1,15 +1,21 @@
-//! XPENDING, and pages of pending entries. Reads no block.
+//! XPENDING, pages of pending entries, and the oldest unacknowledged entry. Only the last reads a block.
 
 use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::controls::Pause;
 use crate::api::error::Refusal;
-use crate::api::limits::{PAGE_NAMES_BYTES, READ_BYTES_MAX, READ_ENTRIES_MAX};
+use crate::api::limits::{PAGE_NAMES_BYTES, READ_ENTRIES_MAX};
 use crate::api::policy::Due;
 use crate::api::reply::{EntryRef, PendingEntry, PendingStatus, PendingSummary, Reply};
+use crate::commands::context::Outcome;
+use crate::data::block::Blocks;
+use crate::data::budget::ReadBudget;
 use crate::data::group::{ConsumerNumber, Group, Owner};
+use crate::data::range::RangeRead;
 use crate::shard::view::View;
+
+use super::lines::LineBudget;
 
 /// The arguments of XPENDING with a range.
 pub(super) struct Range<'a> {
@@ -50,7 +56,6 @@ pub(super) fn range(
     range: &Range<'_>,
 ) -> Result<Reply<EntryRef>, Refusal> {
     let group = find(view, key, name)?;
-    let count = usize::try_from(range.count.min(READ_ENTRIES_MAX)).unwrap_or(usize::MAX);
     if range.start > range.end {
         return Ok(Reply::Pending(Vec::new()));
     }
@@ -73,13 +78,22 @@ pub(super) fn range(
         Some(None) => return Ok(Reply::Pending(Vec::new())),
         None => Box::new(all()),
     };
-    let lines = ids.take_while(|id| *id <= range.end).filter_map(describe).take(count);
-    let mut names_bytes = 0;
-    let fits = |line: &PendingEntry| {
-        names_bytes += line.consumer.len() as u64;
-        names_bytes <= READ_BYTES_MAX
+    let lines = ids.take_while(|id| *id <= range.end).filter_map(describe);
+    Ok(Reply::Pending(LineBudget::new(view).take(lines, range.count, |line| &line.consumer)?))
+}
+
+pub(super) fn oldest(view: View<'_>, blocks: &dyn Blocks, key: &Bytes, name: &Bytes) -> Outcome {
+    let group = find(view, key, name)?;
+    let unfinished = group.first_unfinished();
+    // A group that was moved back has undelivered entries before its pending ones.
+    let end = unfinished.unwrap_or(EntryId::MAX);
+    let undelivered = match view.stream(key).zip(group.last_id.next()) {
+        Some((stream, start)) => RangeRead::range(start, end, false, 1)
+            .ids(stream, blocks, &mut ReadBudget::unbounded())?
+            .pop(),
+        None => None,
     };
-    Ok(Reply::Pending(lines.take_while(fits).collect()))
+    Ok(Reply::Ids(Vec::from_iter(undelivered.or(unfinished))))
 }
 
 pub(super) fn page(

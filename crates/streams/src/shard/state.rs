@@ -15,6 +15,7 @@ use super::folding::Folding;
 use super::listed::Listed;
 use super::restoring::Restoring;
 use crate::api::activity::Activity;
+use crate::api::budgets::Budgets;
 use crate::api::command::Stamp;
 use crate::api::error::Fault;
 use crate::api::id::{BlockKey, StreamNumber};
@@ -25,6 +26,7 @@ use crate::data::key_value::Charges;
 use crate::data::part_key;
 use crate::data::stream::Stream;
 
+use super::savepoint::Savepoint;
 use super::scan_index::ScanIndex;
 use super::session::Sessions;
 use super::slots::{Departed, Ownership};
@@ -73,6 +75,9 @@ pub struct State {
     /// Since the state was loaded.
     pub(crate) expired_scheduled: ExpiredScheduled,
     pub(crate) rules: Rules,
+    pub(crate) budgets: Budgets,
+    /// Since the state was loaded.
+    pub(crate) interrupted_count: u64,
     pub(crate) sessions: Sessions,
     pub(crate) slots: Ownership,
     /// From the cut of a split to its end.
@@ -89,6 +94,12 @@ pub struct State {
     pub(crate) copied_bytes: u64,
     /// What the scripts of the current command have cost.
     pub(crate) script_bytes: u64,
+    /// What the current command may raise the charges to, if that exceeds their limits.
+    pub(crate) charges_granted: Charges,
+    /// Only during a large transaction or script.
+    pub(crate) savepoint: Option<Box<Savepoint>>,
+    /// The items that the savepoint of the current command has copied.
+    pub(crate) saved_items: u64,
     /// The blocks in the last checkpoint, which stay in memory until the store has them.
     pub(crate) awaiting_release: Vec<BlockKey>,
     /// The streams in the last checkpoint, which become evictable once the store has them.
@@ -101,6 +112,17 @@ impl State {
     /// The state of an empty shard.
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// The state with other limits, which no checkpoint saves.
+    pub fn with_budgets(self, budgets: Budgets) -> Self {
+        Self { budgets, ..self }
+    }
+
+    /// The transactions and scripts that a limit has ended after a lasting change, since the state was
+    /// loaded.
+    pub fn interrupted_count(&self) -> u64 {
+        self.interrupted_count
     }
 
     /// The greatest stamp applied.
@@ -203,6 +225,7 @@ impl State {
 
     /// The stream with a number from `names`. It counts as changed.
     pub(crate) fn numbered_mut(&mut self, number: StreamNumber) -> Option<&mut Stream> {
+        self.save_before_change(number);
         let stream = self.streams.get_mut(&number)?;
         if !stream.changed.listed {
             stream.changed.listed = true;
@@ -225,7 +248,9 @@ impl State {
         let loaded = self.names.remove(key).and_then(|number| self.streams.remove(&number));
         let (outline, is_stored) = if let Some(stream) = loaded {
             self.charges = self.charges - stream.charges();
-            (Outline::of(&stream), stream.changed.stored)
+            let removed = (Outline::of(&stream), stream.changed.stored);
+            self.save_removed(stream);
+            removed
         } else if let Some(outline) = self.evicted.remove(key) {
             (outline, true)
         } else {
@@ -253,6 +278,8 @@ impl State {
 
     /// Removes all keys and their streams, which takes one record in the store. Returns the keys.
     pub(crate) fn drop_all(&mut self) -> Vec<Bytes> {
+        // It could not bring back evicted streams.
+        self.savepoint = None;
         let keys: Vec<Bytes> = self.listed_by_key(&[]).map(Listed::to_key).collect();
         self.discard_restoring(|_| true);
         if self.departed.is_some() {
@@ -306,14 +333,20 @@ impl State {
 
     /// Adds a stream that has its number under a key that doesn't exist.
     pub(crate) fn insert_stream(&mut self, key: &[u8], mut stream: Stream) -> &mut Stream {
-        let number = stream.number;
         // A copy: the argument is a slice of a whole batch.
         stream.key = Bytes::copy_from_slice(key);
-        stream.changed.listed = true;
+        stream.changed.listed = false;
         stream.changed.meta = true;
         // A copy or a restored stream is new here, whenever its entries were appended.
         stream.touched_ms = None;
         self.defaults.touch(&mut stream, self.clock.now_ms);
+        self.dirty.bytes += dirty::NEW_STREAM_BYTES;
+        self.enter_stream(Box::new(stream))
+    }
+
+    /// Enters a stream whose key and number are free into all indexes. It counts as changed.
+    pub(super) fn enter_stream(&mut self, mut stream: Box<Stream>) -> &mut Stream {
+        let number = stream.number;
         if let Some(agenda) = &mut self.agenda {
             agenda.note_changed(number);
         }
@@ -324,10 +357,11 @@ impl State {
         self.expiring.extend(stream.expires_ms.map(|expires_ms| (expires_ms, number)));
         self.timers.update(&stream);
         self.charges = self.charges + stream.charges();
-        self.changed.push(number);
-        self.dirty.parts += dirty::CHANGED_STREAM_PARTS;
-        self.dirty.bytes += dirty::NEW_STREAM_BYTES;
-        self.streams.entry(number).or_insert(Box::new(stream))
+        if !std::mem::replace(&mut stream.changed.listed, true) {
+            self.changed.push(number);
+            self.dirty.parts += dirty::CHANGED_STREAM_PARTS;
+        }
+        self.streams.entry(number).or_insert(stream)
     }
 
     pub(crate) fn take_number(&mut self) -> StreamNumber {

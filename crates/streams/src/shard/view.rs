@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 
+use crate::api::budgets::Budgets;
 use crate::api::collection::CollectionType;
 use crate::api::error::Refusal;
 use crate::api::policy::Retention;
@@ -20,30 +21,38 @@ use super::state::State;
 pub(crate) struct View<'a> {
     state: &'a State,
     now_ms: u64,
-    /// Whether to leave out what only the leader knows, so that every replica sees the same.
-    replicated_only: bool,
+    is_of_step: bool,
 }
 
 impl State {
     /// The state at `now_ms`.
     pub(crate) fn at(&self, now_ms: u64) -> View<'_> {
-        View { state: self, now_ms, replicated_only: false }
+        View { state: self, now_ms, is_of_step: false }
     }
 }
 
 impl<'a> View<'a> {
-    /// The view without what only the leader knows.
-    pub(crate) fn replicated_only(self) -> Self {
-        Self { replicated_only: true, ..self }
+    /// The view of a step of a transaction or script. It lacks what only the leader knows, so that every
+    /// replica sees the same.
+    pub(crate) fn of_step(self) -> Self {
+        Self { is_of_step: true, ..self }
     }
 
     /// When a consumer last sent a command.
     pub(crate) fn seen_ms(&self, consumer: &Consumer) -> u64 {
-        if self.replicated_only {
+        if self.is_of_step {
             consumer.seen_ms
         } else {
             consumer.seen_ms.max(consumer.seen_by_leader_ms)
         }
+    }
+
+    pub(crate) fn is_of_step(&self) -> bool {
+        self.is_of_step
+    }
+
+    pub(crate) fn budgets(&self) -> &'a Budgets {
+        &self.state.budgets
     }
 
     pub(crate) fn now_ms(&self) -> u64 {

@@ -200,7 +200,7 @@ fn no_collection_replaces_a_stream() {
 }
 
 /// One of the samples, a change of many elements, or a command for keys of any type.
-fn random_command(random: &SeededEntropy) -> Command {
+pub(crate) fn random_command(random: &SeededEntropy) -> Command {
     const OTHERS: [&str; 7] = [
         "rename a b",
         "copy b c replace",
@@ -350,6 +350,30 @@ fn a_scan_returns_each_member_that_stays_once_while_others_come_and_go() {
     }
     seen.retain(|member| *member < name(2_000));
     assert_eq!(seen, Vec::from_iter((0..2_000).map(name)));
+}
+
+#[test]
+fn a_scan_ends_although_each_member_that_it_returns_is_removed_and_added_again() {
+    let mut shard = Stored::default();
+    shard.apply(NOW, &on("z", set_scores((0..1000).map(|it| (it, it)))));
+    let mut returned = Vec::new();
+    let mut position = 0;
+    loop {
+        let scan = Reading::Scan { position, count: 10, pattern: None, shown: Shown::Names };
+        let step = listing(shard.answer(NOW, &read("z", SortedSet, scan)));
+        // The first cursor is from before an upgrade.
+        shard.state.adopt_rules(Rules::Whole);
+        let names: Vec<Bytes> = names(step.values).collect();
+        let numbers = (returned.len()..).take(names.len()).map(|at| (at as u64 % 1000, 0));
+        returned.extend(names.clone());
+        shard.apply(NOW, &on("z", Change::Remove { of_type: SortedSet, names }));
+        shard.apply(NOW, &on("z", set_scores(numbers)));
+        assert!(returned.len() < 2000, "the scan does not end");
+        let Shape::Step { next: next @ 1.. } = step.shape else { break };
+        assert!(next < 1 << 53, "JavaScript would round {next}");
+        position = next;
+    }
+    assert_eq!(returned[..1000], Vec::from_iter((0..1000).map(name)));
 }
 
 #[test]

@@ -14,6 +14,7 @@ pub(crate) mod scheduled;
 mod scripting;
 pub(crate) mod strict;
 pub(crate) mod strings;
+mod whole;
 
 use base::{EntryId, Incarnation, NodeId};
 use bytes::Bytes;
@@ -269,6 +270,7 @@ pub(crate) fn queries() -> Vec<Query> {
         console::queries(),
         queues::queries(),
         collections::queries(),
+        whole::queries(),
     ]
     .concat()
 }
@@ -453,6 +455,7 @@ pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
     replies.push(Reply::Refused(Refusal::ArchiveDamaged));
     replies.extend(queues::replies());
     replies.extend(scripting::replies());
+    replies.extend(whole::replies(entries));
     replies
         .extend([Refusal::ScheduledNameInvalid, Refusal::ScheduledTooFarAhead].map(Reply::Refused));
     replies.extend(collections::replies());

@@ -533,6 +533,7 @@ fn delivery(delivery: &Delivery<Entry>) -> String {
     }
 }
 
+#[expect(clippy::too_many_lines, reason = "a table with one arm for each reply")]
 pub(crate) fn shown(reply: &Reply<Entry>) -> String {
     match reply {
         Reply::Ok => "ok".to_owned(),
@@ -540,6 +541,9 @@ pub(crate) fn shown(reply: &Reply<Entry>) -> String {
         Reply::Count(count) => count.to_string(),
         Reply::Added(id) => id.to_string(),
         Reply::Entries(entries) => list(entries, entry),
+        Reply::LongRange { entries, rest } => {
+            format!("{} and {} more", list(entries, entry), rest.count)
+        }
         Reply::Ids(ids) => list(ids, EntryId::to_string),
         Reply::Deleted(done) => list(done, |done| format!("{done:?}").to_lowercase()),
         Reply::Streams(streams) => {

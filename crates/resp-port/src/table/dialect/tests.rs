@@ -34,6 +34,7 @@ fn call(edition: Edition, state: &mut State, words: &[Bytes]) -> (Option<Step>, 
     };
     let step = match RedisDialect.parse(words, &script, NOW) {
         Call::Answered(value) => return (None, value),
+        Call::OverLimit(error) => return (None, Value::Error(error)),
         Call::Publish(message) => return (None, Value::Status(format!("{message:?}").into())),
         Call::Step(step) => *step,
     };

@@ -13,7 +13,7 @@ use store::{Store, Unwanted};
 use streams::command::{Command, ReadGroup, Stamp};
 use streams::error::Refusal;
 use streams::event::Event;
-use streams::limits::RUN_REPLY_BYTES_MAX;
+use streams::limits::{LOG_ENTRY_COST_BYTES_MAX, RUN_REPLY_BYTES_MAX};
 use streams::query::Query;
 use streams::reply::{Entry, EntryRef, Reply};
 use streams::{
@@ -267,12 +267,14 @@ impl Data {
     }
 
     /// Applies the commands of a run in order. Stops early when their replies reach
-    /// [`RUN_REPLY_BYTES_MAX`]. `events` is `None` if nobody wants them.
+    /// [`RUN_REPLY_BYTES_MAX`], or at a transaction or script once the log entry has cost
+    /// [`LOG_ENTRY_COST_BYTES_MAX`]. `events` is `None` if nobody wants them.
     fn apply_run(
         &mut self,
         run: &CommandRun,
         stamp: Stamp,
         events: &mut Option<Vec<Event>>,
+        entry_cost_bytes: &mut u64,
         answer: bool,
     ) -> Result<Vec<Reply<Entry>>, Broken> {
         let mut replies = Vec::with_capacity(if answer { run.commands.len() } else { 0 });
@@ -281,13 +283,18 @@ impl Data {
             self.state.skip(&run.origin, run.first, run.lowest_unanswered);
         }
         for (sequence, command) in (run.first..).zip(&run.commands) {
-            if cost_bytes >= RUN_REPLY_BYTES_MAX {
+            let must_wait = *entry_cost_bytes >= LOG_ENTRY_COST_BYTES_MAX
+                && self.state.rules().are_whole()
+                && matches!(command, Command::Transaction(_) | Command::Script(_));
+            if must_wait || cost_bytes >= RUN_REPLY_BYTES_MAX {
                 break;
             }
             let reply = match self.state.admit(&run.origin, sequence, run.lowest_unanswered) {
                 Admit::Apply => {
                     let reply = self.apply_new(run, sequence, stamp, command, events)?;
-                    cost_bytes += self.state.take_cost_bytes();
+                    let command_bytes = self.state.take_cost_bytes();
+                    cost_bytes += command_bytes;
+                    *entry_cost_bytes += command_bytes;
                     reply
                 }
                 // No caller waits for the reply any more. A seat asks for its reply in this way.
@@ -396,8 +403,10 @@ impl Machine for Data {
         let mut outcomes = Outcomes::default();
         let wants_events = self.wanting_events().next().is_some();
         let mut events = wants_events.then(Vec::new);
+        let mut cost_bytes = 0;
         for run in &batch.runs {
-            outcomes.runs.push(self.apply_run(run, batch.stamp, &mut events, answer)?);
+            let replies = self.apply_run(run, batch.stamp, &mut events, &mut cost_bytes, answer)?;
+            outcomes.runs.push(replies);
         }
         if let Some(events) = events.filter(|events| !events.is_empty()) {
             self.wanting_events().for_each(|one| drop(one.events.send(events.clone())));

@@ -3,7 +3,8 @@
 #![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
 use base::Feature::{
-    self, Collections, Console, Controls, Policies, Schedules, Streams, Strings, Tokens,
+    self, Collections, Console, Controls, OldestEntries, Policies, Schedules, Streams, Strings,
+    Tokens, WholeRules,
 };
 use bytes::Bytes;
 
@@ -19,6 +20,7 @@ impl Query {
             // Entries
             Self::Length { key } => reads(Streams, One(key)).on_followers().in_stub().short(),
             Self::Range { key, .. } => reads(Streams, One(key)).on_followers(),
+            Self::RangeRest(rest) => reads(WholeRules, One(&rest.key)).on_followers(),
             Self::Read { streams, .. } => reads(Streams, Keys::OfRead(streams)).on_followers(),
             Self::LastIds { keys } => {
                 reads(Streams, Many(keys)).on_any_type().on_followers().in_stub()
@@ -33,6 +35,7 @@ impl Query {
             Self::Consumers { key, group } => reads(Streams, One(key)).with(group),
             Self::Policy { key, group } => reads(Policies, One(key)).with(group),
             Self::Holds { key, group, .. } => reads(Controls, One(key)).with(group),
+            Self::OldestUnacknowledged { key, group } => reads(OldestEntries, One(key)).with(group),
             Self::PendingSummary { key, group } => {
                 reads(Streams, One(key)).on_followers().with(group)
             }

@@ -184,6 +184,9 @@ impl Cursors {
             {
                 (key, Some(*start), entries)
             }
+            (Query::RangeRest(rest), Reply::Entries(entries)) if !rest.reverse => {
+                (&rest.key, Some(rest.start), entries)
+            }
             (Query::Read { streams, .. }, Reply::Streams(found)) => {
                 let ([(key, After::Id(after))], [(_, entries)]) = (&streams[..], &found[..]) else {
                     return;

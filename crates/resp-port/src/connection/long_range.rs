@@ -1,0 +1,57 @@
+//! Writes the rest of a long range, whose reply has begun. It asks for more entries only when the client
+//! has read the earlier ones, so a range of any length takes about a megabyte.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use bytes::BytesMut;
+use resp::{Protocol, Writer};
+use shards::{Outcome, Pending, Shards};
+use streams::long_range::RangeRest;
+use streams::query::Query;
+use streams::reply::Reply;
+
+use crate::protocol::reply;
+
+/// RESP has no way to end an array early, so the connection must close.
+#[derive(Debug, thiserror::Error)]
+#[error("entries of a range were removed or could not be read after its reply had begun")]
+pub(super) struct RangeBroken;
+
+pub(super) struct LongRange {
+    shards: Arc<dyn Shards>,
+    rest: RangeRest,
+    protocol: Protocol,
+    query: Option<Pending>,
+    outcome: Option<Outcome>,
+}
+
+impl LongRange {
+    pub(super) fn new(shards: Arc<dyn Shards>, rest: RangeRest, protocol: Protocol) -> Self {
+        Self { shards, rest, protocol, query: None, outcome: None }
+    }
+
+    /// Asks for the next entries, and is ready when [`LongRange::write`] may be called.
+    pub(super) fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        if self.outcome.is_none() {
+            let query = self.query.get_or_insert_with(|| {
+                let shard = self.shards.shard_of(&self.rest.key);
+                self.shards.read(shard, Query::RangeRest(self.rest.clone()))
+            });
+            self.outcome = Some(ready!(Pin::new(query).poll(context)));
+        }
+        Poll::Ready(())
+    }
+
+    /// Writes the entries that have arrived. Returns what is still to come.
+    pub(super) fn write(self, output: &mut BytesMut) -> Result<Option<Self>, RangeBroken> {
+        let Some(Ok(Reply::Entries(entries))) = self.outcome else { return Err(RangeBroken) };
+        let last = entries.last().ok_or(RangeBroken)?;
+        let rest = self.rest.after(entries.len() as u64, last.id).ok_or(RangeBroken)?;
+        let mut out = Writer::new(output, self.protocol);
+        entries.iter().for_each(|entry| reply::entry(&mut out, entry));
+        Ok((rest.count > 0).then(|| Self::new(self.shards, rest, self.protocol)))
+    }
+}

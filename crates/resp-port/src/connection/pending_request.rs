@@ -1,0 +1,191 @@
+//! One request that the shards have received, and how its answer becomes a reply. When that happens is up
+//! to the queue of replies.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use resp::{Protocol, Writer};
+use shards::{Outcome, ProposeError};
+use streams::query::Query;
+use streams::reply::{Entry, Reply};
+
+use super::long_range::LongRange;
+use super::publishing;
+use crate::dispatch::PendingAnswer;
+use crate::limits;
+use crate::protocol::error::{RequestKind, propose_error_text};
+use crate::protocol::reply::{self, ReplyForm};
+use crate::session::transaction::ExecReply;
+use crate::shared::clients::Client;
+use crate::shared::debezium;
+use crate::shared::port::{AnsweredRequest, PortState, RequestResult};
+use crate::shared::statistics::lookups;
+use crate::spec::Spec;
+
+/// A request that the shards have yet to answer, and how to write its reply.
+pub(super) struct PendingRequest {
+    pub(super) spec: &'static Spec,
+    pub(super) answer: PendingAnswer,
+    pub(super) kind: RequestKind,
+    pub(super) form: ReplyForm,
+    /// For EXEC: how to write the reply to the transaction.
+    pub(super) exec: Option<ExecReply>,
+    /// Whether the answer counts towards `rdb_changes_since_last_save`. A history read doesn't.
+    pub(super) counts_as_change: bool,
+    pub(super) size: ReplySize,
+    /// CLIENT REPLY: the client wants no reply.
+    pub(super) is_silent: bool,
+    /// The protocol at the time of the request: HELLO may follow in the same pipeline.
+    pub(super) protocol: Protocol,
+    /// Memory that the request takes.
+    pub(super) request_bytes: usize,
+    pub(super) args: Vec<Bytes>,
+    /// By the monotonic clock.
+    pub(super) started_at: Duration,
+    pub(super) outcome: Option<Outcome>,
+    /// Memory of an outcome that was collected before its turn.
+    pub(super) early_bytes: usize,
+}
+
+/// How large the reply to a request may get. One for which the node has no memory is not even made:
+/// that work would be taken from the requests that can succeed.
+pub(super) enum ReplySize {
+    Any,
+    /// It may be large. This query takes its place if the memory for replies fills up meanwhile.
+    Reducible(Box<Query>),
+    /// The read ends early, so a reply above [`limits::REPLY_BYTES_SMALL`] lacks entries.
+    SmallOnly,
+}
+
+impl ReplySize {
+    /// Reduces a query if the memory for replies is full.
+    pub(super) fn reduce_if_full(query: &mut Query, port: &PortState) -> Self {
+        if !matches!(query, Query::Range { .. } | Query::Read { .. }) {
+            return Self::Any;
+        }
+        let mut reduced = query.clone();
+        if !reduced.limit_reply_to(limits::REPLY_BYTES_SMALL) {
+            return Self::Any;
+        }
+        if !port.is_reply_memory_full() {
+            return Self::Reducible(Box::new(reduced));
+        }
+        *query = reduced;
+        Self::SmallOnly
+    }
+}
+
+/// Redis's error for CLIENT UNBLOCK with ERROR.
+const UNBLOCKED: &str = "UNBLOCKED client unblocked via CLIENT UNBLOCK";
+
+impl PendingRequest {
+    pub(super) fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        if self.outcome.is_none() {
+            // tokio's budget would otherwise interrupt a batch of answers that are ready.
+            let mut answer = tokio::task::unconstrained(&mut self.answer);
+            self.outcome = Some(ready!(Pin::new(&mut answer).poll(context)));
+        }
+        Poll::Ready(())
+    }
+
+    /// The approximate size of the answer; 0 for an error.
+    pub(super) fn answer_bytes(&self) -> usize {
+        self.outcome
+            .as_ref()
+            .and_then(|outcome| outcome.as_ref().ok())
+            .map_or(0, Reply::approximate_bytes)
+    }
+
+    /// Replaces a large answer to a read by an error if the node has no memory for it.
+    pub(super) fn refuse_if_full(&mut self, port: &PortState) {
+        // An answer that was collected early has its memory already.
+        if self.early_bytes > 0 {
+            return;
+        }
+        let is_read = self.kind == RequestKind::Read;
+        let is_small_only = matches!(self.size, ReplySize::SmallOnly);
+        let lacks_memory = is_small_only || (is_read && port.is_reply_memory_full());
+        if lacks_memory && self.answer_bytes() > limits::REPLY_BYTES_SMALL {
+            self.outcome =
+                Some(Err(ProposeError::Overloaded("memory for replies is exhausted on this node")));
+        }
+    }
+
+    /// What must follow [`PendingRequest::write`], if the answer has only the first entries of a range.
+    pub(super) fn long_range(&self, port: &PortState) -> Option<LongRange> {
+        let Some(Ok(Reply::LongRange { rest, .. })) = &self.outcome else { return None };
+        (!self.is_silent)
+            .then(|| LongRange::new(Arc::clone(&port.shards), (**rest).clone(), self.protocol))
+    }
+
+    /// Writes the reply, unless the client wants none. Returns `false` if the reply is an error.
+    pub(super) fn write(self, output: &mut BytesMut, port: &PortState, client: &Client) -> bool {
+        let before = output.len();
+        let mut out = Writer::new(output, self.protocol);
+        let error = match self.outcome {
+            _ if self.answer.was_unblocked_with_error() => {
+                out.error(UNBLOCKED);
+                Some(UNBLOCKED.into())
+            }
+            Some(Ok(reply)) => {
+                publishing::publish(&*port.shards, &reply);
+                if self.counts_as_change {
+                    port.counters.changes.add(changes_count(&reply));
+                }
+                if self.kind == RequestKind::Read {
+                    let keys_count = self.spec.keys.of(&self.args).len();
+                    let (hits, misses) = lookups(self.spec.name, keys_count, &reply);
+                    port.counters.hits.add(hits);
+                    port.counters.misses.add(misses);
+                }
+                let reply = port.adapt_reply(&reply);
+                match &self.exec {
+                    Some(exec) => exec.write(&mut out, &reply),
+                    None => reply::write(&mut out, &reply, self.form),
+                }
+            }
+            Some(Err(error)) => {
+                let text = propose_error_text(&error, self.kind);
+                let text = error.explained(text, || port.shards.missing());
+                out.error(&text);
+                Some(text.into())
+            }
+            None => None,
+        };
+        if let Some(text) = &error {
+            port.record_error(text);
+            debezium::check_error(port, client, text);
+        }
+        // The time that a client asked to wait doesn't make its request slow.
+        let took = if self.answer.is_exclusive() {
+            Duration::ZERO
+        } else {
+            port.clock.monotonic() - self.started_at
+        };
+        let spec = self.spec;
+        let failed = error.is_some();
+        let args = &self.args;
+        let result = RequestResult::of(error.as_deref());
+        port.record(&AnsweredRequest { spec, took, result, args, client });
+        if self.is_silent {
+            output.truncate(before);
+        }
+        !failed
+    }
+}
+
+/// The number of changes behind the reply to a write, counted as Redis does: a group read with new
+/// entries is one.
+fn changes_count(reply: &Reply<Entry>) -> usize {
+    match reply {
+        Reply::Nil | Reply::Refused(_) => 0,
+        Reply::Count(count) => usize::try_from(*count).unwrap_or(usize::MAX),
+        Reply::Entries(entries) => entries.len(),
+        Reply::Ids(ids) => ids.len(),
+        _ => 1,
+    }
+}

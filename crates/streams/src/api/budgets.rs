@@ -1,0 +1,51 @@
+//! The limits that decide whether a request is refused, as a value. Every node has the default. Tests
+//! compare a state that has tiny ones with a state that never meets its own.
+
+use script::Cost;
+
+use super::limits::{
+    COLLECTIONS_BYTES_MAX, COPY_BYTES_MAX, LARGE_SCRIPT_BYTES, LARGE_TRANSACTION_BYTES,
+    OVERSHOOT_BYTES_MAX, READ_BYTES_MAX, READ_ENTRIES_MAX, SCRIPT_BUDGET, SCRIPT_REPLY_BYTES_MAX,
+    SCRIPTS_BYTES_MAX, STRINGS_BYTES_MAX, TRANSACTION_REPLY_BYTES_MAX,
+};
+
+/// [`limits`](super::limits) describes the constant behind each field.
+#[derive(Clone, Copy, Debug)]
+pub struct Budgets {
+    /// Of a read whose reply can't say that more may follow.
+    pub read_bytes: u64,
+    pub read_entries: u64,
+    pub transaction_reply_bytes: u64,
+    pub copy_bytes: u64,
+    pub script: Cost,
+    pub script_reply_bytes: usize,
+    pub scripts_bytes: u64,
+    pub strings_bytes: usize,
+    pub collections_bytes: usize,
+    pub overshoot_bytes: usize,
+    pub large_script_bytes: u64,
+    pub large_transaction_bytes: u64,
+    /// The items that a savepoint may copy for each byte that its script has handled. The copy then
+    /// takes about as long as the script.
+    pub saved_items_per_byte: u64,
+}
+
+impl Default for Budgets {
+    fn default() -> Self {
+        Self {
+            read_bytes: READ_BYTES_MAX,
+            read_entries: READ_ENTRIES_MAX,
+            transaction_reply_bytes: TRANSACTION_REPLY_BYTES_MAX,
+            copy_bytes: COPY_BYTES_MAX,
+            script: SCRIPT_BUDGET,
+            script_reply_bytes: SCRIPT_REPLY_BYTES_MAX,
+            scripts_bytes: SCRIPTS_BYTES_MAX,
+            strings_bytes: STRINGS_BYTES_MAX,
+            collections_bytes: COLLECTIONS_BYTES_MAX,
+            overshoot_bytes: OVERSHOOT_BYTES_MAX,
+            large_script_bytes: LARGE_SCRIPT_BYTES,
+            large_transaction_bytes: LARGE_TRANSACTION_BYTES,
+            saved_items_per_byte: 1,
+        }
+    }
+}

@@ -1,0 +1,184 @@
+//! What transactions and scripts share: they apply steps, and under the whole rules they end at the first
+//! limit that one meets.
+//!
+//! | the limit is met | result |
+//! |---|---|
+//! | before the first change | the command is refused |
+//! | after changes that a savepoint covers | they are undone, and the command is refused |
+//! | after a *lasting* change, which none covers | [`Refusal::Interrupted`]: the steps up to the savepoint, or else up to the limit, stay |
+
+use std::collections::BTreeSet;
+
+use base::EntryId;
+
+use crate::api::command::{Command, Stamp, Step};
+use crate::api::dialect::Dialect;
+use crate::api::error::{Fault, Refusal};
+use crate::api::event::Event;
+use crate::api::id::StreamNumber;
+use crate::api::limits::SAVED_ITEMS_MAX;
+use crate::api::reply::{EntryRef, Reply};
+use crate::data::block::Blocks;
+use crate::data::key_value::Charges;
+use crate::shard::state::State;
+
+use super::step::Applied;
+
+/// A transaction or a script that is being applied.
+pub(super) struct Compound<'a> {
+    pub(super) state: &'a mut State,
+    pub(super) dialect: Option<&'a dyn Dialect>,
+    pub(super) blocks: &'a dyn Blocks,
+    /// The replies to the completed steps of a transaction.
+    pub(super) replies: Vec<Reply<EntryRef>>,
+    /// The blocks that scripts have read, by their base ids.
+    pub(super) blocks_read: BTreeSet<(StreamNumber, EntryId)>,
+    /// The changes so far, in order.
+    events: Vec<Event>,
+    has_changed: bool,
+    /// What scripts have handled since the last lasting change.
+    handled_bytes: u64,
+    /// How far the command was at its savepoint. It stays if that is given up: none gets a second one.
+    mark: Option<Mark>,
+    charges_before: Charges,
+}
+
+#[derive(Clone, Copy)]
+struct Mark {
+    events_count: usize,
+    replies_count: usize,
+    has_changed: bool,
+}
+
+/// Why no further step runs. No script can catch it.
+pub(super) enum Halt {
+    Limit(Refusal),
+    Fault(Fault),
+}
+
+impl From<Fault> for Halt {
+    fn from(fault: Fault) -> Self {
+        Self::Fault(fault)
+    }
+}
+
+impl<'a> Compound<'a> {
+    /// `events` are those of the command itself: the removal of expired keys.
+    pub(super) fn new(
+        state: &'a mut State,
+        dialect: Option<&'a dyn Dialect>,
+        blocks: &'a dyn Blocks,
+        events: Vec<Event>,
+    ) -> Self {
+        Self {
+            charges_before: state.charges,
+            state,
+            dialect,
+            blocks,
+            replies: Vec::new(),
+            blocks_read: BTreeSet::new(),
+            events,
+            has_changed: false,
+            handled_bytes: 0,
+            mark: None,
+        }
+    }
+
+    /// Applies a step that is no script.
+    pub(super) fn step(&mut self, stamp: Stamp, step: &Step) -> Result<Reply<EntryRef>, Halt> {
+        let reply = match step {
+            Step::Command(command) => self.command(stamp, command)?,
+            Step::Query(query) => self.state.answer_step(self.blocks, query)?,
+        };
+        match reply {
+            Reply::Refused(refusal) if refusal.is_limit() => self.meet(refusal),
+            reply => Ok(reply),
+        }
+    }
+
+    /// Halts at a limit. Before the whole rules, it is only the reply to one step.
+    pub(super) fn meet(&self, limit: Refusal) -> Result<Reply<EntryRef>, Halt> {
+        if self.state.rules.are_whole() {
+            Err(Halt::Limit(limit))
+        } else {
+            Ok(Reply::Refused(limit))
+        }
+    }
+
+    fn command(&mut self, stamp: Stamp, command: &Command) -> Result<Reply<EntryRef>, Fault> {
+        let may_overshoot = self.state.rules.are_whole() && self.has_lasting_change();
+        self.state.charges_granted =
+            if may_overshoot { self.state.charges_with_overshoot() } else { self.charges_before };
+        let applied = self.state.apply_step(self.blocks, stamp, command)?;
+        let has_done_nothing = matches!(applied.reply, Reply::Refused(_) | Reply::Count(0));
+        // Only commands on streams can change something without an event.
+        if !applied.events.is_empty() || command.needs_streams() && !has_done_nothing {
+            self.has_changed = true;
+            if self.state.savepoint.is_none() {
+                self.handled_bytes = 0;
+            }
+        }
+        self.events.extend(applied.events);
+        Ok(applied.reply)
+    }
+
+    /// Notes what a script has got or is about to get, and sets a savepoint if that is much.
+    pub(super) fn note_handled(&mut self, bytes: u64) {
+        self.handled_bytes = self.handled_bytes.saturating_add(bytes);
+        let budgets = &self.state.budgets;
+        if self.handled_bytes >= budgets.large_script_bytes {
+            self.save(
+                self.handled_bytes
+                    .saturating_mul(budgets.saved_items_per_byte)
+                    .min(SAVED_ITEMS_MAX),
+            );
+        }
+    }
+
+    /// Makes the following changes undoable, if that takes a copy of at most so many items.
+    pub(super) fn save(&mut self, items_max: u64) {
+        if let Some(savepoint) = &mut self.state.savepoint {
+            savepoint.items_max = savepoint.items_max.max(items_max);
+        } else if self.mark.is_none() && self.state.rules.are_whole() {
+            self.mark = Some(Mark {
+                events_count: self.events.len(),
+                replies_count: self.replies.len(),
+                has_changed: self.has_changed,
+            });
+            self.state.begin_savepoint(items_max);
+        }
+    }
+
+    /// The point to which the command can return.
+    fn valid_mark(&self) -> Option<Mark> {
+        self.mark.filter(|_| self.state.savepoint.is_some())
+    }
+
+    fn has_lasting_change(&self) -> bool {
+        self.valid_mark().map_or(self.has_changed, |mark| mark.has_changed)
+    }
+
+    /// Undoes what can be undone after a halt. Returns the refusal for the client.
+    pub(super) fn undo(&mut self, halt: Halt) -> Result<Refusal, Fault> {
+        let limit = match halt {
+            Halt::Limit(limit) => limit,
+            Halt::Fault(fault) => return Err(fault),
+        };
+        if let Some(mark) = self.valid_mark() {
+            self.state.roll_back();
+            self.events.truncate(mark.events_count);
+            self.replies.truncate(mark.replies_count);
+            self.has_changed = mark.has_changed;
+        }
+        if !self.has_changed {
+            return Ok(limit);
+        }
+        self.state.interrupted_count += 1;
+        Ok(Refusal::Interrupted(Box::new(limit)))
+    }
+
+    pub(super) fn finish(self, reply: Reply<EntryRef>) -> Applied {
+        self.state.savepoint = None;
+        Applied { reply, events: self.events }
+    }
+}

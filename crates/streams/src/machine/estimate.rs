@@ -1,0 +1,235 @@
+//! Tells in advance, roughly, whether steps may meet a limit. That decides on a savepoint, so it uses only
+//! what all replicas agree on, and reads no block.
+
+use base::EntryId;
+use bytes::Bytes;
+
+use crate::api::collection::{Change, Reading};
+use crate::api::command::{Command, ReadFrom, ReadGroup, Step};
+use crate::api::error::Fault;
+use crate::api::limits::{
+    ELEMENT_BYTES_MAX, ELEMENT_OVERHEAD_BYTES, ELEMENT_SCAN_BYTES, NAME_BYTES_MAX, STRING_BYTES_MAX,
+};
+use crate::api::query::{After, Query};
+use crate::api::reply_size::ITEM_BYTES;
+use crate::api::scripting::Script;
+use crate::api::string::StringCommand;
+use crate::data::block::Blocks;
+use crate::data::collection::Collection;
+use crate::data::key_value::Charges;
+use crate::data::range::{RangeRead, entries_max};
+use crate::data::stream::Stream;
+use crate::shard::state::State;
+
+const ITEM: u64 = ITEM_BYTES as u64;
+
+/// What a script of a transaction is expected to cost.
+const SCRIPT_BYTES: u64 = 4096;
+
+impl State {
+    /// Whether the steps of a transaction may return or copy much, or have an argument that is too long.
+    pub(super) fn are_large(&self, blocks: &dyn Blocks, steps: &[Step]) -> Result<bool, Fault> {
+        let mut bytes = 0u64;
+        for step in steps {
+            bytes = bytes.saturating_add(match step {
+                Step::Command(command) if self.is_too_long(command) => return Ok(true),
+                Step::Command(command) => self.command_bytes(command),
+                Step::Query(query) => self.query_bytes(blocks, query)?,
+            });
+            if bytes >= self.budgets.large_transaction_bytes {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn is_too_long(&self, command: &Command) -> bool {
+        let has_long_value = match command {
+            Command::String(StringCommand::Append { key, suffix }) => {
+                self.string_bytes(key) as usize + suffix.len() > STRING_BYTES_MAX
+            }
+            Command::String(StringCommand::Set { pairs, .. }) => {
+                pairs.iter().any(|(_, value)| value.len() > STRING_BYTES_MAX)
+            }
+            // An element has up to two texts.
+            Command::Collection { change, .. } => {
+                change.texts().into_iter().any(|text| text.len() > ELEMENT_BYTES_MAX / 2)
+            }
+            _ => false,
+        };
+        has_long_value
+            || command.keys().chain(command.new_names()).any(|name| name.len() > NAME_BYTES_MAX)
+    }
+
+    /// About the most that a step adds to the charges of strings and collections; nothing for a script.
+    pub(super) fn growth(&self, step: &Step) -> Charges {
+        match step {
+            Step::Command(Command::String(command)) if command.needs_disk_space() => {
+                let keys = command.keys().into_iter().map(|key| Charges::of_string(key, 0).strings);
+                let values = command.values().into_iter().map(Bytes::len);
+                Charges { strings: keys.chain(values).sum(), collections: 0 }
+            }
+            Step::Command(Command::Collection { key, change }) if change.adds() => {
+                let texts =
+                    change.texts().into_iter().map(|text| ELEMENT_OVERHEAD_BYTES + text.len());
+                Charges::of_collection(key, texts.sum())
+            }
+            Step::Command(Command::Copy { key, to, .. }) => {
+                self.loaded(key).map(|source| source.charges_as(to)).unwrap_or_default()
+            }
+            Step::Command(_) | Step::Query(_) => Charges::default(),
+        }
+    }
+
+    /// About how much a command returns or copies.
+    pub(super) fn command_bytes(&self, command: &Command) -> u64 {
+        match command {
+            Command::ReadGroup(read) => {
+                let each =
+                    read.streams.iter().map(|(key, from)| self.group_read_bytes(read, key, *from));
+                each.fold(0, u64::saturating_add)
+            }
+            // Each entry may be in another block.
+            Command::Claim(claim) => self.of_key(&claim.key, |it| {
+                times_mean(claim.ids.len() as u64, it.blocks_bytes(), it.blocks_count())
+            }),
+            Command::AutoClaim(claim) => self.of_key(&claim.key, |it| {
+                entries_bytes(it, claim.count.min(pending_count(it, &claim.group)))
+            }),
+            Command::Collection {
+                key,
+                change: Change::Pop { count, .. } | Change::PopAny { count },
+            } => self.elements_bytes(key, |it| count.unwrap_or(1).min(it.len() as u64)),
+            Command::String(command) if command.returns_value() => {
+                command.keys().into_iter().map(|key| self.string_bytes(key)).sum()
+            }
+            Command::Copy { key, .. } => {
+                self.of_key(key, |it| it.blocks_bytes() + it.charges().total() as u64)
+            }
+            // Its calls are unknown.
+            Command::Script(script) => SCRIPT_BYTES + script.input_bytes(),
+            _ => 0,
+        }
+    }
+
+    fn group_read_bytes(&self, read: &ReadGroup, key: &[u8], from: ReadFrom) -> u64 {
+        self.of_key(key, |stream| {
+            let Some(group) = stream.groups.get(&read.group) else { return 0 };
+            let new = stream.lag(group).unwrap_or(stream.length);
+            let unfinished = group.pending.len() as u64 + group.blocked_count();
+            let available = match from {
+                ReadFrom::History(_) => unfinished,
+                ReadFrom::New if read.claim_idle_ms.is_none() && group.policy.is_none() => new,
+                ReadFrom::New => new.saturating_add(unfinished),
+            };
+            entries_bytes(stream, available.min(entries_max(read.count, 1)))
+        })
+    }
+
+    fn query_bytes(&self, blocks: &dyn Blocks, query: &Query) -> Result<u64, Fault> {
+        Ok(match query {
+            Query::Range { count: Some(0), .. } => 0,
+            Query::Range { key, start, end, count, reverse } => self.range_bytes(
+                blocks,
+                key,
+                RangeRead::range(*start, *end, *reverse, count.unwrap_or(0)),
+            )?,
+            Query::Read { count, streams, .. } => {
+                let ranges = streams.iter().filter_map(|(key, after)| match after {
+                    After::Id(id) => Some((key, RangeRead::after(*id, *count, streams.len())?)),
+                    After::Last | After::Newest => None,
+                });
+                ranges
+                    .map(|(key, range)| self.range_bytes(blocks, key, range))
+                    .sum::<Result<_, _>>()?
+            }
+            Query::StreamFull { key, count } => self.range_bytes(
+                blocks,
+                key,
+                RangeRead::range(EntryId::MIN, EntryId::MAX, false, *count),
+            )?,
+            Query::Stream { key } => {
+                self.of_key(key, |it| times_mean(2, it.blocks_bytes(), it.blocks_count()))
+            }
+            Query::PendingRange { key, group, count, .. } => {
+                self.of_key(key, |it| ITEM * pending_count(it, group).min(*count))
+            }
+            Query::String { .. } | Query::Strings { .. } => {
+                query.keys().map(|key| self.string_bytes(key)).sum()
+            }
+            Query::Collection { key, reading, .. } => self.reading_bytes(key, reading),
+            Query::Keys { .. } => ITEM * self.keys_count(),
+            _ => ITEM,
+        })
+    }
+
+    /// The size of the blocks that a range reads, until that makes a transaction large.
+    fn range_bytes(&self, blocks: &dyn Blocks, key: &[u8], range: RangeRead) -> Result<u64, Fault> {
+        let Some(stream) = self.loaded(key).filter(|_| range.start <= range.end) else {
+            return Ok(0);
+        };
+        let mut walk = stream.walk_along(range.start, range.end, range.reverse);
+        let mut entries = 0;
+        let mut bytes = 0;
+        while entries < range.entries_max
+            && bytes < self.budgets.large_transaction_bytes.min(range.bytes_max)
+            && let Some(span) = walk.next_span_within(blocks, range.start, range.end)?
+        {
+            entries += u64::from(span.live);
+            bytes += span.bytes;
+        }
+        Ok(bytes)
+    }
+
+    fn reading_bytes(&self, key: &[u8], reading: &Reading) -> u64 {
+        match reading {
+            Reading::Length | Reading::Count(_) | Reading::Rank { .. } => ITEM,
+            Reading::One { .. } => self.elements_bytes(key, |_| 1),
+            Reading::Many { names, .. } => self.elements_bytes(key, |_| names.len() as u64),
+            Reading::All { .. } => self.elements_bytes(key, |it| it.len() as u64),
+            Reading::Range { range, from, count, .. } => {
+                self.elements_bytes(key, |it| (it.ranks_of(*from, range).len() as u64).min(*count))
+            }
+            Reading::Scan { .. } => ELEMENT_SCAN_BYTES as u64,
+            Reading::Sample { count, .. } => {
+                self.elements_bytes(key, |_| count.map_or(1, i64::unsigned_abs))
+            }
+        }
+    }
+
+    /// The size of some elements of mean size in a reply.
+    fn elements_bytes(&self, key: &[u8], count: impl FnOnce(&Collection) -> u64) -> u64 {
+        let Some(collection) = self.loaded(key).and_then(Stream::collection) else { return 0 };
+        let all_bytes =
+            collection.elements_charge() - collection.len() * (ELEMENT_OVERHEAD_BYTES - ITEM_BYTES);
+        times_mean(count(collection), all_bytes as u64, collection.len() as u64)
+    }
+
+    fn string_bytes(&self, key: &[u8]) -> u64 {
+        self.of_key(key, |record| record.string().map_or(0, Bytes::len) as u64)
+    }
+
+    fn of_key(&self, key: &[u8], bytes: impl FnOnce(&Stream) -> u64) -> u64 {
+        self.loaded(key).map_or(0, bytes)
+    }
+}
+
+impl Script {
+    /// The size of `KEYS` and `ARGV`, as if a call had returned them.
+    pub(super) fn input_bytes(&self) -> u64 {
+        ITEM + self.keys.iter().chain(&self.args).map(|word| ITEM + word.len() as u64).sum::<u64>()
+    }
+}
+
+fn pending_count(stream: &Stream, group: &[u8]) -> u64 {
+    stream.groups.get(group).map_or(0, |group| group.pending.len() as u64)
+}
+
+/// The size of some entries of mean size in a reply.
+fn entries_bytes(stream: &Stream, count: u64) -> u64 {
+    times_mean(count, stream.blocks_bytes() + ITEM * stream.length, stream.length)
+}
+
+fn times_mean(count: u64, all_bytes: u64, all_count: u64) -> u64 {
+    count.saturating_mul(all_bytes / all_count.max(1))
+}

@@ -1,0 +1,119 @@
+//! XRANGE and XREVRANGE. Under the whole rules, no reply lacks entries without saying so.
+
+use base::EntryId;
+
+use crate::api::error::{Fault, Refusal, Stop};
+use crate::api::long_range::RangeRest;
+use crate::api::reply::Reply;
+use crate::data::block::Blocks;
+use crate::data::budget::ReadBudget;
+use crate::data::range::{Collected, RangeRead};
+use crate::data::section::Section;
+use crate::data::stream::Stream;
+use crate::shard::view::View;
+
+use super::found::Found;
+
+/// A range that a client has asked for.
+pub(super) struct Range<'a> {
+    pub(super) view: View<'a>,
+    pub(super) blocks: &'a dyn Blocks,
+    pub(super) stream: &'a Stream,
+    /// Within the limits of one read.
+    pub(super) read: RangeRead,
+    /// COUNT, which may exceed those limits.
+    pub(super) count: Option<u64>,
+}
+
+impl Range<'_> {
+    /// The entries, or the first ones and a description of the rest.
+    pub(super) fn reply<E: Found>(&self) -> Result<Reply<E>, Stop> {
+        // A later step could change the rest, and an older node could not read its description.
+        if self.view.is_of_step() || !self.view.rules().are_whole() {
+            return Ok(Reply::Entries(self.all()?));
+        }
+        let (entries, unread) = self.first(ReadBudget::of_long_range())?;
+        let rest = unread.map(|unread| self.describe(unread)).transpose()?.flatten();
+        Ok(match rest {
+            Some(rest) => Reply::LongRange { entries, rest: Box::new(rest) },
+            None => Reply::Entries(entries),
+        })
+    }
+
+    /// The entries, if one read may have them all.
+    pub(super) fn all<E: Found>(&self) -> Result<Vec<E>, Stop> {
+        let (entries, unread) = self.first(ReadBudget::unbounded())?;
+        let Some(RangeRead { start, end, reverse, .. }) = unread else { return Ok(entries) };
+        let mut walk = self.stream.walk_along(start, end, reverse);
+        match walk.next_span_within(self.blocks, start, end)? {
+            Some(_) => Err(Refusal::ReadTooLarge.into()),
+            None => Ok(entries),
+        }
+    }
+
+    /// The entries of one read, and what its limits have left unread.
+    fn first<E: Found>(
+        &self,
+        mut budget: ReadBudget,
+    ) -> Result<(Vec<E>, Option<RangeRead>), Fault> {
+        let Self { view, blocks, stream, .. } = *self;
+        let read = self.read.within(view.budgets());
+        let Collected { found, stopped_at } =
+            read.collect(stream, blocks, &mut budget, |entry| E::of(stream, entry))?;
+        let entries_max = self.count.unwrap_or(u64::MAX) - found.len() as u64;
+        let cut_at = stopped_at.filter(|_| entries_max > 0 && view.rules().are_whole());
+        Ok((found, cut_at.and_then(|last| RangeRead { entries_max, ..read }.behind(last))))
+    }
+
+    /// Counts the unread entries by the index, and finds the last one. Reads only the blocks at both
+    /// ends. `None` if there are no such entries.
+    fn describe(&self, unread: RangeRead) -> Result<Option<RangeRest>, Fault> {
+        let RangeRead { start, end, reverse, entries_max, .. } = unread;
+        let mut walk = self.stream.walk_along(start, end, reverse);
+        let mut count = 0;
+        let mut last = None;
+        while count < entries_max
+            && let Some(section) = walk.next_within(start, end)
+        {
+            let is_inside = unread.contains(section.first()) && unread.contains(section.last());
+            match section {
+                _ if is_inside && section.live() <= entries_max - count => {
+                    count += section.live();
+                    last = Some(if reverse { section.first() } else { section.last() });
+                }
+                Section::Page(page) => walk.open(self.blocks, &page)?,
+                Section::Block(span) => {
+                    self.stream.visit(self.blocks, &span, reverse, |entry| {
+                        if unread.contains(entry.id) {
+                            count += 1;
+                            last = Some(entry.id);
+                        }
+                        count < entries_max
+                    })?
+                }
+            }
+        }
+        Ok(last.map(|last: EntryId| RangeRest {
+            key: self.stream.key.clone(),
+            stream: self.stream.number,
+            start: if reverse { last } else { start },
+            end: if reverse { end } else { last },
+            reverse,
+            count,
+        }))
+    }
+}
+
+/// The next entries of a long range.
+pub(super) fn more<E: Found>(
+    view: View<'_>,
+    blocks: &dyn Blocks,
+    rest: &RangeRest,
+) -> Result<Vec<E>, Fault> {
+    let stream = view.stream(&rest.key).filter(|stream| stream.number == rest.stream);
+    let Some(stream) = stream else { return Ok(Vec::new()) };
+    let budget = &mut ReadBudget::unbounded();
+    Ok(RangeRead::of_rest(rest)
+        .collect(stream, blocks, budget, |entry| E::of(stream, entry))?
+        .found)
+}

@@ -1,0 +1,63 @@
+//! A savepoint keeps each key as it was before its first change, so that a transaction or script can be
+//! undone. It lasts for a part of one command, and is in no checkpoint.
+
+use std::collections::BTreeMap;
+
+use crate::api::activity::Activity;
+use crate::api::id::StreamNumber;
+use crate::api::limits::PAGE_BLOCKS;
+use crate::api::schedule::ExpiredScheduled;
+use crate::data::stream::Stream;
+
+use super::dirty::Dirty;
+
+/// The record of a key or a group takes as long to copy as so many items.
+const RECORD_ITEMS: u64 = 8;
+
+/// So many bytes of an open block take as long to copy as an item.
+const BYTES_PER_ITEM: u64 = 256;
+
+/// So many scheduled entries share a summary, at least.
+const SCHEDULED_PER_ITEM: u64 = 8;
+
+/// What is needed to return to an earlier state.
+#[derive(Clone, Debug)]
+pub(crate) struct Savepoint {
+    /// The streams that were changed or removed since.
+    pub(super) streams: BTreeMap<StreamNumber, Box<Stream>>,
+    /// The most items that the command may copy. The savepoint is given up rather than exceed it.
+    pub(crate) items_max: u64,
+    /// Streams from this number on are new.
+    pub(super) stream_next: u64,
+    pub(super) changed_count: usize,
+    pub(super) dropped_count: usize,
+    pub(super) dirty: Dirty,
+    pub(super) activity: Activity,
+    pub(super) expired_scheduled: ExpiredScheduled,
+}
+
+impl Savepoint {
+    pub(super) fn lacks(&self, number: StreamNumber) -> bool {
+        number.0 < self.stream_next && !self.streams.contains_key(&number)
+    }
+}
+
+impl Stream {
+    /// About how many items a clone copies. It is the same on all replicas, whatever they have folded
+    /// or saved.
+    pub(super) fn items_count(&self) -> u64 {
+        let groups = self.groups.values().map(|group| {
+            RECORD_ITEMS
+                + group.blocked_count()
+                + (group.pending.len() + group.consumers.len()) as u64
+        });
+        let elements = self.collection().map_or(0, |collection| collection.len());
+        let scheduled = self.timetable.as_ref().map_or(0, |timetable| timetable.entries.len());
+        RECORD_ITEMS
+            + groups.sum::<u64>()
+            + (elements + self.idempotence.additions.len()) as u64
+            + scheduled / SCHEDULED_PER_ITEM
+            + self.blocks_count() / PAGE_BLOCKS
+            + self.tail_span().map_or(0, |tail| tail.bytes / BYTES_PER_ITEM)
+    }
+}
