@@ -1,0 +1,184 @@
+//! Under a limit, a request does all that it would without the limit, or changes nothing and names it.
+//! Random requests run on a state with tiny budgets, and on a copy that never meets its own.
+//!
+//! `WEIR_TEST_SEED=n` runs sequence n alone.
+
+mod requests;
+
+use std::collections::BTreeSet;
+
+use ::script::Cost;
+use streams::command::{Command, Stamp, Step, Transaction};
+use streams::error::Refusal;
+use streams::event::Event;
+use streams::query::Query;
+use streams::reply::{Entry, Reply};
+use streams::{Budgets, Rules};
+
+use crate::long_ranges::completed;
+use crate::stored::Stored;
+use requests::{Encoded, Request, Requests};
+
+const TINY: Budgets = Budgets {
+    read_bytes: 3000,
+    read_entries: 20,
+    transaction_reply_bytes: 3000,
+    copy_bytes: 5000,
+    script: Cost { steps: 700, bytes: 6000 },
+    script_reply_bytes: 5000,
+    scripts_bytes: 12_000,
+    strings_bytes: 3500,
+    collections_bytes: 8000,
+    overshoot_bytes: 2000,
+    large_script_bytes: 1000,
+    large_transaction_bytes: 1000,
+    saved_items_per_byte: 1,
+};
+
+/// No request begins small, so the rule has no exception.
+const ALL_LARGE: Budgets = Budgets {
+    large_script_bytes: 0,
+    large_transaction_bytes: 0,
+    saved_items_per_byte: u64::MAX,
+    ..TINY
+};
+
+fn with(budgets: Budgets, shard: &Stored) -> Stored {
+    let mut copy = shard.clone();
+    copy.state = copy.state.with_budgets(budgets);
+    copy
+}
+
+fn apply(shard: &mut Stored, stamp: Stamp, command: &Command) -> (Reply<Entry>, Vec<Event>) {
+    let mut state = std::mem::take(&mut shard.state);
+    let applied = state.apply_with(Some(&Encoded), shard, stamp, command).unwrap();
+    let reply = state.resolve(shard, applied.reply).unwrap();
+    shard.state = state;
+    (reply, applied.events)
+}
+
+/// The hash without expired keys, which even a refused command may remove.
+fn visible_hash(shard: &Stored, stamp: Stamp) -> u64 {
+    let mut copy = shard.clone();
+    copy.apply(stamp, &Command::ExpireDue);
+    copy.state.hash()
+}
+
+fn is_interrupted(reply: &Reply<Entry>) -> bool {
+    match reply {
+        Reply::Transaction(replies) => replies.last().is_some_and(is_interrupted),
+        reply => matches!(reply, Reply::Refused(Refusal::Interrupted(_))),
+    }
+}
+
+struct Comparison<'a> {
+    budgets: Budgets,
+    tight: Stored,
+    /// A replica of `tight` that is evicted or reloaded before each command.
+    saved: Stored,
+    /// The kinds of outcomes so far.
+    seen: &'a mut BTreeSet<String>,
+}
+
+impl Comparison<'_> {
+    fn query(&mut self, stamp: Stamp, query: &Query) {
+        let expected = with(Budgets::default(), &self.tight).load_and_answer(stamp, query);
+        match self.tight.load_and_answer(stamp, query) {
+            Reply::Refused(limit) if limit.is_limit() => {}
+            first => assert_eq!(completed(&mut self.tight, stamp, first), Some(expected)),
+        }
+    }
+
+    /// `steps` are those of the command, and of its scripts.
+    fn command(&mut self, stamp: Stamp, command: &Command, steps: &[Step]) {
+        let mut free = with(Budgets::default(), &self.tight);
+        let (reply, events) = self.replicate(stamp, command);
+        let counted = self.tight.state.interrupted_count() - free.state.interrupted_count();
+        assert_eq!(counted, u64::from(is_interrupted(&reply)));
+        match reply {
+            Reply::Refused(limit) if limit.is_limit() => {
+                assert_eq!(
+                    visible_hash(&self.tight, stamp),
+                    visible_hash(&free, stamp),
+                    "{command:?}"
+                );
+                assert!(events.iter().all(|it| matches!(it, Event::Expired { .. })), "{events:?}");
+                self.seen.insert(format!("{limit:?}"));
+            }
+            reply if is_interrupted(&reply) => {
+                let flushes = steps.contains(&Step::Command(Command::Flush));
+                assert!(self.budgets.large_script_bytes > 0 || flushes, "{command:?}: {reply:?}");
+                self.assert_first_steps_stay(&free, stamp, steps);
+                self.seen.insert("Interrupted".to_owned());
+            }
+            reply => {
+                assert_eq!((reply, events), apply(&mut free, stamp, command), "{command:?}");
+                assert_eq!(self.tight.state.hash(), free.state.hash(), "{command:?}");
+            }
+        }
+        let state = &self.tight.state;
+        assert!(state.strings_bytes() as usize <= TINY.strings_bytes + TINY.overshoot_bytes);
+        assert!(
+            state.collections_bytes() as usize <= TINY.collections_bytes + TINY.overshoot_bytes
+        );
+    }
+
+    fn replicate(&mut self, stamp: Stamp, command: &Command) -> (Reply<Entry>, Vec<Event>) {
+        if stamp.now_ms.is_multiple_of(2) {
+            self.saved.reload();
+            self.saved = with(self.budgets, &self.saved);
+        } else if !stamp.now_ms.is_multiple_of(3) {
+            self.saved.evict_streams();
+        }
+        let outcome = apply(&mut self.tight, stamp, command);
+        assert_eq!(apply(&mut self.saved, stamp, command), outcome, "{command:?}");
+        assert_eq!(self.saved.state.hash(), self.tight.state.hash(), "{command:?}");
+        assert_eq!(self.saved.state.take_cost_bytes(), self.tight.state.take_cost_bytes());
+        assert_eq!(self.saved.state.scheduled_next_ms(), self.tight.state.scheduled_next_ms());
+        outcome
+    }
+
+    fn assert_first_steps_stay(&self, before: &Stored, stamp: Stamp, steps: &[Step]) {
+        let mut hashes = (1..=steps.len()).map(|count| {
+            let mut shard = before.clone();
+            let first = Transaction { watched: Vec::new(), steps: steps[..count].to_vec() };
+            shard.apply(stamp, &Command::Transaction(first));
+            visible_hash(&shard, stamp)
+        });
+        let hash = visible_hash(&self.tight, stamp);
+        assert!(hashes.any(|it| it == hash), "{steps:?}");
+    }
+}
+
+#[test]
+fn under_any_limit_a_request_is_whole_or_changes_nothing() {
+    let given = std::env::var("WEIR_TEST_SEED").ok().and_then(|text| text.parse::<u64>().ok());
+    let mut seen = BTreeSet::new();
+    for seed in given.map_or(0..extent::of(150, 20_000), |seed| seed..seed + 1) {
+        println!("WEIR_TEST_SEED={seed}");
+        let budgets = if seed % 2 == 0 { TINY } else { ALL_LARGE };
+        let mut tight = with(budgets, &Stored::default());
+        tight.state.adopt_rules(Rules::Whole);
+        let mut comparison = Comparison { budgets, saved: tight.clone(), tight, seen: &mut seen };
+        for (stamp, request) in Requests::new(seed) {
+            match request {
+                Request::Query(query) => comparison.query(stamp, &query),
+                Request::Command(command, steps) => comparison.command(stamp, &command, &steps),
+            }
+        }
+    }
+    let kinds = [
+        "Interrupted",
+        "ReadTooLarge",
+        "ReadsTooMuch",
+        "TooBigToCopy",
+        "String(Full",
+        "Collection(Full",
+        "OverBudget",
+        "steps",
+        "bytes",
+    ];
+    for kind in kinds.iter().filter(|_| given.is_none()) {
+        assert!(seen.iter().any(|it| it.contains(kind)), "no request met {kind}: {seen:?}");
+    }
+}
