@@ -306,7 +306,7 @@ pub(super) fn read_condition(from: &mut Reader) -> Result<ExpireCondition, Fault
         3 => ExpireCondition::Later,
         4 => ExpireCondition::Earlier,
         5 => ExpireCondition::WithExpiryEarlier,
-        _ => return Err(from.damaged("unknown condition")),
+        _ => return Err(from.damaged("unknown condition of an expiry")),
     })
 }
 

@@ -40,7 +40,7 @@ pub(crate) fn read_policy(from: &mut Reader) -> Result<Policy, Fault> {
     let controls = match flags & !PROTECTS {
         0 => Controls::default(),
         CONTROLS_FOLLOW => read_controls(from)?,
-        _ => return Err(from.damaged("flags of a policy")),
+        _ => return Err(from.damaged("unknown flags of a policy")),
     };
     Ok(Policy { ack_wait_ms, backoff_ms, dead_letter, protect: flags & PROTECTS != 0, controls })
 }

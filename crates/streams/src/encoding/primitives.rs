@@ -227,7 +227,14 @@ impl Reader {
 
     /// Reads what [`Put::put_choice`] wrote.
     pub(crate) fn choice<T: Copy>(&mut self, choices: &[T]) -> Result<T, Fault> {
-        choices.get(usize::from(self.u8()?)).copied().ok_or_else(|| self.damaged("unknown choice"))
+        choices.get(usize::from(self.u8()?)).copied().ok_or_else(|| {
+            let name = std::any::type_name::<T>()
+                .trim_end_matches('>')
+                .rsplit("::")
+                .next()
+                .unwrap_or_default();
+            self.damaged(&format!("unknown {name}"))
+        })
     }
 
     pub(crate) fn option<T>(

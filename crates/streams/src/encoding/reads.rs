@@ -87,7 +87,7 @@ pub(super) fn read_group_read(from: &mut Reader) -> Result<ReadGroup, Fault> {
             let wanted = match from.u8()? {
                 1 => ReadFrom::New,
                 2 => ReadFrom::History(from.id()?),
-                _ => return Err(from.damaged("unknown position to read from")),
+                _ => return Err(from.damaged("unknown position of a group read")),
             };
             Ok((key, wanted))
         })?,

@@ -266,7 +266,7 @@ tags! {
 }
 
 tags! {
-    StringRefusalTag, "unknown choice" {
+    StringRefusalTag, "unknown refusal of a command on strings" {
         NotInteger = 0,
         Overflow = 1,
         TooLong = 2,

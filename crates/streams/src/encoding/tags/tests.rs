@@ -1,25 +1,35 @@
 //! What the compiler cannot know about a new tag: that it has golden bytes, and that it waits for a
 //! new format. `tests/shard/encodings.rs` writes the golden files from its samples.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
-use base::Format;
+use base::{Feature, Format};
 use bytes::Bytes;
 
 use super::{ChangeTag, CommandTag, QueryTag, ReadingTag, RefusalTag, ReplyTag, StringRefusalTag};
 use crate::api::command::Command;
+use crate::api::error::Fault;
 use crate::api::query::Query;
+use crate::api::reply::{EntryRef, Reply};
 
 const COMMANDS: &str = include_str!("../../../tests/golden/commands.txt");
 const QUERIES: &str = include_str!("../../../tests/golden/queries.txt");
 const REPLIES: &str = include_str!("../../../tests/golden/replies_named.txt");
 
-/// The newest released format, and the numbers of tags that its programs can decode. They change
-/// only when a further format is released.
-const RELEASED_FORMAT: u32 = 11;
-const RELEASED_COMMAND_TAGS: usize = 56;
-const RELEASED_QUERY_TAGS: usize = 32;
+/// The newest released format, and the tags that its programs can decode. They change only when a further
+/// format is released.
+const RELEASED_FORMAT: u32 = 12;
+const RELEASED_TAGS: &str = include_str!("../../../tests/golden/released_tags.txt");
+
+/// A reply has no row with its feature. These are the tags that only the rules of a feature bring.
+const NEW_IN_REPLIES: [(&str, u8, Feature); 5] = [
+    ("reply", ReplyTag::LongRange as u8, Feature::WholeRules),
+    ("refusal", RefusalTag::ReadTooLarge as u8, Feature::WholeRules),
+    ("refusal", RefusalTag::PatternTooSlow as u8, Feature::WholeRules),
+    ("refusal", RefusalTag::Interrupted as u8, Feature::WholeRules),
+    ("refusal of a script", 6, Feature::WholeRules),
+];
 
 /// The position of the tag in a sample: behind the version.
 const TAG_AT: usize = 1;
@@ -60,20 +70,71 @@ fn every_tag_has_golden_bytes() {
     assert_sampled(ReadingTag::ALL, &[QueryTag::Collection.into(), 1, b'c', 0], QUERIES);
 }
 
-/// A released program ends at a command that it cannot decode.
-#[test]
-fn a_new_command_or_query_needs_a_feature_of_a_new_format() {
-    let released = Format::of(RELEASED_FORMAT);
-    let tags_count = |samples: Vec<Bytes>| {
-        samples.iter().map(|sample| sample[TAG_AT]).collect::<BTreeSet<u8>>().len()
+/// The kind of a tag, as in the fault "unknown KIND", and its number.
+type Tag = (String, u8);
+
+/// The tags at any depth of the samples. They are found by asking the decoders, so no list can lack one.
+#[derive(Default)]
+struct Tags {
+    decodable: BTreeSet<Tag>,
+    /// The lowest format in which each may be sent.
+    since: BTreeMap<Tag, Format>,
+}
+
+impl Tags {
+    /// `decode` returns the feature of a request.
+    fn probe(&mut self, golden: &str, decode: impl Fn(&Bytes) -> Result<Option<Feature>, Fault>) {
+        for sample in samples(golden) {
+            let feature = decode(&sample).unwrap();
+            for at in 0..sample.len() {
+                let unknown_kind = |number| {
+                    let changed = [&sample[..at], &[number], &sample[at + 1..]].concat();
+                    let Err(Fault::Damaged { detail, .. }) = decode(&changed.into()) else {
+                        return None;
+                    };
+                    let detail = detail.strip_suffix(&format!(" at byte {}", at + 1))?;
+                    detail.strip_prefix("unknown ").map(str::to_owned)
+                };
+                let Some(kind) = unknown_kind(u8::MAX) else { continue };
+                let known = (0..u8::MAX).filter(|number| unknown_kind(*number).is_none());
+                self.decodable.extend(known.map(|number| (kind.clone(), number)));
+                if let Some(feature) = feature {
+                    self.note_sent((kind, sample[at]), feature);
+                }
+            }
+        }
+    }
+
+    fn note_sent(&mut self, tag: Tag, feature: Feature) {
+        let since = self.since.entry(tag).or_insert(feature.since());
+        *since = feature.since().min(*since);
+    }
+}
+
+fn released_tags() -> BTreeSet<Tag> {
+    let of_line = |line: &'static str| {
+        let (kind, numbers) = line.split_once(": ").unwrap();
+        numbers.split(' ').map(|number| (kind.to_owned(), number.parse().unwrap()))
     };
-    let advice = "`feature` lets a new tag reach released programs, or keeps an old one from them";
+    RELEASED_TAGS.lines().flat_map(of_line).collect()
+}
 
-    let mut commands = samples(COMMANDS);
-    commands.retain(|bytes| released.has(Command::decode(bytes).unwrap().feature()));
-    assert_eq!(tags_count(commands), RELEASED_COMMAND_TAGS, "Command: {advice}");
+/// A released program ends at a tag that it cannot decode.
+#[test]
+fn a_new_tag_at_any_depth_needs_a_feature_of_a_new_format() {
+    let mut tags = Tags::default();
+    tags.probe(COMMANDS, |bytes| Command::decode(bytes).map(|it| Some(it.feature())));
+    tags.probe(QUERIES, |bytes| Query::decode(bytes).map(|it| Some(it.feature())));
+    tags.probe(REPLIES, |bytes| Reply::<EntryRef>::decode(bytes).map(|_| None));
+    for (kind, number, feature) in NEW_IN_REPLIES {
+        tags.note_sent((kind.to_owned(), number), feature);
+    }
+    let released = released_tags();
+    let waits = |tag: &Tag| tags.since.get(tag).is_some_and(|it| *it > Format::of(RELEASED_FORMAT));
 
-    let mut queries = samples(QUERIES);
-    queries.retain(|bytes| released.has(Query::decode(bytes).unwrap().feature()));
-    assert_eq!(tags_count(queries), RELEASED_QUERY_TAGS, "Query: {advice}");
+    let ungated = Vec::from_iter(tags.decodable.difference(&released).filter(|tag| !waits(tag)));
+    assert!(ungated.is_empty(), "each needs a sample whose feature is not released: {ungated:?}");
+    let lost =
+        Vec::from_iter(released.iter().filter(|tag| !tags.decodable.contains(tag) || waits(tag)));
+    assert!(lost.is_empty(), "released programs send these: {lost:?}");
 }
