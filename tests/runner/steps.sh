@@ -69,7 +69,7 @@ integration() {
         return
     fi
     export WEIR_TEST_RELEASED=$cache/released
-    for commit in 0deac5c f68b2b6 6af96ef; do tests/data/released/build "$WEIR_TEST_RELEASED" $commit; done
+    for commit in 0deac5c f68b2b6 6af96ef 0277910; do tests/data/released/build "$WEIR_TEST_RELEASED" $commit; done
     run_tests --ignored
 }
 timed() {

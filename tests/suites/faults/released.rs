@@ -28,6 +28,8 @@ pub(crate) const FIRST: Release = Release { commit: "0deac5c", stored_at_seconds
 pub(crate) const SECOND: Release = Release { commit: "f68b2b6", stored_at_seconds: 1_798_361_400 };
 /// Format 11.
 pub(crate) const THIRD: Release = Release { commit: "6af96ef", stored_at_seconds: 1_798_550_400 };
+/// Format 12.
+pub(crate) const FOURTH: Release = Release { commit: "0277910", stored_at_seconds: 1_798_630_400 };
 
 impl Release {
     /// The program, which `scripts/test --all` builds into the directory `WEIR_TEST_RELEASED`.
@@ -65,6 +67,14 @@ fn reply_to(client: &mut Client, name: &str) -> Json {
         b"ttl" => call(client, &[b"PEXPIRETIME", &key]),
         b"string" => {
             Json::from([b"GET".as_slice(), b"PEXPIRETIME"].map(|name| call(client, &[name, &key])))
+        }
+        b"collection" => {
+            let elements = match call(client, &[b"TYPE", &key]).as_str() {
+                Some("hash") => call(client, &[b"HGETALL", &key]),
+                Some("set") => call(client, &[b"SMEMBERS", &key]),
+                _ => call(client, &[b"ZRANGE", &key, b"0", b"-1", b"WITHSCORES"]),
+            };
+            Json::from([elements, call(client, &[b"PEXPIRETIME", &key])])
         }
         b"policy" => call(client, &[b"XGROUP", b"GETPOLICY", &key, &words[2]]),
         b"holds" => call(client, &[b"XGROUP", b"HOLDS", &key, &words[2]]),
@@ -125,6 +135,11 @@ impl Stored {
     /// The backup that the released version made of the stored cluster.
     pub(crate) fn backup(&self) -> PathBuf {
         self.dir.path().join("backup")
+    }
+
+    /// The repository into which the released version backed the stored cluster up.
+    pub(crate) fn repository(&self) -> PathBuf {
+        self.dir.path().join("repository")
     }
 
     /// A new cluster with the contents of a backup.

@@ -12,7 +12,7 @@ use tests::shell::printed;
 use weir_proto::v1::FetchRequest;
 use weir_proto::v1::groups_client::GroupsClient;
 
-use crate::released::{FIRST, SECOND, Stored, THIRD};
+use crate::released::{FIRST, FOURTH, SECOND, Stored, THIRD};
 
 #[test]
 #[ignore = "needs Python and libfaketime"]
@@ -88,6 +88,30 @@ fn data_and_backup_of_the_third_release_are_read_completely() {
     let is_accepted = || !client.text("HLEN newest").contains("weir upgrade finish");
     tests::wait::until_true("the node to learn the format", HANG_LIMIT, is_accepted).unwrap();
     client.ask_all(OF_FORMAT_12.map(String::from)).unwrap();
+    cluster.restart(0).unwrap();
+    stored.check(&cluster);
+    cluster.wait_equal(HANG_LIMIT).unwrap();
+}
+
+#[test]
+#[ignore = "needs Python and libfaketime"]
+fn data_backup_and_repository_of_the_fourth_release_are_read_completely() {
+    let stored = Stored::unpack(FOURTH);
+    for backup in [stored.backup(), stored.repository()] {
+        stored.check(&stored.restore(&backup, &Options::one_node()));
+    }
+    stored.check_backup_of_stopped_nodes();
+    let mut cluster = stored.cluster();
+    cluster.start_all().unwrap();
+    stored.check(&cluster);
+    assert_eq!(cluster.status().unwrap()["format"], 12);
+    let mut client = cluster.client(0);
+    let long_script = ["EVAL", "for i = 1, 200000 do end return 1", "0"];
+    let mut has_whole_rules = || client.call(&long_script).unwrap().to_string() == ":1";
+    assert!(!has_whole_rules());
+    let (done, said) = finish(&cluster);
+    assert!(done, "{said}");
+    tests::wait::until_true("the whole rules", HANG_LIMIT, has_whole_rules).unwrap();
     cluster.restart(0).unwrap();
     stored.check(&cluster);
     cluster.wait_equal(HANG_LIMIT).unwrap();
