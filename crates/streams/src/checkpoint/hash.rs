@@ -336,6 +336,11 @@ impl Hasher {
             to.put_raw(b"paused");
             to.put_number(until_ms);
         }
+        if let Some((key, id)) = group.last_dead_letter.as_deref() {
+            to.put_raw(b"dead letter");
+            to.put_bytes(key);
+            to.put_id(*id);
+        }
         for number in &group.leaving {
             to.put_raw(b"leaving");
             to.put_number(number.0);

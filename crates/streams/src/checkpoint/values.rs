@@ -18,9 +18,10 @@
 //! producer chunk  1 | count | (number | added ms | producer | its id | entry id) ...
 //! open block      1 | number | listpack bytes | deletions? | the block as if sealed
 //!   retention     age ms? | bytes? | entries?
-//! group           1 to 5 | name | last id | entries read? | next consumer number | in 1: its consumers
+//! group           1 to 6 | name | last id | entries read? | next consumer number | in 1: its consumers
 //!                 | from 3 on: policy? | count | number of a deleted consumer ...
 //!                 | from 4 on: lost entries | in 5: the end of its pause, ms
+//!                 | in 6: the end of its pause? | key and id of its last dead letter
 //!   policy        ack wait ms? | count | step ms ... | dead letter? | flags u8 | controls, if flagged
 //!   dead letter   greatest number of deliveries | key
 //! consumer chunk  1 | count | consumer ...
@@ -98,6 +99,8 @@ const VERSION_POLICY: u8 = 3;
 const VERSION_LOSSES: u8 = 4;
 /// The version of a group with a pause. It has the fields of version 4.
 const VERSION_PAUSE: u8 = 5;
+/// The version of a group that knows its last dead letter.
+const VERSION_DEAD_LETTER: u8 = 6;
 /// The version of a pending chunk in which an entry has a flag.
 const VERSION_FLAGS: u8 = 2;
 
@@ -364,7 +367,9 @@ pub(crate) fn read_tail(value: &Bytes) -> Result<Tail, Fault> {
 }
 
 pub(crate) fn put_group(name: &Bytes, group: &Group) -> Bytes {
-    let version = if group.paused_until_ms.is_some() {
+    let version = if group.last_dead_letter.is_some() {
+        VERSION_DEAD_LETTER
+    } else if group.paused_until_ms.is_some() {
         VERSION_PAUSE
     } else if group.lost_count > 0 {
         VERSION_LOSSES
@@ -386,14 +391,18 @@ pub(crate) fn put_group(name: &Bytes, group: &Group) -> Bytes {
     if version >= VERSION_LOSSES {
         to.put_number(group.lost_count);
     }
-    if let Some(until_ms) = group.paused_until_ms {
+    if let Some((key, id)) = group.last_dead_letter.as_deref() {
+        to.put_option(group.paused_until_ms, Put::put_number);
+        to.put_bytes(key);
+        to.put_id(*id);
+    } else if let Some(until_ms) = group.paused_until_ms {
         to.put_number(until_ms);
     }
     Bytes::from(to)
 }
 
 pub(crate) fn read_group(number: GroupNumber, value: &Bytes) -> Result<(Bytes, Group), Fault> {
-    let version = version_of(value, VERSION_PAUSE);
+    let version = version_of(value, VERSION_DEAD_LETTER);
     Reader::decode(value, "group", version, |from| {
         let name = Bytes::copy_from_slice(&from.bytes()?);
         let mut group = Group {
@@ -412,7 +421,11 @@ pub(crate) fn read_group(number: GroupNumber, value: &Bytes) -> Result<(Bytes, G
         if version >= VERSION_LOSSES {
             group.lost_count = from.number()?;
         }
-        if version >= VERSION_PAUSE {
+        if version >= VERSION_DEAD_LETTER {
+            group.paused_until_ms = from.option(Reader::number)?;
+            let key = Bytes::copy_from_slice(&from.bytes()?);
+            group.last_dead_letter = Some(Box::new((key, from.id()?)));
+        } else if version == VERSION_PAUSE {
             group.paused_until_ms = Some(from.number()?);
         } else if version == VERSION_LOSSES && group.lost_count == 0 {
             return Err(from.damaged("a group with losses has none"));

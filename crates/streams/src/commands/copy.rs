@@ -111,6 +111,9 @@ impl Stream {
 
     pub(super) fn remove_policies_and_retention(&mut self) {
         self.retention = Retention::default();
-        self.groups.values_mut().for_each(|group| group.set_policy(None));
+        for group in self.groups.values_mut() {
+            group.set_policy(None);
+            group.last_dead_letter = None;
+        }
     }
 }

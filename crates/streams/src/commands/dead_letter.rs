@@ -83,14 +83,21 @@ impl ApplyContext<'_> {
             let add = Add { key: dead.key.clone(), fields, ..Add::default() };
             self.expire_key(&add.key);
             let added = if is_planted(Bug::GivenUpLost) { Ok(Reply::Nil) } else { self.add(&add) };
-            match added {
+            let letter = match added {
                 Ok(_) if is_planted(Bug::GivenUpTwice) => continue,
-                Ok(_) => {}
+                Ok(Reply::Added(id)) if self.state.rules.are_whole() => {
+                    Some(Box::new((add.key, id)))
+                }
+                Ok(_) => None,
                 Err(Stop::Refused(_)) => break,
                 Err(Stop::Fault(fault)) => return Err(fault),
-            }
+            };
             let stream = self.state.stream_mut(key);
             if let Some(group) = stream.and_then(|stream| stream.group_mut(name)) {
+                if letter.is_some() {
+                    group.last_dead_letter = letter;
+                    group.changed = true;
+                }
                 moved += usize::from(group.drop_pending(entry.id));
                 may_deliver_more = group.waits_for_pending();
             }

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use crate::api::defaults::Defaults;
 use crate::api::error::Fault;
 use crate::api::event::Event;
+use crate::api::id::StreamNumber;
 use crate::api::reply::Reply;
 use crate::api::rules::Rules;
 use crate::data::block::Blocks;
@@ -18,6 +19,10 @@ use crate::shard::state::State;
 
 use super::context::{ApplyContext, Outcome};
 use super::story::ReadStory;
+
+/// How often an idle stream is examined while its dead letters keep it, at least. Their removal changes
+/// another stream, so nothing else would prompt that.
+const DEAD_LETTERS_CHECK_MS: u64 = 600_000;
 
 impl ApplyContext<'_> {
     pub(super) fn set_defaults(&mut self, defaults: &Defaults) -> Outcome {
@@ -34,7 +39,7 @@ impl ApplyContext<'_> {
     /// Deletes a stream if it is idle now: much may have happened since the leader found it so.
     pub(super) fn delete_idle(&mut self, key: &Bytes) -> Outcome {
         let Some(stream) = self.state.stream(key) else { return Ok(Reply::Count(0)) };
-        let idle_ms = self.state.idle_from_ms(self.blocks, stream, self.now_ms)?;
+        let idle_ms = self.state.idle_from_ms(self.blocks, stream.number, self.now_ms)?;
         if idle_ms.is_none_or(|idle_ms| idle_ms > self.now_ms) {
             return Ok(Reply::Count(0));
         }
@@ -87,16 +92,31 @@ impl State {
     /// The shard clock before which a stream is not idle. It is idle if that is not after `now_ms`.
     /// `None` if it is never idle as it is.
     pub(crate) fn idle_from_ms(
-        &self,
+        &mut self,
         blocks: &dyn Blocks,
-        stream: &Stream,
+        number: StreamNumber,
         now_ms: u64,
     ) -> Result<Option<u64>, Fault> {
+        let Some(stream) = self.streams.get(&number) else { return Ok(None) };
         let limit = self.defaults.idle_limit(&stream.key).filter(|_| stream.value.is_none());
         let Some(limit) = limit else { return Ok(None) };
         let due_ms = limit.due_ms(stream.touched_ms, stream.last_id, now_ms);
-        let is_kept = due_ms <= now_ms && stream.is_still_needed(blocks, self.rules)?;
-        Ok((!is_kept).then_some(due_ms))
+        if due_ms > now_ms {
+            return Ok(Some(due_ms));
+        }
+        if stream.is_still_needed(blocks, self.rules)? {
+            return Ok(None);
+        }
+        // A redrive needs the stream and its group.
+        let last_letters = stream.groups.values().filter_map(|it| it.last_dead_letter.as_deref());
+        for (key, id) in Vec::from_iter(last_letters.cloned()) {
+            self.load_key(blocks, &key)?;
+            let head = self.at(now_ms).stream(&key).and_then(Stream::head);
+            if head.is_some_and(|head| head.first() <= id) {
+                return Ok(Some(now_ms.saturating_add(limit.ms.clamp(1, DEAD_LETTERS_CHECK_MS))));
+            }
+        }
+        Ok(Some(due_ms))
     }
 }
 

@@ -68,6 +68,10 @@ impl ApplyContext<'_> {
         if !self.state.rules.are_strict() && stream.groups.values().any(|it| it.lost_count > 0) {
             return Err(Refusal::NotRestorable.into());
         }
+        let knows_dead_letter = stream.groups.values().any(|it| it.last_dead_letter.is_some());
+        if knows_dead_letter && !self.state.rules.are_whole() {
+            return Err(Refusal::NotRestorable.into());
+        }
         if stream.key != piece.key {
             stream.remove_policies_and_retention();
             stream.expires_ms = None;

@@ -145,6 +145,8 @@ pub(crate) struct Group {
     pub(crate) paused_until_ms: Option<u64>,
     /// Entries that were removed before the group had handled them: see [`super::losses`].
     pub(crate) lost_count: u64,
+    /// The stream and the id of the newest dead letter that the group has made under the whole rules.
+    pub(crate) last_dead_letter: Option<Box<(Bytes, EntryId)>>,
     /// Deleted consumers that still have entries to give back. They have no name any more.
     pub(crate) leaving: BTreeSet<ConsumerNumber>,
     /// Whether anything but pending entries and consumers changed since the last checkpoint.

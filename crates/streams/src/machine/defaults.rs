@@ -108,8 +108,8 @@ impl Search<'_> {
             self.work += LOAD_WORK;
             state.load_key(self.blocks, &listed.to_key())?;
         }
+        let idle_ms = state.idle_from_ms(self.blocks, number, self.now_ms)?;
         let Some(stream) = state.streams.get(&number) else { return Ok(None) };
-        let idle_ms = state.idle_from_ms(self.blocks, stream, self.now_ms)?;
         if idle_ms.is_some_and(|idle_ms| idle_ms <= self.now_ms) {
             return Ok(Some(self.propose(Command::DeleteIdle { key: stream.key.clone() }, 1)));
         }
