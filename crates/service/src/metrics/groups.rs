@@ -71,7 +71,6 @@ struct Found {
     name: Name,
     /// Without `oldest_ms`, `activity` and the holds, which take further questions.
     backlog: Backlog,
-    last_delivered: EntryId,
 }
 
 impl Groups {
@@ -185,7 +184,6 @@ async fn groups_of(shards: &dyn Shards, key: &Bytes) -> Vec<Found> {
             dead_letter_key: group.policy.and_then(|it| it.dead_letter).map(|it| it.key),
             ..Backlog::default()
         },
-        last_delivered: group.info.last_delivered_id,
         name: (key.clone(), group.info.name),
     };
     let mut found = Vec::new();
@@ -219,21 +217,15 @@ async fn holds(shards: &dyn Shards, (key, group): &Name) -> Holds {
     }
 }
 
-/// The oldest pending entry of a group, or else the first undelivered one.
-async fn oldest_unacknowledged(shards: &dyn Shards, group: &Found) -> Option<EntryId> {
-    let (key, name) = &group.name;
-    let query = match (group.backlog.pending > 0, group.backlog.lag) {
-        (true, _) => Query::PendingSummary { key: key.clone(), group: name.clone() },
-        (false, 0) => return None,
-        (false, _) => {
-            let start = group.last_delivered.next()?;
-            let end = EntryId::MAX;
-            Query::Range { key: key.clone(), start, end, count: Some(1), reverse: false }
-        }
-    };
-    match shards.read_here(shards.shard_of(key), query).await {
-        Ok(Reply::PendingSummary(pending)) => pending.range.map(|(first, _)| first),
-        Ok(Reply::Entries(entries)) => entries.first().map(|entry| entry.id),
+/// The first entry of a group that is pending, blocked or undelivered.
+async fn oldest_unacknowledged(shards: &dyn Shards, found: &Found) -> Option<EntryId> {
+    if found.backlog.pending == 0 && found.backlog.lag == 0 {
+        return None;
+    }
+    let (key, group) = found.name.clone();
+    match shards.read_here(shards.shard_of(&key), Query::OldestUnacknowledged { key, group }).await
+    {
+        Ok(Reply::Ids(ids)) => ids.first().copied(),
         _ => None,
     }
 }
@@ -248,7 +240,6 @@ mod tests {
         let found = |number: usize, lag, pending| Found {
             name: (Bytes::from(format!("s{number:05}")), Bytes::from_static(b"g")),
             backlog: Backlog { lag, pending, ..Backlog::default() },
-            last_delivered: EntryId::default(),
         };
         let mut all: Vec<Found> = (0..2 * GROUPS_MAX).map(|number| found(number, 2, 0)).collect();
         all.push(found(99_999, 0, 20));

@@ -301,3 +301,27 @@ fn blocked_entries_and_a_pause_move_with_their_stream_at_a_split() {
     old.evict();
     assert_eq!(old.parts_count(), 0);
 }
+
+#[test]
+fn the_oldest_unacknowledged_entry_may_be_undelivered_pending_or_blocked() {
+    let now = Stamp { now_ms: 10 };
+    let query = Query::OldestUnacknowledged { key: "s".into(), group: "g".into() };
+    let mut shard = Stored::default();
+    shard.state.adopt_rules(Rules::Whole);
+    for (line, oldest_ms) in [
+        ("xgroup create s g 0 mkstream", None),
+        ("xgroup setpolicy s g ackwait 100 orderby k", None),
+        ("xadd s 1-0 k a", Some(1)),
+        ("xadd s 2-0 k a", Some(1)),
+        ("xadd s 3-0 k b", Some(1)),
+        ("xreadgroup group g ann streams s >", Some(1)),
+        ("xack s g 1-0", Some(2)),
+        ("xack s g 3-0", Some(2)),
+        ("xreadgroup group g ann streams s >", Some(2)),
+        ("xgroup setid s g 0", Some(1)),
+    ] {
+        shard.apply(now, &command(line));
+        let oldest = oldest_ms.map(|ms| EntryId::new(ms, 0));
+        assert_eq!(shard.answer(now, &query), Reply::Ids(Vec::from_iter(oldest)), "{line}");
+    }
+}

@@ -82,6 +82,8 @@ pub(super) fn card(visit: &Visit<'_>, key: &[u8], group: &GroupStatus, holds: &H
     let Some(field) = order_field(group) else { return Markup::default() };
     let body = if !visit.client.may_use(Operation::ListHolds, key) {
         parts::empty("They need the permission for XGROUP HOLDS.", None)
+    } else if holds.blocking.is_empty() && holds.blocked_count > 0 {
+        parts::empty("No key has a pending entry. The blocked entries wait for a worker.", None)
     } else if holds.blocking.is_empty() {
         parts::empty("No entry waits behind a pending one of its key.", None)
     } else {
