@@ -176,7 +176,9 @@ fn fill(table: &mut Table, plan: &Plan, reports: &[&Report; 4], peaks: &[u64], c
     table.note("appends a second under overload", format!("{:.0}", over.per_second()));
     table.note("of them asked, held back", format!("{} {}", over.begun, over.held_back));
     let refused = busy(over) + busy(huge);
-    table.add("refused with -BUSY", "more than none", refused.to_string(), refused > 0);
+    table.note("refused with -BUSY", refused.to_string());
+    let excess = refused + over.held_back;
+    table.add("held back or refused", "more than none", excess.to_string(), excess > 0);
     table.note("deaf readers closed", closed.to_string());
     table.note("appends of 1 MiB done", huge.done_count().to_string());
     let slowest = [over.slowest, huge.slowest].concat().into_iter().map(|it| it.latency);

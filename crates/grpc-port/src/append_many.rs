@@ -2,7 +2,7 @@
 //! results in the same order.
 //!
 //! ```text
-//! client -> reader -> Shards::write ... Pending
+//! client -> reader -> Shards::write_next ... Pending
 //!              \-- batch: pendings + permit --> responses -> client
 //! ```
 //!
@@ -18,7 +18,7 @@ use base::ShardId;
 use futures::Stream;
 use service::deadline::Deadline;
 use service::failure::{CallFailure, LazyStatus};
-use shards::Pending;
+use shards::{Pending, Pipeline};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tonic::{Status, Streaming};
 use weir_proto::v1;
@@ -104,6 +104,7 @@ async fn read(
     batches: mpsc::Sender<Result<Batch, Status>>,
 ) {
     let unanswered_bytes = Arc::new(Semaphore::new(WAITING_BYTES_MAX));
+    let pipeline = Pipeline::default();
     let failure = loop {
         let next = tokio::select! {
             biased;
@@ -120,8 +121,12 @@ async fn read(
             let message = format!("a message may have at most {APPENDS_MAX} appends");
             break CallFailure::invalid("TOO_MANY_APPENDS", message).into();
         }
+        if unanswered_bytes.available_permits() == WAITING_BYTES_MAX {
+            pipeline.note_caught_up();
+        }
         let Some(permit) = permit(&unanswered_bytes, &message, &batches).await else { return };
-        let appends = message.appends.into_iter().map(|append| service.propose(append));
+        let appends =
+            message.appends.into_iter().map(|append| service.propose(append, Some(&pipeline)));
         // Only the client ends its call. Messages that arrive at or after the deadline get the
         // node's own request timeout.
         let deadline = deadline.filter(|deadline| !deadline.is_near());

@@ -9,7 +9,7 @@ use service::backend::Backend;
 use service::deadline::{Deadline, reply_before};
 use service::failure::{CallFailure, Code, Effect, LazyStatus, propose_failure, refusal_failure};
 use service::rights::Step;
-use shards::{Outcome, Pending, Shards};
+use shards::{Outcome, Pending, Pipeline, Shards};
 use streams::query::Query;
 use streams::reply::{GroupInfo, Reply};
 use tokio_util::sync::CancellationToken;
@@ -46,11 +46,17 @@ impl StreamsService {
     pub(super) fn propose(
         &self,
         request: v1::AppendRequest,
+        pipeline: Option<&Pipeline>,
     ) -> Result<(ShardId, Pending), CallFailure> {
         let command = convert::append(request, self.entry_bytes_max)?;
         let shard = self.backend.shard_of(command.keys().next());
         self.backend.permit.admit(Step::Write(&command))?;
-        Ok((shard, self.backend.shards.write(shard, command)))
+        let shards = &self.backend.shards;
+        let pending = match pipeline {
+            Some(pipeline) => shards.write_next(pipeline, shard, command),
+            None => shards.write(shard, command),
+        };
+        Ok((shard, pending))
     }
 
     /// Converts the outcome of an append into a response.
@@ -132,7 +138,7 @@ impl Streams for StreamsService {
         request: Request<v1::AppendRequest>,
     ) -> Result<Response<v1::AppendResponse>, Status> {
         let deadline = Deadline::of(&request);
-        let (shard, pending) = self.of(&request).propose(request.into_inner())?;
+        let (shard, pending) = self.of(&request).propose(request.into_inner(), None)?;
         let status = LazyStatus::of(&*self.backend.shards);
         Ok(Response::new(self.wait_for_append(shard, pending, deadline, &status).await?))
     }

@@ -3,7 +3,7 @@
 //!
 //! Writes don't wait for each other. A read waits for the connection's earlier writes and a write
 //! for its earlier reads, so a client sees its own order. Pending requests are bounded in number
-//! and bytes; above the limits nothing more is read from the socket.
+//! and bytes; above the limits, and while its shard is crowded, nothing more is read from the socket.
 
 use std::future::{Future, poll_fn};
 use std::io;
@@ -13,6 +13,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use resp::RequestParser;
 use service::linger::Linger;
+use shards::Pipeline;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -91,6 +92,7 @@ struct Connection<S> {
     args: Vec<Bytes>,
     waiting: Option<WaitingRequest>,
     replies: ReplyQueue,
+    pipeline: Pipeline,
     phase: Phase,
     /// When a stopping node gives up on pending requests.
     drain_deadline: Option<Instant>,
@@ -112,6 +114,7 @@ impl<S: Socket> Connection<S> {
         Self {
             reply_memory: MemoryShare::of(&port.reply_memory),
             replies: ReplyQueue::new(&port),
+            pipeline: Pipeline::default(),
             port,
             stream,
             session,
@@ -139,6 +142,13 @@ impl<S: Socket> Connection<S> {
             self.advance().await?;
             self.replies.reduce_read(&self.port);
             self.check_client()?;
+            if self.is_caught_up() {
+                // Before the replies leave: what arrives afterwards may be a retry.
+                if self.pipeline.refuses_until().is_some() && self.has_new_input().await? {
+                    continue;
+                }
+                self.pipeline.note_caught_up();
+            }
             if self.should_close() {
                 if self.has_new_input().await? {
                     continue;
@@ -284,6 +294,7 @@ impl<S: Socket> Connection<S> {
         [
             (accepting_until.filter(|until| *until > now), None),
             (paused_until, None),
+            (self.pipeline.refuses_until().filter(|_| self.is_caught_up()), None),
             (self.drain_deadline, Some(Ended::NotDrained)),
             (
                 stalled(limits::OUTPUT_STALLED_FULL_MAX).filter(|_| is_too_large),
@@ -329,6 +340,11 @@ impl<S: Socket> Connection<S> {
         self.replies.is_empty() && self.waiting.is_none()
     }
 
+    /// Whether all that was read from the socket has its reply written.
+    fn is_caught_up(&self) -> bool {
+        self.is_idle() && self.input.is_empty()
+    }
+
     /// Whether a draining connection should close now. The best moment is together with a reply:
     /// the client then sees the end before it sends its next request. A client that sends nothing
     /// for [`limits::DRAIN_ACCEPTING`] is closed without one.
@@ -338,8 +354,7 @@ impl<S: Socket> Connection<S> {
         self.is_idle() && (is_late || (self.input.is_empty() && !self.output.is_empty()))
     }
 
-    /// Reads once more before a draining connection closes: requests that the client sent before it
-    /// could know of the stop are answered, too.
+    /// Reads once more, for requests that the client sent before it could know of a stop or a refusal.
     async fn has_new_input(&mut self) -> io::Result<bool> {
         if !self.reads_input() {
             return Ok(false);
@@ -355,6 +370,7 @@ impl<S: Socket> Connection<S> {
     fn has_room(&self) -> bool {
         let output_bytes_max = self.port.output_bytes_max(self.session.is_authenticated());
         let unsent_bytes_max = self.port.output_bytes_soft().min(output_bytes_max / 2);
-        self.replies.has_room() && self.unsent_bytes() < unsent_bytes_max
+        let gives_way = self.pipeline.is_crowded() && self.replies.awaits_write();
+        !gives_way && self.replies.has_room() && self.unsent_bytes() < unsent_bytes_max
     }
 }

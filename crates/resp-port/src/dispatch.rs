@@ -11,7 +11,7 @@ use std::task::{Context, Poll, ready};
 
 use base::{Feature, ShardId};
 use bytes::Bytes;
-use shards::{Outcome, Pending, Shards};
+use shards::{Outcome, Pending, Pipeline, Shards};
 use streams::Routing;
 use streams::command::{Command, ReadGroup};
 use streams::query::Query;
@@ -140,16 +140,16 @@ impl PendingAnswer {
     }
 
     /// Proposes a command to each shard that it concerns.
-    pub(crate) fn write(shards: &Arc<dyn Shards>, command: Command) -> Self {
+    pub(crate) fn write(shards: &Arc<dyn Shards>, pipeline: &Pipeline, command: Command) -> Self {
         match command.routing() {
             Routing::OneShard | Routing::KeysTogether => {
                 let shard = shard_of(shards.as_ref(), command.keys());
-                Self::One(shards.write(shard, command))
+                Self::One(shards.write_next(pipeline, shard, command))
             }
             Routing::ByKey(command_of) => {
                 let parts = split(&**shards, command.keys().cloned().collect(), |key| key);
                 Self::of(parts, Merge::Sum, true, |shard, keys| {
-                    shards.write(shard, command_of(keys))
+                    shards.write_next(pipeline, shard, command_of(keys))
                 })
             }
             Routing::AllShards => Self::write_all(shards, &command),

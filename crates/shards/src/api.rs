@@ -8,6 +8,7 @@ pub(crate) mod format;
 pub(crate) mod limits;
 pub(crate) mod node_error;
 pub(crate) mod options;
+pub(crate) mod pipeline;
 pub mod problem;
 pub(crate) mod reach;
 pub(crate) mod send_state;

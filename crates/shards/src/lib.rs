@@ -34,6 +34,7 @@ pub use api::bus::Notice;
 pub use api::bus::{Bus, BusListener};
 pub use api::node_error::NodeError;
 pub use api::options::{Member, Options, Reads, Unset, timeout_scale};
+pub use api::pipeline::Pipeline;
 pub use api::reach::Unreached;
 pub use api::shards::{ClusterView, ReplicaCount, Shards};
 pub use api::status::{

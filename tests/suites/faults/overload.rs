@@ -1,7 +1,9 @@
-//! A short form of `scripts/overload`, without the measurements of rates.
+//! A short form of `scripts/overload`, without the measurements of rates, and the order of pipelines.
 
 use std::time::Duration;
 
+use bytes::BytesMut;
+use tests::cluster::{Cluster, Options};
 use tests::overload::{Plan, RECOVERED_AFTER, REQUEST_TIMEOUT, run};
 use tests::{extent, patience};
 
@@ -32,4 +34,29 @@ fn an_overloaded_cluster_keeps_its_memory_limit_and_refuses_only_with_busy() {
     for name in rows {
         assert!(table.row(&name).is_some_and(|row| row.good), "{name}:\n{table}");
     }
+}
+
+/// Together the pipelines exceed the memory for pending commands several times.
+#[test]
+fn deep_pipelines_wait_in_their_sockets_and_are_not_refused() {
+    const APPENDS: usize = 1000;
+    let extra = "[limits]\nmemory = \"64MiB\"\n".to_owned();
+    let cluster = Cluster::start(&Options { extra, ..Options::one_node() }).unwrap();
+    let value = "x".repeat(1000);
+    std::thread::scope(|scope| {
+        for number in 0..24 {
+            let mut client = cluster.client(0);
+            let key = format!("s{number}");
+            let mut requests = BytesMut::new();
+            for ms in 1..=APPENDS {
+                resp::write_request(&mut requests, &["XADD", &key, &ms.to_string(), "f", &value]);
+            }
+            scope.spawn(move || {
+                client.send(&requests).unwrap();
+                for ms in 1..=APPENDS {
+                    assert_eq!(client.reply().unwrap().to_string(), format!("'{ms}-0'"));
+                }
+            });
+        }
+    });
 }

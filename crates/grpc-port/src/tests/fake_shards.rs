@@ -9,8 +9,8 @@ use futures::future::BoxFuture;
 use shards::defaults::{DefaultsChange, PendingDefaults};
 use shards::problem::Diagnosis;
 use shards::{
-    AdminError, Bus, ClusterView, Member, NodeStatus, Outcome, PeerStatus, Pending, ReplicaCount,
-    ShardStatus, Shards,
+    AdminError, Bus, ClusterView, Member, NodeStatus, Outcome, PeerStatus, Pending, Pipeline,
+    ReplicaCount, ShardStatus, Shards,
 };
 use shards::{Subscriber, Subscription, SubscriptionChange, Wait, Wake};
 use streams::command::{Add, Command};
@@ -281,6 +281,10 @@ impl Shards for FakeShards {
         });
         self.writes.send_modify(|writes| *writes += 1);
         pending
+    }
+
+    fn write_next(&self, _: &Pipeline, shard: ShardId, command: Command) -> Pending {
+        self.write(shard, command)
     }
 
     fn read(&self, shard: ShardId, query: Query) -> Pending {

@@ -134,6 +134,11 @@ impl ReplyQueue {
         }
     }
 
+    /// Whether a write is pending that doesn't block.
+    pub(super) fn awaits_write(&self) -> bool {
+        self.writes > self.exclusive
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.replies.is_empty()
     }

@@ -348,7 +348,8 @@ impl<S: Socket> Connection<S> {
     }
 
     fn propose(&self, command: Command) -> Result<ShardRequest, SyntaxError> {
-        let answer = PendingAnswer::write(&self.port.shards, check_command(command, &self.port)?);
+        let command = check_command(command, &self.port)?;
+        let answer = PendingAnswer::write(&self.port.shards, &self.pipeline, command);
         Ok(ShardRequest::write(answer, ReplyForm::NullString, true))
     }
 

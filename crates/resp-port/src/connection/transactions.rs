@@ -199,15 +199,16 @@ impl<S: Socket> Connection<S> {
             ExecPlan::Empty => {
                 return self.reply_exec(spec, &ExecReply { parts, is_single: false });
             }
-            ExecPlan::Atomic(transaction) => {
-                (PendingAnswer::write(shards, Command::Transaction(transaction)), false)
-            }
+            ExecPlan::Atomic(transaction) => (
+                PendingAnswer::write(shards, &self.pipeline, Command::Transaction(transaction)),
+                false,
+            ),
             ExecPlan::Single(Step::Query(query)) => (PendingAnswer::read(shards, query), true),
             ExecPlan::Single(Step::Command(Command::ReadGroup(read))) => {
                 (PendingAnswer::read_group(shards, read), true)
             }
             ExecPlan::Single(Step::Command(command)) => {
-                (PendingAnswer::write(shards, command), true)
+                (PendingAnswer::write(shards, &self.pipeline, command), true)
             }
         };
         let request = ShardRequest::write(answer, ReplyForm::NullArray, true);

@@ -6,7 +6,9 @@ use base::NodeId;
 use base::{EntryId, Format};
 use shards::defaults::{DefaultsChange, PendingDefaults};
 use shards::problem::Diagnosis;
-use shards::{Bus, ClusterView, NodeStatus, ProposeError, ReplicaCount, Subscription, Wait};
+use shards::{
+    Bus, ClusterView, NodeStatus, Pipeline, ProposeError, ReplicaCount, Subscription, Wait,
+};
 use streams::SCAN_POSITION_BITS;
 use streams::command::{Prospect, ReadFrom, ReadLimits};
 use streams::defaults::PrefixDefaults;
@@ -98,6 +100,10 @@ impl Shards for ScriptedShards {
         self.record(shard, format!("{command:?}"))
     }
 
+    fn write_next(&self, _: &Pipeline, shard: ShardId, command: Command) -> Pending {
+        self.write(shard, command)
+    }
+
     fn read(&self, shard: ShardId, query: Query) -> Pending {
         self.record(shard, format!("{query:?}"))
     }
@@ -177,7 +183,11 @@ fn a_group_read_of_one_shard_is_proposed_without_a_probe() {
 #[test]
 fn keys_of_one_shard_are_one_request() {
     let (script, shards) = scripted();
-    let mut answer = PendingAnswer::write(&shards, Command::DeleteKeys { keys: keys("a1 a2 a1") });
+    let mut answer = PendingAnswer::write(
+        &shards,
+        &Pipeline::default(),
+        Command::DeleteKeys { keys: keys("a1 a2 a1") },
+    );
     assert!(poll(&mut answer).is_pending());
     assert!(script.answer("a", Ok(Reply::Count(2))).contains("a2"));
     assert_eq!(poll(&mut answer), Poll::Ready(Ok(Reply::Count(2))));
@@ -226,7 +236,11 @@ fn streams_of_several_shards_are_returned_in_the_order_of_the_request() {
 fn a_write_to_several_shards_that_failed_in_one_is_unknown() {
     let (script, shards) = scripted();
     let outcome = |a: Outcome, b: Outcome| {
-        let mut answer = PendingAnswer::write(&shards, Command::DeleteKeys { keys: keys("a1 b1") });
+        let mut answer = PendingAnswer::write(
+            &shards,
+            &Pipeline::default(),
+            Command::DeleteKeys { keys: keys("a1 b1") },
+        );
         script.answer("a", a);
         assert!(poll(&mut answer).is_pending());
         script.answer("b", b);
@@ -472,14 +486,14 @@ fn a_random_key_comes_from_any_shard_that_has_one() {
 #[test]
 fn a_flush_succeeds_once_every_shard_has_flushed() {
     let (script, shards) = scripted();
-    let mut answer = PendingAnswer::write(&shards, Command::Flush);
+    let mut answer = PendingAnswer::write(&shards, &Pipeline::default(), Command::Flush);
     for shard in ["b", "c", "a"] {
         assert!(poll(&mut answer).is_pending());
         assert_eq!(script.answer(shard, Ok(Reply::Ok)), "Flush");
     }
     assert_eq!(poll(&mut answer), Poll::Ready(Ok(Reply::Ok)));
 
-    let mut answer = PendingAnswer::write(&shards, Command::Flush);
+    let mut answer = PendingAnswer::write(&shards, &Pipeline::default(), Command::Flush);
     script.answer("a", Ok(Reply::Ok));
     script.answer("b", Err(ProposeError::Expired));
     script.answer("c", Ok(Reply::Ok));

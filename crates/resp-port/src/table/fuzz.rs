@@ -128,10 +128,17 @@ impl<'a> Checker<'a> {
             Write(parse) => {
                 let command = parse(args)?;
                 in_transaction(Step::Command(command.clone()));
-                (PendingAnswer::write(&self.shards, command), ReplyForm::NullString)
+                (
+                    PendingAnswer::write(&self.shards, &shards::Pipeline::default(), command),
+                    ReplyForm::NullString,
+                )
             }
             Script(parse) => (
-                PendingAnswer::write(&self.shards, parse(&self.port, args)?),
+                PendingAnswer::write(
+                    &self.shards,
+                    &shards::Pipeline::default(),
+                    parse(&self.port, args)?,
+                ),
                 ReplyForm::NullString,
             ),
             Handler::ReadGroup(parse) => {

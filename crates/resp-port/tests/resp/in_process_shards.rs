@@ -10,8 +10,8 @@ use shards::defaults::{self, DefaultsChange, DefaultsError, PendingDefaults};
 use shards::problem::Diagnosis;
 use shards::settings::Settings;
 use shards::{
-    ClusterView, NodeStatus, Outcome, Pending, ProposeError, Shards, Subscriber, Subscription,
-    SubscriptionChange, Wait, Wake,
+    ClusterView, NodeStatus, Outcome, Pending, Pipeline, ProposeError, Shards, Subscriber,
+    Subscription, SubscriptionChange, Wait, Wake,
 };
 use streams::command::{Command, Stamp};
 use streams::defaults::PrefixDefaults;
@@ -257,6 +257,10 @@ impl ClusterView for InProcessShards {
 impl Shards for InProcessShards {
     fn write(&self, shard: ShardId, command: Command) -> Pending {
         self.call(shard, Request::Write(command))
+    }
+
+    fn write_next(&self, _: &Pipeline, shard: ShardId, command: Command) -> Pending {
+        self.write(shard, command)
     }
 
     fn read(&self, shard: ShardId, query: Query) -> Pending {

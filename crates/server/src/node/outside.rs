@@ -10,7 +10,9 @@ use node_config::{Member, Outside};
 use shards::defaults::{DefaultsChange, PendingDefaults};
 use shards::problem::Diagnosis;
 use shards::settings::Settings;
-use shards::{Bus, ClusterView, NodeStatus, Pending, ReplicaCount, Shards, Subscription, Wait};
+use shards::{
+    Bus, ClusterView, NodeStatus, Pending, Pipeline, ReplicaCount, Shards, Subscription, Wait,
+};
 use streams::command::Command;
 use streams::defaults::PrefixDefaults;
 use streams::query::Query;
@@ -91,6 +93,10 @@ impl ClusterView for OutsideAddresses {
 impl Shards for OutsideAddresses {
     fn write(&self, shard: ShardId, command: Command) -> Pending {
         self.shards.write(shard, command)
+    }
+
+    fn write_next(&self, pipeline: &Pipeline, shard: ShardId, command: Command) -> Pending {
+        self.shards.write_next(pipeline, shard, command)
     }
 
     fn read(&self, shard: ShardId, query: Query) -> Pending {

@@ -7,7 +7,9 @@ use base::{Format, NodeId, ShardId};
 use shards::defaults::{DefaultsChange, PendingDefaults};
 use shards::problem::Diagnosis;
 use shards::settings::Settings;
-use shards::{Bus, ClusterView, NodeStatus, Pending, ReplicaCount, Shards, Subscription, Wait};
+use shards::{
+    Bus, ClusterView, NodeStatus, Pending, Pipeline, ReplicaCount, Shards, Subscription, Wait,
+};
 use streams::command::{Command, ReadGroup};
 use streams::defaults::PrefixDefaults;
 use streams::query::Query;
@@ -28,6 +30,16 @@ pub struct MeteredShards {
 impl MeteredShards {
     pub fn new(shards: Arc<dyn Shards>, groups: Arc<Groups>, busiest: Arc<Busiest>) -> Self {
         Self { shards, groups, busiest }
+    }
+
+    fn note_write(&self, command: &Command) {
+        match command {
+            Command::Add(add) | Command::AddIfLast { add, .. } => self.busiest.note(&add.key, 1),
+            Command::AddAll(add) => self.busiest.note(&add.key, add.entries.len() as u64),
+            Command::ReadGroup(read) => self.note_read(read),
+            Command::Fetch(fetch) => self.groups.note(&fetch.key),
+            _ => {}
+        }
     }
 
     fn note_read(&self, read: &ReadGroup) {
@@ -79,15 +91,15 @@ impl ClusterView for MeteredShards {
 
 impl Shards for MeteredShards {
     fn write(&self, shard: ShardId, command: Command) -> Pending {
-        match &command {
-            Command::Add(add) | Command::AddIfLast { add, .. } => self.busiest.note(&add.key, 1),
-            Command::AddAll(add) => self.busiest.note(&add.key, add.entries.len() as u64),
-            Command::ReadGroup(read) => self.note_read(read),
-            Command::Fetch(fetch) => self.groups.note(&fetch.key),
-            _ => {}
-        }
+        self.note_write(&command);
         let observer = observer_of(&command);
         self.shards.write(shard, command).observed(observer)
+    }
+
+    fn write_next(&self, pipeline: &Pipeline, shard: ShardId, command: Command) -> Pending {
+        self.note_write(&command);
+        let observer = observer_of(&command);
+        self.shards.write_next(pipeline, shard, command).observed(observer)
     }
 
     fn read(&self, shard: ShardId, query: Query) -> Pending {

@@ -14,6 +14,7 @@ use topology::ShardMap;
 use crate::api::answer::Pending;
 use crate::api::bus::Bus;
 use crate::api::defaults::{DefaultsChange, PendingDefaults};
+use crate::api::pipeline::Pipeline;
 use crate::api::problem::Diagnosis;
 use crate::api::settings::Settings;
 use crate::api::status::NodeStatus;
@@ -65,6 +66,9 @@ pub trait Shards: ClusterView {
     /// leader. Commands to one shard are applied in the order of the calls. A failover appears as
     /// latency, up to the request deadline.
     fn write(&self, shard: ShardId, command: Command) -> Pending;
+
+    /// As [`Shards::write`], for the next command of a pipeline.
+    fn write_next(&self, pipeline: &Pipeline, shard: ShardId, command: Command) -> Pending;
 
     /// Runs a query behind a read barrier. The queries that one task sends to one shard see states
     /// in the order of the calls. One that waits for the disk may be overtaken by other tasks' queries.

@@ -31,6 +31,7 @@ use tokio::time::Instant;
 
 use crate::api::answer::{Outcome, ProposeError};
 use crate::api::limits::MESSAGE_BYTES;
+use crate::api::pipeline::Turn;
 use crate::api::send_state::SendState;
 use crate::peers::router::Router;
 use crate::requests::empty_reads::may_lack_log_entry;
@@ -73,6 +74,7 @@ struct PendingWrite {
     charged_bytes: usize,
     waiter: Option<oneshot::Sender<Outcome>>,
     send_state: SendState,
+    turn: Turn,
     deadline: Instant,
     /// Sends whose outcome is unknown. At zero the command was certainly never proposed, so it
     /// expires with [`ProposeError::Expired`] instead of [`ProposeError::Unknown`].
@@ -218,15 +220,15 @@ impl Gateway {
     fn accept(&mut self, request: GatewayRequest, now: Instant) {
         let deadline = now + self.setup.timeout;
         match request {
-            GatewayRequest::Write { answer, bytes, .. }
-                if !self.backlog.admits(now, self.writes.len()) =>
-            {
-                self.setup.budget.give_back(bytes + PENDING_OVERHEAD_BYTES);
-                let over =
-                    ProposeError::Overloaded("more commands wait than the shard answers in time");
-                drop(answer.send(Err(over)));
-            }
-            GatewayRequest::Write { command, answer, bytes, send_state } => {
+            GatewayRequest::Write { command, answer, bytes, send_state, turn } => {
+                let over = (!self.backlog.admits(now, self.writes.len())).then_some(
+                    ProposeError::Overloaded("more commands wait than the shard answers in time"),
+                );
+                if let Some(error) = turn.refusal().or(over) {
+                    self.setup.budget.give_back(bytes + PENDING_OVERHEAD_BYTES);
+                    turn.note_failed(&error);
+                    return drop(answer.send(Err(error)));
+                }
                 let waiter = Some(answer);
                 self.writes.push_back(PendingWrite {
                     command,
@@ -234,6 +236,7 @@ impl Gateway {
                     charged_bytes: bytes + PENDING_OVERHEAD_BYTES,
                     waiter,
                     send_state,
+                    turn,
                     deadline,
                     uncertain_sends: 0,
                     answered: false,
@@ -478,28 +481,35 @@ impl Gateway {
 /// leader doesn't use up the memory of other shards. A leader may know the first `numbered` writes:
 /// they keep their numbers, with [`Command::Void`] in place of the command, so that a command
 /// already sent has been applied by now or never will be. Later writes are removed, and their
-/// numbers become free.
+/// numbers become free. The appends that follow an expired write in its pipeline expire with it.
 fn expire_writes(writes: &mut VecDeque<PendingWrite>, numbered: usize, now: Instant) -> usize {
     let void_bytes = Command::Void.approximate_bytes();
     let mut freed = 0;
-    let mut gone = 0;
+    let mut is_pipeline_hit = false;
     // Writes are in the order of their deadlines.
-    for (at, write) in writes.iter_mut().enumerate().take_while(|(_, write)| write.deadline <= now)
-    {
+    for (at, write) in writes.iter_mut().enumerate() {
+        if write.deadline > now && !is_pipeline_hit {
+            break;
+        }
+        if write.deadline > now && write.turn.refusal().is_none() {
+            continue;
+        }
         let Some(waiter) = write.waiter.take() else { continue };
         let error =
             if write.uncertain_sends > 0 { ProposeError::Unknown } else { ProposeError::Expired };
+        write.turn.note_failed(&error);
+        is_pipeline_hit |= write.turn.is_in_pipeline();
         drop(waiter.send(Err(error)));
         let kept = if at < numbered { void_bytes } else { 0 };
         freed += write.charged_bytes - kept;
         write.bytes = kept;
         write.charged_bytes = kept;
         write.command = Command::Void;
-        if at >= numbered {
-            gone += 1;
-        }
     }
-    writes.drain(numbered..numbered + gone);
+    if freed > 0 {
+        let mut positions = 0..;
+        writes.retain(|write| positions.next() < Some(numbered) || write.waiter.is_some());
+    }
     freed
 }
 

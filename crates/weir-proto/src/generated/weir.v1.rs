@@ -5064,8 +5064,10 @@ pub mod streams_client {
         }
         /// Appends many entries without waiting for each one. There is one response for each request
         /// message, and one result in it for each append, both in order. Entries of one stream are
-        /// appended in the order in which they were sent. A failed append does not stop those after it;
-        /// for all or none, use `AppendAll`. The server stops reading while too many bytes are unanswered.
+        /// appended in the order in which they were sent. An invalid append does not stop those after it;
+        /// for all or none, use `AppendAll`. If one is refused for the moment, so are the later ones for its
+        /// shard, until all are answered and a second has passed. The server stops reading while too many
+        /// bytes are unanswered.
         pub async fn append_many(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::AppendManyRequest>,
@@ -5486,8 +5488,10 @@ pub mod streams_server {
             + 'static;
         /// Appends many entries without waiting for each one. There is one response for each request
         /// message, and one result in it for each append, both in order. Entries of one stream are
-        /// appended in the order in which they were sent. A failed append does not stop those after it;
-        /// for all or none, use `AppendAll`. The server stops reading while too many bytes are unanswered.
+        /// appended in the order in which they were sent. An invalid append does not stop those after it;
+        /// for all or none, use `AppendAll`. If one is refused for the moment, so are the later ones for its
+        /// shard, until all are answered and a second has passed. The server stops reading while too many
+        /// bytes are unanswered.
         async fn append_many(
             &self,
             request: tonic::Request<tonic::Streaming<super::AppendManyRequest>>,

@@ -9,7 +9,8 @@ use parking_lot::Mutex;
 use shards::defaults::{DefaultsChange, PendingDefaults};
 use shards::problem::Diagnosis;
 use shards::{
-    Bus, ClusterView, NodeStatus, Pending, ReplicaCount, ShardStatus, Shards, Subscription, Wait,
+    Bus, ClusterView, NodeStatus, Pending, Pipeline, ReplicaCount, ShardStatus, Shards,
+    Subscription, Wait,
 };
 use streams::command::{Add, AddId, Command, GroupStart, ReadFrom, ReadGroup, ReadLimits, Stamp};
 use streams::defaults::PrefixDefaults;
@@ -148,6 +149,10 @@ impl Shards for SmallShard {
         let mut state = self.state.lock().clone();
         let applied = state.apply_with(self.dialect, &NoBlocks, NOW, &command).expect("no fault");
         Pending::ready(Ok(state.resolve(&NoBlocks, applied.reply).expect("no fault")))
+    }
+
+    fn write_next(&self, _: &Pipeline, shard: ShardId, command: Command) -> Pending {
+        self.write(shard, command)
     }
 
     fn read(&self, _: ShardId, query: Query) -> Pending {

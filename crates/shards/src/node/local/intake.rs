@@ -14,6 +14,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::api::answer::{Outcome, Pending, ProposeError};
 use crate::api::format;
+use crate::api::pipeline::Turn;
 use crate::api::send_state::SendState;
 use crate::group::shard::Group;
 use crate::node::common::{CommonParts, pending_bytes_max};
@@ -60,18 +61,20 @@ impl Intake {
         }
     }
 
-    pub(crate) fn write(&self, shard: ShardId, mut command: Command) -> Pending {
+    pub(crate) fn write(&self, shard: ShardId, mut command: Command, turn: Turn) -> Pending {
         if let Err(error) = self.fit_format(&mut command, Command::feature, format::fit_scans) {
             return Pending::ready(Err(error));
         }
         if command.needs_disk_space()
             && let Some(full) = self.full_voter(shard)
         {
-            return Pending::ready(Err(ProposeError::DiskFull(full)));
+            let error = ProposeError::DiskFull(full);
+            turn.note_failed(&error);
+            return Pending::ready(Err(error));
         }
         let (answer, pending) = Pending::new();
         let send_state = SendState::default();
-        self.send(shard, Request::Write { command, answer, send_state: send_state.clone() });
+        self.send(shard, Request::Write { command, answer, send_state: send_state.clone(), turn });
         pending.withdrawable(send_state)
     }
 

@@ -73,14 +73,15 @@ impl GatewayStarter {
         let thread = self.threads.of(shard);
         let route = || Route::new(shard, running.subscribe(), self.router.clone());
 
-        let (gateway, requests) = Handle::new(self.budget.clone());
+        let budget = self.budget.share();
+        let (gateway, requests) = Handle::new(budget.clone());
         let setup = GatewaySetup {
             origin: self.origin,
             shard,
             route: route(),
             router: self.router.clone(),
             routing: self.routing.clone(),
-            budget: self.budget.clone(),
+            budget,
             timeout: self.request_timeout,
             requests,
         };

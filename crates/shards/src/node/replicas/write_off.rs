@@ -22,6 +22,7 @@ use topology::{Meta, MetaCommand, WRITE_OFF_RANGES_MAX, WriteOff};
 
 use crate::api::answer::AdminError;
 use crate::api::format;
+use crate::api::pipeline::Turn;
 use crate::node::local::groups::Groups;
 use crate::node::local::intake::Intake;
 use crate::node::replicas::keeper::ReplicaKeeper;
@@ -124,7 +125,8 @@ impl WriteOffs {
         let after_index = positions.values().filter_map(|it| it.index()).max().unwrap_or(0);
         for blocks in unrepaired.blocks.chunks(WRITE_OFF_RANGES_MAX) {
             if has_majority {
-                match self.intake.write(shard, Command::WriteOff(blocks.to_vec())).await {
+                let command = Command::WriteOff(blocks.to_vec());
+                match self.intake.write(shard, command, Turn::default()).await {
                     Ok(Reply::Count(_)) => {}
                     Ok(other) => return Err(AdminError::unknown(format!("{other:?}"))),
                     Err(error) => {

@@ -14,6 +14,7 @@ use super::ShardService;
 use crate::api::answer::{Pending, ProposeError};
 use crate::api::bus::Bus;
 use crate::api::defaults::{DefaultsChange, DefaultsError, PendingDefaults};
+use crate::api::pipeline::{Pipeline, Turn};
 use crate::api::problem::Diagnosis;
 use crate::api::settings::Settings;
 use crate::api::shards::{ClusterView, ReplicaCount, Shards};
@@ -69,7 +70,12 @@ impl ClusterView for ShardService {
 
 impl Shards for ShardService {
     fn write(&self, shard: ShardId, command: Command) -> Pending {
-        self.intake.write(shard, command)
+        self.intake.write(shard, command, Turn::default())
+    }
+
+    fn write_next(&self, pipeline: &Pipeline, shard: ShardId, command: Command) -> Pending {
+        let turn = pipeline.add(shard, command.needs_disk_space());
+        self.intake.write(shard, command, turn)
     }
 
     fn read(&self, shard: ShardId, query: Query) -> Pending {

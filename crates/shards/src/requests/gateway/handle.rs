@@ -10,12 +10,13 @@ use tokio::sync::{mpsc, oneshot};
 use topology::ShardMap;
 
 use crate::api::answer::{Outcome, ProposeError};
+use crate::api::pipeline::Turn;
 use crate::api::send_state::SendState;
 use crate::requests::queued::Caller;
 
 /// A request of a client, on its way to a gateway.
 pub(crate) enum Request {
-    Write { command: Command, answer: oneshot::Sender<Outcome>, send_state: SendState },
+    Write { command: Command, answer: oneshot::Sender<Outcome>, send_state: SendState, turn: Turn },
     Read { query: Query, caller: Caller, answer: oneshot::Sender<Outcome> },
 }
 
@@ -23,11 +24,22 @@ impl Request {
     /// A command of the node itself, and the receiver of its reply.
     pub(crate) fn own(command: Command) -> (Self, oneshot::Receiver<Outcome>) {
         let (answer, answered) = oneshot::channel();
-        (Self::Write { command, answer, send_state: SendState::default() }, answered)
+        (
+            Self::Write {
+                command,
+                answer,
+                send_state: SendState::default(),
+                turn: Turn::default(),
+            },
+            answered,
+        )
     }
 
     /// Answers in the place of a shard.
     pub(crate) fn answer(self, outcome: Outcome) {
+        if let (Self::Write { turn, .. }, Err(error)) = (&self, &outcome) {
+            turn.note_failed(error);
+        }
         let (Self::Write { answer, .. } | Self::Read { answer, .. }) = self;
         drop(answer.send(outcome));
     }
@@ -40,6 +52,7 @@ pub(crate) enum GatewayRequest {
         answer: oneshot::Sender<Outcome>,
         bytes: usize,
         send_state: SendState,
+        turn: Turn,
     },
     Read {
         query: Query,
@@ -62,18 +75,33 @@ pub(crate) struct NextMap {
 /// connections: 1,404 bytes, the command included.
 pub(crate) const PENDING_OVERHEAD_BYTES: usize = 1_300;
 
-/// Limits the bytes of commands pending in all gateways of a node.
+/// With so many bytes pending, a gateway is *crowded*: some 3,600 small commands. They fill all calls that
+/// it may have in flight, and are fewer than its backlog ever refuses.
+const CROWDED_BYTES: usize = 5 << 20;
+
+/// Limits the bytes of commands pending in all gateways of a node, and counts those of one.
 pub(crate) struct Budget {
-    used: AtomicUsize,
+    used: Arc<AtomicUsize>,
+    used_here: AtomicUsize,
     bytes_max: usize,
 }
 
 impl Budget {
     pub(crate) fn new(bytes_max: usize) -> Arc<Self> {
-        Arc::new(Self { used: AtomicUsize::new(0), bytes_max })
+        Arc::new(Self { used: Arc::default(), used_here: AtomicUsize::new(0), bytes_max })
+    }
+
+    /// The same budget, for a further gateway.
+    pub(crate) fn share(&self) -> Arc<Self> {
+        Arc::new(Self {
+            used: self.used.clone(),
+            used_here: AtomicUsize::new(0),
+            bytes_max: self.bytes_max,
+        })
     }
 
     pub(crate) fn take(&self, bytes: usize) -> bool {
+        self.used_here.fetch_add(bytes, Ordering::Relaxed);
         let before = self.used.fetch_add(bytes, Ordering::Relaxed);
         // A command larger than the whole budget is accepted while nothing else is pending.
         if before > 0 && before.saturating_add(bytes) > self.bytes_max {
@@ -84,7 +112,14 @@ impl Budget {
     }
 
     pub(crate) fn give_back(&self, bytes: usize) {
+        self.used_here.fetch_sub(bytes, Ordering::Relaxed);
         self.used.fetch_sub(bytes, Ordering::Relaxed);
+    }
+
+    /// Half of the budget is kept for clients that have nothing pending.
+    fn is_crowded(&self) -> bool {
+        self.used_here.load(Ordering::Relaxed) >= CROWDED_BYTES
+            || self.used.load(Ordering::Relaxed) >= self.bytes_max / 2
     }
 }
 
@@ -106,16 +141,19 @@ impl Handle {
         command: Command,
         answer: oneshot::Sender<Outcome>,
         send_state: SendState,
+        turn: Turn,
     ) {
         let bytes = command.approximate_bytes();
         if !self.budget.take(bytes + PENDING_OVERHEAD_BYTES) {
             let over =
                 ProposeError::Overloaded("memory for pending commands is exhausted on this node");
+            turn.note_failed(&over);
             drop(answer.send(Err(over)));
             return;
         }
-        if self.requests.send(GatewayRequest::Write { command, answer, bytes, send_state }).is_err()
-        {
+        turn.note_crowded(self.budget.is_crowded());
+        let request = GatewayRequest::Write { command, answer, bytes, send_state, turn };
+        if self.requests.send(request).is_err() {
             // The node is stopping. The sender of the reply is dropped with the request.
             self.budget.give_back(bytes + PENDING_OVERHEAD_BYTES);
         }
@@ -123,8 +161,8 @@ impl Handle {
 
     pub(crate) fn send(&self, request: Request) {
         match request {
-            Request::Write { command, answer, send_state } => {
-                self.write(command, answer, send_state)
+            Request::Write { command, answer, send_state, turn } => {
+                self.write(command, answer, send_state, turn)
             }
             Request::Read { query, caller, answer } => {
                 drop(self.requests.send(GatewayRequest::Read { query, caller, answer }));

@@ -52,7 +52,8 @@ impl Gateway {
             let command = std::mem::replace(&mut write.command, Command::Void);
             let send_state = std::mem::take(&mut write.send_state);
             if let Some(answer) = write.waiter.take() {
-                requests.push(Request::Write { command, answer, send_state });
+                let turn = std::mem::take(&mut write.turn);
+                requests.push(Request::Write { command, answer, send_state, turn });
             }
             self.setup.budget.give_back(std::mem::take(&mut write.charged_bytes));
             write.answered = true;

@@ -6,6 +6,7 @@ use streams::command::{Add, AddId};
 use streams::query::Query;
 
 use super::*;
+use crate::api::pipeline::Pipeline;
 use crate::requests::gateway::handle::Handle;
 use crate::requests::queued::{Caller, Queries};
 
@@ -34,6 +35,7 @@ fn write(uncertain_sends: u32, deadline: Instant) -> (PendingWrite, Answer) {
         charged_bytes,
         waiter: Some(answer),
         send_state,
+        turn: Turn::default(),
         deadline,
         uncertain_sends,
         answered,
@@ -69,6 +71,23 @@ async fn an_expired_command_keeps_its_number_if_it_was_sent_and_is_removed_other
 }
 
 #[tokio::test]
+async fn the_later_appends_of_a_pipeline_expire_with_an_earlier_one() {
+    let now = Instant::now();
+    let later = now + Duration::from_secs(1);
+    let made = [write(0, now), write(0, later), write(0, later)];
+    let (mut writes, answers): (VecDeque<PendingWrite>, Vec<Answer>) = made.into_iter().unzip();
+    let pipeline = Pipeline::default();
+    for at in [0, 2] {
+        writes[at].turn = pipeline.add(ShardId(0), true);
+    }
+    expire_writes(&mut writes, 0, now);
+    let answers: Vec<_> = answers.into_iter().map(|mut answer| answer.try_recv().ok()).collect();
+    let expired = Some(Err(ProposeError::Expired));
+    assert_eq!(answers, [expired.clone(), None, expired]);
+    assert_eq!(writes.len(), 1);
+}
+
+#[tokio::test]
 async fn pending_commands_are_charged_with_their_overhead_and_refused_beyond_the_budget() {
     let room_for = 3;
     let command = || write(0, Instant::now()).0.command;
@@ -76,7 +95,7 @@ async fn pending_commands_are_charged_with_their_overhead_and_refused_beyond_the
     let (handle, mut work) = Handle::new(Budget::new(room_for * each));
     let ask = || {
         let (answer, outcome) = oneshot::channel();
-        handle.write(command(), answer, SendState::default());
+        handle.write(command(), answer, SendState::default(), Turn::default());
         outcome
     };
     let mut outcomes: Vec<Answer> = (0..=room_for).map(|_| ask()).collect();
@@ -98,6 +117,7 @@ async fn a_command_can_be_withdrawn_unless_a_leader_may_have_proposed_it() {
             command,
             answer,
             bytes: 1000,
+            turn: Turn::default(),
             send_state: send_state.clone(),
         }));
         pending.withdrawable(send_state)
@@ -141,6 +161,7 @@ async fn an_empty_reply_is_ignored_once_the_command_was_sent_to_another_leader()
             command,
             answer,
             bytes: 1000,
+            turn: Turn::default(),
             send_state: SendState::default(),
         }));
         gateway.send_run(NodeId(2));
