@@ -226,6 +226,7 @@ impl<S: Socket> Connection<S> {
                     .replies
                     .write_ready(&mut self.output, &self.port, &self.session.client)
                     .await?;
+            let has_finished_exec = self.finish_exec();
             if self.session.client.are_replies_withheld() {
                 self.output.clear();
                 self.waiting = None;
@@ -234,7 +235,7 @@ impl<S: Socket> Connection<S> {
             let client = &self.session.client;
             self.port.clients.set_blocked_on(client, self.replies.blocked_read());
             self.reply_memory.set(self.unsent_bytes());
-            if !has_written {
+            if !has_written && !has_finished_exec {
                 break;
             }
         }

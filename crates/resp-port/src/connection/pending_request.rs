@@ -34,6 +34,9 @@ pub(super) struct PendingRequest {
     pub(super) form: ReplyForm,
     /// For EXEC: how to write the reply to the transaction.
     pub(super) exec: Option<ExecReply>,
+    /// Whether it is an EXEC with requests that the connection runs itself, after the commit. The
+    /// connection then publishes the messages of its scripts, too, so that all keep their order.
+    pub(super) has_local: bool,
     /// Whether the answer counts towards `rdb_changes_since_last_save`. A history read doesn't.
     pub(super) counts_as_change: bool,
     pub(super) size: ReplySize,
@@ -83,6 +86,11 @@ impl ReplySize {
 const UNBLOCKED: &str = "UNBLOCKED client unblocked via CLIENT UNBLOCK";
 
 impl PendingRequest {
+    /// Whether no other request starts before this one is answered.
+    pub(super) fn is_exclusive(&self) -> bool {
+        self.has_local || self.answer.is_exclusive()
+    }
+
     pub(super) fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
         if self.outcome.is_none() {
             // tokio's budget would otherwise interrupt a batch of answers that are ready.
@@ -132,7 +140,9 @@ impl PendingRequest {
                 Some(UNBLOCKED.into())
             }
             Some(Ok(reply)) => {
-                publishing::publish(&*port.shards, &reply);
+                if !self.has_local {
+                    publishing::publish(&*port.shards, &reply);
+                }
                 if self.counts_as_change {
                     port.counters.changes.add(changes_count(&reply));
                 }

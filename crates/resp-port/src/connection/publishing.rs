@@ -7,6 +7,8 @@ use shards::Shards;
 use streams::reply::{Entry, Reply};
 
 use super::pending_request::PendingRequest;
+use crate::commands::pubsub;
+use crate::session::transaction::{ExecReply, Remainder};
 use crate::shared::channels::Channels;
 use crate::spec::Group;
 
@@ -22,7 +24,7 @@ pub(super) fn publish(shards: &dyn Shards, reply: &Reply<Entry>) {
     }
 }
 
-/// Publishes for a client that has left before its replies. Its scripts run all the same.
+/// Publishes for a client that has left before its replies. Its scripts and transactions run all the same.
 pub(super) fn publish_later(
     shards: &Arc<dyn Shards>,
     unanswered: impl Iterator<Item = PendingRequest>,
@@ -30,20 +32,39 @@ pub(super) fn publish_later(
     let may_run_scripts =
         |it: &PendingRequest| it.spec.doc.group == Group::Scripting || it.exec.is_some();
     let answers: Vec<_> =
-        unanswered.filter(may_run_scripts).map(|it| (it.outcome, it.answer)).collect();
+        unanswered.filter(may_run_scripts).map(|it| (it.outcome, it.answer, it.exec)).collect();
     // Without a runtime, the node is ending.
     let runtime = tokio::runtime::Handle::try_current().ok().filter(|_| !answers.is_empty());
     let Some(runtime) = runtime else { return };
     let shards = Arc::clone(shards);
     runtime.spawn(async move {
-        for (outcome, answer) in answers {
+        for (outcome, answer, exec) in answers {
             let outcome = match outcome {
                 Some(outcome) => outcome,
                 None => answer.await,
             };
-            if let Ok(reply) = outcome {
-                publish(&*shards, &reply);
+            match (outcome, exec) {
+                (Ok(reply), Some(exec)) => publish_remainders(&*shards, &exec, &reply),
+                (Ok(reply), None) => publish(&*shards, &reply),
+                (Err(_), _) => {}
             }
         }
     });
+}
+
+fn publish_remainders(shards: &dyn Shards, exec: &ExecReply, reply: &Reply<Entry>) {
+    for remainder in exec.remainders(reply) {
+        match remainder {
+            Remainder::Step(step) => publish(shards, step),
+            Remainder::Local(_, spec, args) => {
+                // Its size was checked when it was queued.
+                if spec.publishes()
+                    && let Ok(message) = pubsub::message_of(args, usize::MAX)
+                    && let Some(bus) = shards.bus()
+                {
+                    bus.publish(&Channels::notice(&message));
+                }
+            }
+        }
+    }
 }

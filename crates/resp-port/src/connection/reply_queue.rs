@@ -47,6 +47,13 @@ impl PendingReply {
         }
     }
 
+    fn into_request(self) -> Option<Box<PendingRequest>> {
+        match self {
+            Self::Request(request) => Some(request),
+            Self::Written(_) | Self::Begun(_) => None,
+        }
+    }
+
     fn request(&self) -> Option<&PendingRequest> {
         match self {
             Self::Request(request) => Some(request),
@@ -63,7 +70,7 @@ pub(super) struct ReplyQueue {
     reads: usize,
     /// Pending writes.
     writes: usize,
-    /// Pending requests behind which nothing starts: see [`PendingAnswer::is_exclusive`].
+    /// Pending requests behind which nothing starts: see [`PendingRequest::is_exclusive`].
     exclusive: usize,
     /// Written bytes, except those of the last reply, which may still grow.
     written_bytes: usize,
@@ -78,10 +85,8 @@ pub(super) struct ReplyQueue {
 
 impl Drop for ReplyQueue {
     fn drop(&mut self) {
-        let unanswered = self.replies.drain(..).filter_map(|reply| match reply {
-            PendingReply::Request(request) => Some(*request),
-            PendingReply::Written(_) | PendingReply::Begun(_) => None,
-        });
+        let unanswered =
+            self.replies.drain(..).filter_map(PendingReply::into_request).map(|it| *it);
         publishing::publish_later(&self.shards, unanswered);
     }
 }
@@ -219,7 +224,7 @@ impl ReplyQueue {
             RequestKind::Read => self.reads += 1,
             RequestKind::Write => self.writes += 1,
         }
-        self.exclusive += usize::from(request.answer.is_exclusive());
+        self.exclusive += usize::from(request.is_exclusive());
         self.written_bytes = self.written_bytes();
         self.replies.push_back(PendingReply::Request(Box::new(request)));
     }
@@ -258,7 +263,7 @@ impl ReplyQueue {
     ) -> Result<bool, RangeBroken> {
         let mut has_moved = false;
         while let Some(front) = self.replies.front_mut() {
-            if front.poll(context).is_pending() {
+            if front.poll(context).is_pending() || front.request().is_some_and(|it| it.has_local) {
                 break;
             }
             has_moved = true;
@@ -285,6 +290,12 @@ impl ReplyQueue {
         Ok(has_moved)
     }
 
+    /// Takes the oldest request if it has its answer, and local requests to run.
+    pub(super) fn take_committed_exec(&mut self) -> Option<Box<PendingRequest>> {
+        let is_due = |it: &PendingRequest| it.has_local && it.outcome.is_some();
+        self.replies.pop_front_if(|front| front.request().is_some_and(is_due))?.into_request()
+    }
+
     fn continue_with(&mut self, range: Option<LongRange>) {
         if let Some(range) = range {
             self.reads += 1;
@@ -292,7 +303,8 @@ impl ReplyQueue {
         }
     }
 
-    fn write_answered(
+    /// Writes the reply to a request that was taken from the front.
+    pub(super) fn write_answered(
         &mut self,
         mut request: PendingRequest,
         output: &mut BytesMut,
@@ -301,7 +313,7 @@ impl ReplyQueue {
     ) {
         self.request_bytes -= request.request_bytes;
         self.request_memory.set(self.request_bytes);
-        self.exclusive -= usize::from(request.answer.is_exclusive());
+        self.exclusive -= usize::from(request.is_exclusive());
         if request.early_bytes > 0 {
             self.early_memory.set(self.early_memory.bytes() - request.early_bytes);
         }

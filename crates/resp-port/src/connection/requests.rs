@@ -377,6 +377,7 @@ impl<S: Socket> Connection<S> {
             answer,
             kind,
             form,
+            has_local: exec.as_ref().is_some_and(ExecReply::has_local),
             exec,
             counts_as_change,
             size,

@@ -6,9 +6,10 @@ use bytes::{Bytes, BytesMut};
 use resp::Writer;
 use service::access::audit;
 use streams::command::{Command, Step};
-use streams::reply::Reply;
+use streams::reply::{Entry, Reply};
 
 use super::Connection;
+use super::publishing;
 use super::requests::ShardRequest;
 use super::route::{check_command, route};
 use super::socket::Socket;
@@ -19,7 +20,7 @@ use crate::protocol::reply::ReplyForm;
 use crate::session::HandlerContext;
 use crate::session::placement::placement_of;
 use crate::session::transaction::{
-    ExecPlan, ExecReply, QueuedRequest, ReplyPart, plan, reply_form_of, written_error,
+    ExecPlan, ExecReply, QueuedRequest, Remainder, ReplyPart, plan, reply_form_of, written_error,
 };
 use crate::shared::inbox::CloseReason;
 use crate::shared::port::RequestResult;
@@ -185,19 +186,21 @@ impl<S: Socket> Connection<S> {
             let placement_of = |key: &[u8]| placement_of(&self.port, key);
             Ok((plan(watched, steps, placement_of, has_one_shard)?, parts))
         });
-        let (mut plan, parts) = match taken {
+        let (mut plan, mut parts) = match taken {
             Ok(taken) => taken,
             Err(error) => return self.reject(spec, &error),
         };
         plan.commands_mut().for_each(|command| self.grant_channels(command));
-        let Some(parts) = self.run_local_requests(parts) else { return };
+        if !self.run_descriptions(&mut parts) {
+            return self.session.client.inbox.close(CloseReason::Overflow);
+        }
         for (spec, args) in &audited {
             self.session.client.audit(spec, args, audit::STARTED);
         }
         let shards = &self.port.shards;
         let (answer, is_single) = match plan {
             ExecPlan::Empty => {
-                return self.reply_exec(spec, &ExecReply { parts, is_single: false });
+                return self.reply_exec(spec, ExecReply { parts, is_single: false });
             }
             ExecPlan::Atomic(transaction) => (
                 PendingAnswer::write(shards, &self.pipeline, Command::Transaction(transaction)),
@@ -215,28 +218,58 @@ impl<S: Socket> Connection<S> {
         self.send(spec, ShardRequest { exec: Some(ExecReply { parts, is_single }), ..request });
     }
 
-    /// Runs the requests that the connection answers itself, and returns the parts of EXEC's reply.
-    ///
-    /// If their replies exceed the limit on unsent output, the connection is closed, no shard gets
-    /// a request, and the result is `None`.
-    fn run_local_requests(&mut self, parts: Vec<ExecPart>) -> Option<Vec<ReplyPart>> {
-        let mut room = self.port.output_bytes_max(true);
-        let mut replies = Vec::with_capacity(parts.len());
+    /// Runs the first local requests, as far as they have no effect. Returns whether their replies, which may
+    /// be large, fit the limit on unsent output: after the commit it would be too late to refuse.
+    fn run_descriptions(&mut self, parts: &mut [ReplyPart]) -> bool {
+        let mut replies_bytes = 0;
         for part in parts {
-            replies.push(match part {
-                ExecPart::Reply(reply) => reply,
-                ExecPart::Local(spec, args) => {
-                    let written = self.run_queued_local(spec, &args);
-                    let Some(left) = room.checked_sub(written.len()) else {
-                        self.session.client.inbox.close(CloseReason::Overflow);
-                        return None;
-                    };
-                    room = left;
-                    ReplyPart::Written(written)
-                }
-            });
+            let ReplyPart::Local(spec, args) = part else { continue };
+            if !matches!(spec.container.unwrap_or(spec.name), "COMMAND" | "ECHO" | "INFO" | "PING")
+            {
+                break;
+            }
+            let written = self.run_queued_local(spec, args);
+            replies_bytes += written.len();
+            if replies_bytes > self.port.output_bytes_max(true) {
+                return false;
+            }
+            *part = ReplyPart::Written(written);
         }
-        Some(replies)
+        true
+    }
+
+    /// Runs the local requests of the oldest pending request, if it is an EXEC that waits for that, and
+    /// writes its reply. Returns whether it did.
+    pub(super) fn finish_exec(&mut self) -> bool {
+        let Some(mut request) = self.replies.take_committed_exec() else { return false };
+        if let (Some(exec), Some(Ok(reply))) = (&mut request.exec, &request.outcome) {
+            self.run_remainders(exec, reply);
+        }
+        self.replies.write_answered(*request, &mut self.output, &self.port, &self.session.client);
+        true
+    }
+
+    /// Does what a transaction has left to this node. Closes the connection if the replies exceed the limit
+    /// on unsent output.
+    fn run_remainders(&mut self, exec: &mut ExecReply, reply: &Reply<Entry>) {
+        let mut replies = Vec::new();
+        let mut replies_bytes = 0;
+        for remainder in exec.remainders(reply) {
+            match remainder {
+                Remainder::Step(step) => publishing::publish(&*self.port.shards, step),
+                Remainder::Local(at, spec, args) => {
+                    let written = self.run_queued_local(spec, args);
+                    replies_bytes += written.len();
+                    if replies_bytes > self.port.output_bytes_max(true) {
+                        return self.session.client.inbox.close(CloseReason::Overflow);
+                    }
+                    replies.push((at, written));
+                }
+            }
+        }
+        for (at, written) in replies {
+            exec.parts[at] = ReplyPart::Written(written);
+        }
     }
 
     fn run_queued_local(&mut self, spec: &'static Spec, args: &[Bytes]) -> BytesMut {
@@ -263,33 +296,28 @@ impl<S: Socket> Connection<S> {
     }
 
     /// Replies to an EXEC that no shard takes part in.
-    fn reply_exec(&mut self, spec: &'static Spec, reply: &ExecReply) {
+    fn reply_exec(&mut self, spec: &'static Spec, mut exec: ExecReply) {
+        let no_steps = Reply::Transaction(Vec::new());
+        self.run_remainders(&mut exec, &no_steps);
         self.record(spec, &self.args, Duration::ZERO, RequestResult::OK);
         if self.session.take_wants_reply() {
             let protocol = self.session.protocol;
             let mut out = Writer::new(self.replies.tail(&mut self.output), protocol);
-            reply.write(&mut out, &Reply::Transaction(Vec::new()));
+            exec.write(&mut out, &no_steps);
         }
     }
 }
 
-/// One request of an EXEC that is about to run.
-enum ExecPart {
-    Reply(ReplyPart),
-    /// To be run by this connection.
-    Local(&'static Spec, Vec<Bytes>),
-}
-
 /// Separates the steps for the shard from the parts of EXEC's reply.
-fn split(requests: Vec<QueuedRequest>) -> (Vec<Step>, Vec<ExecPart>) {
+fn split(requests: Vec<QueuedRequest>) -> (Vec<Step>, Vec<ReplyPart>) {
     let mut steps = Vec::new();
     let part = |request| match request {
         QueuedRequest::Step(step, form) => {
             steps.push(*step);
-            ExecPart::Reply(ReplyPart::Step(form))
+            ReplyPart::Step(form)
         }
-        QueuedRequest::Replied(written) => ExecPart::Reply(ReplyPart::Written(written)),
-        QueuedRequest::Local(spec, args) => ExecPart::Local(spec, args),
+        QueuedRequest::Replied(written) => ReplyPart::Written(written),
+        QueuedRequest::Local(spec, args) => ReplyPart::Local(spec, args),
     };
     let parts = requests.into_iter().map(part).collect();
     (steps, parts)

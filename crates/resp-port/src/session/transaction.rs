@@ -4,8 +4,8 @@
 //! A transaction becomes one command of one shard, so all of its keys need the same [`Placement`].
 //! A command on several shards is accepted only as the single request of a transaction.
 //!
-//! Commands that the connection answers itself (PING, PUBLISH) run when EXEC arrives, before the
-//! shard applies the rest. If a watched key has changed, EXEC replies null although they ran.
+//! Commands that the connection answers itself, such as PUBLISH, take effect once the shard has
+//! applied the rest, and not at all if it hasn't.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 use bytes::{Bytes, BytesMut};
 use resp::{Protocol, Writer};
 use streams::command::{Command, Step, Transaction};
+use streams::error::Refusal;
 use streams::reply::{Entry, Reply};
 
 use super::placement::{Placement, common_placement};
@@ -47,7 +48,7 @@ pub(crate) struct TransactionQueue {
 pub(crate) enum QueuedRequest {
     /// A step of the shard's transaction.
     Step(Box<Step>, ReplyForm),
-    /// Run by the connection when EXEC arrives.
+    /// Run by the connection after the commit.
     Local(&'static Spec, Vec<Bytes>),
     /// Its reply is known already: an error, for example.
     Replied(BytesMut),
@@ -242,6 +243,8 @@ pub(crate) fn plan(
 pub(crate) enum ReplyPart {
     /// The next reply of the shard.
     Step(ReplyForm),
+    /// A request that the connection has yet to run.
+    Local(&'static Spec, Vec<Bytes>),
     Written(BytesMut),
 }
 
@@ -254,37 +257,75 @@ pub(crate) struct ExecReply {
     pub(crate) is_single: bool,
 }
 
+/// What a request of an applied transaction has left to do at the client's node.
+pub(crate) enum Remainder<'a> {
+    /// The reply to a step, which may have messages of a script.
+    Step(&'a Reply<Entry>),
+    /// The request at this position.
+    Local(usize, &'static Spec, &'a [Bytes]),
+}
+
 impl ExecReply {
+    pub(crate) fn has_local(&self) -> bool {
+        self.parts.iter().any(|part| matches!(part, ReplyPart::Local(..)))
+    }
+
+    /// The replies to the steps; `None` if a watched key changed, or the shard refused the transaction.
+    fn steps<'a>(&self, reply: &'a Reply<Entry>) -> Option<&'a [Reply<Entry>]> {
+        match reply {
+            Reply::Transaction(steps) => Some(steps),
+            Reply::Refused(refusal) if refusal.is_limit() => None,
+            reply => self.is_single.then(|| std::slice::from_ref(reply)),
+        }
+    }
+
+    /// What is left to do after a reply, in the order of the requests, and as far as the shard has come.
+    pub(crate) fn remainders<'a>(&'a self, reply: &'a Reply<Entry>) -> Vec<Remainder<'a>> {
+        let mut remainders = Vec::new();
+        let Some(mut steps) = self.steps(reply).map(<[_]>::iter) else { return remainders };
+        for (at, part) in self.parts.iter().enumerate() {
+            match part {
+                ReplyPart::Step(_) => match steps.next() {
+                    None | Some(Reply::Refused(Refusal::Interrupted(_))) => break,
+                    Some(step) => remainders.push(Remainder::Step(step)),
+                },
+                ReplyPart::Local(spec, args) => remainders.push(Remainder::Local(at, spec, args)),
+                ReplyPart::Written(_) => {}
+            }
+        }
+        remainders
+    }
+
     /// Writes the reply to EXEC. Returns its text if it is an error.
     pub(crate) fn write(
         &self,
         out: &mut Writer<'_>,
         reply: &Reply<Entry>,
     ) -> Option<Cow<'static, str>> {
-        let steps = match reply {
-            Reply::Transaction(steps) => steps.as_slice(),
-            reply if self.is_single => std::slice::from_ref(reply),
-            Reply::Refused(refusal) if refusal.is_limit() => {
-                let text = format!(
-                    "EXECABORT Transaction discarded because of: {}",
-                    refusal_text(refusal)
-                );
-                out.error(&text);
-                return Some(text.into());
-            }
-            // A watched key changed, or the shard refused the transaction.
-            reply => return reply::write(out, reply, ReplyForm::NullArray),
+        if let Reply::Refused(refusal) = reply
+            && refusal.is_limit()
+        {
+            let text =
+                format!("EXECABORT Transaction discarded because of: {}", refusal_text(refusal));
+            out.error(&text);
+            return Some(text.into());
+        }
+        let Some(steps) = self.steps(reply) else {
+            return reply::write(out, reply, ReplyForm::NullArray);
         };
-        let mut steps = steps.iter();
+        let mut unwritten = steps.iter();
         out.array(self.parts.len());
         for part in &self.parts {
-            match part {
-                ReplyPart::Written(written) => out.written(written),
-                ReplyPart::Step(form) => match steps.next() {
-                    Some(step) => drop(reply::write(out, step, *form)),
-                    None => out.null(),
-                },
-            }
+            let (step, form) = match part {
+                ReplyPart::Written(written) => {
+                    out.written(written);
+                    continue;
+                }
+                ReplyPart::Step(form) => (unwritten.next(), *form),
+                // It has not run because of an interruption, and gets that error, too.
+                ReplyPart::Local(..) => (steps.last(), ReplyForm::NullString),
+            };
+            reply::write(out, step.unwrap_or(&Reply::Nil), form);
         }
         None
     }

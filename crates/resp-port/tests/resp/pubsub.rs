@@ -288,3 +288,29 @@ async fn commands_on_collections_notify_only_if_they_change_something() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_transaction_publishes_only_once_it_is_committed_and_in_the_order_of_its_requests() {
+    let server = TestServer::open();
+    let mut subscriber = server.client().await;
+    subscriber.call("SUBSCRIBE news").await;
+    let mut other = server.client().await;
+    let mut client = server.client().await;
+    for words in ["WATCH s", "XADD s 1 f v", "MULTI", "PUBLISH news never"] {
+        client.call(words).await;
+    }
+    assert_eq!(client.call("EXEC").await, "nil-array");
+    let script = "EVAL redis.call('publish','news','third') 0";
+    for words in ["MULTI", "XADD s 2 f v", "PUBLISH news second", script, "PUBLISH news fourth"] {
+        client.call(words).await;
+    }
+    server.shards.hold();
+    client.send(request("EXEC")).await;
+    server.wait_for_held(1).await;
+    other.call("PUBLISH news first").await;
+    server.shards.release();
+    assert_eq!(client.reply_text().await, "*4['2-0', :1, nil, :1]");
+    for text in ["first", "second", "third", "fourth"] {
+        assert_eq!(subscriber.reply_text().await, format!("*3['message', 'news', '{text}']"));
+    }
+}
