@@ -181,10 +181,11 @@ fn add_subscriptions(
     verb: &str,
     names: &[Bytes],
 ) -> Result<(), SyntaxError> {
+    if !context.session.client.subscriptions().has_room_for(kind, names) {
+        return Err(SyntaxError::SubscriptionsFull);
+    }
     for name in names {
-        if !context.port.channels.subscribe(&context.session.client, kind, name) {
-            return Err(SyntaxError::SubscriptionsFull);
-        }
+        context.port.channels.subscribe(&context.session.client, kind, name);
         confirm(context, kind, verb, Some(name));
     }
     Ok(())

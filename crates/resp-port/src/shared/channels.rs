@@ -16,7 +16,7 @@ use streams::scripting::Message;
 use super::clients::Client;
 use super::inbox::{Published, PushMessage};
 use super::keyspace::{self, Classes};
-use super::subscriptions::{Added, ChannelKind};
+use super::subscriptions::ChannelKind;
 
 /// Classes of notices between nodes, on the wire.
 const CLASS_CHANNEL: u8 = 1;
@@ -39,19 +39,12 @@ impl Channels {
         Arc::new(Self { subscribers: Mutex::default(), events: Number::new(0) })
     }
 
-    /// Returns whether the client had room for this subscription.
-    pub(crate) fn subscribe(&self, client: &Arc<Client>, kind: ChannelKind, name: &Bytes) -> bool {
+    pub(crate) fn subscribe(&self, client: &Arc<Client>, kind: ChannelKind, name: &Bytes) {
         // A copy: a slice would keep the whole input buffer of the request in memory.
         let subscription = (kind, Bytes::copy_from_slice(name));
         let mut subscribers = self.subscribers.lock();
-        match client.subscriptions().add(&subscription) {
-            Added::Duplicate => true,
-            Added::Full => false,
-            Added::Yes => {
-                let clients = subscribers.entry(subscription).or_default();
-                clients.insert(client.id, Arc::clone(client));
-                true
-            }
+        if client.subscriptions().add(&subscription) {
+            subscribers.entry(subscription).or_default().insert(client.id, Arc::clone(client));
         }
     }
 

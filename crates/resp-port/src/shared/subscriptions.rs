@@ -53,16 +53,6 @@ impl Counts {
     }
 }
 
-/// The outcome of [`Subscriptions::add`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Added {
-    Yes,
-    /// The client had this subscription already.
-    Duplicate,
-    /// The names would exceed [`limits::SUBSCRIPTIONS_BYTES_MAX`].
-    Full,
-}
-
 impl Subscriptions {
     pub(crate) fn counts(&self) -> Counts {
         self.counts
@@ -74,18 +64,22 @@ impl Subscriptions {
         names.map(|(_, name)| name.clone()).collect()
     }
 
-    pub(super) fn add(&mut self, subscription: &(ChannelKind, Bytes)) -> Added {
-        let bytes = bytes(subscription);
+    /// Whether all these names fit into [`limits::SUBSCRIPTIONS_BYTES_MAX`] beside the present ones.
+    pub(crate) fn has_room_for(&self, kind: ChannelKind, names: &[Bytes]) -> bool {
+        let wanted: BTreeSet<_> = names.iter().map(|name| (kind, name.clone())).collect();
+        let new_bytes: usize = wanted.difference(&self.names).map(bytes).sum();
+        self.bytes + new_bytes <= limits::SUBSCRIPTIONS_BYTES_MAX
+    }
+
+    /// Returns whether the subscription is new.
+    pub(super) fn add(&mut self, subscription: &(ChannelKind, Bytes)) -> bool {
         if self.names.contains(subscription) {
-            return Added::Duplicate;
+            return false;
         }
-        if self.bytes + bytes > limits::SUBSCRIPTIONS_BYTES_MAX {
-            return Added::Full;
-        }
-        self.bytes += bytes;
+        self.bytes += bytes(subscription);
         self.names.insert(subscription.clone());
         *self.counts.of(subscription.0) += 1;
-        Added::Yes
+        true
     }
 
     /// Returns whether the client had this subscription.

@@ -314,3 +314,12 @@ async fn a_transaction_publishes_only_once_it_is_committed_and_in_the_order_of_i
         assert_eq!(subscriber.reply_text().await, format!("*3['message', 'news', '{text}']"));
     }
 }
+
+#[tokio::test]
+async fn a_request_for_too_many_subscriptions_makes_none() {
+    let server = TestServer::open();
+    let mut client = server.client().await;
+    let names = Vec::from_iter((0..25_000).map(|number| number.to_string())).join(" ");
+    assert!(client.call(&format!("SUBSCRIBE {names}")).await.starts_with("-BUSY"));
+    assert_eq!(client.call("PUBSUB CHANNELS").await, "*0[]");
+}

@@ -10,6 +10,7 @@ use service::failure::CallFailure;
 use service::rights::Operation;
 use streams::controls::{Controls, Holds, Pause};
 use streams::limits::DELIVERIES_MAX;
+use streams::limits::PAGE_NAMES_BYTES;
 use streams::reply::{ConsumerInfo, GroupStatus, PendingStatus};
 
 use super::holds;
@@ -257,7 +258,10 @@ impl Subject<'_> {
             }
         };
         let first = Link::group(&self.key, &self.name);
-        let next = all.get(PAGE_ENTRIES).map(|it| first.clone().with("from", it.id));
+        let names_bytes: usize = all.iter().map(|it| it.consumer.len()).sum();
+        let cut_at = all.last().filter(|_| names_bytes >= PAGE_NAMES_BYTES);
+        let next_id = all.get(PAGE_ENTRIES).map(|it| it.id).or_else(|| cut_at?.id.next());
+        let next = next_id.map(|id| first.clone().with("from", id));
         Ok(html! {
             form method="post" action=(self.to(Action::Acknowledge)) {
                 div.tools {
