@@ -11,10 +11,11 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use futures::future::join_all;
 use resp::RequestParser;
 use service::linger::Linger;
 use shards::Pipeline;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::dispatch::blocking_read::Unblock;
@@ -136,12 +137,13 @@ impl<S: Socket> Connection<S> {
     /// Serves the client until it disconnects, breaks a limit, or `stop` is cancelled.
     async fn run(mut self, stop: CancellationToken) -> Result<(), Ended> {
         let mut stopped = pin!(stop.cancelled());
+        let _ended = self.session.client.ended.clone().drop_guard();
         loop {
             self.follow_users();
             self.end_blocking();
             self.advance().await?;
             self.replies.reduce_read(&self.port);
-            self.check_client()?;
+            self.check_client().await?;
             if self.is_caught_up() {
                 // Before the replies leave: what arrives afterwards may be a retry.
                 if self.pipeline.refuses_until().is_some() && self.has_new_input().await? {
@@ -170,10 +172,11 @@ impl<S: Socket> Connection<S> {
     }
 
     /// Fails if the client was killed or lets too much output accumulate.
-    fn check_client(&self) -> Result<(), Ended> {
+    async fn check_client(&mut self) -> Result<(), Ended> {
         let reason = self.session.client.inbox.close_reason();
         let is_too_large = !self.session.is_authenticated() && self.is_output_too_large();
         if reason == Some(CloseReason::Killed) {
+            drop(timeout(limits::WITHDRAW_WITHIN, self.replies.withdraw_blocked_read()).await);
             return Err(Ended::Killed);
         }
         if reason == Some(CloseReason::Overflow) || is_too_large {
@@ -227,6 +230,7 @@ impl<S: Socket> Connection<S> {
                     .write_ready(&mut self.output, &self.port, &self.session.client)
                     .await?;
             let has_finished_exec = self.finish_exec();
+            let has_killed = self.wait_for_killed().await;
             if self.session.client.are_replies_withheld() {
                 self.output.clear();
                 self.waiting = None;
@@ -235,12 +239,24 @@ impl<S: Socket> Connection<S> {
             let client = &self.session.client;
             self.port.clients.set_blocked_on(client, self.replies.blocked_read());
             self.reply_memory.set(self.unsent_bytes());
-            if !has_written && !has_finished_exec {
+            if !(has_written || has_finished_exec || has_killed) {
                 break;
             }
         }
         self.write_push_messages();
         Ok(())
+    }
+
+    /// Waits for the end of the readers that CLIENT KILL has just closed: a later append must not go to
+    /// them. Returns whether there were any.
+    async fn wait_for_killed(&mut self) -> bool {
+        let killed = std::mem::take(&mut self.session.killed);
+        if killed.is_empty() {
+            return false;
+        }
+        let all_ended = join_all(killed.iter().map(|client| client.ended.cancelled()));
+        drop(timeout(limits::WITHDRAW_WITHIN, all_ended).await);
+        true
     }
 
     /// Waits for input, an answer, room in the socket, the inbox, the node's stop, or a deadline.

@@ -68,6 +68,10 @@ pub(crate) const OUTPUT_STALLED_FULL_MAX: Duration = Duration::from_secs(1);
 /// How often the limits on unsent output are checked while a client doesn't read.
 pub(crate) const OUTPUT_CHECK_EVERY: Duration = Duration::from_millis(500);
 
+/// How long a killed client waits for the leader to drop its standing read. That takes a round trip, unless
+/// the shard has no leader.
+pub(crate) const WITHDRAW_WITHIN: Duration = Duration::from_secs(5);
+
 /// How long a stopping node waits for the replies of a connection.
 pub(crate) const DRAIN_WITHIN: Duration = Duration::from_secs(5);
 

@@ -46,6 +46,8 @@ pub(crate) struct Session {
     /// Whether it has sent SENTINEL MASTERS.
     pub(crate) has_asked_for_masters: bool,
     pub(crate) transaction: TransactionQueue,
+    /// The blocked clients that its last request has killed. The reply waits until they have ended.
+    pub(crate) killed: Vec<Arc<Client>>,
     /// The part that other connections see.
     pub(crate) client: Arc<Client>,
 }
@@ -63,6 +65,7 @@ impl Session {
             is_subscriber: false,
             has_asked_for_masters: false,
             transaction: TransactionQueue::default(),
+            killed: Vec::new(),
             client,
         };
         session.set_login(port, port.options.access.anonymous());

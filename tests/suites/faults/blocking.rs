@@ -134,3 +134,18 @@ fn a_blocked_reader_claims_the_entries_of_a_dead_consumer_once_they_are_idle() {
     assert!(took > Duration::from_millis(500), "the entry was not idle yet after {took:?}");
     assert!(took < patience::bound(Duration::from_secs(15)), "it was woken after {took:?}");
 }
+
+#[test]
+fn a_killed_reader_gets_no_entry_that_is_appended_after_the_kill() {
+    let cluster = Cluster::start(&Options::default()).unwrap();
+    cluster.client(0).ask("XGROUP CREATE jobs g $ MKSTREAM");
+    for index in 0..3 {
+        let mut reader = cluster.client(index);
+        let id = reader.ask("CLIENT ID").as_integer().unwrap();
+        send(&mut reader, "XREADGROUP GROUP g killed BLOCK 0 STREAMS jobs >");
+        until_blocked(&cluster, &[(index, 1)]);
+        let mut killer = cluster.client(index);
+        killer.ask_all([format!("CLIENT KILL ID {id}"), "XADD jobs * f v".to_owned()]).unwrap();
+        assert!(killer.text("XREADGROUP GROUP g live STREAMS jobs >").starts_with("*1["));
+    }
+}

@@ -285,6 +285,9 @@ pub(crate) fn kill(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(
             // After the reply to this request.
             context.session.is_quitting = true;
         } else {
+            if client.is_blocked() {
+                context.session.killed.push(client.clone());
+            }
             client.inbox.close(CloseReason::Killed);
         }
     }

@@ -139,6 +139,16 @@ impl ReplyQueue {
         }
     }
 
+    /// Ends the blocked read, and waits until it can take no more entries.
+    pub(super) async fn withdraw_blocked_read(&mut self) {
+        self.unblock(Unblock::Timeout);
+        let is_blocked = |it: &PendingRequest| it.answer.blocked_read().is_some();
+        if let Some(read) = self.replies.iter_mut().find(|it| it.request().is_some_and(is_blocked))
+        {
+            poll_fn(|context| read.poll(context)).await;
+        }
+    }
+
     /// Whether a write is pending that doesn't block.
     pub(super) fn awaits_write(&self) -> bool {
         self.writes > self.exclusive

@@ -142,6 +142,9 @@ impl<S: Socket> Connection<S> {
                 }
             }
             self.args.clear();
+            if !self.session.killed.is_empty() {
+                break;
+            }
         }
         if self.args.is_empty() && self.args.capacity() > limits::IN_FLIGHT_COUNT_MAX {
             self.args = Vec::new();

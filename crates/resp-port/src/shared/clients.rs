@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use service::access::audit;
+use tokio_util::sync::CancellationToken;
 
 use super::inbox::{Inbox, PushMessage};
 use super::redact;
@@ -34,6 +35,8 @@ pub(crate) struct Client {
     info: Mutex<ClientInfo>,
     subscriptions: Mutex<Subscriptions>,
     pub(crate) inbox: Inbox,
+    /// Cancelled once its connection has ended.
+    pub(crate) ended: CancellationToken,
 }
 
 /// What a client said about itself, and the state of its connection.
@@ -86,6 +89,7 @@ impl Client {
             info: Mutex::default(),
             subscriptions: Mutex::default(),
             inbox: Inbox::default(),
+            ended: CancellationToken::new(),
         }
     }
 
@@ -101,7 +105,7 @@ impl Client {
         self.subscriptions.lock()
     }
 
-    fn is_blocked(&self) -> bool {
+    pub(crate) fn is_blocked(&self) -> bool {
         self.blocked_on.lock().is_some()
     }
 
