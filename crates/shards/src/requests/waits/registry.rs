@@ -49,6 +49,8 @@ pub(crate) struct Registry {
     /// Group reads with CLAIM: they also take entries that other consumers left pending.
     claims: BTreeSet<Place>,
     woken: Vec<WaitId>,
+    /// Nodes that may be dead. Their readers of groups keep their places, but are passed over.
+    absent: BTreeSet<NodeId>,
 }
 
 impl Registry {
@@ -115,6 +117,30 @@ impl Registry {
         self.woken.retain(|(of, _)| *of != node);
     }
 
+    pub(crate) fn absent(&self) -> &BTreeSet<NodeId> {
+        &self.absent
+    }
+
+    /// Passes over the readers of just these nodes. What was promised to them goes to others.
+    pub(crate) fn set_absent(&mut self, state: &State, absent: BTreeSet<NodeId>) {
+        self.absent = absent;
+        self.wake_ready(state, &Vec::from_iter(self.queues.keys().cloned()));
+    }
+
+    fn is_present(&self, place: Place) -> bool {
+        self.absent.is_empty() || !self.absent.contains(&self.waits[&place].id.0)
+    }
+
+    /// The readers of a group that may be woken, in their order.
+    fn idle<'a>(&'a self, queue: &'a Queue) -> impl Iterator<Item = Place> + 'a {
+        queue.waiting.iter().copied().filter(|place| self.is_present(*place))
+    }
+
+    /// How many entries each woken reader is expected to take.
+    fn promises<'a>(&'a self, queue: &'a Queue) -> impl Iterator<Item = u64> + 'a {
+        queue.promised.iter().filter(|(place, _)| self.is_present(**place)).map(|(_, count)| *count)
+    }
+
     /// Wakes readers after a change to a key.
     pub(crate) fn key_changed(&mut self, state: &State, key: &Bytes) {
         self.wake_ready(state, &self.queues_of_key(key));
@@ -122,24 +148,33 @@ impl Registry {
 
     /// Wakes the first readers of each group for `count` entries that are about to be appended. Only
     /// a reader whose read `stands` can follow the append into the log, and none overtakes another.
+    ///
+    /// The entries are shared evenly. Returns the readers that must take no more than their share.
     pub(crate) fn expect_entries(
         &mut self,
         state: &State,
         key: &Bytes,
         count: u64,
         stands: impl Fn(WaitId) -> bool,
-    ) {
+    ) -> Vec<(WaitId, u64)> {
+        let mut shares = Vec::new();
         for name in self.queues_of_key(key) {
             let (_, Some(group)) = &name else { continue };
             let mut left = state.deliverable(key, group, count);
-            while left > 0
-                && let Some(place) = self.queues[&name].waiting.first().copied()
-                && stands(self.waits[&place].id)
-            {
-                left = left.saturating_sub(entries_wanted(&self.waits[&place].query));
+            let standing =
+                self.idle(&self.queues[&name]).take_while(|it| stands(self.waits[it].id));
+            let readers: Vec<Place> = standing.take(left as usize).collect();
+            for (others, place) in (0..readers.len() as u64).rev().zip(readers) {
+                let wait = &self.waits[&place];
+                let share = left.div_ceil(others + 1).min(entries_wanted(&wait.query));
+                left -= share;
+                if others > 0 {
+                    shares.push((wait.id, share));
+                }
                 self.wake(place);
             }
         }
+        shares
     }
 
     fn queues_of_key(&self, key: &Bytes) -> Vec<QueueName> {
@@ -221,21 +256,27 @@ impl Registry {
 
     /// The first reader with CLAIM that waits in a queue. Searches the smaller of the two sets.
     fn first_to_claim(&self, name: &QueueName) -> Option<Place> {
-        let waiting = &self.queues.get(name)?.waiting;
-        if self.claims.len() < waiting.len() {
-            self.claims.iter().copied().find(|place| waiting.contains(place))
+        let queue = self.queues.get(name)?;
+        if self.claims.len() < queue.waiting.len() {
+            self.claims
+                .iter()
+                .copied()
+                .find(|it| queue.waiting.contains(it) && self.is_present(*it))
         } else {
-            waiting.iter().copied().find(|place| self.claims.contains(place))
+            self.idle(queue).find(|place| self.claims.contains(place))
         }
     }
 
     /// Whether a reader with CLAIM has an entry to claim, and no woken reader of the same streams
     /// may take it first.
     fn may_claim(&self, state: &State, place: Place, now_ms: u64) -> bool {
-        let Some(wait) = self.waits.get(&place) else { return false };
+        let Some(wait) = self.waits.get(&place).filter(|_| self.is_present(place)) else {
+            return false;
+        };
         let is_first = |name: &QueueName| {
             let queue = self.queues.get(name);
-            queue.is_some_and(|queue| queue.waiting.contains(&place) && queue.promised.is_empty())
+            queue
+                .is_some_and(|it| it.waiting.contains(&place) && self.promises(it).next().is_none())
         };
         let at_ms = claim(&wait.query).and_then(|read| state.claimable_ms(read));
         wait.queues.iter().all(is_first) && at_ms.is_some_and(|at_ms| at_ms <= now_ms)
@@ -245,27 +286,26 @@ impl Registry {
     /// `new` ones, `due` ones that the group's policy delivers again, and `last` ones, each of which
     /// takes a reader of its own. Readers with NOACK or CLAIM get new ones only.
     fn first_served(&self, queue: &Queue, new: u64, due: u64, last: u64) -> Vec<Place> {
-        let promised =
-            queue.promised.values().fold(0, |sum: u64, count| sum.saturating_add(*count));
+        let promised = self.promises(queue).fold(0, u64::saturating_add);
         let mut new = new.saturating_sub(promised.saturating_sub(due));
         let mut due = due.saturating_sub(promised);
-        let mut last = last.saturating_sub(queue.promised.len() as u64);
+        let mut last = last.saturating_sub(self.promises(queue).count() as u64);
         let mut served = Vec::new();
-        for place in &queue.waiting {
+        for place in self.idle(queue) {
             if new == 0 && due == 0 && last == 0 {
                 break;
             }
-            let query = &self.waits[place].query;
+            let query = &self.waits[&place].query;
             if last > 0 && takes_last(query) {
                 last -= 1;
-                served.push(*place);
+                served.push(place);
                 continue;
             }
             let wanted = entries_wanted(query);
             let due_taken = if takes_due(query) { due.min(wanted) } else { 0 };
             let new_taken = new.min(wanted - due_taken);
             if due_taken + new_taken > 0 {
-                served.push(*place);
+                served.push(place);
             }
             new -= new_taken;
             due -= due_taken;
@@ -524,8 +564,35 @@ mod tests {
             shard.waits.expect_entries(&shard.state, &key("s"), count, |(_, id)| id != 4);
             shard.woken()
         };
-        assert_eq!(expect(3), [1, 2]);
+        assert_eq!(expect(2), [1, 2]);
         assert_eq!(expect(10), [3], "5 must not overtake 4");
+    }
+
+    #[test]
+    fn a_burst_is_shared_among_the_idle_readers() {
+        let mut shard = Shard::with_group();
+        for (id, count) in [(1, 10), (2, 1), (3, 0), (4, 10)] {
+            shard.wait(id, in_group(count));
+        }
+        let shares = shard.waits.expect_entries(&shard.state, &key("s"), 12, |_| true);
+        assert_eq!(shard.woken(), [1, 2, 3, 4]);
+        assert_eq!(shares, [(1, 3), (2, 1), (3, 4)].map(|(id, share)| ((NodeId(1), id), share)));
+    }
+
+    #[test]
+    fn the_readers_of_an_absent_node_are_passed_over_and_keep_their_places() {
+        let mut shard = Shard::with_group();
+        (1..=2).for_each(|id| shard.waits.add(&shard.state, (NodeId(2), id), in_group(1)));
+        (3..=5).for_each(|id| shard.wait(id, in_group(1)));
+        shard.add_entry("s", 1);
+        assert_eq!(shard.woken(), [1]);
+        shard.waits.set_absent(&shard.state, [NodeId(2)].into());
+        assert_eq!(shard.woken(), [3], "it gets what was promised to the first");
+        shard.waits.expect_entries(&shard.state, &key("s"), 1, |_| true);
+        assert_eq!(shard.woken(), [4]);
+        shard.waits.set_absent(&shard.state, BTreeSet::new());
+        shard.waits.expect_entries(&shard.state, &key("s"), 1, |_| true);
+        assert_eq!(shard.woken(), [2]);
     }
 
     #[test]

@@ -39,9 +39,12 @@ const CARRIED_BYTES_MAX: usize = 256 << 10;
 const POLL_KEPT: Duration = Duration::from_secs(1);
 
 /// How long a node's waits are kept without a message from it. Longer than a poll, its transit and
-/// a few retries; short enough that stream entries promised to the readers of a dead node soon go
-/// to others.
+/// a few retries.
 const SESSION_KEPT: Duration = Duration::from_secs(4);
+
+/// The readers of a node are passed over once it has sent nothing for this long. Even a node without
+/// replicas renews its poll sooner.
+const SILENT_MAX: Duration = Duration::from_millis(1500);
 
 /// How often to look for readers that can claim a stream entry by now, and for expired polls and
 /// sessions.
@@ -123,6 +126,7 @@ impl StandingReads {
         let mut appended = BTreeMap::new();
         let commands = runs.iter().flat_map(|one| &one.run.commands);
         commands.for_each(|command| count_appends(command, &mut appended));
+        waits.note_absent();
         waits.expect_entries(&appended);
         waits.wake()
     }
@@ -143,6 +147,15 @@ fn count_appends<'a>(command: &'a Command, counts: &mut BTreeMap<&'a Bytes, u64>
                 }
             }
         }
+        _ => {}
+    }
+}
+
+/// Lets a standing read take at most so many entries.
+fn limit_to(read: &mut Command, count: u64) {
+    match read {
+        Command::ReadGroup(read) => read.count = count,
+        Command::Fetch(fetch) => fetch.entries_max = count,
         _ => {}
     }
 }
@@ -218,6 +231,7 @@ impl Waits {
         match request.message {
             Message::Update(update) => {
                 let answered = self.update(request.from, update);
+                self.note_absent();
                 request.answer.send(answered);
             }
             Message::Poll { epoch } => match self.session(request.from, epoch) {
@@ -298,6 +312,7 @@ impl Waits {
         if self.registry.is_empty() {
             return;
         }
+        self.note_absent();
         let keys: BTreeSet<&Bytes> = events.iter().map(Event::key).collect();
         let registry = &mut self.registry;
         self.group.replica.with::<Data, _>(|data| {
@@ -309,7 +324,12 @@ impl Waits {
         let Self { group, registry, standing, .. } = self;
         group.replica.with::<Data, _>(|data| {
             for (key, count) in appended {
-                registry.expect_entries(data.state(), key, *count, |id| standing.contains_key(&id));
+                let stands = |id| standing.contains_key(&id);
+                for (id, share) in registry.expect_entries(data.state(), key, *count, stands) {
+                    let reads =
+                        standing.get_mut(&id).into_iter().flat_map(|(_, run)| &mut run.commands);
+                    reads.for_each(|read| limit_to(read, share));
+                }
             }
         });
     }
@@ -318,9 +338,8 @@ impl Waits {
     fn wake(&mut self) -> Vec<QueuedRun> {
         let mut reads = Vec::new();
         for (node, id) in self.registry.take_woken() {
-            let connection = self.connection_of(node);
+            let is_reachable = self.is_reachable(node);
             let Some(session) = self.sessions.get_mut(&node) else { continue };
-            let is_reachable = connection == session.connection && connection != Connection::Lost;
             match self.standing.remove(&(node, id)) {
                 None => session.woken.hinted.push(id),
                 Some((ticket, run)) if is_reachable => {
@@ -338,6 +357,28 @@ impl Waits {
             }
         }
         reads
+    }
+
+    /// Has the registry pass over the readers of the nodes that are not reachable.
+    fn note_absent(&mut self) {
+        let absent =
+            self.sessions.keys().copied().filter(|node| !self.is_reachable(*node)).collect();
+        if *self.registry.absent() != absent {
+            let registry = &mut self.registry;
+            self.group.replica.with::<Data, _>(|data| registry.set_absent(data.state(), absent));
+        }
+    }
+
+    /// Whether the process that has sent a node's waits is connected, and was heard lately.
+    fn is_reachable(&self, node: NodeId) -> bool {
+        match self.connection_of(node) {
+            Connection::ThisNode => true,
+            Connection::Lost => false,
+            connection @ Connection::Since(_) => {
+                self.sessions.get(&node).is_some_and(|session| session.connection == connection)
+                    && self.router.unheard_for(node) < SILENT_MAX
+            }
+        }
     }
 
     fn connection_of(&self, node: NodeId) -> Connection {
@@ -409,6 +450,7 @@ impl Waits {
     }
 
     fn tick(&mut self) {
+        self.note_absent();
         let registry = &mut self.registry;
         let now_ms = self.clock.stamp().now_ms;
         self.group.replica.with::<Data, _>(|data| registry.time_passed(data.state(), now_ms));
