@@ -17,7 +17,7 @@ use streams::command::{Command, Stamp};
 use streams::defaults::PrefixDefaults;
 use streams::query::Query;
 use streams::reply::{EntryRef, Reply};
-use streams::{NoBlocks, State};
+use streams::{Budgets, NoBlocks, Rules, State};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use topology::{Meta, MetaCommand, ShardMap};
@@ -99,6 +99,14 @@ impl InProcessShards {
             status: Mutex::new(status),
             local_reads_count: AtomicUsize::new(0),
             meta: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn use_rules(&self, rules: Rules, budgets: Budgets) {
+        for state in &self.states {
+            let mut state = state.lock().unwrap();
+            *state = std::mem::take(&mut *state).with_budgets(budgets);
+            state.adopt_rules(rules);
         }
     }
 

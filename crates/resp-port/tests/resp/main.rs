@@ -22,3 +22,4 @@ mod sentinel;
 mod statistics;
 mod test_server;
 mod tools;
+mod whole;

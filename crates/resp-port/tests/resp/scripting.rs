@@ -7,7 +7,7 @@ const OVER_BUDGET: &str =
     "-ERR the scripts of this request have read or done too much; do less at a time";
 
 /// Loads a script, and returns its hash.
-async fn load(client: &mut Client, script: &str) -> String {
+pub(crate) async fn load(client: &mut Client, script: &str) -> String {
     let mut bytes = bytes::BytesMut::new();
     resp::write_request(&mut bytes, &["SCRIPT", "LOAD", script]);
     client.send(bytes).await;
