@@ -39,6 +39,7 @@ impl ApplyContext<'_> {
 
     pub(super) fn add(&mut self, add: &Add) -> Outcome {
         let settings = self.state.settings;
+        let rules = self.state.rules;
         let trim = add.trim.map(|trim| (self.in_effect(&add.key, &trim), self.losses(&add.key)));
         // Looks for a stub only after a miss, so that a stream in memory costs one lookup.
         let mut number = self.state.names.get(&add.key).copied();
@@ -65,7 +66,7 @@ impl ApplyContext<'_> {
         }
         let sealed = stream.append(id, &add.fields, &settings);
         let trimmed = match trim {
-            Some((trim, losses)) => stream.trim(self.blocks, &trim, losses)?,
+            Some((trim, losses)) => stream.trim(self.blocks, &trim, losses, rules)?,
             None => 0,
         };
         self.events.push(Event::Added { key: add.key.clone(), id });

@@ -8,9 +8,11 @@ use crate::api::error::Fault;
 use crate::api::event::Event;
 use crate::api::limits::TRIM_BLOCKS_MAX_DEFAULT;
 use crate::api::reply::Reply;
+use crate::api::rules::Rules;
 use crate::api::settings::ShardSettings;
 use crate::data::block::Blocks;
 use crate::data::budget::BlockBudget;
+use crate::data::group::Group;
 use crate::data::losses::Losses;
 use crate::data::section::{Section, Span};
 use crate::data::stream::Stream;
@@ -22,8 +24,9 @@ impl ApplyContext<'_> {
     pub(super) fn trim(&mut self, key: &Bytes, trim: &Trim) -> Outcome {
         let trim = self.in_effect(key, trim);
         let losses = self.losses(key);
+        let rules = self.state.rules;
         let Some(stream) = self.state.stream_mut(key) else { return Ok(Reply::Count(0)) };
-        let trimmed = stream.trim(self.blocks, &trim, losses)?;
+        let trimmed = stream.trim(self.blocks, &trim, losses, rules)?;
         if trimmed > 0 {
             self.events.push(Event::Trimmed { key: key.clone() });
             self.state.dirty.bytes += dirty::RECORD_BYTES;
@@ -98,6 +101,7 @@ struct ReferenceRule<'a> {
     referenced_from: EntryId,
     /// The last id that every group has read.
     read: EntryId,
+    rules: Rules,
 }
 
 /// What a trim with DELREF or ACKED does with a block.
@@ -110,9 +114,18 @@ enum Plan {
 }
 
 impl<'a> ReferenceRule<'a> {
-    fn new(stream: &Stream, trim: &'a Trim) -> Self {
+    fn new(stream: &Stream, trim: &'a Trim, rules: Rules) -> Self {
         let (referenced_from, read) = stream.referenced_from();
-        Self { trim, referenced_from, read }
+        Self { trim, referenced_from, read, rules }
+    }
+
+    /// Whether it is known without reading a section that no group refers to its entries.
+    fn is_unreferenced(&self, stream: &Stream, section: &Section) -> bool {
+        if section.last() < self.referenced_from {
+            return true;
+        }
+        let refers = |group: &Group| group.has_unfinished_between(section.first(), section.last());
+        self.rules.are_whole() && section.last() <= self.read && !stream.groups.values().any(refers)
     }
 
     /// Whether a section is a folded page whose blocks are all removed, and no reference with them.
@@ -123,7 +136,7 @@ impl<'a> ReferenceRule<'a> {
         }
         self.trim.decide(section, stream.length, removed) == Head::Remove
             && if self.trim.references == References::Acked {
-                section.last() < self.referenced_from
+                self.is_unreferenced(stream, section)
             } else {
                 stream.pending_between(section.first(), section.last()).is_empty()
             }
@@ -139,7 +152,7 @@ impl<'a> ReferenceRule<'a> {
         if self.trim.references == References::Acked {
             return if span.first() > self.read {
                 Plan::Stop
-            } else if whole && span.last() < self.referenced_from {
+            } else if whole && self.is_unreferenced(stream, &Section::Block(*span)) {
                 Plan::Remove(Vec::new())
             } else {
                 Plan::ByEntry
@@ -170,8 +183,9 @@ impl Stream {
         blocks: &dyn Blocks,
         trim: &Trim,
         losses: Losses,
+        rules: Rules,
     ) -> Result<u64, Fault> {
-        let rule = ReferenceRule::new(self, trim);
+        let rule = ReferenceRule::new(self, trim, rules);
         let before = self.length;
         let mut budget = BlockBudget::default();
         let mut from = Some(EntryId::MIN);
@@ -260,9 +274,10 @@ impl Stream {
         blocks: &dyn Blocks,
         trim: &Trim,
         losses: Losses,
+        rules: Rules,
     ) -> Result<u64, Fault> {
         if trim.references != References::Keep {
-            return self.trim_by_entry(blocks, trim, losses);
+            return self.trim_by_entry(blocks, trim, losses, rules);
         }
         let before = self.length;
         while let Some(head) = self.head().filter(|head| !trim.keeps(head.first(), self.length)) {

@@ -55,6 +55,13 @@ impl Group {
             || self.order.as_ref().is_some_and(|order| order.keys.get(&id).is_some())
     }
 
+    /// Whether an entry from `first` to `last` is pending or blocked.
+    pub(crate) fn has_unfinished_between(&self, first: EntryId, last: EntryId) -> bool {
+        let pending = self.pending.from(first).next().map(|(id, _)| *id);
+        let ordered = self.order.as_ref().and_then(|order| order.keys.from(first).next());
+        pending.into_iter().chain(ordered.map(|(id, _)| *id)).any(|id| id <= last)
+    }
+
     /// The first entry that is pending or blocked.
     pub(crate) fn first_unfinished(&self) -> Option<EntryId> {
         let pending = self.pending.first().map(|(id, _)| *id);

@@ -262,6 +262,12 @@ impl Forecast<'_> {
                 let goes_on = is_damaged && matches!(trim.keep, Keep::Newest(_));
                 let last = if goes_on { read } else { read.min(last_removed) };
                 self.add_range(stream, RangeRead::range(referenced_from.min(read), last, false, 0));
+                if is_damaged {
+                    self.add_entries(
+                        stream,
+                        stream.pending_between(EntryId::MIN, last).into_iter(),
+                    );
+                }
             }
         }
     }

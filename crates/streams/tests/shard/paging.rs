@@ -266,3 +266,22 @@ fn a_stream_that_cannot_be_read_stops_the_upkeep_of_no_other() {
     assert!(matches!(partly.fault, Fault::PageMissing(_)), "{partly}");
     assert!(matches!(&partly.commands[..], [.., Command::Retain { key, .. }] if key == "u"));
 }
+
+/// Each block that it reads counts against a limit, at which the trim would end early.
+#[test]
+fn a_trim_of_acknowledged_entries_reads_only_the_blocks_with_pending_ones() {
+    let now = Stamp { now_ms: 1 };
+    let mut shard = shard(Rules::Whole, 3);
+    for line in [
+        "xgroup create s slow 0",
+        "xreadgroup group slow ann count 1 streams s >",
+        "xgroup setid s slow $",
+    ] {
+        shard.apply(now, &command(line));
+    }
+    shard.evict();
+    let trim = command("xtrim s maxlen 0 acked");
+    assert_eq!(shard.blocks_read(now, &trim), 1);
+    shard.apply(now, &trim);
+    assert_eq!(shard.answer(now, &Query::Length { key: "s".into() }), Reply::Count(1));
+}
