@@ -57,6 +57,19 @@ pub(crate) fn sample() -> State {
     shard_after(&[defaults, "xadd chat:1 5-1 f v", "xadd chat:2 * f v"]).state
 }
 
+/// The state for the golden bytes of a group that knows its last dead letter.
+pub(crate) fn with_dead_letter() -> State {
+    let mut shard = shard_after(&[
+        "xadd s 1-1 f v",
+        "xgroup create s g 0",
+        "xgroup setpolicy s g maxdeliver 1 deadletter {s}:dead",
+        "xreadgroup group g ann streams s >",
+    ]);
+    shard.state.adopt_rules(Rules::Whole);
+    shard.apply(at(0), &command("xnack s g fatal 1-1"));
+    shard.state
+}
+
 const KEYS: [&str; 5] = ["a1", "a2", "ab1", "abc1", "b1"];
 const PREFIXES: [&str; 3] = ["a", "ab", "abc"];
 

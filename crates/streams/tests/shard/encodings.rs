@@ -135,7 +135,7 @@ fn a_decoded_batch_consists_of_slices_of_its_bytes() {
 }
 
 /// The checkpoints that must stay readable.
-const CHECKPOINTS: [&str; 15] = [
+const CHECKPOINTS: [&str; 16] = [
     "checkpoint.txt",
     // Version 1 of groups, which contains their consumers.
     "checkpoint_consumers_inside.txt",
@@ -152,6 +152,7 @@ const CHECKPOINTS: [&str; 15] = [
     "checkpoint_defaults.txt",
     "checkpoint_scheduled.txt",
     "checkpoint_collections.txt",
+    "checkpoint_dead_letter.txt",
 ];
 
 #[test]
@@ -170,6 +171,7 @@ fn checkpoints() {
     check_checkpoint("checkpoint_defaults.txt", super::defaults::sample());
     check_checkpoint("checkpoint_scheduled.txt", samples::scheduled::state());
     check_checkpoint("checkpoint_collections.txt", samples::collections::state());
+    check_checkpoint("checkpoint_dead_letter.txt", super::defaults::with_dead_letter());
 }
 
 fn check_checkpoint(name: &str, mut state: State) {
