@@ -27,7 +27,7 @@ cleanup() {
         kill "$daemon" 2>/dev/null && wait "$daemon" 2>/dev/null || true
         # The daemon leaves the policy DROP behind, which also stops the bridges of other tests.
         iptables -P FORWARD "$forward_policy" || true
-        sysctl -qw "net.ipv4.ip_forward=$forwards" || true
+        sysctl -qw "net.ipv4.ip_forward=$ip_forward_before" || true
     fi
     rm -rf "$work"
 }
@@ -35,7 +35,7 @@ trap cleanup EXIT
 if ! docker info >/dev/null 2>&1; then
     [ "$(id -u)" = 0 ] || skip containers "no docker daemon runs, and starting one needs root"
     forward_policy=$(iptables -S FORWARD 2>/dev/null | sed -n 's/^-P FORWARD //p') || true
-    forwards=$(cat /proc/sys/net/ipv4/ip_forward)
+    ip_forward_before=$(cat /proc/sys/net/ipv4/ip_forward)
     dockerd --data-root "$work/docker" --exec-root "$work/exec" >"$work/dockerd.log" 2>&1 &
     daemon=$!
     for _ in $(seq 150); do docker info >/dev/null 2>&1 && break; sleep 0.2; done
