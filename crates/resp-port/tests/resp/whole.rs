@@ -121,6 +121,19 @@ async fn a_script_moves_a_backlog_or_none_of_it() {
 }
 
 #[tokio::test]
+async fn a_script_that_pops_a_job_and_cannot_append_it_leaves_it_in_its_set() {
+    let (_server, mut client) = open(Rules::Whole, Budgets::default()).await;
+    client.call("ZADD {t}due 1 first 2 second").await;
+    let script = "local job = redis.call('ZPOPMIN', KEYS[1])[1]
+        for i = 1, 20 do job = job .. job end
+        redis.pcall('XADD', KEYS[2], '*', 'job', job)";
+    let script = load(&mut client, script).await;
+    let reply = client.call(&format!("EVALSHA {script} 2 {{t}}due {{t}}s")).await;
+    assert!(reply.starts_with("-ERR Elements are too large"), "{reply}");
+    assert_eq!(client.call("ZRANGE {t}due 0 -1").await, "*2['first', 'second']");
+}
+
+#[tokio::test]
 async fn a_script_returns_100_000_small_entries_and_reads_20_000_one_by_one() {
     let (_server, mut client) = open(Rules::Whole, Budgets::default()).await;
     let fields = format!(" FIELDS 1 m {}", "x".repeat(50)).repeat(1000);

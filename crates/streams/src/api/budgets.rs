@@ -45,7 +45,7 @@ impl Default for Budgets {
             overshoot_bytes: OVERSHOOT_BYTES_MAX,
             large_script_bytes: LARGE_SCRIPT_BYTES,
             large_transaction_bytes: LARGE_TRANSACTION_BYTES,
-            saved_items_per_byte: 1,
+            saved_items_per_byte: 2,
         }
     }
 }

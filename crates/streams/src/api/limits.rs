@@ -98,11 +98,14 @@ pub const LARGE_SCRIPT_BYTES: u64 = 32 << 10;
 /// because that is only an estimate.
 pub const LARGE_TRANSACTION_BYTES: u64 = 1 << 20;
 
-/// The most elements, pending entries and the like that a savepoint copies: about 0.1 s of work. All
-/// collections of a shard have fewer.
-pub const SAVED_ITEMS_MAX: u64 = 750_000;
+/// The most pending entries and the like that a savepoint copies: up to 0.1 s of work.
+pub const SAVED_ITEMS_MAX: u64 = 250_000;
 
-/// What the copy of such an item costs, on the scale of [`SCRIPT_STEP_BYTES`].
+/// The items that even a small script may copy once it takes elements out of a collection, since it may be
+/// moving jobs. That takes less time than its commit.
+pub const SAVED_ITEMS_FEW: u64 = 2000;
+
+/// What the copy of an item costs, on the scale of [`SCRIPT_STEP_BYTES`].
 pub const SAVED_ITEM_BYTES: u64 = 32;
 
 /// By how much a transaction or script may exceed the limit of strings or of collections, once it has

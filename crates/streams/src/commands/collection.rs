@@ -76,8 +76,8 @@ impl ApplyContext<'_> {
                 self.delete_keys(std::slice::from_ref(key))?;
             }
             Edit::Remove(names) if !names.is_empty() => {
-                self.state.change_collection(key, of_type, |collection| {
-                    names.iter().for_each(|name| collection.remove(name));
+                self.state.change_collection(key, of_type, names.iter(), |collection, name| {
+                    collection.remove(name)
                 });
                 self.events.push(event);
             }
@@ -108,8 +108,8 @@ impl ApplyContext<'_> {
 
     fn put_elements(&mut self, key: &Bytes, of_type: CollectionType, puts: Puts<'_>) {
         let Puts { names, contents } = puts;
-        self.state.change_collection(key, of_type, |collection| {
-            names.into_iter().for_each(|name| collection.put(name, &contents[name]));
+        self.state.change_collection(key, of_type, names.iter().copied(), |collection, name| {
+            collection.put(name, &contents[name]);
         });
         let sizes = contents.iter().map(|(name, content)| content.bytes_with(name));
         self.state.dirty.bytes += sizes.sum::<usize>();

@@ -97,6 +97,13 @@ impl Element {
     }
 }
 
+/// An element before a change; `None` if it was missing.
+#[derive(Clone, Debug)]
+pub(crate) struct Former {
+    name: Bytes,
+    element: Option<Element>,
+}
+
 /// The elements of a key. It has none only during a command.
 #[derive(Clone, Debug)]
 pub(crate) struct Collection {
@@ -161,6 +168,23 @@ impl Collection {
 
     pub(crate) fn remove(&mut self, name: &[u8]) {
         self.take(name);
+    }
+
+    /// An element as it is now, for [`Collection::revert`].
+    pub(crate) fn former(&self, name: &Bytes) -> Former {
+        match self.by_name.get_key_value(name) {
+            Some((name, element)) => Former { name: name.clone(), element: Some(element.clone()) },
+            None => Former { name: name.clone(), element: None },
+        }
+    }
+
+    /// Undoes the change of an element. Later changes must be undone first: they may have reused its number.
+    pub(crate) fn revert(&mut self, Former { name, element }: Former) {
+        self.take(&name);
+        if let Some(element) = element {
+            self.changed_parts.insert(element.part(&name));
+            self.insert(name, element);
+        }
     }
 
     /// Adds an element of a checkpoint. Returns `false` if its name or its number is taken.

@@ -103,7 +103,8 @@ impl State {
             Command::String(command) if command.returns_value() => {
                 command.keys().into_iter().map(|key| self.string_bytes(key)).sum()
             }
-            Command::Copy { key, .. } => {
+            // A later step may read all of it under the new key.
+            Command::Copy { key, .. } | Command::Rename { key, .. } => {
                 self.of_key(key, |it| it.blocks_bytes() + it.charges().total() as u64)
             }
             // Its calls are unknown.

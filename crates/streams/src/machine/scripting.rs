@@ -11,7 +11,7 @@ use crate::api::dialect::{Call, Dialect};
 use crate::api::error::{Fault, Refusal};
 use crate::api::glob::{self, Case};
 use crate::api::limits::{
-    BLOCK_AGAIN_PART, SAVED_ITEMS_MAX, SCRIPT_BUDGET_SMALL, SCRIPT_STEP_BYTES,
+    BLOCK_AGAIN_PART, SAVED_ITEMS_FEW, SAVED_ITEMS_MAX, SCRIPT_BUDGET_SMALL, SCRIPT_STEP_BYTES,
 };
 use crate::api::reply::{Entry, EntryRef, Reply};
 use crate::api::scripting::{Edition, Effect, Item, Message, Script, ScriptRefusal};
@@ -65,6 +65,9 @@ impl Compound<'_> {
     fn call(&mut self, step: &Step) -> Result<Reply<Entry>, Halt> {
         if let Step::Command(command) = step {
             self.note_handled(self.state.command_bytes(command));
+        }
+        if matches!(step, Step::Command(Command::Collection { change, .. }) if !change.adds()) {
+            self.save(SAVED_ITEMS_FEW);
         }
         let reply = self.step(self.state.clock, step)?;
         let reply_bytes = self.state.reply_bytes_by(self.blocks, &reply, |stream, span| {

@@ -24,23 +24,24 @@ impl State {
         self.dirty.bytes += written_bytes;
     }
 
-    /// Changes the elements of a collection. A missing key begins empty.
-    pub(crate) fn change_collection<T>(
+    /// Changes the elements of a collection that have these names. A missing key begins empty.
+    pub(crate) fn change_collection<'a>(
         &mut self,
         key: &[u8],
         of_type: CollectionType,
-        change: impl FnOnce(&mut Collection) -> T,
-    ) -> T {
+        names: impl Iterator<Item = &'a Bytes> + Clone,
+        change: impl Fn(&mut Collection, &Bytes),
+    ) {
+        self.save_elements(key, names.clone());
         let empty = KeyValue::Collection(Box::new(Collection::new(of_type)));
-        let (result, parts_count) = self.change_value(key, empty, |record| {
+        let parts_count = self.change_value(key, empty, |record| {
             let collection = record.collection_mut().expect("the command has checked the type");
             let parts_before = collection.changed_parts.len();
-            let result = change(collection);
-            (result, collection.changed_parts.len() - parts_before)
+            names.for_each(|name| change(collection, name));
+            collection.changed_parts.len() - parts_before
         });
         self.dirty.parts += parts_count;
         self.dirty.bytes += parts_count * dirty::ELEMENTS_PART_BYTES;
-        result
     }
 
     fn change_value<T>(

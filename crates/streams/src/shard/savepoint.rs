@@ -7,6 +7,7 @@ use crate::api::activity::Activity;
 use crate::api::id::StreamNumber;
 use crate::api::limits::PAGE_BLOCKS;
 use crate::api::schedule::ExpiredScheduled;
+use crate::data::collection::Former;
 use crate::data::stream::Stream;
 
 use super::dirty::Dirty;
@@ -25,6 +26,9 @@ const SCHEDULED_PER_ITEM: u64 = 8;
 pub(crate) struct Savepoint {
     /// The streams that were changed or removed since.
     pub(super) streams: BTreeMap<StreamNumber, Box<Stream>>,
+    /// The changed elements of each collection in `streams`, oldest first. A collection may be large, and
+    /// changes in few ways, so it is not copied: its saved record lacks it while the key exists.
+    pub(super) elements: BTreeMap<StreamNumber, Vec<Former>>,
     /// The most items that the command may copy. The savepoint is given up rather than exceed it.
     pub(crate) items_max: u64,
     /// Streams from this number on are new.
@@ -51,11 +55,10 @@ impl Stream {
                 + group.blocked_count()
                 + (group.pending.len() + group.consumers.len()) as u64
         });
-        let elements = self.collection().map_or(0, |collection| collection.len());
         let scheduled = self.timetable.as_ref().map_or(0, |timetable| timetable.entries.len());
         RECORD_ITEMS
             + groups.sum::<u64>()
-            + (elements + self.idempotence.additions.len()) as u64
+            + self.idempotence.additions.len() as u64
             + scheduled / SCHEDULED_PER_ITEM
             + self.blocks_count() / PAGE_BLOCKS
             + self.tail_span().map_or(0, |tail| tail.bytes / BYTES_PER_ITEM)
