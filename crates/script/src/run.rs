@@ -36,7 +36,7 @@ pub fn run<H: Host>(
     let mut pause = machine.advance();
     let ending = loop {
         pause = match pause {
-            Pause::Command(words, on_error) => match host.call(words) {
+            Pause::Command(words, on_error) => match host.call(words, machine.steps_left()) {
                 Ok(reply) => machine.resume(reply, on_error),
                 Err(stop) => break Ending::Stopped(stop),
             },

@@ -28,8 +28,8 @@ pub trait Host {
     /// [`Program::calls`](crate::Program::calls). A command that fails returns [`Value::Error`].
     ///
     /// The reply is charged to the run only after it exists, so the host bounds the size of a single
-    /// reply and the work of a single command.
-    fn call(&mut self, words: Vec<Bytes>) -> Result<Value, Self::Stop>;
+    /// reply. It takes from `steps_left` what a command costs beyond an ordinary one.
+    fn call(&mut self, words: Vec<Bytes>, steps_left: &mut usize) -> Result<Value, Self::Stop>;
 }
 
 /// What a run may use, or has used.

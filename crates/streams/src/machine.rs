@@ -1,6 +1,7 @@
 //! The entry points of the state machine.
 
 mod apply;
+mod call_steps;
 mod compound;
 pub(crate) mod defaults;
 mod estimate;

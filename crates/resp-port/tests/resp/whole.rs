@@ -148,6 +148,23 @@ async fn a_script_returns_100_000_small_entries_and_reads_20_000_one_by_one() {
 }
 
 #[tokio::test]
+async fn a_script_pays_for_the_pending_entries_that_its_calls_pass_over() {
+    let (_server, mut client) = open(Rules::Whole, Budgets::default()).await;
+    client.call("XGROUP CREATE s g 0 MKSTREAM").await;
+    client.call(&format!("XADDALL s{}", " FIELDS 1 f v".repeat(1000))).await;
+    client.call("XREADGROUP GROUP g ann STREAMS s >").await;
+    for call in [
+        "'XPENDING', KEYS[1], 'g', 'IDLE', 9000, '-', '+', 1",
+        "'XAUTOCLAIM', KEYS[1], 'g', 'bob', 9000, 0",
+        "'XTRIM', KEYS[1], 'MAXLEN', 0, 'ACKED'",
+    ] {
+        let script = load(&mut client, &format!("for i = 1, 2000 do redis.call({call}) end")).await;
+        let reply = client.call(&format!("EVALSHA {script} 1 s")).await;
+        assert!(reply.contains("too much") || reply.contains("budget"), "{call}: {reply}");
+    }
+}
+
+#[tokio::test]
 async fn a_list_of_keys_lacks_no_long_name() {
     let (_server, mut client) = open(Rules::Whole, Budgets::default()).await;
     client.call(&format!("SET {} v", "a".repeat(200_000))).await;

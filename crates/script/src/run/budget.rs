@@ -22,6 +22,10 @@ impl Budget {
         Cost { steps: self.given.steps - self.steps, bytes: self.given.bytes - self.bytes }
     }
 
+    pub(super) fn steps_left(&mut self) -> &mut usize {
+        &mut self.steps
+    }
+
     pub(super) fn steps(&mut self, count: usize) -> Result<(), Abort> {
         self.steps = self.steps.checked_sub(count).ok_or(Abort::Steps(self.given.steps))?;
         Ok(())

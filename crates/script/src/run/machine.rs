@@ -94,6 +94,10 @@ impl<'a> Machine<'a> {
         }
     }
 
+    pub(super) fn steps_left(&mut self) -> &mut usize {
+        self.heap.budget.steps_left()
+    }
+
     /// What the run has cost so far.
     pub(super) fn cost(&self) -> Cost {
         self.heap.budget.used()

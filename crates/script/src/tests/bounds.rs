@@ -137,7 +137,7 @@ fn nothing_catches_the_stop_of_the_host() {
     impl Host for Failing {
         type Stop = &'static str;
 
-        fn call(&mut self, _: Vec<Bytes>) -> Result<Value, Self::Stop> {
+        fn call(&mut self, _: Vec<Bytes>, _: &mut usize) -> Result<Value, Self::Stop> {
             Err("fault")
         }
     }

@@ -17,7 +17,7 @@ pub(crate) struct Strings {
 impl Host for Strings {
     type Stop = Infallible;
 
-    fn call(&mut self, words: Vec<Bytes>) -> Result<Value, Infallible> {
+    fn call(&mut self, words: Vec<Bytes>, _: &mut usize) -> Result<Value, Infallible> {
         let reply = match (&words[0][..], &words[1..]) {
             (b"echo", [text]) => Value::Bulk(text.clone()),
             (b"get", [key]) => self.get(key),

@@ -68,7 +68,7 @@ impl Trim {
     }
 
     /// Whether an entry stays if it is the first of the remaining `length` entries.
-    fn keeps(&self, id: EntryId, length: u64) -> bool {
+    pub(crate) fn keeps(&self, id: EntryId, length: u64) -> bool {
         match self.keep {
             Keep::Newest(newest) => length <= newest,
             Keep::From(from) => id >= from,

@@ -126,13 +126,17 @@ impl<'a> Compound<'a> {
     pub(super) fn note_handled(&mut self, bytes: u64) {
         self.handled_bytes = self.handled_bytes.saturating_add(bytes);
         let budgets = &self.state.budgets;
-        if self.handled_bytes >= budgets.large_script_bytes {
+        if self.has_handled_much() {
             self.save(
                 self.handled_bytes
                     .saturating_mul(budgets.saved_items_per_byte)
                     .min(SAVED_ITEMS_MAX),
             );
         }
+    }
+
+    pub(super) fn has_handled_much(&self) -> bool {
+        self.handled_bytes >= self.state.budgets.large_script_bytes
     }
 
     /// Makes the following changes undoable, if that takes a copy of at most so many items.

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use script::{Ending, Host, Program, Run, Value};
+use script::{Cost, Ending, Host, Program, Run, Value};
 
 use crate::api::command::{Command, Step};
 use crate::api::dialect::{Call, Dialect};
@@ -15,6 +15,8 @@ use crate::api::limits::{
 };
 use crate::api::reply::{Entry, EntryRef, Reply};
 use crate::api::scripting::{Edition, Effect, Item, Message, Script, ScriptRefusal};
+use crate::data::collection::size;
+use crate::shard::state::State;
 
 use super::compound::{Compound, Halt};
 use super::reply_bytes::discarded_bytes;
@@ -61,15 +63,44 @@ impl Compound<'_> {
         self.state.script_bytes >= self.state.budgets.scripts_bytes
     }
 
+    /// What the next script may use. Those of a transaction share the steps of one.
+    fn script_budget(&self) -> Cost {
+        if !self.state.rules.are_whole() {
+            return SCRIPT_BUDGET_SMALL;
+        }
+        let full = self.state.budgets.script;
+        let left = full.steps.saturating_sub(size(self.state.script_bytes) / SCRIPT_STEP_BYTES);
+        Cost { steps: left.max(SCRIPT_BUDGET_SMALL.steps).min(full.steps), ..full }
+    }
+
+    fn charge(
+        &self,
+        steps_left: &mut usize,
+        steps_of: impl FnOnce(&State) -> usize,
+    ) -> Result<(), Halt> {
+        if !self.state.rules.are_whole() {
+            return Ok(());
+        }
+        let mut steps = steps_of(self.state);
+        if !self.has_handled_much() {
+            // A small script may call any one command that a client could send by itself.
+            steps = steps.min(self.state.budgets.script.steps / 2);
+        }
+        *steps_left = steps_left.checked_sub(steps).ok_or(Halt::Limit(OVER_BUDGET))?;
+        Ok(())
+    }
+
     /// Applies the step of a script, and charges it.
-    fn call(&mut self, step: &Step) -> Result<Reply<Entry>, Halt> {
+    fn call(&mut self, step: &Step, steps_left: &mut usize) -> Result<Reply<Entry>, Halt> {
         if let Step::Command(command) = step {
             self.note_handled(self.state.command_bytes(command));
         }
         if matches!(step, Step::Command(Command::Collection { change, .. }) if !change.adds()) {
             self.save(SAVED_ITEMS_FEW);
         }
+        self.charge(steps_left, |state| state.steps_before(step))?;
         let reply = self.step(self.state.clock, step)?;
+        self.charge(steps_left, |state| state.steps_after(step, &reply))?;
         let reply_bytes = self.state.reply_bytes_by(self.blocks, &reply, |stream, span| {
             let is_again =
                 self.state.rules.are_whole() && !self.blocks_read.insert((stream, span.base));
@@ -93,8 +124,7 @@ impl RunningScript<'_, '_> {
     fn run(&mut self, program: &Program) -> Result<Value, Halt> {
         let script = self.script;
         let is_whole = self.compound.state.rules.are_whole();
-        let budget =
-            if is_whole { self.compound.state.budgets.script } else { SCRIPT_BUDGET_SMALL };
+        let budget = self.compound.script_budget();
         let Run { ending, cost } = script::run(program, &script.keys, &script.args, budget, self);
         if !is_whole && let Ending::Stopped(Halt::Limit(limit)) = ending {
             // No refusal, since its calls may have changed something.
@@ -164,7 +194,7 @@ impl RunningScript<'_, '_> {
 impl Host for RunningScript<'_, '_> {
     type Stop = Halt;
 
-    fn call(&mut self, words: Vec<Bytes>) -> Result<Value, Halt> {
+    fn call(&mut self, words: Vec<Bytes>, steps_left: &mut usize) -> Result<Value, Halt> {
         if self.compound.are_scripts_over_budget() {
             return Err(Halt::Limit(OVER_BUDGET));
         }
@@ -172,7 +202,7 @@ impl Host for RunningScript<'_, '_> {
             Call::Answered(value) => return Ok(value),
             Call::OverLimit(error) => return self.meet(error),
             Call::Step(step) => match self.check(&step) {
-                Ok(()) => self.compound.call(&step)?,
+                Ok(()) => self.compound.call(&step, steps_left)?,
                 Err(refusal) => refused(refusal),
             },
             Call::Publish(message) => self.publish(&message),

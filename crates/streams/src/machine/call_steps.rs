@@ -1,0 +1,143 @@
+//! The steps that a call of a script costs beyond an ordinary one, under the whole rules. They make each
+//! step take about equally long, so that the budget of a script bounds how long it holds up its shard.
+
+use base::EntryId;
+
+use crate::api::collection::{Change, End};
+use crate::api::command::{Add, Command, References, Step, Trim};
+use crate::api::query::Query;
+use crate::api::reply::{EntryRef, Reply};
+use crate::api::reply_size::ITEM_BYTES;
+use crate::api::string::StringCommand;
+use crate::data::collection::size;
+use crate::data::stream::Stream;
+use crate::queries::info::NODES_BLOCKS_PAGED_MAX;
+use crate::shard::state::State;
+
+/// An element that is put, which moves its neighbours in three indexes.
+const PUT_STEPS: usize = 100;
+/// An element that is removed, or an entry that is delivered, claimed, acknowledged or deleted.
+const CHANGE_STEPS: usize = 60;
+/// An element that is found by its name in a collection too large for the processor's caches. Undoing its
+/// change takes as long again.
+const UNCACHED_STEPS: usize = 250;
+const CACHED_ELEMENTS_MAX: usize = 32_768;
+/// A pending entry that is only looked at.
+const VISIT_STEPS: usize = 4;
+/// An entry of the block index that is looked at.
+const INDEX_STEPS: usize = 2;
+/// The search for the beginning of a range.
+const SEEK_STEPS: usize = 60;
+/// A scheduled entry, whose pages are written anew.
+const SCHEDULE_STEPS: usize = 250;
+/// The bytes of a string that are hashed or copied in one step.
+const STRING_BYTES_PER_STEP: usize = 1024;
+
+impl State {
+    /// What is known before the call. A call that is too costly then doesn't even begin.
+    pub(super) fn steps_before(&self, step: &Step) -> usize {
+        let of_key = |key, steps: &dyn Fn(&Stream) -> usize| self.loaded(key).map_or(0, steps);
+        match step {
+            Step::Command(Command::Collection { key, change }) => self.steps_of_change(key, change),
+            Step::Command(Command::Schedule(_) | Command::Unschedule { .. }) => SCHEDULE_STEPS,
+            Step::Command(
+                Command::Ack { ids, .. }
+                | Command::AckDelete { ids, .. }
+                | Command::DeleteEntries { ids, .. }
+                | Command::DeleteEntriesWith { ids, .. }
+                | Command::Extend { ids, .. },
+            ) => steps_of_changes(ids.len()),
+            Step::Command(Command::Nack(nack) | Command::NackFor { nack, .. }) => {
+                steps_of_changes(nack.ids.len())
+            }
+            Step::Command(Command::String(StringCommand::Append { key, .. }))
+            | Step::Query(Query::String { key, .. }) => of_key(key, &|record| {
+                record.string().map_or(0, |it| it.len() / STRING_BYTES_PER_STEP)
+            }),
+            Step::Query(Query::Stream { key } | Query::StreamFull { key, .. }) => {
+                of_key(key, &|it| INDEX_STEPS * size(it.blocks_count()).min(NODES_BLOCKS_PAGED_MAX))
+            }
+            Step::Query(Query::Range { .. } | Query::Read { .. }) => SEEK_STEPS,
+            _ => 0,
+        }
+    }
+
+    fn steps_of_change(&self, key: &[u8], change: &Change) -> usize {
+        let collection = self.loaded(key).and_then(Stream::collection);
+        let is_cached = collection.is_none_or(|it| it.len() <= CACHED_ELEMENTS_MAX);
+        let find_steps = if is_cached { 0 } else { UNCACHED_STEPS };
+        let put_steps = PUT_STEPS + find_steps;
+        match change {
+            Change::SetFields { fields, .. } => put_steps * fields.len(),
+            Change::AddMembers { members } => put_steps * members.len(),
+            Change::SetScores { members, .. } => put_steps * members.len(),
+            Change::IncrementField { .. } | Change::IncrementScore { .. } => put_steps,
+            Change::Remove { names, .. } => {
+                steps_of_changes(names.len()).max(find_steps * names.len())
+            }
+            Change::RemoveRange(range) => {
+                steps_of_changes(collection.map_or(0, |it| it.ranks_of(End::Lowest, range).len()))
+            }
+            Change::Pop { count, .. } | Change::PopAny { count } => {
+                steps_of_changes(collection.map_or(0, |it| it.len().min(size(count.unwrap_or(1)))))
+            }
+        }
+    }
+
+    /// What only the result of the call tells.
+    pub(super) fn steps_after(&self, step: &Step, reply: &Reply<EntryRef>) -> usize {
+        let pending_between = |key, group, first, last| {
+            let group = self.loaded(key).and_then(|stream| stream.groups.get::<[u8]>(group));
+            group.map_or(0, |it| it.pending.from(first).take_while(|(id, _)| **id <= last).count())
+        };
+        let listed_steps = || steps_of_changes(reply.kept_bytes() / ITEM_BYTES);
+        match (step, reply) {
+            (Step::Command(Command::ReadGroup(_) | Command::Claim(_)), _) => listed_steps(),
+            (Step::Command(Command::AutoClaim(claim)), Reply::AutoClaimed { next, .. }) => {
+                let last = next.previous().unwrap_or(EntryId::MAX);
+                listed_steps()
+                    + VISIT_STEPS * pending_between(&claim.key, &claim.group, claim.start, last)
+            }
+            (
+                Step::Query(Query::PendingRange {
+                    key,
+                    group,
+                    min_idle_ms: 1..,
+                    start,
+                    end,
+                    count,
+                    ..
+                }),
+                Reply::Pending(lines),
+            ) => {
+                let last =
+                    lines.last().filter(|_| lines.len() as u64 == *count).map_or(*end, |it| it.id);
+                VISIT_STEPS * pending_between(key, group, *start, last)
+            }
+            (
+                Step::Command(
+                    Command::Trim { key, trim } | Command::Add(Add { key, trim: Some(trim), .. }),
+                ),
+                _,
+            ) => self.loaded(key).map_or(0, |stream| steps_of_trim(stream, trim)),
+            _ => 0,
+        }
+    }
+}
+
+/// An ordinary call covers one change.
+fn steps_of_changes(count: usize) -> usize {
+    CHANGE_STEPS * count.saturating_sub(1)
+}
+
+/// A trim with ACKED that had to keep the first entry has looked at the pending ones behind it, too.
+fn steps_of_trim(stream: &Stream, trim: &Trim) -> usize {
+    let first = stream.first_id();
+    if trim.references != References::Acked
+        || trim.keeps(first, stream.length)
+        || stream.referenced_from().0 > first
+    {
+        return 0;
+    }
+    VISIT_STEPS * stream.groups.values().map(|group| group.pending.len()).sum::<usize>()
+}
