@@ -50,9 +50,16 @@ impl ApplyContext<'_> {
         let mut budget = BlockBudget::of_bytes(self.state.budgets.read_bytes);
         let mut named = BTreeSet::new();
         for id in &claim.ids {
-            let is_read = group.pending.get(id).map_or(claim.force, |pending| {
-                !claim.just_id && pending.is_idle_for(claim.min_idle_ms, self.now_ms)
-            });
+            let is_read = match group.pending.get(id) {
+                None => claim.force,
+                Some(it) if !claim.just_id && it.is_idle_for(claim.min_idle_ms, self.now_ms) => {
+                    true
+                }
+                // Only the block can tell whether the entry still exists.
+                Some(_) => stream.locate(self.blocks, *id)?.is_some_and(|span| {
+                    !span.is_edge(*id) && (span.deletions.is_some() || stream.rewound)
+                }),
+            };
             if is_read && !admits_named(stream, self.blocks, *id, &mut named, &mut budget)? {
                 return Err(Refusal::ReadTooLarge.into());
             }

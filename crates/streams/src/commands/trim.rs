@@ -108,6 +108,8 @@ struct ReferenceRule<'a> {
 enum Plan {
     /// The trim ends here.
     Stop,
+    /// All its entries are pending, and stay.
+    Skip,
     /// Remove the block, and the references to these ids.
     Remove(Vec<EntryId>),
     ByEntry,
@@ -154,6 +156,8 @@ impl<'a> ReferenceRule<'a> {
                 Plan::Stop
             } else if whole && self.is_unreferenced(stream, &Section::Block(*span)) {
                 Plan::Remove(Vec::new())
+            } else if self.rules.are_whole() && is_all_pending(stream, span) {
+                Plan::Skip
             } else {
                 Plan::ByEntry
             };
@@ -163,6 +167,14 @@ impl<'a> ReferenceRule<'a> {
         let all_exist = pending.is_empty() || span.deletions.is_none() && !stream.rewound;
         if whole && all_exist { Plan::Remove(pending) } else { Plan::ByEntry }
     }
+}
+
+/// Whether the index shows that every entry of a block is pending. A pending id in a block without
+/// deletions still exists.
+fn is_all_pending(stream: &Stream, span: &Span) -> bool {
+    span.deletions.is_none()
+        && !stream.rewound
+        && stream.pending_between(span.first(), span.last()).len() == usize::from(span.live)
 }
 
 impl Stream {
@@ -203,6 +215,7 @@ impl Stream {
             from = span.last_ever.next();
             match rule.plan(self, &span, removed) {
                 Plan::Stop => break,
+                Plan::Skip => {}
                 Plan::Remove(pending) => {
                     self.remove_block(blocks, &span, losses)?;
                     self.drop_references(&pending, losses);
