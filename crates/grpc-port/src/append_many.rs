@@ -17,7 +17,7 @@ use std::sync::Arc;
 use base::ShardId;
 use futures::Stream;
 use service::deadline::Deadline;
-use service::failure::{CallFailure, LazyStatus};
+use service::failure::{CallFailure, Code, LazyStatus};
 use shards::{Pending, Pipeline};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tonic::{Status, Streaming};
@@ -123,6 +123,10 @@ async fn read(
         }
         if unanswered_bytes.available_permits() == WAITING_BYTES_MAX {
             pipeline.note_caught_up();
+        }
+        if pipeline.is_overdue() {
+            let message = "an earlier append of this call was refused; send it again in a new call";
+            break CallFailure::refused(Code::ResourceExhausted, "OVERLOADED", message).into();
         }
         let Some(permit) = permit(&unanswered_bytes, &message, &batches).await else { return };
         let appends =

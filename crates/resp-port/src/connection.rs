@@ -150,6 +150,9 @@ impl<S: Socket> Connection<S> {
                     continue;
                 }
                 self.pipeline.note_caught_up();
+            } else if self.pipeline.is_overdue() && self.replies.awaits_write() {
+                self.waiting = None;
+                self.quit();
             }
             if self.should_close() {
                 if self.has_new_input().await? {

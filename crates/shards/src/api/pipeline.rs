@@ -19,13 +19,16 @@ use crate::api::answer::ProposeError;
 /// that end, and a client may be slow to send the rest.
 const REFUSING_MIN: Duration = Duration::from_secs(1);
 
+/// How much longer a refused pipeline may go on. A connection that many threads share may never pause.
+const OVERDUE_AFTER: Duration = Duration::from_secs(2);
+
 /// The writes of one connection or call. It is shared with the gateways that have some of them.
 #[derive(Clone, Debug, Default)]
 pub struct Pipeline(Arc<Shared>);
 
 #[derive(Debug, Default)]
 struct Shared {
-    /// The writes since the last end.
+    /// The writes so far. It stays below 2 while the client waits for each reply.
     writes_count: AtomicUsize,
     is_crowded: AtomicBool,
     /// Whether there are `refusals`. It saves each append the lock.
@@ -59,6 +62,12 @@ impl Pipeline {
         Some(if is_single { since } else { since + REFUSING_MIN })
     }
 
+    /// Whether the pipeline is refused and doesn't end. The caller must end it, so that its client begins
+    /// another.
+    pub fn is_overdue(&self) -> bool {
+        self.refuses_until().is_some_and(|until| until.elapsed() >= OVERDUE_AFTER)
+    }
+
     /// Notes that all writes are answered, and that no further request has arrived.
     pub fn note_caught_up(&self) {
         if let Some(until) = self.refuses_until() {
@@ -68,7 +77,9 @@ impl Pipeline {
             self.0.refusals.lock().clear();
             self.0.is_refusing.store(false, Ordering::Release);
         }
-        self.0.writes_count.store(0, Ordering::Relaxed);
+        if self.0.writes_count.load(Ordering::Relaxed) == 1 {
+            self.0.writes_count.store(0, Ordering::Relaxed);
+        }
     }
 
     /// Adds a write. It `is_append` if it may add to the shard, as a transaction or script may.
@@ -144,6 +155,9 @@ mod tests {
         pipeline.note_caught_up();
         tokio::time::advance(REFUSING_MIN).await;
         assert_eq!(pipeline.add(SHARD, true).refusal(), Some(BUSY));
+        assert!(!pipeline.is_overdue());
+        tokio::time::advance(OVERDUE_AFTER).await;
+        assert!(pipeline.is_overdue());
         pipeline.note_caught_up();
         assert_eq!(pipeline.add(SHARD, true).refusal(), None);
     }
