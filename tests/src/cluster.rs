@@ -295,7 +295,7 @@ impl Cluster {
     }
 
     /// The index of the leader of shard 0, and its term, once all nodes have the leader's log.
-    fn leader_and_term(&self) -> anyhow::Result<(usize, u64)> {
+    pub fn leader_and_term(&self) -> anyhow::Result<(usize, u64)> {
         let status = self.status()?;
         let mut shards = status["shards"].as_array().into_iter().flatten();
         let shard = shards.find(|it| it["shard"] == "0").context("no shard 0")?;

@@ -105,3 +105,40 @@ fn a_node_behind_a_proxy_that_is_down_is_not_taken_for_gone() {
     let have_noticed = || !verdicts(&cluster).contains(&0);
     wait::until_true("both peers to notice the kill", HANG_LIMIT, have_noticed).unwrap();
 }
+
+#[test]
+fn a_script_that_uses_its_whole_budget_and_is_undone_causes_no_election() {
+    let cluster = Cluster::start(&Options::one_shard().with_configured_elections()).unwrap();
+    let mut client = cluster.client(0);
+    for thousands in 0..400 {
+        let members: String =
+            (0..1000).map(|it| format!(" {it} m{}", thousands * 1000 + it)).collect();
+        client.ask(&format!("ZADD z{members}"));
+    }
+    let settled = || wait::until("a leader", HANG_LIMIT, || cluster.leader_and_term()).unwrap();
+    // The leaders of a new cluster are still spread over its nodes.
+    let is_balanced = || {
+        let leaders = cluster.leaders();
+        leaders.first() != leaders.last()
+    };
+    wait::until_true("balanced leaders", HANG_LIMIT, is_balanced).unwrap();
+    let before = settled();
+    for work in [
+        "t[i .. ''] = {}",
+        "cjson.decode(cjson.encode({i + 0.5}))",
+        "redis.call('XADD', KEYS[2], '*', 'f', i)",
+        "redis.call('XSCHEDULE', KEYS[2], 'IN', 1e8, 'NAME', i, 'f', 'v')",
+        "redis.call('ZADD', KEYS[1], i % 999, 'm' .. i * 7919 % 400000)",
+        "redis.call('ZREM', KEYS[1], 'm' .. i * 7919 % 400000)",
+        "redis.call('ZREMRANGEBYRANK', KEYS[1], 0, 999)",
+    ] {
+        let script = format!(
+            "local t = redis.call('ZRANGE', KEYS[1], 0, 2000) for i = 1, 1e9 do {work} end"
+        );
+        let began = wait::now();
+        let reply = client.call(&["EVAL", &script, "2", "z", "s"]).unwrap().to_string();
+        println!("{:?}: {work}", wait::now() - began);
+        assert!(reply.starts_with("-ERR the script"), "{work}: {reply}");
+        assert_eq!(settled(), before, "{work}");
+    }
+}

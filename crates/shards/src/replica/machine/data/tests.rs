@@ -369,3 +369,25 @@ fn a_page_that_was_folded_again_is_not_read_from_the_cache() {
     kept.checkpoint();
     assert_eq!(first_from(&mut kept, 300).unwrap(), 301);
 }
+
+/// Otherwise the transactions and scripts of many gateways could hold up Raft's heartbeats together.
+#[test]
+fn a_costly_log_entry_leaves_its_further_transactions_for_the_next_one() {
+    let fields = Texts::of([vec![b'f'], vec![0; LOG_ENTRY_COST_BYTES_MAX as usize]]);
+    let add = Command::Add(Add { key: "s".into(), fields, ..Add::default() });
+    let copy = Command::Copy { key: "s".into(), to: "t".into(), replace: true };
+    let transaction = Command::Transaction(Default::default());
+    let run = |node, commands| CommandRun {
+        origin: origin(node),
+        first: 1,
+        commands,
+        ..CommandRun::default()
+    };
+    let runs = vec![run(1, vec![add, copy]), run(2, vec![Command::Void, transaction])];
+    for (rules, answered) in [(Rules::Careful, 2), (Rules::Whole, 1)] {
+        let mut data = StoredData::new();
+        let proposal = Batch { rules, runs: runs.clone(), ..Batch::default() }.encode();
+        assert_eq!(data.apply(&proposal).runs[1].len(), answered);
+        assert_eq!(data.apply(&proposal).runs[1].len(), 2);
+    }
+}
