@@ -60,7 +60,7 @@ pub(crate) struct Arguments {
     #[arg(long)]
     no_sanitizer: bool,
     /// Build nothing, and use the test programs that `scripts/test` has listed in this file, such as
-    /// target/long/programs.json. They are less optimised, so repeat an input that is too slow without this
+    /// target/long/programs.json. They are less optimised, so an input may be too slow only with them
     #[arg(long, value_name = "FILE", requires = "no_sanitizer")]
     programs: Option<PathBuf>,
 }

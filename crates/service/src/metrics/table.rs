@@ -206,12 +206,12 @@ pub(super) static METRICS: &[Metric] = &[
     },
     Metric {
         name: "weir_shard_strings_bytes",
-        help: "What the shard's strings count against their 128 MiB. Shown by the leader.",
+        help: "What the shard's strings count against their limit. Shown by the leader.",
         source: Source::Gauges("shard", |facts| series::led(facts, |it| it.strings_bytes)),
     },
     Metric {
         name: "weir_shard_collections_bytes",
-        help: "What the shard's collections count against their 128 MiB. Shown by the leader.",
+        help: "What the shard's collections count against their limit. Shown by the leader.",
         source: Source::Gauges("shard", |facts| series::led(facts, |it| it.collections_bytes)),
     },
     Metric {
