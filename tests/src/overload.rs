@@ -156,9 +156,9 @@ fn offered(table: &mut Table, plan: &Plan, rate: f64, over: &Report) {
         format!("{wanted:.1} times"),
         wanted >= least,
     );
-    let asked = over.begun as f64 / over.done_count().max(1) as f64;
+    let asked = (over.begun + over.held_back) as f64 / over.done_count().max(1) as f64;
     table.add(
-        "asked, of what was done",
+        "offered, of what was done",
         &format!("at least {ASKED_LEAST:.1} times"),
         format!("{asked:.1} times"),
         asked >= ASKED_LEAST,
@@ -188,7 +188,9 @@ fn fill(table: &mut Table, plan: &Plan, reports: &[&Report; 4], peaks: &[u64], c
             table.note(&format!("  {of}, {how}"), text);
         }
     }
-    let allowed = plan.request_timeout + DEADLINE_ROOM;
+    // The timeout begins when a node reads the request. Until then, all others may be served before it.
+    let turn_seconds = (CONNECTIONS * flood::PENDING_MAX) as f64 / over.per_second().max(1.0);
+    let allowed = plan.request_timeout + DEADLINE_ROOM + Duration::from_secs_f64(turn_seconds);
     table.add(
         "longest answer, -BUSY included",
         &format!("at most {:.0} s", allowed.as_secs_f64()),

@@ -3,7 +3,8 @@
 //!
 //! Writes don't wait for each other. A read waits for the connection's earlier writes and a write
 //! for its earlier reads, so a client sees its own order. Pending requests are bounded in number
-//! and bytes; above the limits, and while its shard is crowded, nothing more is read from the socket.
+//! and bytes; above the limits nothing more is read from the socket. They are lower while its shard is
+//! crowded.
 
 use std::future::{Future, poll_fn};
 use std::io;
@@ -390,7 +391,7 @@ impl<S: Socket> Connection<S> {
     fn has_room(&self) -> bool {
         let output_bytes_max = self.port.output_bytes_max(self.session.is_authenticated());
         let unsent_bytes_max = self.port.output_bytes_soft().min(output_bytes_max / 2);
-        let gives_way = self.pipeline.is_crowded() && self.replies.awaits_write();
+        let gives_way = self.pipeline.is_crowded() && self.replies.has_share();
         !gives_way && self.replies.has_room() && self.unsent_bytes() < unsent_bytes_max
     }
 }

@@ -7,8 +7,8 @@ use std::time::Duration;
 use load::{Load, Report, Slowest, Step, Turn};
 use resp::Value;
 
-/// Pending requests per connection. A node reads 1,024; it can't see how long further ones wait in the socket.
-const PENDING_MAX: usize = 1_000;
+/// Pending requests per connection.
+pub(super) const PENDING_MAX: usize = 1_000;
 /// Pending requests per connection of a load without a fixed rate.
 const UNPACED: usize = 16;
 /// Pending bytes per connection.

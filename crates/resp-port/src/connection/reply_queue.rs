@@ -169,6 +169,13 @@ impl ReplyQueue {
             && self.request_bytes < limits::IN_FLIGHT_BYTES_MAX
     }
 
+    /// Whether the connection has its share of a crowded shard.
+    pub(super) fn has_share(&self) -> bool {
+        self.awaits_write()
+            && (self.writes >= limits::CROWDED_COUNT_MAX
+                || self.request_bytes >= limits::CROWDED_BYTES_MAX)
+    }
+
     /// Bytes of written replies that wait for earlier answers.
     pub(super) fn written_bytes(&self) -> usize {
         self.written_bytes + self.replies.back().map_or(0, PendingReply::written_bytes)
