@@ -71,7 +71,10 @@ impl Requests {
         let key = Bytes::from(format!("string{}", self.random.below(5)));
         let suffix = Bytes::from(vec![b'x'; self.random.below(300) as usize]);
         Some(Step::Command(match self.random.below(16) {
-            0 | 1 => collections::random_command(&self.random),
+            0 | 1 => match collections::random_command(&self.random) {
+                Command::Watch { .. } => return self.step(),
+                command => command,
+            },
             2 => Command::String(StringCommand::Append { key, suffix }),
             3 => Command::String(StringCommand::GetDelete { key }),
             4..=6 => command(LINES[self.random.below(LINES.len() as u64) as usize]),
