@@ -16,9 +16,9 @@ pub(crate) const IN_FLIGHT_COUNT_MAX: usize = 1024;
 /// Bytes of one connection's unanswered requests. A larger request is served alone.
 pub(crate) const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
 
-/// Unanswered writes of one connection, and their bytes, while its shard is crowded. A few dozen such
-/// connections keep it crowded, so that all get the same share.
-pub(crate) const CROWDED_COUNT_MAX: usize = 128;
+/// Unanswered writes of one connection, and their bytes, while its shard is crowded. With fewer, it would
+/// starve beside connections that have filled the queue. With more, a hundred of them would overfill it.
+pub(crate) const CROWDED_COUNT_MAX: usize = 32;
 pub(crate) const CROWDED_BYTES_MAX: usize = 64 << 10;
 
 /// Unanswered reads of one connection: each reply may be large.

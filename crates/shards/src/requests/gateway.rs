@@ -50,7 +50,7 @@ mod own_replica;
 mod reads;
 mod split;
 
-use backlog::Backlog;
+use backlog::{Backlog, PIPELINED_MIN};
 use own_replica::Confirmed;
 use reads::{PendingRead, ReadQueue};
 
@@ -221,10 +221,7 @@ impl Gateway {
         let deadline = now + self.setup.timeout;
         match request {
             GatewayRequest::Write { command, answer, bytes, send_state, turn } => {
-                let over = (!self.backlog.admits(now, self.writes.len())).then_some(
-                    ProposeError::Overloaded("more commands wait than the shard answers in time"),
-                );
-                if let Some(error) = turn.refusal().or(over) {
+                if let Some(error) = self.refusal(&turn, now) {
                     self.setup.budget.give_back(bytes + PENDING_OVERHEAD_BYTES);
                     turn.note_failed(&error);
                     return drop(answer.send(Err(error)));
@@ -253,6 +250,15 @@ impl Gateway {
                 self.recall_cold.send_replace(());
             }
         }
+    }
+
+    /// Why a further write can't be queued now.
+    fn refusal(&self, turn: &Turn, now: Instant) -> Option<ProposeError> {
+        let pending = self.writes.len();
+        let has_room =
+            turn.is_in_pipeline() && pending < PIPELINED_MIN || self.backlog.admits(now, pending);
+        let over = ProposeError::Overloaded("more commands wait than the shard answers in time");
+        turn.refusal().or((!has_room).then_some(over))
     }
 
     /// Marks all unanswered commands and queries to be sent again.

@@ -11,6 +11,10 @@ use tokio::time::Instant;
 /// deep pipelines must get through a stall.
 const PENDING_MIN: usize = 4000;
 
+/// [`PENDING_MIN`] for the commands of pipelines. Those slow down by themselves once the gateway is crowded,
+/// and a refusal costs them all that follows.
+pub(super) const PIPELINED_MIN: usize = 2 * PENDING_MIN;
+
 /// The speed is measured over this part of the timeout: soon enough that a flood has queued little.
 const WINDOWS_PER_TIMEOUT: u32 = 10;
 
