@@ -117,7 +117,7 @@ async fn a_small_transaction_that_meets_a_limit_after_a_change_says_what_stays()
 async fn a_script_moves_a_backlog_or_none_of_it() {
     assert_eq!(move_jobs(Rules::Whole, 20_000).await, [":20000", ":0", ":20000"]);
     let error = "-ERR the script exceeded its budget of 5000000 steps script: on @user_script:3.";
-    assert_eq!(move_jobs(Rules::Whole, 50_000).await, [error, ":50000", ":0"]);
+    assert_eq!(move_jobs(Rules::Whole, 32_000).await, [error, ":32000", ":0"]);
 }
 
 #[tokio::test]

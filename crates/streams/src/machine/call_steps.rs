@@ -67,6 +67,8 @@ impl State {
         let is_cached = collection.is_none_or(|it| it.len() <= CACHED_ELEMENTS_MAX);
         let find_steps = if is_cached { 0 } else { UNCACHED_STEPS };
         let put_steps = PUT_STEPS + find_steps;
+        // Neighbours by score may lie far apart in the other indexes.
+        let range_steps = |count| steps_of_changes(count) * if is_cached { 1 } else { 2 };
         match change {
             Change::SetFields { fields, .. } => put_steps * fields.len(),
             Change::AddMembers { members } => put_steps * members.len(),
@@ -76,10 +78,10 @@ impl State {
                 steps_of_changes(names.len()).max(find_steps * names.len())
             }
             Change::RemoveRange(range) => {
-                steps_of_changes(collection.map_or(0, |it| it.ranks_of(End::Lowest, range).len()))
+                range_steps(collection.map_or(0, |it| it.ranks_of(End::Lowest, range).len()))
             }
             Change::Pop { count, .. } | Change::PopAny { count } => {
-                steps_of_changes(collection.map_or(0, |it| it.len().min(size(count.unwrap_or(1)))))
+                range_steps(collection.map_or(0, |it| it.len().min(size(count.unwrap_or(1)))))
             }
         }
     }
