@@ -137,9 +137,9 @@ impl Stored {
         self.dir.path().join("backup")
     }
 
-    /// The repository into which the released version backed the stored cluster up.
+    /// The URL of the repository into which the released version backed the stored cluster up.
     pub(crate) fn repository(&self) -> PathBuf {
-        self.dir.path().join("repository")
+        format!("file://{}/repository", self.dir.path().display()).into()
     }
 
     /// A new cluster with the contents of a backup.
