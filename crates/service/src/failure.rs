@@ -258,6 +258,9 @@ pub fn refusal_failure(refusal: &Refusal) -> CallFailure {
         Refusal::TransactionReadsTooMuch => {
             failed("READS_TOO_MUCH", "the transaction exceeds the limit for reads")
         }
+        Refusal::TrimReadsTooMuch => {
+            failed("READS_TOO_MUCH", "the trim exceeds the limit for reads; trim less at a time")
+        }
         Refusal::NameTooLong => {
             CallFailure::invalid("NAME_TOO_LONG", "a name may have at most 1 MiB")
         }

@@ -46,6 +46,10 @@ pub(crate) fn refusal_text(refusal: &Refusal) -> Cow<'static, str> {
             "ERR the reply would exceed the limit of one read, 64 MiB or 1,000,000 entries; request \
              less at a time"
         }
+        Refusal::TrimReadsTooMuch => {
+            "ERR the trim would read more than 64 MiB of blocks with pending entries; trim less at a \
+             time, or use ~"
+        }
         Refusal::PatternTooSlow => {
             "ERR matching a name takes too many steps; use a shorter pattern"
         }

@@ -47,6 +47,8 @@ pub enum Refusal {
     TransactionReadsTooMuch,
     /// The reply would exceed the limits of one read, and can't say that more follows.
     ReadTooLarge,
+    /// An exact trim with ACKED or DELREF would have to read more blocks than one read may.
+    TrimReadsTooMuch,
     /// Matching a pattern against a name takes too many steps.
     PatternTooSlow,
     /// A transaction or script has met this limit after a change that could not be undone. Its earlier
@@ -119,6 +121,7 @@ impl Refusal {
             Self::TooBigToCopy
             | Self::TransactionReadsTooMuch
             | Self::ReadTooLarge
+            | Self::TrimReadsTooMuch
             | Self::PatternTooSlow
             | Self::NameTooLong
             | Self::AnswerTooLarge

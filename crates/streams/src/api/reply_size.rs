@@ -247,6 +247,7 @@ fn refusal_bytes(refusal: &Refusal) -> usize {
         | Refusal::TooBigToCopy
         | Refusal::TransactionReadsTooMuch
         | Refusal::ReadTooLarge
+        | Refusal::TrimReadsTooMuch
         | Refusal::PatternTooSlow
         | Refusal::NameTooLong
         | Refusal::AnswerTooLarge

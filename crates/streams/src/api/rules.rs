@@ -34,7 +34,7 @@ pub enum Rules {
     /// * A limit refuses a request, instead of shortening a reply that can't say so.
     /// * A transaction or script ends at the first limit that it meets, and a large one is undone.
     /// * Scripts have larger budgets, and a log entry runs only as many as fit into one budget.
-    /// * A trim with ACKED reads only the blocks that a group refers to.
+    /// * A trim with ACKED reads only the blocks of which a group refers to some entries, but not to all.
     /// * A scan of a collection ends, however many elements are added meanwhile.
     /// * A stream is not idle while one of its dead letters exists.
     Whole,

@@ -47,6 +47,12 @@ impl ApplyContext<'_> {
             self.state.load_key(self.blocks, &add.key)?;
             number = self.state.names.get(&add.key).copied();
         }
+        if let Some((trim, _)) = &trim
+            && let Err(stop) = self.check_trim(&add.key, trim, 1)
+        {
+            // A repeated request trims nothing.
+            return self.added_before(add).map(Reply::Added).ok_or(stop);
+        }
         let stream = match number.and_then(|number| self.state.numbered_mut(number)) {
             Some(stream) => stream,
             None if add.must_exist => return Ok(Reply::Nil),

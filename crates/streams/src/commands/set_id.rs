@@ -20,6 +20,9 @@ impl ApplyContext<'_> {
         if max_deleted_id.is_some_and(|deleted| last_id < deleted) {
             return Err(Refusal::SetIdBelowGivenDeleted.into());
         }
+        // 0-0 stands for "not given", as in Redis.
+        let max_deleted_id = max_deleted_id.filter(|deleted| *deleted != EntryId::MIN);
+        let rules = self.state.rules;
         let stream = self.state.stream_mut(key).ok_or(Refusal::NoKey)?;
         if last_id < stream.max_deleted_id {
             return Err(Refusal::SetIdBelowDeleted.into());
@@ -32,15 +35,13 @@ impl ApplyContext<'_> {
                 return Err(Refusal::SetIdAddedBelowLength.into());
             }
         }
-        if last_id < stream.last_id {
+        let hides_deletions = max_deleted_id.is_some_and(|it| it < stream.max_deleted_id);
+        if last_id < stream.last_id || hides_deletions && rules.are_whole() {
             stream.rewind();
         }
         stream.last_id = last_id;
         stream.entries_added = entries_added.unwrap_or(stream.entries_added);
-        // 0-0 stands for "not given", as in Redis.
-        if let Some(deleted) = max_deleted_id.filter(|deleted| *deleted != EntryId::MIN) {
-            stream.max_deleted_id = deleted;
-        }
+        stream.max_deleted_id = max_deleted_id.unwrap_or(stream.max_deleted_id);
         stream.changed.meta = true;
         // Scheduled entries wait for as long as the ids are exhausted.
         self.state.update_timer(key);

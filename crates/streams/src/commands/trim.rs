@@ -1,5 +1,7 @@
 //! XTRIM, and the trimming of XADD. Removing a whole block or a whole folded page doesn't read it.
 
+mod referenced;
+
 use base::EntryId;
 use bytes::Bytes;
 
@@ -11,8 +13,6 @@ use crate::api::reply::Reply;
 use crate::api::rules::Rules;
 use crate::api::settings::ShardSettings;
 use crate::data::block::Blocks;
-use crate::data::budget::BlockBudget;
-use crate::data::group::Group;
 use crate::data::losses::Losses;
 use crate::data::section::{Section, Span};
 use crate::data::stream::Stream;
@@ -23,6 +23,7 @@ use super::context::{ApplyContext, Outcome};
 impl ApplyContext<'_> {
     pub(super) fn trim(&mut self, key: &Bytes, trim: &Trim) -> Outcome {
         let trim = self.in_effect(key, trim);
+        self.check_trim(key, &trim, 0)?;
         let losses = self.losses(key);
         let rules = self.state.rules;
         let Some(stream) = self.state.stream_mut(key) else { return Ok(Reply::Count(0)) };
@@ -94,89 +95,6 @@ impl Trim {
     }
 }
 
-/// Decides which blocks a trim with DELREF or ACKED removes.
-struct ReferenceRule<'a> {
-    trim: &'a Trim,
-    /// The first id that a group may refer to.
-    referenced_from: EntryId,
-    /// The last id that every group has read.
-    read: EntryId,
-    rules: Rules,
-}
-
-/// What a trim with DELREF or ACKED does with a block.
-enum Plan {
-    /// The trim ends here.
-    Stop,
-    /// All its entries are pending, and stay.
-    Skip,
-    /// Remove the block, and the references to these ids.
-    Remove(Vec<EntryId>),
-    ByEntry,
-}
-
-impl<'a> ReferenceRule<'a> {
-    fn new(stream: &Stream, trim: &'a Trim, rules: Rules) -> Self {
-        let (referenced_from, read) = stream.referenced_from();
-        Self { trim, referenced_from, read, rules }
-    }
-
-    /// Whether it is known without reading a section that no group refers to its entries.
-    fn is_unreferenced(&self, stream: &Stream, section: &Section) -> bool {
-        if section.last() < self.referenced_from {
-            return true;
-        }
-        let refers = |group: &Group| group.has_unfinished_between(section.first(), section.last());
-        self.rules.are_whole() && section.last() <= self.read && !stream.groups.values().any(refers)
-    }
-
-    /// Whether a section is a folded page whose blocks are all removed, and no reference with them.
-    fn removes_page(&self, stream: &Stream, section: &Section, removed: u64) -> bool {
-        // After XSETID the trim may pass over a block, because an earlier one had greater ids.
-        if stream.rewound || matches!(section, Section::Block(_)) {
-            return false;
-        }
-        self.trim.decide(section, stream.length, removed) == Head::Remove
-            && if self.trim.references == References::Acked {
-                self.is_unreferenced(stream, section)
-            } else {
-                stream.pending_between(section.first(), section.last()).is_empty()
-            }
-    }
-
-    /// The plan for a block if `removed` entries were removed.
-    fn plan(&self, stream: &Stream, span: &Span, removed: u64) -> Plan {
-        let whole = match self.trim.decide(&Section::Block(*span), stream.length, removed) {
-            Head::Keep => return Plan::Stop,
-            Head::Remove => true,
-            Head::RemovePart => false,
-        };
-        if self.trim.references == References::Acked {
-            return if span.first() > self.read {
-                Plan::Stop
-            } else if whole && self.is_unreferenced(stream, &Section::Block(*span)) {
-                Plan::Remove(Vec::new())
-            } else if self.rules.are_whole() && is_all_pending(stream, span) {
-                Plan::Skip
-            } else {
-                Plan::ByEntry
-            };
-        }
-        let pending = stream.pending_between(span.first(), span.last());
-        // A pending id in a block without deletions still exists, so its entry is removed, too.
-        let all_exist = pending.is_empty() || span.deletions.is_none() && !stream.rewound;
-        if whole && all_exist { Plan::Remove(pending) } else { Plan::ByEntry }
-    }
-}
-
-/// Whether the index shows that every entry of a block is pending. A pending id in a block without
-/// deletions still exists.
-fn is_all_pending(stream: &Stream, span: &Span) -> bool {
-    span.deletions.is_none()
-        && !stream.rewound
-        && stream.pending_between(span.first(), span.last()).len() == usize::from(span.live)
-}
-
 impl Stream {
     /// Lowers MINID to the first blocked entry of each group that has read all entries below it. In
     /// Redis such a trim removes only delivered entries, and programs rely on that.
@@ -186,99 +104,6 @@ impl Stream {
         let has_passed = self.groups.values().filter(|group| group.last_id >= last_removed);
         let blocked = has_passed.filter_map(|group| group.first_blocked_below(from));
         Keep::From(blocked.min().unwrap_or(from))
-    }
-
-    /// A trim with DELREF or ACKED: block by block, past those of which something stays. Returns
-    /// the number of entries removed.
-    fn trim_by_entry(
-        &mut self,
-        blocks: &dyn Blocks,
-        trim: &Trim,
-        losses: Losses,
-        rules: Rules,
-    ) -> Result<u64, Fault> {
-        let rule = ReferenceRule::new(self, trim, rules);
-        let before = self.length;
-        let mut budget = BlockBudget::default();
-        let mut from = Some(EntryId::MIN);
-        while let Some(start) = from {
-            let Some(section) = self.section_reaching(blocks, start)? else { break };
-            if trim.keeps(section.first(), self.length) {
-                break;
-            }
-            let removed = before - self.length;
-            if rule.removes_page(self, &section, removed) && self.remove_page(&section, losses) {
-                from = section.last_ever().next();
-                continue;
-            }
-            let span = self.first_span(blocks, &section)?;
-            from = span.last_ever.next();
-            match rule.plan(self, &span, removed) {
-                Plan::Stop => break,
-                Plan::Skip => {}
-                Plan::Remove(pending) => {
-                    self.remove_block(blocks, &span, losses)?;
-                    self.drop_references(&pending, losses);
-                }
-                Plan::ByEntry if budget.admit(&span) => {
-                    self.trim_block(blocks, trim, &span, losses)?;
-                }
-                Plan::ByEntry => break,
-            }
-        }
-        Ok(before - self.length)
-    }
-
-    /// The first block that ever had an id from `start` on, or a page that begins with that block.
-    fn section_reaching(
-        &self,
-        blocks: &dyn Blocks,
-        start: EntryId,
-    ) -> Result<Option<Section>, Fault> {
-        let mut walk = self.walk_from(start);
-        loop {
-            match walk.find(|section| section.last_ever() >= start) {
-                Some(Section::Page(page)) if page.base < start => walk.open(blocks, &page)?,
-                found => return Ok(found),
-            }
-        }
-    }
-
-    /// Removes the entries of one block that the trim doesn't keep.
-    fn trim_block(
-        &mut self,
-        blocks: &dyn Blocks,
-        trim: &Trim,
-        span: &Span,
-        losses: Losses,
-    ) -> Result<(), Fault> {
-        let mut length = self.length;
-        let mut cut = 0u128;
-        let mut removed = Vec::new();
-        let mut left = None;
-        self.visit(blocks, span, false, |entry| {
-            let referenced = trim.references == References::Acked && self.is_referenced(entry.id);
-            if referenced || trim.keeps(entry.id, length) {
-                let first = left.map_or(entry.id, |(first, _)| first);
-                left = Some((first, entry.id));
-            } else {
-                cut |= 1 << entry.position;
-                removed.push(entry.id);
-                length -= 1;
-            }
-            true
-        })?;
-        if let (Some(first), Some(last)) = (removed.first(), removed.last()) {
-            // ACKED keeps the blocked entries between these two, and removes none that is unread.
-            if trim.references != References::Acked {
-                self.lose_unread(blocks, *first..=*last, losses)?;
-            }
-            self.delete_positions(blocks, span, cut, left)?;
-        }
-        if trim.references == References::Delete {
-            self.drop_references(&removed, losses);
-        }
-        Ok(())
     }
 
     /// Trims the stream. Returns the number of entries removed.

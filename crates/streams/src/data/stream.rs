@@ -86,8 +86,8 @@ pub(crate) struct Stream {
     pub(crate) last_id: EntryId,
     pub(crate) max_deleted_id: EntryId,
     pub(crate) entries_added: u64,
-    /// Whether XSETID ever moved `last_id` back. If it didn't, an id that was ever in the stream
-    /// and lies in a block without deletions still exists.
+    /// Whether XSETID ever moved `last_id` back, or under the whole rules `max_deleted_id`. If it didn't,
+    /// an id that was ever in the stream and lies in a block without deletions still exists.
     pub(crate) rewound: bool,
     pub(crate) index: Index,
     pub(crate) resident: BTreeMap<BlockNumber, Resident>,
@@ -395,7 +395,7 @@ impl Stream {
         true
     }
 
-    /// Notes that XSETID moved the last id back, so that deleted ids may be used again.
+    /// Notes that XSETID moved an id back, so that deleted ids may be used again or be unknown.
     pub(crate) fn rewind(&mut self) {
         self.rewound = true;
         let marked = self.groups.iter().filter(|(_, group)| group.has_marked_deleted());

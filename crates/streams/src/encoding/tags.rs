@@ -262,6 +262,7 @@ tags! {
         ReadTooLarge = 200,
         PatternTooSlow = 201,
         Interrupted = 202,
+        TrimReadsTooMuch = 203,
     }
 }
 

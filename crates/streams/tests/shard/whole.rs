@@ -13,11 +13,14 @@ use streams::error::Refusal;
 use streams::event::Event;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
-use streams::{Budgets, Rules};
+use streams::{Budgets, Rules, ShardSettings};
 
 use crate::long_ranges::completed;
+use crate::script::command;
 use crate::stored::Stored;
 use requests::{Encoded, Request, Requests};
+
+const NOW: Stamp = Stamp { now_ms: 1 };
 
 const TINY: Budgets = Budgets {
     read_bytes: 3000,
@@ -170,7 +173,7 @@ fn under_any_limit_a_request_is_whole_or_changes_nothing() {
     let kinds = [
         "Interrupted",
         "ReadTooLarge",
-        "ReadsTooMuch",
+        "TransactionReadsTooMuch",
         "TooBigToCopy",
         "String(Full",
         "Collection(Full",
@@ -180,5 +183,57 @@ fn under_any_limit_a_request_is_whole_or_changes_nothing() {
     ];
     for kind in kinds.iter().filter(|_| given.is_none()) {
         assert!(seen.iter().any(|it| it.contains(kind)), "no request met {kind}: {seen:?}");
+    }
+}
+
+/// A stream of 20 blocks with ten entries each. The first two entries of each block are pending.
+fn with_scattered_pending_entries() -> Stored {
+    let mut shard = with(Budgets { read_bytes: 1000, ..Budgets::default() }, &Stored::default());
+    shard.state.adopt_rules(Rules::Whole);
+    let settings = ShardSettings { revision: 1, block_entries_max: 10, ..ShardSettings::default() };
+    shard.apply(NOW, &Command::SetSettings(settings));
+    for number in 1..=200 {
+        shard.apply(NOW, &command(&format!("xadd s {number}-0 f twenty-bytes-of-text")));
+    }
+    shard.apply(NOW, &command("xgroup create s g 0"));
+    shard.apply(NOW, &command("xreadgroup group g ann streams s >"));
+    for number in (1..=200).filter(|number| (number - 1) % 10 >= 2) {
+        shard.apply(NOW, &command(&format!("xack s g {number}-0")));
+    }
+    shard
+}
+
+#[test]
+fn an_exact_trim_that_would_read_too_much_changes_nothing() {
+    let mut shard = with_scattered_pending_entries();
+    let before = shard.state.hash();
+    for line in ["xtrim s maxlen 0 acked", "xtrim s minid 999 acked", "xadd s maxlen 0 acked * f v"]
+    {
+        let (reply, _) = apply(&mut shard, NOW, &command(line));
+        assert_eq!(reply, Reply::Refused(Refusal::TrimReadsTooMuch), "{line}");
+        assert_eq!(shard.state.hash(), before, "{line}");
+    }
+}
+
+#[test]
+fn small_trims_get_past_any_number_of_blocks_that_earlier_ones_have_cut() {
+    let mut shard = with_scattered_pending_entries();
+    for length in (40..200).step_by(16).rev() {
+        let (reply, _) =
+            apply(&mut shard, NOW, &command(&format!("xtrim s maxlen {length} acked")));
+        assert_eq!(reply, Reply::Count(16), "to {length}");
+    }
+}
+
+#[test]
+fn a_pending_id_without_an_entry_keeps_no_other_entry_from_a_trim() {
+    for hides_the_deletion in [false, true] {
+        let mut shard = with_scattered_pending_entries();
+        // Of the first block, 1 and 3 remain; 1 and 2 are pending.
+        shard.apply(NOW, &command("xdel s 2-0 4-0 5-0 6-0 7-0 8-0 9-0 10-0"));
+        if hides_the_deletion {
+            shard.apply(NOW, &command("xsetid s 200-0 maxdeletedid 0-1"));
+        }
+        assert_eq!(apply(&mut shard, NOW, &command("xtrim s minid 11 acked")).0, Reply::Count(1));
     }
 }

@@ -23,11 +23,12 @@ const RELEASED_FORMAT: u32 = 12;
 const RELEASED_TAGS: &str = include_str!("../../../tests/golden/released_tags.txt");
 
 /// A reply has no row with its feature. These are the tags that only the rules of a feature bring.
-const NEW_IN_REPLIES: [(&str, u8, Feature); 5] = [
+const NEW_IN_REPLIES: [(&str, u8, Feature); 6] = [
     ("reply", ReplyTag::LongRange as u8, Feature::WholeRules),
     ("refusal", RefusalTag::ReadTooLarge as u8, Feature::WholeRules),
     ("refusal", RefusalTag::PatternTooSlow as u8, Feature::WholeRules),
     ("refusal", RefusalTag::Interrupted as u8, Feature::WholeRules),
+    ("refusal", RefusalTag::TrimReadsTooMuch as u8, Feature::WholeRules),
     ("refusal of a script", 6, Feature::WholeRules),
 ];
 

@@ -33,5 +33,6 @@ pub(super) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
         Reply::Refused(Refusal::ReadTooLarge),
         Reply::Refused(Refusal::PatternTooSlow),
         Reply::Refused(Refusal::Interrupted(Box::new(over_limit))),
+        Reply::Refused(Refusal::TrimReadsTooMuch),
     ]
 }

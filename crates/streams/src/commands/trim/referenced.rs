@@ -1,0 +1,281 @@
+//! Trims with DELREF or ACKED. They go block by block, past those of which something stays, and read
+//! only the blocks about which the index and the groups don't tell enough.
+
+use base::EntryId;
+
+use crate::api::command::{References, Trim};
+use crate::api::error::{Fault, Refusal, Stop};
+use crate::api::rules::Rules;
+use crate::commands::context::ApplyContext;
+use crate::data::block::Blocks;
+use crate::data::budget::BlockBudget;
+use crate::data::group::Group;
+use crate::data::losses::Losses;
+use crate::data::section::{Section, Span};
+use crate::data::stream::Stream;
+
+use super::Head;
+
+impl ApplyContext<'_> {
+    /// Refuses an exact trim that would read too much: its reply can't say that it has ended early.
+    /// The trim follows the append of `added` entries.
+    pub(in crate::commands) fn check_trim(
+        &self,
+        key: &[u8],
+        trim: &Trim,
+        added: u64,
+    ) -> Result<(), Stop> {
+        if !trim.is_checked(self.state.rules) {
+            return Ok(());
+        }
+        let Some(stream) = self.state.stream(key) else { return Ok(()) };
+        let rule = ReferenceRule::new(stream, trim, self.state.rules, stream.length + added);
+        let budget = BlockBudget::of_bytes(self.state.budgets.read_bytes);
+        if rule.fits(stream, self.blocks, budget)? {
+            Ok(())
+        } else {
+            Err(Refusal::TrimReadsTooMuch.into())
+        }
+    }
+}
+
+impl Trim {
+    /// Whether the limit on reading applies before the trim, and never ends it. With `~`, a trim may
+    /// end early in Redis, too.
+    fn is_checked(&self, rules: Rules) -> bool {
+        self.references != References::Keep && !self.approximate && rules.are_whole()
+    }
+}
+
+/// Decides which blocks a trim with DELREF or ACKED removes.
+struct ReferenceRule<'a> {
+    trim: &'a Trim,
+    /// The entries of the stream when the trim begins.
+    length: u64,
+    /// The first id that a group may refer to.
+    referenced_from: EntryId,
+    /// The last id that every group has read.
+    read: EntryId,
+    rules: Rules,
+}
+
+/// What a trim with DELREF or ACKED does with a block.
+enum Plan {
+    /// The trim ends here.
+    Stop,
+    /// All its entries are pending, and stay.
+    Skip,
+    /// Remove the block, and the references to these ids.
+    Remove(Vec<EntryId>),
+    ByEntry,
+}
+
+impl<'a> ReferenceRule<'a> {
+    fn new(stream: &Stream, trim: &'a Trim, rules: Rules, length: u64) -> Self {
+        let (referenced_from, read) = stream.referenced_from();
+        Self { trim, length, referenced_from, read, rules }
+    }
+
+    /// The section from `start` on that the trim handles next if `removed` entries were removed.
+    fn next_section(
+        &self,
+        stream: &Stream,
+        blocks: &dyn Blocks,
+        start: EntryId,
+        removed: u64,
+    ) -> Result<Option<Section>, Fault> {
+        let section = stream.section_reaching(blocks, start)?;
+        Ok(section.filter(|it| !self.trim.keeps(it.first(), self.length - removed)))
+    }
+
+    fn decide(&self, section: &Section, removed: u64) -> Head {
+        self.trim.decide(section, self.length - removed, removed)
+    }
+
+    /// Whether it is known without reading a section that no group refers to its entries.
+    fn is_unreferenced(&self, stream: &Stream, section: &Section) -> bool {
+        if section.last() < self.referenced_from {
+            return true;
+        }
+        let refers = |group: &Group| group.has_unfinished_between(section.first(), section.last());
+        self.rules.are_whole() && section.last() <= self.read && !stream.groups.values().any(refers)
+    }
+
+    /// Whether it is known without reading a block that the entry of each pending id in it exists. A trim
+    /// leaves gaps in a block, but none where an id is pending.
+    fn has_all_pending(&self, stream: &Stream, span: &Span) -> bool {
+        let is_only_trimmed = self.rules.are_whole() && span.first() > stream.max_deleted_id;
+        !stream.rewound && (span.deletions.is_none() || is_only_trimmed)
+    }
+
+    /// Whether a section is a folded page whose blocks are all removed, and no reference with them.
+    fn removes_page(&self, stream: &Stream, section: &Section, removed: u64) -> bool {
+        // After XSETID the trim may pass over a block, because an earlier one had greater ids.
+        if stream.rewound || matches!(section, Section::Block(_)) {
+            return false;
+        }
+        self.decide(section, removed) == Head::Remove
+            && if self.trim.references == References::Acked {
+                self.is_unreferenced(stream, section)
+            } else {
+                stream.pending_between(section.first(), section.last()).is_empty()
+            }
+    }
+
+    /// The plan for a block if `removed` entries were removed.
+    fn plan(&self, stream: &Stream, span: &Span, removed: u64) -> Plan {
+        let whole = match self.decide(&Section::Block(*span), removed) {
+            Head::Keep => return Plan::Stop,
+            Head::Remove => true,
+            Head::RemovePart => false,
+        };
+        let pending = || stream.pending_between(span.first(), span.last());
+        if self.trim.references == References::Acked {
+            return if span.first() > self.read {
+                Plan::Stop
+            } else if whole && self.is_unreferenced(stream, &Section::Block(*span)) {
+                Plan::Remove(Vec::new())
+            } else if self.rules.are_whole()
+                && self.has_all_pending(stream, span)
+                && pending().len() == usize::from(span.live)
+            {
+                Plan::Skip
+            } else {
+                Plan::ByEntry
+            };
+        }
+        let pending = pending();
+        let all_exist = pending.is_empty() || self.has_all_pending(stream, span);
+        if whole && all_exist { Plan::Remove(pending) } else { Plan::ByEntry }
+    }
+
+    /// Whether the blocks that the trim may read fit into a budget. Reads none of them.
+    fn fits(
+        &self,
+        stream: &Stream,
+        blocks: &dyn Blocks,
+        mut budget: BlockBudget,
+    ) -> Result<bool, Fault> {
+        let mut removed = 0;
+        let mut from = Some(EntryId::MIN);
+        while let Some(start) = from {
+            let Some(section) = self.next_section(stream, blocks, start, removed)? else { break };
+            if self.removes_page(stream, &section, removed) {
+                removed += section.live();
+                from = section.last_ever().next();
+                continue;
+            }
+            let span = stream.first_span(blocks, &section)?;
+            from = span.last_ever.next();
+            removed += match self.plan(stream, &span, removed) {
+                Plan::Stop => break,
+                Plan::Skip => 0,
+                Plan::Remove(_) => u64::from(span.live),
+                Plan::ByEntry if budget.admit(&span) => self.removable_min(stream, &span),
+                Plan::ByEntry => return Ok(false),
+            };
+        }
+        Ok(true)
+    }
+
+    /// How many entries of a block are certainly not kept for a group that has read them.
+    fn removable_min(&self, stream: &Stream, span: &Span) -> u64 {
+        if self.trim.references != References::Acked {
+            return u64::from(span.live);
+        }
+        let ids = span.first()..=span.last();
+        let blocked = stream.groups.values().map(|group| group.blocked_within(&ids).len());
+        let kept = stream.pending_between(span.first(), span.last()).len() + blocked.sum::<usize>();
+        u64::from(span.live).saturating_sub(kept as u64)
+    }
+}
+
+impl Stream {
+    /// Returns the number of entries removed.
+    pub(super) fn trim_by_entry(
+        &mut self,
+        blocks: &dyn Blocks,
+        trim: &Trim,
+        losses: Losses,
+        rules: Rules,
+    ) -> Result<u64, Fault> {
+        let rule = ReferenceRule::new(self, trim, rules, self.length);
+        let mut budget = BlockBudget::default();
+        let mut from = Some(EntryId::MIN);
+        while let Some(start) = from {
+            let removed = rule.length - self.length;
+            let Some(section) = rule.next_section(self, blocks, start, removed)? else { break };
+            if rule.removes_page(self, &section, removed) && self.remove_page(&section, losses) {
+                from = section.last_ever().next();
+                continue;
+            }
+            let span = self.first_span(blocks, &section)?;
+            from = span.last_ever.next();
+            match rule.plan(self, &span, removed) {
+                Plan::Stop => break,
+                Plan::Skip => {}
+                Plan::Remove(pending) => {
+                    self.remove_block(blocks, &span, losses)?;
+                    self.drop_references(&pending, losses);
+                }
+                Plan::ByEntry if trim.is_checked(rules) || budget.admit(&span) => {
+                    self.trim_block(blocks, trim, &span, losses)?;
+                }
+                Plan::ByEntry => break,
+            }
+        }
+        Ok(rule.length - self.length)
+    }
+
+    /// The first block that ever had an id from `start` on, or a page that begins with that block.
+    fn section_reaching(
+        &self,
+        blocks: &dyn Blocks,
+        start: EntryId,
+    ) -> Result<Option<Section>, Fault> {
+        let mut walk = self.walk_from(start);
+        loop {
+            match walk.find(|section| section.last_ever() >= start) {
+                Some(Section::Page(page)) if page.base < start => walk.open(blocks, &page)?,
+                found => return Ok(found),
+            }
+        }
+    }
+
+    /// Removes the entries of one block that the trim doesn't keep.
+    fn trim_block(
+        &mut self,
+        blocks: &dyn Blocks,
+        trim: &Trim,
+        span: &Span,
+        losses: Losses,
+    ) -> Result<(), Fault> {
+        let mut length = self.length;
+        let mut cut = 0u128;
+        let mut removed = Vec::new();
+        let mut left = None;
+        self.visit(blocks, span, false, |entry| {
+            let referenced = trim.references == References::Acked && self.is_referenced(entry.id);
+            if referenced || trim.keeps(entry.id, length) {
+                let first = left.map_or(entry.id, |(first, _)| first);
+                left = Some((first, entry.id));
+            } else {
+                cut |= 1 << entry.position;
+                removed.push(entry.id);
+                length -= 1;
+            }
+            true
+        })?;
+        if let (Some(first), Some(last)) = (removed.first(), removed.last()) {
+            // ACKED keeps the blocked entries between these two, and removes none that is unread.
+            if trim.references != References::Acked {
+                self.lose_unread(blocks, *first..=*last, losses)?;
+            }
+            self.delete_positions(blocks, span, cut, left)?;
+        }
+        if trim.references == References::Delete {
+            self.drop_references(&removed, losses);
+        }
+        Ok(())
+    }
+}
