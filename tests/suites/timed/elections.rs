@@ -131,6 +131,7 @@ fn a_script_that_uses_its_whole_budget_and_is_undone_causes_no_election() {
         "redis.call('XSCHEDULE', KEYS[2], 'IN', 1e8, 'NAME', i, 'f', 'v')",
         "redis.call('ZADD', KEYS[1], i % 999, 'm' .. i * 7919 % 400000)",
         "redis.call('ZREM', KEYS[1], 'm' .. i * 7919 % 400000)",
+        "redis.call('ZRANGE', KEYS[1], i * 7919 % 390000, i * 7919 % 390000 + 100)",
         "redis.call('ZREMRANGEBYRANK', KEYS[1], 0, 999)",
     ] {
         let script = format!(

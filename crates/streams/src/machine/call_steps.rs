@@ -22,6 +22,8 @@ const CHANGE_STEPS: usize = 60;
 /// change takes as long again.
 const UNCACHED_STEPS: usize = 250;
 const CACHED_ELEMENTS_MAX: usize = 32_768;
+/// A name or value that a read of a collection returns. Each is copied twice on its way into the script.
+const RETURN_STEPS: usize = 8;
 /// A pending entry that is only looked at.
 const VISIT_STEPS: usize = 4;
 /// An entry of the block index that is looked at.
@@ -95,6 +97,9 @@ impl State {
         let listed_steps = || steps_of_changes(reply.kept_bytes() / ITEM_BYTES);
         match (step, reply) {
             (Step::Command(Command::ReadGroup(_) | Command::Claim(_)), _) => listed_steps(),
+            (Step::Query(Query::Collection { .. }), Reply::Listing(listing)) => {
+                RETURN_STEPS * listing.values.len()
+            }
             (Step::Command(Command::AutoClaim(claim)), Reply::AutoClaimed { next, .. }) => {
                 let last = next.previous().unwrap_or(EntryId::MAX);
                 listed_steps()
