@@ -3,8 +3,8 @@
 //!
 //! Writes don't wait for each other. A read waits for the connection's earlier writes and a write
 //! for its earlier reads, so a client sees its own order. Pending requests are bounded in number
-//! and bytes; above the limits nothing more is read from the socket. They are lower while its shard is
-//! crowded.
+//! and bytes; above the limits nothing more is read from the socket. They are lower while the node is
+//! busy: see [`share`].
 
 use std::future::{Future, poll_fn};
 use std::io;
@@ -35,12 +35,14 @@ mod publishing;
 mod reply_queue;
 mod requests;
 mod route;
+mod share;
 pub(crate) mod socket;
 mod transactions;
 mod users;
 
 use long_range::RangeBroken;
 use reply_queue::ReplyQueue;
+use share::Share;
 use socket::Socket;
 
 /// Why a connection ended before its client closed it.
@@ -95,6 +97,7 @@ struct Connection<S> {
     waiting: Option<WaitingRequest>,
     replies: ReplyQueue,
     pipeline: Pipeline,
+    share: Share,
     phase: Phase,
     /// When a stopping node gives up on pending requests.
     drain_deadline: Option<Instant>,
@@ -107,6 +110,8 @@ struct Connection<S> {
     lacks_users: bool,
     /// Since when the client has read nothing although there is output.
     output_stalled_since: Option<Instant>,
+    /// The bytes that the client has sent since all its replies had left.
+    pipelined_bytes: usize,
     /// The connection's part of [`PortState::reply_memory`].
     reply_memory: MemoryShare,
 }
@@ -117,6 +122,7 @@ impl<S: Socket> Connection<S> {
             reply_memory: MemoryShare::of(&port.reply_memory),
             replies: ReplyQueue::new(&port),
             pipeline: Pipeline::default(),
+            share: Share::of(&port.held_back_count),
             port,
             stream,
             session,
@@ -132,6 +138,7 @@ impl<S: Socket> Connection<S> {
             held_since: None,
             lacks_users: false,
             output_stalled_since: None,
+            pipelined_bytes: 0,
         }
     }
 
@@ -228,7 +235,7 @@ impl<S: Socket> Connection<S> {
         loop {
             self.start_requests();
             // One reply may exceed the soft limit; the next one waits until the client has read.
-            let has_written = self.output.len() < limits::OUTPUT_BYTES_SOFT
+            let has_written = self.takes_replies()
                 && self
                     .replies
                     .write_ready(&mut self.output, &self.port, &self.session.client)
@@ -268,7 +275,7 @@ impl<S: Socket> Connection<S> {
         let deadline = self.deadline();
         let at = deadline.as_ref().map_or_else(Instant::now, |(at, _)| *at);
         let reads_input = self.reads_input();
-        let takes_replies = self.output.len() < limits::OUTPUT_BYTES_SOFT;
+        let takes_replies = self.takes_replies();
         tokio::select! {
             biased;
             () = self.replies.front_ready(&self.port, takes_replies), if !self.replies.is_empty() => {}
@@ -390,8 +397,13 @@ impl<S: Socket> Connection<S> {
     /// Whether the limits on pending requests and unsent output allow another request.
     fn has_room(&self) -> bool {
         let output_bytes_max = self.port.output_bytes_max(self.session.is_authenticated());
-        let unsent_bytes_max = self.port.output_bytes_soft().min(output_bytes_max / 2);
-        let gives_way = self.pipeline.is_crowded() && self.replies.has_share();
-        !gives_way && self.replies.has_room() && self.unsent_bytes() < unsent_bytes_max
+        let unsent_bytes_max =
+            (self.port.output_bytes_soft() + self.output_bytes_extra()).min(output_bytes_max / 2);
+        !self.has_its_share() && self.replies.has_room() && self.unsent_bytes() < unsent_bytes_max
+    }
+
+    fn has_its_share(&self) -> bool {
+        let is_used_up = |pending| self.share.is_used_up(pending, self.pipeline.is_crowded());
+        self.replies.pending_writes().is_some_and(is_used_up)
     }
 }

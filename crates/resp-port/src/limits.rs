@@ -16,10 +16,15 @@ pub(crate) const IN_FLIGHT_COUNT_MAX: usize = 1024;
 /// Bytes of one connection's unanswered requests. A larger request is served alone.
 pub(crate) const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
 
-/// Unanswered writes of one connection, and their bytes, while its shard is crowded. With fewer, it would
-/// starve beside connections that have filled the queue. With more, a hundred of them would overfill it.
-pub(crate) const CROWDED_COUNT_MAX: usize = 32;
-pub(crate) const CROWDED_BYTES_MAX: usize = 64 << 10;
+/// Unanswered writes, and their bytes, that the connections share while one is held back. They keep a shard
+/// busy, and are too few to crowd it.
+pub(crate) const SHARED_COUNT: usize = 2048;
+pub(crate) const SHARED_BYTES: usize = 2 << 20;
+
+/// The least share of a connection, and all that it gets of a crowded shard. With more, a hundred of them
+/// would overfill the shard's queue.
+pub(crate) const SHARE_COUNT_MIN: usize = 32;
+pub(crate) const SHARE_BYTES_MIN: usize = 64 << 10;
 
 /// Unanswered reads of one connection: each reply may be large.
 pub(crate) const READS_IN_FLIGHT_MAX: usize = 32;

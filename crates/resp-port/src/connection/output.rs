@@ -35,6 +35,20 @@ impl<S: Socket> Connection<S> {
         self.output.len() + self.replies.written_bytes()
     }
 
+    /// The unsent bytes that are allowed beyond the soft limit. Clients such as redis-py send a whole pipeline
+    /// before they read, so the node must go on reading. No client can hold more of this memory than it has sent.
+    pub(super) fn output_bytes_extra(&self) -> usize {
+        if self.port.is_reply_memory_full() {
+            return 0;
+        }
+        self.pipelined_bytes.min(self.port.output_bytes_max(self.session.is_authenticated()) / 2)
+    }
+
+    /// Whether the output has room for further replies.
+    pub(super) fn takes_replies(&self) -> bool {
+        self.output.len() < limits::OUTPUT_BYTES_SOFT + self.output_bytes_extra()
+    }
+
     /// Whether the output exceeds the limit above which a connection is closed.
     pub(super) fn is_output_too_large(&self) -> bool {
         self.output.len() > self.port.output_bytes_max(self.session.is_authenticated())
@@ -61,6 +75,9 @@ impl<S: Socket> Connection<S> {
         self.port.counters.output_bytes.add(sent);
         if self.output.is_empty() {
             self.output_stalled_since = None;
+            if self.is_caught_up() {
+                self.pipelined_bytes = 0;
+            }
         } else if sent > 0 || self.output_stalled_since.is_none() {
             self.output_stalled_since = Some(Instant::now());
         }

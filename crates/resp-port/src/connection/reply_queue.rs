@@ -12,6 +12,7 @@ use shards::Shards;
 use super::long_range::{LongRange, RangeBroken};
 use super::pending_request::{PendingRequest, ReplySize};
 use super::publishing;
+use super::share::PendingWrites;
 use crate::dispatch::PendingAnswer;
 use crate::dispatch::blocking_read::{StreamRead, Unblock};
 use crate::limits;
@@ -169,11 +170,10 @@ impl ReplyQueue {
             && self.request_bytes < limits::IN_FLIGHT_BYTES_MAX
     }
 
-    /// Whether the connection has its share of a crowded shard.
-    pub(super) fn has_share(&self) -> bool {
+    /// `None` if no write is pending that doesn't block.
+    pub(super) fn pending_writes(&self) -> Option<PendingWrites> {
         self.awaits_write()
-            && (self.writes >= limits::CROWDED_COUNT_MAX
-                || self.request_bytes >= limits::CROWDED_BYTES_MAX)
+            .then_some(PendingWrites { count: self.writes, bytes: self.request_bytes })
     }
 
     /// Bytes of written replies that wait for earlier answers.

@@ -78,6 +78,7 @@ impl<S: Socket> Connection<S> {
             Some(0) => self.phase = Phase::Closing,
             Some(bytes) => {
                 self.port.counters.input_bytes.add(bytes);
+                self.pipelined_bytes = self.pipelined_bytes.saturating_add(bytes);
                 self.session.client.set_active(self.port.now_ms());
             }
         }
@@ -150,6 +151,8 @@ impl<S: Socket> Connection<S> {
             self.args = Vec::new();
         }
         self.has_buffered_requests = !self.session.is_quitting && !self.has_room();
+        // A client that reads no replies waits for itself, and must not slow the others.
+        self.share.set_held_back(self.has_its_share() && self.output_stalled_since.is_none());
         if self.session.is_quitting {
             self.phase = Phase::Closing;
         }

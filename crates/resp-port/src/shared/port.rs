@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use base::Clock;
@@ -53,6 +54,8 @@ pub(crate) struct PortState {
     pub(crate) reply_memory: Arc<MemoryTotal>,
     /// Requests that the shards have yet to answer.
     pub(crate) request_memory: Arc<MemoryTotal>,
+    /// The connections that wait because they have their share of pending writes.
+    pub(crate) held_back_count: Arc<AtomicUsize>,
     /// Cancelled when a client sends SHUTDOWN.
     pub(crate) shutdown: CancellationToken,
     /// When the port was opened, by the monotonic clock.
@@ -119,6 +122,7 @@ impl PortState {
             scripts: Arc::default(),
             reply_memory: Arc::default(),
             request_memory: Arc::default(),
+            held_back_count: Arc::default(),
             shutdown: CancellationToken::new(),
             started_ms,
         }

@@ -298,6 +298,21 @@ async fn a_client_that_reads_late_gets_every_reply() {
     drop(writer.await.unwrap());
 }
 
+/// redis-py does that. After a closed connection it sends the whole pipeline again.
+#[tokio::test]
+async fn a_client_may_send_a_whole_pipeline_before_it_reads() {
+    // More than the sockets' buffers hold.
+    const ECHOES: usize = 6000;
+    let server = TestServer::open();
+    let mut client = server.client().await;
+    let text = "x".repeat(4000);
+    let sent = client.send(request(&format!("ECHO {text}")).repeat(ECHOES));
+    tokio::time::timeout(crate::client::TIMEOUT, sent).await.expect("the node goes on reading");
+    for _ in 0..ECHOES {
+        assert!(client.reply_text().await.contains(&text));
+    }
+}
+
 #[tokio::test]
 async fn a_client_above_connections_max_gets_an_error() {
     let server = TestServer::open_with(|options| options.connections_max = 2);
