@@ -1,6 +1,8 @@
 //! What commands need to run asynchronous work: a runtime on this thread, and the signals that stop
 //! it.
 
+use std::pin::{Pin, pin};
+
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::command_error::CommandError;
@@ -12,6 +14,8 @@ pub(crate) fn block_on<T>(
     let built = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime =
         built.map_err(|error| CommandError::machine(format!("cannot start a runtime: {error}")))?;
+    // tokio compiles its scheduler anew for each type of future. As trait objects, they share one.
+    let work: Pin<&mut dyn Future<Output = _>> = pin!(work);
     runtime.block_on(work)
 }
 

@@ -1,6 +1,7 @@
 //! The interface of a node's shards to the rest of the program. It builds the parts of the node and
 //! passes each request to one of them, and decides nothing itself.
 
+use std::borrow::Borrow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -49,6 +50,12 @@ pub use simulation::SIMULATED_PANIC;
 
 /// Serves all shards of the cluster on this node, from its start to its stop.
 pub struct ShardService {
+    /// Behind a trait object, the parts' types are hidden from the compiler. It would otherwise walk through
+    /// all of them, openraft's included, to prove `Send` for each future that refers to the node.
+    parts: Box<dyn Borrow<NodeParts> + Send + Sync>,
+}
+
+struct NodeParts {
     common: Arc<CommonParts>,
     groups: Arc<Groups>,
     intake: Arc<Intake>,
@@ -69,11 +76,17 @@ pub struct ShardService {
     skipped: Mutex<Vec<String>>,
 }
 
+impl ShardService {
+    fn parts(&self) -> &NodeParts {
+        (*self.parts).borrow()
+    }
+}
+
 /// The life of the node.
 impl ShardService {
     /// From now on, a panic in any of the shards' tasks ends the node: see [`ShardService::failed`].
     pub fn end_on_panic(&self) {
-        let CommonParts { fatal, threads, .. } = &*self.common;
+        let CommonParts { fatal, threads, .. } = &*self.parts().common;
         let raise = fatal.raiser();
         threads.on_panic(move |message: &str| raise(FatalCause::of_panic(message)));
     }
@@ -81,54 +94,54 @@ impl ShardService {
     /// Whether this node belongs to a cluster, or learns within a few seconds that a peer's cluster
     /// is formed.
     pub async fn may_join(&self) -> bool {
-        self.formation.may_join().await
+        self.parts().formation.may_join().await
     }
 
     /// Returns once the node must end. The process then reports the error and exits with
     /// [`NodeError::exit_code`].
     pub async fn failed(&self) -> NodeError {
-        self.common.fatal.raised().await
+        self.parts().common.fatal.raised().await
     }
 
     /// Returns once this node is removed from its cluster and has handed everything over, or a peer
     /// says that it was replaced. It should then be stopped.
     pub async fn removed(&self) {
-        self.members.removed().await;
+        self.parts().members.removed().await;
     }
 
     /// Transfers every leadership and waits until other nodes lead, for a bounded time. This is the
     /// first step after SIGTERM. The node still accepts and forwards commands.
     pub async fn hand_over(&self) {
         // Peers learn that this node is leaving, so that none transfers a leadership back to it.
-        self.common.router.leave();
-        self.intake.stop_waiting();
-        if let Some(shards) = self.groups.shards() {
-            self.leader_transfers.hand_over(shards).await;
+        self.parts().common.router.leave();
+        self.parts().intake.stop_waiting();
+        if let Some(shards) = self.parts().groups.shards() {
+            self.parts().leader_transfers.hand_over(shards).await;
         }
     }
 
     /// Stops all groups, syncs the journal and closes the link, within 10 s. The node accepts no
     /// more requests.
     pub async fn stop(&self) {
-        self.tasks.abort_all();
-        if let Some(shards) = self.groups.shards() {
+        self.parts().tasks.abort_all();
+        if let Some(shards) = self.parts().groups.shards() {
             let skipped = shards.stop().await;
-            self.skipped.lock().extend(skipped);
+            self.parts().skipped.lock().extend(skipped);
         }
-        self.common.router.stop();
-        self.common.data_dir.unlock();
+        self.parts().common.router.stop();
+        self.parts().common.data_dir.unlock();
     }
 
     /// What [`ShardService::stop`] gave up waiting for because it hung, as text. `None` if
     /// everything has ended. Acknowledged writes are on disk in either case.
     pub fn skipped(&self) -> Option<String> {
-        let skipped = self.skipped.lock();
+        let skipped = self.parts().skipped.lock();
         (!skipped.is_empty()).then(|| skipped.join(", "))
     }
 
     /// Bytes that this node's shards hold in memory because they aren't in the store yet.
     pub fn dirty_bytes(&self) -> usize {
-        self.groups.storage().map_or(0, Storage::dirty_bytes)
+        self.parts().groups.storage().map_or(0, Storage::dirty_bytes)
     }
 }
 
@@ -138,8 +151,8 @@ impl ShardService {
     /// If this node leads the shard, requests a transfer to a voter that has caught up. Doesn't
     /// report whether the transfer succeeds.
     pub async fn step_down(&self, shard: ShardId) {
-        if let Some(group) = self.groups.get(shard) {
-            self.leader_transfers.step_down(&group).await;
+        if let Some(group) = self.parts().groups.get(shard) {
+            self.parts().leader_transfers.step_down(&group).await;
         }
     }
 
@@ -150,7 +163,7 @@ impl ShardService {
     /// # Errors
     /// One line that says why not.
     pub async fn finish_upgrade(&self) -> Result<Format, AdminError> {
-        self.settings.finish_upgrade().boxed().await
+        self.parts().settings.finish_upgrade().boxed().await
     }
 
     /// Checks that a new node and the members reach each other at these addresses.
@@ -158,7 +171,7 @@ impl ShardService {
     /// # Errors
     /// The address that fails, and whether the node runs.
     pub async fn check_newcomer(&self, id: NodeId, member: Member) -> Result<(), Unreached> {
-        self.admission.check(id, &member.into()).boxed().await
+        self.parts().admission.check(id, &member.into()).boxed().await
     }
 
     /// Records a change of the nodes in the meta group. The shards follow in the background: see
@@ -167,7 +180,7 @@ impl ShardService {
     /// # Errors
     /// One line that says why not.
     pub async fn change_members(&self, change: MemberChange) -> Result<(), AdminError> {
-        changes::change(&self.groups, change).boxed().await
+        changes::change(&self.parts().groups, change).boxed().await
     }
 
     /// Replaces a lost node by a new one in every shard, and returns the new node's id. Returns
@@ -176,7 +189,9 @@ impl ShardService {
     /// # Errors
     /// One line that says why not.
     pub async fn replace(&self, lost: NodeId, member: Member) -> Result<NodeId, AdminError> {
-        changes::replace(&self.groups, &self.common.router, lost, member.into()).boxed().await
+        changes::replace(&self.parts().groups, &self.parts().common.router, lost, member.into())
+            .boxed()
+            .await
     }
 
     /// Records in the meta group that a shard's slots from `cut` on go to a new shard, and returns
@@ -186,7 +201,7 @@ impl ShardService {
     /// # Errors
     /// One line that says why not.
     pub async fn split_shard(&self, shard: ShardId, cut: SlotId) -> Result<ShardId, AdminError> {
-        self.splitter.begin(shard, cut).boxed().await
+        self.parts().splitter.begin(shard, cut).boxed().await
     }
 
     /// Gives up the split that is under way. It takes place all the same if its shard is being cut
@@ -195,7 +210,7 @@ impl ShardService {
     /// # Errors
     /// One line that says why not.
     pub async fn cancel_split(&self) -> Result<(), AdminError> {
-        self.splitter.cancel().boxed().await
+        self.parts().splitter.cancel().boxed().await
     }
 
     /// Reads and verifies the next part of this node's archive.
@@ -203,7 +218,7 @@ impl ShardService {
     /// # Errors
     /// The operating system refuses a file that may be whole.
     pub async fn scrub(&self, from: ScrubCursor) -> Result<Scrubbed, AdminError> {
-        scrub::step(&self.groups, from).boxed().await
+        scrub::step(&self.parts().groups, from).boxed().await
     }
 
     /// Removes from their streams the entries that this node has lost, and every other replica too.
@@ -212,7 +227,7 @@ impl ShardService {
     /// # Errors
     /// One line that says why not, such as the replica that has not confirmed the loss.
     pub async fn write_off(&self, is_dry_run: bool) -> Result<Vec<LostEntries>, AdminError> {
-        self.write_offs.run(is_dry_run).boxed().await
+        self.parts().write_offs.run(is_dry_run).boxed().await
     }
 
     /// Pins a shard with every write that was acknowledged before this call. `only` names the keys
@@ -225,7 +240,7 @@ impl ShardService {
         shard: ShardId,
         only: BTreeSet<Bytes>,
     ) -> Result<ShardBackup, BackupError> {
-        ShardBackup::begin(&self.common, &self.groups, shard, only).boxed().await
+        ShardBackup::begin(&self.parts().common, &self.parts().groups, shard, only).boxed().await
     }
 
     /// The meta group's state with every change that was acknowledged before this call.
@@ -233,12 +248,12 @@ impl ShardService {
     /// # Errors
     /// Another node should be asked.
     pub async fn current_meta(&self) -> Result<Arc<Meta>, Unavailable> {
-        self.groups.current_meta().boxed().await
+        self.parts().groups.current_meta().boxed().await
     }
 
     /// The cluster's users, as far as this node knows them.
     pub fn users(&self) -> &KnownUsers {
-        self.users.known()
+        self.parts().users.known()
     }
 
     /// Changes users, and returns once no node serves clients by the old ones. Returns false, and
@@ -251,6 +266,6 @@ impl ShardService {
         based_on: u64,
         changes: UserChanges,
     ) -> Result<bool, ProposeError> {
-        self.users.change(based_on, changes).boxed().await
+        self.parts().users.change(based_on, changes).boxed().await
     }
 }

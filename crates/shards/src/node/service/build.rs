@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-use super::ShardService;
+use super::{NodeParts, ShardService};
 use crate::api::node_error::NodeError;
 use crate::api::options::Options;
 use crate::group::refills::Refills;
@@ -63,12 +63,14 @@ impl ShardService {
 
     async fn open(options: Options, environment: Environment) -> Result<Arc<Self>, FatalCause> {
         let (common, witness) = CommonParts::open(options, environment)?;
-        let (service, background) = Self::build(Arc::new(common));
-        service.formation.resume(&witness).await?;
-        service.start_tasks(background);
-        Ok(Arc::new(service))
+        let (parts, background) = NodeParts::build(Arc::new(common));
+        parts.formation.resume(&witness).await?;
+        parts.start_tasks(background);
+        Ok(Arc::new(Self { parts: Box::new(parts) }))
     }
+}
 
+impl NodeParts {
     fn build(common: Arc<CommonParts>) -> (Self, BackgroundParts) {
         let parts = &common;
         let groups = Arc::new(Groups::new(parts));
@@ -102,7 +104,7 @@ impl ShardService {
             admission.clone(),
         );
 
-        let service = Self {
+        let node = Self {
             leader_transfers: LeaderTransfers::new(parts),
             figures: Arc::new(FiguresExchange::new(
                 parts.router.clone(),
@@ -129,7 +131,7 @@ impl ShardService {
             tasks: Tasks::default(),
             skipped: Mutex::default(),
         };
-        (service, BackgroundParts { addresses, keeper, snapshots })
+        (node, BackgroundParts { addresses, keeper, snapshots })
     }
 
     /// Connects to the peers, and starts the work that goes on until the node stops.

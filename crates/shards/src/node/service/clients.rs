@@ -25,7 +25,7 @@ use crate::requests::replica_acks;
 
 impl ClusterView for ShardService {
     fn shard_of(&self, key: &[u8]) -> ShardId {
-        self.common.routing.shard_of(key)
+        self.parts().common.routing.shard_of(key)
     }
 
     fn shards(&self) -> Vec<ShardId> {
@@ -33,61 +33,61 @@ impl ClusterView for ShardService {
     }
 
     fn map(&self) -> ShardMap {
-        self.common.routing.map()
+        self.parts().common.routing.map()
     }
 
     fn leader(&self, shard: ShardId) -> Option<NodeId> {
-        let CommonParts { me, router, .. } = &*self.common;
-        let leader = self.groups.shards()?.leader(shard)?;
+        let CommonParts { me, router, .. } = &*self.parts().common;
+        let leader = self.parts().groups.shards()?.leader(shard)?;
         let is_reached = leader == *me || router.is_connected(leader);
         is_reached.then_some(leader)
     }
 
     fn settings(&self) -> Settings {
-        self.settings.applied().unwrap_or_default()
+        self.parts().settings.applied().unwrap_or_default()
     }
 
     fn format(&self) -> Format {
-        self.groups.format()
+        self.parts().groups.format()
     }
 
     fn status(&self) -> NodeStatus {
-        self.status.full()
+        self.parts().status.full()
     }
 
     fn outline(&self) -> NodeStatus {
-        self.status.outline()
+        self.parts().status.outline()
     }
 
     fn diagnosis(&self) -> Diagnosis {
-        self.diagnoser.diagnose(&self.status.outline())
+        self.parts().diagnoser.diagnose(&self.parts().status.outline())
     }
 
     fn missing(&self) -> Option<String> {
-        self.status.of_nodes().waits_for()
+        self.parts().status.of_nodes().waits_for()
     }
 }
 
 impl Shards for ShardService {
     fn write(&self, shard: ShardId, command: Command) -> Pending {
-        self.intake.write(shard, command, Turn::default())
+        self.parts().intake.write(shard, command, Turn::default())
     }
 
     fn write_next(&self, pipeline: &Pipeline, shard: ShardId, command: Command) -> Pending {
         let turn = pipeline.add(shard, command.needs_disk_space());
-        self.intake.write(shard, command, turn)
+        self.parts().intake.write(shard, command, turn)
     }
 
     fn read(&self, shard: ShardId, query: Query) -> Pending {
-        self.intake.read(shard, query)
+        self.parts().intake.read(shard, query)
     }
 
     fn read_here(&self, shard: ShardId, query: Query) -> Pending {
-        self.intake.read_here(shard, query)
+        self.parts().intake.read_here(shard, query)
     }
 
     fn notify_when(&self, shard: ShardId, wait: Wait) -> Subscription {
-        match self.groups.shards().and_then(|shards| shards.subscriber(shard)) {
+        match self.parts().groups.shards().and_then(|shards| shards.subscriber(shard)) {
             Some(subscriber) => subscriber.subscribe(wait),
             None => Subscription::never(),
         }
@@ -99,32 +99,34 @@ impl Shards for ShardService {
         wanted: usize,
         deadline: Option<Instant>,
     ) -> ReplicaCount {
-        let router = self.common.router.clone();
-        let voters = self.groups.shards().map_or(0, |shards| shards.voters(shard).len());
-        let groups = self.groups.clone();
+        let router = self.parts().common.router.clone();
+        let voters = self.parts().groups.shards().map_or(0, |shards| shards.voters(shard).len());
+        let groups = self.parts().groups.clone();
         let group = move || groups.get(shard);
         Box::pin(replica_acks::wait(router, shard, group, voters, wanted, deadline))
     }
 
     fn configure(&self, values: BTreeMap<String, u64>) -> Pending {
         let (answer, pending) = Pending::new();
-        let settings = self.settings.clone();
-        self.tasks.spawn(async move { drop(answer.send(settings.configure(values).await)) });
+        let settings = self.parts().settings.clone();
+        self.parts()
+            .tasks
+            .spawn(async move { drop(answer.send(settings.configure(values).await)) });
         pending
     }
 
     fn defaults(&self) -> PendingDefaults<Vec<PrefixDefaults>> {
-        let defaults = self.defaults.clone();
+        let defaults = self.parts().defaults.clone();
         self.run_to_end(async move { defaults.list().await })
     }
 
     fn change_defaults(&self, change: DefaultsChange) -> PendingDefaults<bool> {
-        let defaults = self.defaults.clone();
+        let defaults = self.parts().defaults.clone();
         self.run_to_end(async move { defaults.change(change).await })
     }
 
     fn bus(&self) -> Option<&Bus> {
-        Some(&self.common.bus)
+        Some(&self.parts().common.bus)
     }
 }
 
@@ -135,7 +137,7 @@ impl ShardService {
         request: impl Future<Output = Result<T, DefaultsError>> + Send + 'static,
     ) -> PendingDefaults<T> {
         let (answer, answered) = oneshot::channel();
-        self.tasks.spawn(async move { drop(answer.send(request.await)) });
+        self.parts().tasks.spawn(async move { drop(answer.send(request.await)) });
         Box::pin(async { answered.await.unwrap_or(Err(ProposeError::Stopped.into())) })
     }
 }

@@ -14,13 +14,13 @@ use crate::node::membership::enrolment::{self, EnrolError, Enrolled};
 impl ShardService {
     /// This node's cluster, once that has formed and the node has stored its identity.
     pub fn formed_cluster(&self) -> Option<ClusterId> {
-        let identity = self.common.data_dir.identity()?;
+        let identity = self.parts().common.data_dir.identity()?;
         (identity.forming == Forming::Formed).then_some(identity.cluster)
     }
 
     /// The meta group's state as this node has applied it. It may be outdated.
     pub fn applied_meta(&self) -> Option<Arc<Meta>> {
-        self.groups.meta()
+        self.parts().groups.meta()
     }
 
     /// Gives the empty node at these addresses an id. A repeated request gets the same one. With
@@ -29,8 +29,13 @@ impl ShardService {
     /// # Errors
     /// Why the node must wait.
     pub async fn enrol(&self, member: Member, may_replace: bool) -> Result<Enrolled, EnrolError> {
-        enrolment::enrol(&self.groups, &self.common.router, member.into(), may_replace)
-            .boxed()
-            .await
+        enrolment::enrol(
+            &self.parts().groups,
+            &self.parts().common.router,
+            member.into(),
+            may_replace,
+        )
+        .boxed()
+        .await
     }
 }

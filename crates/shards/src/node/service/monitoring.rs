@@ -14,8 +14,8 @@ use crate::replica::machine::data::Data;
 impl ShardService {
     /// Asks the file system, so it may block.
     pub fn disk_usage(&self) -> DiskUsage {
-        let (free_bytes, size_bytes) = self.common.gauge.fullest_volume();
-        let storage = self.groups.storage();
+        let (free_bytes, size_bytes) = self.parts().common.gauge.fullest_volume();
+        let storage = self.parts().groups.storage();
         DiskUsage {
             free_bytes,
             size_bytes,
@@ -26,17 +26,17 @@ impl ShardService {
 
     /// What a group has done since this node's replica loaded it; `None` if that is not in memory.
     pub fn activity_of(&self, key: &[u8], group: &[u8]) -> Option<Activity> {
-        let replica = self.groups.get(self.common.routing.shard_of(key))?.replica;
+        let replica = self.parts().groups.get(self.parts().common.routing.shard_of(key))?.replica;
         replica.with(|data: &mut Data| data.state().activity_of(key, group))
     }
 
     /// Sets what this node answers to [`ShardService::figures_of_peers`]. `source` may block.
     pub fn serve_figures(&self, source: impl Fn() -> Option<Bytes> + Send + Sync + 'static) {
-        self.figures.set_source(Box::new(source));
+        self.parts().figures.set_source(Box::new(source));
     }
 
     /// The figures of the peers that answer within a second; none before [`base::Feature::Console`].
     pub async fn figures_of_peers(&self) -> BTreeMap<NodeId, Bytes> {
-        self.figures.of_peers().boxed().await
+        self.parts().figures.of_peers().boxed().await
     }
 }

@@ -12,7 +12,7 @@ pub const SIMULATED_PANIC: &str = "a simulated error in the core";
 impl ShardService {
     /// Makes a group's core panic, as an error in openraft would.
     pub async fn panic_core(&self, shard: ShardId) {
-        if let Some(group) = self.groups.get(shard) {
+        if let Some(group) = self.parts().groups.get(shard) {
             let panicked = group.raft.with_raft_state(|_| panic!("{SIMULATED_PANIC}"));
             let _: Result<(), _> = panicked.await;
         }
@@ -20,29 +20,32 @@ impl ShardService {
 
     /// Sets the cluster's format, even to an earlier one. Returns whether that was committed.
     pub async fn force_format(&self, format: Format) -> bool {
-        self.groups.propose(format::command(format)).await.is_ok()
+        self.parts().groups.propose(format::command(format)).await.is_ok()
     }
 
     /// Pauses or resumes checkpoints, as if the disk accepted no writes. It only works with
     /// [`Driver::Task`](crate::Driver::Task).
     pub fn hold_checkpoints(&self, hold: bool) {
-        if let Some(storage) = self.groups.storage() {
+        if let Some(storage) = self.parts().groups.storage() {
             storage.hold_checkpoints(hold);
         }
     }
 
     /// That part of the node's status which costs nothing to gather.
     pub fn archive_status(&self) -> archive::Status {
-        self.groups.storage().map(|storage| storage.archive().status()).unwrap_or_default()
+        self.parts().groups.storage().map(|storage| storage.archive().status()).unwrap_or_default()
     }
 
     /// Whether this node's journal has synced a log entry of a shard. openraft learns of it later.
     pub fn is_synced(&self, shard: ShardId, index: u64) -> bool {
-        self.groups.storage().is_none_or(|storage| storage.journal().is_synced(shard, index))
+        self.parts()
+            .groups
+            .storage()
+            .is_none_or(|storage| storage.journal().is_synced(shard, index))
     }
 
     /// The term of a shard's log entry, if this node's journal has it.
     pub fn term_of(&self, shard: ShardId, index: u64) -> Option<u64> {
-        self.groups.storage()?.journal().term_of(shard, index)
+        self.parts().groups.storage()?.journal().term_of(shard, index)
     }
 }
