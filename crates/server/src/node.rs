@@ -127,6 +127,9 @@ async fn serve(
     pages.open(node);
     let _watchdog = Watchdog::start(threads.all()).map_err(no_thread)?;
     let mut client_ports = ClientPorts::open(config, world, node, pages, listeners, &threads)?;
+    if cfg!(debug_assertions) {
+        tracing::info!("this is not a release build, and several times slower");
+    }
     tracing::info!(node = %config.node.id, resp = %config.node.listen.resp, "serving");
     let failed = tokio::select! {
         name = signals.next() => {

@@ -15,6 +15,15 @@ pub(crate) fn note(line: impl std::fmt::Display) {
     drop(writeln!(std::io::stderr().lock(), "{line}"));
 }
 
+/// Says so if this is not a release build, whose speed somebody might take for Weir's.
+pub(crate) fn note_slow_build() {
+    if cfg!(debug_assertions) {
+        note(
+            "this is not a release build, and several times slower; for speed: cargo build --release",
+        );
+    }
+}
+
 /// Prints an error to stderr.
 pub(crate) fn error(line: &str) {
     drop(writeln!(std::io::stderr().lock(), "weir: {line}"));

@@ -40,7 +40,7 @@ pub(crate) struct Bench {
     #[arg(long, value_name = "SECONDS", default_value_t = 1)]
     pub(crate) warmup: u64,
     /// Send a WAIT for this many replicas with each append. This makes a Redis primary comparable
-    /// with Weir.
+    /// with Weir at --pipeline 1. In a deeper pipeline, each WAIT stalls Redis.
     #[arg(long, value_name = "REPLICAS")]
     pub(crate) wait: Option<u32>,
     #[command(flatten)]

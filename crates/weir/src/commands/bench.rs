@@ -31,6 +31,7 @@ pub(crate) fn run(args: &Bench) -> Result<(), CommandError> {
         }
         Ok(())
     })?;
+    out::note_slow_build();
     if !args.json {
         out::note(format!(
             "{} connections with {} unanswered appends each, {} B, {} streams, {} s, to {}",

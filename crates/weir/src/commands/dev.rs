@@ -155,6 +155,7 @@ fn port_taken(
 
 async fn serve(args: &Dev, cluster: &mut Cluster) -> Result<(), CommandError> {
     cluster.ready(|reason| out::note(reason)).await?;
+    out::note_slow_build();
     show(args, cluster);
     if args.sample {
         let addresses = cluster.nodes.iter().map(|node| node.config.node.listen.grpc.to_string());
