@@ -1,6 +1,8 @@
 # Compiles Weir, for `docker compose -f cluster-config/docker-compose.yml up --build`. The cache mounts keep downloads and
 # compiled dependencies for the next build. They need BuildKit, the default from Docker 23 on; before, set DOCKER_BUILDKIT=1.
 FROM rust:1.95-slim-bookworm AS program
+# Cargo's profile: `dev` compiles quickest and runs several times slower; `dist` is that of the packages.
+ARG WEIR_PROFILE=release
 WORKDIR /weir
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/weir/target \

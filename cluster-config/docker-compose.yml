@@ -2,7 +2,8 @@
 # survive the crash of a process, but not the loss of the disk.
 #
 # Start: `docker compose -f cluster-config/docker-compose.yml up --build` compiles Weir, which takes minutes the first time,
-# and starts the nodes. If Rust is installed, you can build the same image faster with `scripts/image` and omit `--build`.
+# and starts the nodes. With WEIR_PROFILE=dev in the environment it compiles in a third of the time, and runs several times
+# slower. If Rust is installed, `scripts/image` builds the image instead; then omit `--build`.
 # Status: `docker compose -f cluster-config/docker-compose.yml exec node-1 /weir status`.
 #
 # Ports on 127.0.0.1 of the host, for node 1, 2 and 3:
@@ -25,7 +26,7 @@ version: "3.9"
 
 x-node: &node
   image: weir:dev
-  build: {context: .., dockerfile: cluster-config/Dockerfile}
+  build: {context: .., dockerfile: cluster-config/Dockerfile, args: [WEIR_PROFILE]}
   restart: unless-stopped
   stop_grace_period: 30s
   logging: {driver: json-file, options: {max-size: "20m", max-file: "5"}}

@@ -10,7 +10,7 @@
 # The volume `record` says that the cluster has formed. `docker compose down --volumes` deletes it with the data.
 x-node: &node
   image: weir:dev
-  build: {context: ../.., dockerfile: cluster-config/Dockerfile}
+  build: {context: ../.., dockerfile: cluster-config/Dockerfile, args: [WEIR_PROFILE]}
   command: ["server", "--config", "/config/node.toml"]
   restart: unless-stopped
   stop_grace_period: 30s
