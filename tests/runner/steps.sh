@@ -1,43 +1,19 @@
-# The steps of `scripts/test`, a function each. For `source`, from the top of the project.
+# The steps of `scripts/test`, a function each. For `source`, from the top of the project, with `form` short, ci or long.
 
 export CARGO_TERM_COLOR=${CARGO_TERM_COLOR:-auto}
-WEIR_TEST_SKIPS=$(mktemp) && export WEIR_TEST_SKIPS
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/weir
-times=()
 source tests/runner/tools.sh
 
 # One build for all steps. Defects are compiled in and off: the simulation switches them on one by one.
 selection=(--locked --workspace --features sim/planted)
-profile=testing
-[ -z "${WEIR_TEST_LONG:-}" ] || profile=long
-built=$(cargo metadata --locked --no-deps --format-version 1 | sed 's/.*"target_directory":"\([^"]*\)".*/\1/')/$profile
+case $form in
+# Without the features `slow` of the crates `tests` and `sim`.
+short) profile=dev folder=debug selection+=(--no-default-features) ;;
+ci) profile=testing folder=testing ;;
+long) profile=long folder=long ;;
+esac
+built=$(cargo metadata --locked --no-deps --format-version 1 | sed 's/.*"target_directory":"\([^"]*\)".*/\1/')/$folder
 lint=(env "RUSTC_WORKSPACE_WRAPPER=$PWD/tests/runner/compiler.sh" "CLIPPY_ARGS=-Dwarnings")
-
-run_step() {
-    local began=$SECONDS
-    printf '\n== %s (%ss)\n' "$1" "$SECONDS"
-    current=$1
-    "$1"
-    times+=("$(printf '%5s s  %s' $((SECONDS - began)) "$1")")
-    current=
-}
-# The long form has skips that depend on what is at hand, such as Docker. The short one may have only the listed ones.
-check_skips() {
-    [ -z "${WEIR_TEST_LONG:-}" ] || return 0
-    current="the check of skips"
-    if grep -v -F -f <(grep -v -E '^(#|$)' tests/runner/allowed-skips.txt) "$WEIR_TEST_SKIPS" >&2; then
-        echo "these checks were skipped, and tests/runner/allowed-skips.txt does not list them" >&2
-        return 1
-    fi
-    current=
-}
-summary() { # also after a failure
-    [ ! -s "$WEIR_TEST_SKIPS" ] || { printf '\nskipped:\n' && sort -u "$WEIR_TEST_SKIPS"; }
-    rm -f "$WEIR_TEST_SKIPS"
-    printf '\nsteps, slowest first:\n'
-    printf '%s\n' "${times[@]}" | sort -rn
-    [ -z "${current:-}" ] && echo "all green after $SECONDS s" || echo "FAILED in $current after $SECONDS s"
-}
 
 has_nextest() { [ -z "${WEIR_TEST_WITHOUT_NEXTEST:-}" ] && cargo-nextest nextest show-config version >/dev/null 2>&1; }
 # Runs the tests that libtest's options choose.
@@ -60,33 +36,37 @@ linting() { scripts/lint; }
 build() { "${lint[@]}" cargo test "${selection[@]}" --profile $profile --tests --no-run; }
 # Compiles and lints the benchmarks and examples, and runs none.
 benchmarks() { "${lint[@]}" cargo test "${selection[@]}" --profile $profile --examples --bench '*' --test timed --no-run; }
-tests() { run_tests; }
-# The ignored tests need other programs, or root. Those in a module `long`, and the measurement `apply_costs`, belong to the
-# long form.
-integration() {
-    if [ -z "${WEIR_TEST_LONG:-}" ]; then
-        run_tests --ignored --skip long:: --skip apply_costs
-        return
-    fi
-    export WEIR_TEST_RELEASED=$cache/released
-    for commit in 0deac5c f68b2b6 6af96ef 0277910; do tests/data/released/build "$WEIR_TEST_RELEASED" $commit; done
-    run_tests --ignored
+# The ignored tests are slow, or need other programs or root. Those in a module `long`, and the measurement `apply_costs`,
+# belong to the long form.
+tests() {
+    case $form in
+    short) run_tests ;;
+    ci) run_tests --include-ignored --skip long:: --skip apply_costs ;;
+    long)
+        export WEIR_TEST_RELEASED=$cache/released
+        for commit in 0deac5c f68b2b6 6af96ef 0277910; do tests/data/released/build "$WEIR_TEST_RELEASED" $commit; done
+        run_tests --include-ignored
+        ;;
+    esac
 }
+# The other forms run the same tests, but only this one shows that they pass without optimisation.
+short() { env -u WEIR_TEST_LONG scripts/test; }
 timed() {
     WEIR_TEST_BINARY=$built/weir "${lint[@]}" cargo test "${selection[@]}" --profile $profile --test timed -- --test-threads 1
 }
 documentation() { "${lint[@]}" cargo test "${selection[@]}" --profile $profile --doc -q; }
+# It has no bound on real time, so it gives way to the tests beside it.
 simulation() {
-    # In short form one defect each of the log, of votes, of reads, of groups and of snapshots.
+    # One defect each of the log, of votes, of reads, of groups and of snapshots.
     local defects=(ack-before-sync vote-not-synced lease-without-lease claim-dropped chunk-encoded-late)
-    local seeds=8 code=0
-    if [ -n "${WEIR_TEST_LONG:-}" ]; then defects=() seeds=100; fi
-    # Side by side: the known seed finds its defect, so a second job would have nothing to do there.
-    WEIR_SIM=$built/sim scripts/sim --seeds $seeds --jobs 1 >"$built/simulation.log" 2>&1 &
-    PLANTED_SIM=$built/sim scripts/planted --known --jobs 1 "${defects[@]}" || code=$?
-    wait $! || code=$?
-    cat "$built/simulation.log"
-    return $code
+    local runs=(--seeds 8)
+    case $form in
+    short) defects=(ack-before-sync) runs=(--seeds 2 --seconds 10) ;;
+    long) defects=() runs=(--seeds 100) ;;
+    esac
+    WEIR_SIM=$built/sim nice -n 19 scripts/sim "${runs[@]}" --jobs 2
+    # The known seed finds its defect, so a second job would have nothing to do.
+    PLANTED_SIM=$built/sim nice -n 19 scripts/planted --known --jobs 1 "${defects[@]}"
 }
 packages() {
     tests/runner/crates.sh

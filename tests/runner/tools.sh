@@ -3,6 +3,7 @@
 
 export WEIR_TEST_PYTHON=$cache/python/bin/python
 export WEIR_TEST_VALKEY=$cache/python/bin/weir-valkey-server
+export WEIR_TEST_NEWEST_REDIS=$cache/redis/bin/redis-server
 export WEIR_TEST_SUITES=$cache/suites
 export WEIR_TEST_KUBERNETES=$cache/kubernetes/bin
 PATH=$cache/nextest/bin:$cache/seaweedfs/bin:$PATH
@@ -33,7 +34,8 @@ install_from_conda() { installing "conda-forge's ${*:2} into $1" conda_install "
 # The systems that benchmarks compare Weir with.
 install_compared() {
     PATH=$PATH:/usr/sbin
-    install_programs redis-server:redis-server nats-server:nats-server etcd:etcd-server
+    install_programs nats-server:nats-server etcd:etcd-server
+    [ -x "$WEIR_TEST_NEWEST_REDIS" ] || install_from_conda "$cache/redis" redis-server
 }
 # In the version that .config/nextest.toml asks for. Compiling it would take many minutes.
 install_nextest() {

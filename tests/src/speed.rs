@@ -1,4 +1,5 @@
-//! Measurements of Weir and other systems: all get the same requests, in turns within one run.
+//! Measurements of Weir and other systems: all do the same work, each in the way of its own clients, in turns
+//! within one run.
 
 pub mod appends;
 pub mod chart;

@@ -27,7 +27,7 @@ impl Etcd {
     /// # Errors
     /// It is not installed, or doesn't start.
     pub fn start() -> anyhow::Result<Self> {
-        let processes = Processes::start("etcd", "etcd-server", |command, id, ports, dir| {
+        let processes = Processes::start("etcd", |command, id, ports, dir| {
             let url = |id, offset| format!("http://127.0.0.1:{}", ports.first_of(id) + offset);
             let members = IDS.map(|id| format!("node-{id}={}", url(id, 1))).join(",");
             command.args(["--name", &format!("node-{id}"), "--initial-cluster", &members]);
@@ -47,7 +47,7 @@ impl Etcd {
         });
         let etcd = Self(processes?);
         for address in etcd.addresses() {
-            let put = async || Producer::open(&address, "first").await?.put().await;
+            let put = async || Producer::open(&address, "first", 1).await?.put().await;
             let accepts = || Ok(block_on(put())?);
             wait::until("etcd to accept values", READY_WAIT, accepts)?;
         }
@@ -73,13 +73,26 @@ struct PutRequest {
     value: Bytes,
 }
 
+#[derive(prost::Message)]
+struct RequestOp {
+    #[prost(message, optional, tag = "2")]
+    put: Option<PutRequest>,
+}
+
+#[derive(prost::Message)]
+struct TxnRequest {
+    #[prost(message, repeated, tag = "2")]
+    success: Vec<RequestOp>,
+}
+
 /// Ascending keys are what a log in etcd would have.
 static NEXT_KEY: AtomicU64 = AtomicU64::new(0);
 
-/// A connection on which every step of a load is one `Put`.
+/// A connection on which every step of a load is one `Put`, or one `Txn` of several.
 pub struct Producer {
     channel: Channel,
     value: Bytes,
+    batch: usize,
     puts: FuturesOrdered<LocalBoxFuture<'static, io::Result<()>>>,
     is_answered: bool,
 }
@@ -87,30 +100,43 @@ pub struct Producer {
 impl Producer {
     /// # Errors
     /// The connection attempt failed.
-    pub async fn open(address: &str, value: &str) -> io::Result<Self> {
+    pub async fn open(address: &str, value: &str, batch: usize) -> io::Result<Self> {
         let endpoint =
             Endpoint::from_shared(format!("http://{address}")).map_err(io::Error::other)?;
         let channel = endpoint.connect().await.map_err(io::Error::other)?;
         let value = Bytes::copy_from_slice(value.as_bytes());
-        Ok(Self { channel, value, puts: FuturesOrdered::new(), is_answered: false })
+        Ok(Self { channel, value, batch, puts: FuturesOrdered::new(), is_answered: false })
     }
 
-    fn put(&self) -> impl Future<Output = io::Result<()>> + use<> {
-        let key = format!("bench/{:012}", NEXT_KEY.fetch_add(1, Ordering::Relaxed)).into();
-        let request = tonic::Request::new(PutRequest { key, value: self.value.clone() });
-        let mut grpc = Grpc::new(self.channel.clone());
-        async move {
-            grpc.ready().await.map_err(io::Error::other)?;
-            let path = PathAndQuery::from_static("/etcdserverpb.KV/Put");
-            let response = grpc.unary(request, path, ProstCodec::<_, ()>::default()).await;
-            response.map(drop).map_err(io::Error::other)
+    fn put(&self) -> LocalBoxFuture<'static, io::Result<()>> {
+        let next = || {
+            let key = format!("bench/{:012}", NEXT_KEY.fetch_add(1, Ordering::Relaxed)).into();
+            PutRequest { key, value: self.value.clone() }
+        };
+        let channel = self.channel.clone();
+        if self.batch == 1 {
+            return call(channel, "/etcdserverpb.KV/Put", next()).boxed_local();
         }
+        let success = (0..self.batch).map(|_| RequestOp { put: Some(next()) }).collect();
+        call(channel, "/etcdserverpb.KV/Txn", TxnRequest { success }).boxed_local()
     }
+}
+
+async fn call(
+    channel: Channel,
+    path: &'static str,
+    request: impl prost::Message + 'static,
+) -> io::Result<()> {
+    let mut grpc = Grpc::new(channel);
+    grpc.ready().await.map_err(io::Error::other)?;
+    let path = PathAndQuery::from_static(path);
+    let response = grpc.unary(tonic::Request::new(request), path, ProstCodec::<_, ()>::default());
+    response.await.map(drop).map_err(io::Error::other)
 }
 
 impl Link for Producer {
     fn queue(&mut self, _: &Step) {
-        self.puts.push_back(self.put().boxed_local());
+        self.puts.push_back(self.put());
     }
 
     async fn exchange(&mut self) -> io::Result<()> {

@@ -29,14 +29,13 @@ impl Nats {
     /// # Errors
     /// It is not installed, or doesn't start.
     pub fn start() -> anyhow::Result<Self> {
-        let processes =
-            Processes::start("nats-server", "nats-server", |command, id, ports, dir| {
-                let route = |id| format!("nats://127.0.0.1:{}", ports.first_of(id) + 1);
-                command.args(["--addr", "127.0.0.1", "--port", &ports.first_of(id).to_string()]);
-                command.args(["--server_name", &format!("node-{id}"), "--cluster_name", "bench"]);
-                command.args(["--cluster", &route(id), "--routes", &IDS.map(route).join(",")]);
-                command.args(["--jetstream", "--store_dir"]).arg(dir);
-            });
+        let processes = Processes::start("nats-server", |command, id, ports, dir| {
+            let route = |id| format!("nats://127.0.0.1:{}", ports.first_of(id) + 1);
+            command.args(["--addr", "127.0.0.1", "--port", &ports.first_of(id).to_string()]);
+            command.args(["--server_name", &format!("node-{id}"), "--cluster_name", "bench"]);
+            command.args(["--cluster", &route(id), "--routes", &IDS.map(route).join(",")]);
+            command.args(["--jetstream", "--store_dir"]).arg(dir);
+        });
         let nats = Self(processes?);
         let address = &nats.addresses()[0];
         wait::until("JetStream to accept messages", READY_WAIT, || {

@@ -23,11 +23,10 @@ pub(super) struct Processes {
 }
 
 impl Processes {
-    /// Starts `program` of a Debian package three times. `configure` adds the arguments of the process with an id and a data
+    /// Starts `program` three times. `configure` adds the arguments of the process with an id and a data
     /// directory.
     pub(super) fn start(
         program: &str,
-        package: &str,
         configure: impl Fn(&mut Command, u64, &Ports, &Path),
     ) -> anyhow::Result<Self> {
         let dir = tempfile::Builder::new().prefix("weir-compared-").tempdir()?;
@@ -39,7 +38,7 @@ impl Processes {
             configure(&mut command, id, &all.ports, &data);
             let child =
                 command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
-            let missing = || format!("{program} cannot be started: apt-get install {package}");
+            let missing = || format!("{program} cannot be started; scripts/bench installs it");
             all.children.push(child.with_context(missing)?);
         }
         Ok(all)

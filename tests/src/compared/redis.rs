@@ -1,6 +1,6 @@
 //! Redis: one primary and two replicas, which sync every write.
 
-use anyhow::anyhow;
+use anyhow::{Context, anyhow};
 
 use super::processes::{Processes, READY_WAIT};
 use crate::client::Client;
@@ -10,20 +10,23 @@ use crate::wait;
 pub struct Redis(Processes);
 
 impl Redis {
-    /// Starts Debian's `redis-server` three times and waits until both replicas follow.
+    /// Starts Redis three times and waits until both replicas follow. `WEIR_TEST_NEWEST_REDIS` names the program.
     ///
     /// # Errors
     /// It is not installed, or doesn't start.
     pub fn start() -> anyhow::Result<Self> {
-        let processes =
-            Processes::start("redis-server", "redis-server", |command, id, ports, dir| {
+        let program = std::env::var("WEIR_TEST_NEWEST_REDIS");
+        let processes = Processes::start(
+            program.as_deref().unwrap_or("redis-server"),
+            |command, id, ports, dir| {
                 command.args(["--port", &ports.first_of(id).to_string(), "--bind", "127.0.0.1"]);
                 command.args(["--appendonly", "yes", "--appendfsync", "always", "--save", ""]);
                 command.arg("--dir").arg(dir);
                 if id > 1 {
                     command.args(["--replicaof", "127.0.0.1", &ports.first_of(1).to_string()]);
                 }
-            });
+            },
+        );
         let redis = Self(processes?);
         wait::until("the replicas to follow", READY_WAIT, || redis.replicas_follow())?;
         Ok(redis)
@@ -32,6 +35,15 @@ impl Redis {
     /// `HOST:PORT` of the primary.
     pub fn primary(&self) -> String {
         self.0.addresses().swap_remove(0)
+    }
+
+    /// # Errors
+    /// The primary doesn't answer.
+    pub fn version(&self) -> anyhow::Result<String> {
+        let info = Client::open(&self.primary())?.call(&["INFO", "server"])?;
+        let mut lines = info.as_text().unwrap_or_default().lines();
+        let version = lines.find_map(|line| line.strip_prefix("redis_version:"));
+        version.map(str::to_owned).context("INFO has no redis_version")
     }
 
     /// All three processes, the primary first.

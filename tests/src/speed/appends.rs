@@ -17,7 +17,8 @@ const WARMUP: Duration = Duration::from_secs(1);
 #[derive(Clone, Copy, Debug)]
 pub struct Appends {
     pub connections: usize,
-    /// Appends in flight on each connection.
+    /// Appends in flight on each connection, in the way of each system's clients: a pipeline over RESP,
+    /// a transaction in etcd, a window of unacknowledged messages in NATS.
     pub pipeline: usize,
     pub payload_bytes: usize,
     pub streams: usize,
@@ -26,7 +27,16 @@ pub struct Appends {
 impl Appends {
     /// The load for a side, with a warm-up before `duration`.
     pub fn load(&self, side: &Side, duration: Duration) -> Load {
-        Load { pipeline: self.pipeline, warmup: WARMUP, ..side.load(self.connections, duration) }
+        let pipeline = self.pipeline / self.batch(side);
+        Load { pipeline, warmup: WARMUP, ..side.load(self.connections, duration) }
+    }
+
+    /// The appends of one turn.
+    fn batch(&self, side: &Side) -> usize {
+        match side.protocol {
+            Protocol::Resp | Protocol::Etcd => self.pipeline,
+            Protocol::Nats => 1,
+        }
     }
 
     /// Runs a load and deletes what it has appended. `goes_on` gets the number of a connection, which ends once it returns
@@ -42,11 +52,15 @@ impl Appends {
     ) -> anyhow::Result<(Measured, Report)> {
         // Made in advance, since the load must cost little beside the servers.
         let payload = "x".repeat(self.payload_bytes);
+        let batch = self.batch(side);
         let append = |connection| -> Turn {
             let words = format!("XADD {} * data {payload}", stream_of(connection % self.streams));
             Rc::new([match side.protocol {
-                Protocol::Resp => Step::default().write(side, &words, is_text),
-                Protocol::Nats | Protocol::Etcd => Step::default().read("append", |_| true),
+                Protocol::Resp => {
+                    let add = |step: Step, _| step.request(&words, is_text);
+                    (0..batch).fold(Step::default(), add).replicated(side)
+                }
+                Protocol::Nats | Protocol::Etcd => Step::default().request("append", |_| true),
             }])
         };
         let turns: Vec<Turn> = (0..self.connections).map(append).collect();
@@ -56,8 +70,8 @@ impl Appends {
             let subject = format!("bench.{}", index % self.streams);
             nats::Producer::open(address(index), &index.to_string(), &subject, &payload).await
         };
-        let open_etcd = async |index| etcd::Producer::open(address(index), &payload).await;
-        let measured = Measured::of_load(side, || match side.protocol {
+        let open_etcd = async |index| etcd::Producer::open(address(index), &payload, batch).await;
+        let (measured, report) = Measured::of_load(side, || match side.protocol {
             Protocol::Resp => block_on(load.run(&turn)),
             Protocol::Nats => block_on(load.run_over(open_nats, &turn)),
             Protocol::Etcd => block_on(load.run_over(open_etcd, &turn)),
@@ -68,7 +82,7 @@ impl Appends {
             // It keeps old revisions, and a run stays far below its quota.
             Protocol::Etcd => {}
         }
-        Ok(measured)
+        Ok((measured.per_entry(batch), report))
     }
 }
 

@@ -7,14 +7,14 @@ use anyhow::Context;
 use super::Table;
 
 const PANELS_ACROSS: usize = 3;
-const PANEL_WIDTH: usize = 280;
+const PANEL_WIDTH: usize = 300;
 const MARGIN: usize = 20;
 const TITLE_HEIGHT: usize = 44;
 const HEADING_HEIGHT: usize = 24;
 const ROW_HEIGHT: usize = 22;
-const NAME_WIDTH: usize = 48;
+const NAME_WIDTH: usize = 104;
 /// The longest bar of a panel. It leaves room for its figure.
-const BAR_WIDTH_MAX: f64 = 160.0;
+const BAR_WIDTH_MAX: f64 = 128.0;
 
 /// Follows the reader's choice of light or dark pages.
 const STYLE: &str = "text{font:13px system-ui,sans-serif;fill:#1f2328}\
@@ -114,6 +114,6 @@ mod tests {
         let bars = chart.lines().filter(|line| line.contains("height='16'"));
         let widths: Vec<&str> =
             bars.filter_map(|bar| bar.split_once("width='")?.1.split('\'').next()).collect();
-        assert_eq!(widths, ["40.0", "160.0", "160.0"]);
+        assert_eq!(widths, ["32.0", "128.0", "128.0"]);
     }
 }

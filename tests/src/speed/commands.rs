@@ -3,12 +3,12 @@
 
 use std::rc::Rc;
 
-use load::{Step, Turn};
+use load::Turn;
 use resp::Value;
 
-use super::measured::Check;
+use super::measured::{Check, single};
 use super::table::{ms, rate, ratio};
-use super::{Measured, Plan, Requests, Side, Table, prepare};
+use super::{Measured, Plan, Side, Table, prepare};
 use crate::speed;
 
 /// Entries of each stream beside one per turn, so that ranges never reach the end.
@@ -33,10 +33,8 @@ pub struct Form {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
-    Read,
-    Write,
-    /// A write that Redis has since version 8.
-    Newest,
+    /// A command that Redis has, too.
+    Shared,
     /// A command that Redis doesn't have.
     Own,
 }
@@ -80,43 +78,43 @@ const fn form(
     Form { name, kind, there, request, check }
 }
 
-use Kind::{Newest, Own, Read, Write};
+use Kind::{Own, Shared};
 
 /// All measured forms of commands.
 #[rustfmt::skip]
 pub const FORMS: &[Form] = &[
-    form("XADD", Write, There::Nothing, |at| format!("XADD {} * data {}", at.stream, payload()), is_text),
-    form("XADD MAXLEN ~ 100", Write, There::Nothing, |at| format!("XADD {} MAXLEN ~ 100 * data {}", at.stream, payload()), is_text),
-    form("XADD IDMP", Newest, There::Nothing, |at| format!("XADD {} IDMP p {} * data {}", at.stream, at.turn, payload()), is_text),
-    form("XLEN", Read, There::Entries, |at| format!("XLEN {}", at.stream), is_positive),
-    form("XRANGE COUNT 10", Read, There::Entries, |at| format!("XRANGE {} {} + COUNT 10", at.stream, at.id()), has_10),
-    form("XREVRANGE COUNT 10", Read, There::Entries, |at| format!("XREVRANGE {} + - COUNT 10", at.stream), has_10),
-    form("XREAD COUNT 10", Read, There::Entries, |at| format!("XREAD COUNT 10 STREAMS {} {}", at.stream, at.id()), gives_10),
-    form("XREADGROUP COUNT 1 >", Write, There::Group, |at| format!("XREADGROUP GROUP g c COUNT 1 STREAMS {} >", at.stream), gives_some),
-    form("XREADGROUP COUNT 10 0", Write, There::Pending, |at| format!("XREADGROUP GROUP g c COUNT 10 STREAMS {} 0", at.stream), gives_10),
-    form("XACK", Write, There::Pending, |at| format!("XACK {} g {}", at.stream, at.id()), is_1),
-    form("XACKDEL", Newest, There::Pending, |at| format!("XACKDEL {} g IDS 1 {}", at.stream, at.id()), is_list_of_1),
-    form("XNACK", Newest, There::Pending, |at| format!("XNACK {} g FAIL IDS 1 {}", at.stream, at.id()), is_1),
-    form("XCLAIM", Write, There::Pending, |at| format!("XCLAIM {} g other 0 {}", at.stream, at.id()), has_some),
-    form("XAUTOCLAIM COUNT 10", Write, There::Pending, |at| format!("XAUTOCLAIM {} g other 0 {} COUNT 10", at.stream, at.id()), has_10_behind_cursor),
-    form("XPENDING", Read, There::Pending, |at| format!("XPENDING {} g", at.stream), has_some),
-    form("XPENDING - + 10", Read, There::Pending, |at| format!("XPENDING {} g - + 10", at.stream), has_10),
-    form("XPENDING IDLE - + 10 c", Read, There::Pending, |at| format!("XPENDING {} g IDLE 0 - + 10 c", at.stream), has_10),
-    form("XINFO STREAM", Read, There::Pending, |at| format!("XINFO STREAM {}", at.stream), has_10),
-    form("XINFO STREAM FULL", Read, There::Pending, |at| format!("XINFO STREAM {} FULL", at.stream), has_10),
-    form("XINFO GROUPS", Read, There::Pending, |at| format!("XINFO GROUPS {}", at.stream), has_some),
-    form("XINFO CONSUMERS", Read, There::Pending, |at| format!("XINFO CONSUMERS {} g", at.stream), has_some),
-    form("XGROUP CREATE", Write, There::Entries, |at| format!("XGROUP CREATE {} g{} 0", at.stream, at.turn), is_ok),
-    form("XGROUP SETID", Write, There::Group, |at| format!("XGROUP SETID {} g {}", at.stream, at.id()), is_ok),
-    form("XGROUP CREATECONSUMER", Write, There::Group, |at| format!("XGROUP CREATECONSUMER {} g c{}", at.stream, at.turn), is_1),
-    form("XGROUP DELCONSUMER", Write, There::Consumers, |at| format!("XGROUP DELCONSUMER {} g c{}", at.stream, at.turn), is_0),
-    form("XGROUP DESTROY", Write, There::Groups, |at| format!("XGROUP DESTROY {} g{}", at.stream, at.turn), is_1),
-    form("XDEL", Write, There::Entries, |at| format!("XDEL {} {}", at.stream, at.id()), is_1),
-    form("XDELEX", Newest, There::Entries, |at| format!("XDELEX {} IDS 1 {}", at.stream, at.id()), is_list_of_1),
-    form("XDELEX DELREF", Newest, There::Pending, |at| format!("XDELEX {} DELREF IDS 1 {}", at.stream, at.id()), is_list_of_1),
-    form("XTRIM MINID", Write, There::Entries, |at| format!("XTRIM {} MINID {}-0", at.stream, at.turn + 2), is_1),
-    form("XSETID", Write, There::Entries, |at| format!("XSETID {} 9999999-{}", at.stream, at.turn), is_ok),
-    form("XCFGSET", Newest, There::Entries, |at| format!("XCFGSET {} IDMP-MAXSIZE 100", at.stream), is_ok),
+    form("XADD", Shared, There::Nothing, |at| format!("XADD {} * data {}", at.stream, payload()), is_text),
+    form("XADD MAXLEN ~ 100", Shared, There::Nothing, |at| format!("XADD {} MAXLEN ~ 100 * data {}", at.stream, payload()), is_text),
+    form("XADD IDMP", Shared, There::Nothing, |at| format!("XADD {} IDMP p {} * data {}", at.stream, at.turn, payload()), is_text),
+    form("XLEN", Shared, There::Entries, |at| format!("XLEN {}", at.stream), is_positive),
+    form("XRANGE COUNT 10", Shared, There::Entries, |at| format!("XRANGE {} {} + COUNT 10", at.stream, at.id()), has_10),
+    form("XREVRANGE COUNT 10", Shared, There::Entries, |at| format!("XREVRANGE {} + - COUNT 10", at.stream), has_10),
+    form("XREAD COUNT 10", Shared, There::Entries, |at| format!("XREAD COUNT 10 STREAMS {} {}", at.stream, at.id()), gives_10),
+    form("XREADGROUP COUNT 1 >", Shared, There::Group, |at| format!("XREADGROUP GROUP g c COUNT 1 STREAMS {} >", at.stream), gives_some),
+    form("XREADGROUP COUNT 10 0", Shared, There::Pending, |at| format!("XREADGROUP GROUP g c COUNT 10 STREAMS {} 0", at.stream), gives_10),
+    form("XACK", Shared, There::Pending, |at| format!("XACK {} g {}", at.stream, at.id()), is_1),
+    form("XACKDEL", Shared, There::Pending, |at| format!("XACKDEL {} g IDS 1 {}", at.stream, at.id()), is_list_of_1),
+    form("XNACK", Shared, There::Pending, |at| format!("XNACK {} g FAIL IDS 1 {}", at.stream, at.id()), is_1),
+    form("XCLAIM", Shared, There::Pending, |at| format!("XCLAIM {} g other 0 {}", at.stream, at.id()), has_some),
+    form("XAUTOCLAIM COUNT 10", Shared, There::Pending, |at| format!("XAUTOCLAIM {} g other 0 {} COUNT 10", at.stream, at.id()), has_10_behind_cursor),
+    form("XPENDING", Shared, There::Pending, |at| format!("XPENDING {} g", at.stream), has_some),
+    form("XPENDING - + 10", Shared, There::Pending, |at| format!("XPENDING {} g - + 10", at.stream), has_10),
+    form("XPENDING IDLE - + 10 c", Shared, There::Pending, |at| format!("XPENDING {} g IDLE 0 - + 10 c", at.stream), has_10),
+    form("XINFO STREAM", Shared, There::Pending, |at| format!("XINFO STREAM {}", at.stream), has_10),
+    form("XINFO STREAM FULL", Shared, There::Pending, |at| format!("XINFO STREAM {} FULL", at.stream), has_10),
+    form("XINFO GROUPS", Shared, There::Pending, |at| format!("XINFO GROUPS {}", at.stream), has_some),
+    form("XINFO CONSUMERS", Shared, There::Pending, |at| format!("XINFO CONSUMERS {} g", at.stream), has_some),
+    form("XGROUP CREATE", Shared, There::Entries, |at| format!("XGROUP CREATE {} g{} 0", at.stream, at.turn), is_ok),
+    form("XGROUP SETID", Shared, There::Group, |at| format!("XGROUP SETID {} g {}", at.stream, at.id()), is_ok),
+    form("XGROUP CREATECONSUMER", Shared, There::Group, |at| format!("XGROUP CREATECONSUMER {} g c{}", at.stream, at.turn), is_1),
+    form("XGROUP DELCONSUMER", Shared, There::Consumers, |at| format!("XGROUP DELCONSUMER {} g c{}", at.stream, at.turn), is_0),
+    form("XGROUP DESTROY", Shared, There::Groups, |at| format!("XGROUP DESTROY {} g{}", at.stream, at.turn), is_1),
+    form("XDEL", Shared, There::Entries, |at| format!("XDEL {} {}", at.stream, at.id()), is_1),
+    form("XDELEX", Shared, There::Entries, |at| format!("XDELEX {} IDS 1 {}", at.stream, at.id()), is_list_of_1),
+    form("XDELEX DELREF", Shared, There::Pending, |at| format!("XDELEX {} DELREF IDS 1 {}", at.stream, at.id()), is_list_of_1),
+    form("XTRIM MINID", Shared, There::Entries, |at| format!("XTRIM {} MINID {}-0", at.stream, at.turn + 2), is_1),
+    form("XSETID", Shared, There::Entries, |at| format!("XSETID {} 9999999-{}", at.stream, at.turn), is_ok),
+    form("XCFGSET", Shared, There::Entries, |at| format!("XCFGSET {} IDMP-MAXSIZE 100", at.stream), is_ok),
     form("XADDALL of 2", Own, There::Nothing, |at| format!("XADDALL {0} FIELDS 1 data {1} FIELDS 1 data {1}", at.stream, payload()), has_some),
     form("XEXTEND", Own, There::Pending, |at| format!("XEXTEND {} g c IDS 1 {}", at.stream, at.id()), has_some),
     form("XSCHEDULE", Own, There::Nothing, |at| format!("XSCHEDULE {} IN {HOUR_MS} data {}", at.stream, payload()), is_text),
@@ -226,12 +224,7 @@ fn preparation(there: There, connection: usize, turns: usize) -> Vec<String> {
 
 /// Measures one form; `None` if the side lacks it.
 fn measure(plan: &Plan<'_>, side: &Side, form: &Form) -> anyhow::Result<Option<Measured>> {
-    let is_known = match form.kind {
-        Read | Write => true,
-        Newest => side.newest,
-        Own => side.name == "weir",
-    };
-    if !is_known {
+    if form.kind == Own && !side.is_weir() {
         return Ok(None);
     }
     for connection in 0..plan.connections {
@@ -239,10 +232,7 @@ fn measure(plan: &Plan<'_>, side: &Side, form: &Form) -> anyhow::Result<Option<M
     }
     let turn = |connection: usize, turn: usize| -> Turn {
         let words = (form.request)(&At { stream: &stream_of(connection), turn });
-        Rc::new([match form.kind {
-            Read => Step::default().read(&words, form.check),
-            Write | Newest | Own => Step::default().write(side, &words, form.check),
-        }])
+        Rc::new([single(side, &words, form.check)])
     };
     let measured = speed::measure(side, &side.load(plan.connections, plan.limit), &|index, at| {
         (at < plan.turns).then(|| turn(index, at))
@@ -294,12 +284,12 @@ pub fn run(plan: &Plan<'_>, wanted: &[String]) -> anyhow::Result<Table> {
 }
 
 fn row(plan: &Plan<'_>, name: &str, found: &[Option<Measured>]) -> Vec<String> {
-    let of = |side: &str| {
-        let at = plan.sides.iter().position(|one| one.name == side)?;
+    let of = |is_weir: bool| {
+        let at = plan.sides.iter().position(|side| side.is_weir() == is_weir)?;
         found.get(at).copied().flatten()
     };
-    let redis = of("redis");
-    let weir = of("weir");
+    let redis = of(false);
+    let weir = of(true);
     let per_second = |found: Option<Measured>| found.map(|it| it.per_second);
     let time = |found: Option<f64>| found.map_or_else(|| "-".to_owned(), ms);
     vec![

@@ -1,7 +1,7 @@
 //! The table in which Weir stands beside all other systems.
 
 use super::appends::Appends;
-use super::side::Protocol;
+use super::side::{Protocol, Wait};
 use super::table::{ms, rate, ratio};
 use super::{Measured, Plan, Side, Table, cycle, range};
 
@@ -60,6 +60,8 @@ impl Case {
             }
             _ if side.protocol != Protocol::Resp => Ok(None),
             Work::Cycle => cycle::measure(plan, side, connections, 1),
+            // A read waits for no replica, so one row of Redis is enough.
+            Work::Range if side.wait == Some(Wait::Synced) => Ok(None),
             Work::Range => range::with_stream(std::slice::from_ref(side), || {
                 range::measure(plan, side, "XRANGE", connections)
             }),

@@ -3,6 +3,7 @@
 use load::Step;
 
 use super::commands::{gives_some, is_positive, is_text, remove};
+use super::measured::single;
 use super::{Measured, Plan, Requests, Side, Table, prepare};
 use crate::speed;
 
@@ -21,14 +22,14 @@ fn steps(side: &Side, connection: usize, turn: usize, entries: usize) -> Vec<Ste
     let ids: Vec<String> =
         (0..entries).map(|at| format!("{}-0", turn * entries + at + 1)).collect();
     let add = |step: Step, id: &String| {
-        step.write(side, &format!("XADD {stream} {id} data {payload}"), is_text)
+        step.request(&format!("XADD {stream} {id} data {payload}"), is_text)
     };
     let read = format!("XREADGROUP GROUP g c COUNT 10 STREAMS {stream} >");
     let ack = format!("XACK {stream} g {}", ids.join(" "));
     vec![
-        ids.iter().fold(Step::default(), add),
-        Step::default().write(side, &read, gives_some),
-        Step::default().write(side, &ack, is_positive),
+        ids.iter().fold(Step::default(), add).replicated(side),
+        single(side, &read, gives_some),
+        single(side, &ack, is_positive),
     ]
 }
 
@@ -44,12 +45,9 @@ pub(super) fn measure(
         prepare(side, connection, lines)?;
     }
     let turn = |connection, turn| Some(steps(side, connection, turn, entries).into());
-    let mut measured = speed::measure(side, &side.load(connections, plan.limit), &turn)?;
-    // A turn is a cycle; the results are per entry.
-    measured.per_second *= entries as f64;
-    measured.cpu_us /= entries as f64;
+    let measured = speed::measure(side, &side.load(connections, plan.limit), &turn)?;
     remove(side, connections, stream_of)?;
-    Ok(Some(measured))
+    Ok(Some(measured.per_entry(entries)))
 }
 
 /// Measures whole cycles.

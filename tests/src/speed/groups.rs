@@ -4,12 +4,13 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use load::{Load, Step, Turn};
+use load::{Load, Turn};
 use resp::Value;
 
 use super::commands::{is_text, read};
+use super::measured::single;
 use super::table::{rate, ratio};
-use super::{Measured, Plan, Requests, Side, Table, tell};
+use super::{Measured, Plan, Side, Table, tell};
 use crate::client::Client;
 use crate::figures::median;
 use crate::{speed, wait};
@@ -50,7 +51,7 @@ fn step(
 ) -> anyhow::Result<Measured> {
     let turn = |connection, turn| -> Option<Turn> {
         let words = request(turn * plan.connections + connection);
-        (turn < turns).then(|| Rc::new([Step::default().write(side, &words, check)]) as Turn)
+        (turn < turns).then(|| Rc::new([single(side, &words, check)]) as Turn)
     };
     let load = side.load(plan.connections, Duration::from_secs(600));
     speed::measure(side, &Load { whole: true, ..load }, &turn)

@@ -27,7 +27,7 @@ const FILL_TIMEOUT: Duration = Duration::from_secs(600);
 const RESTART_TIMEOUT: Duration = Duration::from_secs(120);
 
 fn turn(words: &str, check: fn(&Value) -> bool) -> Turn {
-    Rc::new([Step::default().read(words, check)])
+    Rc::new([Step::default().request(words, check)])
 }
 
 fn append() -> Turn {

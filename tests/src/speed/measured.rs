@@ -8,7 +8,7 @@ use hdrhistogram::Histogram;
 use load::{Load, Report, Step, Turn};
 use resp::Value;
 
-use super::Side;
+use super::side::{Side, Wait};
 use crate::client::Client;
 use crate::figures::median;
 use crate::grpc::block_on;
@@ -18,15 +18,15 @@ pub type Check = fn(&Value) -> bool;
 
 /// Requests that are given as words with one space between them.
 pub trait Requests {
-    /// Adds a read.
-    fn read(self, words: &str, check: Check) -> Self;
+    /// Adds a request.
+    fn request(self, words: &str, check: Check) -> Self;
 
-    /// Adds a write, and a WAIT if the side needs one.
-    fn write(self, side: &Side, words: &str, check: Check) -> Self;
+    /// Adds the wait for a replica, if the side needs one behind the appends of this step.
+    fn replicated(self, side: &Side) -> Self;
 }
 
 impl Requests for Step {
-    fn read(self, words: &str, check: Check) -> Self {
+    fn request(self, words: &str, check: Check) -> Self {
         let asked: String = words.chars().take(80).collect();
         self.ask(&words.split(' ').collect::<Vec<_>>(), move |reply| {
             let is_good = reply.as_error().is_none() && check(reply);
@@ -34,14 +34,19 @@ impl Requests for Step {
         })
     }
 
-    fn write(self, side: &Side, words: &str, check: Check) -> Self {
-        let step = self.read(words, check);
-        if side.wait {
-            step.read("WAIT 1 0", |held| held.as_integer().is_some_and(|it| it >= 1))
-        } else {
-            step
+    fn replicated(self, side: &Side) -> Self {
+        match side.wait {
+            Some(wait) => self.request(wait.words(), Wait::has_replica),
+            None => self,
         }
     }
+}
+
+/// A step of one request. Only an append waits for a replica: if Redis loses a delivery or an
+/// acknowledgement, the entry comes again, so its users don't wait for those.
+pub(super) fn single(side: &Side, words: &str, check: Check) -> Step {
+    let step = Step::default().request(words, check);
+    if words.starts_with("XADD ") { step.replicated(side) } else { step }
 }
 
 /// Results of a load.
@@ -81,6 +86,13 @@ impl Measured {
         Ok((Self { cpu_us, ..Self::of(&report.latencies_us, report.duration) }, report))
     }
 
+    /// The rate and the processor time for each of `count` entries that a turn had.
+    #[must_use]
+    pub fn per_entry(self, count: usize) -> Self {
+        let per_second = self.per_second * count as f64;
+        Self { per_second, cpu_us: self.cpu_us / count as f64, ..self }
+    }
+
     /// The results of individually measured times.
     pub fn of(times_us: &Histogram<u64>, took: Duration) -> Self {
         let at = |quantile| times_us.value_at_quantile(quantile) as f64 / 1000.0;
@@ -116,6 +128,6 @@ pub fn prepare(
 ) -> anyhow::Result<()> {
     let mut client = Client::open(&side.addresses[connection % side.addresses.len()])?;
     // Waits for the replicas, so that the measurement doesn't.
-    let wait = side.wait.then(|| "WAIT 1 0".to_owned());
+    let wait = side.wait.map(|wait| wait.words().to_owned());
     client.ask_all(lines.into_iter().chain(wait))
 }

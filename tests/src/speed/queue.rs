@@ -42,7 +42,7 @@ pub fn run(plan: &Plan<'_>, cluster: &Cluster) -> anyhow::Result<Table> {
         let add = format!("XADD {STREAM} * data {}", "x".repeat(PAYLOAD_BYTES));
         prepare(side, 0, std::iter::repeat_n(add, entries))?;
         let all = [(None, false), (None, true), (Some(cluster), false), (Some(cluster), true)];
-        let supported = all.into_iter().take(if side.newest { all.len() } else { 1 });
+        let supported = all.into_iter().take(if side.is_weir() { all.len() } else { 1 });
         cases.extend(supported.map(|(grpc, has_policy)| Case {
             side,
             grpc,
@@ -121,13 +121,9 @@ fn over_resp(side: &Side, consumer: usize) -> anyhow::Result<usize> {
             &["XACK", STREAM, "g"].into_iter().chain(ids).collect::<Vec<_>>(),
         );
         resp::write_request(&mut requests, &next.split(' ').collect::<Vec<_>>());
-        if side.wait {
-            resp::write_request(&mut requests, &["WAIT", "1", "0"]);
-        }
         client.send(&requests)?;
         settled += usize::try_from(client.reply()?.as_integer().context("XACK failed")?)?;
         reply = client.reply()?;
-        ensure!(!side.wait || client.reply()?.as_integer() >= Some(1), "WAIT failed");
     }
     Ok(settled)
 }

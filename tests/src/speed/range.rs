@@ -40,7 +40,7 @@ pub(super) fn measure(
 ) -> anyhow::Result<Option<Measured>> {
     let check = if command == "XREAD" { |reply: &Value| !reply.is_null() } else { has_100 };
     let turn = |connection, turn| -> Option<Turn> {
-        Some(Rc::new([Step::default().read(&request(command, connection, turn), check)]))
+        Some(Rc::new([Step::default().request(&request(command, connection, turn), check)]))
     };
     let load = side.load(connections, plan.limit);
     // Otherwise the load's one thread would be the limit for every side.

@@ -1,15 +1,17 @@
-//! The servers that are compared: Weir's nodes, a Redis primary whose writes are each followed by a WAIT, NATS or etcd.
+//! The servers that are compared: Weir's nodes, a Redis primary whose clients wait for a replica, NATS or etcd.
 
 use std::time::Duration;
 
 use anyhow::Context;
 use load::Load;
+use resp::Value;
 
 use crate::cluster::{Cluster, Node, resident_bytes};
 use crate::compared::etcd::Etcd;
 use crate::compared::nats::Nats;
 use crate::compared::redis::Redis;
 
+const WEIR: &str = "weir";
 const SYNCED: &str = "synced on 2 of 3";
 
 /// How a side gets its requests. Only appends can be measured with other protocols than RESP.
@@ -18,6 +20,28 @@ pub enum Protocol {
     Resp,
     Nats,
     Etcd,
+}
+
+/// How a client of Redis waits for a replica. It does so once for all appends that it sends together.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Wait {
+    Received,
+    Synced,
+}
+
+impl Wait {
+    pub fn words(self) -> &'static str {
+        match self {
+            Self::Received => "WAIT 1 0",
+            Self::Synced => "WAITAOF 1 1 0",
+        }
+    }
+
+    /// Whether the reply to either wait counts a replica.
+    pub fn has_replica(reply: &Value) -> bool {
+        let replicas = reply.as_items().and_then(<[Value]>::last).unwrap_or(reply);
+        replicas.as_integer() >= Some(1)
+    }
 }
 
 /// One of the compared servers.
@@ -31,10 +55,8 @@ pub struct Side {
     pub addresses: Vec<String>,
     /// Address of the leader or the primary.
     pub leader: String,
-    /// Whether each write is followed by `WAIT 1`, sent together with it.
-    pub wait: bool,
-    /// Whether it has the commands of Redis 8.
-    pub newest: bool,
+    /// What follows the appends of a step, sent together with them.
+    pub wait: Option<Wait>,
     /// The process of the leader or the primary, whose memory is measured.
     pub pid: Option<u32>,
     /// All of its processes, whose processor time is measured.
@@ -46,28 +68,30 @@ impl Side {
     pub fn weir(cluster: &Cluster) -> Self {
         let leader = cluster.leader_of_most().and_then(|index| cluster.nodes.get(index));
         Self {
-            name: "weir",
+            name: WEIR,
             promise: SYNCED,
             protocol: Protocol::Resp,
             addresses: cluster.nodes.iter().map(Node::resp).collect(),
             leader: leader.or(cluster.nodes.first()).map(Node::resp).unwrap_or_default(),
-            wait: false,
-            newest: true,
+            wait: None,
             pid: leader.and_then(Node::pid),
             pids: cluster.nodes.iter().filter_map(Node::pid).collect(),
         }
     }
 
-    /// A Redis primary, with a WAIT after each write.
-    pub fn redis(redis: &Redis) -> Self {
+    /// A Redis primary.
+    pub fn redis(redis: &Redis, wait: Wait) -> Self {
+        let (name, promise) = match wait {
+            Wait::Received => ("redis WAIT", "synced on 1, received by 2 of 3"),
+            Wait::Synced => ("redis WAITAOF", SYNCED),
+        };
         Self {
-            name: "redis",
-            promise: "synced on 1, received by 2 of 3",
+            name,
+            promise,
             protocol: Protocol::Resp,
             addresses: vec![redis.primary()],
             leader: redis.primary(),
-            wait: true,
-            newest: false,
+            wait: Some(wait),
             pid: redis.pids().first().copied(),
             pids: redis.pids(),
         }
@@ -96,11 +120,20 @@ impl Side {
         addresses: Vec<String>,
         pids: Vec<u32>,
     ) -> Self {
-        let leader = String::new();
-        let pid = None;
-        let wait = false;
-        let newest = false;
-        Self { name, promise, protocol, addresses, leader, wait, newest, pid, pids }
+        Self {
+            name,
+            promise,
+            protocol,
+            addresses,
+            leader: String::new(),
+            wait: None,
+            pid: None,
+            pids,
+        }
+    }
+
+    pub fn is_weir(&self) -> bool {
+        self.name == WEIR
     }
 
     /// The same servers, with all connections at the leader or the primary.

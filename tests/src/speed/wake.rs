@@ -8,8 +8,10 @@ use bytes::BytesMut;
 use hdrhistogram::Histogram;
 use resp::write_request;
 
+use super::side::Wait;
 use super::table::ms;
 use super::{Measured, Plan, Side, Table, tell};
+use crate::blocked::check_blocked;
 use crate::client::Client;
 use crate::patience::HANG_LIMIT;
 use crate::wait;
@@ -26,8 +28,8 @@ pub const READS: [(&str, &str); 3] = [
 pub struct Pair<'a> {
     pub reader: &'a str,
     pub writer: &'a str,
-    /// Whether the producer waits for a replica.
-    pub wait: bool,
+    /// How the producer waits for a replica.
+    pub wait: Option<Wait>,
     pub times: usize,
 }
 
@@ -35,25 +37,6 @@ pub struct Pair<'a> {
 pub struct Woken {
     pub reader: Histogram<u64>,
     pub producer: Histogram<u64>,
-}
-
-/// Waits until this many clients of a node are blocked.
-///
-/// # Errors
-/// They are not, in time.
-pub fn until_blocked(client: &mut Client, count: usize) -> anyhow::Result<()> {
-    wait::until("readers to be blocked", HANG_LIMIT, || check_blocked(client, count))
-}
-
-/// Checks that a node has exactly `count` blocked clients.
-///
-/// # Errors
-/// The node's reply to `INFO clients`, if it has another number.
-pub fn check_blocked(client: &mut Client, count: usize) -> anyhow::Result<()> {
-    let info = client.text("INFO clients");
-    // Line ends are escaped in the displayed reply.
-    ensure!(info.contains(&format!("blocked_clients:{count}\\r")), info);
-    Ok(())
 }
 
 impl Pair<'_> {
@@ -89,8 +72,8 @@ impl Pair<'_> {
     ) -> anyhow::Result<()> {
         let mut bytes = BytesMut::new();
         write_request(&mut bytes, &["XADD", STREAM, "*", "f", "v"]);
-        if self.wait {
-            write_request(&mut bytes, &["WAIT", "1", "0"]);
+        if let Some(wait) = self.wait {
+            write_request(&mut bytes, &wait.words().split(' ').collect::<Vec<_>>());
         }
         // In threads of their own, so that neither delays the other.
         std::thread::scope(|scope| {
@@ -100,9 +83,9 @@ impl Pair<'_> {
             writer.send(&bytes)?;
             let added = writer.reply()?;
             ensure!(added.as_error().is_none(), "XADD: {added}");
-            if self.wait {
+            if self.wait.is_some() {
                 let held = writer.reply()?;
-                ensure!(held.as_integer().is_some_and(|it| it >= 1), "WAIT: {held}");
+                ensure!(Wait::has_replica(&held), "WAIT: {held}");
             }
             woken.producer.record(since(wait::now())?)?;
             let joined = read.join();
@@ -117,7 +100,7 @@ impl Pair<'_> {
 /// Pairs of reader and producer: the reader is at the leader or primary, or at another node.
 fn pairs(side: &Side) -> Vec<(&'static str, String, String)> {
     let leader = side.leader.clone();
-    let mut places = vec![(if side.wait { "primary" } else { "leader" }, leader.clone())];
+    let mut places = vec![(if side.is_weir() { "leader" } else { "primary" }, leader.clone())];
     if let Some(other) = side.addresses.iter().find(|address| **address != leader) {
         places.push(("follower", other.clone()));
     }

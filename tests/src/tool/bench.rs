@@ -11,16 +11,17 @@ use tests::compared::etcd::Etcd;
 use tests::compared::nats::Nats;
 use tests::compared::redis::Redis;
 use tests::speed::history::{self, History, Kind};
+use tests::speed::side::Wait;
 use tests::speed::{
     Plan, Side, Table, chart, commands, comparison, conditions, cycle, groups, long_stream,
-    production, queue, range, volume, wake,
+    production, queue, range, tell, volume, wake,
 };
 
 /// Compare Weir with Redis: appends, queue cycles, wake-ups, ranges, many groups, and every stream command
 ///
-/// Redis runs as one primary and two replicas with `appendfsync always`, and each write is followed by its own
-/// `WAIT 1`, sent together with it. Weir runs as three nodes, and so do NATS JetStream and etcd, which
-/// take part in the comparison of appends. Progress goes to stderr, tables to stdout.
+/// Redis runs as one primary and two replicas with `appendfsync always`. Its clients send one `WAIT 1`
+/// behind each batch of appends, and none behind other commands. Weir runs as three nodes. So do NATS
+/// JetStream and etcd, which take part in the comparison of appends, as does Redis with `WAITAOF`. Progress goes to stderr, tables to stdout.
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     /// What to measure, separated by commas [default: all but history and volume]
@@ -155,13 +156,17 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let options = Options { shards: arguments.shards, ..Options::default() };
     let reads = if arguments.lease { "[read]\nreads = \"lease\"\n" } else { "" };
     let mut cluster = Cluster::start(&options.with(reads))?;
-    let mut sides: Vec<Side> = redis.iter().map(Side::redis).collect();
+    let mut sides = Vec::new();
+    if let Some(redis) = &redis {
+        tell(&format!("comparing with Redis {}", redis.version()?));
+        sides.push(Side::redis(redis, Wait::Received));
+    }
     sides.push(Side::weir(&cluster));
     let plan = arguments.plan(&sides);
     for what in What::value_variants().iter().filter(|what| arguments.wants(**what)) {
         let table = match what {
             What::Comparison => {
-                let table = compare(&plan, arguments)?;
+                let table = compare(&plan, redis.as_ref(), arguments)?;
                 if let Some(directory) = &arguments.charts {
                     draw(&table, directory)?;
                 }
@@ -199,15 +204,16 @@ fn measure_history(arguments: &Arguments) -> anyhow::Result<Table> {
     history::run(&arguments.plan(&[]), History { nodes, bytes, kind })
 }
 
-/// Runs the comparison, with NATS and etcd between Redis and Weir.
-fn compare(plan: &Plan<'_>, arguments: &Arguments) -> anyhow::Result<Table> {
-    if arguments.alone || arguments.only_redis {
-        return comparison::run(plan, &arguments.load);
+/// Runs the comparison, with further systems between Redis and Weir.
+fn compare(plan: &Plan<'_>, redis: Option<&Redis>, arguments: &Arguments) -> anyhow::Result<Table> {
+    let Some(redis) = redis else { return comparison::run(plan, &arguments.load) };
+    let others = if arguments.only_redis { None } else { Some((Nats::start()?, Etcd::start()?)) };
+    let mut further = vec![Side::redis(redis, Wait::Synced)];
+    if let Some((nats, etcd)) = &others {
+        further.extend([Side::nats(nats), Side::etcd(etcd)]);
     }
-    let nats = Nats::start()?;
-    let etcd = Etcd::start()?;
     let mut sides = plan.sides.to_vec();
-    sides.splice(1..1, [Side::nats(&nats), Side::etcd(&etcd)]);
+    sides.splice(1..1, further);
     comparison::run(&Plan { sides: &sides, ..*plan }, &arguments.load)
 }
 

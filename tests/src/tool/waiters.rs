@@ -3,9 +3,10 @@
 use std::io::Write;
 
 use anyhow::{Context, ensure};
+use tests::blocked::until_blocked;
 use tests::cluster::{Cluster, Options};
 use tests::machine::descriptors;
-use tests::speed::wake::{Pair, READS, until_blocked};
+use tests::speed::wake::{Pair, READS};
 use tests::wait;
 
 /// Measure how long a blocked reader takes to wake up, and what thousands of them cost
@@ -46,7 +47,7 @@ fn one_reader(cluster: &Cluster, index: usize, place: &str, times: usize) -> any
     let leader = cluster.leader_of_most().context("no shard has a leader")?;
     let reader = cluster.nodes[index].resp();
     let writer = cluster.nodes[leader].resp();
-    let pair = Pair { reader: &reader, writer: &writer, wait: false, times };
+    let pair = Pair { reader: &reader, writer: &writer, wait: None, times };
     for (name, read) in READS {
         let took = pair.measure(read)?.reader;
         let at = |quantile| took.value_at_quantile(quantile) as f64 / 1000.0;

@@ -1,9 +1,9 @@
 //! Nodes with several threads for shards and connections, however few cores the machine has.
 
+use tests::blocked::until_blocked;
 use tests::cluster::{Cluster, Environment, Node, Options};
 use tests::patience::HANG_LIMIT;
 use tests::shell::printed;
-use tests::speed::wake::until_blocked;
 use tests::writers::{Plan, Writers};
 
 /// With two threads the main one is among them, with three it is not.

@@ -6,12 +6,12 @@ use std::io::{Read, Write};
 use anyhow::ensure;
 use base::{Entropy, SeededEntropy};
 use futures::StreamExt;
+use tests::blocked::check_blocked;
 use tests::client::{Client, http_get};
 use tests::cluster::{Cluster, Deployment, Login, Options};
 use tests::conformance::{Kind, Server};
 use tests::grpc::{block_on, numbered};
 use tests::patience::HANG_LIMIT;
-use tests::speed::wake::check_blocked;
 use tests::{extent, skips, wait};
 use weir_client::{Error, Policy, Position};
 

@@ -255,7 +255,7 @@ fn the_printed_programs_lose_and_double_nothing_though_their_leader_is_killed() 
 fn commands_in(text: &str) -> Vec<Vec<&str>> {
     let pieces = text.lines().chain(text.split('`'));
     let commands = pieces.filter_map(|piece| {
-        let piece = piece.trim_start_matches("target/release/");
+        let piece = piece.trim_start_matches("target/debug/");
         piece.strip_prefix("weir ")?.lines().next()
     });
     commands.map(|command| command.split_whitespace().collect()).collect()

@@ -10,6 +10,7 @@ use tests::compared::etcd::Etcd;
 use tests::compared::nats::Nats;
 use tests::compared::redis::Redis;
 use tests::speed::history::{self, History, Kind};
+use tests::speed::side::Wait;
 use tests::speed::{self, Plan, Requests, Side, Table, prepare};
 use tests::speed::{
     commands, comparison, conditions, cycle, groups, long_stream, production, range, wake,
@@ -42,7 +43,7 @@ fn stream_commands(cluster: &Cluster) -> Vec<String> {
 fn every_load_runs_on_both_servers_and_every_stream_command_is_measured() {
     let cluster = Cluster::start(&Options::one_shard()).unwrap();
     let redis = Redis::start().unwrap();
-    let sides = [Side::redis(&redis), Side::weir(&cluster)];
+    let sides = [Side::redis(&redis, Wait::Received), Side::weir(&cluster)];
     let plan = Plan {
         sides: &sides,
         rounds: 1,
@@ -80,7 +81,12 @@ fn every_system_takes_part_in_the_comparison() {
     let redis = Redis::start().unwrap();
     let nats = Nats::start().unwrap();
     let etcd = Etcd::start().unwrap();
-    let sides = [Side::redis(&redis), Side::nats(&nats), Side::etcd(&etcd), Side::weir(&cluster)];
+    let sides = [
+        Side::redis(&redis, Wait::Synced),
+        Side::nats(&nats),
+        Side::etcd(&etcd),
+        Side::weir(&cluster),
+    ];
     let plan = Plan {
         sides: &sides,
         rounds: 1,
@@ -90,8 +96,11 @@ fn every_system_takes_part_in_the_comparison() {
         groups: 0,
         streams: 2,
     };
-    let table = comparison::run(&plan, &["1024 B".to_owned(), "range".to_owned()]).unwrap();
-    assert_eq!(measured(&table, "system"), ["redis", "nats", "etcd", "weir", "redis", "weir"]);
+    let table = comparison::run(&plan, &["x 16".to_owned(), "cycle".to_owned()]).unwrap();
+    assert_eq!(
+        measured(&table, "system"),
+        ["redis WAITAOF", "nats", "etcd", "weir", "redis WAITAOF", "weir"]
+    );
     assert_figures(&table, "per second");
     assert_figures(&conditions::run(&Plan { sides: &sides[3..], ..plan }).unwrap(), "appends/s");
 }
@@ -103,7 +112,7 @@ fn an_unexpected_reply_ends_the_load() {
     prepare(&side, 0, ["DEL one".to_owned(), "XADD one 1-0 f v".to_owned()]).unwrap();
     let load = |words: &'static str| {
         let turn = |_, turn| -> Option<Turn> {
-            let step = || Step::default().read(words, |reply| reply.as_integer() == Some(1));
+            let step = || Step::default().request(words, |reply| reply.as_integer() == Some(1));
             (turn < 2).then(|| Rc::new([step()]) as Turn)
         };
         let load = side.load(2, Duration::from_secs(10));

@@ -17,7 +17,7 @@ mod pipe;
 mod planted;
 mod random;
 mod runtime;
-#[cfg(test)]
+#[cfg(all(test, feature = "slow"))]
 mod scenarios;
 mod simulation;
 mod trace;

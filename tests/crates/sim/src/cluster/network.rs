@@ -119,19 +119,19 @@ impl SimNet {
     }
 
     /// Number of frames that all nodes have sent. Each has one message.
-    #[cfg(test)]
+    #[cfg(all(test, feature = "slow"))]
     pub(crate) fn frames_sent(&self) -> u64 {
         self.0.frames_sent.load(Ordering::Relaxed)
     }
 
     /// Bytes that all nodes have sent on the lane of snapshots.
-    #[cfg(test)]
+    #[cfg(all(test, feature = "slow"))]
     pub(crate) fn bulk_bytes(&self) -> u64 {
         self.0.bulk_bytes.load(Ordering::Relaxed)
     }
 
     /// Whether the message that [`SimNet::cut_transfer`] has chosen is yet to come.
-    #[cfg(test)]
+    #[cfg(all(test, feature = "slow"))]
     pub(crate) fn is_cut_pending(&self) -> bool {
         self.0.transfer_cut.load(Ordering::SeqCst) > 0
     }
@@ -160,7 +160,7 @@ impl SimNet {
     }
 
     /// Partitions a node from all others, in both directions.
-    #[cfg(test)]
+    #[cfg(all(test, feature = "slow"))]
     pub(crate) fn isolate(&self, node: NodeId) {
         let others: Vec<NodeId> = self.0.nodes.lock().keys().copied().collect();
         for other in others.into_iter().filter(|other| *other != node) {

@@ -7,10 +7,10 @@ use std::time::Duration;
 use anyhow::Context;
 use bytes::BytesMut;
 use resp::write_request;
+use tests::blocked::check_blocked;
 use tests::client::Client;
 use tests::cluster::{Cluster, Options};
 use tests::patience::HANG_LIMIT;
-use tests::speed::wake::check_blocked;
 use tests::{patience, wait};
 
 fn send(client: &mut Client, line: &str) {
