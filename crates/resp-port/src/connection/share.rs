@@ -33,7 +33,7 @@ impl Share {
         let sharers = match self.held_back_count.load(Ordering::Relaxed) {
             _ if is_crowded => usize::MAX,
             0 => return false,
-            count => count,
+            count => count + usize::from(!self.is_held_back),
         };
         pending.count >= (SHARED_COUNT / sharers).max(SHARE_COUNT_MIN)
             || pending.bytes >= (SHARED_BYTES / sharers).max(SHARE_BYTES_MIN)
