@@ -303,6 +303,7 @@ fn corpus_of_queues() -> Vec<Vec<u8>> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn fuzz_grpc() {
     let corpus = [corpus(), corpus_of_groups(), corpus_of_queues()].concat();
     for (index, input) in corpus.iter().enumerate() {

@@ -242,6 +242,7 @@ fn make(random: &mut Random, corpus: &[Vec<u8>]) -> Vec<u8> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn fuzz_journal() {
     let corpus = corpus();
     assert!(corpus.iter().all(|input| reads(input)), "the whole corpus is accepted");

@@ -154,16 +154,19 @@ fn check_pct(test: fn()) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn no_wake_up_is_lost_and_callbacks_keep_their_order() {
     check_random(|| run(4096, usize::MAX));
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn batches_that_fill_up_keep_their_order() {
     check_pct(|| run(150, usize::MAX));
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn after_a_failure_every_callback_receives_the_error() {
     check_random(|| run(150, 1));
     check_pct(|| run(150, 2));

@@ -109,6 +109,7 @@ fn make(random: &mut Random, corpus: &[Vec<u8>]) -> Vec<u8> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn fuzz_config() {
     let corpus = corpus();
     for (at, input) in corpus.iter().enumerate() {

@@ -141,6 +141,7 @@ async fn sometime<T>(random: &SeededEntropy, work: impl Future<Output = T>) -> O
 /// The backups have few different contents, so they often want chunks that a prune finds unused. With
 /// every other seed, prunes take each running backup for abandoned.
 #[tokio::test(start_paused = true)]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn no_interleaving_or_interruption_of_backups_and_prunes_harms_a_backup() {
     let mut completed_count = 0;
     for seed in 0..extent::of(400, 20_000) {

@@ -29,6 +29,7 @@ fn resident_bytes() -> u64 {
 
 /// Queued arguments must be copies: a slice would keep its whole input buffer in memory.
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn queued_requests_do_not_keep_input_buffers() {
     let server = TestServer::open();
     let mut client = server.client().await;

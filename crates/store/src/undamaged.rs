@@ -165,6 +165,7 @@ mod tests {
 
     /// Flips one bit at a time: opening detects it, or copying does, or nothing reads it.
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow")]
     fn a_damaged_page_on_disk_costs_no_more_than_its_shard() {
         let root = tempfile::tempdir().unwrap();
         let stores = OnDisk::default();

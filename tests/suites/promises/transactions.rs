@@ -187,6 +187,7 @@ fn least(cluster: &Cluster, what: &str) -> anyhow::Result<u64> {
 
 /// The reply is kept for a retry of the client, and goes into the next checkpoint, whose parts have a limited size.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_transaction_with_a_large_reply_does_not_end_any_node() {
     // As many as one read may return.
     const ENTRIES: usize = 68;

@@ -16,6 +16,7 @@ fn repair(machine: &Machine, archive: &Archive, parts: &[Part]) -> usize {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn every_flipped_bit_is_noticed_and_costs_one_stripe_at_most() {
     let (machine, _, _) = archived(12);
     for offset in (0..machine.files_bytes() as u64).step_by(extent::of(13, 1)) {

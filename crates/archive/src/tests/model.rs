@@ -202,6 +202,7 @@ fn contents_of(pin: &dyn Pin) -> Contents {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn every_checkpoint_stays_whole_through_jobs_splits_and_crashes() {
     let mut crashes = 0;
     let mut moved_bytes = 0;

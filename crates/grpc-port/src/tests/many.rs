@@ -83,6 +83,7 @@ async fn a_refused_append_does_not_stop_those_after_it() {
 /// With all details, the errors of 40,000 appends take 5 MB, and gRPC clients refuse such a
 /// response.
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn a_response_full_of_errors_stays_below_the_limit_of_grpc_clients() {
     let server = TestServer::start().await;
     let mut streams = super::StreamsClient::new(server.channel().await);

@@ -40,6 +40,7 @@ fn damage(disk: &SimDisk, witness: &Witness) -> Option<Damage> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_bit_flipped_in_synced_bytes_is_damage_that_names_segment_and_offset() {
     let (disk, before, _) = written();
     for number in 1..=3 {

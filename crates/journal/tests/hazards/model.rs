@@ -375,6 +375,7 @@ impl World {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn random_operations_with_crashes_between_any_two_steps_agree_with_a_model() {
     let seeds = extent::of(20, 50);
     let operations = extent::of(5_000, 20_000);

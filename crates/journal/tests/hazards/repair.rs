@@ -195,6 +195,7 @@ fn alike(nodes: [(u64, u64); NODES]) -> SimDisk {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn journals_damaged_on_every_node_repair_one_another() {
     let mut damaged = 0;
     let mut repaired_count = 0;

@@ -50,6 +50,7 @@ fn by_key(shards: &[Vec<Item>]) -> BTreeMap<Bytes, Vec<Item>> {
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn a_damaged_chunk_is_named_with_its_keys_and_the_others_are_restored_whole() {
     let shards = two_shards();
     let all = by_key(&flat(&shards));
@@ -82,6 +83,7 @@ async fn a_damaged_chunk_is_named_with_its_keys_and_the_others_are_restored_whol
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn a_check_names_every_damaged_chunk() {
     let repository = in_memory();
     let backup = back_up(&repository, 1, &two_shards()).await.unwrap();

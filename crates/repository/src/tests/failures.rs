@@ -138,6 +138,7 @@ async fn a_bucket_outlasts_an_error_at_any_request() {
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn an_error_at_any_request_to_a_directory_harms_no_backup() {
     for is_done_anyway in [false, true] {
         for failing in 0.. {

@@ -282,6 +282,7 @@ fn make(random: &mut Random, requests: &[Vec<Vec<u8>>]) -> Vec<u8> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn fuzz_arguments() {
     let requests = requests();
     let corpus = requests.iter().map(|args| args.join(&SEPARATOR)).collect();

@@ -133,6 +133,7 @@ fn check_errors(value: &Value, hostile: &Hostile, request: &dyn Fn() -> Vec<Stri
 
 /// In Redis, a line end in an argument could start another reply.
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn cve_2025_67733_errors_echo_little_and_no_line_ends() {
     let server = TestServer::open();
     let mut client = server.client().await;
@@ -154,6 +155,7 @@ async fn cve_2025_67733_errors_echo_little_and_no_line_ends() {
 
 /// One hostile argument in a valid request reaches later checks, those of the shards included.
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn cve_2025_67733_one_hostile_argument_in_a_valid_request_is_echoed_safely() {
     let server = TestServer::open();
     let mut client = server.client().await;

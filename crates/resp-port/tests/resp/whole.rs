@@ -134,6 +134,7 @@ async fn a_script_that_pops_a_job_and_cannot_append_it_leaves_it_in_its_set() {
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn a_script_returns_100_000_small_entries_and_reads_20_000_one_by_one() {
     let (_server, mut client) = open(Rules::Whole, Budgets::default()).await;
     let fields = format!(" FIELDS 1 m {}", "x".repeat(50)).repeat(1000);
@@ -148,6 +149,7 @@ async fn a_script_returns_100_000_small_entries_and_reads_20_000_one_by_one() {
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn a_script_pays_for_the_pending_entries_that_its_calls_pass_over() {
     let (_server, mut client) = open(Rules::Whole, Budgets::default()).await;
     client.call("XGROUP CREATE s g 0 MKSTREAM").await;

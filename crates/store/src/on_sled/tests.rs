@@ -213,6 +213,7 @@ fn runs() -> u64 {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn does_what_the_store_in_memory_does_with_pins_and_sweeping() {
     for seed in 0..runs() {
         let mut pair = Pair::new(seed);
@@ -338,6 +339,7 @@ fn no_order_of_removals_makes_sled_create_a_blob_file() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn the_file_size_stays_bounded_under_churn() {
     let place = Place::new();
     let store = place.open();

@@ -35,6 +35,7 @@ fn check(input: &[u8]) -> bool {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn fuzz_checkpoints() {
     let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden");
     let files = std::fs::read_dir(golden).unwrap().map(|file| file.unwrap().path());

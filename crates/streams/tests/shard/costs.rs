@@ -350,6 +350,7 @@ fn a_noted_read_is_in_no_hash_and_no_checkpoint() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn xinfo_lists_at_most_a_million_pending_entries() {
     let mut shard = shard(600_000);
     shard.apply(STAMP, &Command::ReadGroup(read_group(0, ReadFrom::New)));
@@ -464,6 +465,7 @@ fn pending_entries_count_as_copied_bytes() {
 
 /// An entry of a megabyte of empty fields takes thirty times as much memory in a reply.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_read_is_limited_in_field_names_and_values() {
     let mut shard = Stored::default();
     let fields = Texts::of(&vec![""; 1 << 19]);
@@ -770,6 +772,7 @@ fn a_transaction_describes_consumers_equally_on_every_replica() {
 
 /// Loading must not search all groups for each part of one.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_state_of_very_many_groups_is_loaded() {
     let mut shard = shard(1);
     for number in 0..50_000 {

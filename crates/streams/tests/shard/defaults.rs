@@ -213,6 +213,7 @@ impl RandomUse {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn no_stream_goes_early_none_is_forgotten_and_replicas_agree() {
     let mut deleted_count = 0;
     let mut trimmed_count = 0;

@@ -224,6 +224,7 @@ fn golden_checkpoint(name: &str) -> (Bytes, Vec<(Bytes, Bytes)>, u64) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_damaged_checkpoint_is_a_fault_or_another_state_but_no_panic() {
     for name in ["checkpoint.txt", "checkpoint_marked.txt", "checkpoint_policies.txt"] {
         damaged_checkpoints(name);

@@ -169,6 +169,7 @@ fn run(replicas: &mut Replicas, lines: &Lines) -> Result<u64, String> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn folding_changes_no_reply_no_event_and_no_hash() {
     let starts = [false, true].map(|is_rewound| {
         let mut stored = shard(is_rewound);

@@ -174,6 +174,7 @@ fn dead_letters_wait_until_their_stream_is_restored() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn spoiled_pieces_are_refused_or_give_a_stream_that_works() {
     let [whole, _] = queue();
     let refused = spoil(&whole, Rules::Lenient, 3000);

@@ -66,6 +66,7 @@ fn shrink(mut steps: Vec<Step>) -> Vec<Step> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn random_sequences_agree_with_the_model() {
     let given = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     let count = extent::of(SEQUENCES_SHORT, SEQUENCES_LONG);

@@ -58,6 +58,7 @@ fn a_full_shard_refuses_only_commands_that_need_more_room() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn random_commands_survive_saving_and_loading_and_leak_no_room() {
     let others = [
         "rename a long",

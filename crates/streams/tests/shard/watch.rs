@@ -28,6 +28,7 @@ fn contents(shard: &Stored, stamp: Stamp) -> [Reply<Entry>; 2] {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_transaction_runs_only_if_the_keys_it_watches_are_unchanged() {
     let random = SeededEntropy::new(3);
     let mut ran = 0;

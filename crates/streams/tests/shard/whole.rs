@@ -154,6 +154,7 @@ impl Comparison<'_> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn under_any_limit_a_request_is_whole_or_changes_nothing() {
     let given = std::env::var("WEIR_TEST_SEED").ok().and_then(|text| text.parse::<u64>().ok());
     let mut seen = BTreeSet::new();

@@ -12,6 +12,7 @@ fn trace(seed: u64) -> String {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn the_same_seed_gives_the_same_trace_byte_for_byte() {
     let once = trace(11);
     let again = trace(11);

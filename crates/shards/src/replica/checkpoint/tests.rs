@@ -248,6 +248,7 @@ fn a_replica_that_was_closed_writes_no_more_and_another_takes_its_place() {
 /// A shard's old data must not stay until the refill is complete: a disk without room for both
 /// would never complete it.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_refilled_shards_old_data_is_deleted_during_the_refill() {
     const REFILLED: ShardId = ShardId(4);
     let dir = tempfile::tempdir().unwrap();

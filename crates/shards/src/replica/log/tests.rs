@@ -66,6 +66,7 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, CommitterGuard> for Builde
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn openrafts_own_storage_suite_passes() {
     Suite::test_all(Builder).await.unwrap();
 }

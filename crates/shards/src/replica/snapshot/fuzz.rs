@@ -128,6 +128,7 @@ fn corpus() -> Vec<Vec<u8>> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn fuzz_snapshots() {
     feed_varied("snapshots", 100_000, &corpus(), accepts);
 }

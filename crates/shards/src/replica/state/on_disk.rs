@@ -153,6 +153,7 @@ fn size(by: &dyn Entropy) -> usize {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_shard_on_sled_is_the_same_after_reopening_and_after_a_transfer() {
     let dir = TempDir::new().unwrap();
     let other = TempDir::new().unwrap();

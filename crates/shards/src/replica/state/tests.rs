@@ -231,6 +231,7 @@ impl RunningNode {
 }
 
 #[tokio::test(start_paused = true)]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn a_group_of_one_killed_at_any_moment_keeps_every_acknowledged_write() {
     let entropy = SeededEntropy::new(3);
     crate::runtime::seed(&entropy);
@@ -269,6 +270,7 @@ async fn a_group_of_one_killed_at_any_moment_keeps_every_acknowledged_write() {
 }
 
 #[tokio::test(start_paused = true)]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 async fn a_follower_that_was_away_too_long_takes_the_leaders_checkpoint() {
     crate::runtime::seed(&SeededEntropy::new(5));
     let reachable = Reachable::default();

@@ -145,6 +145,7 @@ fn a_write_after_a_failed_one_reports_damage_exactly_if_that_one_did() {
 
 /// Removes single records with sled itself, as if sled had lost them silently.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn every_lost_record_is_noticed() {
     let place = Place::new();
     let expected = built(&place);

@@ -50,6 +50,7 @@ fn change(evicted: &mut Evicted, plain: &mut Plain, random: &mut Random, removal
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn stubs_are_found_by_key_and_by_number_after_any_changes() {
     for seed in 0..10 {
         let random = &mut Random::new(seed);

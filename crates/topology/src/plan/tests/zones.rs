@@ -42,6 +42,7 @@ fn assert_spread(meta: &Meta, seed: u64) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn after_any_changes_every_group_survives_the_loss_of_a_zone_if_three_have_nodes() {
     for seed in 0..100 {
         let entropy = SeededEntropy::new(seed);

@@ -28,6 +28,7 @@ fn with(defect: Defect) -> Setup {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn commands_are_applied_once_and_in_order_across_a_split() {
     assert_correct("one split, two commands", one_split(2, 2));
     let commands = extent::of(vec![&[A | B][..], &[A], &[B]], vec![ANY; 3]);
@@ -47,6 +48,7 @@ fn a_new_shard_may_be_split_before_the_node_knows_it() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn two_gateways_may_drain_at_the_same_time() {
     assert_correct("two shards are split", two_shards());
 }

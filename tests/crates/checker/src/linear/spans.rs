@@ -132,6 +132,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow")]
     fn spans_and_the_library_agree() {
         let entropy = SeededEntropy::new(7);
         let mut right = 0;

@@ -161,6 +161,7 @@ fn command(by: &dyn Entropy, now_ms: u64) -> Command {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn evictions_checkpoints_and_reloads_change_neither_replies_nor_hash() {
     let rounds = extent::of(20, 400);
     for seed in 0..rounds {
