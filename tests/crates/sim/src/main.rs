@@ -17,7 +17,8 @@ mod pipe;
 mod planted;
 mod random;
 mod runtime;
-#[cfg(all(test, feature = "slow"))]
+#[cfg(test)]
+#[cfg(feature = "slow")]
 mod scenarios;
 mod simulation;
 mod trace;
