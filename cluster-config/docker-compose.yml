@@ -2,7 +2,7 @@
 # survive the crash of a process, but not the loss of the disk.
 #
 # Start: `docker compose -f cluster-config/docker-compose.yml up --build` compiles Weir, which takes minutes the first time,
-# and starts the nodes. With WEIR_PROFILE=dev in the environment it compiles in a third of the time, and runs several times
+# and starts the nodes. With WEIR_PROFILE=dev in the environment it compiles in under half the time, and runs several times
 # slower. If Rust is installed, `scripts/image` builds the image instead; then omit `--build`.
 # Status: `docker compose -f cluster-config/docker-compose.yml exec node-1 /weir status`.
 #
