@@ -55,18 +55,21 @@ timed() {
     WEIR_TEST_BINARY=$built/weir "${lint[@]}" cargo test "${selection[@]}" --profile $profile --test timed -- --test-threads 1
 }
 documentation() { "${lint[@]}" cargo test "${selection[@]}" --profile $profile --doc -q; }
-# It has no bound on real time, so it gives way to the tests beside it.
+# It has no bound on real time, so the tests beside it get more of the processor.
 simulation() {
     # One defect each of the log, of votes, of reads, of groups and of snapshots.
     local defects=(ack-before-sync vote-not-synced lease-without-lease claim-dropped chunk-encoded-late)
     local runs=(--seeds 8)
+    local jobs=1
     case $form in
     short) defects=(ack-before-sync) runs=(--seeds 2 --seconds 10) ;;
-    long) defects=() runs=(--seeds 100) ;;
+    long) defects=() runs=(--seeds 100) jobs=2 ;;
     esac
-    WEIR_SIM=$built/sim nice -n 19 scripts/sim "${runs[@]}" --jobs 2
-    # The known seed finds its defect, so a second job would have nothing to do.
-    PLANTED_SIM=$built/sim nice -n 19 scripts/planted --known --jobs 1 "${defects[@]}"
+    # The known seed finds its defect, so a second job would have nothing to do. The other core runs the simulations.
+    PLANTED_SIM=$built/sim nice -n 5 scripts/planted --known --jobs 1 "${defects[@]}" &
+    local planted=$!
+    WEIR_SIM=$built/sim nice -n 5 scripts/sim "${runs[@]}" --jobs "$jobs"
+    wait $planted
 }
 packages() {
     tests/runner/crates.sh
