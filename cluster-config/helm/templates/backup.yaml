@@ -21,6 +21,10 @@ spec:
           labels:
             {{- include "weir.releaseLabels" $ | nindent 12 }}
             app.kubernetes.io/component: backup
+          {{- with .podAnnotations }}
+          annotations:
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
         spec:
           {{- include "weir.podSettings" $ | nindent 10 }}
           restartPolicy: Never

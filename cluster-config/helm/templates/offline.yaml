@@ -11,6 +11,11 @@ metadata:
 spec:
   backoffLimit: 0
   template:
+    {{- with $.Values.backup.podAnnotations }}
+    metadata:
+      annotations:
+        {{- toYaml . | nindent 8 }}
+    {{- end }}
     spec:
       {{- include "weir.podSettings" $ | nindent 6 }}
       restartPolicy: Never

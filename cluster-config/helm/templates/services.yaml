@@ -1,4 +1,4 @@
-# For clients. It leads to the nodes that are ready.
+# For clients. It leads to the nodes that are ready. Without appProtocol, Istio would take `grpc` for HTTP/2 without TLS.
 apiVersion: v1
 kind: Service
 metadata:
@@ -14,7 +14,7 @@ spec:
   ports:
     - {name: resp, port: 6379, targetPort: resp}
     - {name: resp-cluster, port: 6380, targetPort: resp-cluster}
-    - {name: grpc, port: 6381, targetPort: grpc}
+    - {name: grpc, port: 6381, targetPort: grpc, appProtocol: tcp}
     - {name: web, port: 6383, targetPort: web}
 ---
 # Gives each pod its name, also before it is ready: it needs its peers to become so.
@@ -30,6 +30,6 @@ spec:
   ports:
     - {name: resp, port: 6379, targetPort: resp}
     - {name: resp-cluster, port: 6380, targetPort: resp-cluster}
-    - {name: grpc, port: 6381, targetPort: grpc}
-    - {name: peer, port: 6382, targetPort: peer}
+    - {name: grpc, port: 6381, targetPort: grpc, appProtocol: tcp}
+    - {name: peer, port: 6382, targetPort: peer, appProtocol: tcp}
     - {name: web, port: 6383, targetPort: web}

@@ -5,11 +5,11 @@ kind: StatefulSet
 metadata:
   {{- include "weir.metadata" (list . "") | nindent 2 }}
 spec:
-  replicas: {{ int .Values.replicaCount }}
+  replicas: {{ .Values.stopped | ternary 0 (int .Values.replicaCount) }}
   serviceName: {{ $name }}-peers
   # No pod becomes ready without a majority, so they cannot start one after the other.
   podManagementPolicy: Parallel
-  # A node that has just started does not vote yet.
+  # A node that has just started does not vote yet. The hook below checks that too: not every Kubernetes waits for this.
   minReadySeconds: 3
   selector:
     matchLabels:

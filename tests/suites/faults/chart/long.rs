@@ -218,8 +218,7 @@ fn the_last_volume_is_checked_and_backed_up_by_the_offline_job() {
     let refusal = release.apply("offline.pod=weir-0 offline.command=verify").unwrap_err();
     assert!(refusal.to_string().contains("only for `helm template`"), "{refusal}");
 
-    let set = format!("/apis/apps/v1/namespaces/{NAMESPACE}/statefulsets/weir");
-    release.api.send("PATCH", &set, &json!({"spec": {"replicas": 0}})).unwrap();
+    release.apply(&format!("{settings} stopped=true")).unwrap();
     release.wait("the pods to end", |it| it.kubelet.pods.is_empty().then_some(()).context("no"));
     let commands =
         [("verify", "verify /data"), ("rescue", "backup file:///backups/orders --data-dir /data")];
@@ -233,6 +232,7 @@ fn the_last_volume_is_checked_and_backed_up_by_the_offline_job() {
         wait_for_job(&mut release, name);
     }
     wait_for_backup(&mut release, "rescue");
+    release.roll_out(settings);
 }
 
 fn add_claim_for_backups(release: &Release) {
