@@ -277,6 +277,17 @@ fn each_side_gets_its_own_login() {
 
 #[test]
 #[ignore = "needs Redis"]
+fn an_import_names_the_defaults_of_the_target_that_limit_its_streams() {
+    let cluster = one_node();
+    let (source, mut redis) = redis();
+    ask(&mut redis, &["XADD chat:1 * f v", "XADD chat:2 * f v", "XADD chat:kept * f v"]);
+    ask(&mut cluster.client(0), &["XDEFAULTS SET chat: KEEP-LEN 100", "XDEFAULTS SET chat:kept"]);
+    let note = "defaults of the prefix chat: may remove entries from 2 of the streams";
+    import(&source, &cluster, &[]).assert_says(0, note);
+}
+
+#[test]
+#[ignore = "needs Redis"]
 fn strings_that_match_are_imported_and_the_rest_is_named() {
     let cluster = one_node();
     let (source, mut redis) = redis();

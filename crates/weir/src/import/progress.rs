@@ -44,6 +44,8 @@ impl ValueKind {
 pub(crate) enum Step<'a> {
     /// This stream has a time to live, which is not copied.
     Expires(&'a [u8]),
+    /// The target's defaults of a prefix may remove entries from this stream, and from so many in all.
+    Limited { prefix: &'a [u8], key: &'a [u8], count: usize },
     /// No stream is in conflict with the target. About this many entries are missing there.
     Planned { entries: u64 },
     /// This many entries of the stream were copied.

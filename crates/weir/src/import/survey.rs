@@ -1,5 +1,7 @@
 //! What an import finds out about the two servers and their keys. It only reads.
 
+use std::collections::BTreeMap;
+
 use base::EntryId;
 use bytes::Bytes;
 use resp::Value;
@@ -70,6 +72,33 @@ async fn check_login(server: &mut Server) -> Result<(), ImportError> {
         Err(ImportError::Refused { source, .. }) if source.code == "NOPERM" => Ok(()),
         Err(error) => Err(error),
     }
+}
+
+/// Reports each prefix whose defaults at the target limit some of these streams.
+pub(super) async fn name_defaults(
+    target: &mut Server,
+    keys: &[Bytes],
+    observer: Observer<'_>,
+) -> Result<(), ImportError> {
+    // Redis and earlier formats have no defaults.
+    let Some(list) = target.try_call(&[b"XDEFAULTS", b"LIST"]).await? else { return Ok(()) };
+    // Each row is a prefix, and the names and values of its limits.
+    let rows = reply::items(&list).unwrap_or_default().iter().filter_map(|row| {
+        let (prefix, limits) = reply::items(row).ok()?.split_first()?;
+        Some((reply::bytes(prefix).ok()?, !limits.is_empty()))
+    });
+    let rows = Vec::from_iter(rows);
+    let mut limited = BTreeMap::new();
+    for key in keys {
+        let covering = rows.iter().filter(|(prefix, _)| key.starts_with(prefix));
+        if let Some((prefix, true)) = covering.max_by_key(|(prefix, _)| prefix.len()) {
+            limited.entry(prefix).or_insert((key, 0)).1 += 1;
+        }
+    }
+    for (prefix, (key, count)) in limited {
+        observer(Step::Limited { prefix, key, count });
+    }
+    Ok(())
 }
 
 /// Checks every stream before the first one is written, and returns about how many entries the

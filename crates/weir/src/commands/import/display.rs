@@ -35,6 +35,14 @@ impl Display {
             self.expiring_count += 1;
             self.first_expiring.get_or_insert_with(|| out::word(key));
         }
+        if let Step::Limited { prefix, key, count } = step {
+            out::note(format!(
+                "the target's defaults of the prefix {} may remove entries from {count} of the streams, \
+                 such as {}",
+                out::word(prefix),
+                out::word(key)
+            ));
+        }
         if self.is_verbose {
             self.print(step);
         } else {
@@ -75,13 +83,13 @@ impl Display {
             Step::Values { kind, copied, total } => {
                 out::note(format!("{copied} of {total} {}", kind.plural()))
             }
-            Step::Expires(_) | Step::Planned { .. } | Step::Compared => {}
+            Step::Expires(_) | Step::Limited { .. } | Step::Planned { .. } | Step::Compared => {}
         }
     }
 
     fn draw(&mut self, step: Step<'_>) {
         match step {
-            Step::Expires(_) => {}
+            Step::Expires(_) | Step::Limited { .. } => {}
             Step::Planned { entries } => self.progress(Phase::Entries, Some(entries)).set(0),
             Step::Entries(_, copied) => {
                 self.entries_of_current = copied;
