@@ -180,6 +180,18 @@ tests:
               summary: 'The last good backup is more than a day old.'
               runbook: docs/recovery.md#the-last-backup-is-old
   - input_series:
+      - {series: 'weir_shard_clock_ahead_milliseconds{job="weir",instance="a",shard="0"}', values: '0 0 86400000x20'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirShardClockAhead, eval_time: 1m}
+      - alertname: WeirShardClockAhead
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: "critical", job: "weir", shard: "0"}
+            exp_annotations:
+              summary: "The time of shard 0 stands still, because it is ahead of the nodes' clocks."
+              runbook: docs/recovery.md#a-clock-was-wrong
+  - input_series:
       - {series: 'weir_group_oldest_unacknowledged_milliseconds{job="weir",instance="a",stream="s",group="g"}', values: '0+60000x21'}
     interval: 1m
     alert_rule_test:

@@ -79,7 +79,7 @@ groups:
           summary: "The archive of {{ $labels.instance }} has a damaged file."
           runbook: docs/recovery.md#a-file-of-the-archive-is-damaged
       - alert: WeirProblem
-        expr: weir_problems_count{kind!~"unreachable|no_leader|disk_full|appends_refused|archive_damage"} > 0
+        expr: weir_problems_count{kind!~"unreachable|no_leader|disk_full|appends_refused|archive_damage|shard_clock"} > 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -98,6 +98,13 @@ groups:
         annotations:
           summary: "The last good backup is more than a day old."
           runbook: docs/recovery.md#the-last-backup-is-old
+      - alert: WeirShardClockAhead
+        expr: max by (job, shard) (weir_shard_clock_ahead_milliseconds) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The time of shard {{ $labels.shard }} stands still, because it is ahead of the nodes' clocks."
+          runbook: docs/recovery.md#a-clock-was-wrong
       - alert: WeirScheduledOverdue
         expr: max by (job, shard) (weir_shard_scheduled_overdue_milliseconds) / 1000 > 60
         for: 2m

@@ -85,6 +85,12 @@ pub enum Feature {
     WholeRules,
     /// Nodes ask each other for the oldest entry that a group has not acknowledged.
     OldestEntries,
+    /// Checkpoints have the last terms of their logs, and followers ask their leaders for them.
+    Lineages,
+    /// The meta group keeps the time of the last good backup, and a record of the last restore.
+    BackupRecords,
+    /// Backups in a repository are compressed.
+    CompressedBackups,
 }
 
 impl Feature {
@@ -126,7 +132,11 @@ impl Feature {
             | Self::Collections
             | Self::SecondEdition
             | Self::StandingReads => const { Format::supported(12) },
-            Self::WholeRules | Self::OldestEntries => const { Format::supported(13) },
+            Self::WholeRules
+            | Self::OldestEntries
+            | Self::Lineages
+            | Self::BackupRecords
+            | Self::CompressedBackups => const { Format::supported(13) },
         }
     }
 }

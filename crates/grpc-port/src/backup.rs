@@ -11,6 +11,7 @@ use service::backend::Backend;
 use service::failure::{CallFailure, Code};
 use service::metrics;
 use service::rights::Operation;
+use shards::settings::LAST_BACKUP;
 use shards::{BackupError, ShardBackup};
 use streams::IncrementExporter;
 use streams::restore::{Fingerprint, Item, Piece};
@@ -200,9 +201,10 @@ impl Backups {
 }
 
 /// Only a caller who may back up all keys can have done so.
-pub(super) fn report(backend: &Backend) -> Result<v1::ReportBackupResponse, CallFailure> {
+pub(super) async fn report(backend: &Backend) -> Result<v1::ReportBackupResponse, CallFailure> {
     check_permission(backend, &[])?;
-    metrics::observe_good_backup();
+    let now_s = metrics::observe_good_backup();
+    super::restore::remember(backend, [(LAST_BACKUP.to_owned(), now_s)].into()).await?;
     Ok(v1::ReportBackupResponse {})
 }
 

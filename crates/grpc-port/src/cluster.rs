@@ -19,7 +19,7 @@ use weir_proto::v1::cluster_server::Cluster;
 use super::backup::Backups;
 use super::options::Options;
 use super::streams::Responses;
-use super::{archive, diagnosis, newcomers, restore, splits, users};
+use super::{archive, clock, diagnosis, newcomers, restore, splits, users};
 
 pub(super) struct ClusterService {
     backend: Backend,
@@ -209,6 +209,22 @@ impl Cluster for ClusterService {
         }
     }
 
+    async fn lower_clock(
+        &self,
+        request: Request<v1::LowerClockRequest>,
+    ) -> Answer<v1::LowerClockResponse> {
+        let shard = request.get_ref().shard;
+        let action = format!("shards lower-clock {shard}");
+        answer(Permit::of(&request).audited(&action, clock::lower(&self.backend, shard)).await)
+    }
+
+    async fn list_keys_ahead(
+        &self,
+        request: Request<v1::ListKeysAheadRequest>,
+    ) -> Answer<v1::ListKeysAheadResponse> {
+        answer(clock::list_keys(&self.backend, request.into_inner()).await)
+    }
+
     async fn backup_cluster(
         &self,
         request: Request<v1::BackupClusterRequest>,
@@ -222,7 +238,7 @@ impl Cluster for ClusterService {
         &self,
         request: Request<v1::ReportBackupRequest>,
     ) -> Answer<v1::ReportBackupResponse> {
-        answer(super::backup::report(&self.backend.of(&request)))
+        answer(super::backup::report(&self.backend.of(&request)).await)
     }
 
     type BackupStream = Responses<v1::BackupResponse>;
@@ -249,6 +265,13 @@ impl Cluster for ClusterService {
             if it.existing.is_empty() { audit::OK } else { "keys that exist were left out" }
         };
         answer(backend.permit.audited_as(&action, work, outcome).await)
+    }
+
+    async fn record_restore(
+        &self,
+        request: Request<v1::RecordRestoreRequest>,
+    ) -> Answer<v1::RecordRestoreResponse> {
+        answer(restore::record(&self.backend.of(&request), request.get_ref().record).await)
     }
 
     type ReplaceNodeStream = Responses<v1::ReplaceNodeProgress>;

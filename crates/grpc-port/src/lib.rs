@@ -10,6 +10,7 @@ mod archive;
 mod auth;
 mod authority;
 mod backup;
+mod clock;
 mod cluster;
 mod convert;
 mod cut_off;

@@ -4,12 +4,15 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use acl::{Object, Permission};
+use base::Feature;
 use futures::future::try_join_all;
 use service::access::{Access, ChangeError, audit};
 use service::backend::Backend;
 use service::failure::{CallFailure, Code};
 use service::rights::{self, Operation};
 use shards::defaults::{self, DefaultsChange};
+use shards::settings::RestoreRecord;
 use streams::command::Command;
 use streams::query::Query;
 use streams::reply::Reply;
@@ -73,6 +76,37 @@ pub(super) async fn run(
         restored.map_err(|failure| if has_pieces { failure.after_changes() } else { failure })?;
     }
     Ok(v1::RestoreResponse { existing: existing.into_iter().flatten().collect() })
+}
+
+/// Sets the record of the last restore, if there is a new one, and returns the cluster's.
+pub(super) async fn record(
+    backend: &Backend,
+    new: Option<v1::RestoreRecord>,
+) -> Result<v1::RecordRestoreResponse, CallFailure> {
+    if let Some(v1::RestoreRecord { backup_id, cluster, adds_users, finished }) = new {
+        backend.permit.check(Operation::Restore, [Object::AllKeys(Permission::WRITE)])?;
+        remember(backend, RestoreRecord { backup_id, cluster, adds_users, finished }.values())
+            .await?;
+    }
+    let message = |RestoreRecord { backup_id, cluster, adds_users, finished }| v1::RestoreRecord {
+        backup_id,
+        cluster,
+        adds_users,
+        finished,
+    };
+    Ok(v1::RecordRestoreResponse { record: backend.shards.settings().restore.map(message) })
+}
+
+/// Has the meta group keep facts about backups and restores, if the cluster's format allows it.
+pub(super) async fn remember(
+    backend: &Backend,
+    values: BTreeMap<String, u64>,
+) -> Result<(), CallFailure> {
+    if !backend.shards.format().has(Feature::BackupRecords) {
+        return Ok(());
+    }
+    let failure = |error| users::failure(ChangeError::Propose(error), &*backend.shards);
+    backend.shards.configure(values).await.map(drop).map_err(failure)
 }
 
 /// The settings, defaults and users of a request.

@@ -1,13 +1,15 @@
 //! Protects a node from serving data that is incomplete or belongs to another node. The files in
 //! the data directory are: `identity`, which node this is; `witness`, what it has promised; `lock`,
 //! which keeps other processes out; `ballast`, disk space that can be freed when the disk is full;
-//! `name`, for a node that is configured by name. Repairs nothing.
+//! `name`, for a node that is configured by name; `contradicted`, if a leader had another history.
+//! Repairs nothing.
 //!
 //! Identity, witness and the list of damaged values are replaced atomically: a temporary file is
 //! written and synced, renamed over the old one, and the directory is synced. A crash leaves the
 //! old file or the new one.
 
 mod ballast;
+mod contradicted;
 mod damaged;
 mod error;
 pub(crate) mod identity;
@@ -21,6 +23,7 @@ use std::path::Path;
 use base::{Disk, NodeId};
 
 pub use ballast::Ballast;
+pub use contradicted::{check_uncontradicted, note_contradicted};
 pub use damaged::{DamagedPart, damaged_parts, forget_damaged, note_damaged};
 pub use error::GuardError;
 pub use identity::{Forming, Identity};

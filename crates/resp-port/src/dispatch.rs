@@ -98,6 +98,7 @@ impl PendingAnswer {
             | Query::PendingRange { .. }
             | Query::PendingPage { .. }
             | Query::Holds { .. }
+            | Query::KeysAhead { .. }
             | Query::Scheduled { .. }
             | Query::Stream { .. }
             | Query::StreamFull { .. }

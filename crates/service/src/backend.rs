@@ -64,7 +64,7 @@ impl Backend {
         }
     }
 
-    pub(crate) async fn read_at(&self, shard: ShardId, query: Query) -> Answer {
+    pub async fn read_at(&self, shard: ShardId, query: Query) -> Answer {
         self.permit.admit(Step::Read(&query))?;
         self.answer(shard, Effect::Read, self.shards.read(shard, query).await)
     }
@@ -77,6 +77,16 @@ impl Backend {
         deadline: Option<Deadline>,
     ) -> impl Future<Output = Answer> + Send + use<> {
         let shard = self.shard_of(command.keys().next());
+        self.write_at(shard, command, deadline)
+    }
+
+    /// As [`Backend::write`], for a command without keys.
+    pub fn write_at(
+        &self,
+        shard: ShardId,
+        command: Command,
+        deadline: Option<Deadline>,
+    ) -> impl Future<Output = Answer> + Send + use<> {
         let admitted = self.permit.admit(Step::Write(&command));
         let proposed = admitted.map(|audit_line| (audit_line, self.shards.write(shard, command)));
         let backend = self.clone();

@@ -261,6 +261,10 @@ pub fn refusal_failure(refusal: &Refusal) -> CallFailure {
         Refusal::TrimReadsTooMuch => {
             failed("READS_TOO_MUCH", "the trim exceeds the limit for reads; trim less at a time")
         }
+        Refusal::ClockAhead => failed(
+            "CLOCK_AHEAD",
+            "the shard's clock is ahead, so the key would expire at once; see `weir status`",
+        ),
         Refusal::NameTooLong => {
             CallFailure::invalid("NAME_TOO_LONG", "a name may have at most 1 MiB")
         }

@@ -20,8 +20,8 @@ pub use groups::{Groups, reached_pending_max};
 pub use metered::MeteredShards;
 pub use observations::{CERTIFICATE_EXPIRY, LATENCY_BOUNDS, Port, observe_backup, observe_request};
 pub use observations::{
-    observe_connection_closed, observe_connection_opened, observe_connection_refused,
-    observe_good_backup,
+    last_backup_s, observe_connection_closed, observe_connection_opened,
+    observe_connection_refused, observe_good_backup,
 };
 pub use page::page;
 use table::METRICS;

@@ -14,12 +14,13 @@ use streams::query::Query;
 use streams::reply::Reply;
 use topology::{Addresses, Meta, MetaCommand, MetaReply};
 
+use crate::group::history::History;
 use crate::group::loss::Account;
 use crate::group::refills::RefillRequest;
 use crate::node::membership::forming::message;
 use crate::peers::wire;
+use crate::replica::root_meta::RootMeta;
 use crate::replica::snapshot::ranges::BlockRanges;
-use crate::replica::state::RootMeta;
 use crate::requests::gateway::codec;
 use crate::requests::queued::{Follower, Queries};
 use crate::requests::replica_acks;
@@ -32,7 +33,7 @@ use crate::runtime::types::{
 type Decode = fn(&Bytes) -> bool;
 
 /// The decoders. The first byte of an input selects one.
-const DECODERS: [Decode; 29] = [
+const DECODERS: [Decode; 30] = [
     |bytes| wire::decode_append(bytes, Vec::new()).is_ok(),
     |bytes| wire::decode_append(bytes, vec![Bytes::new(), bytes.clone()]).is_ok(),
     |bytes| wire::decode_appended(bytes).is_ok(),
@@ -62,6 +63,7 @@ const DECODERS: [Decode; 29] = [
     |bytes| RefillRequest::decode(bytes).is_ok(),
     |bytes| BlockRanges::decode(bytes).is_ok_and(|it| BlockRanges::decode(&it.encode()) == Ok(it)),
     |bytes| Account::decode(bytes).is_ok(),
+    |bytes| History::decode(bytes).is_ok(),
 ];
 
 /// Checks that a command can be decoded from its own encoding.

@@ -6,6 +6,7 @@ pub(crate) mod copies;
 pub(crate) mod elections;
 pub(crate) mod error;
 pub(crate) mod feed;
+pub(crate) mod history;
 pub(crate) mod leadership;
 pub(crate) mod loss;
 pub(crate) mod network;

@@ -135,6 +135,7 @@ impl NodeStorage {
         fatal: impl Fn(ShardId, &Broken) + Send + Sync + 'static,
     ) -> Result<Arc<Replica>, Broken> {
         Replica::open(Setup {
+            format: Default::default(),
             shard: SHARD,
             journal,
             store: Arc::new(self.store.clone()),

@@ -3,6 +3,7 @@
 
 pub(crate) mod activity;
 pub(crate) mod budgets;
+pub mod clock;
 pub mod collection;
 pub mod command;
 pub mod controls;

@@ -5,6 +5,7 @@ mod ack;
 mod add;
 mod add_all;
 mod claim;
+mod clock;
 mod collection;
 mod configure;
 pub(crate) mod context;

@@ -5,6 +5,7 @@ pub(crate) mod block;
 pub(crate) mod budget;
 pub(crate) mod chunks;
 pub(crate) mod claim_order;
+pub(crate) mod clamp;
 pub(crate) mod collection;
 mod controls;
 pub(crate) mod deadlines;

@@ -7,6 +7,7 @@
 
 mod arguments;
 pub(crate) mod batch;
+mod clock;
 pub(crate) mod collections;
 mod command;
 mod controls;

@@ -45,14 +45,15 @@ pub use api::session::{Admit, NotAdmitted, Origin, SEQUENCE_FIRST, Seat, Session
 pub use api::settings::ShardSettings;
 pub use api::texts::Texts;
 pub use api::{
-    collection, command, controls, defaults, delivery, error, event, glob, id, limits, long_range,
-    lost, policy, query, reply, restore, schedule, scripting, split, string,
+    clock, collection, command, controls, defaults, delivery, error, event, glob, id, limits,
+    long_range, lost, policy, query, reply, restore, schedule, scripting, split, string,
 };
 pub use checkpoint::export::{Exporter, names_dead_letter, remove_own_dead_letter};
 pub use checkpoint::fold::PageCheck;
 pub use checkpoint::increment::{IncrementExporter, StoredParts};
 pub use checkpoint::load::Loader;
 pub use checkpoint::outline::{Outline, ValueOutline};
+pub use checkpoint::salvage::Salvage;
 pub use checkpoint::write::{CheckpointParts, Released};
 pub use commands::story::ReadStory;
 pub use data::block::{Block, Blocks, NoBlocks};

@@ -1,5 +1,6 @@
 //! How each query is answered. A query changes nothing.
 
+mod ahead;
 pub(crate) mod answer;
 mod collection;
 mod element_scan;

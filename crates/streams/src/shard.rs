@@ -2,6 +2,7 @@
 
 pub(crate) mod agenda;
 pub(crate) mod aging;
+pub(crate) mod clock;
 pub(crate) mod defaults;
 pub(crate) mod dirty;
 pub(crate) mod evictable;

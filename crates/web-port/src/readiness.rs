@@ -64,12 +64,16 @@ fn stop_obstacle(status: &NodeStatus, figures: &BTreeMap<NodeId, Figures>) -> Op
         // During a move, a write needs a majority of the old voters and one of the new.
         let voter_sets = [Some(&placed.voters), placed.moving_to.as_ref()].into_iter().flatten();
         for voters in voter_sets.filter(|it| it.contains(&status.node)) {
-            let others = voters.iter().filter(|it| **it != status.node);
-            let unfit = others.filter_map(|&node| {
-                Some((node, why_unfit(status, node, figures.get(&node), placed.shard)?))
-            });
-            let unfit: Vec<_> = unfit.collect();
-            if (voters.len() - 1 - unfit.len()) * 2 <= voters.len() {
+            let mut fit = Vec::new();
+            let mut unfit = Vec::new();
+            for &node in voters.iter().filter(|it| **it != status.node) {
+                match why_unfit(status, node, figures.get(&node), placed.shard) {
+                    Some(why) => unfit.push((node, why.to_owned())),
+                    None => fit.push(node),
+                }
+            }
+            unfit.extend(take_unconnected(&mut fit, figures));
+            if fit.len() * 2 <= voters.len() {
                 shards.insert(placed.shard);
                 causes.extend(unfit);
             }
@@ -105,11 +109,36 @@ fn why_unfit(
     if own_problems.any(|it| it.kind == ProblemKind::DiskFull.name()) {
         return Some("has a full disk");
     }
+    if figures.quiet.contains(&shard.0) {
+        return Some("has just started, and does not vote yet");
+    }
     let is_caught_up = match &figures.caught_up {
         Some(shards) => shards.contains(&shard.0),
         None => figures.is_ready,
     };
     (!is_caught_up).then_some("has not caught up")
+}
+
+/// Takes nodes out until all that are left reach each other, as after a new address they may not. The
+/// one that lacks the most connections goes first. Returns each with the reason.
+fn take_unconnected(
+    nodes: &mut Vec<NodeId>,
+    figures: &BTreeMap<NodeId, Figures>,
+) -> Vec<(NodeId, String)> {
+    let lacks = |from: &NodeId, to: &NodeId| figures[from].unreached.contains(&to.0);
+    let mut taken = Vec::new();
+    loop {
+        let lacked_by = |node: &NodeId| {
+            let lacked = nodes.iter().filter(|other| lacks(node, other) || lacks(other, node));
+            (*node, Vec::from_iter(lacked.copied()))
+        };
+        let worst = nodes.iter().map(lacked_by).max_by_key(|(_, lacked)| lacked.len());
+        let Some((node, lacked)) = worst.filter(|(_, lacked)| !lacked.is_empty()) else {
+            return taken;
+        };
+        nodes.retain(|it| *it != node);
+        taken.push((node, format!("does not reach {}", named("node", lacked))));
+    }
 }
 
 #[cfg(test)]
@@ -143,7 +172,8 @@ mod tests {
     #[test]
     fn a_voter_counts_only_if_it_is_up_and_has_caught_up_and_has_disk_space() {
         type Fault = fn(&mut PeerStatus, &mut Figures);
-        let faults: [(Fault, &str); 5] = [
+        let faults: [(Fault, &str); 6] = [
+            (|_, figures| figures.quiet = vec![0], "has just started, and does not vote yet"),
             (|peer, _| peer.connected = false, "is not connected"),
             (|peer, _| peer.leaving = true, "is stopping"),
             (|_, figures| figures.caught_up = Some(vec![1]), "has not caught up"),
@@ -172,6 +202,14 @@ mod tests {
         assert_eq!(stop_obstacle(&status, &figures), None);
         status.placements[1].moving_to = Some([1, 2, 3].map(NodeId).into());
         let expected = "shard 1 would have no majority: node 2 does not answer";
+        assert_eq!(stop_obstacle(&status, &figures).as_deref(), Some(expected));
+    }
+
+    #[test]
+    fn the_voters_that_stay_must_reach_each_other() {
+        let (status, mut figures) = cluster(&[&[1, 2, 3], &[1, 2, 3, 4, 5]]);
+        figures.get_mut(&NodeId(2)).unwrap().unreached = vec![3];
+        let expected = "shard 0 would have no majority: node 3 does not reach node 2";
         assert_eq!(stop_obstacle(&status, &figures).as_deref(), Some(expected));
     }
 

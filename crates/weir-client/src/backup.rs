@@ -6,8 +6,8 @@ use futures::stream::BoxStream;
 use tonic::Streaming;
 use weir_proto::v1;
 pub use weir_proto::v1::{
-    BackupIncrementRequest, BackupItem, BackupSpan, ClusterData, Part, Piece, RestoreRequest,
-    Setting, backup_item,
+    BackupIncrementRequest, BackupItem, BackupSpan, ClusterData, Part, Piece, RestoreRecord,
+    RestoreRequest, Setting, backup_item,
 };
 
 use crate::call::method;
@@ -17,6 +17,9 @@ use crate::{Client, Detail, Error};
 
 /// Room for a block with the largest entry that a node can be configured for.
 const MESSAGE_BYTES_MAX: usize = 256 << 20;
+
+/// The format from which a cluster keeps a [`RestoreRecord`].
+const FORMAT_RECORDS: u32 = 13;
 
 /// The most fingerprints in a [`BackupIncrementRequest`].
 pub const KNOWN_SPANS_MAX: usize = 1_000_000;
@@ -31,7 +34,7 @@ impl Client {
             .await
     }
 
-    /// Says that a backup of all keys is safely stored. The node shows the time in its metrics.
+    /// Says that a backup of all keys is safely stored. Metrics and console show the time.
     ///
     /// # Errors
     /// The call fails.
@@ -98,6 +101,19 @@ impl Client {
     pub async fn restore(&self, request: RestoreRequest) -> Result<Vec<Bytes>, Error> {
         self.require_format(FORMAT_OPERATIONS).await?;
         Ok(self.unary(Effect::Write, request, method!(cluster, restore)).await?.existing)
+    }
+
+    /// Sets what the cluster knows of its last restore, unless `record` is `None`, and returns it.
+    ///
+    /// # Errors
+    /// The call fails: with [`Error::Refused`] if the cluster's format is too old for it.
+    pub async fn record_restore(
+        &self,
+        record: Option<RestoreRecord>,
+    ) -> Result<Option<RestoreRecord>, Error> {
+        self.require_format(FORMAT_RECORDS).await?;
+        let request = v1::RecordRestoreRequest { record };
+        Ok(self.idempotent(request, method!(cluster, record_restore)).await?.record)
     }
 }
 

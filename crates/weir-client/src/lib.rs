@@ -7,6 +7,7 @@ mod archive;
 mod atomic;
 pub mod backup;
 mod call;
+mod clock;
 mod cluster;
 mod conditional;
 mod connect;
@@ -36,6 +37,7 @@ mod worker;
 
 pub use archive::{LostEntries, ScrubCursor, Scrubbed};
 pub use atomic::AppendAll;
+pub use clock::{KeyAhead, KeysAhead};
 pub use cluster::{Lag, Node, NodeStatus, Progress, Replacement, Shard};
 pub use conditional::Conditions;
 pub use connect::{Builder, Client};

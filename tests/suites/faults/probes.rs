@@ -6,6 +6,7 @@ use std::process::Output;
 use anyhow::ensure;
 use tests::client::http_get;
 use tests::cluster::{Cluster, Environment, Node, Options, run};
+use tests::machine::proxy::Rule;
 use tests::patience::HANG_LIMIT;
 use tests::skips::skip;
 use tests::wait::{until, until_true};
@@ -56,6 +57,18 @@ fn a_node_may_stop_only_while_the_others_are_a_majority_that_has_caught_up() {
     cluster.nodes[1].freeze();
     wait_refusal(&cluster.nodes[0], "/readyz/stop", "node 2");
     cluster.nodes[1].thaw();
+}
+
+/// Only the higher id dials. Node 2 is as if back at a new address, whose name node 3 can't resolve yet.
+#[test]
+fn a_node_may_not_stop_while_the_others_do_not_reach_each_other() {
+    let (mut cluster, proxies) = Cluster::prepare_proxied(&Options::one_shard()).unwrap();
+    cluster.start_all().unwrap();
+    wait_for(&cluster.nodes[0], "stop");
+    proxies[1].set(Rule { shut: true, ..Rule::default() });
+    wait_refusal(&cluster.nodes[0], "/readyz/stop", "does not reach node");
+    proxies[1].set(Rule::default());
+    wait_for(&cluster.nodes[0], "stop");
 }
 
 #[test]

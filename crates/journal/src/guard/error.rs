@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use base::NodeId;
+use base::{NodeId, ShardId};
 
 use crate::error::{Damage, DiskError};
 
@@ -32,6 +32,13 @@ pub enum GuardError {
         dir.display()
     )]
     Emptied { dir: PathBuf, node: NodeId, peer: String },
+    #[error(
+        "{0} has another history of shard {shard} than its leader, node {leader}: some node has started from an old \
+         copy of its data. Only this node may have some acknowledged entries: save them with `weir backup rescued \
+         --data-dir {0}`, then replace this node; see \"Two histories\" in recovery.md",
+        dir.display()
+    )]
+    Contradicted { dir: PathBuf, shard: ShardId, leader: NodeId },
     #[error("{} is locked: another process uses this data directory; stop it first", file.display())]
     Locked { file: PathBuf },
     #[error(transparent)]
@@ -47,6 +54,7 @@ impl GuardError {
             | Self::Newer { .. }
             | Self::OtherNode { .. }
             | Self::Missing { .. }
+            | Self::Contradicted { .. }
             | Self::Emptied { .. } => 2,
             Self::Locked { .. } | Self::Disk(_) => 3,
         }

@@ -50,6 +50,10 @@ pub(crate) fn refusal_text(refusal: &Refusal) -> Cow<'static, str> {
             "ERR the trim would read more than 64 MiB of blocks with pending entries; trim less at a \
              time, or use ~"
         }
+        Refusal::ClockAhead => {
+            "ERR the shard's clock is ahead of this time, so the key would expire at once; see \
+             weir status"
+        }
         Refusal::PatternTooSlow => {
             "ERR matching a name takes too many steps; use a shorter pattern"
         }

@@ -76,6 +76,7 @@ pub(crate) fn write(
         | Reply::Settled(_)
         | Reply::StreamPage(_)
         | Reply::GroupPage(_)
+        | Reply::KeysAhead(_)
         | Reply::PendingPage(_) => out.null(),
         Reply::Resolved(reply) => return write(out, reply, form),
         Reply::Script(items) | Reply::Publishing { items, .. } => {

@@ -197,6 +197,7 @@ pub(crate) fn lookups(name: &str, keys_count: usize, reply: &Reply<Entry>) -> (u
         | Reply::GroupPage(_)
         | Reply::PendingPage(_)
         | Reply::Holds(_)
+        | Reply::KeysAhead(_)
         | Reply::Script(_)
         | Reply::Publishing { .. }
         | Reply::Scheduled(_)

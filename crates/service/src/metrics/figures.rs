@@ -25,6 +25,10 @@ pub struct Figures {
     pub is_ready: bool,
     /// The shards whose replica on the node has caught up; `None` from an older version.
     pub caught_up: Option<Vec<u16>>,
+    /// The shards in which the node grants no vote yet.
+    pub quiet: Vec<u16>,
+    /// The members to which the node has no connection.
+    pub unreached: Vec<u64>,
     pub disk_free_bytes: u64,
     pub disk_size_bytes: u64,
     pub journal_bytes: u64,
@@ -89,6 +93,8 @@ impl Figures {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             is_ready: status.ready,
             caught_up: Some(caught_up.map(|it| it.shard.0).collect()),
+            quiet: status.shards.iter().filter(|it| it.is_quiet).map(|it| it.shard.0).collect(),
+            unreached: status.peers.iter().filter(|it| !it.connected).map(|it| it.node.0).collect(),
             disk_free_bytes: disk.free_bytes,
             disk_size_bytes: disk.size_bytes,
             journal_bytes: disk.journal_bytes,

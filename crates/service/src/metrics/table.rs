@@ -10,8 +10,8 @@ use super::facts::{Facts, resident_bytes};
 use super::groups::Backlog;
 use super::observations::{
     APPEND_LATENCY, APPENDS, ATOMIC_APPENDS, CERTIFICATE_EXPIRY, CONNECTIONS, CONNECTIONS_ACCEPTED,
-    CONNECTIONS_REFUSED, DELIVERIES_EXTENDED, Histogram, JOURNAL_SYNCS, LAST_GOOD_BACKUP,
-    LATENCY_BOUNDS, Port, REQUEST_LATENCY, SCRIPTS, WRITES_REFUSED, WRITES_UNKNOWN,
+    CONNECTIONS_REFUSED, DELIVERIES_EXTENDED, Histogram, JOURNAL_SYNCS, LATENCY_BOUNDS, Port,
+    REQUEST_LATENCY, SCRIPTS, WRITES_REFUSED, WRITES_UNKNOWN, last_backup_s,
 };
 use super::series::{self, Series};
 use super::text::{Page, label};
@@ -188,6 +188,11 @@ pub(super) static METRICS: &[Metric] = &[
         source: Source::Gauges("shard", |facts| series::led(facts, |it| it.scheduled_overdue_ms)),
     },
     Metric {
+        name: "weir_shard_clock_ahead_milliseconds",
+        help: "How far the shard's clock is ahead of the nodes' clocks, or 0. Shown by the leader.",
+        source: Source::Gauges("shard", |facts| series::led(facts, |it| it.clock_ahead_ms)),
+    },
+    Metric {
         name: "weir_shard_scheduled_expired_total",
         help: "Scheduled entries that were dropped because their key expired. Shown by the leader.",
         source: Source::Counters("shard", |facts| {
@@ -316,8 +321,8 @@ pub(super) static METRICS: &[Metric] = &[
     },
     Metric {
         name: "weir_backup_success_timestamp_seconds",
-        help: "Unix time at which `weir backup` last told this process that it has stored all keys, or 0.",
-        source: Source::Gauge(&LAST_GOOD_BACKUP),
+        help: "Unix time at which `weir backup` last reported that it has stored all keys, or 0.",
+        source: Source::Fact(|facts| last_backup_s(&facts.status)),
     },
     Metric {
         name: "weir_copy_received_bytes",

@@ -74,6 +74,10 @@ pub enum ProblemKind {
     DiskFull,
     DiskShort,
     Clock,
+    /// The clocks of a majority have jumped far ahead, and the stamps don't follow them yet.
+    ClockJump,
+    /// The clock of a shard is far ahead of the nodes' clocks.
+    ShardClock,
     /// A replica is damaged, and is restored from another node.
     Damage,
     /// Files of the archive are damaged. Their entries are fetched from other nodes.
@@ -94,7 +98,7 @@ pub enum ProblemKind {
 }
 
 impl ProblemKind {
-    pub const ALL: [Self; 21] = [
+    pub const ALL: [Self; 23] = [
         Self::Unreachable,
         Self::PeerCertificate,
         Self::Enrolment,
@@ -104,6 +108,8 @@ impl ProblemKind {
         Self::DiskFull,
         Self::DiskShort,
         Self::Clock,
+        Self::ClockJump,
+        Self::ShardClock,
         Self::Damage,
         Self::ArchiveDamage,
         Self::StatesDiffer,
@@ -130,6 +136,8 @@ impl ProblemKind {
             Self::DiskFull => "disk_full",
             Self::DiskShort => "disk_short",
             Self::Clock => "clock",
+            Self::ClockJump => "clock_jump",
+            Self::ShardClock => "shard_clock",
             Self::Damage => "damage",
             Self::ArchiveDamage => "archive_damage",
             Self::StatesDiffer => "states_differ",
@@ -225,7 +233,7 @@ pub fn of_clocks(offsets_ms: &[(NodeId, i64)]) -> Vec<Problem> {
     };
     let wrong = offsets_ms.iter().filter(|(_, it)| it.abs_diff(agreed) > CLOCK_OFFSET_MAX_MS);
     let problem = |(node, offset): &(NodeId, i64)| {
-        let span = seconds(offset.abs_diff(agreed));
+        let span = span(offset.abs_diff(agreed));
         let side = if *offset > agreed { "ahead of" } else { "behind" };
         let cause =
             format!("its clock is {span} {side} the others, so it gives up its leaderships");
@@ -238,7 +246,7 @@ pub fn of_clocks(offsets_ms: &[(NodeId, i64)]) -> Vec<Problem> {
 fn of_scattered_clocks(offsets_ms: &[(NodeId, i64)]) -> Option<Problem> {
     let (slowest, least) = offsets_ms.iter().min_by_key(|(node, offset)| (*offset, *node))?;
     let (fastest, most) = offsets_ms.iter().max_by_key(|(node, offset)| (*offset, *node))?;
-    let span = seconds(most.abs_diff(*least));
+    let span = span(most.abs_diff(*least));
     let cause = format!(
         "the clock of node {fastest} is {span} ahead of that of node {slowest}, and no majority of \
          the clocks agrees"
@@ -246,8 +254,38 @@ fn of_scattered_clocks(offsets_ms: &[(NodeId, i64)]) -> Option<Problem> {
     Some(ProblemKind::Clock.at(None, cause, "synchronise the clocks of all nodes with NTP"))
 }
 
-fn seconds(ms: u64) -> String {
-    format!("{:.1} s", Duration::from_millis(ms).as_secs_f64())
+/// The clocks of a majority have jumped `ahead_ms`, and the stamps will follow after `wait`.
+pub fn of_clock_jump((ahead_ms, wait): (u64, Duration)) -> Problem {
+    let cause = format!(
+        "the nodes' clocks have jumped {} ahead. In {} s the shards follow them, and remove what is \
+         old by then",
+        span(ahead_ms),
+        wait.as_secs()
+    );
+    ProblemKind::ClockJump.at(None, cause, "if the clocks are wrong, correct them now")
+}
+
+/// Names the shards whose clocks are far ahead of the nodes' clocks.
+pub fn of_shard_clocks(shards: &[ShardStatus]) -> Option<Problem> {
+    let ahead = || shards.iter().filter(|it| it.clock_ahead_ms > 0);
+    let cause = format!(
+        "the time of {} is {} ahead of the nodes' clocks, and stands still: nothing is retried, \
+         expires or is removed for its age",
+        named("shard", ahead().map(|it| it.shard)),
+        span(ahead().map(|it| it.clock_ahead_ms).max()?)
+    );
+    let next_step =
+        "make sure that the nodes' clocks are right, then run `weir shards lower-clock`";
+    Some(ProblemKind::ShardClock.at(None, cause, next_step))
+}
+
+/// In seconds, or in days from one day on.
+fn span(ms: u64) -> String {
+    const DAY_S: f64 = 86_400.0;
+    match Duration::from_millis(ms).as_secs_f64() {
+        seconds if seconds < DAY_S => format!("{seconds:.1} s"),
+        seconds => format!("{:.1} days", seconds / DAY_S),
+    }
 }
 
 /// Names the data shards that have fewer replicas than their cluster could give them, or than it

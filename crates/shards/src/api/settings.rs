@@ -1,6 +1,8 @@
 //! Settings that clients change for the whole cluster, under Redis's names. The configuration of
 //! one node is in `options.rs`.
 
+use std::collections::BTreeMap;
+
 /// Stream entries per block; 0 means no limit.
 pub const BLOCK_ENTRIES: &str = "stream-node-max-entries";
 /// Bytes per block; 0 means no limit.
@@ -11,6 +13,41 @@ pub const IDEMPOTENCE_SECONDS: &str = "stream-idmp-duration";
 pub const IDEMPOTENCE_IDS: &str = "stream-idmp-maxsize";
 /// Redis version whose reply format is used; 0 means the newest.
 pub const COMPATIBILITY: &str = "compat-version";
+
+/// When the cluster was last backed up whole, in seconds since 1970. It is kept like a setting, but no
+/// client sets it, and no backup has it.
+pub const LAST_BACKUP: &str = "last-backup";
+
+/// The names under which a [`RestoreRecord`] is kept, in the order of its fields, like [`LAST_BACKUP`].
+const RESTORE: [&str; 4] =
+    ["restore-backup", "restore-cluster", "restore-users", "restore-finished"];
+
+/// What a client has recorded of the last restore. The cluster only keeps it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RestoreRecord {
+    pub backup_id: u64,
+    pub cluster: u64,
+    pub adds_users: bool,
+    pub finished: bool,
+}
+
+impl RestoreRecord {
+    /// The values that record it.
+    pub fn values(self) -> BTreeMap<String, u64> {
+        let numbers = [self.backup_id, self.cluster, self.adds_users.into(), self.finished.into()];
+        RESTORE.map(str::to_owned).into_iter().zip(numbers).collect()
+    }
+
+    fn of(values: &BTreeMap<String, u64>) -> Option<Self> {
+        let [backup_id, cluster, adds_users, finished] = RESTORE.map(|it| values.get(it).copied());
+        Some(Self {
+            backup_id: backup_id?,
+            cluster: cluster?,
+            adds_users: adds_users? != 0,
+            finished: finished? != 0,
+        })
+    }
+}
 
 /// The number of [`Compatibility::V7_2`].
 const V7_2: u64 = 702;
@@ -40,6 +77,7 @@ pub struct Settings {
     pub shards: streams::ShardSettings,
     /// Format of replies to clients.
     pub compatibility: Compatibility,
+    pub restore: Option<RestoreRecord>,
 }
 
 impl Settings {
@@ -56,6 +94,7 @@ impl Settings {
                 idempotence_ms: seconds.saturating_mul(1000),
                 idempotence_ids_max: number(IDEMPOTENCE_IDS, default.idempotence_ids_max),
             },
+            restore: RestoreRecord::of(&wanted.values),
             compatibility: match number(COMPATIBILITY, 0) {
                 V7_2 => Compatibility::V7_2,
                 _ => Compatibility::Newest,

@@ -43,6 +43,8 @@ pub struct NodeStatus {
     /// `None` until this node has the map from the meta group.
     pub map: Option<ShardMap>,
     pub split: Option<SplitStatus>,
+    /// When the cluster was last backed up whole, in seconds since 1970; 0 if it has no record of that.
+    pub last_backup_s: u64,
 }
 
 /// A node's volume, and what its files beside the archive take of it.
@@ -181,6 +183,8 @@ pub struct ShardStatus {
     /// The node elected in this term, even if it is unreachable.
     pub elected: Option<NodeId>,
     pub term: u64,
+    /// The replica has just started, and grants no vote yet.
+    pub is_quiet: bool,
     /// How often this replica has campaigned, since it started, because its leader was gone.
     pub quick_elections_count: u64,
     pub last_index: u64,
@@ -209,6 +213,8 @@ pub struct ShardStatus {
     pub scheduled_count: u64,
     /// How long the most overdue of them has been due; 0 if none is.
     pub scheduled_overdue_ms: u64,
+    /// How far the shard's clock is ahead of the nodes' clocks; 0 unless it is far ahead.
+    pub clock_ahead_ms: u64,
     /// Streams that were deleted for IDLE-MS since this replica loaded its state. They count as
     /// expired, too.
     pub idle_deleted_count: u64,

@@ -3,6 +3,7 @@
 use openraft::ConfigError;
 use openraft::errors::{Fatal, RaftError};
 
+use crate::peers::router::call::CallError;
 use crate::replica::machine::Broken;
 use crate::replica::snapshot::SnapshotError;
 use crate::runtime::types::{DecodeError, TypeConfig};
@@ -17,7 +18,7 @@ pub(crate) enum StartError {
     Load(Box<Fatal<TypeConfig>>),
 }
 
-/// Why a vote, a transfer of leadership or a part of a snapshot is refused.
+/// Why an append, a vote, a transfer of leadership or a part of a snapshot is refused.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ServeError {
     // The caller's program is wrong.
@@ -37,6 +38,11 @@ pub(crate) enum ServeError {
     OtherPosition,
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
+
+    #[error("this replica has another history")]
+    OtherHistory,
+    #[error("cannot compare the histories: {0}")]
+    HistoryUnknown(#[source] CallError),
 
     // The group has ended on this node; the caller tries again later.
     #[error(transparent)]

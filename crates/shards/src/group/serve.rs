@@ -3,10 +3,12 @@
 
 use std::sync::Arc;
 
+use base::NodeId;
 use base::planted::{Bug, is_planted};
 use tokio::time::Instant;
 
 use crate::group::error::ServeError;
+use crate::group::history::History;
 use crate::group::shard::Group;
 use crate::group::snapshot_receive::IncomingSnapshots;
 use crate::peers::router::call::{Content, IncomingCall, Method};
@@ -25,12 +27,24 @@ pub(crate) async fn serve(group: Group, snapshots: Arc<IncomingSnapshots>, call:
         Method::PreVote => pre_vote(&group, &head).await,
         Method::Transfer => transfer_leadership(&group, &head).await,
         Method::Loss => group.elector.answer(&group, &head).await,
-        Method::SnapshotBegin => snapshots.begin(&group.replica, from, &content).await,
+        Method::History => Ok(History::of(&group).encode().into()),
+        Method::SnapshotBegin => begin_snapshot(&group, &snapshots, from, &content).await,
         Method::SnapshotChunk => snapshots.accept(group.shard, from, content).await,
         Method::SnapshotEnd => snapshots.finish(&group, from, &head).await,
         _ => Err(ServeError::NotRaft),
     };
     responder.send_result(result);
+}
+
+async fn begin_snapshot(
+    group: &Group,
+    snapshots: &IncomingSnapshots,
+    from: NodeId,
+    content: &Content,
+) -> Result<Content, ServeError> {
+    let (vote, meta) = wire::decode_snapshot(&content.head)?;
+    group.history.admit_snapshot(group, vote, meta.last_log_id).await?;
+    snapshots.begin(&group.replica, from, content).await
 }
 
 async fn vote(group: &Group, head: &[u8]) -> Result<Content, ServeError> {

@@ -25,7 +25,6 @@ use crate::group::shard::Group;
 use crate::peers::router::host::{AppendSession, IncomingAppend};
 use crate::peers::router::kind;
 use crate::peers::wire::{Append, encode_appended};
-use crate::replica::state::Replica;
 
 /// Most bytes that may wait in a session here. The sender has at most a window and one append in
 /// flight. Twice the window leaves room for a sender whose window is larger.
@@ -92,7 +91,7 @@ impl Sessions {
         open.push(arrived);
         all.insert(key, open);
         drop(all);
-        let held = HeldAppends::new(receiver, waiting_bytes, group.replica.clone());
+        let held = HeldAppends::new(receiver, waiting_bytes, group.clone());
         group.thread.clone().spawn(serve(self.clone(), link.clone(), group, session, held));
         true
     }
@@ -114,7 +113,7 @@ impl Sessions {
 struct HeldAppends {
     arriving: mpsc::UnboundedReceiver<IncomingAppend>,
     waiting_bytes: Arc<AtomicUsize>,
-    replica: Arc<Replica>,
+    group: Group,
     /// Last index and size in bytes of each append that was passed to openraft and, as far as is
     /// known, is not applied.
     unapplied: VecDeque<(u64, usize)>,
@@ -125,9 +124,9 @@ impl HeldAppends {
     fn new(
         arriving: mpsc::UnboundedReceiver<IncomingAppend>,
         waiting_bytes: Arc<AtomicUsize>,
-        replica: Arc<Replica>,
+        group: Group,
     ) -> Self {
-        Self { arriving, waiting_bytes, replica, unapplied: VecDeque::new(), committed: 0 }
+        Self { arriving, waiting_bytes, group, unapplied: VecDeque::new(), committed: 0 }
     }
 
     fn into_stream(self) -> impl Stream<Item = Append> + Send {
@@ -135,10 +134,13 @@ impl HeldAppends {
     }
 
     /// Returns the next append once it may be passed to openraft. Returns `None` when the session
-    /// has ended: nobody waits for replies to the remaining appends, and the sender sends them
-    /// again.
+    /// has ended or the append is refused: the sender sends the remaining appends again.
     async fn next(&mut self) -> Option<Append> {
         let IncomingAppend { append, bytes } = self.arriving.recv().await?;
+        if let Err(why) = self.group.history.admit_append(&self.group, &append).await {
+            tracing::debug!(shard = %self.group.shard, %why, "an append is refused");
+            return None;
+        }
         if let Some(last) = append.entries.last() {
             while self.holds_back() {
                 if self.arriving.is_closed() {
@@ -157,10 +159,10 @@ impl HeldAppends {
     /// Whether the next log entries must wait. Unapplied ones count only if they are known to be
     /// committed: others may need the next entries in order to be committed.
     fn holds_back(&mut self) -> bool {
-        if self.replica.is_pressed() {
+        if self.group.replica.is_pressed() {
             return true;
         }
-        let applied = self.replica.applied().map_or(0, |applied| applied.index);
+        let applied = self.group.replica.applied().map_or(0, |applied| applied.index);
         while self.unapplied.front().is_some_and(|(index, _)| *index <= applied) {
             self.unapplied.pop_front();
         }

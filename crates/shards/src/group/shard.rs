@@ -18,6 +18,7 @@ use crate::api::status::ShardStatus;
 use crate::group::elections::Elector;
 use crate::group::error::StartError;
 use crate::group::feed::Feed;
+use crate::group::history::HistoryCheck;
 use crate::group::leadership::Leadership;
 use crate::group::network::Network;
 use crate::group::slots::Slots;
@@ -70,6 +71,7 @@ pub(crate) struct Group {
     pub(crate) slots: Slots,
     pub(crate) leadership: Leadership,
     pub(crate) elector: Elector,
+    pub(crate) history: Arc<HistoryCheck>,
     /// The thread on which the group was started. Tasks that serve it run there.
     pub(crate) thread: Thread,
 }
@@ -123,6 +125,7 @@ impl Group {
         let leadership = Leadership::new(router.clone(), times.election.1);
         let elector = Elector::new(router.clone(), times);
         let timeout = times.election.1;
+        let history = HistoryCheck::new(router.clone(), timeout);
         let eager = EagerFollowers::default();
         let network = Network { router, replica: replica.clone(), timeout, eager };
         let log = LogStore::new(journal, node, shard, fatal);
@@ -152,6 +155,7 @@ impl Group {
             slots,
             leadership,
             elector,
+            history,
             thread,
         })
     }
@@ -160,12 +164,16 @@ impl Group {
     pub(crate) async fn lease_renewed(&self) {
         let mut metrics = self.raft.metrics();
         loop {
-            let answered = metrics.borrow_and_update().last_quorum_acked;
-            let has_lease = answered.is_some_and(|at| at.into_inner().elapsed() < self.lease);
+            let has_lease = self.has_lease(&metrics.borrow_and_update());
             if has_lease || metrics.changed().await.is_err() {
                 return;
             }
         }
+    }
+
+    /// Whether this node leads, and a majority has answered it lately.
+    pub(crate) fn has_lease(&self, metrics: &Metrics) -> bool {
+        metrics.last_quorum_acked.is_some_and(|at| at.into_inner().elapsed() < self.lease)
     }
 
     /// openraft's metrics, as a copy: a long borrow would block its core.
@@ -274,6 +282,7 @@ impl Group {
             leaderless,
             elected: metrics.current_leader.map(NodeId),
             term: metrics.current_term,
+            is_quiet: Instant::now() < self.quiet_until,
             quick_elections_count: self.elector.quick_count(),
             last_index,
             committed_index: index(metrics.cluster_committed),

@@ -73,6 +73,7 @@ fn names_file(broken: &Broken) -> bool {
     match broken {
         Broken::Journal(JournalFault::SyncForCheckpoint | JournalFault::EntryMissing(_)) => false,
         Broken::Journal(_)
+        | Broken::Contradicted { .. }
         | Broken::Store(store::Error::Newer { .. } | store::Error::ArchiveDamaged { .. }) => true,
         Broken::Store(_) | Broken::Fault(_) | Broken::Decode(_) => false,
     }

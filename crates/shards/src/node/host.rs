@@ -72,6 +72,7 @@ impl Host for PeerRequests {
             | Method::PreVote
             | Method::Transfer
             | Method::Loss
+            | Method::History
             | Method::SnapshotBegin
             | Method::SnapshotChunk
             | Method::SnapshotEnd => self.call_group(call),

@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::group::leadership::LeaseWarnings;
 use crate::group::refills::Refills;
+use crate::group::shard::Group;
 use crate::group::snapshot_receive::IncomingSnapshots;
 use crate::node::common::CommonParts;
 use crate::node::defaults::DefaultsSync;
@@ -26,6 +27,7 @@ use crate::node::status::diagnosis::Diagnoser;
 use crate::node::status::reader::StatusReader;
 use crate::peers::clock::LeaderClock;
 use crate::peers::router::Router;
+use crate::replica::machine::data::Data;
 
 /// Time between two rounds.
 const EVERY: Duration = Duration::from_millis(500);
@@ -108,13 +110,14 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Updates what this node's frames tell about its disk.
+    /// Updates what this node's frames tell about its disk and its clock.
     fn inform_peers(&self, shards: &LocalShards) {
         shards.storage().measure_disk();
         self.router.set_pressed(shards.storage().is_pressed());
-        // Nodes that share no shard exchange little else, and each frame tells free space and
-        // clock.
-        if shards.meta().is_some_and(|meta| meta.is_spread()) {
+        // Each frame tells free space and clock. Nodes that share no shard exchange little else, and
+        // neither do two followers.
+        let has_jumped = self.clock.has_jumped_lately();
+        if has_jumped || shards.meta().is_some_and(|meta| meta.is_spread()) {
             self.router.repeat_report();
         }
     }
@@ -126,7 +129,7 @@ impl Supervisor {
         let expired = groups.iter().filter_map(|group| Some((group.shard, group.expired_lease()?)));
         self.lease_warnings.log(expired);
         self.observe_leaders();
-        self.clock.catch_up(members);
+        self.clock.follow(members, || latest_clock_ms(&groups));
         if !self.clock.may_lead() {
             self.leader_transfers.give_up_one_for_clock(shards).await;
         } else if self.settled_since.elapsed() >= BALANCE_PAUSE {
@@ -182,4 +185,11 @@ fn log_leaders(before: &Leaders, now: &Leaders) {
             None => tracing::info!(%shards, "shards have no leader"),
         }
     }
+}
+
+/// The latest clock of the data shards among `groups`.
+fn latest_clock_ms(groups: &[Group]) -> u64 {
+    let clock_ms =
+        |group: &Group| group.replica.with(|data: &mut Data| data.state().clock().now_ms);
+    groups.iter().filter(|group| !group.shard.is_meta()).map(clock_ms).max().unwrap_or(0)
 }

@@ -20,7 +20,8 @@ use crate::replica::log::to_journal;
 use crate::replica::machine::data::data_of;
 use crate::replica::machine::{Broken, JournalFault, Machine};
 use crate::replica::parts::with_all_parts;
-use crate::replica::state::{RootMeta, blocks_of};
+use crate::replica::root_meta::RootMeta;
+use crate::replica::state::blocks_of;
 use crate::runtime::types::{StoredMembership, decode_entry, is_quorum};
 
 /// A replay writes a checkpoint when this much has changed, which bounds its memory.

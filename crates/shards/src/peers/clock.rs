@@ -1,6 +1,6 @@
-//! The clock that timestamps commands. It is monotonic, and starts from the median of all nodes'
-//! clocks. If the median shows for a while that it has fallen behind, as after a machine's sleep,
-//! it is moved forward. A jump of a single wall clock never reaches the log.
+//! The clock that timestamps commands. It runs with the monotonic clock, and starts from the median of
+//! all nodes' clocks. If it differs from the median for a while, as after a machine's sleep, it is set to
+//! it. A jump of a single wall clock never reaches the log.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,13 +11,29 @@ use streams::command::Stamp;
 
 use crate::api::limits::CLOCK_OFFSET_MAX_MS;
 use crate::peers::router::Router;
-use crate::peers::router::peer::Peer;
+use crate::peers::router::peer::{CLOCK_KEPT, Peer};
 
 /// Timestamps for all shards of a node.
 pub(crate) struct LeaderClock {
     clock: Arc<dyn Clock>,
     router: Arc<Router>,
-    adjustment: Mutex<Option<Adjustment>>,
+    state: Mutex<Following>,
+    wall: Mutex<WallClock>,
+}
+
+/// This node's wall clock as of its last jump, or of the start.
+struct WallClock {
+    set: Adjustment,
+    has_jumped: bool,
+}
+
+#[derive(Default)]
+struct Following {
+    /// `None` until the first stamp, or until a majority has been connected for a while.
+    adjustment: Option<Adjustment>,
+    /// Number of consecutive checks that found the clock off.
+    off_checks: u32,
+    jump: Option<Jump>,
 }
 
 /// The clock's last adjustment.
@@ -26,8 +42,13 @@ struct Adjustment {
     /// Wall clock time in milliseconds at the moment `at` of the monotonic clock.
     wall_ms: u64,
     at: Duration,
-    /// Number of consecutive checks that found the clock too slow.
-    slow: u32,
+}
+
+/// The median is more than [`JUMP_MS`] ahead, and the clock has not followed it yet.
+#[derive(Clone, Copy)]
+struct Jump {
+    ahead_ms: u64,
+    since: Duration,
 }
 
 impl Adjustment {
@@ -37,42 +58,85 @@ impl Adjustment {
     }
 }
 
-/// Consecutive checks after which the clock is moved forward: a single check may depend on a peer
-/// that has just connected with a wrong clock.
-const SLOW_CHECKS: u32 = 10;
+/// Consecutive checks after which the clock is set: a single check may depend on a peer that has just
+/// connected with a wrong clock.
+const OFF_CHECKS: u32 = 10;
+
+/// A step forward by more than this would expire keys and remove entries wholesale, so the clock takes it
+/// only once it has lasted for [`JUMP_WAIT`].
+const JUMP_MS: u64 = 86_400_000;
+const JUMP_WAIT: Duration = Duration::from_secs(600);
 
 impl LeaderClock {
     pub(crate) fn new(clock: Arc<dyn Clock>, router: Arc<Router>) -> Arc<Self> {
-        Arc::new(Self { clock, router, adjustment: Mutex::new(None) })
+        let set = Adjustment { wall_ms: clock.wall_ms(), at: clock.monotonic() };
+        let wall = Mutex::new(WallClock { set, has_jumped: false });
+        Arc::new(Self { clock, router, state: Mutex::default(), wall })
+    }
+
+    /// Whether this node's wall clock has jumped so lately that its peers may still count the former
+    /// time. Must be called regularly.
+    pub(crate) fn has_jumped_lately(&self) -> bool {
+        let now = Adjustment { wall_ms: self.clock.wall_ms(), at: self.clock.monotonic() };
+        let mut wall = self.wall.lock();
+        if wall.set.now_ms(now.at).abs_diff(now.wall_ms) > CLOCK_OFFSET_MAX_MS / 2 {
+            *wall = WallClock { set: now, has_jumped: true };
+        }
+        wall.has_jumped && now.at.saturating_sub(wall.set.at) < 2 * CLOCK_KEPT
     }
 
     /// The timestamp for a batch.
     pub(crate) fn stamp(&self) -> Stamp {
         let now = self.clock.monotonic();
-        let mut adjustment = self.adjustment.lock();
-        let first = || Adjustment { wall_ms: self.median_ms(), at: now, slow: 0 };
-        let adjustment = adjustment.get_or_insert_with(first);
-        Stamp { now_ms: adjustment.now_ms(now) }
+        let first = || Adjustment { wall_ms: self.median_ms(), at: now };
+        Stamp { now_ms: self.state.lock().adjustment.get_or_insert_with(first).now_ms(now) }
     }
 
     /// Must be called regularly. The monotonic clock stands still while a machine sleeps, and may
-    /// have been set before the wall clock was right. Adjusts only if a majority of `members` is
+    /// have been set while the wall clocks were wrong. Adjusts only if a majority of `members` is
     /// connected: alone, a node can't tell which of its clocks is wrong.
-    pub(crate) fn catch_up(&self, members: &[NodeId]) {
+    ///
+    /// `shards_ms` returns the latest clock of this node's shards. A step to there is no jump.
+    pub(crate) fn follow(&self, members: &[NodeId], shards_ms: impl FnOnce() -> u64) {
         let now = self.clock.monotonic();
-        let median_ms = self.median_ms();
-        let is_majority = self.router.reaches_majority(members);
-        let mut adjustment = self.adjustment.lock();
-        let Some(last) = adjustment.as_mut() else { return };
-        let behind_ms = median_ms.saturating_sub(last.now_ms(now));
-        last.slow = if is_majority && behind_ms > CLOCK_OFFSET_MAX_MS { last.slow + 1 } else { 0 };
-        if last.slow >= SLOW_CHECKS {
-            tracing::warn!(
-                behind_ms,
-                "the clock for commands was behind the median of all nodes, as after a suspension of this machine; it is moved forward"
-            );
-            *last = Adjustment { wall_ms: median_ms, at: now, slow: 0 };
+        let (lower_ms, upper_ms) = self.middle_ms(self.clock.wall_ms());
+        let own_ms = self.state.lock().adjustment.map(|it| it.now_ms(now));
+        let wall_ms = own_ms.map_or(lower_ms, |own_ms| own_ms.clamp(lower_ms, upper_ms));
+        let is_off = self.router.reaches_majority(members)
+            && own_ms.is_none_or(|own_ms| own_ms.abs_diff(wall_ms) > CLOCK_OFFSET_MAX_MS);
+        let ahead_ms = own_ms.map_or(0, |own_ms| wall_ms.saturating_sub(own_ms));
+        let is_jump = is_off && ahead_ms > JUMP_MS && wall_ms.saturating_sub(shards_ms()) > JUMP_MS;
+
+        let mut state = self.state.lock();
+        state.off_checks = if is_off { state.off_checks + 1 } else { 0 };
+        let earlier = state.jump.take();
+        if is_jump {
+            let since = earlier.map_or(now, |jump| jump.since);
+            if earlier.is_none() {
+                let waits_s = JUMP_WAIT.as_secs();
+                tracing::warn!(
+                    ahead_ms,
+                    waits_s,
+                    "the nodes' clocks have jumped ahead; commands wait to follow"
+                );
+            }
+            state.jump =
+                (now.saturating_sub(since) < JUMP_WAIT).then_some(Jump { ahead_ms, since });
         }
+        if state.off_checks >= OFF_CHECKS && state.jump.is_none() {
+            if let Some(own_ms) = own_ms {
+                let by_ms = self::ahead_ms(wall_ms, own_ms);
+                tracing::warn!(by_ms, "the clock for commands is moved to the median of all nodes");
+            }
+            let adjustment = Some(Adjustment { wall_ms, at: now });
+            *state = Following { adjustment, ..Following::default() };
+        }
+    }
+
+    /// How far the median has jumped ahead of the stamps, and when they will follow it.
+    pub(crate) fn awaited_jump(&self) -> Option<(u64, Duration)> {
+        let Jump { ahead_ms, since } = self.state.lock().jump?;
+        Some((ahead_ms, (since + JUMP_WAIT).saturating_sub(self.clock.monotonic())))
     }
 
     /// The median of all known clocks, including this node's wall clock. Of two middle values the
@@ -168,7 +232,6 @@ mod tests {
     /// them all wrong for a while, and the wrong time would stay in the log.
     #[test]
     fn a_clock_jump_at_any_moment_changes_no_timestamp() {
-        const START_MS: u64 = 1_700_000_000_000;
         for (nodes, is_parted) in [(3, false), (3, true), (5, false), (5, true)] {
             for jump_at in (10..8_000).step_by(130) {
                 let clock = Arc::new(ManualClock::at(START_MS));
@@ -185,13 +248,46 @@ mod tests {
                         members[1..].iter().for_each(|peer| hear(peer, START_MS + now_ms));
                     }
                     if now_ms % 500 == 0 {
-                        stamps.catch_up(&members);
+                        stamps.follow(&members, || 0);
                     }
                     assert_eq!(stamps.stamp().now_ms, START_MS + now_ms, "{nodes} at {jump_at}");
                     clock.advance(Duration::from_millis(10));
                 }
             }
         }
+    }
+
+    const START_MS: u64 = 1_700_000_000_000;
+    const YEAR_MS: u64 = 365 * JUMP_MS;
+
+    /// Sets the wall clock of a single node `ahead_ms` ahead of the true time for each of the spans, in
+    /// seconds. Returns how far the stamps are ahead at the end of each.
+    fn stamps_ahead(shards_ms: u64, spans: &[(u64, u64)]) -> Vec<u64> {
+        let clock = Arc::new(ManualClock::at(START_MS));
+        let stamps = LeaderClock::new(clock.clone(), crate::rig::router_without_peers());
+        let mut true_ms = START_MS;
+        let run = |&(ahead_ms, seconds): &(u64, u64)| {
+            clock.jump(true_ms + ahead_ms);
+            for _ in 0..2 * seconds {
+                stamps.follow(&[crate::rig::ME], || shards_ms);
+                clock.advance(Duration::from_millis(500));
+                true_ms += 500;
+            }
+            stamps.stamp().now_ms - true_ms
+        };
+        spans.iter().map(run).collect()
+    }
+
+    #[test]
+    fn stamps_follow_a_jump_of_more_than_a_day_only_after_ten_minutes_and_go_back_at_once() {
+        let spans = [(0, 6), (YEAR_MS, 599), (0, 1), (YEAR_MS, 599), (YEAR_MS, 2), (0, 6)];
+        assert_eq!(stamps_ahead(START_MS, &spans), [0, 0, 0, 0, YEAR_MS, 0]);
+        assert_eq!(stamps_ahead(START_MS, &[(0, 6), (JUMP_MS, 6)]), [0, JUMP_MS]);
+    }
+
+    #[test]
+    fn stamps_that_were_behind_the_shards_catch_up_at_once() {
+        assert_eq!(stamps_ahead(START_MS + YEAR_MS, &[(0, 6), (YEAR_MS, 6)]), [0, YEAR_MS]);
     }
 
     /// Two nodes, one an hour fast and one a minute slow, must not hand a shard to each other

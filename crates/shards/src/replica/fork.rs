@@ -23,7 +23,8 @@ use tokio::sync::oneshot;
 use crate::api::status::DiskSpace;
 use crate::replica::machine::Broken;
 use crate::replica::machine::data::Data;
-use crate::replica::state::{Replica, RootMeta};
+use crate::replica::root_meta::RootMeta;
+use crate::replica::state::Replica;
 use crate::runtime::types::SnapshotMeta;
 
 /// A step ends after this many bytes, so that it delays a checkpoint by little.

@@ -7,7 +7,7 @@ pub(crate) mod data;
 use std::any::Any;
 use std::io;
 
-use base::ShardId;
+use base::{NodeId, ShardId};
 use bytes::Bytes;
 use journal::{OpenError, ReadError};
 use store::Unwanted;
@@ -95,6 +95,8 @@ pub(crate) enum Broken {
     /// The journal failed to sync or to be read.
     #[error("journal: {0}")]
     Journal(#[from] JournalFault),
+    #[error("its leader, node {leader}, has another history")]
+    Contradicted { leader: NodeId },
 }
 
 /// How the journal failed a replica.

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use base::{Disk, NodeId, ShardId};
-use journal::guard::{DamagedPart, note_damaged};
+use journal::guard::{DamagedPart, GuardError, note_contradicted, note_damaged};
 use journal::{Journal, Witness};
 use store::Store;
 use streams::error::Fault;
@@ -18,9 +18,9 @@ use crate::api::node_error::NodeError;
 use crate::peers::router::call::CallError;
 use crate::replica::log::{restart_after, sync, to_journal};
 use crate::replica::machine::{Broken, JournalFault};
+use crate::replica::root_meta::RootMeta;
 use crate::replica::snapshot::writer::SnapshotWriter;
 use crate::replica::snapshot::{SnapshotError, Staged};
-use crate::replica::state::RootMeta;
 use crate::runtime::offload::Offload;
 use crate::runtime::types::{LogId, log_id};
 
@@ -38,6 +38,7 @@ pub(crate) fn damaged_part(shard: ShardId, broken: &Broken) -> Option<DamagedPar
             store::Error::Io(_) | store::Error::Misuse(_) | store::Error::Newer { .. },
         )
         | Broken::Decode(_)
+        | Broken::Contradicted { .. }
         | Broken::Journal(_) => return None,
     };
     Some(DamagedPart { shard, key: key.into() })
@@ -50,6 +51,13 @@ pub(crate) fn record_damage(
     shard: ShardId,
     broken: &Broken,
 ) -> NodeError {
+    if let Broken::Contradicted { leader } = *broken {
+        // Without the note, the leader contradicts the node again after its next start.
+        if let Err(error) = note_contradicted(disk, dir, shard, leader) {
+            tracing::error!(%error, "cannot record the contradiction in the data directory");
+        }
+        return GuardError::Contradicted { dir: dir.to_owned(), shard, leader }.into();
+    }
     match damaged_part(shard, broken).map(|part| note_damaged(disk, dir, part)) {
         Some(Ok(())) => {
             // A value that doesn't decode comes from the store, and its error names only the

@@ -28,7 +28,8 @@ use store::Pin;
 
 use crate::replica::holds::Hold;
 use crate::replica::machine::Broken;
-use crate::replica::state::{Replica, RootMeta};
+use crate::replica::root_meta::RootMeta;
+use crate::replica::state::Replica;
 use crate::runtime::types::{CommittedLeaderId, DecodeError, SnapshotMeta};
 
 use reader::SnapshotReader;

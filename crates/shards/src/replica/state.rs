@@ -11,8 +11,8 @@ use std::any::Any;
 use std::io;
 use std::sync::{Arc, Once};
 
-use base::{NodeId, ShardId};
-use bytes::{BufMut, Bytes, BytesMut};
+use base::{Feature, NodeId, ShardId};
+use bytes::Bytes;
 use journal::Journal;
 use openraft::EntryPayload;
 use parking_lot::{Mutex, MutexGuard};
@@ -22,17 +22,17 @@ use streams::last_fetched_key;
 use tokio::sync::watch;
 use topology::WriteOff;
 
+use crate::api::format::InUse;
 use crate::replica::fork::{Fork, ForkStatus};
 use crate::replica::holds::Holds;
+use crate::replica::lineage::Lineage;
 use crate::replica::log::to_journal;
 use crate::replica::machine::data::{Source, data_of, load_state};
 use crate::replica::machine::{Broken, Contents, Dirty, Machine, OnBroken};
 use crate::replica::parts::with_all_parts;
+use crate::replica::root_meta::RootMeta;
 use crate::runtime::offload::Offload;
-use crate::runtime::types::{
-    Applied, Entry, LogId, Reader, SnapshotMeta, StoredMembership, encode_log_id,
-    encode_stored_membership, is_quorum,
-};
+use crate::runtime::types::{Applied, Entry, LogId, SnapshotMeta, StoredMembership, is_quorum};
 
 mod write_offs;
 
@@ -49,6 +49,7 @@ pub(crate) struct Setup {
     pub(crate) store: Arc<dyn Store>,
     pub(crate) offload: Offload,
     pub(crate) machine: Box<dyn Machine>,
+    pub(crate) format: InUse,
     /// Ends the process.
     pub(crate) fatal: OnBroken,
     /// Receives the replica's dirty bytes, for the node's memory accounting.
@@ -70,6 +71,9 @@ pub(crate) struct Replica {
     /// The status of the fork in `writing`, which can be read without waiting for the disk.
     fork_status: Mutex<Option<ForkStatus>>,
     state: Mutex<ReplicaState>,
+    /// Changed under the lock of `state`. It has its own, so that no heartbeat waits for that one.
+    lineage: Mutex<Lineage>,
+    format: InUse,
     fatal: OnBroken,
     broken: Once,
     report_dirty: Box<dyn Fn(usize) + Send + Sync>,
@@ -94,8 +98,8 @@ struct ReplicaState {
     number_next: u64,
     staging_last: u64,
     closed: bool,
-    /// A log entry has failed halfway, and the node is about to end. Until then, neither a checkpoint
-    /// nor a reply may show the half that is applied.
+    /// A log entry has failed halfway or is contradicted, and the node is about to end. Until then,
+    /// neither a checkpoint nor a reply may show what is applied.
     is_torn: bool,
     /// The next checkpoint is due at once.
     is_requested: bool,
@@ -132,36 +136,6 @@ pub(crate) struct FrozenCheckpoint {
     pub(crate) contents: Contents,
 }
 
-/// A checkpoint's metadata in the store, beside its parts.
-///
-/// ```text
-/// 1, log id, stored membership, the machine's header
-/// ```
-pub(crate) struct RootMeta {
-    pub(crate) snapshot: SnapshotMeta,
-    pub(crate) header: Bytes,
-}
-
-impl RootMeta {
-    pub(crate) fn encode(snapshot: &SnapshotMeta, header: &[u8]) -> Bytes {
-        let mut out = BytesMut::new();
-        out.put_u8(1);
-        encode_log_id(snapshot.last_log_id.as_ref(), &mut out);
-        encode_stored_membership(&snapshot.last_membership, &mut out);
-        out.put_slice(header);
-        out.freeze()
-    }
-
-    pub(crate) fn decode(bytes: &Bytes) -> Result<Self, Broken> {
-        let mut reader = Reader::new("checkpoint", bytes);
-        reader.version()?;
-        let last_log_id = reader.log_id()?;
-        let last_membership = reader.stored_membership()?;
-        let header = bytes.slice_ref(reader.rest());
-        Ok(Self { snapshot: SnapshotMeta { last_log_id, last_membership }, header })
-    }
-}
-
 impl Replica {
     /// Loads the shard's last checkpoint. An incomplete store is an error: see
     /// [`crate::replica::repair`].
@@ -192,6 +166,8 @@ impl Replica {
             writing: Mutex::default(),
             fork_status: Mutex::default(),
             state: Mutex::new(state),
+            lineage: Mutex::default(),
+            format: setup.format,
             fatal: setup.fatal,
             broken: Once::new(),
             report_dirty: setup.dirty,
@@ -209,6 +185,16 @@ impl Replica {
     /// The last log entry applied.
     pub(crate) fn applied(&self) -> Option<LogId> {
         self.state.lock().applied
+    }
+
+    pub(crate) fn with_lineage<T>(&self, read: impl FnOnce(&Lineage) -> T) -> T {
+        read(&self.lineage.lock())
+    }
+
+    /// Ends the node for good, because the leader has another history. Nothing is answered meanwhile.
+    pub(crate) fn contradict(&self, leader: NodeId) {
+        self.state.lock().is_torn = true;
+        drop(self.break_with(&Broken::Contradicted { leader }));
     }
 
     /// The shard's current checkpoint.
@@ -385,6 +371,7 @@ impl Replica {
         );
         // A snapshot may have come from a peer that had yet to learn of a write-off.
         state.apply_due_write_offs()?;
+        let mut proposed = None;
         let applied = match entry.payload {
             EntryPayload::Blank => Applied::default(),
             EntryPayload::Membership(membership) => {
@@ -393,10 +380,12 @@ impl Replica {
             }
             EntryPayload::Normal(proposal) => {
                 let outcomes = state.change(|machine| machine.apply(&proposal.0, answer))?;
+                proposed = Some(proposal.0);
                 Applied(Arc::new(outcomes))
             }
         };
         state.applied = Some(entry.log_id);
+        self.lineage.lock().add(entry.log_id, proposed.as_deref());
         state.apply_due_write_offs()?;
         let dirty = state.machine.dirty().bytes + state.in_progress_bytes;
         drop(state);
@@ -419,7 +408,11 @@ impl Replica {
         state.in_progress = Some(number);
         state.in_progress_bytes = state.machine.dirty().bytes;
         let contents = state.machine.checkpoint();
-        let meta = RootMeta::encode(&state.snapshot_meta(), &contents.header);
+        let meta = if self.format.has(Feature::Lineages) {
+            RootMeta::encode_with(&self.lineage.lock(), &state.membership, &contents.header)
+        } else {
+            RootMeta::encode(&state.snapshot_meta(), &contents.header)
+        };
         Some(FrozenCheckpoint { number, meta, applied, contents })
     }
 
@@ -524,6 +517,7 @@ impl Replica {
     /// Records that the machine has the state of a checkpoint.
     fn note_loaded(&self, state: &mut ReplicaState, number: CheckpointNumber, meta: RootMeta) {
         state.applied = meta.snapshot.last_log_id;
+        *self.lineage.lock() = meta.lineage;
         state.membership = meta.snapshot.last_membership.clone();
         state.in_progress = None;
         state.in_progress_bytes = 0;

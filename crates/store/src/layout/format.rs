@@ -12,7 +12,7 @@
 //! | 2 | parts that hold several blocks of a stream |
 //! | 5 | the strict and paged rules, parts in the archive, scheduled entries, controls, defaults, replies of scripts |
 //! | 6 | the careful rules, the sessions of seats, collections, messages of scripts |
-//! | 7 | the whole rules with their refusals, the last dead letter of a group |
+//! | 7 | the whole rules with their refusals, the last dead letter of a group, a lowered clock, lineages |
 //!
 //! Versions 3 and 4 are subsets of 5. They are read, and never written.
 

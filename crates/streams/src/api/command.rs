@@ -150,6 +150,12 @@ pub enum Command {
     /// An operator's removal of blocks that every replica has lost. It reads none of them. The reply
     /// is the number of their entries.
     WriteOff(Vec<LostBlocks>),
+    /// An operator's request: sets a shard clock that is far ahead back to the stamp. The reply is the
+    /// difference in milliseconds, or 0.
+    LowerClock,
+    /// The leader's tick after [`Command::LowerClock`]: sets some stored times that lie in the future
+    /// to the present. The reply is 1 if more are left.
+    ClampTimes,
     /// A step of the split with this number.
     Split { number: u64, step: SplitStep },
     /// The commands between MULTI and EXEC: all of them or none.

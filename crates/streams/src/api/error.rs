@@ -49,6 +49,8 @@ pub enum Refusal {
     ReadTooLarge,
     /// An exact trim with ACKED or DELREF would have to read more blocks than one read may.
     TrimReadsTooMuch,
+    /// The shard clock is far ahead, and an absolute expiry lies between it and the leader's clock.
+    ClockAhead,
     /// Matching a pattern against a name takes too many steps.
     PatternTooSlow,
     /// A transaction or script has met this limit after a change that could not be undone. Its earlier
@@ -133,6 +135,7 @@ impl Refusal {
             )
             | Self::Script(Script::OverBudget | Script::OverLimit(_)) => true,
             Self::IdNotAbove
+            | Self::ClockAhead
             | Self::IdsExhausted
             | Self::NoKey
             | Self::GroupNeedsKey

@@ -261,6 +261,10 @@ pub const SHORT_SPAN_BLOCKS: u64 = 16;
 /// rest of its shard, so this exceeds the time that the largest shard takes.
 pub const RESTORE_KEPT_MS: u64 = 24 * 3_600_000;
 
+/// A shard clock that is further ahead of its leader's clock is wrong. The clocks of leaders differ by
+/// two seconds at most.
+pub const CLOCK_AHEAD_MS_MAX: u64 = 10_000;
+
 /// The departed keys that one command deletes after a split: each takes a record in the store.
 pub const SPLIT_END_KEYS_MAX: usize = 1000;
 

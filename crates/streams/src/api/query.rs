@@ -50,6 +50,8 @@ pub enum Query {
     GroupPage { key: Bytes, from: Bytes, count: u64 },
     /// Up to `count` pending entries of a group, from the id `from` on, with what happens to them.
     PendingPage { key: Bytes, group: Bytes, from: EntryId, count: u64 },
+    /// The keys with times from a shard clock that is or was far ahead, from a SCAN position on.
+    KeysAhead { position: u64 },
     /// GET, STRLEN and DIGEST.
     String { key: Bytes, attribute: StringAttribute },
     /// MGET.

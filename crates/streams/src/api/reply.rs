@@ -7,6 +7,7 @@
 use base::EntryId;
 use bytes::Bytes;
 
+use super::clock::AheadPage;
 use super::collection::Listing;
 use super::controls::Holds;
 use super::delivery::{Fetched, Settled};
@@ -91,6 +92,8 @@ pub enum Reply<E> {
     PendingPage(Vec<PendingStatus>),
     /// What holds a group back.
     Holds(Holds),
+    /// A part of the list of keys with times from a clock that was ahead.
+    KeysAhead(AheadPage),
     /// XSCHEDULED.
     Scheduled(ScheduledPage),
     /// TYPE; `None` if the key doesn't exist.

@@ -55,6 +55,7 @@ impl<E> Reply<E> {
             | Self::GroupPage(_)
             | Self::PendingPage(_)
             | Self::Holds(_)
+            | Self::KeysAhead(_)
             | Self::Script(_)
             | Self::Publishing { .. }
             | Self::Listing(_)
@@ -95,6 +96,7 @@ impl<E> Reply<E> {
             Self::StreamPage(page) => named_items(page.items.iter().map(|it| &it.key)),
             Self::GroupPage(page) => named_items(page.items.iter().map(|it| &it.info.name)),
             Self::PendingPage(list) => named_items(list.iter().map(|it| &it.consumer)),
+            Self::KeysAhead(page) => named_items(page.keys.iter().map(|(key, _)| key)),
             Self::Holds(holds) => named_items(holds.blocking.iter().map(|it| &it.value)),
             Self::Scheduled(page) => page.entries.len() * ITEM_BYTES + page.text_bytes(),
             Self::AutoClaimed { claimed, deleted, .. } => {
@@ -248,6 +250,7 @@ fn refusal_bytes(refusal: &Refusal) -> usize {
         | Refusal::TransactionReadsTooMuch
         | Refusal::ReadTooLarge
         | Refusal::TrimReadsTooMuch
+        | Refusal::ClockAhead
         | Refusal::PatternTooSlow
         | Refusal::NameTooLong
         | Refusal::AnswerTooLarge

@@ -98,7 +98,7 @@ impl Piece {
 }
 
 /// Which part a name in a piece stands for. Its stream has no number yet, and gets 0.
-fn part_named(name: &[u8]) -> Option<PartKey> {
+pub(super) fn part_named(name: &[u8]) -> Option<PartKey> {
     PartKey::decode(&part_key(StreamNumber(0), name))
 }
 
@@ -140,13 +140,11 @@ fn feature_of_part(name: &[u8], value: &Bytes) -> Feature {
 /// Whether a piece has a group that sends dead letters. Its stream must not appear before theirs
 /// has begun to be restored.
 pub fn names_dead_letter(piece: &Piece) -> bool {
-    piece.parts.iter().any(|(name, value)| {
-        match PartKey::decode(&part_key(StreamNumber(0), name)) {
-            Some(PartKey::Group(_, group)) => {
-                values::read_group(group, value).is_ok_and(|(_, it)| it.dead_letter_key().is_some())
-            }
-            _ => false,
+    piece.parts.iter().any(|(name, value)| match part_named(name) {
+        Some(PartKey::Group(_, group)) => {
+            values::read_group(group, value).is_ok_and(|(_, it)| it.dead_letter_key().is_some())
         }
+        _ => false,
     })
 }
 
@@ -155,7 +153,7 @@ pub fn names_dead_letter(piece: &Piece) -> bool {
 pub fn remove_own_dead_letter(piece: &mut Piece) -> Vec<Bytes> {
     let mut changed = Vec::new();
     for (name, value) in &mut piece.parts {
-        if let Some(PartKey::Group(_, number)) = PartKey::decode(&part_key(StreamNumber(0), name))
+        if let Some(PartKey::Group(_, number)) = part_named(name)
             && let Ok((name, mut group)) = values::read_group(number, value)
             && group.dead_letter_key().is_some_and(|key| *key == piece.key)
             && let Some(policy) = &mut group.policy

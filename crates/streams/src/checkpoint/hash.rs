@@ -24,10 +24,10 @@ use crate::shard::state::State;
 use crate::shard::stub::Stub;
 
 use super::defaults_values::put_defaults;
+use super::header::{Header, put_header, put_lowering};
 use super::order_values::put_key;
 use super::restore_values::put_progress;
 use super::timetable;
-use super::values::{Header, put_header};
 
 impl State {
     /// A hash that is equal on all replicas which applied the same commands, whatever was saved,
@@ -46,6 +46,10 @@ impl State {
         if self.defaults.revision > 0 {
             hasher.buffer.put_raw(b"defaults");
             put_defaults(&mut hasher.buffer, &self.defaults);
+        }
+        if let Some(lowering) = self.lowering {
+            hasher.buffer.put_raw(b"lowered");
+            put_lowering(&mut hasher.buffer, lowering);
         }
         if self.rules.are_strict() {
             hasher.buffer.put_raw(b"strict");

@@ -28,8 +28,13 @@ pub(super) fn put_index_chunk(
     chunk: &[(EntryId, BlockMeta)],
     deletions: &DeletionsByBlock,
 ) -> Bytes {
+    let entries = chunk.iter().map(|(base, meta)| IndexEntry::of(*base, *meta, deletions));
+    put_index_entries(&Vec::from_iter(entries))
+}
+
+pub(super) fn put_index_entries(entries: &[IndexEntry]) -> Bytes {
     let mut to = vec![VERSION];
-    to.put_list(chunk, |to, (base, meta)| IndexEntry::of(*base, *meta, deletions).put(to));
+    to.put_list(entries, |to, entry| entry.put(to));
     Bytes::from(to)
 }
 

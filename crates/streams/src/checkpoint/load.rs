@@ -20,11 +20,12 @@ use crate::shard::state::State;
 use crate::shard::stub::Stub;
 use crate::shard::stubs::Stubs;
 
+use super::header::{Counters, Header, read_header};
 use super::index_values;
 use super::order_values;
 use super::restore_values;
 use super::timetable::TimetableLoader;
-use super::values::{self, Counters, Header};
+use super::values;
 
 impl State {
     /// Loads a checkpoint: its header, and its parts in any order. Ignores sealed blocks and pages;
@@ -43,8 +44,9 @@ impl State {
     }
 
     fn with_counters(self, counters: Counters) -> Self {
-        let Counters { clock_ms, stream_next, settings, rules, defaults } = counters;
-        Self { clock: Stamp { now_ms: clock_ms }, stream_next, settings, rules, defaults, ..self }
+        let Counters { clock_ms, lowering, stream_next, settings, rules, defaults } = counters;
+        let clock = Stamp { now_ms: clock_ms };
+        Self { clock, lowering, stream_next, settings, rules, defaults, ..self }
     }
 }
 
@@ -69,8 +71,7 @@ pub struct Loader {
 impl Loader {
     /// Starts with the header of a checkpoint. Fails if it is damaged.
     pub fn new(header: &[u8]) -> Result<Self, Fault> {
-        let Header { counters, slots, at_cut } =
-            values::read_header(&Bytes::copy_from_slice(header))?;
+        let Header { counters, slots, at_cut } = read_header(&Bytes::copy_from_slice(header))?;
         let state = State { slots, ..State::default() }.with_counters(counters);
         Ok(Self { state, at_cut, ..Self::of_stream() })
     }
@@ -314,7 +315,7 @@ impl Stream {
         Ok(())
     }
 
-    fn load_expiry(&mut self, value: &Bytes) -> Result<(), Fault> {
+    pub(super) fn load_expiry(&mut self, value: &Bytes) -> Result<(), Fault> {
         self.expires_ms = Some(values::read_lone_number(value, "expiry")?);
         self.changed.expiry_stored = true;
         Ok(())

@@ -1,14 +1,8 @@
 //! The values of a checkpoint's parts. Each begins with its version. Numbers are LEB128 unless
-//! noted otherwise; names and texts are a length and bytes. `index_values` has the chunks of the
-//! block index.
+//! noted otherwise; names and texts are a length and bytes. `header` has the header, and `index_values`
+//! the chunks of the block index.
 //!
 //! ```text
-//! header          1 to 6 | clock ms | next stream number | from 2 on: settings
-//!                 | from 4 on: rules u8 | in 6: defaults | from 3 on: slots
-//!   slots         owned? | splits | number of the last split | its progress u8 | departing?
-//!                 | at the cut? Slots are the first and the last one
-//!   at the cut    clock ms | next stream number | settings | from 4 on: rules u8 | in 6: defaults
-//!   settings      revision | entries, bytes of a block | idempotence: ms, ids
 //! stream          1 to 3 | key | length | last id | greatest deleted id | entries added | rewound
 //!                 | next block, group number | from 2 on: idempotence
 //!                 | in 3: retention
@@ -38,18 +32,14 @@
 //! ```
 
 use std::num::NonZeroU64;
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use base::{EntryId, Incarnation, SlotId};
+use base::{EntryId, Incarnation};
 use bytes::Bytes;
 
 use crate::api::error::Fault;
 use crate::api::id::{BlockNumber, StreamNumber};
 use crate::api::limits::BLOCK_ENTRIES_MAX;
-use crate::api::rules::Rules;
-use crate::api::settings::ShardSettings;
-use crate::api::split::SplitProgress;
 use crate::data::block::{Block, OpenBlock};
 use crate::data::collection::Collection;
 use crate::data::deletions::{put_deletions, read_deletions};
@@ -61,27 +51,12 @@ use crate::data::tail::Tail;
 use crate::encoding::collections::COLLECTION_TYPES;
 use crate::encoding::primitives::{Put, Reader};
 use crate::encoding::reply::{put_reply, read_reply};
-use crate::encoding::split::read_slot;
-use crate::encoding::{put_policy, put_retention, read_policy, read_retention, read_settings};
-use crate::shard::defaults::ShardDefaults;
+use crate::encoding::{put_policy, put_retention, read_policy, read_retention};
 use crate::shard::session::Session;
-use crate::shard::slots::Ownership;
-use crate::shard::state::State;
 
-use super::defaults_values::{put_defaults, read_defaults};
 use super::order_values::{put_id_after, read_id_after};
 
-const VERSION: u8 = 1;
-/// The version of a header with settings.
-const VERSION_SETTINGS: u8 = 2;
-/// The version of a header with slots. It has settings, too.
-const VERSION_SLOTS: u8 = 3;
-/// The version of a header with the strict rules. It has slots, too.
-const VERSION_RULES: u8 = 4;
-/// The version of a header with the paged rules or later ones. It has the fields of version 4.
-const VERSION_PAGED: u8 = 5;
-/// The version of a header with defaults, which `defaults_values` describes.
-const VERSION_DEFAULTS: u8 = 6;
+pub(super) const VERSION: u8 = 1;
 /// The version of a stream with producers.
 const VERSION_PRODUCERS: u8 = 2;
 /// The version of a stream with a retention. It describes producers, too.
@@ -107,122 +82,11 @@ const VERSION_FLAGS: u8 = 2;
 /// The version of a pending chunk in which an entry has a token. It has flags, too.
 const VERSION_TOKENS: u8 = 3;
 
-/// The properties of the state as a whole.
-pub(crate) struct Header {
-    pub(crate) counters: Counters,
-    pub(crate) slots: Ownership,
-    /// The counters at the cut of a split, while the state has departed keys.
-    pub(crate) at_cut: Option<Counters>,
-}
-
-/// What a new shard inherits beside its keys.
-#[derive(Clone, Debug)]
-pub(crate) struct Counters {
-    pub(crate) clock_ms: u64,
-    pub(crate) stream_next: u64,
-    pub(crate) settings: ShardSettings,
-    pub(crate) rules: Rules,
-    pub(crate) defaults: Arc<ShardDefaults>,
-}
-
-impl Header {
-    pub(crate) fn of(state: &State) -> Self {
-        let counters = |it: &State| Counters {
-            clock_ms: it.clock.now_ms,
-            stream_next: it.stream_next,
-            settings: it.settings,
-            rules: it.rules,
-            defaults: it.defaults.clone(),
-        };
-        let at_cut = state.departed.as_ref().map(|departed| counters(&departed.state));
-        Self { counters: counters(state), slots: state.slots.clone(), at_cut }
-    }
-}
-
-const PROGRESS: [SplitProgress; 4] =
-    [SplitProgress::Over, SplitProgress::Begun, SplitProgress::Cut, SplitProgress::Ending];
-
 /// The version of a value, if it is one up to `newest`; else the first one, with which decoding
 /// fails.
-fn version_of(value: &Bytes, newest: u8) -> u8 {
+pub(super) fn version_of(value: &Bytes, newest: u8) -> u8 {
     let version = value.first().copied();
     version.filter(|version| (VERSION..=newest).contains(version)).unwrap_or(VERSION)
-}
-
-pub(crate) fn put_header(header: &Header) -> Bytes {
-    let Header { counters, slots, at_cut } = header;
-    let version = if counters.defaults.revision > 0 {
-        VERSION_DEFAULTS
-    } else if counters.rules.are_paged() {
-        VERSION_PAGED
-    } else if counters.rules.are_strict() {
-        VERSION_RULES
-    } else if *slots != Ownership::default() {
-        VERSION_SLOTS
-    } else if counters.settings != ShardSettings::default() {
-        VERSION_SETTINGS
-    } else {
-        VERSION
-    };
-    let put_counters = |to: &mut Vec<u8>, it: &Counters| {
-        to.put_number(it.clock_ms);
-        to.put_number(it.stream_next);
-        if version >= VERSION_SETTINGS {
-            it.settings.numbers().into_iter().for_each(|number| to.put_number(number));
-        }
-        if version >= VERSION_RULES {
-            to.put_choice(&Rules::ALL, &it.rules);
-        }
-        if version >= VERSION_DEFAULTS {
-            put_defaults(to, &it.defaults);
-        }
-    };
-    let put_range = |to: &mut Vec<u8>, range: &RangeInclusive<SlotId>| {
-        [range.start(), range.end()].into_iter().for_each(|slot| to.put_number(slot.0.into()));
-    };
-    let mut to = vec![version];
-    put_counters(&mut to, counters);
-    if version >= VERSION_SLOTS {
-        to.put_option(slots.owned.as_ref(), put_range);
-        to.put_number(slots.splits.into());
-        to.put_number(slots.split_number);
-        to.put_choice(&PROGRESS, &slots.progress);
-        to.put_option(slots.departing.as_ref(), put_range);
-        to.put_option(at_cut.as_ref(), put_counters);
-    }
-    Bytes::from(to)
-}
-
-pub(crate) fn read_header(value: &Bytes) -> Result<Header, Fault> {
-    let version = version_of(value, VERSION_DEFAULTS);
-    let read_counters = |from: &mut Reader| {
-        let clock_ms = from.number()?;
-        let stream_next = from.number()?;
-        let settings = match version {
-            VERSION => ShardSettings::default(),
-            _ => read_settings(from)?,
-        };
-        let rules =
-            if version >= VERSION_RULES { from.choice(&Rules::ALL)? } else { Rules::Lenient };
-        let defaults = (version >= VERSION_DEFAULTS).then(|| read_defaults(from)).transpose()?;
-        let defaults = Arc::new(defaults.unwrap_or_default());
-        Ok(Counters { clock_ms, stream_next, settings, rules, defaults })
-    };
-    let read_range = |from: &mut Reader| Ok(read_slot(from)?..=read_slot(from)?);
-    Reader::decode(value, "header", version, |from| {
-        let counters = read_counters(from)?;
-        if version < VERSION_SLOTS {
-            return Ok(Header { counters, slots: Ownership::default(), at_cut: None });
-        }
-        let slots = Ownership {
-            owned: from.option(read_range)?,
-            splits: from.u16()?,
-            split_number: from.number()?,
-            progress: from.choice(&PROGRESS)?,
-            departing: from.option(read_range)?,
-        };
-        Ok(Header { counters, slots, at_cut: from.option(read_counters)? })
-    })
 }
 
 pub(crate) fn put_stream(stream: &Stream) -> Bytes {

@@ -16,10 +16,11 @@ use crate::data::stream::Stream;
 use crate::shard::dirty::Dirty;
 use crate::shard::state::State;
 
+use super::header::{Header, put_header};
 use super::index_values;
 use super::order_values;
 use super::restore_values;
-use super::values::{self, Header};
+use super::values;
 
 /// Everything that changed since the last checkpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -57,7 +58,7 @@ impl State {
 
     fn take_changes(&mut self) -> CheckpointParts {
         let mut parts = CheckpointParts {
-            header: values::put_header(&Header::of(self)),
+            header: put_header(&Header::of(self)),
             dropped_prefixes: std::mem::take(&mut self.dropped_prefixes),
             ..CheckpointParts::default()
         };

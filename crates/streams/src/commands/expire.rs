@@ -5,6 +5,7 @@
 use bytes::Bytes;
 
 use crate::api::command::{Command, ExpireCondition, ExpireTime};
+use crate::api::error::Refusal;
 use crate::api::event::Event;
 use crate::api::limits::EXPIRE_KEYS_MAX;
 use crate::api::reply::Reply;
@@ -22,7 +23,7 @@ impl ApplyContext<'_> {
         condition: ExpireCondition,
     ) -> Outcome {
         let Some(stream) = self.state.stream(key) else { return Ok(Reply::Count(0)) };
-        let at_ms = self.at_ms(time);
+        let at_ms = self.at_ms(time)?;
         if !is_met(condition, stream.expires_ms, at_ms) {
             return Ok(Reply::Count(0));
         }
@@ -37,10 +38,13 @@ impl ApplyContext<'_> {
     }
 
     /// The absolute time; a negative one counts as 0.
-    pub(super) fn at_ms(&self, time: ExpireTime) -> u64 {
+    pub(super) fn at_ms(&self, time: ExpireTime) -> Result<u64, Refusal> {
         match time {
-            ExpireTime::InMs(ms) => self.now_ms.saturating_add_signed(ms),
-            ExpireTime::AtMs(ms) => u64::try_from(ms).unwrap_or(0),
+            ExpireTime::InMs(ms) => Ok(self.now_ms.saturating_add_signed(ms)),
+            ExpireTime::AtMs(ms) => {
+                let at_ms = u64::try_from(ms).unwrap_or(0);
+                self.check_expiry(at_ms).map(|()| at_ms)
+            }
         }
     }
 

@@ -6,6 +6,7 @@ use crate::api::error::{Refusal, Stop};
 use crate::api::event::Event;
 use crate::api::reply::Reply;
 use crate::api::restore::Piece;
+use crate::data::clamp::Clamp;
 use crate::data::key_value::Charges;
 use crate::data::part_key::pieces_prefix;
 use crate::data::stream::Stream;
@@ -77,6 +78,7 @@ impl ApplyContext<'_> {
             stream.expires_ms = None;
             stream.timetable.iter_mut().for_each(|timetable| timetable.clear());
         }
+        stream.expires_ms.map_or(Ok(()), |at_ms| self.check_expiry(at_ms))?;
         for policy in stream.groups.values().filter_map(|group| group.policy.as_ref()) {
             policy.check(&piece.key)?;
         }
@@ -88,6 +90,13 @@ impl ApplyContext<'_> {
     fn publish(&mut self, piece: &Piece, stream: Stream, restoring: Restoring) {
         let state = &mut *self.state;
         let mut stream = stream.unsaved();
+        if state.rules.are_whole() {
+            // The clock of the backup's shard may have been ahead.
+            let clamp = Clamp::for_restore(self.now_ms);
+            for time in Vec::from_iter(stream.times_ahead(clamp)) {
+                stream.clamp(&time, clamp);
+            }
+        }
         let is_stored = restoring.is_stored();
         let Stream { resident, changed, .. } = *restoring.blocks;
         stream.resident = resident;

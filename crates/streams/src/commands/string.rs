@@ -89,7 +89,9 @@ impl ApplyContext<'_> {
     }
 
     fn set_string(&mut self, key: &Bytes, value: &[u8], expiry: Expiry) -> Result<(), Stop> {
-        if matches!(expiry, Expiry::Set(time) if self.at_ms(time) <= self.now_ms) {
+        if let Expiry::Set(time) = expiry
+            && self.at_ms(time)? <= self.now_ms
+        {
             return self.delete_keys(std::slice::from_ref(key)).map(drop);
         }
         // A copy: the argument is a slice of a whole batch.

@@ -159,7 +159,7 @@ impl ClaimOrder {
     /// The greatest turn of a released entry.
     pub(crate) fn last_turn(&self) -> Option<u64> {
         let released = self.tiers().take_while(|tier| tier.kind == Kind::Released);
-        released.filter_map(|mut tier| tier.positions.next_back()).map(|position| position.at).max()
+        released.filter_map(|mut tier| tier.next_back()).map(|position| position.at).max()
     }
 }
 
@@ -175,6 +175,12 @@ impl<'a> Iterator for Tier<'a> {
 
     fn next(&mut self) -> Option<Self::Item> {
         self.positions.next()
+    }
+}
+
+impl DoubleEndedIterator for Tier<'_> {
+    fn next_back(&mut self) -> Option<Self::Item> {
+        self.positions.next_back()
     }
 }
 

@@ -71,6 +71,11 @@ pub(crate) fn overdue_ms(id_ms: u64, age_ms: u64) -> u64 {
 }
 
 impl Retention {
+    /// The limits without KEEP-MS.
+    pub(crate) fn ageless(self) -> Self {
+        Self { age_ms: None, ..self }
+    }
+
     /// Whether KEEP-LEN or KEEP-BYTES lets a block go behind which so much is left.
     pub(crate) fn allows_leaving(self, length: u64, bytes: u64) -> bool {
         self.entries.is_some_and(|entries| length >= entries)

@@ -270,6 +270,8 @@ pub(super) fn put_command(to: &mut Vec<u8>, command: &Command) {
             to.put_tagged(Tag::Extend, &[key, group, consumer]);
             to.put_list(ids, |to, id| to.put_id(*id));
         }
+        Command::LowerClock => to.put_tag(Tag::LowerClock),
+        Command::ClampTimes => to.put_tag(Tag::ClampTimes),
         Command::DeleteIdle { key } => to.put_tagged(Tag::DeleteIdle, &[key]),
         Command::SetDefaults(defaults) => {
             to.put_tag(Tag::SetDefaults);
@@ -455,6 +457,8 @@ pub(super) fn read_command(from: &mut Reader) -> Result<Command, Fault> {
             consumer: from.bytes()?,
             ids: from.list(Reader::id)?,
         },
+        Tag::LowerClock => Command::LowerClock,
+        Tag::ClampTimes => Command::ClampTimes,
         Tag::DeleteIdle => Command::DeleteIdle { key: from.bytes()? },
         Tag::SetDefaults => Command::SetDefaults(read_defaults(from)?),
     })

@@ -88,6 +88,10 @@ pub(super) fn put_query(to: &mut Vec<u8>, query: &Query) {
         Query::Consumers { key, group } => to.put_tagged(Tag::Consumers, &[key, group]),
         Query::Exists { keys } => put_keys(to, Tag::Exists, keys),
         Query::Type { key } => to.put_tagged(Tag::Type, &[key]),
+        Query::KeysAhead { position } => {
+            to.put_tag(Tag::KeysAhead);
+            to.put_number(*position);
+        }
         Query::KeysCount => to.put_tag(Tag::KeysCount),
         Query::LastIds { keys } => put_keys(to, Tag::LastIds, keys),
         Query::Collection { key, of_type, reading } => {
@@ -207,6 +211,7 @@ pub(super) fn read_query(from: &mut Reader) -> Result<Query, Fault> {
         Tag::Consumers => Query::Consumers { key: from.bytes()?, group: from.bytes()? },
         Tag::Exists => Query::Exists { keys: from.list(Reader::bytes)? },
         Tag::Type => Query::Type { key: from.bytes()? },
+        Tag::KeysAhead => Query::KeysAhead { position: from.number()? },
         Tag::KeysCount => Query::KeysCount,
         Tag::LastIds => Query::LastIds { keys: from.list(Reader::bytes)? },
         Tag::WouldDeliver => Query::WouldDeliver(read_group_read(from)?),

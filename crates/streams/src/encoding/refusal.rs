@@ -30,6 +30,7 @@ pub(super) fn put_refusal(to: &mut impl Put, refusal: &Refusal) {
         Refusal::TooBigToCopy => (Tag::TooBigToCopy, None),
         Refusal::TransactionReadsTooMuch => (Tag::TransactionReadsTooMuch, None),
         Refusal::ReadTooLarge => (Tag::ReadTooLarge, None),
+        Refusal::ClockAhead => (Tag::ClockAhead, None),
         Refusal::TrimReadsTooMuch => (Tag::TrimReadsTooMuch, None),
         Refusal::PatternTooSlow => (Tag::PatternTooSlow, None),
         Refusal::Interrupted(limit) => {
@@ -94,6 +95,7 @@ pub(super) fn read_refusal(from: &mut Reader) -> Result<Refusal, Fault> {
         Tag::TooBigToCopy => Refusal::TooBigToCopy,
         Tag::TransactionReadsTooMuch => Refusal::TransactionReadsTooMuch,
         Tag::ReadTooLarge => Refusal::ReadTooLarge,
+        Tag::ClockAhead => Refusal::ClockAhead,
         Tag::TrimReadsTooMuch => Refusal::TrimReadsTooMuch,
         Tag::PatternTooSlow => Refusal::PatternTooSlow,
         Tag::Interrupted if from.peek() == Some(Tag::Interrupted.into()) => {

@@ -15,6 +15,7 @@ use crate::api::reply::{
     StreamFullInfo, StreamInfo,
 };
 
+use super::clock::{put_ahead_page, read_ahead_page};
 use super::collections::{put_listing, read_listing};
 use super::controls::{put_holds, read_holds};
 use super::descriptions::{
@@ -274,6 +275,10 @@ pub(crate) fn put_reply<E: EncodedEntry>(to: &mut impl Put, reply: &Reply<E>) {
             to.put_tag(Tag::PendingPage);
             to.put_list(list, put_pending_status);
         }
+        Reply::KeysAhead(page) => {
+            to.put_tag(Tag::KeysAhead);
+            put_ahead_page(to, page);
+        }
         Reply::Holds(holds) => {
             to.put_tag(Tag::Holds);
             put_holds(to, holds);
@@ -424,6 +429,7 @@ pub(crate) fn read_reply<E: EncodedEntry>(from: &mut Reader) -> Result<Reply<E>,
         Tag::GroupPage => Reply::GroupPage(read_page(from, read_group_status)?),
         Tag::GroupPageWithLosses => Reply::GroupPage(read_group_page_with_losses(from)?),
         Tag::PendingPage => Reply::PendingPage(from.list(read_pending_status)?),
+        Tag::KeysAhead => Reply::KeysAhead(read_ahead_page(from)?),
         Tag::Holds => Reply::Holds(read_holds(from)?),
         Tag::Scheduled => Reply::Scheduled(read_scheduled_page(from)?),
         Tag::Publishing => {

@@ -97,6 +97,8 @@ tags! {
         WriteOff = 180,
         Damaged = 181,
         Collection = 190,
+        LowerClock = 200,
+        ClampTimes = 201,
     }
 }
 
@@ -138,6 +140,7 @@ tags! {
         ScanCollections = 191,
         RangeRest = 200,
         OldestUnacknowledged = 201,
+        KeysAhead = 202,
     }
 }
 
@@ -219,6 +222,7 @@ tags! {
         Publishing = 171,
         Listing = 190,
         LongRange = 200,
+        KeysAhead = 201,
     }
 }
 
@@ -263,6 +267,7 @@ tags! {
         PatternTooSlow = 201,
         Interrupted = 202,
         TrimReadsTooMuch = 203,
+        ClockAhead = 204,
     }
 }
 

@@ -51,10 +51,11 @@ impl State {
         }
         let mut applied = self.apply_step(blocks, stamp, command)?;
         if let Command::Transaction(transaction) = command {
-            applied = Compound::new(self, dialect, blocks, applied.events)
-                .transact(stamp, transaction)?;
+            applied = Compound::new(self, dialect, blocks, stamp, applied.events)
+                .transact(transaction)?;
         } else if let Command::Script(script) = command {
-            applied = Compound::new(self, dialect, blocks, applied.events).run_alone(script)?;
+            applied =
+                Compound::new(self, dialect, blocks, stamp, applied.events).run_alone(script)?;
         } else if let Command::Split { number, step } = command {
             self.split(blocks, *number, *step)?;
         }
@@ -85,7 +86,7 @@ impl State {
         if self.slots.owned.is_some() && !self.owns(query.keys()) {
             return Ok(Reply::Refused(Refusal::Misplaced));
         }
-        let reply = answer::<Entry>(self.at(self.clock.max(stamp).now_ms), blocks, query)?;
+        let reply = answer::<Entry>(self.as_of(stamp), blocks, query)?;
         self.check_loaded()?;
         Ok(reply)
     }

@@ -29,6 +29,7 @@ pub(super) struct Compound<'a> {
     pub(super) state: &'a mut State,
     pub(super) dialect: Option<&'a dyn Dialect>,
     pub(super) blocks: &'a dyn Blocks,
+    stamp: Stamp,
     /// The replies to the completed steps of a transaction.
     pub(super) replies: Vec<Reply<EntryRef>>,
     /// The blocks that scripts have read, by their base ids.
@@ -68,6 +69,7 @@ impl<'a> Compound<'a> {
         state: &'a mut State,
         dialect: Option<&'a dyn Dialect>,
         blocks: &'a dyn Blocks,
+        stamp: Stamp,
         events: Vec<Event>,
     ) -> Self {
         Self {
@@ -75,6 +77,7 @@ impl<'a> Compound<'a> {
             state,
             dialect,
             blocks,
+            stamp,
             replies: Vec::new(),
             blocks_read: BTreeSet::new(),
             events,
@@ -85,9 +88,9 @@ impl<'a> Compound<'a> {
     }
 
     /// Applies a step that is no script.
-    pub(super) fn step(&mut self, stamp: Stamp, step: &Step) -> Result<Reply<EntryRef>, Halt> {
+    pub(super) fn step(&mut self, step: &Step) -> Result<Reply<EntryRef>, Halt> {
         let reply = match step {
-            Step::Command(command) => self.command(stamp, command)?,
+            Step::Command(command) => self.command(command)?,
             Step::Query(query) => self.state.answer_step(self.blocks, query)?,
         };
         match reply {
@@ -105,11 +108,11 @@ impl<'a> Compound<'a> {
         }
     }
 
-    fn command(&mut self, stamp: Stamp, command: &Command) -> Result<Reply<EntryRef>, Fault> {
+    fn command(&mut self, command: &Command) -> Result<Reply<EntryRef>, Fault> {
         let may_overshoot = self.state.rules.are_whole() && self.has_lasting_change();
         self.state.charges_granted =
             if may_overshoot { self.state.charges_with_overshoot() } else { self.charges_before };
-        let applied = self.state.apply_step(self.blocks, stamp, command)?;
+        let applied = self.state.apply_step(self.blocks, self.stamp, command)?;
         let has_done_nothing = matches!(applied.reply, Reply::Refused(_) | Reply::Count(0));
         // Only commands on streams can change something without an event.
         if !applied.events.is_empty() || command.needs_streams() && !has_done_nothing {

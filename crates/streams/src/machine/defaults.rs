@@ -38,19 +38,23 @@ pub struct DefaultsDue {
 impl State {
     /// Searches, in one bounded step, for what the defaults remove at the greater of the shard clock
     /// and `stamp`. From the first call on the state keeps an index for that, until
-    /// [`State::end_defaults_search`].
+    /// [`State::end_defaults_search`]. While the shard clock is far ahead, nothing is removed for its age.
     pub fn search_defaults(&mut self, blocks: &dyn Blocks, stamp: Stamp) -> DefaultsDue {
         // Under the lenient rules, KEEP-MS would take ids that are counters for very old times.
         if !self.has_defaults() || !self.rules.are_strict() {
             return DefaultsDue::default();
         }
-        let now_ms = self.clock.max(stamp).now_ms;
-        let mut agenda = self.agenda.take().unwrap_or_else(|| Box::new(Agenda::new()));
+        let ignores_age = self.clock_ahead_ms(stamp).is_some();
+        // A shard clock that is ahead stands still, so no stream would be examined again by it.
+        let now_ms = if ignores_age { stamp } else { self.clock.max(stamp) }.now_ms;
+        let agenda = self.agenda.take().filter(|agenda| agenda.ignores_age == ignores_age);
+        let mut agenda = agenda.unwrap_or_else(|| Box::new(Agenda::new(ignores_age)));
         if agenda.turn.is_empty() {
             let unvisited = self.take_unvisited(&mut agenda);
             agenda.begin_turn(unvisited, now_ms);
         }
-        let mut search = Search { blocks, now_ms, due: DefaultsDue::default(), work: 0 };
+        let due = DefaultsDue::default();
+        let mut search = Search { blocks, now_ms, ignores_age, due, work: 0 };
         while search.work < WORK_MAX
             && let Some(number) = agenda.turn.pop()
         {
@@ -85,6 +89,7 @@ impl State {
 struct Search<'a> {
     blocks: &'a dyn Blocks,
     now_ms: u64,
+    ignores_age: bool,
     due: DefaultsDue,
     /// See [`WORK_MAX`].
     work: usize,
@@ -100,15 +105,19 @@ impl Search<'_> {
         let Some(listed) = state.listed_as(number) else { return Ok(None) };
         self.due.examined_count += 1;
         let Some(covering) = state.defaults.of(listed.key()) else { return Ok(None) };
+        let limits = if self.ignores_age { covering.ageless() } else { covering };
         if let Listed::Evicted(stub) = listed {
-            let due_ms = stub.aging().due_ms(&stub.outline(), covering, self.now_ms);
+            let due_ms = stub.aging().due_ms(&stub.outline(), limits, self.now_ms);
             if due_ms.is_none_or(|due_ms| due_ms > self.now_ms) {
                 return Ok(due_ms);
             }
             self.work += LOAD_WORK;
             state.load_key(self.blocks, &listed.to_key())?;
         }
-        let idle_ms = state.idle_from_ms(self.blocks, number, self.now_ms)?;
+        let idle_ms = match limits.idle {
+            Some(_) => state.idle_from_ms(self.blocks, number, self.now_ms)?,
+            None => None,
+        };
         let Some(stream) = state.streams.get(&number) else { return Ok(None) };
         if idle_ms.is_some_and(|idle_ms| idle_ms <= self.now_ms) {
             return Ok(Some(self.propose(Command::DeleteIdle { key: stream.key.clone() }, 1)));
@@ -117,21 +126,23 @@ impl Search<'_> {
         let retained_ms = if stream.retention.is_set() {
             None
         } else {
-            self.examine_retention(state, stream, covering.retention)?
+            self.examine_retention(state, stream, covering.retention, limits.retention)?
         };
         Ok(idle_ms.into_iter().chain(retained_ms).min())
     }
 
+    /// `limits` is the part of `retention` that counts now.
     fn examine_retention(
         &mut self,
         state: &State,
         stream: &Stream,
         retention: Retention,
+        limits: Retention,
     ) -> Result<Option<u64>, Fault> {
-        let cut = stream.retention_cut(self.blocks, retention, state.rules, self.now_ms)?;
-        let overdue_ms = self.overdue_ms(stream, retention)?;
+        let cut = stream.retention_cut(self.blocks, limits, state.rules, self.now_ms)?;
+        let overdue_ms = self.overdue_ms(stream, limits)?;
         let is_overdue = overdue_ms.is_some_and(|overdue_ms| overdue_ms <= self.now_ms);
-        let aged = stream.aged_out(retention, self.now_ms).filter(|_| is_overdue);
+        let aged = stream.aged_out(limits, self.now_ms).filter(|_| is_overdue);
         let Some(from) = cut.max(aged.and_then(|aged| aged.end().next())) else {
             return Ok(overdue_ms);
         };

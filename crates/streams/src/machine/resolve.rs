@@ -48,6 +48,7 @@ pub(crate) fn resolve(
         Reply::StreamPage(page) => Reply::StreamPage(page),
         Reply::GroupPage(page) => Reply::GroupPage(page),
         Reply::PendingPage(list) => Reply::PendingPage(list),
+        Reply::KeysAhead(page) => Reply::KeysAhead(page),
         Reply::Holds(holds) => Reply::Holds(holds),
         Reply::Scheduled(page) => Reply::Scheduled(page),
         Reply::Script(items) => Reply::Script(items),

@@ -99,7 +99,7 @@ impl Compound<'_> {
             self.save(SAVED_ITEMS_FEW);
         }
         self.charge(steps_left, |state| state.steps_before(step))?;
-        let reply = self.step(self.state.clock, step)?;
+        let reply = self.step(step)?;
         self.charge(steps_left, |state| state.steps_after(step, &reply))?;
         let reply_bytes = self.state.reply_bytes_by(self.blocks, &reply, |stream, span| {
             let is_again =

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use crate::api::command::{Command, Stamp, Step, Transaction};
+use crate::api::command::{Command, Step, Transaction};
 use crate::api::error::{Fault, Refusal};
 use crate::api::limits::SAVED_ITEMS_MAX;
 use crate::api::reply::{EntryRef, Reply};
@@ -16,16 +16,12 @@ use super::reply_bytes::discarded_bytes;
 use super::step::Applied;
 
 impl Compound<'_> {
-    pub(super) fn transact(
-        mut self,
-        stamp: Stamp,
-        transaction: &Transaction,
-    ) -> Result<Applied, Fault> {
+    pub(super) fn transact(mut self, transaction: &Transaction) -> Result<Applied, Fault> {
         if !self.state.is_unchanged(&transaction.watched) {
             return Ok(self.finish(Reply::Nil));
         }
         let steps = &transaction.steps;
-        if let Err(halt) = self.prepare(steps).and_then(|()| self.run_steps(stamp, steps)) {
+        if let Err(halt) = self.prepare(steps).and_then(|()| self.run_steps(steps)) {
             match self.undo(halt)? {
                 // The replies to the steps that stay may have what those have removed.
                 interrupted @ Refusal::Interrupted(_) => {
@@ -59,7 +55,7 @@ impl Compound<'_> {
         Ok(())
     }
 
-    fn run_steps(&mut self, stamp: Stamp, steps: &[Step]) -> Result<(), Halt> {
+    fn run_steps(&mut self, steps: &[Step]) -> Result<(), Halt> {
         let last_removal = steps.iter().rposition(removes_entries);
         let mut replies_bytes = 0;
         self.replies.reserve_exact(steps.len());
@@ -71,7 +67,7 @@ impl Compound<'_> {
                     self.meet(Refusal::TransactionReadsTooMuch)?
                 }
                 Step::Command(Command::Script(script)) => self.run_script(script)?,
-                step => self.step(stamp, step)?,
+                step => self.step(step)?,
             };
             replies_bytes +=
                 self.state.reply_bytes(self.blocks, &reply)? + discarded_bytes(step, &reply);
@@ -124,6 +120,7 @@ fn names_entries(reply: &Reply<EntryRef>) -> bool {
         | Reply::GroupPage(_)
         | Reply::PendingPage(_)
         | Reply::Holds(_)
+        | Reply::KeysAhead(_)
         | Reply::Script(_)
         | Reply::Publishing { .. }
         | Reply::Listing(_)

@@ -11,7 +11,7 @@ use crate::api::command::{Command, Stamp};
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
 use crate::api::limits::UPKEEP_ENTRIES_MAX;
-use crate::api::policy::Fate;
+use crate::api::policy::{Fate, Retention};
 use crate::data::block::Blocks;
 use crate::data::budget::{BlockBudget, ReadBudget};
 use crate::data::group::Group;
@@ -66,7 +66,8 @@ impl State {
     }
 
     /// Searches for what is due at the greater of the shard clock and `stamp`. Returns commands for
-    /// as many streams as one log entry should serve.
+    /// as many streams as one log entry should serve. While the shard clock is far ahead, no entry is
+    /// removed for its age.
     pub fn search_upkeep(
         &self,
         blocks: &dyn Blocks,
@@ -75,7 +76,7 @@ impl State {
     ) -> Result<Vec<Command>, PartlySearched> {
         let mut fault = None;
         let mut search = Search {
-            view: self.at(self.clock.max(stamp).now_ms),
+            view: self.as_of(stamp),
             blocks,
             commands: Vec::new(),
             work: 0,
@@ -141,9 +142,10 @@ impl Search<'_> {
             return Ok(());
         }
         let retention = stream.retention;
+        let limits = if self.view.ahead_ms().is_some() { retention.ageless() } else { retention };
         let cut =
-            stream.retention_cut(self.blocks, retention, self.view.rules(), self.view.now_ms())?;
-        let Some(from) = cut.max(self.age_cut(stream)?) else { return Ok(()) };
+            stream.retention_cut(self.blocks, limits, self.view.rules(), self.view.now_ms())?;
+        let Some(from) = cut.max(self.age_cut(stream, limits)?) else { return Ok(()) };
         self.work += work_of_retaining(stream, from);
         let key = stream.key.clone();
         self.commands.push(Command::Retain { key, retention, from });
@@ -151,11 +153,10 @@ impl Search<'_> {
     }
 
     /// The id below which the strict rules remove entries for their age, if one is overdue.
-    fn age_cut(&self, stream: &Stream) -> Result<Option<EntryId>, Fault> {
+    fn age_cut(&self, stream: &Stream, limits: Retention) -> Result<Option<EntryId>, Fault> {
         let now_ms = self.view.now_ms();
-        let overdue = stream.aged_out(stream.retention, now_ms.saturating_sub(AGE_SLACK_MS));
-        let aged =
-            stream.aged_out(stream.retention, now_ms).filter(|_| self.view.rules().are_strict());
+        let overdue = stream.aged_out(limits, now_ms.saturating_sub(AGE_SLACK_MS));
+        let aged = stream.aged_out(limits, now_ms).filter(|_| self.view.rules().are_strict());
         let Some((aged, overdue)) = aged.zip(overdue) else { return Ok(None) };
         let ids = *aged.start()..=*overdue.end();
         let read = RangeRead::range(*ids.start(), *ids.end(), false, 1);

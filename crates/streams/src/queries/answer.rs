@@ -18,7 +18,7 @@ use crate::shard::view::View;
 
 use super::found::Found;
 use super::range::{self, Range};
-use super::{collection, holds, info, keys, pages, pending, scheduled, string};
+use super::{ahead, collection, holds, info, keys, pages, pending, scheduled, string};
 
 /// Answers a query from a view of the state. `E` is the form of the entries of XRANGE and XREAD.
 pub(crate) fn answer<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Query) -> Outcome {
@@ -93,6 +93,7 @@ fn answer_checked<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Query) 
             keys::scan(view, *position, *count, pattern.as_deref(), *only)?
         }
         Query::Keys { pattern } => keys::all(view, pattern)?,
+        Query::KeysAhead { position } => Reply::KeysAhead(ahead::page(view, *position)),
         Query::KeyAt { position } => keys::at(view, *position),
         Query::Lifetime { key, absolute, in_ms } => keys::lifetime(view, key, *absolute, *in_ms),
         Query::Object { key, attribute } => keys::object(view, key, *attribute)?,

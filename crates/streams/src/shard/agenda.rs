@@ -32,12 +32,15 @@ pub(crate) struct Agenda {
     pub(crate) unvisited: Option<Bytes>,
     /// The streams of the present turn that are left.
     pub(crate) turn: Vec<StreamNumber>,
+    /// Whether its times leave KEEP-MS and IDLE-MS out, because the shard clock is far ahead.
+    pub(crate) ignores_age: bool,
 }
 
 impl Agenda {
     /// An agenda that has yet to visit every stream.
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(ignores_age: bool) -> Self {
         Self {
+            ignores_age,
             due_ms: BTreeMap::new(),
             by_time: BTreeSet::new(),
             changed: BTreeSet::new(),

@@ -24,6 +24,13 @@ pub(crate) struct Covering {
     pub(crate) idle: Option<IdleLimit>,
 }
 
+impl Covering {
+    /// The limits without KEEP-MS and IDLE-MS.
+    pub(crate) fn ageless(self) -> Self {
+        Self { retention: self.retention.ageless(), idle: None }
+    }
+}
+
 /// IDLE-MS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct IdleLimit {
@@ -92,6 +99,14 @@ impl ShardDefaults {
             followed.restart_heir_of(prefix, now_ms);
         }
         followed
+    }
+
+    /// The same defaults, under which no stream has been idle before `now_ms`.
+    pub(crate) fn restarted_at(&self, now_ms: u64) -> Self {
+        let mut restarted = self.clone();
+        let limits = restarted.by_prefix.values_mut().filter_map(|it| it.idle.as_mut());
+        limits.for_each(|idle| idle.since_ms = now_ms);
+        restarted
     }
 
     /// If a prefix is gone, restarts the idle time of the shorter one that covers its streams now:

@@ -84,8 +84,9 @@ impl Evicted {
         numbers.map(|number| listed(&self.stubs, *number))
     }
 
-    pub(crate) fn by_number(&self) -> impl Iterator<Item = Stub<'_>> {
-        self.stubs.iter()
+    /// The stubs in the order of their numbers, from `first` on.
+    pub(crate) fn by_number(&self, first: StreamNumber) -> impl Iterator<Item = Stub<'_>> {
+        self.stubs.from(first)
     }
 
     /// Adds a stub whose key and number are not taken.

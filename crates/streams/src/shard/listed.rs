@@ -95,8 +95,13 @@ impl State {
 
     /// All keys in the order of their numbers.
     pub(crate) fn listed_by_number(&self) -> impl Iterator<Item = Listed<'_>> {
-        let loaded = self.streams.values().map(|stream| Listed::Loaded(stream));
-        merge(loaded, self.evicted.by_number().map(Listed::Evicted), Listed::number)
+        self.listed_from(StreamNumber(0))
+    }
+
+    /// As [`State::listed_by_number`], from a number on.
+    pub(crate) fn listed_from(&self, first: StreamNumber) -> impl Iterator<Item = Listed<'_>> {
+        let loaded = self.streams.range(first..).map(|(_, stream)| Listed::Loaded(stream));
+        merge(loaded, self.evicted.by_number(first).map(Listed::Evicted), Listed::number)
     }
 }
 

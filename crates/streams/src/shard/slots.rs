@@ -122,10 +122,10 @@ impl State {
     /// Moves the keys of the departing slots into a state of their own, with their changes since the
     /// last checkpoint. Takes time in proportion to the number of keys.
     pub(crate) fn take_departing(&mut self) -> Self {
-        let Self { clock, stream_next, settings, .. } = *self;
+        let Self { clock, lowering, stream_next, settings, .. } = *self;
         let slots = self.slots.clone();
         let defaults = self.defaults.clone();
-        let mut new = Self { clock, stream_next, settings, defaults, ..Self::default() };
+        let mut new = Self { clock, lowering, stream_next, settings, defaults, ..Self::default() };
         new.names = self.names.extract_if(.., |key, _| slots.departs(key)).collect();
         new.streams = self.streams.extract_if(.., |_, it| slots.departs(&it.key)).collect();
         new.restoring = self.restoring.extract_if(.., |key, _| slots.departs(key)).collect();

@@ -22,6 +22,7 @@ use crate::api::id::{BlockKey, StreamNumber};
 use crate::api::rules::Rules;
 use crate::api::schedule::ExpiredScheduled;
 use crate::api::settings::ShardSettings;
+use crate::data::clamp::Lowering;
 use crate::data::key_value::Charges;
 use crate::data::part_key;
 use crate::data::stream::Stream;
@@ -38,11 +39,13 @@ use super::timers::Timers;
 /// * The same calls of [`State::apply`], [`State::admit`] and [`State::keep`] give the same
 ///   replies, events and [`State::hash`] on every replica, whatever was saved, loaded or evicted in
 ///   between.
-/// * The clock never goes back, nor does the last id of a stream, except by XSETID.
+/// * The clock goes back only by [`Command::LowerClock`](crate::command::Command::LowerClock), and the
+///   last id of a stream only by XSETID.
 #[derive(Clone, Debug, Default)]
 pub struct State {
-    /// The greatest stamp applied.
+    /// The greatest stamp applied since the last lowering.
     pub(crate) clock: Stamp,
+    pub(crate) lowering: Option<Lowering>,
     /// The keys of `streams`.
     pub(crate) names: BTreeMap<Bytes, StreamNumber>,
     /// All keys, those of evicted streams included.
@@ -125,7 +128,7 @@ impl State {
         self.interrupted_count
     }
 
-    /// The greatest stamp applied.
+    /// The shard clock.
     pub fn clock(&self) -> Stamp {
         self.clock
     }
@@ -172,8 +175,12 @@ impl State {
     }
 
     /// Whether any key has expired at the greater of the shard clock and `stamp`, so that
-    /// [`Command::ExpireDue`](crate::command::Command::ExpireDue) would remove it.
+    /// [`Command::ExpireDue`](crate::command::Command::ExpireDue) would remove it. None has while the
+    /// shard clock is far ahead.
     pub fn is_due(&self, stamp: Stamp) -> bool {
+        if self.clock_ahead_ms(stamp).is_some() {
+            return false;
+        }
         let now_ms = self.clock.max(stamp).now_ms;
         self.due(now_ms).next().is_some()
             || self.restoring.values().any(|it| it.is_abandoned(now_ms))

@@ -37,6 +37,12 @@ impl Stubs {
         self.pages.values().flat_map(|page| each(page))
     }
 
+    /// As [`Stubs::iter`], from a number on.
+    pub(crate) fn from(&self, first: StreamNumber) -> impl Iterator<Item = Stub<'_>> {
+        let stubs = self.pages.range(page_of(first)..).flat_map(|(_, page)| each(page));
+        stubs.skip_while(move |stub| stub.number() < first)
+    }
+
     /// Adds a stub. Returns false, and does nothing, if its number is taken.
     pub(crate) fn insert(&mut self, stub: Stub<'_>) -> bool {
         let page = self.pages.entry(page_of(stub.number())).or_default();

@@ -5,6 +5,7 @@ use bytes::Bytes;
 
 use crate::api::budgets::Budgets;
 use crate::api::collection::CollectionType;
+use crate::api::command::Stamp;
 use crate::api::error::Refusal;
 use crate::api::policy::Retention;
 use crate::api::rules::Rules;
@@ -21,13 +22,20 @@ use super::state::State;
 pub(crate) struct View<'a> {
     state: &'a State,
     now_ms: u64,
+    /// See [`State::clock_ahead_ms`].
+    ahead_ms: Option<u64>,
     is_of_step: bool,
 }
 
 impl State {
     /// The state at `now_ms`.
     pub(crate) fn at(&self, now_ms: u64) -> View<'_> {
-        View { state: self, now_ms, is_of_step: false }
+        View { state: self, now_ms, ahead_ms: None, is_of_step: false }
+    }
+
+    /// The state at the greater of the shard clock and `stamp`.
+    pub(crate) fn as_of(&self, stamp: Stamp) -> View<'_> {
+        View { ahead_ms: self.clock_ahead_ms(stamp), ..self.at(self.clock.max(stamp).now_ms) }
     }
 }
 
@@ -57,6 +65,21 @@ impl<'a> View<'a> {
 
     pub(crate) fn now_ms(&self) -> u64 {
         self.now_ms
+    }
+
+    /// How far the shard clock is ahead of the stamp of [`State::as_of`], if it is far ahead.
+    pub(crate) fn ahead_ms(&self) -> Option<u64> {
+        self.ahead_ms
+    }
+
+    /// The shard clock if it is far ahead, or else what it was when it was lowered, until that time comes.
+    pub(crate) fn wrong_ms(&self) -> Option<u64> {
+        let lowered_ms = self.state.lowering.map(|it| it.from_ms).filter(|ms| *ms > self.now_ms);
+        self.ahead_ms.map(|_| self.now_ms).or(lowered_ms)
+    }
+
+    pub(crate) fn has_scheduled(&self, listed: Listed<'_>) -> bool {
+        self.state.timers.get(listed.number()).is_some()
     }
 
     pub(crate) fn rules(&self) -> Rules {

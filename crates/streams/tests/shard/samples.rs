@@ -69,6 +69,7 @@ pub(crate) fn commands() -> Vec<Command> {
         scripting::commands(),
         careful::commands(),
         collections::commands(),
+        whole::commands(),
     ]
     .concat()
 }

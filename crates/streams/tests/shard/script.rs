@@ -128,6 +128,7 @@ impl Words {
             "xlen" | "xrange" | "xrevrange" | "xread" | "xpending" | "xinfo" | "exists"
             | "type" | "dbsize" | "would" | "scan" | "keys" | "keyat" | "object" | "pttl"
             | "ttl" | "pexpiretime" | "expiretime" | "xpolicy" => Request::Query(self.query(&name)),
+            "keysahead" => Request::Query(Query::KeysAhead { position: 0 }),
             "xholds" => Request::Query(self.holds()),
             "xscheduled" => Request::Query(self.scheduled()),
             _ => Request::Command(self.command(&name)),
@@ -136,19 +137,22 @@ impl Words {
 
     fn command(&mut self, name: &str) -> Command {
         match name {
-            "xgroup" => return self.xgroup(),
-            "xreadgroup" => return Command::ReadGroup(self.read_group()),
-            "flush" => return Command::Flush,
-            "watch" => return Command::Watch { keys: self.0.drain(..).map(Bytes::from).collect() },
-            "multi" => return Command::Transaction(self.transaction()),
-            "defaults" => return self.defaults(),
-            "tick" => return Command::ExpireDue,
-            "set" => return Command::SetSettings(self.settings()),
-            "del" => {
-                return Command::DeleteKeys { keys: self.0.drain(..).map(Bytes::from).collect() };
-            }
-            _ => {}
+            "xgroup" => self.xgroup(),
+            "xreadgroup" => Command::ReadGroup(self.read_group()),
+            "flush" => Command::Flush,
+            "watch" => Command::Watch { keys: self.0.drain(..).map(Bytes::from).collect() },
+            "multi" => Command::Transaction(self.transaction()),
+            "defaults" => self.defaults(),
+            "lowerclock" => Command::LowerClock,
+            "clamp" => Command::ClampTimes,
+            "tick" => Command::ExpireDue,
+            "set" => Command::SetSettings(self.settings()),
+            "del" => Command::DeleteKeys { keys: self.0.drain(..).map(Bytes::from).collect() },
+            _ => self.stream_command(name),
         }
+    }
+
+    fn stream_command(&mut self, name: &str) -> Command {
         let key = self.bytes();
         match name {
             "xadd" => match self.after("iflast", Self::id) {
@@ -581,6 +585,12 @@ pub(crate) fn shown(reply: &Reply<Entry>) -> String {
         Reply::StreamFull(info) => full(info),
         Reply::Groups(groups) => list(groups, group),
         Reply::Consumers(consumers) => list(consumers, consumer),
+        Reply::KeysAhead(page) => {
+            let mut keys = page.keys.clone();
+            keys.sort();
+            let keys = list(&keys, |(key, time)| format!("{} {}", text(key), time.name()));
+            format!("ahead {} of {}: {keys}", page.ahead_ms, page.wrong_ms)
+        }
         Reply::Holds(holds) => controls::shown_holds(holds),
         Reply::Policy(policy) => policies::shown(policy.as_deref()),
         Reply::Type(found) => {

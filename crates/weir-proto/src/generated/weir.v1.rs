@@ -391,6 +391,47 @@ pub struct LostEntries {
     pub count: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LowerClockRequest {
+    #[prost(uint32, tag = "1")]
+    pub shard: u32,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LowerClockResponse {
+    /// 0 if the clock was not far ahead.
+    #[prost(uint64, tag = "1")]
+    pub lowered_ms: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListKeysAheadRequest {
+    #[prost(uint32, tag = "1")]
+    pub shard: u32,
+    /// 0 at the beginning.
+    #[prost(uint64, tag = "2")]
+    pub position: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListKeysAheadResponse {
+    /// How far the shard's clock is ahead of the nodes' clocks. 0 unless it is far ahead.
+    #[prost(uint64, tag = "1")]
+    pub ahead_ms: u64,
+    /// The Unix time of the shard's clock while it was ahead. 0 if it never was, or that time has come.
+    #[prost(uint64, tag = "2")]
+    pub wrong_ms: u64,
+    #[prost(message, repeated, tag = "3")]
+    pub keys: ::prost::alloc::vec::Vec<KeyAhead>,
+    /// 0 at the end.
+    #[prost(uint64, tag = "4")]
+    pub next: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeyAhead {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: ::prost::bytes::Bytes,
+    /// `id`, `expiry`, `pause` or `schedule`.
+    #[prost(string, tag = "2")]
+    pub time: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FinishUpgradeRequest {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FinishUpgradeResponse {
@@ -590,6 +631,32 @@ pub struct RestoreResponse {
     /// The keys of the pieces that were left out because the key exists.
     #[prost(bytes = "bytes", repeated, tag = "1")]
     pub existing: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecordRestoreRequest {
+    /// Unset to change nothing.
+    #[prost(message, optional, tag = "1")]
+    pub record: ::core::option::Option<RestoreRecord>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecordRestoreResponse {
+    /// Unset if none was ever set.
+    #[prost(message, optional, tag = "1")]
+    pub record: ::core::option::Option<RestoreRecord>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RestoreRecord {
+    #[prost(fixed64, tag = "1")]
+    pub backup_id: u64,
+    /// A hash of the id of the backup's cluster.
+    #[prost(fixed64, tag = "2")]
+    pub cluster: u64,
+    /// Whether the restore adds the backup's users and settings.
+    #[prost(bool, tag = "3")]
+    pub adds_users: bool,
+    /// Whether all keys were sent.
+    #[prost(bool, tag = "4")]
+    pub finished: bool,
 }
 /// Generated client implementations.
 pub mod cluster_client {
@@ -962,6 +1029,58 @@ pub mod cluster_client {
             req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "WriteOff"));
             self.inner.unary(req, path, codec).await
         }
+        /// Sets a shard's clock back to that of the nodes, if it is far ahead. The shard then sets the times
+        /// of deliveries, retries and the like to the present. May be repeated safely.
+        pub async fn lower_clock(
+            &mut self,
+            request: impl tonic::IntoRequest<super::LowerClockRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::LowerClockResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/LowerClock",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Cluster", "LowerClock"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the keys with times that LowerClock leaves as they are, before or after it. Repeat the call
+        /// with `next` until that is 0.
+        pub async fn list_keys_ahead(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListKeysAheadRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListKeysAheadResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/ListKeysAhead",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Cluster", "ListKeysAhead"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Enables the newest format that the called node knows, in the replicated log too. Afterwards no
         /// node can return to an earlier version. Refused while a member runs an earlier version or does
         /// not answer. May be repeated safely.
@@ -1131,7 +1250,7 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("weir.v1.Cluster", "BackupIncrement"));
             self.inner.server_streaming(req, path, codec).await
         }
-        /// Says that a backup of all keys is safely stored. The called node shows the time in its metrics.
+        /// Says that a backup of all keys is safely stored. Metrics and console show the time.
         pub async fn report_backup(
             &mut self,
             request: impl tonic::IntoRequest<super::ReportBackupRequest>,
@@ -1177,6 +1296,32 @@ pub mod cluster_client {
             let path = http::uri::PathAndQuery::from_static("/weir.v1.Cluster/Restore");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "Restore"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Sets or returns what the cluster knows of its last restore of a whole backup. `weir restore`
+        /// continues by it.
+        pub async fn record_restore(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RecordRestoreRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RecordRestoreResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/RecordRestore",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Cluster", "RecordRestore"));
             self.inner.unary(req, path, codec).await
         }
     }
@@ -1293,6 +1438,24 @@ pub mod cluster_server {
             tonic::Response<super::WriteOffResponse>,
             tonic::Status,
         >;
+        /// Sets a shard's clock back to that of the nodes, if it is far ahead. The shard then sets the times
+        /// of deliveries, retries and the like to the present. May be repeated safely.
+        async fn lower_clock(
+            &self,
+            request: tonic::Request<super::LowerClockRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::LowerClockResponse>,
+            tonic::Status,
+        >;
+        /// Lists the keys with times that LowerClock leaves as they are, before or after it. Repeat the call
+        /// with `next` until that is 0.
+        async fn list_keys_ahead(
+            &self,
+            request: tonic::Request<super::ListKeysAheadRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListKeysAheadResponse>,
+            tonic::Status,
+        >;
         /// Enables the newest format that the called node knows, in the replicated log too. Afterwards no
         /// node can return to an earlier version. Refused while a member runs an earlier version or does
         /// not answer. May be repeated safely.
@@ -1356,7 +1519,7 @@ pub mod cluster_server {
             tonic::Response<Self::BackupIncrementStream>,
             tonic::Status,
         >;
-        /// Says that a backup of all keys is safely stored. The called node shows the time in its metrics.
+        /// Says that a backup of all keys is safely stored. Metrics and console show the time.
         async fn report_backup(
             &self,
             request: tonic::Request<super::ReportBackupRequest>,
@@ -1370,6 +1533,15 @@ pub mod cluster_server {
             &self,
             request: tonic::Request<super::RestoreRequest>,
         ) -> std::result::Result<tonic::Response<super::RestoreResponse>, tonic::Status>;
+        /// Sets or returns what the cluster knows of its last restore of a whole backup. `weir restore`
+        /// continues by it.
+        async fn record_restore(
+            &self,
+            request: tonic::Request<super::RecordRestoreRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RecordRestoreResponse>,
+            tonic::Status,
+        >;
     }
     #[derive(Debug)]
     pub struct ClusterServer<T> {
@@ -1974,6 +2146,96 @@ pub mod cluster_server {
                     };
                     Box::pin(fut)
                 }
+                "/weir.v1.Cluster/LowerClock" => {
+                    #[allow(non_camel_case_types)]
+                    struct LowerClockSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::LowerClockRequest>
+                    for LowerClockSvc<T> {
+                        type Response = super::LowerClockResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::LowerClockRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::lower_clock(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = LowerClockSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/ListKeysAhead" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListKeysAheadSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::ListKeysAheadRequest>
+                    for ListKeysAheadSvc<T> {
+                        type Response = super::ListKeysAheadResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListKeysAheadRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::list_keys_ahead(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListKeysAheadSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/weir.v1.Cluster/FinishUpgrade" => {
                     #[allow(non_camel_case_types)]
                     struct FinishUpgradeSvc<T: Cluster>(pub Arc<T>);
@@ -2361,6 +2623,51 @@ pub mod cluster_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RestoreSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/RecordRestore" => {
+                    #[allow(non_camel_case_types)]
+                    struct RecordRestoreSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::RecordRestoreRequest>
+                    for RecordRestoreSvc<T> {
+                        type Response = super::RecordRestoreResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RecordRestoreRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::record_restore(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RecordRestoreSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -2,7 +2,7 @@
 
 use clap::{Args, Subcommand, value_parser};
 
-use super::connection::Common;
+use super::connection::{Cluster, Common};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
@@ -10,6 +10,24 @@ pub(crate) enum Command {
     #[command(visible_alias = "ls")]
     List(Common),
     Split(Split),
+    LowerClock(LowerClock),
+}
+
+/// Set the clocks of shards back that a wrong clock has left ahead.
+///
+/// Correct the nodes' clocks first. Pending entries then count as delivered now, and retries are due
+/// at once. Ids, expiries, pauses and schedules stay: the command lists their keys, also when it is
+/// run again, and says what to do.
+#[derive(Debug, Args)]
+pub(crate) struct LowerClock {
+    /// Only print the shards and the keys.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Don't ask first.
+    #[arg(long, short)]
+    pub(crate) yes: bool,
+    #[command(flatten)]
+    pub(crate) cluster: Cluster,
 }
 
 /// Split a shard while clients go on, and wait until the new shard works.

@@ -1,5 +1,6 @@
 //! `weir shards list`, and the dispatch of `weir shards`.
 
+mod clock;
 mod split;
 
 use serde_json::{Value, json};
@@ -15,6 +16,7 @@ use crate::command_error::CommandError;
 pub(super) fn run(command: &Command) -> Result<(), CommandError> {
     match command {
         Command::Split(args) => split::run(args),
+        Command::LowerClock(args) => clock::run(args),
         Command::List(args) => crate::runtime::block_on(async {
             let surveyor = Surveyor::connect(&args.cluster).await?;
             let Survey { first, others, .. } = surveyor.survey().await?;

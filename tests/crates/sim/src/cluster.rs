@@ -24,8 +24,8 @@ use network::SimNet;
 /// Wall-clock time at the start, in milliseconds.
 const START_MS: u64 = 1_700_000_000_000;
 
-/// More than clocks ever jump together.
-const AHEAD_MS: i64 = 24 * 3_600_000;
+/// More than clocks ever jump together, and less than a jump that nodes wait to follow.
+const AHEAD_MS: i64 = 12 * 3_600_000;
 
 /// So slow that faults meet shards while they are copied.
 pub(crate) const MOVE_BYTES_PER_SECOND: u64 = 1 << 20;

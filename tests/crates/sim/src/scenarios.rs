@@ -14,6 +14,7 @@ mod elections;
 mod enrolment;
 mod failover;
 mod full_disks;
+mod histories;
 mod idempotence;
 mod large_replies;
 mod load;

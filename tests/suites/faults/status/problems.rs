@@ -2,9 +2,12 @@
 //! that need time.
 
 use serde_json::Value;
+use tests::client::texts;
 use tests::cluster::{Deployment, edit};
 use tests::machine::clock::Clocks;
+use tests::patience::HANG_LIMIT;
 use tests::skips::skip;
+use tests::wait::until_true;
 
 /// Waits until the list has these kinds and nodes, and no others. Returns the status.
 fn wait_listed(deployment: &Deployment, expected: &[(&str, u64)]) -> Value {
@@ -15,6 +18,18 @@ fn wait_listed(deployment: &Deployment, expected: &[(&str, u64)]) -> Value {
         listed.eq(expected.iter().copied())
     };
     deployment.wait_status(&format!("the problems {expected:?}"), is_listed).unwrap()
+}
+
+/// Starts the first node again, with a clock that is so many seconds ahead.
+fn restart_ahead(deployment: &mut Deployment, clocks: &Clocks, seconds: i64) {
+    let variables = clocks.variables(0).unwrap().into_iter();
+    let variables: Vec<_> = variables.map(|(name, value)| format!("{name}={value}")).collect();
+    let program: Vec<_> = ["env"].into_iter().chain(variables.iter().map(String::as_str)).collect();
+    deployment.nodes[0].stop().unwrap();
+    clocks.set(0, seconds).unwrap();
+    deployment.nodes[0].run_under(&program);
+    deployment.nodes[0].start().unwrap();
+    deployment.wait_ready().unwrap();
 }
 
 #[test]
@@ -51,14 +66,7 @@ fn the_node_that_is_asked_is_blamed_for_its_own_wrong_clock() {
         Err(why) => return skip(&format!("a wrong clock: {why:#}")),
     };
     let mut deployment = Deployment::start(3, "").unwrap();
-    let variables = clocks.variables(0).unwrap().into_iter();
-    let variables: Vec<_> = variables.map(|(name, value)| format!("{name}={value}")).collect();
-    let program: Vec<_> = ["env"].into_iter().chain(variables.iter().map(String::as_str)).collect();
-    clocks.set(0, 3600).unwrap();
-    deployment.nodes[0].stop().unwrap();
-    deployment.nodes[0].run_under(&program);
-    deployment.nodes[0].start().unwrap();
-    deployment.wait_ready().unwrap();
+    restart_ahead(&mut deployment, &clocks, 3600);
     let status = wait_listed(&deployment, &[("clock", 1)]);
     let error_s =
         |index: usize| (status["nodes"][index]["clock_error_ms"].as_f64().unwrap() / 1e4).round();
@@ -67,4 +75,33 @@ fn the_node_that_is_asked_is_blamed_for_its_own_wrong_clock() {
     assert!(text.contains("\nproblems:\n  node 1: its clock is 3"), "{text}");
     assert!(text.ends_with("\n    next: synchronise its clock with NTP\n"), "{text}");
     assert!(!text.lines().next().unwrap().contains(": ready"), "{text}");
+}
+
+#[test]
+#[ignore = "needs libfaketime"]
+fn a_clock_that_was_a_year_ahead_is_named_and_lowered() {
+    const DAY_S: i64 = 86_400;
+    let clocks = match Clocks::find() {
+        Ok(clocks) => clocks,
+        Err(why) => return skip(&format!("a wrong clock: {why:#}")),
+    };
+    let mut deployment = Deployment::start(1, "").unwrap();
+    restart_ahead(&mut deployment, &clocks, 365 * DAY_S);
+    let mut client = deployment.client(&deployment.nodes[0].resp()).unwrap();
+    client.ask("XADD orders * item 7");
+    clocks.set(0, 0).unwrap();
+    wait_listed(&deployment, &[("shard_clock", 0)]);
+
+    let now_s: i64 = texts(&client.ask("TIME"))[0].parse().unwrap();
+    let expire = format!("EXPIREAT orders {}", now_s + DAY_S);
+    // The stamps follow the corrected clock a few seconds after the status.
+    let are_stamps_right =
+        || deployment.run("shards lower-clock --dry-run").unwrap().contains(" is at ");
+    until_true("the stamps to go back", HANG_LIMIT, are_stamps_right).unwrap();
+    assert!(client.text(&expire).contains("the shard's clock is ahead"));
+    deployment.assert_refused("shards lower-clock", "add --yes");
+    let lowered = deployment.run("shards lower-clock --yes").unwrap();
+    assert!(lowered.contains("  id        orders\n"), "{lowered}");
+    wait_listed(&deployment, &[]);
+    assert_eq!([&expire, "XLEN orders"].map(|line| client.text(line)), [":1", ":1"]);
 }

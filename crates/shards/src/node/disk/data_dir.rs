@@ -37,6 +37,7 @@ impl DataDir {
         let path = options.data_dir.clone();
         let lock = DataLock::take(&**disk, &path)?;
         let found = guard::inspect(&**disk, &path, options.node)?;
+        guard::check_uncontradicted(&**disk, &path)?;
         volume::ballast(options, disk).release_before_opening()?;
         let (identity, witness) = match found {
             Found::Nothing => (None, Witness::default()),

@@ -11,6 +11,7 @@ use store::{Shrinking, Store};
 use streams::{Dialect, State};
 use tokio::time::{Instant, timeout, timeout_at};
 
+use crate::api::format::InUse;
 use crate::api::status::DiskSpace;
 use crate::node::common::{CommonParts, saturating_usize};
 use crate::node::disk::data_dir::DataDir;
@@ -50,6 +51,7 @@ pub(crate) struct Storage {
     gauge: Arc<DiskGauge>,
     clock: Arc<dyn Clock>,
     dialect: Option<&'static dyn Dialect>,
+    format: InUse,
     data_dir: Arc<DataDir>,
     on_broken: OnBroken,
     had_damage_notes: bool,
@@ -96,6 +98,7 @@ impl Storage {
             gauge: gauge.clone(),
             clock: environment.clock.clone(),
             dialect: environment.dialect,
+            format: parts.router.format.clone(),
             data_dir: data_dir.clone(),
             on_broken: data_dir.on_broken(fatal),
             had_damage_notes: !notes.is_empty(),
@@ -169,6 +172,7 @@ impl Storage {
             store: self.store.clone(),
             offload: self.offload().clone(),
             machine,
+            format: self.format.clone(),
             fatal: self.on_broken.clone(),
             dirty: Box::new(move |bytes| cache.set_dirty(shard, bytes)),
         }

@@ -29,7 +29,7 @@ use crate::peers::router::call::{IncomingCall, Method};
 use crate::replica::fork::Forked;
 use crate::replica::repair;
 use crate::replica::repair::RefillError;
-use crate::replica::state::RootMeta;
+use crate::replica::root_meta::RootMeta;
 use crate::runtime::types::{
     DecodeError, LogId, Membership, Reader, SnapshotMeta, StoredMembership, log_id,
 };

@@ -23,6 +23,7 @@ use crate::node::replicas::keeper::{ReplicaKeeper, all_shards};
 use crate::node::split::state::fork_of;
 use crate::node::status::delays::Delays;
 use crate::node::status::{storage, zones};
+use crate::peers::clock::LeaderClock;
 
 const FREE_SPACE: &str = "enlarge its volume, or delete data with XTRIM or DEL";
 
@@ -32,6 +33,7 @@ pub(crate) struct Diagnoser {
     /// Problems that the rest of the program has found.
     board: ProblemBoard,
     link: Arc<dyn Link>,
+    clock: Arc<LeaderClock>,
     data_dir: PathBuf,
     gauge: Arc<DiskGauge>,
     groups: Arc<Groups>,
@@ -53,6 +55,7 @@ impl Diagnoser {
             me: parts.me,
             board: parts.options.problems.clone(),
             link: parts.environment.link.clone(),
+            clock: parts.clock.clone(),
             data_dir: parts.options.data_dir.clone(),
             gauge: parts.gauge.clone(),
             groups,
@@ -81,6 +84,8 @@ impl Diagnoser {
             problems.extend(self.disk(peer));
         }
         problems.extend(clocks(status));
+        problems.extend(self.clock.awaited_jump().map(problem::of_clock_jump));
+        problems.extend(problem::of_shard_clocks(&status.shards));
         let unrepaired = self.keeper.unrepaired.all();
         problems.extend(storage::archive_damage(status, &unrepaired));
         problems.extend(storage::stuck_shards(self.me, &unrepaired));

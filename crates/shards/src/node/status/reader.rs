@@ -5,9 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::{Clock, NodeId, ShardId};
+use streams::command::Stamp;
 use topology::{Addresses, Meta, NodeState, Split};
 
 use crate::api::options::Options;
+use crate::api::settings::LAST_BACKUP;
 use crate::api::status::{
     NodeStatus, PeerStatus, ShardPlacement, ShardStatus, SplitStatus, reaches_majority,
 };
@@ -98,10 +100,12 @@ impl StatusReader {
     /// The status of a replica, with what depends on the time.
     fn of_replica(&self, group: &Group, is_full: bool) -> ShardStatus {
         let mut status = group.status(is_full);
-        if status.scheduled_count > 0 {
+        if !group.shard.is_meta() {
             let now_ms = self.leader_clock.median_ms();
-            let overdue_ms = |data: &mut Data| data.state().scheduled_overdue_ms(now_ms);
-            status.scheduled_overdue_ms = group.replica.with(overdue_ms);
+            group.replica.with(|data: &mut Data| {
+                status.scheduled_overdue_ms = data.state().scheduled_overdue_ms(now_ms);
+                status.clock_ahead_ms = data.state().clock_ahead_ms(Stamp { now_ms }).unwrap_or(0);
+            });
         }
         status
     }
@@ -149,6 +153,7 @@ impl StatusReader {
             format: meta.format(),
             formed: self.formation.has_formed(),
             map: meta.map(),
+            last_backup_s: meta.settings().values.get(LAST_BACKUP).copied().unwrap_or(0),
             ..NodeStatus::default()
         }
     }

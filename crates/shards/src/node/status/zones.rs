@@ -39,17 +39,34 @@ fn exposed(meta: &Meta) -> Vec<Problem> {
             by_zone.entry(zone).or_default().push(*shard);
         }
     }
+    let drained = in_drained_zones(meta);
     let problem = |(zone, shards): (&Zone, Vec<ShardId>)| {
         let are_moving = shards.iter().all(|shard| meta.placements()[shard].is_moving());
-        let next_step = if are_moving {
-            "wait: replicas are moving"
-        } else {
-            "run nodes in at least three zones; replicas move once all nodes are up. If one \
-                 zone is intended, remove node.zone from all nodes"
+        let next_step = match drained.first() {
+            _ if are_moving => "wait: replicas are moving".to_owned(),
+            Some(first) => format!(
+                "end the drain of {}, as with `weir node drain {first} --undo`: no other node of such \
+                 a zone takes replicas",
+                named("node", &drained)
+            ),
+            None => {
+                "run nodes in at least three zones; replicas move once all nodes are up. If one \
+                     zone is intended, remove node.zone from all nodes"
+                    .to_owned()
+            }
         };
         let cause =
             format!("without zone {zone}, {} would have no majority", named("shard", shards));
         ProblemKind::Zone.at(None, cause, next_step)
     };
     by_zone.into_iter().map(problem).collect()
+}
+
+/// The drained nodes of the zones that have no active one.
+fn in_drained_zones(meta: &Meta) -> Vec<NodeId> {
+    let active = meta.nodes_that(|state| state == NodeState::Active);
+    let is_served =
+        |node: &NodeId| active.iter().any(|it| meta.zone_of(*it) == meta.zone_of(*node));
+    let drained = meta.nodes_that(|state| state == NodeState::Draining);
+    drained.into_iter().filter(|node| !is_served(node)).collect()
 }

@@ -64,9 +64,11 @@ pub(crate) enum Method {
     Loss,
     /// Asks how far a replica gets in its log, before lost blocks are written off.
     Position,
+    /// Asks a leader for the last terms of its log.
+    History,
 }
 
-const METHODS: [Method; 24] = [
+const METHODS: [Method; 25] = [
     Method::Vote,
     Method::PreVote,
     Method::Transfer,
@@ -91,6 +93,7 @@ const METHODS: [Method; 24] = [
     Method::Figures,
     Method::Loss,
     Method::Position,
+    Method::History,
 ];
 
 impl Method {
@@ -126,6 +129,7 @@ impl Method {
             | Method::Fork
             | Method::Loss
             | Method::Position
+            | Method::History
             | Method::Probe => Lane::Urgent,
         }
     }

@@ -8,7 +8,7 @@ use transport::Envelope;
 
 /// How long the fastest frame determines a peer's clock. Longer than an overloaded machine delays
 /// every frame, shorter than a clock may be wrong unnoticed.
-const CLOCK_KEPT: Duration = Duration::from_secs(5);
+pub(crate) const CLOCK_KEPT: Duration = Duration::from_secs(5);
 
 /// What this node knows of a peer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

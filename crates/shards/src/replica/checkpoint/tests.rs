@@ -189,7 +189,7 @@ fn a_checkpoint_takes_everything_that_was_applied_to_the_store() {
     assert!(applied.is_some() && !process.replica.has_changes());
     drop(process);
     let root = storage.store.root(SHARD).unwrap().unwrap();
-    let meta = crate::replica::state::RootMeta::decode(&root.meta).unwrap();
+    let meta = crate::replica::root_meta::RootMeta::decode(&root.meta).unwrap();
     assert_eq!(meta.snapshot.last_log_id, applied);
 }
 

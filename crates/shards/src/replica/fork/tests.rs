@@ -52,6 +52,7 @@ struct SplittingShard {
 
 fn open(store: &Arc<dyn Store>, journal: &Journal, memory: usize) -> (Arc<Replica>, Checkpointer) {
     let replica = Replica::open(Setup {
+        format: Default::default(),
         shard: OLD,
         journal: journal.clone(),
         store: store.clone(),

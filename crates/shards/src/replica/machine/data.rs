@@ -200,13 +200,14 @@ impl Data {
     ) -> Vec<Command> {
         // Any log entry switches the rules. Without one, an idle shard would keep the old ones.
         let has_old_rules = self.state.rules() < rules && self.state.keys_count() > 0;
+        let mut commands = Vec::from_iter(self.state.is_clamping().then_some(Command::ClampTimes));
         if !has_old_rules && !self.state.has_expiring() && !self.state.has_upkeep() {
-            return Vec::new();
+            return commands;
         }
         let stamp = stamp();
-        let needs_tick = has_old_rules || self.state.is_due(stamp);
-        let tick = needs_tick.then_some(Command::ExpireDue);
-        let mut commands = Vec::from_iter(tick);
+        let may_tick = self.state.clock_ahead_ms(stamp).is_none();
+        let needs_tick = has_old_rules && may_tick || self.state.is_due(stamp);
+        commands.extend(needs_tick.then_some(Command::ExpireDue));
         // A block that can't be read here is reported when a command or a query needs it.
         drop(self.blocks.open(|blocks| {
             let found = self.state.search_upkeep(blocks, stamp, position);

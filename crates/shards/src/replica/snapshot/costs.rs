@@ -85,6 +85,7 @@ impl Node {
     fn start(storage: NodeStorage, budget_bytes: Option<u64>) -> Self {
         let store = open_store(&storage, budget_bytes);
         let replica = Replica::open(Setup {
+            format: Default::default(),
             shard: SHARD,
             journal: storage.journal().0,
             store: store.clone(),

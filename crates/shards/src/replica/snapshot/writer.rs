@@ -21,7 +21,8 @@ use super::ranges::{BlockRange, BlockRanges};
 use super::staging::{StagedParts, Target};
 use super::walk::list_blocks;
 use super::{KEEP, SnapshotError, Staged, TAG_END, TAG_PARTS, checked};
-use crate::replica::state::{Replica, RootMeta};
+use crate::replica::root_meta::RootMeta;
+use crate::replica::state::Replica;
 use crate::runtime::offload::Offload;
 use crate::runtime::types::Reader;
 

@@ -62,6 +62,7 @@ impl Query {
 
             // All keys of a shard
             Self::KeysCount => reads(Streams, Keys::None),
+            Self::KeysAhead { .. } => reads(WholeRules, Keys::None),
             Self::KeyAt { .. } => reads(Streams, Keys::None),
             Self::Keys { pattern } => reads(Streams, Keys::None).with(pattern),
             Self::Scan { pattern, only, .. } => {

@@ -23,12 +23,18 @@ const RELEASED_FORMAT: u32 = 12;
 const RELEASED_TAGS: &str = include_str!("../../../tests/golden/released_tags.txt");
 
 /// A reply has no row with its feature. These are the tags that only the rules of a feature bring.
-const NEW_IN_REPLIES: [(&str, u8, Feature); 6] = [
+const NEW_IN_REPLIES: [(&str, u8, Feature); 12] = [
     ("reply", ReplyTag::LongRange as u8, Feature::WholeRules),
     ("refusal", RefusalTag::ReadTooLarge as u8, Feature::WholeRules),
     ("refusal", RefusalTag::PatternTooSlow as u8, Feature::WholeRules),
     ("refusal", RefusalTag::Interrupted as u8, Feature::WholeRules),
     ("refusal", RefusalTag::TrimReadsTooMuch as u8, Feature::WholeRules),
+    ("reply", ReplyTag::KeysAhead as u8, Feature::WholeRules),
+    ("refusal", RefusalTag::ClockAhead as u8, Feature::WholeRules),
+    ("TimeAhead", 0, Feature::WholeRules),
+    ("TimeAhead", 1, Feature::WholeRules),
+    ("TimeAhead", 2, Feature::WholeRules),
+    ("TimeAhead", 3, Feature::WholeRules),
     ("refusal of a script", 6, Feature::WholeRules),
 ];
 

@@ -26,7 +26,7 @@ fn assert_same(evicted: &Evicted, plain: &Plain, from: &[u8]) {
     assert_eq!(evicted.by_key(from).map(pair).collect::<Vec<_>>(), later);
     let mut all: Vec<_> = plain.clone().into_iter().collect();
     all.sort_by_key(|(_, number)| *number);
-    assert_eq!(evicted.by_number().map(pair).collect::<Vec<_>>(), all);
+    assert_eq!(evicted.by_number(StreamNumber(0)).map(pair).collect::<Vec<_>>(), all);
     assert_eq!(evicted.len(), plain.len());
     for (key, number) in all {
         assert_eq!(evicted.get(&key).unwrap().0, stub(&key, number));

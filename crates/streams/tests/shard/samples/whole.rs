@@ -1,6 +1,8 @@
 //! Samples of what format 13 adds.
 
 use base::EntryId;
+use streams::clock::{AheadPage, TimeAhead};
+use streams::command::Command;
 use streams::error::Refusal;
 use streams::id::StreamNumber;
 use streams::long_range::RangeRest;
@@ -19,10 +21,15 @@ fn rest() -> RangeRest {
     }
 }
 
+pub(super) fn commands() -> Vec<Command> {
+    vec![Command::LowerClock, Command::ClampTimes]
+}
+
 pub(super) fn queries() -> Vec<Query> {
     vec![
         Query::RangeRest(rest()),
         Query::OldestUnacknowledged { key: "orders".into(), group: "workers".into() },
+        Query::KeysAhead { position: 300 },
     ]
 }
 
@@ -34,5 +41,12 @@ pub(super) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
         Reply::Refused(Refusal::PatternTooSlow),
         Reply::Refused(Refusal::Interrupted(Box::new(over_limit))),
         Reply::Refused(Refusal::TrimReadsTooMuch),
+        Reply::Refused(Refusal::ClockAhead),
+        Reply::KeysAhead(AheadPage {
+            ahead_ms: 20_000,
+            wrong_ms: 30_000,
+            keys: TimeAhead::ALL.map(|time| ("orders".into(), time)).into(),
+            next: 7,
+        }),
     ]
 }

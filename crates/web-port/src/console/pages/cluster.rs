@@ -3,8 +3,9 @@
 use base::{NodeId, ShardId};
 use maud::{Markup, html};
 use service::metrics::figures::{Figures, ShardFigures};
+use service::metrics::last_backup_s;
 use service::rights::Operation;
-use shards::{NodeState, NodeStatus, PeerStatus, ShardPlacement, SplitStage};
+use shards::{NodeState, NodeStatus, PeerStatus, ShardPlacement, SplitStage, Zone};
 
 use crate::console::history::Nodes;
 use crate::console::view::layout::Page;
@@ -34,19 +35,26 @@ const SHARD_COLUMNS: [Column; 4] = [
 
 pub(crate) async fn show(visit: &Visit<'_>) -> Page {
     let (survey, sample) = tokio::join!(visit.site.survey(), visit.history.sample(visit.site));
-    let (status, _) = survey;
+    let (status, diagnosis) = survey;
     let (nodes, _) = sample;
-    let node_rows = status.peers.iter().map(|peer| node_row(visit, peer, nodes.get(&peer.node)));
+    let node_rows = status
+        .peers
+        .iter()
+        .map(|peer| node_row(visit, peer, diagnosis.zones.get(&peer.node), nodes.get(&peer.node)));
     let shard_rows = status.all_shards().into_iter().map(|it| shard_row(&status, &nodes, &it));
     let body = html! {
-        (figures(&status))
+        (figures(&status, visit.now_ms))
         (parts::card("nodes", "Nodes", table(&NODE_COLUMNS, node_rows)))
         (parts::card("shards", "Shards", table(&SHARD_COLUMNS, shard_rows)))
     };
     Page::new(View::Cluster, "Cluster", body).live(true)
 }
 
-fn figures(status: &NodeStatus) -> Markup {
+fn figures(status: &NodeStatus, now_ms: u64) -> Markup {
+    let last_backup = match last_backup_s(status) {
+        0 => "none".to_owned(),
+        seconds => units::ago(now_ms.saturating_sub(seconds * 1000)),
+    };
     let connected_count = status.peers.iter().filter(|it| it.connected).count();
     let shards_count = status.map.as_ref().map_or(0, |map| map.len());
     parts::figures(&[
@@ -54,16 +62,23 @@ fn figures(status: &NodeStatus) -> Markup {
         ("Shards", shards_count.to_string()),
         ("Replicas of each", status.replicas.to_string()),
         ("Format", status.format.to_string()),
+        ("Last backup", last_backup),
     ])
 }
 
 /// `figures` is `None` if the node has sent none.
-fn node_row(visit: &Visit<'_>, peer: &PeerStatus, figures: Option<&Figures>) -> Markup {
+fn node_row(
+    visit: &Visit<'_>,
+    peer: &PeerStatus,
+    zone: Option<&Zone>,
+    figures: Option<&Figures>,
+) -> Markup {
     let measured = figures.filter(|_| visit.client.may(Operation::Monitor, []));
     let clock_offset_ms = peer.clock_offset_ms.filter(|_| peer.connected);
     html! {
         td {
             strong { (peer.node) }
+            @if let Some(zone) = zone { " " span.tag { (zone) } }
             small.muted.wide { (peer.resp) }
         }
         td { (node_state(peer, figures)) }

@@ -221,7 +221,8 @@ fn of_shards(first: &NodeStatus, shards: &[ShardView]) -> Vec<Problem> {
     let differing = those(|it| it.differ);
     if !differing.is_empty() {
         let cause = format!("the replicas of {} have different states", named("shard", differing));
-        let next_step = "make a backup, and please report this bug";
+        let next_step = "write nothing more, and see \"Two histories\" in recovery.md. Unless a node \
+                         has started from an old copy of its data, please report this bug";
         problems.push(ProblemKind::StatesDiffer.at(None, cause, next_step));
     }
     let settled = shards.iter().filter(|it| !it.id.is_meta() && it.moving_to.is_empty());

@@ -2,14 +2,19 @@
 
 use std::time::Duration;
 
-use base::NodeId;
-use shards::ClusterView;
+use base::{NodeId, ShardId};
+use shards::{ClusterView, Shards};
+use streams::command::{Command, ExpireCondition, ExpireTime, GroupStart, ReadFrom, ReadGroup};
+use streams::error::Refusal;
+use streams::query::Query;
+use streams::reply::{Entry, Reply};
 use tokio::time::sleep;
 
-use super::scenario;
+use super::{append, scenario};
 use crate::cluster::Cluster;
 
 const HOUR_MS: u64 = 3_600_000;
+const YEAR_MS: i64 = 365 * 24 * HOUR_MS.cast_signed();
 
 /// The time in the id of an entry that is added now, in milliseconds.
 async fn now_ms(cluster: &Cluster) -> u64 {
@@ -62,4 +67,89 @@ fn balancing_moves_no_leadership_to_a_node_whose_clock_is_off() {
             sleep(Duration::from_millis(40)).await;
         }
     });
+}
+
+impl Cluster {
+    fn jump_clocks(&self, nodes: &[NodeId], by_ms: i64) {
+        nodes.iter().for_each(|id| self.machines[id].clock.jump(by_ms));
+    }
+
+    /// Applies a command in the shard of the key `s`.
+    async fn write_to_s(&self, command: Command) -> Reply<Entry> {
+        let node = self.node(NodeId(1));
+        node.write(node.shard_of(b"s"), command).await.unwrap()
+    }
+}
+
+#[test]
+fn a_majority_that_is_a_year_ahead_for_a_while_leaves_no_trace_whoever_leads() {
+    scenario(async |cluster| {
+        let before = now_ms(cluster).await;
+        sleep(Duration::from_secs(6)).await;
+        let majority = [NodeId(1), NodeId(2)];
+        cluster.jump_clocks(&majority, YEAR_MS);
+        cluster.lists(&cluster.all(), &["clock 3", "clock_jump"]).await;
+        for leader in majority {
+            cluster.hand_over(leader).await;
+            sleep(Duration::from_secs(15)).await;
+            assert!(now_ms(cluster).await < before + HOUR_MS);
+        }
+        cluster.jump_clocks(&majority, -YEAR_MS);
+        cluster.lists(&cluster.all(), &[]).await;
+    });
+}
+
+#[test]
+fn shards_that_have_started_a_year_ahead_destroy_nothing_more_and_are_lowered() {
+    scenario(async |cluster| {
+        let key = || "s".into();
+        let tomorrow_ms = now_ms(cluster).await + 24 * HOUR_MS;
+        let time = ExpireTime::AtMs(tomorrow_ms.cast_signed());
+        let expire = || Command::Expire { key: key(), time, condition: ExpireCondition::Always };
+        cluster.jump_clocks(&cluster.all(), YEAR_MS);
+        cluster.crash_and_start_all().await;
+        cluster.ready().await;
+        append(&cluster.node(NodeId(1)), key(), "job").await;
+        cluster.write_to_s(deliver_to_new_group(cluster).await).await;
+
+        cluster.jump_clocks(&cluster.all(), -YEAR_MS);
+        cluster.lists(&cluster.all(), &["shard_clock"]).await;
+        sleep(Duration::from_secs(12)).await;
+        assert_eq!(cluster.write_to_s(expire()).await, Reply::Refused(Refusal::ClockAhead));
+
+        for shard in [ShardId(0), ShardId(1)] {
+            cluster.node(NodeId(1)).write(shard, Command::LowerClock).await.unwrap();
+        }
+        cluster.crash_and_start_all().await;
+        cluster.ready().await;
+        cluster.lists(&cluster.all(), &[]).await;
+        assert_eq!(cluster.write_to_s(expire()).await, Reply::Count(1));
+        sleep(Duration::from_secs(3)).await;
+        let node = cluster.node(NodeId(1));
+        let query = Query::Consumers { key: key(), group: "g".into() };
+        let Ok(Reply::Consumers(consumers)) = node.read(node.shard_of(b"s"), query).await else {
+            panic!("the stream is gone");
+        };
+        assert!(consumers[0].idle_ms >= 2000, "{consumers:?}");
+        cluster.agree().await;
+    });
+}
+
+/// Creates the group `g` of the stream `s`, and returns a read of its entries.
+async fn deliver_to_new_group(cluster: &Cluster) -> Command {
+    let create = Command::GroupCreate {
+        key: "s".into(),
+        group: "g".into(),
+        start: GroupStart::After(base::EntryId::MIN),
+        make_stream: false,
+        entries_read: None,
+    };
+    assert_eq!(cluster.write_to_s(create).await, Reply::Ok);
+    Command::ReadGroup(ReadGroup {
+        group: "g".into(),
+        consumer: "ann".into(),
+        count: 1,
+        streams: vec![("s".into(), ReadFrom::New)],
+        ..ReadGroup::default()
+    })
 }

@@ -29,7 +29,7 @@ impl Cluster {
     }
 
     /// Waits until each of these nodes lists exactly these problems.
-    async fn lists(&self, nodes: &[NodeId], expected: &[&str]) {
+    pub(super) async fn lists(&self, nodes: &[NodeId], expected: &[&str]) {
         for _ in 0..600 {
             if nodes.iter().all(|node| self.problems(*node) == expected) {
                 return;

@@ -90,3 +90,16 @@ fn a_majority_in_one_zone_is_a_problem_until_a_third_zone_has_a_node() {
         assert_eq!(cluster.zone_problems(), [""; 0]);
     });
 }
+
+#[test]
+fn a_zone_that_is_drained_is_named_as_the_cause() {
+    scenario_with(two_nodes_in_each_of_three_zones, async |cluster| {
+        cluster.spread().await;
+        for node in cluster.zone_with(NodeId(6)) {
+            cluster.change(MemberChange::Drain(node)).await;
+            cluster.spread().await;
+        }
+        let problems = cluster.node(NodeId(1)).diagnosis().problems;
+        assert!(problems[0].next_step.starts_with("end the drain of nodes 5, 6"), "{problems:?}");
+    });
+}

@@ -82,6 +82,7 @@ fn open(store: &Memory, journal: &Journal, offload: &Offload, budgets: Budgets) 
     let store = Arc::new(store.clone());
     let cache = Arc::new(BlockCache::new(cache_bytes));
     let replica = Replica::open(Setup {
+        format: Default::default(),
         shard: SHARD,
         journal: journal.clone(),
         store: store.clone(),

@@ -1,0 +1,42 @@
+//! A shard whose clock has run ahead of its nodes' clocks, and the times that it leaves behind.
+
+use bytes::Bytes;
+
+/// A part of the list of keys with times from a clock that was ahead.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AheadPage {
+    /// How far the shard clock is ahead of the leader's; 0 unless it is far ahead.
+    pub ahead_ms: u64,
+    /// The shard clock while it was ahead; 0 if it never was, or the time has caught up with it.
+    pub wrong_ms: u64,
+    pub keys: Vec<(Bytes, TimeAhead)>,
+    /// The SCAN position of the next part; 0 at the end.
+    pub next: u64,
+}
+
+/// A time that a client has seen, and which therefore stays when the shard clock is lowered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TimeAhead {
+    /// The stream's last id.
+    Id,
+    Expiry,
+    /// The end of a group's pause.
+    Pause,
+    /// The stream has scheduled entries. Only their pages tell whether one is due that late.
+    Schedule,
+}
+
+impl TimeAhead {
+    /// In the order of the numbers by which they are encoded.
+    pub const ALL: [Self; 4] = [Self::Id, Self::Expiry, Self::Pause, Self::Schedule];
+
+    /// The name in the gRPC API.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Id => "id",
+            Self::Expiry => "expiry",
+            Self::Pause => "pause",
+            Self::Schedule => "schedule",
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! Lowers a shard clock that has run ahead, and clamps the times that it has left, in bounded steps.
+
+use std::sync::Arc;
+
+use crate::api::error::{Fault, Refusal};
+use crate::api::id::StreamNumber;
+use crate::api::reply::Reply;
+use crate::data::clamp::{Clamp, Lowering};
+use crate::shard::dirty;
+
+use super::context::{ApplyContext, Outcome};
+
+/// The work of one step, which then takes a few milliseconds. A clamped time counts as 1.
+const WORK_MAX: usize = 2000;
+
+/// The work that a stream counts as. Some replicas have to load it, and all must stop at the same one.
+const STREAM_WORK: usize = 20;
+
+impl ApplyContext<'_> {
+    /// The reply is the number of milliseconds by which the clock has gone back.
+    pub(super) fn lower_clock(&mut self) -> Outcome {
+        let state = &mut *self.state;
+        let Some(ahead_ms) = state.clock_ahead_ms(self.stamp) else { return Ok(Reply::Count(0)) };
+        state.lowering = Some(Lowering { from_ms: self.now_ms, unclamped: Some(StreamNumber(0)) });
+        state.clock = self.stamp;
+        // The last id of a stream no longer tells when it was last used.
+        state.defaults = Arc::new(state.defaults.restarted_at(self.stamp.now_ms));
+        state.agenda = None;
+        // Their times are spread over their stored pieces, and their clients can start again.
+        state.discard_restoring(|_| true);
+        state.dirty.parts += 1;
+        Ok(Reply::Count(ahead_ms))
+    }
+
+    /// The reply is 1 if further steps are needed.
+    pub(super) fn clamp_times(&mut self) -> Outcome {
+        let Some(mut lowering) = self.state.lowering else { return Ok(Reply::Count(0)) };
+        let mut work = 0;
+        while work < WORK_MAX
+            && let Some(from) = lowering.unclamped
+        {
+            let Some(number) = self.state.listed_from(from).next().map(|it| it.number()) else {
+                lowering.unclamped = None;
+                break;
+            };
+            let times_max = WORK_MAX - work;
+            let clamped_count = self.clamp_stream(number, times_max)?;
+            let is_finished = clamped_count < times_max;
+            lowering.unclamped = Some(StreamNumber(number.0 + u64::from(is_finished)));
+            work += STREAM_WORK + clamped_count;
+        }
+        self.state.lowering = Some(lowering);
+        self.state.dirty.parts += 1;
+        Ok(Reply::Count(lowering.unclamped.is_some().into()))
+    }
+
+    /// Clamps up to `times_max` times, and returns their number. Without any, the stream is unchanged.
+    fn clamp_stream(&mut self, number: StreamNumber, times_max: usize) -> Result<usize, Fault> {
+        let Some(key) = self.state.listed_as(number).map(|it| it.to_key()) else { return Ok(0) };
+        self.state.load_key(self.blocks, &key)?;
+        let Some(stream) = self.state.streams.get_mut(&number) else { return Ok(0) };
+        stream.forget_sightings_after(self.now_ms);
+        let clamp = Clamp::after_lowering(self.now_ms);
+        let times: Vec<_> = stream.times_ahead(clamp).take(times_max).collect();
+        if !times.is_empty()
+            && let Some(stream) = self.state.numbered_mut(number)
+        {
+            times.iter().for_each(|time| stream.clamp(time, clamp));
+            self.state.dirty.bytes += times.len() * dirty::RECORD_BYTES;
+        }
+        Ok(times.len())
+    }
+
+    /// Refuses a time that has passed only by a shard clock that is ahead: the key would be gone at once.
+    pub(super) fn check_expiry(&self, at_ms: u64) -> Result<(), Refusal> {
+        let is_between = self.stamp.now_ms < at_ms && at_ms <= self.now_ms;
+        let is_ahead = self.state.clock_ahead_ms(self.stamp).is_some();
+        if is_between && is_ahead && self.state.rules.are_whole() {
+            Err(Refusal::ClockAhead)
+        } else {
+            Ok(())
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! Finds the times of a stream that lie in the future and that no client has seen, and sets them to
+//! the present. They are left by a shard clock that was ahead.
+
+use base::EntryId;
+use bytes::Bytes;
+
+use crate::api::id::StreamNumber;
+use crate::api::limits::{CLOCK_AHEAD_MS_MAX, POLICY_MS_MAX};
+
+use super::claim_order::Kind;
+use super::group::{ConsumerNumber, Group, Owner, Pending};
+use super::stream::Stream;
+
+/// The last lowering of the shard clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Lowering {
+    /// The shard clock before it.
+    pub(crate) from_ms: u64,
+    /// The streams from this number on may have times that are yet to be clamped; `None` once all
+    /// are. A copy of such a stream gets a higher number, and a renamed one keeps its own.
+    pub(crate) unclamped: Option<StreamNumber>,
+}
+
+/// Which times are clamped, and to what.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Clamp {
+    now_ms: u64,
+    /// The latest time that stays, of something that has happened.
+    past_ms: u64,
+    /// The latest time of a retry that stays.
+    retry_ms: u64,
+}
+
+/// Where a stream keeps a time.
+pub(crate) enum StoredTime {
+    Touched,
+    /// A request id, by the number of its addition.
+    Addition(u64),
+    Consumer {
+        group: Bytes,
+        number: ConsumerNumber,
+    },
+    Pending {
+        group: Bytes,
+        id: EntryId,
+    },
+}
+
+impl Clamp {
+    /// After the shard clock was lowered. Nothing tells how long a retry was meant to wait, so all are
+    /// due at once.
+    pub(crate) fn after_lowering(now_ms: u64) -> Self {
+        Self { now_ms, past_ms: now_ms, retry_ms: now_ms }
+    }
+
+    /// For a key from a backup. The times that a right clock could have made stay.
+    pub(crate) fn for_restore(now_ms: u64) -> Self {
+        let past_ms = now_ms.saturating_add(CLOCK_AHEAD_MS_MAX);
+        Self { now_ms, past_ms, retry_ms: past_ms.saturating_add(POLICY_MS_MAX) }
+    }
+
+    fn latest_ms(self, kind: Kind) -> u64 {
+        match kind {
+            Kind::Released => self.retry_ms,
+            Kind::Delivered => self.past_ms,
+        }
+    }
+
+    fn is_ahead(self, pending: &Pending) -> bool {
+        match pending.owner {
+            Owner::Released { turn } => turn > self.retry_ms,
+            Owner::Consumer(_) => pending.delivered_ms > self.past_ms,
+        }
+    }
+}
+
+impl Stream {
+    /// The times to clamp. Pending entries cost time only if they are found.
+    pub(crate) fn times_ahead(&self, clamp: Clamp) -> impl Iterator<Item = StoredTime> {
+        let touched = self.touched_ms.filter(|ms| *ms > clamp.past_ms).map(|_| StoredTime::Touched);
+        let additions = self.idempotence.additions.iter();
+        let additions = additions.filter(move |(_, it)| it.added_ms > clamp.past_ms);
+        let additions = additions.map(|(number, _)| StoredTime::Addition(*number));
+        let of_groups = self.groups.iter().flat_map(move |(name, it)| it.times_ahead(name, clamp));
+        touched.into_iter().chain(additions).chain(of_groups)
+    }
+
+    pub(crate) fn clamp(&mut self, time: &StoredTime, Clamp { now_ms, .. }: Clamp) {
+        match time {
+            StoredTime::Touched => {
+                self.touched_ms = Some(now_ms);
+                self.changed.touched = true;
+            }
+            StoredTime::Addition(number) => {
+                if let Some(addition) = self.idempotence.additions.get_mut(number) {
+                    addition.added_ms = now_ms;
+                }
+            }
+            StoredTime::Consumer { group, number } => {
+                let group = self.group_mut(group);
+                if let Some(consumer) = group.and_then(|it| it.consumers.get_mut(number)) {
+                    consumer.seen_ms = consumer.seen_ms.min(now_ms);
+                    consumer.active_ms = consumer.active_ms.map(|ms| ms.min(now_ms));
+                }
+            }
+            StoredTime::Pending { group, id } => {
+                if let Some(group) = self.group_mut(group) {
+                    group.clamp_pending(*id, now_ms);
+                }
+            }
+        }
+    }
+
+    /// Forgets the sightings of consumers that only the leader knows, if they lie in the future.
+    pub(crate) fn forget_sightings_after(&mut self, now_ms: u64) {
+        for group in self.groups.values_mut() {
+            let ahead = group.consumers.iter().filter(|(_, it)| it.seen_by_leader_ms > now_ms);
+            for number in Vec::from_iter(ahead.map(|(number, _)| *number)) {
+                if let Some(consumer) = group.consumers.get_unstored_mut(&number) {
+                    consumer.seen_by_leader_ms = 0;
+                }
+            }
+        }
+    }
+}
+
+impl Group {
+    fn times_ahead(&self, name: &Bytes, clamp: Clamp) -> impl Iterator<Item = StoredTime> {
+        let consumers = self.consumers.iter();
+        let consumers = consumers
+            .filter(move |(_, it)| it.seen_ms.max(it.active_ms.unwrap_or(0)) > clamp.past_ms)
+            .map(|(number, _)| StoredTime::Consumer { group: name.clone(), number: *number });
+        let pending = self.pending_ahead(clamp);
+        consumers.chain(pending.map(|id| StoredTime::Pending { group: name.clone(), id }))
+    }
+
+    fn pending_ahead(&self, clamp: Clamp) -> impl Iterator<Item = EntryId> {
+        let claimable = self.claim_order.tiers().flat_map(move |tier| {
+            let latest_ms = clamp.latest_ms(tier.kind);
+            tier.rev().take_while(move |it| it.at > latest_ms).map(|it| it.id)
+        });
+        // These are not in the claim order, but XCLAIM and XPENDING use their times.
+        let marked = self.has_marked_deleted().then(|| self.pending.iter()).into_iter().flatten();
+        let marked = marked.filter(move |(_, it)| it.entry_deleted && clamp.is_ahead(it));
+        claimable.chain(marked.map(|(id, _)| *id))
+    }
+
+    fn clamp_pending(&mut self, id: EntryId, now_ms: u64) {
+        let Some(&pending) = self.pending.get(&id) else { return };
+        let clamped = match pending.owner {
+            Owner::Released { .. } => {
+                Pending { owner: Owner::Released { turn: now_ms }, ..pending }
+            }
+            Owner::Consumer(_) => Pending { delivered_ms: now_ms, ..pending },
+        };
+        self.set_pending(id, clamped);
+    }
+}

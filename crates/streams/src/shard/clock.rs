@@ -1,0 +1,19 @@
+//! Whether the shard clock is ahead of the leader's, and whether its lowering is finished.
+
+use crate::api::command::Stamp;
+use crate::api::limits::CLOCK_AHEAD_MS_MAX;
+
+use super::state::State;
+
+impl State {
+    /// How far the shard clock is ahead of `stamp`, if that is more than leaders ever differ.
+    pub fn clock_ahead_ms(&self, stamp: Stamp) -> Option<u64> {
+        let ahead_ms = self.clock.now_ms.saturating_sub(stamp.now_ms);
+        (ahead_ms > CLOCK_AHEAD_MS_MAX).then_some(ahead_ms)
+    }
+
+    /// Whether [`Command::ClampTimes`](crate::command::Command::ClampTimes) has work to do.
+    pub fn is_clamping(&self) -> bool {
+        self.lowering.is_some_and(|lowering| lowering.unclamped.is_some())
+    }
+}
