@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use object_store::aws::{AmazonS3, AmazonS3Builder};
+use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
 use object_store::{BackoffConfig, Certificate, ClientOptions, RetryConfig};
 
 use crate::error::SetupError;
@@ -36,10 +36,11 @@ enum Credentials {
     Role,
 }
 
-pub(crate) fn client(
+/// A client whose uploads have a checksum, and one whose uploads have none.
+pub(crate) fn clients(
     bucket: &str,
     variables: impl IntoIterator<Item = (String, String)>,
-) -> Result<AmazonS3, SetupError> {
+) -> Result<[AmazonS3; 2], SetupError> {
     let variables = Variables::new(variables);
     let credentials = variables.credentials()?;
     variables.check_texts()?;
@@ -64,7 +65,10 @@ pub(crate) fn client(
             builder = builder.with_config(key, value);
         }
     }
-    builder.with_bucket_name(bucket).build().map_err(|error| SetupError::Client(cause(&error)))
+    let build = |builder: AmazonS3Builder| {
+        builder.with_bucket_name(bucket).build().map_err(|error| SetupError::Client(cause(&error)))
+    };
+    Ok([build(builder.clone().with_checksum_algorithm(Checksum::SHA256))?, build(builder)?])
 }
 
 impl Variables {

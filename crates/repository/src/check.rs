@@ -1,4 +1,4 @@
-//! Verifies backups by reading all their chunks. It changes nothing.
+//! Verifies backups by reading all their chunks. It changes only the notes of known damage.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -48,7 +48,27 @@ impl Repository {
                 checked.damaged.push((backup.name.clone(), losses));
             }
         }
+        // A user who may only read gets the result all the same.
+        if let Err(error) = self.note_findings(&verifier.verified, &checked).await {
+            (self.objects.note)(&format!(
+                "{error}; later backups and prunes know nothing of this check"
+            ));
+        }
         Ok(checked)
+    }
+
+    async fn note_findings(
+        &self,
+        verified: &HashMap<ChunkId, Option<Damage>>,
+        checked: &Checked,
+    ) -> Result<(), Error> {
+        let known = self.damaged_chunks().await?;
+        let losses = checked.damaged.iter().flat_map(|(_, losses)| losses);
+        let found: BTreeSet<ChunkId> = losses.map(|loss| loss.chunk).collect();
+        for chunk in found.difference(&known) {
+            self.note_damaged(chunk).await?;
+        }
+        self.forget_damaged(known.iter().filter(|it| verified.get(it) == Some(&None))).await
     }
 }
 

@@ -34,6 +34,11 @@ impl ChunkId {
         (id.to_string() == format!("{CHUNKS}/{name}")).then_some(id)
     }
 
+    /// Its name within [`CHUNKS`].
+    pub(crate) fn name(&self) -> String {
+        self.to_string().split_off(CHUNKS.len() + 1)
+    }
+
     pub(crate) fn put(&self, out: &mut Vec<u8>) {
         out.put_slice(&self.sum);
         out.put_u64_le(self.writer);

@@ -7,6 +7,7 @@
 //!                     WRITER the id of the backup that uploaded it
 //! running/WRITER      a backup is running; `WRITER.alive` is written again while it makes progress
 //! doomed/ID           the chunks that a prune is deleting
+//! damaged/SUM-WRITER  empty; a check has found that chunk damaged
 //! clock               empty; a prune writes it to learn the store's time
 //! ```
 //!
@@ -19,10 +20,12 @@ mod check;
 mod chunk;
 mod error;
 mod guard;
+mod known_damage;
 mod location;
 mod loss;
 mod manifest;
 mod objects;
+mod packing;
 mod prune;
 mod read;
 mod records;
@@ -40,7 +43,7 @@ pub use location::{Location, LocationError};
 pub use loss::Loss;
 pub use manifest::{Backup, Source, Totals};
 pub use prune::Swept;
-pub use read::Reader;
+pub use read::{Reader, Spans};
 pub use repository::{Listing, Repository};
 pub use retention::Retention;
 pub use streams::restore::{Fingerprint, Item};

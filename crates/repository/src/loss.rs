@@ -17,6 +17,7 @@ pub(crate) struct Flaw {
 /// A damaged chunk, and the keys that cannot be restored because of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Loss {
+    pub(crate) chunk: ChunkId,
     pub object: String,
     pub damage: Damage,
     pub keys: BTreeSet<Bytes>,
@@ -31,6 +32,7 @@ impl Losses {
     /// The loss by a chunk, which the caller completes.
     pub(crate) fn by(&mut self, Flaw { chunk, damage }: Flaw) -> &mut Loss {
         self.0.entry(chunk).or_insert_with(|| Loss {
+            chunk,
             object: chunk.to_string(),
             damage,
             keys: BTreeSet::new(),

@@ -1,18 +1,19 @@
 //! The manifest of a backup in a repository, and its name.
 //!
 //! ```text
-//! manifest   "WEIRREPO", version 1 u8, source u8, number u64, keys u64, bytes u64, uploaded bytes u64,
+//! manifest   "WEIRREPO", version u8, source u8, number u64, keys u64, bytes u64, uploaded bytes u64,
 //!            the first section of a backup in a file: text, shard ..., SHA-256 of all before [32]
 //! source     0 running nodes | 1 stopped nodes | 2 stopped nodes that may lack data
 //! shard      the chunks of its outline: list, the chunks with the places of its spans: list
 //! ```
 //! A list is its count as u32 and its items. `records` describes texts and the names of chunks, the
-//! crate `backup` the section.
+//! crate `backup` the section. The chunks of version 2 may be compressed. It is that of a cluster with format 13
+//! or a later one, which no earlier program can restore.
 
 use std::time::{Duration, UNIX_EPOCH};
 
 use backup::Manifest;
-use base::Fields;
+use base::{Feature, Fields, Format};
 use bytes::{BufMut, Bytes};
 
 use crate::chunk::{ChunkId, sum_of};
@@ -23,12 +24,13 @@ pub(crate) const BACKUPS: &str = "backups";
 
 const MAGIC: [u8; 8] = *b"WEIRREPO";
 const VERSION: u8 = 1;
+const VERSION_COMPRESSED: u8 = 2;
 
 /// The form of a name; each 0 stands for a hexadecimal digit.
 const NAME_PATTERN: &str = "0000-00-00T000000Z-00000000";
 
 /// A complete backup.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Backup {
     pub name: String,
     /// Above that of every backup that was complete when this one began. Clocks decide no order.
@@ -36,12 +38,15 @@ pub struct Backup {
     pub manifest: Manifest,
     pub source: Source,
     pub totals: Totals,
+    /// Whether a check has found damage. Only [`crate::Repository::list_with_damage`] sets it.
+    pub is_damaged: bool,
     pub(crate) shards: Vec<ShardChunks>,
 }
 
 /// Where the data of a backup came from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Source {
+    #[default]
     Running = 0,
     /// Directories of stopped nodes. They may be older than an earlier backup, so the time in the
     /// manifest is that of their last write.
@@ -92,7 +97,15 @@ impl Backup {
 
     /// Whether this backup makes one that was made before it unnecessary.
     pub fn replaces(&self, earlier: &Self) -> bool {
-        self.is_in_series_of(&earlier.manifest) && !self.may_lack_data_of(earlier)
+        let is_as_good = (self.totals.keys > 0 || earlier.totals.keys == 0)
+            && (!self.is_damaged || earlier.is_damaged)
+            && !self.may_lack_data_of(earlier);
+        self.is_in_series_of(&earlier.manifest) && is_as_good
+    }
+
+    /// Whether its chunks may be compressed.
+    pub(crate) fn is_compressed(&self) -> bool {
+        Format::of(self.manifest.format).has(Feature::CompressedBackups)
     }
 
     /// Whether a backup of the same cluster that was made before this one may have more data.
@@ -111,7 +124,7 @@ impl Backup {
 
     pub(crate) fn encode(&self) -> Bytes {
         let mut out = MAGIC.to_vec();
-        out.put_u8(VERSION);
+        out.put_u8(if self.is_compressed() { VERSION_COMPRESSED } else { VERSION });
         out.put_u8(self.source as u8);
         let Totals { keys, bytes, uploaded_bytes } = self.totals;
         [self.number, keys, bytes, uploaded_bytes].into_iter().for_each(|it| out.put_u64_le(it));
@@ -133,7 +146,7 @@ impl Backup {
         }
         let mut from = Fields::new(content, Damage::Malformed);
         match (from.array()?, from.u8()?) {
-            (MAGIC, VERSION) => {}
+            (MAGIC, VERSION | VERSION_COMPRESSED) => {}
             (MAGIC, version) => return Err(Damage::Newer(version)),
             _ => return Err(Damage::Malformed),
         }
@@ -157,7 +170,15 @@ impl Backup {
         if shards.len() != manifest.shards as usize {
             return Err(Damage::Malformed);
         }
-        Ok(Self { name: name.to_owned(), number, manifest, source, totals, shards })
+        Ok(Self {
+            name: name.to_owned(),
+            number,
+            manifest,
+            source,
+            totals,
+            is_damaged: false,
+            shards,
+        })
     }
 }
 

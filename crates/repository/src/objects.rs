@@ -4,12 +4,13 @@
 use std::error::Error as _;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
-use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
+use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, PutResult};
 
 use crate::error::Error;
 
@@ -44,16 +45,58 @@ pub(crate) struct Listed {
 #[derive(Clone)]
 pub(crate) struct Objects {
     pub(crate) store: Arc<dyn ObjectStore>,
+    /// Only a bucket has one.
+    pub(crate) fallback: Option<Arc<Fallback>>,
     /// False for a directory, whose errors don't pass.
     pub(crate) retries: bool,
     /// Tells the user of a delay.
     pub(crate) note: fn(&str),
 }
 
+/// Uploads have a checksum, which a bucket with Object Lock demands. This is for servers that refuse it.
+pub(crate) struct Fallback {
+    without_checksums: Arc<dyn ObjectStore>,
+    is_needed: AtomicBool,
+}
+
+impl Fallback {
+    pub(crate) fn to(without_checksums: Arc<dyn ObjectStore>) -> Arc<Self> {
+        Arc::new(Self { without_checksums, is_needed: AtomicBool::new(false) })
+    }
+
+    async fn put(
+        &self,
+        store: &dyn ObjectStore,
+        path: &Path,
+        content: &Bytes,
+    ) -> object_store::Result<PutResult> {
+        if !self.is_needed.load(Ordering::Relaxed) {
+            match store.put(path, content.clone().into()).await {
+                Err(error)
+                    if matches!(status_of(&error), Some(400 | 501)) && names_checksum(&error) => {}
+                result => return result,
+            }
+        }
+        let put = self.without_checksums.put(path, content.clone().into()).await?;
+        self.is_needed.store(true, Ordering::Relaxed);
+        Ok(put)
+    }
+}
+
+fn names_checksum(error: &object_store::Error) -> bool {
+    error.to_string().to_lowercase().contains("checksum")
+}
+
 impl Objects {
     pub(crate) async fn put(&self, name: &str, content: Bytes) -> Result<(), Error> {
         let path = Path::from(name);
-        self.send("write", name, || self.store.put(&path, content.clone().into())).await.map(drop)
+        let put = || async {
+            match &self.fallback {
+                Some(fallback) => fallback.put(&*self.store, &path, &content).await,
+                None => self.store.put(&path, content.clone().into()).await,
+            }
+        };
+        self.send("write", name, put).await.map(drop)
     }
 
     /// `None` if the object is missing.
@@ -152,15 +195,18 @@ async fn if_present<T>(
     }
 }
 
-/// Whether a server has answered, and would answer the same again. The library has the status of most
-/// responses only in its text.
+/// The library has the status of most responses only in its text.
+fn status_of(error: &object_store::Error) -> Option<u16> {
+    error.to_string().split_once("status code: ")?.1.get(..3)?.parse().ok()
+}
+
+/// Whether a server has answered, and would answer the same again.
 fn is_refusal(error: &object_store::Error) -> bool {
     let text = error.to_string();
-    let status = text.split_once("status code: ").and_then(|(_, rest)| rest.get(..3)?.parse().ok());
-    match status {
+    match status_of(error) {
         Some(408 | 409 | 429) => false,
         // S3 answers 400 if an upload stalls.
-        Some(300..500_u16) => !matches!(element(&text, "Code"), Some("RequestTimeout")),
+        Some(300..500) => !matches!(element(&text, "Code"), Some("RequestTimeout")),
         Some(_) => false,
         None => {
             let root = root_cause(error);

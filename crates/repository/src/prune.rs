@@ -92,6 +92,10 @@ impl Repository {
             }
             self.spare_used(&mut usage, &mut unused).await?;
             self.objects.delete(&unused.keys().map(ChunkId::to_string).collect::<Vec<_>>()).await?;
+            self.forget_damaged(
+                self.damaged_chunks().await?.iter().filter(|it| unused.contains_key(it)),
+            )
+            .await?;
             existing.retain(|id, _| !unused.contains_key(id));
         }
         let finished = earlier

@@ -1,5 +1,6 @@
 //! Reads a backup as the pieces that a restore sends. Each is returned only after its checksum was
-//! verified. A key that needs a damaged chunk never gets its last piece, so it never appears.
+//! verified. A key that needs a damaged chunk never gets its last piece, so it never appears,
+//! unless the caller asks for what is intact.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -23,8 +24,21 @@ const BATCH_BYTES: u64 = 32 << 20;
 
 type Parts = Vec<(Bytes, Bytes)>;
 
+/// Which spans a [`Reader`] returns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Spans {
+    /// A key is lost with any of its spans.
+    All,
+    /// A key goes on behind a damaged span.
+    Intact,
+    /// None is downloaded.
+    None,
+}
+
 /// Reads one shard after the other.
 pub struct Reader {
+    /// May be changed before the first piece.
+    pub spans: Spans,
     repository: Repository,
     walk: Walk,
     /// Empty for all keys.
@@ -55,6 +69,7 @@ impl Repository {
     /// Reads these keys of a backup, or all if none are named.
     pub async fn read(&self, backup: Backup, only: BTreeSet<Bytes>) -> Result<Reader, Error> {
         Ok(Reader {
+            spans: Spans::All,
             repository: self.clone(),
             walk: Walk::new(self.clone(), backup),
             only,
@@ -74,7 +89,7 @@ impl Reader {
         self.walk.backup()
     }
 
-    /// The keys that were left out so far.
+    /// The keys that were left out so far, wholly or in part.
     pub fn losses(&self) -> Vec<Loss> {
         self.losses.to_vec()
     }
@@ -110,6 +125,7 @@ impl Reader {
                 self.is_key_wanted = false;
                 return self.steps.push_back(step);
             }
+            Step::Span(_) if self.spans == Spans::None => return,
             Step::Part(..) | Step::Span(_) | Step::Unplaced(_) => {}
         }
         self.steps.extend(self.is_key_wanted.then_some(step));
@@ -132,7 +148,7 @@ impl Reader {
         let are_adjacent = |one: &Place, next: &Place| {
             one.chunk == next.chunk && one.range().end == next.range().start
         };
-        let requests = places.chunk_by(are_adjacent).map(|adjacent| self.spans(adjacent));
+        let requests = places.chunk_by(are_adjacent).map(|adjacent| self.read_spans(adjacent));
         let spans: Vec<_> = stream::iter(requests).buffered(PARALLEL_REQUESTS).try_concat().await?;
         let mut spans = spans.into_iter();
         for step in batch {
@@ -144,11 +160,12 @@ impl Reader {
                 Step::Part(name, value) => self.pieces.add((name, value)),
                 Step::Span(_) => match spans.next().expect("each span was read") {
                     Ok(parts) => parts.into_iter().for_each(|part| self.pieces.add(part)),
-                    Err(flaw) => self.lose_key(flaw),
+                    Err(flaw) => self.lose_span(flaw),
                 },
-                Step::Unplaced(flaw) => self.lose_key(flaw),
+                Step::Unplaced(flaw) => self.lose_span(flaw),
                 Step::Gap(flaw) => {
-                    self.lose_key(flaw);
+                    self.pieces.drop_key();
+                    self.lose_span(flaw);
                     self.losses.by(flaw).unnamed_in = Some(self.shard);
                     self.key = None;
                 }
@@ -161,13 +178,15 @@ impl Reader {
         Ok(())
     }
 
-    fn lose_key(&mut self, flaw: Flaw) {
-        self.pieces.drop_key();
+    fn lose_span(&mut self, flaw: Flaw) {
+        if self.spans != Spans::Intact {
+            self.pieces.drop_key();
+        }
         self.losses.by(flaw).keys.extend(self.key.clone());
     }
 
     /// The parts of each of some spans that follow each other in one chunk.
-    async fn spans(&self, places: &[Place]) -> Result<Vec<Result<Parts, Flaw>>, Error> {
+    async fn read_spans(&self, places: &[Place]) -> Result<Vec<Result<Parts, Flaw>>, Error> {
         let (Some(first), Some(last)) = (places.first(), places.last()) else {
             return Ok(Vec::new());
         };
@@ -189,7 +208,7 @@ impl Reader {
             if crc32c(&bytes) != place.crc {
                 return Err(Damage::Checksum);
             }
-            read_span(&bytes).map_err(|()| Damage::Malformed)
+            read_span(bytes, place).map_err(|()| Damage::Malformed)
         };
         Ok(places
             .iter()

@@ -6,6 +6,13 @@
 //! place     fingerprint [16], chunk, offset u32, length u32, crc32c of the span u32
 //! chunk     SHA-256 [32], writer u64
 //! ```
+//! In a backup of version 2, these may be compressed:
+//!
+//! ```text
+//! span      a frame of zstd, if its place has two different lengths
+//! outline   4, plain length u32, a frame of zstd with the records      a whole chunk
+//! places    "WEIR PLACES 2\0\0\0", each: place, plain length u32       a whole chunk
+//! ```
 //! Numbers are little-endian. A text is its length as u32 and its bytes.
 
 use std::ops::Range;
@@ -15,6 +22,13 @@ use bytes::{BufMut, Bytes};
 use streams::restore::{Fingerprint, Item};
 
 use crate::chunk::ChunkId;
+use crate::packing::{compress, decompress};
+
+/// The first byte of a compressed chunk of an outline.
+const PACKED_OUTLINE: u8 = 4;
+
+/// What a chunk of places with plain lengths begins with, where others have a fingerprint.
+const PLAIN_LENGTHS: &[u8; 16] = b"WEIR PLACES 2\0\0\0";
 
 /// Where a span is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,6 +37,8 @@ pub(crate) struct Place {
     pub(crate) offset: u32,
     pub(crate) length: u32,
     pub(crate) crc: u32,
+    /// The length before compression. It equals `length` if the span is not compressed.
+    pub(crate) plain_length: u32,
 }
 
 impl Place {
@@ -47,7 +63,9 @@ pub(crate) fn put_span(out: &mut Vec<u8>, parts: &[(Bytes, Bytes)]) {
     }
 }
 
-pub(crate) fn read_span(content: &Bytes) -> Result<Vec<(Bytes, Bytes)>, ()> {
+pub(crate) fn read_span(stored: Bytes, place: &Place) -> Result<Vec<(Bytes, Bytes)>, ()> {
+    let is_plain = place.plain_length == place.length;
+    let content = &if is_plain { stored } else { decompress(&stored, place.plain_length)? };
     read_all(content, |from| Ok((text(content, from)?, text(content, from)?)))
 }
 
@@ -70,7 +88,18 @@ pub(crate) fn put_outline(out: &mut Vec<u8>, item: &Item) {
     }
 }
 
-pub(crate) fn read_outline(content: &Bytes) -> Result<Vec<Item>, ()> {
+/// A chunk of an outline in its compressed form, unless that gains nothing.
+pub(crate) fn pack_outline(plain: Vec<u8>) -> Vec<u8> {
+    let Some(frame) = compress(&plain) else { return plain };
+    [&[PACKED_OUTLINE][..], &count(plain.len()).to_le_bytes(), &frame].concat()
+}
+
+pub(crate) fn read_outline(stored: &Bytes) -> Result<Vec<Item>, ()> {
+    let mut from = Fields::new(stored, ());
+    let content = &match from.u8() {
+        Ok(PACKED_OUTLINE) => from.u32().and_then(|length| decompress(from.rest(), length))?,
+        _ => stored.clone(),
+    };
     read_all(content, |from| match from.u8()? {
         1 => Ok(Item::Key(text(content, from)?)),
         2 => Ok(Item::Part(text(content, from)?, text(content, from)?)),
@@ -79,20 +108,33 @@ pub(crate) fn read_outline(content: &Bytes) -> Result<Vec<Item>, ()> {
     })
 }
 
-pub(crate) fn put_place(out: &mut Vec<u8>, fingerprint: Fingerprint, place: &Place) {
+/// Adds a place to a chunk. All of its places must have the same `has_plain_length`.
+pub(crate) fn put_place(
+    out: &mut Vec<u8>,
+    fingerprint: Fingerprint,
+    place: &Place,
+    has_plain_length: bool,
+) {
+    if has_plain_length && out.is_empty() {
+        out.put_slice(PLAIN_LENGTHS);
+    }
     out.put_slice(&fingerprint.0);
     place.chunk.put(out);
-    [place.offset, place.length, place.crc].into_iter().for_each(|number| out.put_u32_le(number));
+    let plain_length = has_plain_length.then_some(place.plain_length);
+    let numbers = [place.offset, place.length, place.crc].into_iter().chain(plain_length);
+    numbers.for_each(|number| out.put_u32_le(number));
 }
 
 pub(crate) fn read_places(content: &Bytes) -> Result<Vec<(Fingerprint, Place)>, ()> {
-    read_all(content, |from| {
+    let with_plain_lengths = content.strip_prefix(PLAIN_LENGTHS);
+    read_all(with_plain_lengths.unwrap_or(content), |from| {
         let fingerprint = Fingerprint(from.array()?);
         let chunk = ChunkId::read(from)?;
-        Ok((
-            fingerprint,
-            Place { chunk, offset: from.u32()?, length: from.u32()?, crc: from.u32()? },
-        ))
+        let offset = from.u32()?;
+        let length = from.u32()?;
+        let crc = from.u32()?;
+        let plain_length = if with_plain_lengths.is_some() { from.u32()? } else { length };
+        Ok((fingerprint, Place { chunk, offset, length, crc, plain_length }))
     })
 }
 

@@ -21,7 +21,7 @@ use crate::chunk::{CHUNKS, ChunkId, sum_of};
 use crate::error::{Damage, Error, SetupError};
 use crate::location::{Location, LocationError};
 use crate::manifest::{self, BACKUPS, Backup};
-use crate::objects::{Objects, PARALLEL_REQUESTS, cause};
+use crate::objects::{Fallback, Objects, PARALLEL_REQUESTS, cause};
 use crate::records::{Place, read_places};
 
 /// A running backup without progress for so long is abandoned. A node ends it after ten minutes, and
@@ -56,14 +56,20 @@ impl Repository {
             Location::Bucket { bucket, path } => {
                 let prefix = object_store::path::Path::parse(path)
                     .map_err(|_| SetupError::Client(LocationError::Path.to_string()))?;
-                let store = PrefixStore::new(bucket::client(bucket, variables)?, prefix);
-                Objects { store: Arc::new(store), retries: true, note }
+                let [store, plain] = bucket::clients(bucket, variables)?
+                    .map(|client| Arc::new(PrefixStore::new(client, prefix.clone())));
+                Objects { store, fallback: Some(Fallback::to(plain)), retries: true, note }
             }
             Location::Directory(path) => {
                 path.read_dir().map_err(SetupError::Directory)?;
                 let store = LocalFileSystem::new_with_prefix(path)
                     .map_err(|error| SetupError::Client(cause(&error)))?;
-                Objects { store: Arc::new(store.with_fsync(true)), retries: false, note }
+                Objects {
+                    store: Arc::new(store.with_fsync(true)),
+                    fallback: None,
+                    retries: false,
+                    note,
+                }
             }
         };
         let directory = location.directory().map(Path::to_owned);

@@ -1,4 +1,5 @@
-//! Which backups a prune deletes. Pure; it never chooses the newest backup of a series.
+//! Which backups a prune deletes. Pure. It never chooses the newest backup of a series, nor the newest
+//! that has keys and no known damage.
 
 use std::time::Duration;
 
@@ -15,21 +16,37 @@ pub struct Retention {
     pub within: Option<Duration>,
 }
 
+/// A gap between two backups counts this long at most, unless the series usually has longer ones.
+const GAP_MS: u64 = 2 * 86_400_000;
+
 impl Retention {
-    /// The backups to delete. `backups` and the result have the oldest first. `now_ms` only keeps a
-    /// backup with a time in the future from making the others look old.
-    pub fn expired<'a>(&self, backups: &'a [Backup], now_ms: u64) -> Vec<&'a Backup> {
+    /// The backups to delete. `backups` and the result have the oldest first.
+    pub fn expired<'a>(&self, backups: &'a [Backup]) -> Vec<&'a Backup> {
         let is_expired = |at: usize, backup: &Backup| {
             let newer: Vec<_> = backups[at + 1..].iter().filter(|it| it.replaces(backup)).collect();
-            let Some(newest) = newer.last() else { return false };
-            let age_ms =
-                newest.manifest.began_ms.min(now_ms).saturating_sub(backup.manifest.began_ms);
+            let series = backups.iter().filter(|it| it.is_in_series_of(&backup.manifest));
+            let gap_ms_max = gap_ms_max(gaps_ms(series));
+            let gaps_ms = gaps_ms([backup].into_iter().chain(newer.iter().copied()));
+            let age_ms = gaps_ms.into_iter().map(|gap_ms| gap_ms.min(gap_ms_max)).sum();
             let is_recent = self.within.is_some_and(|it| Duration::from_millis(age_ms) <= it);
-            newer.len() >= self.last && !is_recent
+            newer.len() >= self.last.max(1) && !is_recent
         };
         let expired = backups.iter().enumerate().filter(|(at, backup)| is_expired(*at, backup));
         expired.map(|(_, backup)| backup).collect()
     }
+}
+
+/// The time from each backup to the next; 0 where a clock has gone back.
+fn gaps_ms<'a>(backups: impl Iterator<Item = &'a Backup>) -> Vec<u64> {
+    let times_ms = Vec::from_iter(backups.map(|backup| backup.manifest.began_ms));
+    times_ms.windows(2).map(|pair| pair[1].saturating_sub(pair[0])).collect()
+}
+
+/// Twice the usual gap. A longer one may be a clock that has jumped, which must age nothing.
+fn gap_ms_max(mut gaps_ms: Vec<u64>) -> u64 {
+    gaps_ms.sort_unstable();
+    let usual_ms = (gaps_ms.len() / 2).checked_sub(1).map_or(0, |at| gaps_ms[at]);
+    GAP_MS.max(usual_ms.saturating_mul(2))
 }
 
 #[cfg(test)]
@@ -39,18 +56,19 @@ mod tests {
     use super::*;
     use crate::manifest::{Source, Totals};
 
-    const NOW_MS: u64 = 100;
+    const DAY_MS: u64 = 86_400_000;
 
-    /// Each word is a backup: the letter of its cluster, then when it began. `s` has a single key of `a`.
-    /// `o` is from stopped nodes of `a`, and `p` from some that lack data.
-    fn expired(words: &str, last: usize, within_ms: Option<u64>) -> String {
+    /// Each word is a backup: the letter of its cluster, then the day on which it began. `s` has a single key of `a`.
+    /// `o` is from stopped nodes of `a`, and `p` from some that lack data. `e` is an empty one of `a`, and
+    /// `d` a damaged one.
+    fn expired(words: &str, last: usize, within_days: Option<u64>) -> String {
         let backup = |word: &str| Backup {
             name: word.to_owned(),
             number: 0,
             manifest: Manifest {
-                cluster: word[..1].replace(['s', 'o', 'p'], "a").into(),
+                cluster: word[..1].replace(['s', 'o', 'p', 'e', 'd'], "a").into(),
                 streams: word.starts_with('s').then(|| "key".into()).into_iter().collect(),
-                began_ms: word[1..].parse().unwrap(),
+                began_ms: word[1..].parse::<u64>().unwrap() * DAY_MS,
                 ..Manifest::default()
             },
             source: match &word[..1] {
@@ -58,12 +76,14 @@ mod tests {
                 "p" => Source::Partial,
                 _ => Source::Running,
             },
-            totals: Totals::default(),
+            totals: Totals { keys: (!word.starts_with('e')).into(), ..Totals::default() },
+            is_damaged: word.starts_with('d'),
             shards: Vec::new(),
         };
         let backups: Vec<_> = words.split(' ').map(backup).collect();
-        let retention = Retention { last, within: within_ms.map(Duration::from_millis) };
-        let names = retention.expired(&backups, NOW_MS).into_iter().map(|it| &*it.name);
+        let within = within_days.map(|days| Duration::from_millis(days * DAY_MS));
+        let retention = Retention { last, within };
+        let names = retention.expired(&backups).into_iter().map(|it| &*it.name);
         names.collect::<Vec<_>>().join(" ")
     }
 
@@ -91,8 +111,18 @@ mod tests {
 
     #[test]
     fn a_wrong_clock_expires_nothing_that_is_recent() {
-        assert_eq!(expired("a50 a95 a9000", 0, Some(10)), "a50");
-        assert_eq!(expired("a50 a95 a1", 0, Some(10)), "");
+        assert_eq!(expired("a1 a2 a3 a368", 0, Some(30)), "");
+        assert_eq!(expired("a3 a368", 0, Some(30)), "");
+        assert_eq!(expired("a1 a8 a15 a387", 0, Some(25)), "a1");
+        assert_eq!(expired("a1 a2 a368 a4 a370 a6", 0, Some(30)), "");
+        assert_eq!(expired("a50 a51 a52 a1", 0, Some(10)), "");
         assert_eq!(expired("a9000 a95", 1, None), "a9000");
+    }
+
+    #[test]
+    fn an_empty_or_damaged_backup_displaces_none_that_has_keys_and_is_intact() {
+        assert_eq!(expired("a1 a2 a3 e4 e5 e6", 2, None), "a1 e4");
+        assert_eq!(expired("a1 a2 d3 d4 e5", 0, Some(0)), "a1 d3");
+        assert_eq!(expired("a1 d2 e3 a4", 1, None), "a1 d2 e3");
     }
 }

@@ -21,7 +21,8 @@ mod damage;
 mod failures;
 
 fn in_memory() -> Repository {
-    let objects = Objects { store: Arc::new(InMemory::new()), retries: true, note: |_| () };
+    let objects =
+        Objects { store: Arc::new(InMemory::new()), fallback: None, retries: true, note: |_| () };
     Repository { objects, directory: None, abandoned_after: Duration::from_secs(3600) }
 }
 
@@ -83,8 +84,8 @@ async fn back_up(repository: &Repository, id: u64, shards: &[Vec<Item>]) -> Resu
 }
 
 async fn prune(repository: &Repository, random: &SeededEntropy) -> Result<Swept, Error> {
-    let listing = repository.list().await?;
-    let expired = Retention { last: 1, within: None }.expired(&listing.backups, 0);
+    let listing = repository.list_with_damage().await?;
+    let expired = Retention { last: 1, within: None }.expired(&listing.backups);
     repository.forget(&listing, &expired).await?;
     repository.sweep(random).await
 }
@@ -371,7 +372,35 @@ async fn the_bytes_of_version_1_never_change_and_each_flipped_bit_is_noticed() {
         assert_eq!(Backup::decode("", &flipped), Err(Damage::Checksum));
         assert!(Backup::decode("", &bytes[..at]).is_err());
     }
-    let newer = b"WEIRREPO\x02";
+    let newer = b"WEIRREPO\x03";
     let newer = Bytes::from([&newer[..], &sum_of(newer)].concat());
-    assert_eq!(Backup::decode("", &newer), Err(Damage::Newer(2)));
+    assert_eq!(Backup::decode("", &newer), Err(Damage::Newer(3)));
+}
+
+#[tokio::test]
+async fn only_a_cluster_with_format_13_compresses_and_builds_on_compressed_spans() {
+    let repository = in_memory();
+    let back_up = async |id, format, spans| {
+        let manifest = Manifest { format, ..manifest(id, 1) };
+        let clock = Arc::new(ManualClock::at(0));
+        let mut writer =
+            repository.begin(manifest, Source::Running, Reuse::Chunks, clock).await.unwrap();
+        let mut items = shard(0..spans, 80_000);
+        items.insert(2, Item::Part("text".into(), "compressible ".repeat(1000).into()));
+        add(&mut writer, &items).await.unwrap();
+        let name = writer.finish().await.unwrap().name;
+        let backup = repository.backup(&name).await.unwrap();
+        assert!(restored(&repository, &backup).await.unwrap() == flat(&[items]));
+        backup
+    };
+    let plain = back_up(1, 12, 2).await.totals;
+    assert!(plain.uploaded_bytes > 170_000);
+    let mixed = back_up(2, 13, 4).await;
+    assert!(mixed.totals.uploaded_bytes < 20_000, "{:?}", mixed.totals);
+    let again = back_up(3, 13, 4).await.totals;
+    assert_eq!((again.bytes, again.uploaded_bytes), (mixed.totals.bytes, 0));
+    let older = back_up(4, 12, 4).await;
+    assert_eq!(older.totals.bytes, again.bytes);
+    assert!(older.totals.uploaded_bytes > 160_000);
+    assert_eq!([mixed, older].map(|backup| backup.encode()[8]), [2, 1]);
 }

@@ -2,6 +2,7 @@
 //! not exist for anybody else.
 
 use std::collections::{HashMap, HashSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +17,8 @@ use crate::chunk::{ChunkId, Cuts, Sum, sum_of};
 use crate::error::{Damage, Error};
 use crate::manifest::{self, Backup, ShardChunks, Source, Totals};
 use crate::objects::PARALLEL_REQUESTS;
-use crate::records::{Place, count, put_outline, put_place, put_span};
+use crate::packing::compress;
+use crate::records::{Place, count, pack_outline, put_outline, put_place, put_span};
 use crate::repository::Repository;
 use crate::usage::needed_for;
 
@@ -61,10 +63,10 @@ pub struct ShardWriter<'a> {
     totals: Totals,
     /// The next chunk of the outline.
     outline: Vec<u8>,
-    /// The next chunk with spans, and its spans with their offsets and checksums.
+    /// The next chunk with spans, and its spans with their ranges and checksums.
     spans: Vec<u8>,
-    unplaced: Vec<(Fingerprint, usize, u32)>,
-    /// The shard's spans in their order, and their lengths.
+    unplaced: Vec<(Fingerprint, Range<usize>, u32)>,
+    /// The shard's spans in their order, and their lengths before compression.
     order: Vec<Fingerprint>,
     lengths: HashMap<Fingerprint, u32>,
 }
@@ -89,6 +91,7 @@ impl Repository {
                 manifest,
                 source,
                 totals: Totals::default(),
+                is_damaged: false,
                 shards: Vec::new(),
             },
             usable: HashMap::new(),
@@ -121,12 +124,15 @@ impl Writer {
         doomed: &HashSet<ChunkId>,
     ) -> Result<(), Error> {
         let mut sizes = self.repository.chunks().await?;
-        sizes.retain(|id, _| !doomed.contains(id));
+        let damaged = self.repository.damaged_chunks().await?;
+        sizes.retain(|id, _| !doomed.contains(id) && !damaged.contains(id));
         self.usable = sizes.iter().map(|(id, size)| (id.sum, (*id, *size))).collect();
         // Another cluster has the same spans if this one was restored from it.
         let manifest = &self.backup.manifest;
-        let base = earlier.iter().rfind(|it| it.is_in_series_of(manifest));
-        let base = base.or_else(|| earlier.iter().rfind(|it| it.manifest.streams.is_empty()));
+        let readable =
+            || earlier.iter().filter(|it| self.backup.is_compressed() || !it.is_compressed());
+        let base = readable().rfind(|it| it.is_in_series_of(manifest));
+        let base = base.or_else(|| readable().rfind(|it| it.manifest.streams.is_empty()));
         let Some(base) = base else { return Ok(()) };
         self.has_same_shards =
             base.manifest.cluster == manifest.cluster && base.manifest.shards == manifest.shards;
@@ -274,9 +280,7 @@ impl ShardWriter<'_> {
             put_outline(&mut self.outline, &item);
             self.totals.bytes += (self.outline.len() - start) as u64;
             if ends_chunk(&self.outline, start) {
-                self.chunks
-                    .outline
-                    .push(self.writer.store(std::mem::take(&mut self.outline)).await?);
+                self.store_outline().await?;
             }
             match item {
                 Item::Key(_) => self.totals.keys += 1,
@@ -299,7 +303,7 @@ impl ShardWriter<'_> {
     ) -> Result<(), Error> {
         self.order.push(fingerprint);
         if let Some(place) = self.writer.places.get(&fingerprint) {
-            self.lengths.insert(fingerprint, place.length);
+            self.lengths.insert(fingerprint, place.plain_length);
             return Ok(());
         }
         if parts.is_empty() {
@@ -307,22 +311,37 @@ impl ShardWriter<'_> {
         }
         let offset = self.spans.len();
         put_span(&mut self.spans, parts);
+        self.lengths.insert(fingerprint, count(self.spans.len() - offset));
+        if self.writer.backup.is_compressed()
+            && let Some(frame) = compress(&self.spans[offset..])
+        {
+            self.spans.truncate(offset);
+            self.spans.extend(frame);
+        }
         let span = &self.spans[offset..];
         let crc = crc32c(span);
-        self.lengths.insert(fingerprint, count(span.len()));
-        self.unplaced.push((fingerprint, offset, crc));
+        self.unplaced.push((fingerprint, offset..self.spans.len(), crc));
         if Cuts::SPANS.ends(self.spans.len(), span.len(), crc) {
             self.store_spans().await?;
         }
         Ok(())
     }
 
+    async fn store_outline(&mut self) -> Result<(), Error> {
+        let plain = std::mem::take(&mut self.outline);
+        let content = if self.writer.backup.is_compressed() { pack_outline(plain) } else { plain };
+        self.chunks.outline.push(self.writer.store(content).await?);
+        Ok(())
+    }
+
     async fn store_spans(&mut self) -> Result<(), Error> {
         let chunk = self.writer.store(std::mem::take(&mut self.spans)).await?;
         let Writer { backup, places, spans_by_shard, .. } = &mut *self.writer;
-        for (fingerprint, offset, crc) in self.unplaced.drain(..) {
-            let length = self.lengths[&fingerprint];
-            places.insert(fingerprint, Place { chunk, offset: count(offset), length, crc });
+        for (fingerprint, range, crc) in self.unplaced.drain(..) {
+            let plain_length = self.lengths[&fingerprint];
+            let offset = count(range.start);
+            let length = count(range.len());
+            places.insert(fingerprint, Place { chunk, offset, length, crc, plain_length });
             spans_by_shard.entry(backup.shards.len()).or_default().push(fingerprint);
         }
         Ok(())
@@ -333,14 +352,19 @@ impl ShardWriter<'_> {
         if !self.spans.is_empty() {
             self.store_spans().await?;
         }
-        let Self { writer, mut chunks, totals, outline, order, .. } = self;
-        if !outline.is_empty() {
-            chunks.outline.push(writer.store(outline).await?);
+        if !self.outline.is_empty() {
+            self.store_outline().await?;
         }
+        let Self { writer, mut chunks, totals, order, .. } = self;
         let mut list = Vec::new();
         for (at, fingerprint) in order.iter().enumerate() {
             let start = list.len();
-            put_place(&mut list, *fingerprint, &writer.places[fingerprint]);
+            put_place(
+                &mut list,
+                *fingerprint,
+                &writer.places[fingerprint],
+                writer.backup.is_compressed(),
+            );
             if ends_chunk(&list, start) || at + 1 == order.len() {
                 chunks.places.push(writer.store(std::mem::take(&mut list)).await?);
             }

@@ -21,6 +21,10 @@ pub enum Fate {
     ReplyLost,
     /// The connection is closed before the last bytes of the reply.
     ReplyCut,
+    /// A PUT with a checksum, or one without, is passed on. The other kind is refused.
+    PutOnlyIf {
+        has_checksum: bool,
+    },
 }
 
 /// A listener, which accepts no more connections once it is dropped.
@@ -60,11 +64,12 @@ impl Proxy {
             let fate = fate(&line);
             match fate {
                 Fate::Lost => return Ok(()),
-                Fate::Status(code) => {
-                    return write!(
-                        client,
-                        "HTTP/1.1 {code} No\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
-                    );
+                Fate::Status(code) => return refuse(&client, code, ""),
+                Fate::PutOnlyIf { has_checksum } => {
+                    let is_sent = String::from_utf8_lossy(&request).contains("\nx-amz-checksum-");
+                    if line.starts_with("PUT") && is_sent != has_checksum {
+                        return refuse(&client, 400, "the checksum is missing or not supported");
+                    }
                 }
                 Fate::Delayed(delay) => wait::pause(delay),
                 Fate::Passed | Fate::ReplyLost | Fate::ReplyCut => {}
@@ -76,7 +81,8 @@ impl Proxy {
             let lost_bytes = match fate {
                 Fate::ReplyLost => reply.len(),
                 Fate::ReplyCut => reply.len().min(10),
-                Fate::Passed | Fate::Delayed(_) | Fate::Status(_) | Fate::Lost => 0,
+                Fate::Passed | Fate::Delayed(_) | Fate::PutOnlyIf { .. } => 0,
+                Fate::Status(_) | Fate::Lost => unreachable!("the server was not asked"),
             };
             client.write_all(&reply[..reply.len() - lost_bytes])
         })
@@ -158,4 +164,12 @@ pub(super) fn read_message(from: &TcpStream, has_body: bool) -> io::Result<(Stri
 fn read_more(input: impl Read, length: u64, message: &mut Vec<u8>) -> io::Result<()> {
     let read = input.take(length).read_to_end(message)?;
     if read as u64 == length { Ok(()) } else { Err(io::ErrorKind::UnexpectedEof.into()) }
+}
+
+fn refuse(mut client: &TcpStream, code: u16, body: &str) -> io::Result<()> {
+    let length = body.len();
+    write!(
+        client,
+        "HTTP/1.1 {code} No\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}"
+    )
 }

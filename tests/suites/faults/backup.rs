@@ -1,6 +1,8 @@
 //! `weir backup` and `weir restore` on real nodes. `production.rs` does both under load.
 
 mod buckets;
+mod mistakes;
+mod random;
 
 use std::io::Read;
 use std::path::Path;

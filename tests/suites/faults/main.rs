@@ -43,6 +43,7 @@ mod status;
 mod stopped_nodes;
 mod stopping;
 mod threads;
+mod two_histories;
 mod upgrade;
 mod users;
 mod verify;

@@ -33,7 +33,7 @@ const NEVER: &[(&str, &[&str])] = &[("rpc", &["journal", "store", "resp"])];
 const FENCED: &[(&str, &[&str])] = &[
     ("sled", &["store"]),
     ("object_store", &["repository"]),
-    ("zstd", &["archive"]),
+    ("zstd", &["archive", "repository"]),
     ("ottavino", &["script"]),
     ("openraft", &["shards"]),
     (

@@ -134,3 +134,26 @@ async fn neither_a_backup_nor_a_prune_relies_on_a_chunk_that_is_cut_short() {
         assert_eq!(repository.list().await.unwrap().backups.len(), 2, "{}", newest.name);
     }
 }
+
+#[tokio::test]
+async fn after_a_check_no_backup_builds_on_damage_and_no_prune_prefers_it() {
+    let random = SeededEntropy::new(0);
+    let shards = [shard(0..3, 800)];
+    for at in 0..3 {
+        let repository = in_memory();
+        let intact = back_up(&repository, 1, &[shard([7], 800)]).await.unwrap();
+        let damaged = back_up(&repository, 2, &shards).await.unwrap();
+        let mut own = repository.chunks().await.unwrap().into_keys().filter(|id| id.writer == 2);
+        harm(&repository, own.nth(at).unwrap(), Harm::Flipped).await;
+        repository.check(&[damaged], drop).await.unwrap();
+        // Nothing is swept while a backup's list of spans can't be read.
+        drop(prune(&repository, &random).await);
+        restored(&repository, &repository.backup(&intact.name).await.unwrap()).await.unwrap();
+
+        let next = back_up(&repository, 3, &shards).await.unwrap();
+        prune(&repository, &random).await.unwrap();
+        assert!(restored(&repository, &next).await.unwrap() == flat(&shards));
+        assert_eq!(repository.list().await.unwrap().backups, [next]);
+        assert_eq!(repository.damaged_chunks().await.unwrap(), BTreeSet::new());
+    }
+}

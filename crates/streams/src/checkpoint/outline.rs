@@ -7,12 +7,17 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::collection::read_elements;
-use super::export::part_key;
-use super::values;
-use crate::api::id::StreamNumber;
+use super::export::part_named;
+use super::{index_values, values};
+use crate::api::error::Fault;
 use crate::api::key::KeyType;
+use crate::api::policy::Retention;
 use crate::api::restore::Piece;
+use crate::data::index_entry::IndexEntry;
+use crate::data::index_page::IndexPage;
 use crate::data::part_key::PartKey;
+use crate::data::retention::times_around;
+use crate::data::stream::Stream;
 
 /// A key as it was backed up.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -22,9 +27,33 @@ pub struct Outline {
     pub length: u64,
     pub last_id: EntryId,
     pub entries_added: u64,
-    pub has_retention: bool,
+    /// Its own, if it has one.
+    pub retention: Option<Retention>,
+    /// The last millisecond at which the key exists.
+    pub expires_ms: Option<u64>,
     /// The last delivered id of each group.
     pub groups: BTreeMap<Bytes, EntryId>,
+    described: Described,
+}
+
+/// The blocks that the pieces describe. A reader may have left out the pages of the index.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Described {
+    entries_count: u64,
+    bytes: u64,
+    first_ms: Option<u64>,
+}
+
+impl Described {
+    fn add(&mut self, first: EntryId, live: u16, bytes: u64) {
+        self.entries_count += u64::from(live);
+        self.bytes += bytes;
+        self.first_ms = Some(self.first_ms.map_or(first.ms, |ms| ms.min(first.ms)));
+    }
+
+    fn add_sealed(&mut self, entry: IndexEntry) {
+        self.add(entry.first(), entry.meta.live, entry.meta.bytes.into());
+    }
 }
 
 /// A string or a collection. Keys with the same value have the same outline.
@@ -39,31 +68,70 @@ impl Outline {
     /// Takes in one more piece of the key. A part that does not decode says nothing.
     pub fn add(&mut self, piece: &Piece) {
         for (name, value) in &piece.parts {
-            let part = PartKey::decode(&part_key(StreamNumber(0), name));
-            if let Some(PartKey::Stream(number)) = part
-                && let Ok(stream) = values::read_stream(number, value)
-            {
+            drop(part_named(name).map(|part| self.add_part(part, value)));
+        }
+    }
+
+    fn add_part(&mut self, part: PartKey, value: &Bytes) -> Result<(), Fault> {
+        match part {
+            PartKey::Stream(number) => {
+                let stream = values::read_stream(number, value)?;
                 let hash = stream.string().map_or(0, |value| xxh3_64(value));
                 let outline = ValueOutline { key_type: stream.key_type(), hash };
                 self.value = stream.value.is_some().then_some(outline);
                 self.length = stream.length;
                 self.last_id = stream.last_id;
                 self.entries_added = stream.entries_added;
-                self.has_retention = stream.retention.is_set();
+                self.retention = Some(stream.retention).filter(Retention::is_set);
             }
-            if let Some(PartKey::Elements(..)) = part
-                && let Some(outline) = &mut self.value
-                && let KeyType::Collection(of_type) = outline.key_type
-                && let Ok(elements) = read_elements(of_type, value)
-            {
-                let hashes = elements.iter().map(|(name, it)| it.content.hash_with(name));
-                outline.hash = hashes.fold(outline.hash, u64::wrapping_add);
+            PartKey::Elements(..) => {
+                if let Some(outline) = &mut self.value
+                    && let KeyType::Collection(of_type) = outline.key_type
+                {
+                    let elements = read_elements(of_type, value)?;
+                    let hashes = elements.iter().map(|(name, it)| it.content.hash_with(name));
+                    outline.hash = hashes.fold(outline.hash, u64::wrapping_add);
+                }
             }
-            if let Some(PartKey::Group(_, number)) = part
-                && let Ok((name, group)) = values::read_group(number, value)
-            {
+            PartKey::Group(_, number) => {
+                let (name, group) = values::read_group(number, value)?;
                 self.groups.insert(name, group.last_id);
             }
+            PartKey::Expiry(_) => {
+                let mut stream = Stream::default();
+                stream.load_expiry(value)?;
+                self.expires_ms = stream.expires_ms;
+            }
+            PartKey::Tail(_) => {
+                let tail = values::read_tail(value)?;
+                let first = tail.deletions.map_or(tail.open.base(), |it| it.first);
+                self.described.add(first, tail.live, tail.listpack_bytes.into());
+            }
+            PartKey::IndexChunk(..) => {
+                let entries = index_values::read_index_chunk(value)?;
+                entries.into_iter().for_each(|entry| self.described.add_sealed(entry));
+            }
+            PartKey::IndexPage(..) => {
+                IndexPage::decode(value)?.entries().for_each(|it| self.described.add_sealed(it));
+            }
+            _ => {}
         }
+        Ok(())
+    }
+
+    /// Whether the stream may have an entry whose id is a time before `time_ms`.
+    pub fn may_be_older_than(&self, time_ms: u64) -> bool {
+        let has_times = self.last_id.ms >= *times_around(time_ms).start();
+        let is_young = self.all_blocks().and_then(|it| it.first_ms) >= Some(time_ms);
+        self.length > 0 && has_times && !is_young
+    }
+
+    /// About the most that the stream's entries may take.
+    pub fn bytes_max(&self) -> u64 {
+        self.all_blocks().map_or(u64::MAX, |it| it.bytes)
+    }
+
+    fn all_blocks(&self) -> Option<Described> {
+        Some(self.described).filter(|it| it.entries_count >= self.length)
     }
 }

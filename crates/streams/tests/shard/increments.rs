@@ -74,6 +74,14 @@ impl Receiver {
     }
 }
 
+/// A first backup of the shard, with all its spans.
+pub(crate) fn items_of(shard: &mut Stored) -> Vec<Item> {
+    shard.reload();
+    let stored = Counted { parts: &shard.parts, bytes: Cell::new(0) };
+    let mut exporter = IncrementExporter::new(BTreeSet::new(), Default::default());
+    std::iter::from_fn(|| exporter.read(&stored).unwrap()).flatten().collect()
+}
+
 /// A shard in which each entry is a block.
 fn shard(rules: Rules) -> Stored {
     let mut shard = Stored::default();

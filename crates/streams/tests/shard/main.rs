@@ -22,6 +22,7 @@ mod producers;
 mod random;
 mod replicas;
 mod restore;
+mod salvage;
 mod samples;
 mod scan;
 mod scheduled;

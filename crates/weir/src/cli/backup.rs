@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use bytes::Bytes;
 use clap::{ArgGroup, Args, Subcommand, value_parser};
 use repository::Location;
 
@@ -60,6 +61,9 @@ pub(crate) struct Backup {
 /// It refuses a cluster that has keys, unless --stream or --resume is given, and never replaces a
 /// key. With --data-dir it creates the cluster itself, on this machine.
 ///
+/// It checks the whole backup against the cluster before it changes anything, and a pipe key by key.
+/// It names whatever will differ from the backup.
+///
 /// Exit code 2: the backup is damaged or incomplete.
 #[derive(Debug, Args)]
 pub(crate) struct Restore {
@@ -67,7 +71,8 @@ pub(crate) struct Restore {
     /// or - for standard input.
     #[arg(value_name = "URL|BACKUP")]
     pub(crate) from: PathBuf,
-    /// The backup in the repository, as `weir backups list` names it [default: the newest].
+    /// The backup in the repository, as `weir backups list` names it [default: the newest of this
+    /// cluster, or of the one from which it was restored, or else of any].
     #[arg(value_name = "NAME")]
     pub(crate) name: Option<String>,
     /// Restore only this key, without users and settings. May be repeated.
@@ -81,8 +86,22 @@ pub(crate) struct Restore {
     /// from the backup are named, and the command fails if one of them lacks entries.
     #[arg(long)]
     pub(crate) resume: bool,
+    /// Add the users, settings and defaults that the cluster lacks, although it had them before or has
+    /// keys. Added defaults apply to its other streams, too.
+    #[arg(long, conflicts_with = "stream")]
+    pub(crate) with_users_and_settings: bool,
+    /// Restore streams even if the cluster's defaults remove entries that the backup's keep.
+    #[arg(long)]
+    pub(crate) accept_defaults: bool,
+    /// Restore the intact entries of streams that need a damaged chunk, and name the gaps. The exit code
+    /// is still 2.
+    #[arg(long)]
+    pub(crate) partial: bool,
+    /// Only print what would change.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
     /// Only read the backup and verify its checksums.
-    #[arg(long, conflicts_with_all = ["rename", "resume", "data_dir"])]
+    #[arg(long, conflicts_with_all = ["rename", "resume", "data_dir", "dry_run", "partial"])]
     pub(crate) check: bool,
     /// Create a cluster for `weir dev` in this directory, which must be new or empty.
     #[arg(long, value_name = "DIR", conflicts_with = "resume")]
@@ -100,6 +119,13 @@ pub(crate) struct Restore {
     pub(crate) base_port: Option<u16>,
     #[command(flatten)]
     pub(crate) cluster: Cluster,
+}
+
+impl Restore {
+    /// The key under which one of the backup is restored.
+    pub(crate) fn name_for(&self, key: &Bytes) -> Bytes {
+        self.rename.clone().map_or_else(|| key.clone(), Bytes::from)
+    }
 }
 
 /// Which backups a prune keeps.
@@ -135,7 +161,8 @@ pub(crate) enum Command {
     /// Delete old backups, and the data that only they need.
     ///
     /// The rules apply to each cluster separately, and to each choice of --stream. A backup stays if
-    /// either rule keeps it, and the newest always does. A prune may be interrupted, and may run
+    /// either rule keeps it, and the newest always does, as does the newest that has keys and no known
+    /// damage. A prune may be interrupted, and may run
     /// beside a backup.
     #[command(group = ArgGroup::new("rules").args(["keep_last", "keep_within"]).required(true).multiple(true))]
     Prune {

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use backup::Manifest;
-use base::{Clock, OsEntropy, SystemClock};
+use base::OsEntropy;
 use bytesize::ByteSize;
 use repository::{
     Backup, Damage, Error, Listing, Location, Loss, Repository, Retention, Source, Swept,
@@ -68,7 +68,8 @@ impl Opened {
 
     /// Fails if there is no backup, as with a mistyped URL.
     pub(super) async fn list_some(&self) -> Result<Listing, CommandError> {
-        let listing = self.repository.list().await.map_err(|error| self.failed(error))?;
+        let listing =
+            self.repository.list_with_damage().await.map_err(|error| self.failed(error))?;
         if listing.backups.is_empty() && listing.unreadable.is_empty() {
             return Err(CommandError::request(format!("{} has no backups", self.location)));
         }
@@ -76,7 +77,8 @@ impl Opened {
     }
 
     async fn print_list(&self, as_json: bool) -> Result<(), CommandError> {
-        let listing = self.repository.list().await.map_err(|error| self.failed(error))?;
+        let listing =
+            self.repository.list_with_damage().await.map_err(|error| self.failed(error))?;
         if as_json {
             listing.backups.iter().map(json_of).for_each(out::print);
         } else if listing.backups.is_empty() {
@@ -87,6 +89,9 @@ impl Opened {
                 &["name", "cluster", "nodes", "keys", "size", "uploaded", "only"],
                 &rows,
             ));
+            for backup in listing.backups.iter().filter(|it| it.is_damaged) {
+                out::note(format!("{} is damaged: see `weir backups check`", backup.name));
+            }
         }
         match listing.unreadable.iter().map(unreadable).inspect(|line| out::note(line)).count() {
             0 => Ok(()),
@@ -115,7 +120,7 @@ impl Opened {
         match checked.damaged.len() + listing.unreadable.len() {
             0 => Ok(()),
             count => Err(CommandError::data(format!(
-                "{} damaged: run `weir backup --full`, then `weir backups rm` for each",
+                "{} damaged: run `weir backup`, then `weir backups rm` for each",
                 counted(count)
             ))),
         }
@@ -172,7 +177,7 @@ impl Opened {
 
 fn expired<'a>(listing: &'a Listing, keep: &Keep) -> Vec<&'a Backup> {
     let last = keep.keep_last.unwrap_or(0) as usize;
-    Retention { last, within: keep.keep_within }.expired(&listing.backups, SystemClock.wall_ms())
+    Retention { last, within: keep.keep_within }.expired(&listing.backups)
 }
 
 fn failed(location: &Location, error: Error) -> CommandError {
@@ -190,7 +195,7 @@ fn failed(location: &Location, error: Error) -> CommandError {
 
 /// A damaged chunk, with all keys that it costs.
 pub(super) fn text_of(loss: &Loss) -> String {
-    let Loss { object, damage, keys, unnamed_in } = loss;
+    let Loss { object, damage, keys, unnamed_in, .. } = loss;
     let names: Vec<String> = keys.iter().map(|key| out::word(key)).collect();
     let named = (!names.is_empty()).then(|| names.join(" "));
     let unnamed = unnamed_in.map(|shard| format!("keys of shard {shard} whose names it had"));
@@ -235,7 +240,9 @@ fn row_of(Backup { name, manifest, source, totals, .. }: &Backup) -> Vec<String>
     ]
 }
 
-fn json_of(Backup { name, manifest, source, totals, .. }: &Backup) -> serde_json::Value {
+fn json_of(
+    Backup { name, manifest, source, totals, is_damaged, .. }: &Backup,
+) -> serde_json::Value {
     let only: Vec<_> = manifest.streams.iter().map(|key| String::from_utf8_lossy(key)).collect();
     json!({
         "name": name,
@@ -246,5 +253,6 @@ fn json_of(Backup { name, manifest, source, totals, .. }: &Backup) -> serde_json
         "bytes": totals.bytes,
         "uploaded_bytes": totals.uploaded_bytes,
         "only": only,
+        "damaged": is_damaged,
     })
 }

@@ -19,11 +19,8 @@ use tests::extent;
 use tests::patience::HANG_LIMIT;
 use tests::program::Program;
 
+use super::client;
 use crate::released::SECOND;
-
-fn client(deployment: &Deployment) -> Client {
-    deployment.client(&deployment.nodes[0].resp()).unwrap()
-}
 
 fn command(deployment: &Deployment, address: &str, line: &str) -> Command {
     let mut command = deployment.command(line).unwrap();
@@ -33,14 +30,14 @@ fn command(deployment: &Deployment, address: &str, line: &str) -> Command {
 
 /// All that a command prints, which must end with this exit code.
 #[track_caller]
-fn printed(command: &mut Command, code: i32) -> String {
+pub(super) fn printed(command: &mut Command, code: i32) -> String {
     let Output { status, stdout, stderr } = command.output().unwrap();
     let text = String::from_utf8([stdout, stderr].concat()).unwrap();
     assert_eq!(status.code(), Some(code), "{command:?}: {text}");
     text
 }
 
-fn directory(deployment: &Deployment) -> String {
+pub(super) fn directory(deployment: &Deployment) -> String {
     format!("file://{}", deployment.path("repository").display())
 }
 
@@ -56,7 +53,7 @@ fn last_backup(deployment: &Deployment) -> u64 {
 }
 
 /// The name in what `weir backup` prints.
-fn name_in(printed: &str) -> String {
+pub(super) fn name_in(printed: &str) -> String {
     printed.split_once(" as ").and_then(|(_, rest)| rest.split_once(';')).unwrap().0.to_owned()
 }
 
@@ -89,11 +86,13 @@ fn a_second_backup_reads_and_sends_what_is_new() {
         |options| measure(&deployment, &bucket, &format!("backup {URL} {options}")).unwrap();
     append(&deployment, 1, history).unwrap();
     let first = back_up("");
-    assert!(first.from_node > history && first.to_bucket > history, "{first:?}");
+    // The entries are hexadecimal digits, which compress to half or less.
+    let compressed = history / 4..history * 2 / 3;
+    assert!(first.from_node > history && compressed.contains(&first.to_bucket), "{first:?}");
     append(&deployment, 1, APPENDED).unwrap();
     let second = back_up("--keep-last 1");
     for bytes in [second.from_node + second.to_node, second.to_bucket + second.from_bucket] {
-        assert!((APPENDED..APPENDED + ROOM + history / 2000).contains(&bytes), "{second:?}");
+        assert!((APPENDED / 4..APPENDED + ROOM + history / 2000).contains(&bytes), "{second:?}");
     }
     // A restored cluster has another id and other shards, and the same blocks.
     let other = Deployment::start(1, "--shards 3").unwrap();
@@ -101,7 +100,7 @@ fn a_second_backup_reads_and_sends_what_is_new() {
     assert_eq!(client(&other).text("XLEN s0"), client(&deployment).text("XLEN s0"));
     let third = measure(&other, &bucket, &format!("backup {URL}")).unwrap();
     assert!(third.from_node + third.to_bucket < 200_000 + history / 2000, "{third:?}");
-    assert!(back_up("--full").to_bucket > history);
+    assert!(compressed.contains(&back_up("--full").to_bucket));
 }
 
 #[test]
@@ -398,7 +397,8 @@ fn a_restore_names_the_streams_of_a_missing_chunk_and_restores_the_others() {
     client(&deployment).ask("RENAME s0 old");
     let first = name_in(&deployment.run(&format!("backup {url}")).unwrap());
     let earlier = chunks();
-    client(&deployment).ask_all((0..300).map(|n| format!("XADD new * f {n:01000}"))).unwrap();
+    append(&deployment, 1, 300_000).unwrap();
+    client(&deployment).ask("RENAME s0 new");
     deployment.run(&format!("backup {url}")).unwrap();
     let added = &chunks() - &earlier;
     std::fs::remove_file(added.iter().max_by_key(|it| it.metadata().unwrap().len()).unwrap())
@@ -423,7 +423,7 @@ fn a_restore_names_the_streams_of_a_missing_chunk_and_restores_the_others() {
 #[ignore = "needs SeaweedFS"]
 fn only_a_backup_that_is_stored_counts_in_the_metrics_and_an_interrupted_one_leaves_no_marker() {
     let Some(bucket) = Bucket::start().unwrap() else { return };
-    let deployment = Deployment::start(1, "").unwrap();
+    let mut deployment = Deployment::start(1, "").unwrap();
     let has_backup = || last_backup(&deployment) > 0;
     let run = |line: &str| printed(&mut command(&deployment, &bucket.address(), line), 0);
     let backup = &format!("backup {URL}");
@@ -448,6 +448,25 @@ fn only_a_backup_that_is_stored_counts_in_the_metrics_and_an_interrupted_one_lea
     assert!(!has_backup());
     assert!(run(&format!("{backup} --keep-last 1")).contains("; freed"));
     assert!(has_backup());
+
+    let recorded = last_backup(&deployment);
+    deployment.restart_with(0, "").unwrap();
+    assert_eq!(last_backup(&deployment), recorded, "after a restart");
+}
+
+#[test]
+#[ignore = "needs SeaweedFS"]
+fn a_bucket_may_demand_checksums_or_refuse_them() {
+    let Some(bucket) = Bucket::start().unwrap() else { return };
+    let deployment = Deployment::start(1, "").unwrap();
+    for has_checksum in [true, false] {
+        let proxy = Proxy::of_http(bucket.address(), move |_| Fate::PutOnlyIf { has_checksum });
+        let proxy = proxy.unwrap();
+        append(&deployment, 1, 100_000).unwrap();
+        for line in [format!("backup {URL}"), format!("backups check {URL}")] {
+            printed(&mut command(&deployment, &proxy.address(), &line), 0);
+        }
+    }
 }
 
 /// The endpoint and the metadata service are a proxy that counts, and passes nothing on.

@@ -118,7 +118,7 @@ fn changed(mut defaults: Defaults, changes: &cli::Limits) -> Defaults {
 }
 
 /// Whether `new` can remove something that `old` keeps.
-fn is_tighter(new: &Defaults, old: Option<&Defaults>) -> bool {
+pub(crate) fn is_tighter(new: &Defaults, old: Option<&Defaults>) -> bool {
     let old = old.map_or([u64::MAX; 4], limits);
     limits(new).into_iter().zip(old).any(|(new, old)| new < old)
 }

@@ -7,16 +7,16 @@ use backup::Outline;
 use base::EntryId;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
-use weir_client::{Client, Defaults, Description, Error, Range};
+use weir_client::{Client, Description, Error, Range};
 
-use super::backup_replicas::{Stop, from_any_replica, piece_of};
-use super::stream::defaults::{has_limits, in_force};
-use crate::cli::Cluster;
+use super::target::Target;
 use crate::command_error::CommandError;
+use crate::commands::backup_replicas::{Stop, from_any_replica, piece_of};
+use crate::commands::stream::defaults::{has_limits, in_force};
 use crate::out::{self, word};
 
 /// Streams that are described at once.
-const CALLS_MAX: usize = 32;
+pub(super) const CALLS_MAX: usize = 32;
 
 /// How a key of the cluster differs from that in the backup.
 #[derive(Debug, PartialEq, Eq)]
@@ -27,17 +27,15 @@ enum Difference {
 }
 
 pub(super) struct Comparison<'a> {
-    client: &'a Client,
-    target: &'a Cluster,
-    defaults: &'a [Defaults],
+    target: &'a Target<'a>,
     compared_count: usize,
     /// The number of streams that lack entries, and the first of them.
     lacking: Option<(usize, Bytes)>,
 }
 
 impl<'a> Comparison<'a> {
-    pub(super) fn new(client: &'a Client, target: &'a Cluster, defaults: &'a [Defaults]) -> Self {
-        Self { client, target, defaults, compared_count: 0, lacking: None }
+    pub(super) fn new(target: &'a Target<'a>) -> Self {
+        Self { target, compared_count: 0, lacking: None }
     }
 
     /// Prints a line for each key that differs.
@@ -78,20 +76,27 @@ impl<'a> Comparison<'a> {
     }
 
     async fn of_stream(&self, key: &Bytes, saved: &Outline) -> Option<Difference> {
-        let is_trimmed =
-            saved.has_retention || in_force(self.defaults, key).is_some_and(has_limits);
+        let is_trimmed = saved.retention.is_some()
+            || in_force(&self.target.defaults, key).is_some_and(has_limits);
         let compared = async {
-            let present = self.client.describe(key.clone()).await?;
+            let present = self.target.client.describe(key.clone()).await?;
             let mut kept = kept_at_least(saved, &present);
-            if kept < saved.length && reaches_back(saved, &present) {
-                let last = weir_client::EntryId::new(saved.last_id.ms, saved.last_id.seq);
-                let entries = self.client.range(Range::of(key.clone()).end(last));
-                kept = entries.try_fold(0, async |count, _| Ok(count + 1)).await?;
+            let last = weir_client::EntryId::new(saved.last_id.ms, saved.last_id.seq);
+            let up_to_last = || Range::of(key.clone()).end(last);
+            // The counters prove nothing of a stream with another history, which lacks that last entry.
+            if reaches_back(saved, &present)
+                && (kept < saved.length || self.count(up_to_last().start(last)).await? == 0)
+            {
+                kept = self.count(up_to_last()).await?;
             }
             Ok(difference(saved, &present, kept, is_trimmed))
         };
         let failed = |error: Error| Some(Difference::Lacks(format!("cannot be compared: {error}")));
         compared.await.unwrap_or_else(failed)
+    }
+
+    async fn count(&self, range: Range) -> Result<u64, Error> {
+        self.target.client.range(range).try_fold(0, async |count, _| Ok(count + 1)).await
     }
 
     async fn of_values(&self, saved: Vec<(Bytes, Outline)>) -> Vec<(Bytes, Difference)> {
@@ -116,8 +121,8 @@ impl<'a> Comparison<'a> {
         if keys.is_empty() {
             return Ok(outlines);
         }
-        let status = self.client.status().await;
-        let status = status.map_err(|error| super::cluster::failed(self.target, &error))?;
+        let status = self.target.client.status().await;
+        let status = status.map_err(|error| self.target.failed(&error))?;
         // The groups are the shards and the meta group.
         let groups_count = status.placements.len().max(status.shards.len());
         for shard in (0..).take(groups_count.saturating_sub(1)) {
@@ -131,7 +136,7 @@ impl<'a> Comparison<'a> {
                 Ok(())
             };
             let read = async |replica: &Client| read(replica).await.map_err(Stop::Node);
-            from_any_replica(self.client, self.target, shard, read).await?;
+            from_any_replica(&self.target.client, self.target.args, shard, read).await?;
         }
         Ok(outlines)
     }
@@ -198,7 +203,10 @@ mod tests {
     /// Compares a stream with the ids `first..=last` to a saved one with 11 to 20, of 20 ever added.
     fn verdict(first: u64, last: u64, entries_added: u64, is_trimmed: bool) -> &'static str {
         let last_id = EntryId::new(20, 0);
-        let saved = Outline { length: 10, last_id, entries_added: 20, ..Outline::default() };
+        let mut saved = Outline::default();
+        saved.length = 10;
+        saved.last_id = last_id;
+        saved.entries_added = 20;
         let present = Description {
             length: last + 1 - first,
             entries_added,

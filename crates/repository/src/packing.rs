@@ -1,0 +1,16 @@
+//! Compresses spans and chunks of outlines with zstd, each by itself. Only a backup of version 2 has them.
+
+use bytes::Bytes;
+
+/// As in the archive: higher levels gain little, and would be slower than a network.
+const LEVEL: i32 = 1;
+
+/// `None` if that would not be shorter.
+pub(crate) fn compress(plain: &[u8]) -> Option<Vec<u8>> {
+    zstd::bulk::compress(plain, LEVEL).ok().filter(|packed| packed.len() < plain.len())
+}
+
+pub(crate) fn decompress(packed: &[u8], plain_length: u32) -> Result<Bytes, ()> {
+    let plain = zstd::bulk::decompress(packed, plain_length as usize).map_err(drop)?;
+    if plain.len() == plain_length as usize { Ok(plain.into()) } else { Err(()) }
+}

@@ -1,0 +1,160 @@
+//! Which backup of a repository is meant if the user names none. Pure. In doubt it chooses none.
+
+use std::collections::BTreeMap;
+
+use repository::Backup;
+
+use super::target::Past;
+use crate::out::word;
+
+/// What the user asks for, and of which cluster.
+#[derive(Clone, Copy)]
+pub(super) struct Wish<'a> {
+    /// Empty for all keys.
+    pub(super) keys: &'a [String],
+    pub(super) resumes: bool,
+    /// The id of the cluster to restore into; empty if it doesn't exist yet.
+    pub(super) cluster: &'a [u8],
+    pub(super) past: Past,
+}
+
+/// Why no backup is chosen. Each text is followed by the advice to name one.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Doubt {
+    #[error("there are only backups of single keys, which --stream would choose")]
+    OnlySingleKeys,
+    #[error("the backup whose restore was interrupted is no longer there")]
+    UnfinishedIsGone,
+    #[error("several clusters have backups here, up to {}", .0.join(" and "))]
+    SeveralClusters(Vec<String>),
+    #[error(
+        "the newest backup, {newest}, is from stopped nodes, and may lack data that {other} has"
+    )]
+    MayLackData { newest: String, other: String },
+    #[error("the newest backup has no keys, and {0} is the newest that has some")]
+    Empty(String),
+    #[error("the newest backup has no keys, and {0} is the newest of another cluster")]
+    EmptyBesideOther(String),
+}
+
+/// The chosen backup, and what the user should know of the others.
+pub(super) struct Choice<'a> {
+    pub(super) backup: &'a Backup,
+    pub(super) notes: Vec<String>,
+}
+
+/// `all` has the oldest first.
+pub(super) fn choose<'a>(all: &'a [Backup], wish: Wish<'_>) -> Result<Choice<'a>, Doubt> {
+    if let Some(id) = wish.past.unfinished().filter(|_| wish.resumes && wish.keys.is_empty()) {
+        let backup = all.iter().find(|it| it.manifest.id == id).ok_or(Doubt::UnfinishedIsGone)?;
+        return Ok(Choice { backup, notes: Vec::new() });
+    }
+    let fitting: Vec<&Backup> = all.iter().filter(|it| may_have(it, wish.keys)).collect();
+    // A new cluster may have been backed up before its restore, or in the middle of it.
+    let is_meant = |backup: &&Backup| backup.totals.keys > 0 && !is_half(backup, wish);
+    let newest_by_cluster: BTreeMap<&[u8], &Backup> =
+        fitting.iter().copied().filter(is_meant).map(|it| (&it.manifest.cluster[..], it)).collect();
+    let cluster = meant_cluster(&newest_by_cluster, wish)?;
+    let mut series = fitting;
+    series.retain(|it| cluster.is_none_or(|cluster| it.manifest.cluster == cluster));
+    let (&backup, earlier) = series.split_last().ok_or(Doubt::OnlySingleKeys)?;
+    let mut notes = Vec::from_iter(check_against(backup, earlier)?);
+    for (cluster, other) in newest_by_cluster {
+        if cluster != backup.manifest.cluster {
+            let name = &other.name;
+            notes.push(format!(
+                "another cluster, {}, has backups here, up to {name}",
+                word(cluster)
+            ));
+        }
+    }
+    Ok(Choice { backup, notes })
+}
+
+/// Whether a backup is of all keys, or of some among which are the wanted ones.
+pub(super) fn may_have(backup: &Backup, wanted: &[String]) -> bool {
+    let keys = &backup.manifest.streams;
+    let has = |name: &String| keys.iter().any(|key| key == name);
+    keys.is_empty() || (!wanted.is_empty() && wanted.iter().all(has))
+}
+
+fn is_half(backup: &Backup, wish: Wish<'_>) -> bool {
+    let was_from_other = wish.past.unfinished().is_some() && !wish.past.is_from(wish.cluster);
+    was_from_other && backup.manifest.cluster == wish.cluster
+}
+
+/// The cluster itself, or else the one from which it was restored. `None` means any.
+fn meant_cluster<'a>(
+    newest: &BTreeMap<&'a [u8], &Backup>,
+    wish: Wish<'_>,
+) -> Result<Option<&'a [u8]>, Doubt> {
+    let clusters = || newest.keys().copied();
+    let own = clusters().find(|cluster| *cluster == wish.cluster);
+    let related = own.or_else(|| clusters().find(|cluster| wish.past.is_from(cluster)));
+    let is_living = wish.resumes || !wish.keys.is_empty();
+    let may_be_half = wish.resumes && wish.past == Past::Unknown;
+    if newest.len() > 1 && is_living && (related.is_none() || may_be_half) {
+        return Err(Doubt::SeveralClusters(newest.values().map(|it| it.name.clone()).collect()));
+    }
+    Ok(related)
+}
+
+/// Fails if an earlier backup is likely to be the better one. Returns a note if it may be.
+fn check_against(newest: &Backup, earlier: &[&Backup]) -> Result<Option<String>, Doubt> {
+    let own = || earlier.iter().filter(|it| it.manifest.cluster == newest.manifest.cluster);
+    if let Some(other) = own().rfind(|it| newest.may_lack_data_of(it)) {
+        return Err(Doubt::MayLackData { newest: newest.name.clone(), other: other.name.clone() });
+    }
+    let has_keys = |backup: &&&Backup| backup.totals.keys > 0;
+    let before = own().rfind(has_keys);
+    if newest.totals.keys == 0 {
+        let of_own = before.map(|it| Doubt::Empty(it.name.clone()));
+        let of_other =
+            || earlier.iter().rfind(has_keys).map(|it| Doubt::EmptyBesideOther(it.name.clone()));
+        return of_own.or_else(of_other).map_or(Ok(None), Err);
+    }
+    let larger = before.filter(|it| it.totals.bytes / 2 > newest.totals.bytes);
+    Ok(larger.map(|it| format!("the backup before it, {}, has more than twice as much", it.name)))
+}
+
+#[cfg(test)]
+mod tests {
+    use backup::Manifest;
+    use repository::Totals;
+    use weir_client::backup::RestoreRecord;
+
+    use super::super::target::number_of;
+    use super::*;
+
+    /// Each word is a backup: the letter of its cluster, and its id.
+    fn resumed(words: &str, past: Past) -> Result<String, Doubt> {
+        let backup = |word: &str| {
+            let id = word[1..].parse().unwrap();
+            let mut backup = Backup::default();
+            backup.name = word.to_owned();
+            backup.manifest =
+                Manifest { id, cluster: word[..1].to_owned().into(), ..Manifest::default() };
+            backup.totals = Totals { keys: 1, ..Totals::default() };
+            backup
+        };
+        let all = Vec::from_iter(words.split(' ').map(backup));
+        let wish = Wish { keys: &[], resumes: true, cluster: b"n", past };
+        choose(&all, wish).map(|choice| choice.backup.name.clone())
+    }
+
+    #[test]
+    fn an_interrupted_restore_goes_on_with_its_backup_and_a_later_one_takes_the_newest() {
+        let record = RestoreRecord {
+            backup_id: 1,
+            cluster: number_of(b"o"),
+            adds_users: true,
+            finished: false,
+        };
+        let finished = Past::Restored(RestoreRecord { finished: true, ..record });
+        assert_eq!(resumed("o1 o2 n3", Past::Restored(record)), Ok("o1".into()));
+        assert_eq!(resumed("o2 n3", Past::Restored(record)), Err(Doubt::UnfinishedIsGone));
+        assert_eq!(resumed("o1 n3 x4", finished), Ok("n3".into()));
+        assert_eq!(resumed("o1 o2 x4", finished), Ok("o2".into()));
+        assert!(matches!(resumed("o1 n3", Past::Unknown), Err(Doubt::SeveralClusters(_))));
+    }
+}

@@ -1,0 +1,264 @@
+//! Works out what a restore will change, before it changes anything, and refuses one that would do harm.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use backup::{Manifest, Outline, Salvage};
+use base::{Clock, SystemClock};
+use bytes::Bytes;
+use futures::future::try_join_all;
+use weir_client::backup::{ClusterData, RestoreRecord};
+
+use super::additions::Additions;
+use super::existing::{CALLS_MAX, Comparison};
+use super::input::Input;
+use super::limits::{self, Fate, Limits};
+use super::target::{Past, Target, number_of};
+use crate::cli::backup::Restore;
+use crate::command_error::CommandError;
+use crate::commands::backup_files::Tally;
+use crate::out::{self, word};
+
+/// Keys that are named for expiry and for age, unless the restore is a dry run. The rest is counted.
+const NAMED_MAX: usize = 20;
+
+pub(super) struct Plan<'a> {
+    args: &'a Restore,
+    /// `None` for a cluster that is yet to be created.
+    target: Option<&'a Target<'a>>,
+    /// Whether the backup has all keys of its cluster, and all are wanted.
+    is_whole: bool,
+    additions: Additions,
+    /// Whether what the cluster lacks of the users and settings is added.
+    adds: bool,
+    limits: Limits,
+    /// The keys that `--partial` restores with gaps.
+    pub(super) salvages: BTreeMap<Bytes, Salvage>,
+    named_prefixes: BTreeSet<Bytes>,
+    /// The keys that lose data to their own expiry or age.
+    outdated_count: usize,
+}
+
+/// The error for a key that is in the way.
+pub(super) fn exists(key: &[u8]) -> CommandError {
+    CommandError::request(format!(
+        "the key {} exists: restore it under another name with --stream and --as, delete it, or \
+         leave it out with --resume",
+        word(key)
+    ))
+}
+
+impl<'a> Plan<'a> {
+    /// The plan for all but the keys.
+    pub(super) async fn new(
+        args: &'a Restore,
+        manifest: &Manifest,
+        target: Option<&'a Target<'a>>,
+    ) -> Result<Self, CommandError> {
+        let is_whole = args.stream.is_empty() && manifest.streams.is_empty();
+        let mut own = ClusterData::default();
+        let mut adds = is_whole;
+        if let Some(target) = target {
+            let is_empty = is_whole && target.is_empty().await?;
+            check_target(args, manifest, target, is_whole && !is_empty)?;
+            if is_whole {
+                own = target.users_and_settings().await?;
+                adds = args.with_users_and_settings || is_first(manifest, target, is_empty);
+            }
+        }
+        let additions = if is_whole { Additions::of(manifest, &own) } else { Additions::default() };
+        let saved = manifest.defaults.iter().filter_map(|(name, it)| limits::decode(name, it));
+        let added = additions.missing.defaults.iter().filter(|_| adds);
+        let mut restored = target.map(|it| it.defaults.clone()).unwrap_or_default();
+        restored.extend(added.filter_map(|it| limits::decode(&it.name, &it.value)));
+        Ok(Self {
+            args,
+            target,
+            is_whole,
+            additions,
+            adds,
+            limits: Limits { saved: saved.collect(), restored, now_ms: SystemClock.wall_ms() },
+            salvages: BTreeMap::new(),
+            named_prefixes: BTreeSet::new(),
+            outdated_count: 0,
+        })
+    }
+
+    /// What the cluster records when the restore begins; `None` for single keys.
+    pub(super) fn record(&self, manifest: &Manifest) -> Option<RestoreRecord> {
+        self.is_whole.then(|| RestoreRecord {
+            backup_id: manifest.id,
+            cluster: number_of(&manifest.cluster),
+            adds_users: self.adds,
+            finished: false,
+        })
+    }
+
+    /// The users, settings and defaults to add.
+    pub(super) fn added(&self) -> ClusterData {
+        if self.adds { self.additions.missing.clone() } else { ClusterData::default() }
+    }
+
+    /// Reads the input to its end, and checks each wanted key. A dry run compares those that exist.
+    pub(super) async fn check_all(
+        &mut self,
+        input: &mut Input,
+        mut comparison: Option<&mut Comparison<'_>>,
+    ) -> Result<Tally, CommandError> {
+        let mut tally = input.tally("checked");
+        let mut outline = Outline::default();
+        let mut salvage = Salvage::default();
+        let mut keys = Vec::new();
+        while let Some((_, piece)) = input.next_piece().await? {
+            // The key before may have been lost, and then had no last piece.
+            if piece.number == 0 {
+                outline = Outline::default();
+                salvage = Salvage::default();
+            }
+            tally.add(&piece);
+            outline.add(&piece);
+            if self.args.partial {
+                salvage.survey(&piece);
+            }
+            if piece.is_last {
+                if salvage.lost_count() > 0 {
+                    name_gaps(&piece.key, &salvage, &tally);
+                    self.salvages.insert(piece.key.clone(), std::mem::take(&mut salvage));
+                }
+                keys.push((self.args.name_for(&piece.key), std::mem::take(&mut outline)));
+            }
+            if keys.len() == CALLS_MAX {
+                self.check_keys(std::mem::take(&mut keys), &tally, comparison.as_deref_mut())
+                    .await?;
+            }
+        }
+        self.check_keys(keys, &tally, comparison).await?;
+        Ok(tally)
+    }
+
+    /// Fails if one of these keys is in the way, or would lose entries unasked. Names what they lose.
+    pub(super) async fn check_keys(
+        &mut self,
+        keys: Vec<(Bytes, Outline)>,
+        tally: &Tally,
+        comparison: Option<&mut Comparison<'_>>,
+    ) -> Result<(), CommandError> {
+        let Restore { resume, dry_run, rename, .. } = self.args;
+        // A copy under another name has no limits.
+        let fate = |(key, outline): &(Bytes, Outline)| {
+            self.limits.fate(key, outline).filter(|_| rename.is_none())
+        };
+        let fates: Vec<Option<Fate>> = keys.iter().map(fate).collect();
+        let is_found = async |((key, _), fate): (&(Bytes, Outline), &Option<Fate>)| {
+            let matters = if *resume { *dry_run || fate.is_some() } else { !self.is_whole };
+            match self.target {
+                Some(target) if matters => target.has(key).await,
+                _ => Ok(false),
+            }
+        };
+        let found = try_join_all(keys.iter().zip(&fates).map(is_found)).await?;
+        let mut existing = Vec::new();
+        for (((key, outline), fate), is_found) in keys.into_iter().zip(fates).zip(found) {
+            match fate {
+                _ if is_found && !resume => return Err(exists(&key)),
+                _ if is_found => existing.push((key, outline)),
+                Some(fate) => self.meet(&key, fate)?.into_iter().for_each(|it| tally.note(it)),
+                None => {}
+            }
+        }
+        if let Some(comparison) = comparison {
+            comparison.compare(existing).await;
+        }
+        Ok(())
+    }
+
+    /// The line that names a key's fate, if one is due.
+    fn meet(&mut self, key: &[u8], fate: Fate) -> Result<Option<String>, CommandError> {
+        let key = word(key);
+        let by = |prefix: &[u8]| format!("this cluster's defaults of the prefix {}", word(prefix));
+        Ok(match fate {
+            Fate::Trimmed(prefix) if self.args.accept_defaults => {
+                Some(format!("{key} may lose entries to {}", by(&prefix)))
+            }
+            Fate::Trimmed(prefix) => {
+                return Err(CommandError::request(format!(
+                    "{} may remove entries from {key} that the backup's keep. Change them, exempt the \
+                     key with: XDEFAULTS SET {key}, or accept the loss with --accept-defaults",
+                    by(&prefix)
+                )));
+            }
+            Fate::Limited(prefix) => {
+                let line = format!("{} apply to {key}, and may remove entries later", by(&prefix));
+                self.named_prefixes.insert(prefix).then_some(line)
+            }
+            Fate::Aged => self.outdated(format!("{key} may lose entries to its retention by age")),
+            Fate::Expired => self.outdated(format!("{key} has expired since the backup")),
+        })
+    }
+
+    fn outdated(&mut self, line: String) -> Option<String> {
+        self.outdated_count += 1;
+        (self.args.dry_run || self.outdated_count <= NAMED_MAX).then_some(line)
+    }
+
+    /// Prints what is added beside the keys, and what else differs from the backup.
+    pub(super) fn print(&self) {
+        let Additions { missing_names, differing_names, .. } = &self.additions;
+        let missing = match (self.adds, self.args.dry_run) {
+            (true, false) => "added users and settings",
+            (true, true) => "would add users and settings",
+            (false, _) => "only in the backup, unless you add --with-users-and-settings",
+        };
+        let differing = "different from the backup, and left as they are";
+        for (what, names) in [(missing, missing_names), (differing, differing_names)] {
+            if !names.is_empty() {
+                out::print(format!("{what}: {}", names.join(", ")));
+            }
+        }
+        if self.outdated_count > 0 {
+            out::print(format!(
+                "expiry and retention apply at once to {} of the keys; a copy with --stream and --as \
+                 keeps everything",
+                self.outdated_count
+            ));
+        }
+    }
+}
+
+fn check_target(
+    args: &Restore,
+    manifest: &Manifest,
+    target: &Target<'_>,
+    is_occupied: bool,
+) -> Result<(), CommandError> {
+    if is_occupied && !args.resume {
+        return Err(CommandError::request(
+            "the cluster has keys: restore into a new one, or name single keys with --stream; \
+             --resume continues an interrupted restore",
+        ));
+    }
+    if target.format < manifest.format {
+        let text = format!("the backup has format {}: upgrade the cluster first", manifest.format);
+        return Err(CommandError::request(text));
+    }
+    args.rename.as_ref().map_or(Ok(()), |name| limits::check_new_name(&target.defaults, name))
+}
+
+/// Whether the cluster has never had the backup's users and settings. Otherwise somebody has removed
+/// those that it lacks.
+fn is_first(manifest: &Manifest, target: &Target<'_>, is_empty: bool) -> bool {
+    match target.past {
+        _ if target.id.as_bytes() == manifest.cluster => false,
+        Past::Restored(record) if target.past.is_from(&manifest.cluster) => {
+            record.adds_users && !record.finished
+        }
+        Past::Restored(_) | Past::NeverRestored | Past::Unknown => is_empty,
+    }
+}
+
+fn name_gaps(key: &[u8], salvage: &Salvage, tally: &Tally) {
+    salvage.gaps().for_each(|gap| tally.note(format!("lost: {gap}")));
+    let named_count: u64 = salvage.gaps().map(|gap| gap.count).sum();
+    if let unnamed @ 1.. = salvage.lost_count().saturating_sub(named_count) {
+        tally.note(format!("lost: {unnamed} entries of {} with the index of their ids", word(key)));
+    }
+}

@@ -1,0 +1,152 @@
+//! Gathers the pieces of a backup into requests, and sends them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use backup::{Outline, Piece};
+use base::{Entropy, OsEntropy};
+use bytes::Bytes;
+use weir_client::backup::{self as message, RestoreRequest};
+
+use super::existing::Comparison;
+use super::input::Input;
+use super::plan::{Plan, exists};
+use super::target::Target;
+use crate::cli::backup::Restore;
+use crate::command_error::CommandError;
+use crate::commands::backup_files::Tally;
+use crate::out;
+
+/// A request is sent before it exceeds this size: about one log entry.
+const REQUEST_BYTES: usize = 1 << 20;
+
+pub(super) fn parts(parts: Vec<(Bytes, Bytes)>) -> Vec<message::Part> {
+    parts.into_iter().map(|(name, value)| message::Part { name, value }).collect()
+}
+
+pub(super) struct Sender<'a> {
+    args: &'a Restore,
+    target: &'a Target<'a>,
+    attempt: u64,
+    pieces: Vec<message::Piece>,
+    bytes: usize,
+    /// With --resume: the keys whose last piece has yet to be sent.
+    outlines: BTreeMap<Bytes, Outline>,
+    pub(super) comparison: Comparison<'a>,
+}
+
+impl<'a> Sender<'a> {
+    pub(super) fn new(args: &'a Restore, target: &'a Target<'a>) -> Self {
+        Self {
+            args,
+            target,
+            attempt: OsEntropy.next_u64(),
+            pieces: Vec::new(),
+            bytes: 0,
+            outlines: BTreeMap::new(),
+            comparison: Comparison::new(target),
+        }
+    }
+
+    /// Sends the wanted keys. Those of a pipe are checked one by one, each before its last piece.
+    pub(super) async fn send_all(
+        &mut self,
+        input: &mut Input,
+        plan: &mut Plan<'_>,
+    ) -> Result<Tally, CommandError> {
+        let mut tally = input.tally("restored");
+        let mut unchecked = Outline::default();
+        // A stream that sends dead letters gets its last piece at the end of its shard. Otherwise a
+        // dead letter could create its stream before that is restored.
+        let mut deferred = Vec::new();
+        let mut is_deferred = false;
+        let mut current_shard = None;
+        loop {
+            let next = input.next_piece().await?;
+            let shard = next.as_ref().map(|(shard, _)| *shard);
+            if shard != current_shard {
+                current_shard = shard;
+                for last in deferred.drain(..) {
+                    self.push(last).await?;
+                }
+            }
+            let Some((_, piece)) = next else { break };
+            tally.add(&piece);
+            let mended = match plan.salvages.get_mut(&piece.key) {
+                Some(salvage) => salvage.mend(piece),
+                None => Some(piece),
+            };
+            let Some(mut piece) = mended else { continue };
+            for group in backup::remove_own_dead_letter(&mut piece) {
+                tally.note(format!(
+                    "the group {} sent its dead letters to its own stream {}: it now has no \
+                     MAXDELIVER and no DEADLETTER",
+                    out::word(&group),
+                    out::word(&piece.key)
+                ));
+            }
+            piece.key = self.args.name_for(&piece.key);
+            if input.is_read_once() {
+                unchecked.add(&piece);
+                let key =
+                    piece.is_last.then(|| (piece.key.clone(), std::mem::take(&mut unchecked)));
+                plan.check_keys(Vec::from_iter(key), &tally, None).await?;
+            }
+            // The key before may have been lost, and then had no last piece.
+            is_deferred &= piece.number > 0;
+            is_deferred |= backup::names_dead_letter(&piece);
+            if piece.is_last && is_deferred {
+                is_deferred = false;
+                piece.is_last = false;
+                deferred.push(Piece {
+                    key: Bytes::copy_from_slice(&piece.key),
+                    number: piece.number + 1,
+                    is_last: true,
+                    parts: Vec::new(),
+                });
+            }
+            self.push(piece).await?;
+        }
+        self.flush().await?;
+        Ok(tally)
+    }
+
+    async fn push(&mut self, piece: Piece) -> Result<(), CommandError> {
+        if self.bytes + piece.bytes() > REQUEST_BYTES
+            || self.pieces.len() == weir_client::limits::REQUEST_ITEMS
+        {
+            self.flush().await?;
+        }
+        self.bytes += piece.bytes();
+        if self.args.resume {
+            self.outlines.entry(piece.key.clone()).or_default().add(&piece);
+        }
+        self.pieces.push(message::Piece {
+            key: piece.key,
+            number: piece.number,
+            last: piece.is_last,
+            parts: parts(piece.parts),
+        });
+        Ok(())
+    }
+
+    async fn flush(&mut self) -> Result<(), CommandError> {
+        let finished: BTreeSet<Bytes> =
+            self.pieces.iter().filter(|it| it.last).map(|it| it.key.clone()).collect();
+        let request = RestoreRequest {
+            attempt: self.attempt,
+            pieces: std::mem::take(&mut self.pieces),
+            ..Default::default()
+        };
+        let existing = self.target.client.restore(request).await;
+        let existing = existing.map_err(|error| self.target.failed(&error))?;
+        if let Some(key) = existing.first().filter(|_| !self.args.resume) {
+            return Err(exists(key));
+        }
+        let existing: BTreeSet<Bytes> = existing.into_iter().collect();
+        let outlines = finished.iter().filter_map(|key| self.outlines.remove_entry(key));
+        let left_out = outlines.filter(|(key, _)| existing.contains(key)).collect();
+        self.comparison.compare(left_out).await;
+        self.bytes = 0;
+        Ok(())
+    }
+}
