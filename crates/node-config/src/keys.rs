@@ -174,7 +174,7 @@ pub(super) static MEMBER: SectionSpec = SectionSpec {
     is_list: true,
     doc: "One for each node that forms the cluster, and for each that joins later. The addresses \
           are those by which other nodes and clients reach the node. A member whose own entry has \
-          [other addresses](operations.md#change-a-nodes-addresses) than before tells the cluster.",
+          [other addresses](scaling.md#change-a-nodes-addresses) than before tells the cluster.",
     keys: &[
         key("id", Id, Required, "Unique in the cluster, and never used again."),
         key("peer", PublicAddress, Required, "For the other nodes."),
@@ -215,7 +215,7 @@ pub(super) static NODE: SectionSpec = SectionSpec {
             Text,
             Computed("none"),
             "The machines that may fail together with this one, such as `eu-west-1a` or `rack-7`. \
-             The replicas of a shard are [spread over zones](operations.md#spread-over-zones).",
+             The replicas of a shard are [spread over zones](scaling.md#spread-over-zones).",
         ),
         key("cluster", Path, Default("cluster.toml"), "The cluster's file."),
         key(
