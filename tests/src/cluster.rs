@@ -60,12 +60,12 @@ impl Options {
         Self { nodes: 1, forming: 1, ..Self::one_shard() }
     }
 
-    /// These options without patient elections, for a test that is about them.
+    /// Turns patient elections off, for a test that is about elections.
     pub fn with_configured_elections(self) -> Self {
         Self { elections: Elections::AsConfigured, ..self }
     }
 
-    /// These options with more lines for every node's configuration file.
+    /// Adds lines to every node's configuration file.
     pub fn with(self, extra: impl Into<String>) -> Self {
         Self { extra: extra.into(), ..self }
     }

@@ -39,7 +39,7 @@ pub(crate) enum Cause {
 
 #[derive(Debug)]
 pub(crate) enum ReadError {
-    /// These parts of the extent are lost on this node.
+    /// The numbers of the extent's parts that are lost on this node.
     Damaged(Numbers, Cause),
     /// The file may be whole.
     Refused(io::Error),
@@ -57,7 +57,7 @@ pub(crate) struct Reader {
 struct StripeBytes<'a> {
     files: &'a Files,
     stripe: &'a Stripe,
-    /// All of them, if they were read at once.
+    /// All bytes of the stripe, if they were read at once.
     whole: Option<Bytes>,
 }
 

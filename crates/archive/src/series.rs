@@ -100,7 +100,7 @@ impl Selection {
         self.get(series).is_some_and(|numbers| numbers.contains(number))
     }
 
-    /// Those of some numbers that are not in the set.
+    /// The members of `numbers` that are not in the set.
     pub(crate) fn others(&self, series: Series, numbers: &Numbers) -> Numbers {
         self.get(series).map_or_else(|| numbers.clone(), |own| numbers.without(own))
     }

@@ -87,7 +87,7 @@ pub enum WriteError {
 /// Why entries can't be read.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
-    /// They were purged or truncated during the read.
+    /// The log entries were purged or truncated during the read.
     #[error("entry {index} of shard {shard} is gone")]
     Gone { shard: ShardId, index: u64 },
     /// The process must end.

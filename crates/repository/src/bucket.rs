@@ -32,7 +32,7 @@ struct Variables(BTreeMap<String, String>);
 #[derive(Debug, PartialEq, Eq)]
 enum Credentials {
     Keys,
-    /// That of a pod, a task or an instance.
+    /// The role of a Kubernetes pod, an ECS task or an EC2 instance.
     Role,
 }
 

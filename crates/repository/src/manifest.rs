@@ -51,7 +51,7 @@ pub enum Source {
     /// Directories of stopped nodes. They may be older than an earlier backup, so the time in the
     /// manifest is that of their last write.
     Stopped = 1,
-    /// Such directories, which lack data or cannot show that they have all.
+    /// Directories of stopped nodes that lack data, or cannot show that they have all.
     Partial = 2,
 }
 

@@ -69,7 +69,7 @@ pub(crate) fn read_span(stored: Bytes, place: &Place) -> Result<Vec<(Bytes, Byte
     read_all(content, |from| Ok((text(content, from)?, text(content, from)?)))
 }
 
-/// Of a span, only the fingerprint is written.
+/// Writes an item of an outline. A span is written as its fingerprint alone.
 pub(crate) fn put_outline(out: &mut Vec<u8>, item: &Item) {
     match item {
         Item::Key(key) => {

@@ -9,9 +9,9 @@ use crate::manifest::Backup;
 /// either rule keeps it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Retention {
-    /// So many of the newest.
+    /// How many of the newest backups to keep.
     pub last: usize,
-    /// Those that began at most so long before the newest. It is not counted from now, so backups that
+    /// Keeps backups up to this age. It counts back from the newest, not from now, so backups that
     /// have stopped coming don't age away.
     pub within: Option<Duration>,
 }

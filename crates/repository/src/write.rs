@@ -47,7 +47,7 @@ pub struct Writer {
     usable: HashMap<Sum, (ChunkId, u64)>,
     /// The spans in usable chunks.
     places: HashMap<Fingerprint, Place>,
-    /// Those spans by the shard in which they were last seen, and whether keys have stayed in their
+    /// The usable spans by the shard in which they were last seen, and whether keys have stayed in their
     /// shards since.
     spans_by_shard: HashMap<usize, Vec<Fingerprint>>,
     has_same_shards: bool,

@@ -11,7 +11,7 @@ pub enum Value {
     Nil,
     Integer(i64),
     Bulk(Bytes),
-    /// Such as `OK`. In a result it has no line ends, but need not be UTF-8.
+    /// A status reply, such as `OK`. In a result it has no line ends, but need not be UTF-8.
     Status(Bytes),
     /// The code and the message, without a leading `-`. In a result it has no line ends, but need
     /// not be UTF-8.

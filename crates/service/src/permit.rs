@@ -22,7 +22,7 @@ use super::rights::{self, Demands, Operation, Step};
 use crate::access::audit;
 use crate::access::caller::Caller;
 
-/// It has no default, so that no request gets all rights by an omission.
+/// What a request may do. There is no default, so that no request gets all rights by an omission.
 #[derive(Clone, Debug)]
 pub struct Permit(Option<(Arc<Caller>, Operation)>);
 

@@ -71,13 +71,13 @@ pub(crate) const UNFLUSHED_BYTES_MAX: usize = 4 * SEGMENT_BYTES;
 /// move a full page out of a segment that is being cleaned.
 pub(crate) const RESERVATION_WRITES: usize = 14 << 10;
 
-/// The same for the value of a chunk, whose page is seldom written again.
+/// The bytes that sled may write for the value of a chunk, whose page is seldom written again.
 pub(crate) const CHUNK_WRITES: usize = 8 << 10;
 
-/// The same for the removal of a chunk: pages are written again as they shrink and merge.
+/// The bytes that sled may write to remove a chunk: pages are written again as they shrink and merge.
 pub(crate) const REMOVAL_WRITES: usize = 32 << 10;
 
-/// The same for a batch: it causes two writes, however small it is.
+/// The bytes that a batch counts as: it causes two writes, however small it is.
 pub(crate) const BATCH_WRITES: usize = 2 * SEGMENT_BYTES;
 
 /// Keys that one call to sweep removes or inspects: more than [`PARTS_PER_SWEEP`] parts make

@@ -16,7 +16,7 @@ use crate::verify::{self, Purpose};
 /// What is wrong with a node's certificate.
 #[derive(Clone, Debug)]
 pub enum Flaw {
-    /// It has expired, at this time.
+    /// The certificate has expired, at this time.
     Expired(String),
     /// It is valid only from this time on.
     NotValidYet(String),

@@ -41,7 +41,7 @@ pub struct Addresses {
 /// A node's place in the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum NodeState {
-    /// It has joined, and gets its share of replicas and leaderships.
+    /// The node has joined, and gets its share of replicas and leaderships.
     #[default]
     Active,
     /// It is taking the place of a lost node.

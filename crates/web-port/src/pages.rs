@@ -45,7 +45,7 @@ pub struct Pages {
 
 struct Opened {
     node: Arc<ShardService>,
-    /// The same, wrapped for metrics.
+    /// The node's shards, wrapped for metrics.
     shards: Arc<dyn Shards>,
     console: Option<Arc<Console>>,
 }

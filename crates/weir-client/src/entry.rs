@@ -27,7 +27,7 @@ pub enum IdChoice {
     /// The server chooses it from the leader's clock and the stream's last id.
     #[default]
     Auto,
-    /// These milliseconds with the next free sequence number.
+    /// An id with the given milliseconds and the next free sequence number.
     Ms(u64),
     /// This id, which must be greater than the stream's last id.
     Exact(EntryId),

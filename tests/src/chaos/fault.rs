@@ -233,7 +233,7 @@ impl Fault {
 pub(super) struct DiskMethods {
     /// Each node has a disk of its own, which can fail.
     pub(super) disks: bool,
-    /// These disks can be throttled.
+    /// The nodes' disks can be throttled.
     pub(super) throttle: bool,
     /// System calls of nodes can be made to fail or delayed.
     pub(super) calls: bool,

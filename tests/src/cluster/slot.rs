@@ -11,7 +11,7 @@ use base::{Disk, RealDisk};
 use crate::lock::Lock;
 use crate::{patience, wait};
 
-/// These tests mostly wait, for elections, timeouts and syncs. More of them only slow each other down.
+/// How many tests with clusters run at once. They mostly wait, but more only slow each other down.
 /// `.config/nextest.toml` starts as many.
 const SLOTS_COUNT: usize = 4;
 

@@ -24,7 +24,7 @@ pub use explained::reasons;
 
 /// Random commands of a sequence; reads at its end compare the resulting state.
 const SEQUENCE_COMMANDS: usize = 100;
-/// Of this many sequences, one is about strings and two are about collections.
+/// In each run of this many sequences, one is about strings and two are about collections.
 const SEQUENCE_KINDS: u64 = 7;
 /// Sequences in parallel, each with keys of its own.
 const LANES: usize = 8;

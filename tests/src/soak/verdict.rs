@@ -43,9 +43,9 @@ const AGE_SECONDS: f64 = 20.0;
 const APART_SHARE_MIN: f64 = 0.25;
 /// Fewer samples say nothing.
 const SAMPLES_MIN: usize = 12;
-/// Of the samples: a figure that more often than not wasn't there says nothing of the others.
+/// The least share of the samples that must have a figure. With fewer it says nothing of the others.
 const POINTS_SHARE_MIN: f64 = 0.5;
-/// Of the appends that were asked for: with fewer there was no load.
+/// The least share of the planned appends that must be made. With fewer there was no load.
 const APPENDS_SHARE_MIN: f64 = 0.5;
 
 /// One line.

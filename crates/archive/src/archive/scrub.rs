@@ -25,7 +25,7 @@ pub struct Checked {
     /// The size of the stripes that were read.
     pub bytes: u64,
     pub stripes_count: u64,
-    /// Of each stripe with damage.
+    /// The file of each stripe with damage.
     pub damaged_files: Vec<PathBuf>,
     /// The key after which the next call goes on; `None` at the end.
     pub next: Option<Bytes>,

@@ -21,9 +21,9 @@ const KIND: Kind = Kind { magic: *b"WEIRNAME", version: 1 };
 /// How far a node has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// It has an id.
+    /// The node has an id.
     Enrolled,
-    /// It has seen its cluster in the record outside the data directories, and may serve clients.
+    /// The node has seen its cluster in the record outside the data directories, and may serve clients.
     Serving,
     /// It was removed or replaced. Its data is never opened again.
     Removed,

@@ -28,7 +28,7 @@ struct Contents {
     close: Option<CloseReason>,
     unblock: Option<Unblock>,
     messages: VecDeque<PushMessage>,
-    /// Of the messages.
+    /// The size of all messages.
     bytes: usize,
 }
 

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 /// Which requests wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum PauseMode {
-    /// Those that change something or send messages to other clients.
+    /// Pauses the commands that change something or send messages to other clients.
     Writes,
     All,
 }

@@ -15,7 +15,7 @@ const ESCAPE: u8 = b'%';
 /// As in Lua.
 const CAPTURES_MAX: usize = 32;
 
-/// So many bytes of a pattern are tried in one step.
+/// How many bytes of a pattern are tried in one step.
 const TRIES_PER_STEP: usize = 4;
 
 #[derive(Clone)]
@@ -30,7 +30,7 @@ enum Capture {
 /// Tries patterns on one text.
 pub(super) struct Matcher<'a> {
     text: &'a Bytes,
-    /// Those of the last match.
+    /// The captures of the last match.
     captures: Vec<Capture>,
     /// What is not charged yet, since it is less than a step.
     tries: usize,

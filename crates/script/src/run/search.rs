@@ -109,7 +109,7 @@ fn start_of(args: &mut Arguments, text: &[u8]) -> Outcome<usize> {
 enum Replacement {
     /// `%1` in it stands for a capture.
     Template(Bytes),
-    /// It has the text for each first capture.
+    /// A table with the text for each first capture.
     Table(TableId),
 }
 

@@ -73,7 +73,7 @@ impl Key {
 pub(super) struct Table {
     /// The values of the keys 1, 2, 3 and so on. It may have nils, but not at its end.
     list: Vec<Item>,
-    /// It has no nil, and no key of the list or directly after it.
+    /// All other keys: none of the list or directly after it, and none with nil.
     fields: BTreeMap<Key, Item>,
 }
 

@@ -7,7 +7,7 @@ use super::{run_alone, shown};
 use crate::program::{Binary, Builtin, Instruction, OnError, Op, Unary};
 use crate::{Access, CallSite, Damaged, Program, compile};
 
-/// It has every kind of instruction.
+/// A script with every kind of instruction.
 const SAMPLE: &str = "#!lua flags=no-writes
 local function f(a) return not a and nil or false end
 local t = {true, n = 1.5}

@@ -42,7 +42,7 @@ pub struct Figures {
     pub append_latency: Vec<u64>,
     /// Keys with their appends a second through this node.
     pub busiest: Vec<(Vec<u8>, u64)>,
-    /// Of the shards that the node leads.
+    /// The figures of the shards that the node leads.
     pub shards: Vec<ShardFigures>,
     pub groups: Vec<GroupFigures>,
     pub problems: Vec<ProblemFigures>,

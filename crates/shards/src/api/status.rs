@@ -139,7 +139,7 @@ pub struct PeerStatus {
     /// The node's replacement, if the node is lost.
     pub replaced_by: Option<NodeId>,
     pub state: NodeState,
-    /// It has no vote in the meta group, and takes no voter's place.
+    /// The node has no vote in the meta group, and takes no voter's place.
     pub is_learner: bool,
 }
 

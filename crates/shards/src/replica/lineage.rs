@@ -27,13 +27,13 @@ pub(crate) struct Lineage {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Term {
     first: LogId,
-    /// Of the term's first proposal. A node that has lost its vote may elect a second leader in a term,
+    /// Covers the term's first proposal. A node that has lost its vote may elect a second leader in a term,
     /// whose log entries then have the same ids.
     checksum: Option<u32>,
 }
 
 impl Lineage {
-    /// Of a checkpoint that knows only its position.
+    /// The lineage of a checkpoint that knows only its position.
     pub(crate) fn at(last: Option<LogId>) -> Self {
         Self { last, terms: VecDeque::new() }
     }
@@ -122,7 +122,7 @@ mod tests {
     /// The term and the proposal of each log entry.
     type Log = Vec<(u64, u64)>;
 
-    /// Of a replica that has loaded a checkpoint of an earlier format with the first `unseen` entries.
+    /// The lineage after loading a checkpoint of an earlier format with the first `unseen` entries.
     fn lineage(log: &[(u64, u64)], unseen: usize) -> Lineage {
         let ids = Vec::from_iter(log.iter().zip(0..).map(|((term, _), at)| log_id(*term, at)));
         let mut lineage = Lineage::at(ids[..unseen].last().copied());

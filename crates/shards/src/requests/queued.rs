@@ -51,7 +51,7 @@ pub(crate) enum Asker {
     /// The leader's own.
     Leader,
     Follower(Follower),
-    /// That of a node which has no replica, or uses an older format.
+    /// The gateway of a node which has no replica, or uses an older format.
     Other,
 }
 

@@ -14,7 +14,7 @@ use crate::requests::answer::{Answerer, Replied};
 use crate::requests::barrier::{Barrier, Position};
 use crate::requests::queued::{ReadReply, ReadRequest};
 
-/// As many requests as have arrived. Each gateway has one in flight.
+/// A limit that takes all requests that have arrived. Each gateway has one in flight.
 const ALL: usize = usize::MAX >> 1;
 
 /// Answers the reads of one shard until all senders of `requests` are dropped.

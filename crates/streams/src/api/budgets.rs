@@ -12,7 +12,7 @@ use super::limits::{
 /// [`limits`](super::limits) describes the constant behind each field.
 #[derive(Clone, Copy, Debug)]
 pub struct Budgets {
-    /// Of a read whose reply can't say that more may follow.
+    /// The most bytes of a read whose reply can't say that more may follow.
     pub read_bytes: u64,
     pub read_entries: u64,
     pub transaction_reply_bytes: u64,

@@ -81,7 +81,7 @@ impl Retention {
         *self != Self::default()
     }
 
-    /// These limits, with those of `changes` instead where it has any. 0 removes a limit.
+    /// Replaces each limit that `changes` has. 0 removes a limit.
     pub(crate) fn changed_by(self, changes: Self) -> Self {
         let change = |old: Option<u64>, new: Option<u64>| new.or(old).filter(|limit| *limit > 0);
         Self {

@@ -29,7 +29,7 @@ const VISITS_MAX: usize = 256;
 /// Whether some bytes can take the place of a damaged page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PageCheck {
-    /// They are the page that the state's summary describes.
+    /// The bytes are the page that the state's summary describes.
     Expected,
     /// The state needs a page with other content.
     Differs,

@@ -27,7 +27,7 @@ pub struct Outline {
     pub length: u64,
     pub last_id: EntryId,
     pub entries_added: u64,
-    /// Its own, if it has one.
+    /// The stream's own retention, not that of its prefix.
     pub retention: Option<Retention>,
     /// The last millisecond at which the key exists.
     pub expires_ms: Option<u64>,
@@ -60,7 +60,7 @@ impl Described {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ValueOutline {
     key_type: KeyType,
-    /// Of a collection: the sum of its elements' hashes, which leaves out their order.
+    /// For a collection, the sum of its elements' hashes, which leaves out their order.
     hash: u64,
 }
 

@@ -137,7 +137,7 @@ struct Claimer<'a> {
     now_ms: u64,
     /// The number of pending entries changed.
     touched: usize,
-    /// Those whose delivery count it has raised, as JUSTID doesn't.
+    /// The number of entries whose delivery count was raised. JUSTID raises none.
     redelivered: usize,
 }
 

@@ -14,7 +14,7 @@ use crate::api::limits::ELEMENT_OVERHEAD_BYTES;
 
 use super::ranked::Ranked;
 
-/// So many consecutive numbers share a part.
+/// How many consecutive numbers share a part.
 const PART_NUMBERS: u64 = 32;
 
 /// A larger element has a part of its own, so that changes of its neighbours don't write it again.

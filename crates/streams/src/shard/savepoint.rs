@@ -15,10 +15,10 @@ use super::dirty::Dirty;
 /// The record of a key or a group takes as long to copy as so many items.
 const RECORD_ITEMS: u64 = 8;
 
-/// So many bytes of an open block take as long to copy as an item.
+/// How many bytes of an open block take as long to copy as an item.
 const BYTES_PER_ITEM: u64 = 256;
 
-/// So many scheduled entries share a summary, at least.
+/// The least number of scheduled entries that share a summary.
 const SCHEDULED_PER_ITEM: u64 = 8;
 
 /// What is needed to return to an earlier state.

@@ -107,7 +107,7 @@ pub struct State {
     pub(crate) awaiting_release: Vec<BlockKey>,
     /// The streams in the last checkpoint, which become evictable once the store has them.
     pub(crate) frozen: Vec<StreamNumber>,
-    /// Of all groups, since the state was loaded.
+    /// What all groups have done since the state was loaded.
     pub(crate) activity: Activity,
 }
 

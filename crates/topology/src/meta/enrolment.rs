@@ -11,7 +11,7 @@ use super::{Meta, NodeState};
 pub enum Arrival {
     /// No member has the address. The node would get this id.
     New(NodeId),
-    /// It has got this id, and has never voted.
+    /// The node has got this id, and has never voted.
     Admitted(NodeId),
     /// It was this member, and has lost its data.
     Emptied(NodeId),

@@ -17,7 +17,7 @@ const BYTES_MAX: usize = 16 << 20;
 #[derive(Default)]
 pub(super) struct Filter {
     text: Option<Sought>,
-    /// Of a dead letter, as [`names::short`] shows it.
+    /// The reason of a dead letter, as [`names::short`] shows it.
     reason: Option<String>,
 }
 

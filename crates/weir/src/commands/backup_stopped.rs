@@ -77,7 +77,7 @@ fn concerns(finding: &Finding, streams: &[String]) -> bool {
     streams.is_empty() || streams.iter().any(|stream| *stream == entries.key)
 }
 
-/// Such a backup is never continued: other directories may be named the next time.
+/// A backup of stopped nodes is never continued: other directories may be named the next time.
 fn refuse_used(to: &Path) -> Result<(), CommandError> {
     if !is_pipe(to) && (to.join(MANIFEST_FILE).exists() || shard_file(to, 0).exists()) {
         Err(CommandError::request(format!(

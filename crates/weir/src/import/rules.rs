@@ -47,7 +47,7 @@ pub(super) struct Version {
 /// The entries of the source that [`check`] needs.
 #[derive(Default)]
 pub(super) struct Probes {
-    /// The one with the id of the target's last entry.
+    /// The source's entry with the id of the target's last entry.
     pub(super) at_last: Option<Entry>,
     /// The first one that the import would append.
     pub(super) next: Option<Entry>,

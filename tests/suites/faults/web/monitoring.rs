@@ -31,7 +31,7 @@ fn of_rules(key: &str) -> Vec<String> {
     values
 }
 
-/// They come without their thresholds, which a working cluster doesn't reach.
+/// The queries of the alerts without their thresholds, which a working cluster doesn't reach.
 fn queries_of_rules() -> Vec<String> {
     let without_threshold = |rule: &String| {
         let (rest, _threshold) = rule.rsplit_once(' ').unwrap();

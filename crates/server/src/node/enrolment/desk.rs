@@ -28,9 +28,9 @@ const WAITING_MAX: usize = 16;
 /// How far this node is.
 #[derive(Clone)]
 pub(super) enum State {
-    /// Its data directory has no cluster that has formed.
+    /// The node's data directory has no cluster that has formed.
     Unformed,
-    /// It has a cluster, but its data is not open.
+    /// The node has a cluster, but its data is not open.
     Closed,
     /// Its shards run. `has_cluster` is false while it may still be forming one.
     Open { node: Weak<ShardService>, has_cluster: bool },

@@ -40,7 +40,7 @@ const SYNCS_WITHIN: Duration = Duration::from_secs(3);
 pub(crate) struct Storage {
     journal: Journal,
     store: Arc<dyn Store>,
-    /// The same as `store`.
+    /// The object behind `store`, with the archive's own methods.
     archive: Arc<Archive>,
     offload: Offload,
     cache: Arc<BlockCache>,

@@ -220,7 +220,7 @@ impl Mover {
         reports.get(&peer).is_some_and(|report| report.replicas.contains_key(&shard))
     }
 
-    /// Those of `nodes` that are connected and have caught up with this leader, itself included.
+    /// The members of `nodes` that are connected and have caught up with this leader, itself included.
     fn near_among(&self, group: &Group, nodes: &Nodes) -> Nodes {
         let metrics = group.metrics();
         let last = metrics.last_log_index.unwrap_or(0);

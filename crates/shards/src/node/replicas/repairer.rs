@@ -40,7 +40,7 @@ use message::{
 /// Time between two looks at the archive's list of damage.
 const EVERY: Duration = Duration::from_millis(200);
 
-/// That time grows up to this while no peer supplies the parts.
+/// The longest pause between two attempts, while no peer supplies the parts.
 const PAUSE_MAX: Duration = Duration::from_secs(3);
 
 /// Timeout for one reply.
@@ -319,7 +319,7 @@ async fn entries_in(
     }
 }
 
-/// Those of a peer's parts that are right for this replica.
+/// Keeps the parts from a peer that are right for this replica.
 async fn own_parts(
     storage: &Storage,
     replica: &Arc<Replica>,

@@ -31,7 +31,7 @@ impl ShardService {
         }
     }
 
-    /// That part of the node's status which costs nothing to gather.
+    /// The status of the archive, which costs less to gather than the node's.
     pub fn archive_status(&self) -> archive::Status {
         self.parts().groups.storage().map(|storage| storage.archive().status()).unwrap_or_default()
     }

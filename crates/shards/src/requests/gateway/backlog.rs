@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// So many commands are always admitted. A shorter queue tells nothing about the shard's speed, and
+/// How many commands are always admitted. A shorter queue tells nothing about the shard's speed, and
 /// deep pipelines must get through a stall.
 const PENDING_MIN: usize = 4000;
 

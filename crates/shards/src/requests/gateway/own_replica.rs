@@ -68,7 +68,7 @@ pub(super) struct ReadCall {
 /// The replies to the first queries of a call.
 pub(super) enum Answered {
     All(Vec<Reply<Entry>>),
-    /// Those that are `None` are cold, or follow a cold one of their caller.
+    /// A reply is `None` if its query is cold, or follows a cold one of its caller.
     Partly(Vec<Option<Reply<Entry>>>, Confirmed),
 }
 

@@ -16,7 +16,7 @@ use super::{Command, Step};
 /// How a client's command finds its shards.
 #[derive(Clone, Copy, Debug)]
 pub enum Routing {
-    /// It has one key, or whoever builds it takes keys of one shard.
+    /// The request has one key, or whoever builds it takes keys of one shard.
     OneShard,
     /// It is atomic, so it is refused if its keys are in several shards.
     KeysTogether,

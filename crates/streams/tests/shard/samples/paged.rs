@@ -28,7 +28,7 @@ pub(crate) fn sparse() -> Stored {
     shard
 }
 
-/// That stream, and a restore of it as `t` that lacks its last piece.
+/// A state with the paged stream, and a restore of it as `t` that lacks its last piece.
 pub(crate) fn state() -> State {
     let mut shard = sparse();
     let mut piece = shard.clone().export().remove(0);

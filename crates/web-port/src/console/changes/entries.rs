@@ -20,7 +20,7 @@ use crate::console::view::routes::Done;
 use crate::console::view::{names, units};
 use crate::console::visit::{self, Visit};
 
-/// Of the name that a scheduled entry gets: `console:` and 64 bits of a digest.
+/// The length of the name that a scheduled entry gets: `console:` and 64 bits of a digest.
 const NAME_BYTES: usize = 24;
 
 pub(super) async fn append(visit: &Visit<'_>) -> Result<Next, CallFailure> {

@@ -27,7 +27,7 @@ const DIAL_AGAIN: Duration = Duration::from_millis(100);
 /// Which connections of a running node are closed and refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Refusal {
-    /// Those that others dial, as when a proxy in front of the node is down.
+    /// Refuses the connections that others dial, as when a proxy in front of the node is down.
     Incoming,
     /// All, as by a firewall that answers the peers with resets. To them the node looks dead, while
     /// it takes its connections for open.

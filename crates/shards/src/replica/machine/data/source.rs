@@ -48,7 +48,7 @@ impl Fetched {
 pub(crate) struct Source {
     pub(super) shard: ShardId,
     store: Arc<dyn Store>,
-    /// That checkpoint, while a snapshot replaces it. Otherwise it is the store's current one.
+    /// The state's checkpoint while a snapshot replaces it. Otherwise the store's current one is read.
     pinned: Arc<RwLock<Option<Box<dyn Pin>>>>,
 }
 
