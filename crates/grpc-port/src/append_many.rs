@@ -18,7 +18,7 @@ use base::ShardId;
 use futures::Stream;
 use service::deadline::Deadline;
 use service::failure::{CallFailure, Code, LazyStatus};
-use shards::{Pending, Pipeline};
+use shard_api::{Pending, Pipeline};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tonic::{Status, Streaming};
 use weir_proto::v1;

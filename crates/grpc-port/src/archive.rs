@@ -2,7 +2,7 @@
 
 use base::ShardId;
 use service::failure::CallFailure;
-use shards::{ScrubCursor, ShardService};
+use shard_api::{Management, ScrubCursor};
 use streams::lost::LostEntries;
 use weir_proto::v1;
 
@@ -10,7 +10,7 @@ use super::convert::id_message;
 use super::splits::required;
 
 pub(super) async fn scrub(
-    node: Option<&ShardService>,
+    node: Option<&dyn Management>,
     request: v1::ScrubRequest,
 ) -> Result<v1::ScrubResponse, CallFailure> {
     let v1::ScrubCursor { shard, after } = request.from.unwrap_or_default();
@@ -28,7 +28,7 @@ pub(super) async fn scrub(
 }
 
 pub(super) async fn write_off(
-    node: Option<&ShardService>,
+    node: Option<&dyn Management>,
     is_dry_run: bool,
 ) -> Result<v1::WriteOffResponse, CallFailure> {
     let lost = required(node)?.write_off(is_dry_run).await?;

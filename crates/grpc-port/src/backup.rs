@@ -11,8 +11,8 @@ use service::backend::Backend;
 use service::failure::{CallFailure, Code};
 use service::metrics;
 use service::rights::Operation;
-use shards::settings::LAST_BACKUP;
-use shards::{BackupError, ShardBackup};
+use shard_api::settings::LAST_BACKUP;
+use shard_api::{BackupError, ShardBackup};
 use streams::IncrementExporter;
 use streams::restore::{Fingerprint, Item, Piece};
 use tokio::sync::{Semaphore, mpsc};
@@ -44,7 +44,7 @@ trait Source: Send + 'static {
     fn complete() -> Self::Response;
 }
 
-impl Source for ShardBackup {
+impl Source for Box<dyn ShardBackup> {
     type Response = v1::BackupResponse;
 
     fn may_go_on(&self) -> Result<(), BackupError> {
@@ -65,7 +65,7 @@ impl Source for ShardBackup {
 
 /// A shard without the spans that the client has.
 struct Increment {
-    backup: ShardBackup,
+    backup: Box<dyn ShardBackup>,
     exporter: IncrementExporter,
 }
 
@@ -91,16 +91,16 @@ impl Source for Increment {
 }
 
 pub(super) struct Backups {
-    node: Option<Arc<shards::ShardService>>,
+    node: Option<Arc<dyn shard_api::Management>>,
     places: Arc<Semaphore>,
 }
 
 impl Backups {
-    pub(super) fn new(node: Option<Arc<shards::ShardService>>) -> Self {
+    pub(super) fn new(node: Option<Arc<dyn shard_api::Management>>) -> Self {
         Self { node, places: Arc::new(Semaphore::new(BACKUPS_MAX)) }
     }
 
-    fn node(&self) -> Result<&Arc<shards::ShardService>, CallFailure> {
+    fn node(&self) -> Result<&Arc<dyn shard_api::Management>, CallFailure> {
         self.node.as_ref().ok_or_else(|| given_up("this node has no replicas"))
     }
 
@@ -113,9 +113,9 @@ impl Backups {
             name: name.clone().into(),
             value: it.rules.clone().into(),
         });
-        let defaults = shards::defaults::backed_up(meta.defaults()).into_iter();
+        let defaults = shard_api::defaults::backed_up(meta.defaults()).into_iter();
         Ok(v1::ClusterData {
-            settings: shards::settings::ALL.into_iter().filter_map(setting).collect(),
+            settings: shard_api::settings::ALL.into_iter().filter_map(setting).collect(),
             users: users.collect(),
             defaults: defaults.map(|(name, value)| v1::Part { name, value }).collect(),
         })
@@ -157,7 +157,7 @@ impl Backups {
         &self,
         backend: Backend,
         request: v1::BackupRequest,
-        prepare: impl FnOnce(ShardBackup) -> S + Send + 'static,
+        prepare: impl FnOnce(Box<dyn ShardBackup>) -> S + Send + 'static,
     ) -> Result<Responses<S::Response>, CallFailure> {
         let v1::BackupRequest { shard, mut streams, streams_text, shards_count } = request;
         streams.extend(streams_text.into_iter().map(Bytes::from));

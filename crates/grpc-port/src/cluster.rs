@@ -10,7 +10,7 @@ use service::backend::Backend;
 use service::failure::{CallFailure, Code};
 use service::members::{Members, ReplaceError, ReplaceStatus, check_reachable};
 use service::permit::Permit;
-use shards::{MemberChange, PeerStatus, ShardPlacement, ShardStatus, Shards};
+use shard_api::{MemberChange, PeerStatus, ShardPlacement, ShardStatus, Shards};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 use weir_proto::v1;
@@ -26,7 +26,7 @@ pub(super) struct ClusterService {
     members: Arc<dyn Members>,
     access: Arc<Access>,
     backups: Backups,
-    node: Option<Arc<shards::ShardService>>,
+    node: Option<Arc<dyn shard_api::Management>>,
 }
 
 type Answer<T> = Result<Response<T>, Status>;
@@ -390,7 +390,7 @@ fn progress_message(step: ReplaceStatus) -> v1::ReplaceNodeProgress {
 }
 
 /// The id and the addresses of a new node.
-fn newcomer(node: Option<v1::Node>) -> Result<(NodeId, shards::Member), CallFailure> {
+fn newcomer(node: Option<v1::Node>) -> Result<(NodeId, shard_api::Member), CallFailure> {
     let new = node.filter(|it| it.id != 0 && !it.peer.is_empty()).ok_or_else(|| {
         CallFailure::invalid("INCOMPLETE", "the request needs `id` and `peer` of `node`")
     })?;
@@ -400,9 +400,9 @@ fn newcomer(node: Option<v1::Node>) -> Result<(NodeId, shards::Member), CallFail
     Ok((id, new))
 }
 
-fn member(node: v1::Node) -> shards::Member {
+fn member(node: v1::Node) -> shard_api::Member {
     let v1::Node { resp, resp_cluster, grpc, peer, .. } = node;
-    shards::Member { peer, resp, resp_cluster, grpc }
+    shard_api::Member { peer, resp, resp_cluster, grpc }
 }
 
 fn state_message(peer: &PeerStatus) -> v1::NodeState {

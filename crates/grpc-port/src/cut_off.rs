@@ -15,7 +15,7 @@ use http_body_util::{BodyStream, StreamBody};
 use hyper::HeaderMap;
 use hyper::body::Frame;
 use service::failure::{CallFailure, Code};
-use shards::Shards;
+use shard_api::Shards;
 use tokio::sync::watch;
 use tonic::Status;
 
@@ -35,7 +35,7 @@ impl CutOff {
         loop {
             tokio::time::sleep(MAJORITY_INTERVAL).await;
             let has_calls = self.0.receiver_count() > 0;
-            let has_majority = has_calls && shards::reaches_majority(&shards.outline().peers);
+            let has_majority = has_calls && shard_api::reaches_majority(&shards.outline().peers);
             if had_majority && !has_majority {
                 self.0.send_replace(());
             }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use service::backend::Backend;
 use service::failure::CallFailure;
-use shards::defaults::DefaultsChange;
+use shard_api::defaults::DefaultsChange;
 use streams::defaults::PrefixDefaults;
 use weir_proto::v1;
 

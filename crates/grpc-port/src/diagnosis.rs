@@ -1,8 +1,8 @@
 //! The messages of `Diagnose`.
 
 use base::NodeId;
-use shards::Zone;
-use shards::problem::{CopyStatus, Diagnosis, Problem};
+use shard_api::Zone;
+use shard_api::problem::{CopyStatus, Diagnosis, Problem};
 use weir_proto::v1;
 
 pub(super) fn message(diagnosis: Diagnosis) -> v1::Diagnosis {

@@ -16,7 +16,7 @@ use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream, StreamExt};
 use prost::Message;
 use service::failure::LazyStatus;
-use shards::Member;
+use shard_api::Member;
 use small_shard::SmallShard;
 use tonic::{Request, Status};
 use tonic_types::StatusExt;
@@ -48,12 +48,15 @@ impl Members for NoMembers {
         stream::once(async move { Err(ReplaceError::NotAMember(old)) }).boxed()
     }
 
-    fn change(&self, _: shards::MemberChange) -> BoxFuture<'_, Result<(), shards::AdminError>> {
-        Box::pin(std::future::ready(Err(shards::AdminError::refused("the members are fixed"))))
+    fn change(
+        &self,
+        _: shard_api::MemberChange,
+    ) -> BoxFuture<'_, Result<(), shard_api::AdminError>> {
+        Box::pin(std::future::ready(Err(shard_api::AdminError::refused("the members are fixed"))))
     }
 
-    fn finish_upgrade(&self) -> BoxFuture<'_, Result<base::Format, shards::AdminError>> {
-        Box::pin(std::future::ready(Err(shards::AdminError::refused("no members"))))
+    fn finish_upgrade(&self) -> BoxFuture<'_, Result<base::Format, shard_api::AdminError>> {
+        Box::pin(std::future::ready(Err(shard_api::AdminError::refused("no members"))))
     }
 }
 

@@ -18,7 +18,7 @@ use futures::{StreamExt, TryStreamExt};
 use service::backend::Backend;
 use service::deadline::Deadline;
 use service::failure::CallFailure;
-use shards::Shards;
+use shard_api::Shards;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 use weir_proto::v1;

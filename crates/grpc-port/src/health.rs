@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use futures::Stream;
 use service::failure::{CallFailure, Code};
-use shards::Shards;
+use shard_api::Shards;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 use tonic_health::pb::health_check_response::ServingStatus;

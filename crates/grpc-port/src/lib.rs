@@ -45,7 +45,7 @@ use std::sync::Arc;
 use axum::middleware::{from_fn, from_fn_with_state};
 use futures::StreamExt;
 use service::deadline::Deadline;
-use shards::Shards;
+use shard_api::Shards;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;

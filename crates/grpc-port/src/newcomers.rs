@@ -2,13 +2,13 @@
 
 use base::NodeId;
 use service::failure::CallFailure;
-use shards::{Member, Unreached};
+use shard_api::{Member, Unreached};
 use weir_proto::v1;
 
 /// Refuses a node that runs and has a wrong address. A node that does not run yet may be admitted:
 /// the meta group's leader checks it when it joins.
 pub(super) async fn check(
-    node: Option<&shards::ShardService>,
+    node: Option<&dyn shard_api::Management>,
     id: NodeId,
     member: &Member,
 ) -> Result<v1::CheckNodeResponse, CallFailure> {

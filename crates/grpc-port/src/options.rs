@@ -14,5 +14,5 @@ pub struct Options {
     pub access: Arc<Access>,
     pub tls: tls::Policy,
     /// The node whose replicas backups read. Without one, they are refused.
-    pub node: Option<Arc<shards::ShardService>>,
+    pub node: Option<Arc<dyn shard_api::Management>>,
 }

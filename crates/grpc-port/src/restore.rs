@@ -11,8 +11,8 @@ use service::access::{Access, ChangeError, audit};
 use service::backend::Backend;
 use service::failure::{CallFailure, Code};
 use service::rights::{self, Operation};
-use shards::defaults::{self, DefaultsChange};
-use shards::settings::RestoreRecord;
+use shard_api::defaults::{self, DefaultsChange};
+use shard_api::settings::RestoreRecord;
 use streams::command::Command;
 use streams::query::Query;
 use streams::reply::Reply;
@@ -124,7 +124,7 @@ impl ClusterData {
         }
         let settings: BTreeMap<_, _> =
             data.settings.into_iter().map(|it| (it.name, it.value)).collect();
-        if settings.keys().any(|name| !shards::settings::ALL.contains(&name.as_str())) {
+        if settings.keys().any(|name| !shard_api::settings::ALL.contains(&name.as_str())) {
             return Err(CallFailure::invalid(
                 "NO_SETTING",
                 "the backup has a setting of a newer version",

@@ -2,12 +2,12 @@
 
 use base::ShardId;
 use service::failure::CallFailure;
-use shards::{AdminError, SplitStage, SplitStatus};
+use shard_api::{AdminError, SplitStage, SplitStatus};
 use topology::{SLOTS_COUNT, ShardMap, SlotId};
 use weir_proto::v1;
 
 pub(super) async fn split(
-    node: Option<&shards::ShardService>,
+    node: Option<&dyn shard_api::Management>,
     request: v1::SplitShardRequest,
 ) -> Result<v1::SplitShardResponse, CallFailure> {
     let v1::SplitShardRequest { shard, slot } = request;
@@ -25,15 +25,15 @@ pub(super) async fn split(
 }
 
 pub(super) async fn cancel(
-    node: Option<&shards::ShardService>,
+    node: Option<&dyn shard_api::Management>,
 ) -> Result<v1::CancelSplitResponse, CallFailure> {
     required(node)?.cancel_split().await?;
     Ok(v1::CancelSplitResponse {})
 }
 
 pub(super) fn required(
-    node: Option<&shards::ShardService>,
-) -> Result<&shards::ShardService, CallFailure> {
+    node: Option<&dyn shard_api::Management>,
+) -> Result<&dyn shard_api::Management, CallFailure> {
     node.ok_or_else(|| AdminError::refused("this node has no replicas").into())
 }
 

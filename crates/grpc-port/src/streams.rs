@@ -9,7 +9,7 @@ use service::backend::Backend;
 use service::deadline::{Deadline, reply_before};
 use service::failure::{CallFailure, Code, Effect, LazyStatus, propose_failure, refusal_failure};
 use service::rights::Step;
-use shards::{Outcome, Pending, Pipeline, Shards};
+use shard_api::{Outcome, Pending, Pipeline, Shards};
 use streams::query::Query;
 use streams::reply::{GroupInfo, Reply};
 use tokio_util::sync::CancellationToken;

@@ -66,7 +66,7 @@ impl TestServer {
         let fake = FakeShards::new();
         let stopping = CancellationToken::new();
         let members = Arc::new(NodeMembers(Arc::clone(&fake)));
-        let shards: Arc<dyn shards::Shards> = fake.clone();
+        let shards: Arc<dyn shard_api::Shards> = fake.clone();
         let served = tokio::spawn(serve(listener, shards, members, options, stopping.clone()));
         Self { shards: fake, address, stopping, served }
     }

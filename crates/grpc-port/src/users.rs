@@ -3,7 +3,7 @@
 use base::ShardId;
 use service::access::{Access, ChangeError};
 use service::failure::{CallFailure, Effect, LazyStatus, propose_failure};
-use shards::Shards;
+use shard_api::Shards;
 use weir_proto::v1;
 
 pub(super) async fn set(

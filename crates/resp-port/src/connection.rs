@@ -15,7 +15,7 @@ use bytes::{Bytes, BytesMut};
 use futures::future::join_all;
 use resp::RequestParser;
 use service::linger::Linger;
-use shards::Pipeline;
+use shard_api::Pipeline;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 

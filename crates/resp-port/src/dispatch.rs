@@ -11,7 +11,7 @@ use std::task::{Context, Poll, ready};
 
 use base::{Feature, ShardId};
 use bytes::Bytes;
-use shards::{Outcome, Pending, Pipeline, Shards};
+use shard_api::{Outcome, Pending, Pipeline, Shards};
 use streams::Routing;
 use streams::command::{Command, ReadGroup};
 use streams::query::Query;

@@ -1,6 +1,6 @@
 //! The RESP port: Redis's protocol on a socket, so that clients of Redis Streams work unchanged.
 //!
-//! It accesses the shards only through [`shards::Shards`] and doesn't know gRPC. Redis's command
+//! It accesses the shards only through [`shard_api::Shards`] and doesn't know gRPC. Redis's command
 //! names and error texts are only here.
 //!
 //! A file uses only its own folder and those above it in this list:

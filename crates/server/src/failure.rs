@@ -19,7 +19,7 @@ pub enum ServerFailure {
     Config(#[from] ConfigError),
     /// The node's shards cannot start or go on. Their error says who must act.
     #[error(transparent)]
-    Shards(#[from] shards::NodeError),
+    Shards(#[from] shard_api::NodeError),
     #[error(transparent)]
     Machine(#[from] MachineError),
 }

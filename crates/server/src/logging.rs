@@ -16,9 +16,11 @@ use crate::failure::{MachineError, ServerFailure};
 const LIBRARY: &str = "openraft";
 
 /// Weir's crates. Only they log at level debug, because libraries log every HTTP/2 frame there.
-const OWN: [&str; 10] = [
+const OWN: [&str; 12] = [
     "grpc_port",
     "journal",
+    "replica",
+    "replication",
     "resp_port",
     "server",
     "service",
@@ -48,7 +50,7 @@ pub fn start(log: &Log) -> Result<(), ServerFailure> {
         Level::Info => LevelFilter::INFO,
         Level::Debug => LevelFilter::DEBUG,
     };
-    // openraft logs every election and every stop. The crate `shards` logs those that matter.
+    // openraft logs every election and every stop. Weir logs those that matter.
     let library = if level == LevelFilter::DEBUG { LevelFilter::INFO } else { LevelFilter::OFF };
     let targets = Targets::new()
         .with_default(level.min(LevelFilter::INFO))

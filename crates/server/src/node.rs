@@ -20,8 +20,8 @@ use node_config::Config;
 use service::access::Access;
 use service::descriptors;
 use service::threads::{self, BLOCKING, Threads};
-use shards::ClusterView;
-use shards::problem::ProblemBoard;
+use shard_api::ClusterView;
+use shard_api::problem::ProblemBoard;
 use tokio::runtime::Runtime;
 use transport::GrpcLink;
 use web_port::Pages;
@@ -121,10 +121,10 @@ async fn serve(
         }
     };
     node.end_on_panic();
-    pages.access.attach(Arc::clone(node));
+    pages.access.attach(node.clone());
     warn_without_password(config, &pages.access);
     tokio::spawn(user_requests::serve(config.node.data_dir.clone(), Arc::clone(&pages.access)));
-    pages.open(node);
+    pages.open(node.clone());
     let _watchdog = Watchdog::start(threads.all()).map_err(no_thread)?;
     let mut client_ports = ClientPorts::open(config, world, node, pages, listeners, &threads)?;
     if cfg!(debug_assertions) {
@@ -220,9 +220,10 @@ fn stopped(config: &Config, node: &shards::ShardService) -> Result<(), ServerFai
 async fn no_successor(node: &shards::ShardService) {
     loop {
         let status = node.outline();
-        let can_lead =
-            |peer: &shards::PeerStatus| peer.connected && !peer.leaving && peer.node != status.node;
-        if !status.peers.iter().any(can_lead) || !shards::reaches_majority(&status.peers) {
+        let can_lead = |peer: &shard_api::PeerStatus| {
+            peer.connected && !peer.leaving && peer.node != status.node
+        };
+        if !status.peers.iter().any(can_lead) || !shard_api::reaches_majority(&status.peers) {
             return;
         }
         tokio::time::sleep(PEERS_CHECK_INTERVAL).await;

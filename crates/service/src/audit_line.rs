@@ -2,8 +2,8 @@
 
 use base::EntryId;
 use bytes::Bytes;
-use shards::MemberChange;
-use shards::defaults::DefaultsChange;
+use shard_api::MemberChange;
+use shard_api::defaults::DefaultsChange;
 use streams::command::{Command, GroupStart, Keep};
 use streams::controls::{Controls, Pause};
 use streams::policy::{Policy, Retention};

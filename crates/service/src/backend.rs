@@ -7,7 +7,7 @@ use std::sync::Arc;
 use base::ShardId;
 use bytes::Bytes;
 use futures::future::try_join_all;
-use shards::{Outcome, Shards, Subscription, Wait, Wake};
+use shard_api::{Outcome, Shards, Subscription, Wait, Wake};
 use streams::command::Command;
 use streams::error::Refusal;
 use streams::query::Query;

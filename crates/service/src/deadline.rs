@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use shards::{Outcome, Pending};
+use shard_api::{Outcome, Pending};
 use tokio::time::{Instant, sleep_until};
 
 use super::limits::{REPLY_TIME_MAX, REPLY_TIME_MIN, WITHDRAW_TIME_MAX};
@@ -51,8 +51,8 @@ impl Deadline {
 }
 
 /// Waits for the reply to a write until shortly before the caller's deadline. Then it returns
-/// [`shards::ProposeError::Expired`] if the write will certainly never happen, and
-/// [`shards::ProposeError::Unknown`] if it may have happened.
+/// [`shard_api::ProposeError::Expired`] if the write will certainly never happen, and
+/// [`shard_api::ProposeError::Unknown`] if it may have happened.
 pub async fn reply_before(mut pending: Pending, deadline: Option<Deadline>) -> Outcome {
     let Some(Deadline { withdraw_at, give_up_at, .. }) = deadline else { return pending.await };
     // Without a leader the gateway sends the write to one node after another, and each refuses it.

@@ -2,7 +2,7 @@
 //! streams of a prefix.
 
 use base::ShardId;
-use shards::defaults::{DefaultsChange, DefaultsError, InvalidDefaults};
+use shard_api::defaults::{DefaultsChange, DefaultsError, InvalidDefaults};
 use streams::defaults::PrefixDefaults;
 
 use super::backend::Backend;

@@ -8,17 +8,17 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::OnceLock;
 use std::time::Duration;
 
+use Code::{
+    AlreadyExists, DeadlineExceeded, FailedPrecondition, InvalidArgument, NotFound,
+    ResourceExhausted, Unavailable,
+};
 use base::{NodeId, ShardId};
-use shards::{AdminError, NodeStatus, ProposeError, Shards};
+use shard_api::{AdminError, NodeStatus, ProposeError, Shards};
 use streams::error::Refusal;
 
 use super::deadline::Deadline;
 use super::limits::RETRY_AFTER;
 use crate::access::caller::Rejection;
-use Code::{
-    AlreadyExists, DeadlineExceeded, FailedPrecondition, InvalidArgument, NotFound,
-    ResourceExhausted, Unavailable,
-};
 
 /// The kinds of failures, named as in gRPC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

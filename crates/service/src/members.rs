@@ -8,7 +8,7 @@ use base::{Feature, Format, NodeId};
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, StreamExt};
 use node_config::names_nobody;
-use shards::{AdminError, Member, MemberChange, NodeStatus, Shards};
+use shard_api::{AdminError, Management, Member, MemberChange, NodeStatus, Shards};
 
 /// How often the progress of a replacement is checked.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -81,24 +81,24 @@ pub trait Roster: Shards {
     fn finish_upgrade(&self) -> BoxFuture<'_, Result<Format, AdminError>>;
 }
 
-impl Roster for shards::ShardService {
+impl<M: Management + ?Sized> Roster for M {
     fn begin(&self, old: NodeId, member: Member) -> BoxFuture<'_, Result<NodeId, AdminError>> {
-        Box::pin(self.replace(old, member))
+        self.replace(old, member)
     }
 
     fn finish_upgrade(&self) -> BoxFuture<'_, Result<Format, AdminError>> {
-        Box::pin(self.finish_upgrade())
+        Management::finish_upgrade(self)
     }
 
     fn change(&self, change: MemberChange) -> BoxFuture<'_, Result<(), AdminError>> {
-        Box::pin(self.change_members(change))
+        self.change_members(change)
     }
 }
 
 /// [`Members`] on top of a node.
-pub struct NodeMembers<R>(pub Arc<R>);
+pub struct NodeMembers<R: ?Sized>(pub Arc<R>);
 
-impl<R: Roster> Members for NodeMembers<R> {
+impl<R: Roster + ?Sized> Members for NodeMembers<R> {
     fn replace(
         &self,
         old: NodeId,
@@ -130,7 +130,7 @@ impl<R: Roster> Members for NodeMembers<R> {
 /// Makes a new node's id the next free one, if it is higher and the format allows that. Files that
 /// `weir config add` wrote with a wrong host have taken ids that no node will use. Returns the next
 /// free id.
-async fn skip_to(roster: &impl Roster, id: NodeId) -> Result<NodeId, AdminError> {
+async fn skip_to(roster: &(impl Roster + ?Sized), id: NodeId) -> Result<NodeId, AdminError> {
     let status = roster.outline();
     let next = NodeId(status.node_id_next);
     if id <= next || !status.format.has(Feature::SkippedIds) {
@@ -141,7 +141,7 @@ async fn skip_to(roster: &impl Roster, id: NodeId) -> Result<NodeId, AdminError>
 }
 
 /// A running replacement.
-struct Replacement<R> {
+struct Replacement<R: ?Sized> {
     roster: Arc<R>,
     old: NodeId,
     id: NodeId,
@@ -150,7 +150,7 @@ struct Replacement<R> {
     reported: Option<ReplaceStatus>,
 }
 
-impl<R: Roster> Replacement<R> {
+impl<R: Roster + ?Sized> Replacement<R> {
     /// Waits until the progress changes. Returns `None` after the last shard.
     async fn next_progress(&mut self) -> Result<Option<ReplaceStatus>, ReplaceError> {
         if let Some(member) = self.member.take() {

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use acl::{Object, Permission};
 use bytes::Bytes;
-use shards::MemberChange;
+use shard_api::MemberChange;
 use streams::policy::Policy;
 
 use super::audit_line;

@@ -2,7 +2,7 @@
 
 use base::EntryId;
 use bytes::Bytes;
-use shards::Wait;
+use shard_api::Wait;
 use streams::Texts;
 use streams::command::ReadLimits;
 use streams::query::{After, Query};

@@ -3,8 +3,8 @@
 
 use acl::{Object, Permission};
 use bytes::Bytes;
-use shards::MemberChange;
-use shards::defaults::DefaultsChange;
+use shard_api::MemberChange;
+use shard_api::defaults::DefaultsChange;
 use streams::Reach;
 use streams::command::Command;
 use streams::policy::Policy;

@@ -22,17 +22,16 @@ use std::sync::Arc;
 
 use base::{ClusterId, Disk, Format, ShardId, slot_of};
 use bytes::Bytes;
+use replica::machine::Broken;
+use replica::machine::data::{BlockCache, Data, StreamsMemory};
+use replica::meta::MetaMachine;
+use replica::runtime::types::DecodeError;
+use shard_api::{NodeError, defaults, format, settings};
 use store::Store;
 use streams::restore::Piece;
 use streams::{Dialect, Exporter};
 use topology::{Meta, ShardMap};
 
-use crate::api::node_error::NodeError;
-use crate::api::{defaults, format, settings};
-use crate::replica::machine::Broken;
-use crate::replica::machine::data::{BlockCache, Data, StreamsMemory};
-use crate::replica::meta::MetaMachine;
-use crate::runtime::types::DecodeError;
 use directory::Directory;
 pub use directory::open_archive;
 pub use finding::Finding;

@@ -11,9 +11,8 @@ use base::{
     Disk, EntryId, NodeId, OsEntropy, RealDisk, ShardId, SimDisk, SystemClock, TimeoutScale,
 };
 use bytes::Bytes;
-use shards::{
-    ClusterView, Driver, Environment, Member, Options, Outcome, ProposeError, ShardService, Shards,
-};
+use shard_api::{ClusterView, Management, Member, Outcome, ProposeError, Shards};
+use shards::{Driver, Environment, Options, ShardService};
 use store::Memory;
 use streams::Texts;
 use streams::command::{
@@ -120,7 +119,7 @@ impl Cluster {
         ready.unwrap_or_else(|_| panic!("not ready: {:#?}", self.statuses()));
     }
 
-    fn statuses(&self) -> Vec<shards::NodeStatus> {
+    fn statuses(&self) -> Vec<shard_api::NodeStatus> {
         self.nodes.values().map(|node| node.status()).collect()
     }
 
@@ -135,7 +134,7 @@ impl Cluster {
             loop {
                 let statuses = self.statuses();
                 let same = (0..statuses[0].shards.len()).all(|at| {
-                    let of = |status: &shards::NodeStatus| {
+                    let of = |status: &shard_api::NodeStatus| {
                         (status.shards[at].applied_index, status.shards[at].state_hash)
                     };
                     statuses.iter().all(|status| of(status) == of(&statuses[0]))
@@ -161,7 +160,7 @@ fn add(key: Bytes, value: u64) -> Command {
     Command::Add(Add { key, fields, ..Add::default() })
 }
 
-fn write(node: &ShardService, number: u64, value: u64) -> shards::Pending {
+fn write(node: &ShardService, number: u64, value: u64) -> shard_api::Pending {
     let key = key(number);
     node.write(node.shard_of(&key), add(key, value))
 }
@@ -452,7 +451,7 @@ fn schedule(when: When, number: u64) -> Command {
     Command::Schedule(Schedule { key: key(0), when, naming: Naming::Replacing(name), fields })
 }
 
-fn send(node: &ShardService, command: Command) -> shards::Pending {
+fn send(node: &ShardService, command: Command) -> shard_api::Pending {
     node.write(node.shard_of(&key(0)), command)
 }
 

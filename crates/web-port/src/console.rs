@@ -24,7 +24,7 @@ use service::checks;
 use service::failure::{CallFailure, Code};
 use service::limits::ITEMS_MAX;
 use service::metrics::figures::ProblemFigures;
-use shards::problem::Diagnosis;
+use shard_api::problem::Diagnosis;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 

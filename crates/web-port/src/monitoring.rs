@@ -9,8 +9,8 @@ use axum::response::{IntoResponse, Response};
 use service::access::caller::{Caller, Rejection};
 use service::metrics;
 use service::rights::Operation;
-use shards::NodeStatus;
-use shards::problem::{Diagnosis, Problem, ProblemKind};
+use shard_api::NodeStatus;
+use shard_api::problem::{Diagnosis, Problem, ProblemKind};
 
 use super::connection::Peer;
 use super::pages::Pages;
@@ -123,9 +123,10 @@ fn metrics_page(text: String) -> Response {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use base::ShardId;
-    use shards::ShardStatus;
+    use shard_api::ShardStatus;
+
+    use super::*;
 
     #[test]
     fn the_reason_names_shards_without_a_leader_and_shards_that_catch_up() {
@@ -144,7 +145,7 @@ mod tests {
 
     #[test]
     fn a_node_that_reaches_no_majority_is_not_ready() {
-        let peer = |(at, connected)| shards::PeerStatus {
+        let peer = |(at, connected)| shard_api::PeerStatus {
             node: base::NodeId(at),
             connected,
             ..Default::default()
@@ -155,16 +156,16 @@ mod tests {
             peers: (1..).zip(connected).map(peer).collect(),
             ..Default::default()
         };
-        assert!(shards::reaches_majority(&of([true, true, false]).peers));
+        assert!(shard_api::reaches_majority(&of([true, true, false]).peers));
         let alone = of([true, false, false]);
-        assert!(!shards::reaches_majority(&alone.peers));
+        assert!(!shard_api::reaches_majority(&alone.peers));
         let reason = "no majority of the nodes is reachable: waiting for 1 of the nodes 2, 3";
         assert_eq!(not_ready_reason(&alone), reason);
     }
 
     #[test]
     fn the_reason_names_the_nodes_that_a_forming_cluster_waits_for() {
-        let peer = |id| shards::PeerStatus {
+        let peer = |id| shard_api::PeerStatus {
             node: base::NodeId(id),
             connected: id == 1,
             ..Default::default()

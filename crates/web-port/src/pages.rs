@@ -10,8 +10,8 @@ use service::access::Access;
 use service::access::denials::FAILED_LOGIN;
 use service::metrics::figures::Figures;
 use service::metrics::{Busiest, Facts, Groups, MeteredShards};
-use shards::problem::Diagnosis;
-use shards::{ClusterView, NodeStatus, ShardService, Shards};
+use shard_api::problem::Diagnosis;
+use shard_api::{Management, NodeStatus, Shards};
 use tokio::sync::{Mutex, watch};
 use tokio_util::sync::CancellationToken;
 use transport::enrolment::Obstacle;
@@ -44,7 +44,7 @@ pub struct Pages {
 }
 
 struct Opened {
-    node: Arc<ShardService>,
+    node: Arc<dyn Management>,
     /// The node's shards, wrapped for metrics.
     shards: Arc<dyn Shards>,
     console: Option<Arc<Console>>,
@@ -72,13 +72,13 @@ impl Pages {
     }
 
     /// Sets the node once it has opened its data.
-    pub fn open(&self, node: &Arc<ShardService>) {
+    pub fn open(&self, node: Arc<dyn Management>) {
         let metered = MeteredShards::new(node.clone(), self.groups.clone(), self.busiest.clone());
         let shards: Arc<dyn Shards> = Arc::new(metered);
         // Also where the console is off: that of another node may be on.
-        let figures = self.figures_source(node);
+        let figures = self.figures_source(&node);
         let for_peers = figures.clone();
-        node.serve_figures(move || for_peers().map(|it| it.encode()));
+        node.serve_figures(Box::new(move || for_peers().map(|it| it.encode())));
         let console = self.web.clone().map(|mut settings| {
             // A node by name has learnt its id only now.
             settings.node = node.outline().node;
@@ -92,19 +92,19 @@ impl Pages {
             );
             Arc::new(Console::new(site, Arc::new(figures)))
         });
-        drop(self.opened.set(Opened { node: node.clone(), shards, console }));
+        drop(self.opened.set(Opened { node, shards, console }));
     }
 
     /// The node keeps this function, so it must not keep the node.
     fn figures_source(
         &self,
-        node: &Arc<ShardService>,
+        node: &Arc<dyn Management>,
     ) -> impl Fn() -> Option<Figures> + Clone + Send + Sync + use<> {
         let node = Arc::downgrade(node);
         let Self { groups, busiest, clock, .. } = self.clone();
         move || {
             let node = node.upgrade()?;
-            Some(Figures::of(&Facts::of(&node), &groups, &busiest, clock.monotonic()))
+            Some(Figures::of(&Facts::of(&*node), &groups, &busiest, clock.monotonic()))
         }
     }
 
@@ -151,9 +151,9 @@ impl Pages {
 
     /// `None` while the node opens its data. It asks on another thread, because the node blocks while
     /// a shard loads a snapshot, and `/healthz` must still answer.
-    async fn ask<T: Send + 'static>(&self, question: fn(&ShardService) -> T) -> Option<T> {
+    async fn ask<T: Send + 'static>(&self, question: fn(&dyn Management) -> T) -> Option<T> {
         let node = self.opened.get()?.node.clone();
-        tokio::task::spawn_blocking(move || question(&node)).await.ok()
+        tokio::task::spawn_blocking(move || question(&*node)).await.ok()
     }
 
     /// Reads the backlogs of groups anew, and ends what nobody looks at any more.

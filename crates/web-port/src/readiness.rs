@@ -8,8 +8,8 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use base::{Feature, NodeId, ShardId};
 use service::metrics::figures::Figures;
-use shards::NodeStatus;
-use shards::problem::{ProblemKind, named};
+use shard_api::NodeStatus;
+use shard_api::problem::{ProblemKind, named};
 
 use super::monitoring::{not_open, not_ready_reason};
 use super::pages::Pages;
@@ -144,10 +144,10 @@ fn take_unconnected(
 #[cfg(test)]
 mod tests {
     use base::Format;
-    use shards::{PeerStatus, ShardPlacement};
+    use service::metrics::figures::ProblemFigures;
+    use shard_api::{PeerStatus, ShardPlacement};
 
     use super::*;
-    use service::metrics::figures::ProblemFigures;
 
     /// Node 1 of five healthy nodes, and what the others answer. Shard N has the Nth of `voters`.
     fn cluster(voters: &[&[u64]]) -> (NodeStatus, BTreeMap<NodeId, Figures>) {

@@ -13,8 +13,8 @@ use service::backend::Backend;
 use service::failure::{CallFailure, Code};
 use service::permit::Permit;
 use service::rights::Operation;
-use shards::problem::Diagnosis;
-use shards::{ClusterView, NodeStatus, ShardService, Shards};
+use shard_api::problem::Diagnosis;
+use shard_api::{Management, NodeStatus, Shards};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -39,7 +39,7 @@ pub(super) struct Settings {
 
 pub(super) struct Site {
     pub(super) settings: Settings,
-    pub(super) node: Arc<ShardService>,
+    pub(super) node: Arc<dyn Management>,
     pub(super) access: Arc<Access>,
     pub(super) clock: Arc<dyn Clock>,
     backend: Backend,
@@ -79,7 +79,7 @@ impl Settings {
 impl Site {
     pub(super) fn new(
         settings: Settings,
-        node: Arc<ShardService>,
+        node: Arc<dyn Management>,
         shards: Arc<dyn Shards>,
         access: Arc<Access>,
         clock: Arc<dyn Clock>,

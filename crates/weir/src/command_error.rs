@@ -62,8 +62,8 @@ impl From<GuardError> for CommandError {
     }
 }
 
-impl From<shards::NodeError> for CommandError {
-    fn from(failure: shards::NodeError) -> Self {
+impl From<shard_api::NodeError> for CommandError {
+    fn from(failure: shard_api::NodeError) -> Self {
         Self::with_code(failure.exit_code(), failure.to_string())
     }
 }

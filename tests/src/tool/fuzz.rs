@@ -10,7 +10,7 @@ use anyhow::Context;
 use checker::ledger::{Figures, Ledger};
 use tests::wait;
 
-/// Each target with the crate of its `fuzz.rs`.
+/// Each target with the crate of its test `fuzz_NAME`.
 const TARGETS: &[(&str, &str)] = &[
     ("requests", "resp"),
     ("replies", "resp"),
@@ -21,9 +21,10 @@ const TARGETS: &[(&str, &str)] = &[
     ("checkpoints", "streams"),
     ("journal", "journal"),
     ("layout", "store"),
-    ("peers", "shards"),
-    ("frames", "shards"),
-    ("snapshots", "shards"),
+    ("peers", "replication"),
+    ("frames", "replication"),
+    ("forming", "shards"),
+    ("snapshots", "replica"),
     ("arguments", "resp-port"),
     ("grpc", "grpc-port"),
     ("config", "node-config"),
@@ -47,7 +48,7 @@ const SLOWER: u32 = 5;
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     /// requests, replies, scripts, programs, patterns, encodings, checkpoints, journal, layout, peers,
-    /// frames, snapshots, arguments, grpc, config [default: all]
+    /// frames, forming, snapshots, arguments, grpc, config [default: all]
     #[arg(value_name = "TARGET")]
     targets: Vec<String>,
     /// Inputs for each target

@@ -9,11 +9,10 @@ const LAYERS: &[&[&str]] = &[
     &["script"],
     &["streams", "topology", "resp", "journal", "store", "tls", "fuzz"],
     &["archive", "rpc", "weir-proto", "acl", "backup", "load", "checker"],
-    &["transport", "repository"],
-    &["shards"],
-    &["node-config", "small-shard"],
-    &["service"],
-    &["resp-port", "grpc-port", "web-port"],
+    &["transport", "repository", "shard-api", "node-config"],
+    &["replica", "small-shard"],
+    &["replication", "service"],
+    &["shards", "resp-port", "grpc-port", "web-port"],
     &["server", "weir-client"],
     &["weir", "sim", "client", "examples"],
     &["tests"],
@@ -26,8 +25,19 @@ const PUBLISHED: &[&str] = &["weir-proto", "weir-client"];
 /// Earlier names of crates, which only applications outside the workspace use.
 const DEPRECATED: &[&str] = &["client"];
 
-/// Crates that must never reach something lower either: they are pure.
-const NEVER: &[(&str, &[&str])] = &[("rpc", &["journal", "store", "resp"])];
+/// The crates that bring openraft or sled with them.
+const ENGINE: &[&str] = &["store", "archive", "replica", "replication"];
+
+/// Lower crates that a crate must not use either.
+const NEVER: &[(&str, &[&str])] = &[
+    ("rpc", &["journal", "store", "resp"]),
+    ("replica", &["transport"]),
+    ("shard-api", ENGINE),
+    ("service", ENGINE),
+    ("resp-port", ENGINE),
+    ("grpc-port", ENGINE),
+    ("web-port", ENGINE),
+];
 
 /// Libraries with a fence, and who is inside.
 const FENCED: &[(&str, &[&str])] = &[
@@ -35,7 +45,7 @@ const FENCED: &[(&str, &[&str])] = &[
     ("object_store", &["repository"]),
     ("zstd", &["archive", "repository"]),
     ("ottavino", &["script"]),
-    ("openraft", &["shards"]),
+    ("openraft", &["replica", "replication", "shards"]),
     (
         "tonic",
         &["rpc", "weir-proto", "transport", "service", "grpc-port", "weir-client", "sim", "tests"],
@@ -49,6 +59,9 @@ const FENCED: &[(&str, &[&str])] = &[
             "load",
             "transport",
             "repository",
+            "shard-api",
+            "replica",
+            "replication",
             "shards",
             "small-shard",
             "service",

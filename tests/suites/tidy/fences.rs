@@ -8,8 +8,8 @@ use super::source::File;
 /// A library's name and the folders or files that may say it.
 const LIBRARIES: &[(&str, &[&str])] = &[
     ("sled", &["crates/store/"]),
-    ("openraft", &["crates/shards/"]),
-    ("openraft_rt", &["crates/shards/"]),
+    ("openraft", &["crates/replica/", "crates/replication/", "crates/shards/"]),
+    ("openraft_rt", &["crates/replica/", "crates/replication/"]),
     (
         "tonic",
         &[
@@ -26,7 +26,7 @@ const LIBRARIES: &[(&str, &[&str])] = &[
         "prost",
         &[
             "crates/rpc/",
-            "crates/shards/src/peers/router/fuzz.rs",
+            "crates/replication/src/peers/router/fuzz.rs",
             "crates/grpc-port/src",
             "crates/weir-client/",
             "crates/weir-proto/",

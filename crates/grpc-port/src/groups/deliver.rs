@@ -12,7 +12,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use service::failure::CallFailure;
 use service::rights::Step;
-use shards::{Subscription, Wait};
+use shard_api::{Subscription, Wait};
 use streams::command::Command;
 use streams::delivery::{Action, Fetch, Fetched, Token};
 use streams::reply::{Entry, Reply};
@@ -97,7 +97,7 @@ impl GroupCall {
             defers_last: false,
         };
         let (mut sender, receiver) = oneshot::channel();
-        shards::spawn(async move {
+        shard_api::tasks::spawn(async move {
             let fetched = self.wait_for_entries(fetch, &recipient, until, &mut sender).await;
             drop(sender.send(fetched));
         });

@@ -1,7 +1,7 @@
 //! The status code and details of every refusal and failure.
 
 use base::{Format, NodeId, ShardId};
-use shards::{Outcome, ProposeError};
+use shard_api::{Outcome, ProposeError};
 use streams::error::Refusal;
 use streams::reply::Reply;
 use tonic::Code;

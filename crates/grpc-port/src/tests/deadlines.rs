@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use shards::ProposeError;
+use shard_api::ProposeError;
 use tokio::time::Instant;
 use tonic::{Code, Request, Status};
 use weir_proto::v1;

@@ -6,13 +6,12 @@ use std::sync::{Arc, Mutex};
 use base::{EntryId, Format, NodeId, ShardId};
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use shards::defaults::{DefaultsChange, PendingDefaults};
-use shards::problem::Diagnosis;
-use shards::{
+use shard_api::defaults::{DefaultsChange, PendingDefaults};
+use shard_api::problem::Diagnosis;
+use shard_api::{
     AdminError, Bus, ClusterView, Member, NodeStatus, Outcome, PeerStatus, Pending, Pipeline,
-    ReplicaCount, ShardStatus, Shards,
+    ReplicaCount, ShardStatus, Shards, Subscriber, Subscription, SubscriptionChange, Wait, Wake,
 };
-use shards::{Subscriber, Subscription, SubscriptionChange, Wait, Wake};
 use streams::command::{Add, Command};
 use streams::defaults::PrefixDefaults;
 use streams::delivery::{Action, Settled, Token};
@@ -229,8 +228,8 @@ impl ClusterView for FakeShards {
         is_reached.then_some(leader)
     }
 
-    fn settings(&self) -> shards::settings::Settings {
-        shards::settings::Settings::default()
+    fn settings(&self) -> shard_api::settings::Settings {
+        shard_api::settings::Settings::default()
     }
 
     fn format(&self) -> Format {
@@ -306,7 +305,7 @@ impl Shards for FakeShards {
     }
 
     fn configure(&self, _: BTreeMap<String, u64>) -> Pending {
-        Pending::ready(Err(shards::ProposeError::Stopped))
+        Pending::ready(Err(shard_api::ProposeError::Stopped))
     }
 
     fn defaults(&self) -> PendingDefaults<Vec<PrefixDefaults>> {
@@ -314,7 +313,7 @@ impl Shards for FakeShards {
     }
 
     fn change_defaults(&self, _: DefaultsChange) -> PendingDefaults<bool> {
-        Box::pin(std::future::ready(Err(shards::ProposeError::Stopped.into())))
+        Box::pin(std::future::ready(Err(shard_api::ProposeError::Stopped.into())))
     }
 
     fn bus(&self) -> Option<&Bus> {
@@ -338,9 +337,11 @@ impl Roster for FakeShards {
         })
     }
 
-    fn change(&self, change: shards::MemberChange) -> BoxFuture<'_, Result<(), AdminError>> {
+    fn change(&self, change: shard_api::MemberChange) -> BoxFuture<'_, Result<(), AdminError>> {
         Box::pin(std::future::ready(Err(match change {
-            shards::MemberChange::Drain(_) => AdminError::Unknown("no majority answers".to_owned()),
+            shard_api::MemberChange::Drain(_) => {
+                AdminError::Unknown("no majority answers".to_owned())
+            }
             _ => AdminError::Refused("the members are fixed".to_owned()),
         })))
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use futures::StreamExt;
-use shards::{Outcome, ProposeError};
+use shard_api::{Outcome, ProposeError};
 use streams::error::Refusal;
 use streams::reply::Reply;
 use tokio::sync::mpsc;

@@ -194,7 +194,7 @@ async fn a_tail_returns_what_is_appended_after_it_began() {
     for (count, added) in [(5, vec![4, 5]), (6, vec![6])] {
         let (_, woken) = in_time(server.shards.subscription()).await;
         server.shards.fill("s", entries(count, 10));
-        woken.send(shards::Wake::Hint).unwrap();
+        woken.send(shard_api::Wake::Hint).unwrap();
         assert_eq!(next(&mut pages).await, (added, count));
     }
 }

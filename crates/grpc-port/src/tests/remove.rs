@@ -1,6 +1,6 @@
 //! `TrimStream`, `DeleteEntries` and `DeleteStream`.
 
-use shards::ProposeError;
+use shard_api::ProposeError;
 use streams::reply::Reply;
 use tonic::Code;
 use weir_proto::v1;

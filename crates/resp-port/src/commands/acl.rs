@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use resp::Writer;
 use service::access::{Access, ChangeError};
-use shards::{Outcome, ProposeError};
+use shard_api::{Outcome, ProposeError};
 use streams::reply::{Entry, Reply};
 use topology::UserChanges;
 

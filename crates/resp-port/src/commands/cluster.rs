@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use base::{ClusterId, NodeId, ShardId};
-use shards::{NodeStatus, PeerStatus, ShardStatus};
+use shard_api::{NodeStatus, PeerStatus, ShardStatus};
 use topology::{SLOTS_COUNT, SlotId, slot_of};
 
 use crate::commands::help::write_help;

@@ -7,8 +7,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use service::number::Number;
-use shards::settings::Settings as Shared;
-use shards::settings::{self, Compatibility};
+use shard_api::settings::{self, Compatibility, Settings as Shared};
 use streams::glob::{self, Case};
 use streams::limits::{
     BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX, IDEMPOTENCE_IDS_MAX, IDEMPOTENCE_MS_MAX,

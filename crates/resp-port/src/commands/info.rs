@@ -5,7 +5,7 @@ use std::fmt::Write;
 use std::time::Duration;
 
 use service::metrics::resident_bytes;
-use shards::{PeerStatus, ShardStatus};
+use shard_api::{PeerStatus, ShardStatus};
 
 use crate::commands::cluster;
 use crate::protocol::address::host_and_port;

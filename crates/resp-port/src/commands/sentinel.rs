@@ -18,7 +18,7 @@ use std::sync::atomic::Ordering;
 
 use base::majority_of;
 use resp::Writer;
-use shards::{NodeStatus, PeerStatus};
+use shard_api::{NodeStatus, PeerStatus};
 
 use super::cluster::node_id;
 use super::help::write_help;

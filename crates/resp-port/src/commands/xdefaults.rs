@@ -1,7 +1,7 @@
 //! XDEFAULTS: what holds for all streams whose keys have a prefix.
 
 use bytes::Bytes;
-use shards::defaults::DefaultsChange;
+use shard_api::defaults::DefaultsChange;
 use streams::defaults::PrefixDefaults;
 
 use crate::commands::help::write_help;

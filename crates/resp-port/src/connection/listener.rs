@@ -9,7 +9,7 @@ use base::Clock;
 use service::descriptors::{ConnectionKind, leaves_reserve};
 use service::metrics;
 use service::threads::Threads;
-use shards::Shards;
+use shard_api::Shards;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;

@@ -8,7 +8,7 @@ use std::task::{Context, Poll, ready};
 
 use bytes::BytesMut;
 use resp::{Protocol, Writer};
-use shards::{Outcome, Pending, Shards};
+use shard_api::{Outcome, Pending, Shards};
 use streams::long_range::RangeRest;
 use streams::query::Query;
 use streams::reply::Reply;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use resp::{Protocol, Writer};
-use shards::{Outcome, ProposeError};
+use shard_api::{Outcome, ProposeError};
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
 

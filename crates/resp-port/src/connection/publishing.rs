@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use shards::Shards;
+use shard_api::Shards;
 use streams::reply::{Entry, Reply};
 
 use super::pending_request::PendingRequest;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::{BufMut, BytesMut};
-use shards::Shards;
+use shard_api::Shards;
 
 use super::long_range::{LongRange, RangeBroken};
 use super::pending_request::{PendingRequest, ReplySize};

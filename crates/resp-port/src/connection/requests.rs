@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use resp::{Parsed, Writer};
 use service::access::audit;
-use shards::Shards;
+use shard_api::Shards;
 use streams::command::{Command, ReadFrom};
 use streams::query::Query;
 use tokio::io::{AsyncReadExt, ReadBuf};

@@ -13,10 +13,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use base::EntryId;
-use base::ShardId;
+use base::{EntryId, ShardId};
 use bytes::Bytes;
-use shards::{Outcome, Pending, ProposeError, Shards, Subscription, Wait, Wake};
+use shard_api::{Outcome, Pending, ProposeError, Shards, Subscription, Wait, Wake};
 use streams::command::{ReadGroup, ReadLimits};
 use streams::error::Refusal;
 use streams::query::{After, Query};

@@ -2,8 +2,8 @@
 //! from the items that can describe any value of RESP.
 
 use bytes::Bytes;
-use shards::defaults::{DefaultsChange, DefaultsError};
-use shards::{Outcome, Shards};
+use shard_api::defaults::{DefaultsChange, DefaultsError};
+use shard_api::{Outcome, Shards};
 use streams::defaults::PrefixDefaults;
 use streams::reply::{Entry, Reply};
 use streams::scripting::Item;

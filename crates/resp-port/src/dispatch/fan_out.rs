@@ -6,7 +6,7 @@ use std::task::{Context, Poll, ready};
 
 use base::ShardId;
 use bytes::Bytes;
-use shards::{Outcome, Pending, ProposeError, Shards};
+use shard_api::{Outcome, Pending, ProposeError, Shards};
 use streams::command::{Command, ReadGroup, ReadLimits};
 use streams::reply::Reply;
 

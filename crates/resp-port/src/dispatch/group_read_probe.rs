@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use base::{Feature, ShardId};
-use shards::{Outcome, ProposeError, Shards};
+use shard_api::{Outcome, ProposeError, Shards};
 use streams::command::{Prospect, ReadGroup, ReadLimits};
 use streams::query::Query;
 use streams::reply::Reply;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use base::ShardId;
-use shards::{Outcome, ReplicaCount, Shards};
+use shard_api::{Outcome, ReplicaCount, Shards};
 use streams::reply::Reply;
 use tokio::time::Instant;
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
-use shards::{Outcome, Pending, Shards};
+use shard_api::{Outcome, Pending, Shards};
 use streams::query::Query;
 use streams::reply::Reply;
 use streams::{KeyType, SCAN_POSITION_BITS};

@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use shards::{Outcome, Pending, Shards};
+use shard_api::{Outcome, Pending, Shards};
 use streams::query::Query;
 use streams::reply::Reply;
 use topology::{SlotId, slot_of};

@@ -2,11 +2,10 @@
 
 use std::sync::Mutex;
 
-use base::NodeId;
-use base::{EntryId, Format};
-use shards::defaults::{DefaultsChange, PendingDefaults};
-use shards::problem::Diagnosis;
-use shards::{
+use base::{EntryId, Format, NodeId};
+use shard_api::defaults::{DefaultsChange, PendingDefaults};
+use shard_api::problem::Diagnosis;
+use shard_api::{
     Bus, ClusterView, NodeStatus, Pipeline, ProposeError, ReplicaCount, Subscription, Wait,
 };
 use streams::SCAN_POSITION_BITS;
@@ -70,8 +69,8 @@ impl ClusterView for ScriptedShards {
         None
     }
 
-    fn settings(&self) -> shards::settings::Settings {
-        shards::settings::Settings::default()
+    fn settings(&self) -> shard_api::settings::Settings {
+        shard_api::settings::Settings::default()
     }
 
     fn format(&self) -> Format {

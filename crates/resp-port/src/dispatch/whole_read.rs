@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use shards::{Outcome, Shards};
+use shard_api::{Outcome, Shards};
 use streams::query::Query;
 
 use super::PendingAnswer;

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::fmt;
 
 use service::schedule::DueTimeInSeconds;
-use shards::ProposeError;
+use shard_api::ProposeError;
 
 use super::setting_error::SettingError;
 

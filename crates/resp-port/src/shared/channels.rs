@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use service::number::Number;
-use shards::{BusListener, Notice};
+use shard_api::{BusListener, Notice};
 use streams::event::Event;
 use streams::glob::{self, Case};
 use streams::scripting::Message;

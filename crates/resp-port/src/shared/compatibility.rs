@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use shards::settings::Compatibility;
+use shard_api::settings::Compatibility;
 use streams::reply::{Entry, GroupInfo, Reply};
 
 use crate::protocol::error::SyntaxError;

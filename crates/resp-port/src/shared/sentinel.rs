@@ -4,7 +4,7 @@
 //! The nodes don't agree on one master. A node names itself while it can serve: it knows its own
 //! readiness best, the client has just reached it, and a change of leaders then moves no client.
 
-use shards::{NodeStatus, PeerStatus, reaches_majority};
+use shard_api::{NodeStatus, PeerStatus, reaches_majority};
 use topology::NodeState;
 
 use super::clients::Client;

@@ -13,7 +13,7 @@ use ::fuzz::{Random, Target};
 use base::{ManualClock, NodeId};
 use bytes::BytesMut;
 use resp::{Protocol, ReplyParser, RequestParser, Value, Writer};
-use shards::{Outcome, Shards};
+use shard_api::{Outcome, Shards};
 use small_shard::{NOW, SmallShard, check_encoding};
 use streams::command::{self, Step};
 
@@ -129,14 +129,14 @@ impl<'a> Checker<'a> {
                 let command = parse(args)?;
                 in_transaction(Step::Command(command.clone()));
                 (
-                    PendingAnswer::write(&self.shards, &shards::Pipeline::default(), command),
+                    PendingAnswer::write(&self.shards, &shard_api::Pipeline::default(), command),
                     ReplyForm::NullString,
                 )
             }
             Script(parse) => (
                 PendingAnswer::write(
                     &self.shards,
-                    &shards::Pipeline::default(),
+                    &shard_api::Pipeline::default(),
                     parse(&self.port, args)?,
                 ),
                 ReplyForm::NullString,

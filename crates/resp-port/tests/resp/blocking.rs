@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use shards::ClusterView;
+use shard_api::ClusterView;
 use tokio::time::Instant;
 
 use crate::client::{Client, request};

@@ -3,7 +3,7 @@
 use base::{NodeId, ShardId};
 use resp::Value;
 use resp_port::PortMode;
-use shards::{NodeStatus, PeerStatus, ShardStatus};
+use shard_api::{NodeStatus, PeerStatus, ShardStatus};
 use topology::slot_of;
 
 use crate::client::{Client, request};

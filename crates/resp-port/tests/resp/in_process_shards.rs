@@ -5,12 +5,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use base::{Clock, ClusterId, Format, ManualClock, NodeId, ShardId};
-use shards::Bus;
-use shards::defaults::{self, DefaultsChange, DefaultsError, PendingDefaults};
-use shards::problem::Diagnosis;
-use shards::settings::Settings;
-use shards::{
-    ClusterView, NodeStatus, Outcome, Pending, Pipeline, ProposeError, Shards, Subscriber,
+use shard_api::defaults::{self, DefaultsChange, DefaultsError, PendingDefaults};
+use shard_api::problem::Diagnosis;
+use shard_api::settings::Settings;
+use shard_api::{
+    Bus, ClusterView, NodeStatus, Outcome, Pending, Pipeline, ProposeError, Shards, Subscriber,
     Subscription, SubscriptionChange, Wait, Wake,
 };
 use streams::command::{Command, Stamp};
@@ -294,7 +293,7 @@ impl Shards for InProcessShards {
         _: ShardId,
         wanted: usize,
         deadline: Option<Instant>,
-    ) -> shards::ReplicaCount {
+    ) -> shard_api::ReplicaCount {
         Box::pin(async move {
             match deadline {
                 _ if wanted == 0 => {}

@@ -3,7 +3,7 @@
 //! Redis's form, or leaves it out for a reason.
 
 use base::{NodeId, ShardId};
-use shards::{NodeStatus, PeerStatus, ShardStatus};
+use shard_api::{NodeStatus, PeerStatus, ShardStatus};
 
 use crate::client::{Client, request};
 use crate::test_server::{START_MS, TestServer};

@@ -35,7 +35,7 @@
 //! * redis 10569 (still open): LASTID of XCLAIM moves a group, but not its `entries-read`. Redis
 //!   sends it only to its own replicas. Weir behaves like Redis.
 //! * NATS 2026-16 (an unauthorized peer): this concerns the port for peers,
-//!   `shards/src/peers/router/refused_peers.rs`.
+//!   `replication/src/peers/router/refused_peers.rs`.
 //! * CVE-2023-44487 and similar bugs of HTTP/2: these concern the gRPC port, where hyper prevents
 //!   them.
 

@@ -1,6 +1,6 @@
 //! The order of requests and replies on one connection while shards are slow.
 
-use shards::ProposeError;
+use shard_api::ProposeError;
 
 use crate::client::{Client, request};
 use crate::test_server::TestServer;

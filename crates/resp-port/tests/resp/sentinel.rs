@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use base::{NodeId, ShardId};
 use resp_port::PortMode;
-use shards::{NodeStatus, PeerStatus, ShardStatus};
+use shard_api::{NodeStatus, PeerStatus, ShardStatus};
 use topology::NodeState;
 
 use crate::client::Client;

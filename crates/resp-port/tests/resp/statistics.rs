@@ -66,10 +66,10 @@ async fn a_request_without_authentication_counts_as_rejected() {
 #[tokio::test]
 async fn info_counts_keys_with_an_expiry_time() {
     let server = TestServer::open();
-    let shard = |keys, expiring_keys| shards::ShardStatus {
+    let shard = |keys, expiring_keys| shard_api::ShardStatus {
         keys,
         expiring_keys,
-        ..shards::ShardStatus::default()
+        ..shard_api::ShardStatus::default()
     };
     server.shards.update_status(|status| status.shards = [shard(3, 1), shard(4, 2)].into());
     let info = server.client().await.call("INFO keyspace").await;

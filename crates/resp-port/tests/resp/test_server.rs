@@ -45,7 +45,7 @@ impl TestServer {
         let service = Service::new(
             listener,
             options,
-            Arc::clone(&shards) as Arc<dyn shards::Shards>,
+            Arc::clone(&shards) as Arc<dyn shard_api::Shards>,
             Arc::clone(&clock) as Arc<dyn base::Clock>,
         )
         .unwrap();

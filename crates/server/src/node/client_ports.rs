@@ -10,7 +10,7 @@ use node_config::Config;
 use resp_port::PortMode;
 use service::access::Access;
 use service::threads::Threads;
-use shards::Shards;
+use shard_api::Shards;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -142,7 +142,7 @@ fn grpc_options(
 ) -> grpc_port::Options {
     let limits = &config.node.limits;
     grpc_port::Options {
-        node: Some(Arc::clone(node)),
+        node: Some(node.clone()),
         entry_bytes_max: usize::try_from(limits.entry_bytes_max).unwrap_or(usize::MAX),
         connections_max: limits.connections_max,
         access: Arc::clone(access),

@@ -26,8 +26,9 @@ use std::time::Duration;
 use base::{ClusterId, Disk, Entropy, NodeId};
 use journal::guard::{self, DataLock, Forming, Identity, Named, Stage};
 use node_config::{ByName, Config, Enrolment, Kubernetes};
-use shards::problem::{ProblemBoard, ProblemKind};
-use shards::{ClusterView, Enrolled, NodeError, ShardService};
+use shard_api::problem::{ProblemBoard, ProblemKind};
+use shard_api::{ClusterView, NodeError};
+use shards::{Enrolled, ShardService};
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_util::sync::DropGuard;
@@ -346,7 +347,7 @@ impl<'a> Enroller<'a> {
         loop {
             sleep(PAUSE_MAX).await;
             let status = node.outline();
-            if shards::reaches_majority(&status.peers) {
+            if shard_api::reaches_majority(&status.peers) {
                 continue;
             }
             let heard =

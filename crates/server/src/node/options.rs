@@ -6,8 +6,9 @@ use std::sync::Arc;
 use node_config::Config;
 use service::metrics::TimedDisk;
 use service::threads::Threads;
-use shards::problem::ProblemBoard;
-use shards::{ArchiveOptions, Driver, Member, Options, Reads, Unset};
+use shard_api::Member;
+use shard_api::problem::ProblemBoard;
+use shards::{ArchiveOptions, Driver, Options, Reads, Unset};
 use transport::Link;
 
 use super::World;

@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use base::{Format, NodeId, ShardId};
 use node_config::{Member, Outside};
-use shards::defaults::{DefaultsChange, PendingDefaults};
-use shards::problem::Diagnosis;
-use shards::settings::Settings;
-use shards::{
+use shard_api::defaults::{DefaultsChange, PendingDefaults};
+use shard_api::problem::Diagnosis;
+use shard_api::settings::Settings;
+use shard_api::{
     Bus, ClusterView, NodeStatus, Pending, Pipeline, ReplicaCount, Shards, Subscription, Wait,
 };
 use streams::command::Command;

@@ -13,7 +13,7 @@ use node_config::files::SecurityFileError;
 use node_config::{Password, PasswordFile, Security, Tls, TlsFiles};
 use service::access::Access;
 use service::metrics::CERTIFICATE_EXPIRY;
-use shards::problem::{ProblemBoard, ProblemKind};
+use shard_api::problem::{ProblemBoard, ProblemKind};
 use tls::{Credentials, Flaw};
 use tokio::signal::unix::Signal;
 

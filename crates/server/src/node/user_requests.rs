@@ -8,7 +8,7 @@ use std::time::Duration;
 use acl::RuleError;
 use service::access::user_request::{Taken, UserRequest};
 use service::access::{Access, CURRENT_WITHIN, ChangeError, audit};
-use shards::ProposeError;
+use shard_api::ProposeError;
 
 /// How often the data directory is searched for a request.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);

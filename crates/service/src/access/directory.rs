@@ -10,7 +10,7 @@ use base::{Clock, SystemClock};
 use bytes::Bytes;
 use node_config::Password;
 use parking_lot::Mutex;
-use shards::{KnownUsers, ProposeError};
+use shard_api::{KnownUsers, ProposeError};
 use topology::UserChanges;
 
 use super::denials::Denials;
@@ -26,7 +26,7 @@ const ATTEMPTS_MAX: usize = 100;
 pub struct Access {
     password: Option<Password>,
     /// Empty while the node opens its data.
-    node: OnceLock<Arc<shards::ShardService>>,
+    node: OnceLock<Arc<dyn shard_api::Management>>,
     decoded: Mutex<Arc<Decoded>>,
     /// Changes from this node run one after another, so that they don't outdate each other.
     changing: tokio::sync::Mutex<()>,
@@ -86,7 +86,7 @@ impl Access {
     }
 
     /// Follows the users of a node's cluster from now on.
-    pub fn attach(&self, node: Arc<shards::ShardService>) {
+    pub fn attach(&self, node: Arc<dyn shard_api::Management>) {
         drop(self.node.set(node));
     }
 

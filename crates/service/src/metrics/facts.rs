@@ -1,7 +1,7 @@
 //! What a node is asked for once for each page of metrics.
 
-use shards::problem::Diagnosis;
-use shards::{ClusterView, DiskUsage, NodeStatus, ShardService, ShardStatus};
+use shard_api::problem::Diagnosis;
+use shard_api::{DiskUsage, Management, NodeStatus, ShardStatus};
 
 /// The state of a node at one moment.
 #[derive(Clone, Debug, Default)]
@@ -14,7 +14,7 @@ pub struct Facts {
 
 impl Facts {
     /// Without the logins, which only the ports know. It blocks while a shard loads a snapshot.
-    pub fn of(node: &ShardService) -> Self {
+    pub fn of(node: &dyn Management) -> Self {
         Self {
             status: node.outline(),
             diagnosis: node.diagnosis(),

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use shards::ShardStatus;
-use shards::problem::Problem;
+use shard_api::ShardStatus;
+use shard_api::problem::Problem;
 
 use super::busiest::{Busiest, NAME_BYTES_MAX};
 use super::facts::{Facts, resident_bytes};

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use base::{EntryId, Feature, ShardId};
 use bytes::Bytes;
 use parking_lot::Mutex;
-use shards::Shards;
+use shard_api::Shards;
 use streams::controls::{Holds, Pause};
 use streams::query::Query;
 use streams::reply::{GroupStatus, Reply};
@@ -92,7 +92,7 @@ impl Groups {
     ) {
         let status = shards.outline();
         let leads =
-            |it: &&shards::ShardStatus| it.leader == Some(status.node) && !it.shard.is_meta();
+            |it: &&shard_api::ShardStatus| it.leader == Some(status.node) && !it.shard.is_meta();
         let led: Vec<ShardId> = status.shards.iter().filter(leads).map(|it| it.shard).collect();
         let mut found = Vec::new();
         for key in self.streams(shards, &led).await {

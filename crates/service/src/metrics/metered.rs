@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use base::{Format, NodeId, ShardId};
-use shards::defaults::{DefaultsChange, PendingDefaults};
-use shards::problem::Diagnosis;
-use shards::settings::Settings;
-use shards::{
+use shard_api::defaults::{DefaultsChange, PendingDefaults};
+use shard_api::problem::Diagnosis;
+use shard_api::settings::Settings;
+use shard_api::{
     Bus, ClusterView, NodeStatus, Pending, Pipeline, ReplicaCount, Shards, Subscription, Wait,
 };
 use streams::command::{Command, ReadGroup};

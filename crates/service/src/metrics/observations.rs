@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use base::{Clock, ShardId, SystemClock};
 use parking_lot::{Mutex, const_mutex};
-use shards::{Observer, Outcome, ProposeError};
+use shard_api::{Observer, Outcome, ProposeError};
 use streams::command::Command;
 use streams::reply::Reply;
 
@@ -203,7 +203,7 @@ pub fn observe_good_backup() -> u64 {
 
 /// When the last good backup was reported, or 0. Before format 13, only the process that got the report
 /// knows of it.
-pub fn last_backup_s(status: &shards::NodeStatus) -> u64 {
+pub fn last_backup_s(status: &shard_api::NodeStatus) -> u64 {
     match status.last_backup_s {
         0 => LAST_GOOD_BACKUP.load(Ordering::Relaxed),
         recorded_s => recorded_s,

@@ -2,8 +2,8 @@
 
 use std::sync::atomic::Ordering;
 
-use shards::problem::ProblemKind;
-use shards::{PeerStatus, ShardPlacement, ShardStatus};
+use shard_api::problem::ProblemKind;
+use shard_api::{PeerStatus, ShardPlacement, ShardStatus};
 use streams::Activity;
 
 use super::facts::Facts;

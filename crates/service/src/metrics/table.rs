@@ -4,7 +4,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use shards::{NodeStatus, ShardStatus};
+use shard_api::{NodeStatus, ShardStatus};
 
 use super::facts::{Facts, resident_bytes};
 use super::groups::Backlog;
@@ -392,7 +392,7 @@ pub(super) static METRICS: &[Metric] = &[
     Metric {
         name: "weir_store_to_copy_bytes",
         help: "What is left to copy, while the store moves into a smaller file.",
-        source: Source::Node(|node| node.shrinking.to_copy_bytes()),
+        source: Source::Node(|node| node.store_to_copy_bytes),
     },
     Metric {
         name: "weir_archive_files_count",
@@ -417,7 +417,7 @@ pub(super) static METRICS: &[Metric] = &[
     Metric {
         name: "weir_archive_lost_blocks",
         help: "Archived blocks that are damaged, and that no other node has supplied yet.",
-        source: Source::Node(|node| node.archive.damage.iter().map(|it| it.parts_count).sum()),
+        source: Source::Node(|node| node.archive.damaged_parts_count),
     },
     Metric {
         name: "weir_archive_damaged_files_total",

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use base::{NodeId, ShardId};
 use bytes::Bytes;
-use shards::{Pending, ProposeError};
+use shard_api::{Pending, ProposeError};
 use streams::command::{AddAll, Command};
 use streams::reply::Reply;
 
@@ -63,12 +63,12 @@ fn counters_and_histograms_are_there_from_the_start() {
 
 #[test]
 fn every_metric_has_one_type_line_and_a_proper_name() {
-    let shard = |id| shards::ShardStatus {
+    let shard = |id| shard_api::ShardStatus {
         shard: ShardId(id),
         lag: vec![(NodeId(2), 5)],
         ..Default::default()
     };
-    let status = shards::NodeStatus { shards: vec![shard(0), shard(1)], ..Default::default() };
+    let status = shard_api::NodeStatus { shards: vec![shard(0), shard(1)], ..Default::default() };
     let text = render(Some(&Facts { status, ..Facts::default() }), &Groups::default());
     let heads: Vec<&str> = text
         .lines()
@@ -97,7 +97,8 @@ async fn an_added_entry_is_counted_and_a_lost_answer_is_not() {
 
     // A blocked consumer's read is a write, too. This one ends with the task that would wake it.
     let read = streams::command::ReadGroup::default();
-    let subscription = shards::Subscriber::new().0.subscribe(shards::Wait::with_group_read(read));
+    let subscription =
+        shard_api::Subscriber::new().0.subscribe(shard_api::Wait::with_group_read(read));
     let mut subscription = subscription.observed(count_failure);
     std::future::poll_fn(|context| subscription.poll_woken(context)).await;
     assert_eq!(WRITES_UNKNOWN.load(Ordering::Relaxed), unknown + 2);

@@ -8,14 +8,14 @@ use archive::Archive;
 use base::{ClusterId, Disk, NodeId, RealDisk, ShardId};
 use journal::guard::{ARCHIVE_DIR, DataLock, Identity, JOURNAL_DIR, STORE_DIR, load_witness};
 use journal::{OpenError, ReadOnlyJournal, Witness};
+use replica::bundles::Bundled;
+use replica::machine::Broken;
+use replica::parts::is_archivable;
+use shard_api::NodeError;
+use shard_api::format::InUse;
 use store::Sled;
 
 use super::Finding;
-use crate::api::format::InUse;
-use crate::api::node_error::NodeError;
-use crate::node::is_archivable;
-use crate::replica::bundles::Bundled;
-use crate::replica::machine::Broken;
 
 pub(super) struct Directory {
     pub(super) path: PathBuf,

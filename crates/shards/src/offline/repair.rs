@@ -3,13 +3,13 @@
 
 use base::ShardId;
 use bytes::Bytes;
+use replica::machine::Broken;
+use replica::machine::data::Data;
 use store::{PUT_PARTS_MAX, Part, Store, Switch};
 use streams::lost::LostBlocks;
 use streams::lost_with_part;
 
 use super::directory::Directory;
-use crate::replica::machine::Broken;
-use crate::replica::machine::data::Data;
 
 /// Reads all that a shard has in the archive of `directory`. Returns the blocks that none of the
 /// `sources` has either. `data` has the state of the checkpoint.

@@ -6,6 +6,8 @@ use base::{Incarnation, NodeId, RealDisk, SLOTS_COUNT, SlotId};
 use journal::Witness;
 use journal::guard::{Forming, Identity, JOURNAL_DIR, save_witness};
 use openraft::EntryPayload;
+use replica::log::to_record;
+use replica::runtime::types::{Entry, Membership, Proposal, log_id};
 use streams::command::{Add, AddId, Command, Stamp};
 use streams::limits::SPLIT_END_KEYS_MAX;
 use streams::split::SplitStep;
@@ -14,8 +16,6 @@ use tempfile::TempDir;
 use topology::{Addresses, MetaCommand};
 
 use super::*;
-use crate::replica::log::to_record;
-use crate::runtime::types::{Entry, Membership, Proposal, log_id};
 
 const SHARD: ShardId = ShardId(0);
 const INCARNATION: Incarnation = Incarnation { count: 1, random: 1 };

@@ -5,7 +5,7 @@ use axum::response::Response;
 use base::NodeId;
 use serde_json::{Value, json};
 use service::metrics::figures::ProblemFigures;
-use shards::{PeerStatus, ShardPlacement};
+use shard_api::{PeerStatus, ShardPlacement};
 
 use super::response;
 use crate::site::Site;

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, value_parser};
-use shards::Zone;
+use shard_api::Zone;
 
 use super::error::ValueError;
 

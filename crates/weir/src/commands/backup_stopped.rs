@@ -12,7 +12,7 @@ use backup::{Manifest, ShardWriter};
 use base::{Clock, Entropy, OsEntropy, RealDisk, ShardId, SlotId, SystemClock};
 use bytes::Bytes;
 use resp_port::RedisDialect;
-use shards::problem::named;
+use shard_api::problem::named;
 use shards::{Finding, StoppedNodes};
 
 use super::backup_dir::{BackupDir, check_room};

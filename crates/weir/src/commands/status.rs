@@ -10,16 +10,15 @@ use std::time::Duration;
 use base::{NodeId, ShardId};
 use bytesize::ByteSize;
 use serde::{Serialize, Serializer};
-use shards::problem::{ProblemKind, agreed_clock_ms};
+use shard_api::problem::{ProblemKind, agreed_clock_ms};
 use weir_client::{Node, Shard, ShardCopy, Split};
 
 use self::problems::ProblemView;
 use self::survey::{Silence, Survey, copy_note, shard_id, state_of};
 use self::surveyor::Surveyor;
-use crate::cli;
 use crate::command_error::CommandError;
-use crate::out;
 use crate::runtime::block_on;
+use crate::{cli, out};
 
 /// The format of a node that does not report one.
 const FORMAT_FIRST: u32 = 1;

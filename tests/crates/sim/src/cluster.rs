@@ -9,10 +9,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use base::{Clock, Entropy, NodeId, SeededEntropy};
-use shards::{
-    ArchiveOptions, ClusterView, Member, NodeError, NodeState, NodeStatus, ShardService,
-    ShardStatus,
-};
+use shard_api::{ClusterView, Member, NodeError, NodeState, NodeStatus, ShardStatus};
+use shards::{ArchiveOptions, ShardService};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use base::{NodeId, ShardId};
-use shards::{ClusterView, ShardStatus};
+use shard_api::{ClusterView, ShardStatus};
 
 use crate::cluster::Cluster;
 use crate::invariants::Statuses;

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use base::{NodeId, ShardId};
-use shards::{ShardService, ShardStatus};
+use shard_api::ShardStatus;
+use shards::ShardService;
 
 use crate::cluster::Cluster;
 use crate::invariants::Statuses;

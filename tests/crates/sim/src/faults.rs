@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use base::{Entropy, NodeId, ShardId};
-use shards::ClusterView;
+use shard_api::ClusterView;
 use store::SwitchFault;
 use tokio::time::{Instant, sleep};
 
@@ -214,7 +214,7 @@ impl Faults {
     }
 
     /// Handles a node that couldn't start or ended by itself.
-    fn failed(&mut self, cluster: &Cluster, id: NodeId, failure: &shards::NodeError) {
+    fn failed(&mut self, cluster: &Cluster, id: NodeId, failure: &shard_api::NodeError) {
         if failure.exit_code() == 3 {
             let refused = cluster.machines[&id].take_refused() || self.damaged.contains(&id);
             assert!(refused, "node {id} ends without an injected cause: {failure}");

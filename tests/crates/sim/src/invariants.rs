@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use base::{NodeId, ShardId};
-use shards::{ClusterView, ShardStatus};
+use shard_api::{ClusterView, ShardStatus};
 
 use crate::cluster::Cluster;
 use crate::machine::Process;

@@ -4,7 +4,8 @@ use std::fmt;
 use std::time::Duration;
 
 use base::{Entropy, NodeId};
-use shards::{Reads, Zone};
+use shard_api::Zone;
+use shards::Reads;
 
 use crate::faults::Kind;
 

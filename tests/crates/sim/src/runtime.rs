@@ -20,7 +20,7 @@ pub(crate) fn run<T: Send>(
         let runtime = builder.enable_time().start_paused(true).build();
         runtime.expect("a runtime without sockets").block_on(async {
             let entropy = Arc::new(SeededEntropy::new(seed));
-            shards::simulation::seed(&*entropy);
+            shards::seed(&*entropy);
             simulation(entropy).await
         })
     };

@@ -42,7 +42,8 @@ use std::time::Duration;
 
 use base::{EntryId, Feature, Format, NodeId, ShardId};
 use bytes::Bytes;
-use shards::{AdminError, ClusterView, NodeError, Reads, ShardService, ShardStatus, Shards};
+use shard_api::{AdminError, ClusterView, Management, NodeError, ShardStatus, Shards};
+use shards::{Reads, ShardService};
 use streams::Texts;
 use streams::command::{Add, Command};
 use streams::reply::Reply;

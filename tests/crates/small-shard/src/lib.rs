@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use base::{EntryId, Format, NodeId, ShardId};
 use parking_lot::Mutex;
-use shards::defaults::{DefaultsChange, PendingDefaults};
-use shards::problem::Diagnosis;
-use shards::{
+use shard_api::defaults::{DefaultsChange, PendingDefaults};
+use shard_api::problem::Diagnosis;
+use shard_api::{
     Bus, ClusterView, NodeStatus, Pending, Pipeline, ReplicaCount, ShardStatus, Shards,
     Subscription, Wait,
 };
@@ -116,8 +116,8 @@ impl ClusterView for SmallShard {
         None
     }
 
-    fn settings(&self) -> shards::settings::Settings {
-        shards::settings::Settings::default()
+    fn settings(&self) -> shard_api::settings::Settings {
+        shard_api::settings::Settings::default()
     }
 
     fn format(&self) -> Format {
@@ -177,7 +177,7 @@ impl Shards for SmallShard {
     }
 
     fn configure(&self, _: BTreeMap<String, u64>) -> Pending {
-        Pending::ready(Err(shards::ProposeError::Stopped))
+        Pending::ready(Err(shard_api::ProposeError::Stopped))
     }
 
     fn defaults(&self) -> PendingDefaults<Vec<PrefixDefaults>> {
@@ -185,7 +185,7 @@ impl Shards for SmallShard {
     }
 
     fn change_defaults(&self, _: DefaultsChange) -> PendingDefaults<bool> {
-        Box::pin(std::future::ready(Err(shards::ProposeError::Stopped.into())))
+        Box::pin(std::future::ready(Err(shard_api::ProposeError::Stopped.into())))
     }
 
     fn bus(&self) -> Option<&Bus> {

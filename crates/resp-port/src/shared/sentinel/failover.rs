@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use base::NodeId;
 use bytes::Bytes;
-use shards::{NodeStatus, PeerStatus};
+use shard_api::{NodeStatus, PeerStatus};
 
 use super::{DOWN, DOWN_PATTERN, SWITCH_MASTER, is_lettuce, is_usable, master, names};
 use crate::limits::SENTINEL_CHECK_EVERY;

@@ -3,7 +3,7 @@
 use service::failure::CallFailure;
 use service::permit::Permit;
 use service::rights::{Operation, Step};
-use shards::defaults::DefaultsChange;
+use shard_api::defaults::DefaultsChange;
 use streams::defaults::PrefixDefaults;
 use streams::policy::Retention;
 

@@ -5,7 +5,7 @@ use service::failure::CallFailure;
 use service::members::NodeMembers;
 use service::permit::Permit;
 use service::rights::Operation;
-use shards::MemberChange;
+use shard_api::MemberChange;
 
 use super::change::Next;
 use super::form;

@@ -5,7 +5,7 @@ use maud::{Markup, html};
 use service::metrics::figures::{Figures, ShardFigures};
 use service::metrics::last_backup_s;
 use service::rights::Operation;
-use shards::{NodeState, NodeStatus, PeerStatus, ShardPlacement, SplitStage, Zone};
+use shard_api::{NodeState, NodeStatus, PeerStatus, ShardPlacement, SplitStage, Zone};
 
 use crate::console::history::Nodes;
 use crate::console::view::layout::Page;
@@ -185,7 +185,7 @@ fn replica(
 fn under_way(status: &NodeStatus, nodes: &Nodes, placed: &ShardPlacement) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(targets) = &placed.moving_to {
-        lines.push(format!("moving to {}", shards::problem::named("node", targets)));
+        lines.push(format!("moving to {}", shard_api::problem::named("node", targets)));
     }
     for (node, figures) in nodes {
         let copies = figures.copies.iter().filter(|(shard, ..)| ShardId(*shard) == placed.shard);

@@ -7,8 +7,8 @@ use base::Feature;
 use maud::{Markup, html};
 use service::metrics::figures::{GroupFigures, ProblemFigures};
 use service::rights::Operation;
-use shards::NodeStatus;
-use shards::problem::Diagnosis;
+use shard_api::NodeStatus;
+use shard_api::problem::Diagnosis;
 
 use crate::console::history::{Aged, Nodes, Rates};
 use crate::console::view::chart::chart;

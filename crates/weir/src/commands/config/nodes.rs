@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use base::NodeId;
 use node_config::Cluster;
-use shards::Zone;
+use shard_api::Zone;
 
 use crate::cli::setup::{self, CERTIFICATE_DAYS, Host, Machines};
 use crate::command_error::CommandError;

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use base::NodeId;
-use shards::Zone;
-use shards::problem::named;
+use shard_api::Zone;
+use shard_api::problem::named;
 
 use super::edit::Edited;
 use super::nodes;

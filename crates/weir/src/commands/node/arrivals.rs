@@ -1,7 +1,7 @@
 //! What the nodes that join or get replicas say about their progress.
 
 use futures::future::join_all;
-use shards::problem::ProblemKind;
+use shard_api::problem::ProblemKind;
 use tokio::time::timeout;
 use weir_client::{Client, Diagnosis, Node, NodeStatus};
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use backup::Outline;
 use bytes::Bytes;
-use shards::defaults::DefaultsChange;
+use shard_api::defaults::DefaultsChange;
 use weir_client::{Defaults, Retention};
 
 use crate::command_error::CommandError;
@@ -78,7 +78,7 @@ fn retention(age_ms: Option<u64>, bytes: Option<u64>, entries: Option<u64>) -> R
 
 /// The defaults of a prefix from their stored form. The cluster refuses those that don't decode.
 pub(super) fn decode(prefix: &[u8], limits: &[u8]) -> Option<Defaults> {
-    let DefaultsChange::Set(stored) = shards::defaults::restored(prefix, limits)? else {
+    let DefaultsChange::Set(stored) = shard_api::defaults::restored(prefix, limits)? else {
         return None;
     };
     let limits = stored.retention;

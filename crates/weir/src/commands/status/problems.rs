@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base::{NodeId, ShardId};
 use serde::Serialize;
-use shards::problem::{self, Problem, ProblemKind, named};
+use shard_api::problem::{self, Problem, ProblemKind, named};
 use weir_client::{Node, NodeStatus};
 
 use super::ShardView;

@@ -13,7 +13,7 @@ use std::time::Duration;
 use base::{Entropy, NodeId};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use shards::simulation::Gate;
+use shard_api::tasks::Gate;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep};
 use transport::{Frame, Lane, Link, LinkHandler, Message, SendError};

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use base::{Disk, Entropy, NodeId, ShardId};
-use shards::{ClusterView, ShardStatus};
+use shard_api::{ClusterView, ShardStatus};
 
 use super::archive::{self, ARCHIVE_DIR, Harm};
 use super::{Faults, Kind, Recovery};

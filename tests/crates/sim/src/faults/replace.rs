@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use base::{Entropy, NodeId};
+use shard_api::Management;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 

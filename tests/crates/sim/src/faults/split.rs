@@ -1,7 +1,7 @@
 //! An operator who splits shards, and sometimes cancels a split, without regard to faults.
 
 use base::{Entropy, NodeId, ShardId, SlotId};
-use shards::ClusterView;
+use shard_api::{ClusterView, Management};
 
 use crate::cluster::Cluster;
 

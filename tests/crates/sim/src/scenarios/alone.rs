@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use base::{EntryId, NodeId};
 use parking_lot::Mutex;
-use shards::ClusterView;
+use shard_api::ClusterView;
 use tokio::time::{Instant, sleep};
 
 use super::load::{KEYS, Writes, write};

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use base::{EntryId, NodeId, ShardId};
-use shards::problem::ProblemKind;
-use shards::{ClusterView, Shards};
+use shard_api::problem::ProblemKind;
+use shard_api::{ClusterView, Shards};
 use streams::command::{Command, Keep, References, Trim};
 use streams::error::Refusal;
 use streams::reply::Reply;

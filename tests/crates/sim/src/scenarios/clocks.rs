@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use base::{NodeId, ShardId};
-use shards::{ClusterView, Shards};
+use shard_api::{ClusterView, Shards};
 use streams::command::{Command, ExpireCondition, ExpireTime, GroupStart, ReadFrom, ReadGroup};
 use streams::error::Refusal;
 use streams::query::Query;

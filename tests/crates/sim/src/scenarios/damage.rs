@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base::{Disk, NodeId, ShardId, SimDisk};
 use parking_lot::Mutex;
-use shards::{ClusterView, Shards};
+use shard_api::{ClusterView, Shards};
 use store::Memory;
 
 use super::load::{KEYS, Writes, key, whole, write};

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use base::{NodeId, ShardId, SlotId};
 use bytes::Bytes;
-use shards::defaults::DefaultsChange;
-use shards::{ClusterView, Shards};
+use shard_api::defaults::DefaultsChange;
+use shard_api::{ClusterView, Shards};
 use streams::defaults::PrefixDefaults;
 use streams::query::Query;
 use streams::reply::Reply;

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use base::{NodeId, ShardId};
 use parking_lot::Mutex;
-use shards::{ClusterView, Reads, ShardService, Shards};
+use shard_api::{ClusterView, Shards};
+use shards::{Reads, ShardService};
 use streams::reply::Reply;
 use tokio::time::{Instant, sleep};
 

@@ -6,7 +6,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 use base::{Feature, Format, NodeId, ShardId};
-use shards::{Reads, Shards, Wait};
+use shard_api::{Management, Shards, Wait};
+use shards::Reads;
 use streams::command::ReadLimits;
 use streams::query::{After, Query};
 use streams::reply::Reply;

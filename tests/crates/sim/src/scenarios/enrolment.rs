@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use base::{Feature, NodeId, ShardId};
-use shards::{ClusterView, EnrolError};
+use shard_api::ClusterView;
+use shards::EnrolError;
 use tokio::time::sleep;
 
 use super::{format_before, scenario, scenario_with};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use base::{NodeId, ShardId};
-use shards::ClusterView;
+use shard_api::ClusterView;
 use tokio::time::sleep;
 
 use super::{little_journal, scenario, scenario_with};

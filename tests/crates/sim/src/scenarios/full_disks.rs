@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use base::{NodeId, ShardId};
 use bytes::Bytes;
-use shards::{ClusterView, ProposeError, Shards};
+use shard_api::{ClusterView, Management, ProposeError, Shards};
 use tokio::time::sleep;
 
 use super::{add, append, scenario_with};
@@ -97,7 +97,7 @@ fn leadership_does_not_go_back_and_forth_between_a_full_disk_and_a_wrong_clock()
     scenario_with(one_shard_with_minimum, async |cluster| {
         let full = cluster.leader(SHARD);
         let [off, drained] = cluster.all_but(full)[..] else { panic!("three nodes") };
-        cluster.change(shards::MemberChange::Drain(drained)).await;
+        cluster.change(shard_api::MemberChange::Drain(drained)).await;
         cluster.machines[&off].clock.jump(60_000);
         cluster.leave_free(full, FULL);
         sleep(Duration::from_secs(7)).await;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base::{EntryId, NodeId, ShardId};
 use bytes::Bytes;
-use shards::{ClusterView, Shards};
+use shard_api::{ClusterView, Shards};
 use streams::Texts;
 use streams::command::{Add, AddId, Command, Producer};
 use streams::reply::Reply;

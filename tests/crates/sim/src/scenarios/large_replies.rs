@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use base::{EntryId, NodeId, ShardId};
 use bytes::Bytes;
-use shards::{ClusterView, ShardService, Shards};
+use shard_api::{ClusterView, Shards};
+use shards::ShardService;
 use streams::command::{AutoClaim, Command, GroupStart, ReadFrom, ReadGroup};
 use streams::reply::{Claimed, Entry, Reply};
 

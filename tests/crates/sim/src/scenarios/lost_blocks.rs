@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use base::{EntryId, Feature, NodeId};
 use bytes::Bytes;
-use shards::problem::ProblemKind;
-use shards::{AdminError, ClusterView, Shards};
+use shard_api::problem::ProblemKind;
+use shard_api::{AdminError, ClusterView, Management, Shards};
 use streams::command::{Command, Keep, References, Trim};
 use streams::error::Refusal;
 use streams::lost::LostEntries;

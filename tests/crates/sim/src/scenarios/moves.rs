@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use base::{NodeId, ShardId};
-use shards::{MemberChange, NodeStatus};
+use shard_api::{Management, MemberChange, NodeStatus};
 use store::Store;
 use tokio::time::{Instant, sleep};
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use base::{EntryId, Feature, NodeId, ShardId};
 use bytes::Bytes;
-use shards::{ClusterView, Shards};
+use shard_api::{ClusterView, Shards};
 use streams::command::{Command, GroupStart, ReadFrom, ReadGroup};
 use streams::reply::{Entry, Reply};
 use tokio::time::{Instant, sleep};

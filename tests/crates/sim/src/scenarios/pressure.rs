@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use base::{NodeId, ShardId};
-use shards::{ClusterView, NodeStatus};
+use shard_api::{ClusterView, NodeStatus};
 use tokio::time::{Instant, sleep};
 
 use super::load::{KEYS, Load, key};

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use base::{NodeId, ShardId, SlotId};
-use shards::problem::{Diagnosis, Problem};
-use shards::{ClusterView, MemberChange};
+use shard_api::problem::{Diagnosis, Problem};
+use shard_api::{ClusterView, MemberChange};
 use tokio::time::sleep;
 
 use super::full_disks::{FULL, SHORT, with_minimum};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use base::{Format, NodeId, ShardId};
 use futures::future::join_all;
-use shards::{ClusterView, Outcome, Shards};
+use shard_api::{ClusterView, Outcome, Shards};
 use streams::query::Query;
 use streams::reply::Reply;
 use tokio::time::{Instant, sleep, timeout};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use base::{NodeId, ShardId};
-use shards::{ClusterView, NodeStatus};
+use shard_api::{ClusterView, NodeStatus};
 
 use super::{options, ran_in_child, run, run_here, scenario};
 use crate::cluster::Cluster;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base::{NodeId, SLOTS_COUNT, ShardId, SlotId};
 use futures::future::join_all;
-use shards::{ClusterView, Shards};
+use shard_api::{ClusterView, Shards};
 use streams::query::Query;
 use streams::reply::Reply;
 

@@ -5,8 +5,8 @@
 use std::time::Duration;
 
 use base::{NodeId, ShardId};
-use shards::settings::{COMPATIBILITY, Compatibility, IDEMPOTENCE_SECONDS};
-use shards::{ClusterView, Pending, Shards};
+use shard_api::settings::{COMPATIBILITY, Compatibility, IDEMPOTENCE_SECONDS};
+use shard_api::{ClusterView, Pending, Shards};
 use streams::query::Query;
 use streams::reply::Reply;
 use tokio::time::{Instant, sleep};

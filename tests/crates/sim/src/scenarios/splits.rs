@@ -6,7 +6,7 @@ use std::time::Duration;
 use base::{NodeId, ShardId, SlotId, slot_of};
 use futures::future::join_all;
 use resp::Value;
-use shards::{ClusterView, SplitStage};
+use shard_api::{ClusterView, Management, SplitStage};
 use store::Store;
 use tokio::time::sleep;
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use base::{Entropy, NodeId, ShardId};
+use shard_api::Management;
 use tokio::time::sleep;
 
 use super::{scenario, scenario_with};

@@ -4,7 +4,7 @@ use std::future::poll_fn;
 use std::time::Duration;
 
 use base::{EntryId, NodeId};
-use shards::{ClusterView, Shards, Subscription, Wait};
+use shard_api::{ClusterView, Shards, Subscription, Wait};
 use streams::command::ReadLimits;
 use streams::query::{After, Query};
 use tokio::time::{sleep, timeout};

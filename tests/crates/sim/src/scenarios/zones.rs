@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use base::NodeId;
-use shards::{ClusterView, MemberChange};
+use shard_api::{ClusterView, MemberChange};
 
 use super::scenario_with;
 use crate::cluster::Cluster;

@@ -1,0 +1,185 @@
+//! Decides when the store gets a step of making its file small ([`Store::shrink`]). The store decides
+//! whether there is anything to do.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::Clock;
+use parking_lot::Mutex;
+use store::{Error, Obstacle, ShrinkStep, ShrinkTerms, Shrinking, Store};
+
+/// The interval between steps that find no work.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+/// After a step, other work has this many times as long, if it needs it.
+const OTHERS_SHARE: u32 = 2;
+
+/// The longest that the next checkpoint waits for the copy to follow the last one.
+const CATCH_UP_MAX: Duration = Duration::from_secs(3);
+
+/// The archive needs a moment to find out that it has history to move.
+const START_DELAY: Duration = Duration::from_secs(2);
+
+/// After a copy, successful or not, the next one waits this many times as long, and at least this
+/// long.
+const REST_SHARE: u32 = 4;
+const REST_MIN: Duration = Duration::from_secs(10);
+
+/// The waste that the store's file may have is half of the budget, within these bounds. A start reads
+/// the upper one in less than a second, and an empty store needs a part of the lower one.
+const SLACK_BYTES_MIN: u64 = 4 << 20;
+const SLACK_BYTES_MAX: u64 = 256 << 20;
+
+/// What the rest of the node says about shrinking at present.
+pub struct Conditions {
+    /// Disk space that a copy of the store may take.
+    pub room_bytes: u64,
+    /// Whether the archive is moving history out of the store.
+    pub is_emptying: bool,
+}
+
+/// Returns `None` while the cluster's format allows no shrinking.
+pub(crate) type ReadConditions = Box<dyn Fn() -> Option<Conditions> + Send>;
+
+/// The state after the last step, for other threads. Reading it never waits for the disk.
+#[derive(Clone, Default)]
+pub struct ShrinkStatus(Arc<Mutex<Shrinking>>);
+
+impl ShrinkStatus {
+    pub fn get(&self) -> Shrinking {
+        *self.0.lock()
+    }
+}
+
+pub struct Shrinker {
+    store: Arc<dyn Store>,
+    clock: Arc<dyn Clock>,
+    conditions: ReadConditions,
+    slack_bytes: u64,
+    status: ShrinkStatus,
+    /// When the next step is due, although there is other work.
+    due_at: Duration,
+    /// Until then the next checkpoint waits, as long as the copy is behind.
+    catch_up_until: Duration,
+    was_in_checkpoint: bool,
+    copying_since: Option<Duration>,
+    may_begin_at: Duration,
+    /// Whether the operator has been told why the file stays large.
+    has_warned: bool,
+}
+
+impl Shrinker {
+    /// `budget_bytes` is what the archive leaves in the store; `None` if it leaves everything.
+    pub fn new(
+        store: Arc<dyn Store>,
+        clock: Arc<dyn Clock>,
+        budget_bytes: Option<u64>,
+        conditions: ReadConditions,
+    ) -> Self {
+        let slack_bytes = budget_bytes.unwrap_or(u64::MAX) / 2;
+        Self {
+            store,
+            may_begin_at: clock.monotonic() + START_DELAY,
+            clock,
+            conditions,
+            slack_bytes: slack_bytes.clamp(SLACK_BYTES_MIN, SLACK_BYTES_MAX),
+            status: ShrinkStatus::default(),
+            due_at: Duration::ZERO,
+            catch_up_until: Duration::ZERO,
+            was_in_checkpoint: false,
+            copying_since: None,
+            has_warned: false,
+        }
+    }
+
+    pub fn status(&self) -> ShrinkStatus {
+        self.status.clone()
+    }
+
+    /// Whether the next step precedes other work. One follows each checkpoint: only then is no part
+    /// staged, if the node is busy.
+    pub(super) fn is_due(&mut self, is_in_checkpoint: bool) -> bool {
+        let now = self.clock.monotonic();
+        let was_in_checkpoint = std::mem::replace(&mut self.was_in_checkpoint, is_in_checkpoint);
+        if was_in_checkpoint && !is_in_checkpoint {
+            self.catch_up_until = now + CATCH_UP_MAX;
+        }
+        now >= self.due_at || now < self.catch_up_until
+    }
+
+    /// Whether a step has work, if nothing else has.
+    pub(super) fn is_working(&self) -> bool {
+        self.status.get().is_working()
+    }
+
+    /// Returns whether there was work.
+    pub(super) fn step(&mut self) -> Result<bool, Error> {
+        let began = self.clock.monotonic();
+        let result = self.step_store(began);
+        let now = self.clock.monotonic();
+        let ShrinkStep { state, is_behind } = result.as_ref().copied().unwrap_or_default();
+        *self.status.0.lock() = state;
+        if !is_behind {
+            self.catch_up_until = Duration::ZERO;
+        }
+        let pause = if state.is_working() { (now - began) * OTHERS_SHARE } else { LOOK_EVERY };
+        self.due_at = now + pause;
+        self.warn_once(state);
+        self.plan_rest(state, result.is_err(), now);
+        result.map(|_| state.is_working())
+    }
+
+    fn step_store(&mut self, now: Duration) -> Result<ShrinkStep, Error> {
+        let Some(Conditions { room_bytes, is_emptying }) = (self.conditions)() else {
+            self.may_begin_at = now + START_DELAY;
+            return Ok(ShrinkStep::default());
+        };
+        self.store.shrink(ShrinkTerms {
+            slack_bytes: self.slack_bytes,
+            room_bytes,
+            is_emptying,
+            may_begin: now >= self.may_begin_at,
+        })
+    }
+
+    fn warn_once(&mut self, state: Shrinking) {
+        match state {
+            Shrinking::Copying { .. } => self.has_warned = false,
+            Shrinking::Postponed(Obstacle::NoRoom { needed_bytes }) if !self.has_warned => {
+                self.has_warned = true;
+                tracing::warn!(needed_bytes, "no disk space to copy the store into a smaller file");
+            }
+            Shrinking::Postponed(Obstacle::Mounted) if !self.has_warned => {
+                self.has_warned = true;
+                tracing::warn!(
+                    "the store's file stays large: its directory is a mount point or a link"
+                );
+            }
+            Shrinking::Postponed(Obstacle::NameTaken) if !self.has_warned => {
+                self.has_warned = true;
+                tracing::warn!(
+                    "the store's file stays large until store.old and store.copy are out of the way"
+                );
+            }
+            Shrinking::Idle
+            | Shrinking::Postponed(_)
+            | Shrinking::Measuring
+            | Shrinking::Deleting => {}
+        }
+    }
+
+    fn plan_rest(&mut self, state: Shrinking, has_failed: bool, now: Duration) {
+        match state {
+            Shrinking::Copying { .. } => drop(self.copying_since.get_or_insert(now)),
+            // A copy that fails at once is deleted, too.
+            Shrinking::Deleting => self.rest(now),
+            Shrinking::Idle if has_failed => self.rest(now),
+            Shrinking::Idle | Shrinking::Postponed(_) | Shrinking::Measuring => {}
+        }
+    }
+
+    fn rest(&mut self, now: Duration) {
+        let took = now - self.copying_since.take().unwrap_or(now);
+        self.may_begin_at = self.may_begin_at.max(now + REST_MIN.max(took * REST_SHARE));
+    }
+}

@@ -1,0 +1,201 @@
+//! Fetches for a data shard's machine on other threads, without the replica's lock.
+//!
+//! ```text
+//! attempt ── lacks something ──> forecast ──> fetch ──> attempt again, with what is held
+//! ```
+//! The forecast names all that a query will need, as far as that can be told. So a range of any
+//! length takes one fetch for its pages and one for its blocks.
+
+use std::time::Duration;
+
+use futures::StreamExt;
+use streams::Need;
+use streams::query::Query;
+use tokio::sync::MutexGuard;
+
+use crate::cache::Reservation;
+use crate::machine::Broken;
+use crate::machine::data::{Data, FORECAST_BYTES, Held, Missing, Source};
+use crate::state::Replica;
+
+/// After this many fetches, an operation reads what it still lacks on the shard's thread. Otherwise
+/// it might never end on a stream that is trimmed faster than it is fetched.
+const FETCHES_MAX: usize = 12;
+
+/// A reader waits this often and this long for a peer's copy of what the archive has lost. Remedy
+/// takes less than a second, and other reads of the same client wait meanwhile.
+const REPAIRING_WAITS_MAX: u32 = 6;
+const REPAIRING_WAIT: Duration = Duration::from_millis(500);
+
+/// The most threads that fetch for one reader, so that other readers get some, too.
+const JOBS_MAX: usize = 8;
+
+/// A thread fetches consecutive values until they have this size.
+const JOB_BYTES: u64 = 512 << 10;
+
+/// Blocks or pages count as consecutive if their numbers differ by this much at most. They are
+/// mostly read from the disk together then.
+const GAP_MAX: u64 = 16;
+
+/// What was fetched for earlier operations is dropped once it is larger than this.
+const KEPT_BYTES_MAX: u64 = 2 * FORECAST_BYTES;
+
+/// Why an operation has no result.
+#[derive(Debug)]
+pub enum Unanswered {
+    /// The replica was closed, and the store may have moved on without it.
+    Closed,
+    Broken(Broken),
+}
+
+/// Fetches for the operations of one reader, and holds the results until it is dropped.
+pub struct Fetcher<'a> {
+    replica: &'a Replica,
+    source: Source,
+    held: Held,
+    reservation: Reservation,
+    /// How often it may still wait for a peer's copy of a lost part.
+    waits_left: u32,
+    takes_turns: bool,
+    turn: Option<MutexGuard<'a, ()>>,
+}
+
+impl<'a> Fetcher<'a> {
+    /// For the replica of a data shard.
+    pub fn new(replica: &'a Replica) -> Self {
+        replica.with(|data: &mut Data| Self {
+            replica,
+            source: data.source(),
+            held: Held::default(),
+            reservation: data.reservation(),
+            waits_left: REPAIRING_WAITS_MAX,
+            takes_turns: false,
+            turn: None,
+        })
+    }
+
+    /// Fails at once at a part that the archive has lost.
+    pub fn impatient(self) -> Self {
+        Self { waits_left: 0, ..self }
+    }
+
+    /// After an operation has succeeded, no other such fetcher of the replica runs one until
+    /// [`Fetcher::end_turn`]. Hundreds of readers may wait for the same blocks, and would otherwise
+    /// all make their replies before any of those is counted.
+    pub fn in_turns(self) -> Self {
+        Self { takes_turns: true, ..self }
+    }
+
+    pub fn end_turn(&mut self) {
+        self.turn = None;
+    }
+
+    /// Repeats an operation until it lacks nothing. It must not change what replicas share.
+    /// `queries` tell what to fetch beyond the one value that it has lacked.
+    pub async fn run<T>(
+        &mut self,
+        queries: &[Query],
+        mut operation: impl FnMut(&mut Data) -> Result<T, Broken>,
+    ) -> Result<T, Unanswered> {
+        for fetches in 0..FETCHES_MAX {
+            if self.takes_turns && self.turn.is_none() {
+                self.turn = Some(self.replica.cold_turn.lock().await);
+            }
+            let lacked = match self.with_held(|data| data.without_store(&mut operation)) {
+                Ok(done) => return done.map_err(Unanswered::Broken),
+                Err(lacked) => lacked,
+            };
+            self.end_turn();
+            if let Some(broken) = self.held.take_failure(lacked) {
+                self.wait_for_repairing(broken).await?;
+            }
+            if fetches == 0 && self.held.bytes() as u64 > KEPT_BYTES_MAX {
+                self.held.clear();
+            }
+            let mut missing = self.with_held(|data| data.missing_for(queries));
+            missing.entry(lacked).or_default();
+            self.fetch(missing).await?;
+        }
+        self.with_held(operation).map_err(Unanswered::Broken)
+    }
+
+    /// Decides on a failed fetch of a value that the state still needs, which means damage. The
+    /// value is fetched again if this succeeds.
+    async fn wait_for_repairing(&mut self, broken: Broken) -> Result<(), Unanswered> {
+        let is_repairable = matches!(broken, Broken::Store(store::Error::ArchiveDamaged { .. }));
+        if !is_repairable || self.waits_left == 0 {
+            return Err(Unanswered::Broken(broken));
+        }
+        self.waits_left -= 1;
+        // The other failures that it holds are out of date after the wait, too.
+        self.held.clear();
+        self.reservation.renew(0).await;
+        tokio::time::sleep(REPAIRING_WAIT).await;
+        Ok(())
+    }
+
+    /// Gives access to the machine, with what was fetched.
+    pub(crate) fn with_held<T>(&mut self, run: impl FnOnce(&mut Data) -> T) -> T {
+        self.replica.with(|data: &mut Data| data.holding(&mut self.held, run))
+    }
+
+    /// Fetches values, and holds the results. If the node's memory for that is short, it first
+    /// drops what it holds, and waits.
+    pub async fn fetch(&mut self, missing: Missing) -> Result<(), Unanswered> {
+        let missing_bytes = usize::try_from(missing.values().sum::<u64>()).unwrap_or(usize::MAX);
+        let bytes = self.held.bytes().saturating_add(missing_bytes);
+        if !self.reservation.try_grow_to(bytes) {
+            self.held.clear();
+            self.reservation.renew(bytes).await;
+        }
+        let offload = &self.replica.offload;
+        let mut runs = Vec::new();
+        for needs in jobs(&missing) {
+            let source = self.source.clone();
+            runs.push(offload.run(move || {
+                needs.into_iter().map(|need| (need, source.fetch(need))).collect::<Vec<_>>()
+            }));
+        }
+        let mut results = futures::stream::iter(runs).buffer_unordered(JOBS_MAX);
+        while let Some(fetched) = results.next().await {
+            fetched.into_iter().for_each(|(need, result)| self.held.add(need, result));
+        }
+        if self.replica.is_closed() { Err(Unanswered::Closed) } else { Ok(()) }
+    }
+}
+
+/// Divides values among threads.
+fn jobs(missing: &Missing) -> Vec<Vec<Need>> {
+    let mut jobs: Vec<Vec<Need>> = Vec::new();
+    let mut job_bytes = 0;
+    for (need, bytes) in missing {
+        let is_continued = |job: &Vec<Need>| job.last().is_some_and(|last| follows(*last, *need));
+        match jobs.last_mut().filter(|job| job_bytes < JOB_BYTES && is_continued(job)) {
+            Some(job) => job.push(*need),
+            None => {
+                jobs.push(vec![*need]);
+                job_bytes = 0;
+            }
+        }
+        job_bytes += bytes;
+    }
+    jobs
+}
+
+/// Whether a value lies shortly behind another one, which has the lower key.
+fn follows(last: Need, next: Need) -> bool {
+    match (last, next) {
+        (Need::Block(last), Need::Block(next)) => {
+            last.stream == next.stream && next.block.0 - last.block.0 <= GAP_MAX
+        }
+        (Need::Page(last), Need::Page(next)) => {
+            last.stream == next.stream && next.page.0 - last.page.0 <= GAP_MAX
+        }
+        // The numbers of such parts say nothing of their places on the disk.
+        (Need::Timetable(last), Need::Timetable(next)) => last.stream == next.stream,
+        (Need::Block(_) | Need::Page(_) | Need::Timetable(_) | Need::Stream(_), _) => false,
+    }
+}
+
+#[cfg(test)]
+mod tests;

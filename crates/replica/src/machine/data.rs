@@ -1,0 +1,479 @@
+//! The state machine of a data shard: connects `streams` to the [`Machine`] trait, supplies blocks
+//! and evicted streams from cache and store, and applies each gateway's commands exactly once. What
+//! a command does is up to `streams`.
+
+use std::any::Any;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use base::planted::{Bug, is_planted};
+use base::{Clock, ShardId};
+use bytes::Bytes;
+use store::{Store, Unwanted};
+use streams::command::{Command, ReadGroup, Stamp};
+use streams::error::Refusal;
+use streams::event::Event;
+use streams::limits::{LOG_ENTRY_COST_BYTES_MAX, RUN_REPLY_BYTES_MAX};
+use streams::query::Query;
+use streams::reply::{Entry, EntryRef, Reply};
+use streams::{
+    Admit, Applied, Batch, CommandRun, DefaultsDue, Dialect, Loader, NotAdmitted, Origin,
+    PageCheck, Rules, State, UpkeepPosition, last_fetched_key,
+};
+use tokio::sync::{Notify, mpsc};
+
+use super::{Broken, Contents, Dirty, Machine, Parts};
+use crate::runtime::types::Outcomes;
+
+mod cursors;
+mod fetching;
+mod held;
+mod lost;
+mod reader;
+mod source;
+
+pub(crate) use cursors::CursorName;
+use cursors::Cursors;
+pub(crate) use fetching::{FORECAST_BYTES, Missing};
+pub(crate) use held::Held;
+pub use lost::Proposing;
+use reader::BlockReader;
+pub use source::{BlockCache, Source};
+
+/// A node's memory for streams that could be evicted. Each machine holds a clone and gets an equal
+/// share, since keys are spread evenly over the shards.
+#[derive(Clone)]
+pub struct StreamsMemory(Arc<usize>);
+
+impl StreamsMemory {
+    pub fn new(bytes: usize) -> Self {
+        Self(Arc::new(bytes))
+    }
+
+    /// The bytes for one machine. The node's own clone takes no share.
+    fn share(&self) -> usize {
+        *self.0 / (Arc::strong_count(&self.0) - 1).max(1)
+    }
+}
+
+/// A data shard's state machine.
+pub struct Data {
+    state: State,
+    blocks: BlockReader,
+    cursors: Cursors,
+    memory: StreamsMemory,
+    event_senders: Vec<EventSender>,
+    /// `None` only in tests without scripts.
+    dialect: Option<&'static dyn Dialect>,
+    next_due_changed: Arc<Notify>,
+    /// Keys that have expired since this replica was opened.
+    expired: u64,
+    /// Replaces the log's timestamps. Set only by a planted defect.
+    own_clock: Option<Arc<dyn Clock>>,
+    /// The state of the store's checkpoint, if it need not be loaded.
+    forked: Option<Box<State>>,
+}
+
+/// Sends a shard's events to a receiver while it wants them.
+struct EventSender {
+    wanted: Arc<AtomicBool>,
+    events: mpsc::UnboundedSender<Vec<Event>>,
+}
+
+/// Receives a shard's events in order, while they are wanted. The queue is unbounded: the owner must
+/// read every event or stop wanting them.
+pub struct EventReceiver {
+    events: mpsc::UnboundedReceiver<Vec<Event>>,
+}
+
+impl EventReceiver {
+    /// The events of one or more log entries; `None` when the shard's machine is gone.
+    pub async fn next(&mut self) -> Option<Vec<Event>> {
+        self.events.recv().await
+    }
+}
+
+impl Data {
+    /// An empty shard whose blocks are in `store`.
+    pub fn new(
+        shard: ShardId,
+        store: Arc<dyn Store>,
+        cache: Arc<BlockCache>,
+        memory: StreamsMemory,
+    ) -> Self {
+        let blocks = BlockReader::new(Source::new(shard, store), cache);
+        Self {
+            state: State::new(),
+            blocks,
+            cursors: Cursors::default(),
+            memory,
+            event_senders: Vec::new(),
+            dialect: None,
+            next_due_changed: Arc::default(),
+            expired: 0,
+            own_clock: None,
+            forked: None,
+        }
+    }
+
+    /// Runs scripts in this dialect.
+    pub fn with_dialect(self, dialect: Option<&'static dyn Dialect>) -> Self {
+        Self { dialect, ..self }
+    }
+
+    /// Uses this node's own clock if the planted defect `IdFromLocalClock` is active.
+    pub fn with_clock(mut self, clock: &Arc<dyn Clock>) -> Self {
+        self.own_clock = is_planted(Bug::IdFromLocalClock).then(|| clock.clone());
+        self
+    }
+
+    /// Has the first [`Machine::load`] take this state from a split, which saves reading all keys
+    /// while clients wait.
+    pub fn with_forked(self, state: Option<State>) -> Self {
+        Self { forked: state.map(Box::new), ..self }
+    }
+
+    /// Receives the shard's events while `wanted` is set.
+    pub fn events_while(&mut self, wanted: Arc<AtomicBool>) -> EventReceiver {
+        let (events, receiver) = mpsc::unbounded_channel();
+        self.event_senders.push(EventSender { wanted, events });
+        EventReceiver { events: receiver }
+    }
+
+    /// Notified when the time changes at which the next scheduled entry is due.
+    pub fn next_due_changed(&mut self) -> Arc<Notify> {
+        self.next_due_changed.clone()
+    }
+
+    /// The streams after the last applied log entry.
+    pub fn state(&self) -> &State {
+        &self.state
+    }
+
+    /// Takes the state of the store's checkpoint, and returns the old one.
+    pub(crate) fn replace_state(&mut self, state: State) -> State {
+        self.blocks.forget();
+        let old = std::mem::replace(&mut self.state, state);
+        self.cursors.loaded(&self.state, &self.blocks);
+        self.next_due_changed.notify_one();
+        old
+    }
+
+    fn wanting_events(&self) -> impl Iterator<Item = &EventSender> {
+        self.event_senders.iter().filter(|one| one.wanted.load(Ordering::SeqCst))
+    }
+
+    /// Answers a query from the log entries applied so far.
+    pub fn answer(&mut self, query: &Query, stamp: Stamp) -> Result<Reply<Entry>, Broken> {
+        let reply = self.blocks.open(|blocks| {
+            self.state.load_for_query(blocks, query)?;
+            let reply = self.state.answer(blocks, stamp, query)?;
+            self.state.resolve(blocks, reply)
+        })?;
+        self.cursors.answered(&self.state, &self.blocks, query, &reply);
+        self.shrink();
+        Ok(reply)
+    }
+
+    /// Loads the evicted streams of a group read. They stay in memory until the next log entry,
+    /// query or checkpoint at least.
+    pub fn load_streams(&mut self, read: &ReadGroup) -> Result<(), Broken> {
+        let mut keys = read.streams.iter().map(|(key, _)| key);
+        self.blocks.open(|blocks| keys.try_for_each(|key| self.state.load_key(blocks, key)))
+    }
+
+    /// Records that a consumer was active though nothing was proposed for it. Only the leader knows
+    /// this.
+    pub fn note_seen(&mut self, read: &ReadGroup, stamp: Stamp) {
+        // A stream that can't be loaded here is reported when the read is answered.
+        drop(self.load_streams(read));
+        self.state.note_seen(read, stamp);
+    }
+
+    /// Commands for what is due without a client. Reads the clock only if anything may be. `rules`
+    /// are the newest that the cluster's format allows.
+    pub fn upkeep(
+        &self,
+        stamp: impl FnOnce() -> Stamp,
+        rules: Rules,
+        position: &mut UpkeepPosition,
+    ) -> Vec<Command> {
+        // Any log entry switches the rules. Without one, an idle shard would keep the old ones.
+        let has_old_rules = self.state.rules() < rules && self.state.keys_count() > 0;
+        let mut commands = Vec::from_iter(self.state.is_clamping().then_some(Command::ClampTimes));
+        if !has_old_rules && !self.state.has_expiring() && !self.state.has_upkeep() {
+            return commands;
+        }
+        let stamp = stamp();
+        let may_tick = self.state.clock_ahead_ms(stamp).is_none();
+        let needs_tick = has_old_rules && may_tick || self.state.is_due(stamp);
+        commands.extend(needs_tick.then_some(Command::ExpireDue));
+        // A block that can't be read here is reported when a command or a query needs it.
+        drop(self.blocks.open(|blocks| {
+            let found = self.state.search_upkeep(blocks, stamp, position);
+            commands.extend(found.unwrap_or_else(|partly| partly.commands));
+            Ok(())
+        }));
+        commands
+    }
+
+    /// Commands for what the defaults by prefix remove. Reads the clock only if there are any. It
+    /// blocks on the store for the evicted streams that are due, as applying the commands would.
+    pub fn search_defaults(&mut self, stamp: impl FnOnce() -> Stamp) -> DefaultsDue {
+        if !self.state.has_defaults() {
+            return DefaultsDue::default();
+        }
+        let mut due = DefaultsDue::default();
+        // A part that can't be read here is reported when a command or a query needs it.
+        drop(self.blocks.open(|blocks| {
+            due = self.state.search_defaults(blocks, stamp());
+            Ok(())
+        }));
+        self.shrink();
+        due
+    }
+
+    /// Frees what [`Data::search_defaults`] keeps, because this replica doesn't lead.
+    pub fn end_defaults_search(&mut self) {
+        self.state.end_defaults_search();
+    }
+
+    /// Whether a peer's copy of a part can stand for this replica's. A block is the same everywhere,
+    /// but a page changes with each deletion in it, and the peer may be ahead or behind.
+    pub fn is_own_part(&self, key: &[u8], value: &Bytes) -> Result<bool, Broken> {
+        let Some((stream, page)) = streams::page_of_part(key) else { return Ok(true) };
+        let check =
+            self.blocks.open(|blocks| self.state.check_page(blocks, stream, page, value))?;
+        Ok(check == PageCheck::Expected)
+    }
+
+    /// Number of keys.
+    pub fn keys_count(&self) -> u64 {
+        self.state.keys_count()
+    }
+
+    /// Number of keys with an expiry time.
+    pub fn expiring_count(&self) -> u64 {
+        self.state.expiring_count()
+    }
+
+    /// Number of keys that have expired since this replica was opened.
+    pub fn expired_count(&self) -> u64 {
+        self.expired
+    }
+
+    /// The last applied sequence number of one incarnation of a gateway.
+    pub fn last_applied(&self, origin: &Origin) -> Option<u64> {
+        self.state.last_applied(origin)
+    }
+
+    /// Applies the commands of a run in order. Stops early when their replies reach
+    /// [`RUN_REPLY_BYTES_MAX`], or at a transaction or script once the log entry has cost
+    /// [`LOG_ENTRY_COST_BYTES_MAX`]. `events` is `None` if nobody wants them.
+    fn apply_run(
+        &mut self,
+        run: &CommandRun,
+        stamp: Stamp,
+        events: &mut Option<Vec<Event>>,
+        entry_cost_bytes: &mut u64,
+        answer: bool,
+    ) -> Result<Vec<Reply<Entry>>, Broken> {
+        let mut replies = Vec::with_capacity(if answer { run.commands.len() } else { 0 });
+        let mut cost_bytes = 0;
+        if run.skips {
+            self.state.skip(&run.origin, run.first, run.lowest_unanswered);
+        }
+        for (sequence, command) in (run.first..).zip(&run.commands) {
+            let must_wait = *entry_cost_bytes >= LOG_ENTRY_COST_BYTES_MAX
+                && self.state.rules().are_whole()
+                && matches!(command, Command::Transaction(_) | Command::Script(_));
+            if must_wait || cost_bytes >= RUN_REPLY_BYTES_MAX {
+                break;
+            }
+            let reply = match self.state.admit(&run.origin, sequence, run.lowest_unanswered) {
+                Admit::Apply => {
+                    let reply = self.apply_new(run, sequence, stamp, command, events)?;
+                    let command_bytes = self.state.take_cost_bytes();
+                    cost_bytes += command_bytes;
+                    *entry_cost_bytes += command_bytes;
+                    reply
+                }
+                // No caller waits for the reply any more. A seat asks for its reply in this way.
+                Admit::Duplicate(_)
+                    if matches!(command, Command::Void) && run.origin.seat.is_none() =>
+                {
+                    Reply::Nil
+                }
+                Admit::Duplicate(reply) => {
+                    self.blocks.open(|blocks| self.state.load_for_reply(blocks, &reply))?;
+                    reply
+                }
+                Admit::Refused(refused) => Reply::Refused(refusal(refused)),
+            };
+            let reply_bytes = self.blocks.open(|blocks| self.state.reply_bytes(blocks, &reply))?;
+            cost_bytes += reply_bytes;
+            self.cursors.note_command(command, reply_bytes);
+            if answer {
+                replies.push(self.resolve(reply)?);
+            }
+        }
+        Ok(replies)
+    }
+
+    fn apply_new(
+        &mut self,
+        run: &CommandRun,
+        sequence: u64,
+        stamp: Stamp,
+        command: &Command,
+        events: &mut Option<Vec<Event>>,
+    ) -> Result<Reply<EntryRef>, Broken> {
+        let Self { state, blocks, dialect, .. } = self;
+        let applied = if run.splits < state.splits() {
+            Applied { reply: Reply::Refused(Refusal::ShardSplit), events: Vec::new() }
+        } else {
+            blocks.open(|blocks| state.apply_with(*dialect, blocks, stamp, command))?
+        };
+        self.state.keep(&run.origin, sequence, &applied.reply);
+        let has_expired = |event: &&Event| matches!(event, Event::Expired { .. });
+        self.expired += applied.events.iter().filter(has_expired).count() as u64;
+        if let Some(events) = events {
+            events.extend(applied.events);
+        }
+        Ok(applied.reply)
+    }
+
+    fn warn_of_expired_scheduled(&self, count_before: u64) {
+        let expired = self.state.expired_scheduled();
+        if expired.count > count_before {
+            tracing::warn!(
+                shard = %self.blocks.source.shard,
+                key = ?String::from_utf8_lossy(&expired.last_key),
+                entries = expired.count - count_before,
+                "a key has expired with scheduled entries, which are never appended"
+            );
+        }
+    }
+
+    /// Trims streams before the log entry is committed. Only a planted defect calls this.
+    pub fn trim_early(&mut self, batch: &Batch) {
+        let Self { state, blocks, .. } = self;
+        for command in batch.runs.iter().flat_map(|run| &run.commands) {
+            if matches!(command, Command::Trim { .. }) {
+                drop(blocks.open(|blocks| state.apply(blocks, batch.stamp, command)));
+            }
+        }
+    }
+
+    fn resolve(&self, reply: Reply<EntryRef>) -> Result<Reply<Entry>, Broken> {
+        self.blocks.open(|blocks| self.state.resolve(blocks, reply))
+    }
+}
+
+fn refusal(refused: NotAdmitted) -> Refusal {
+    match refused {
+        NotAdmitted::Stale | NotAdmitted::Gap => Refusal::Stale,
+        NotAdmitted::TooMany => Refusal::TooManyKept,
+    }
+}
+
+/// The state of a checkpoint, with all streams evicted that can be.
+pub(crate) fn load_state(header: &[u8], parts: &mut Parts<'_>) -> Result<State, Broken> {
+    let mut loader = Loader::new(header)?.evicting();
+    for part in parts {
+        let (key, value) = part?;
+        loader.part(&key, &value)?;
+    }
+    Ok(loader.finish()?)
+}
+
+/// The machine, if it is that of a data shard. [`Machine`] knows none of its kinds.
+pub fn data_of(machine: &mut dyn Machine) -> Option<&mut Data> {
+    (machine as &mut dyn Any).downcast_mut()
+}
+
+impl Machine for Data {
+    fn apply(&mut self, proposal: &Bytes, answer: bool) -> Result<Outcomes, Broken> {
+        let mut batch = Batch::decode(proposal)?;
+        if let Some(clock) = &self.own_clock {
+            batch.stamp.now_ms = clock.wall_ms();
+        }
+        self.state.adopt_rules(batch.rules);
+        let next_due_ms = self.state.scheduled_next_ms();
+        let expired_before = self.state.expired_scheduled().count;
+        let mut outcomes = Outcomes::default();
+        let wants_events = self.wanting_events().next().is_some();
+        let mut events = wants_events.then(Vec::new);
+        let mut cost_bytes = 0;
+        for run in &batch.runs {
+            let replies = self.apply_run(run, batch.stamp, &mut events, &mut cost_bytes, answer)?;
+            outcomes.runs.push(replies);
+        }
+        if let Some(events) = events.filter(|events| !events.is_empty()) {
+            self.wanting_events().for_each(|one| drop(one.events.send(events.clone())));
+        }
+        if self.state.scheduled_next_ms() != next_due_ms {
+            self.next_due_changed.notify_one();
+        }
+        self.warn_of_expired_scheduled(expired_before);
+        self.cursors.applied(&self.state, &self.blocks);
+        self.shrink();
+        Ok(outcomes)
+    }
+
+    fn dirty(&self) -> Dirty {
+        self.state.dirty()
+    }
+
+    fn is_filling(&self) -> bool {
+        self.blocks.cache.is_filling()
+    }
+
+    fn is_pressed(&self) -> bool {
+        self.blocks.cache.is_pressed()
+    }
+
+    fn wants_checkpoint(&self) -> bool {
+        self.state.wants_checkpoint()
+    }
+
+    fn checkpoint(&mut self) -> Contents {
+        let parts = self.state.checkpoint();
+        Contents {
+            header: parts.header,
+            put: parts.put,
+            removed: parts.removed,
+            dropped_prefixes: parts.dropped_prefixes,
+        }
+    }
+
+    fn switched(&mut self) {
+        let released = self.state.release();
+        self.cursors.switched(&self.state, &released);
+        self.blocks.switched(released);
+    }
+
+    fn shrink(&mut self) -> bool {
+        self.state.evict(self.memory.share())
+    }
+
+    fn unwanted(&self) -> Unwanted<'static> {
+        &last_fetched_key
+    }
+
+    fn load(&mut self, header: &[u8], parts: &mut Parts<'_>) -> Result<(), Broken> {
+        let state = match self.forked.take() {
+            Some(state) => *state,
+            None => load_state(header, parts)?,
+        };
+        self.replace_state(state);
+        Ok(())
+    }
+
+    fn hash(&self) -> u64 {
+        self.state.hash()
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,118 @@
+//! The part of a data shard's machine through which others fetch for it, without its lock.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use streams::query::Query;
+use streams::{Forecast, Need};
+use tokio::sync::Notify;
+
+use super::Data;
+use super::cursors::{CursorName, Renewal};
+use super::held::Held;
+use super::reader::PagesInMemory;
+use super::source::Source;
+use crate::cache::Reservation;
+use crate::machine::Broken;
+
+/// With one query, up to this many that follow it are fetched for.
+const FOLLOWING_MAX: usize = 64;
+
+/// No further query is fetched for once the forecast has this size.
+pub(crate) const FORECAST_BYTES: u64 = 4 << 20;
+
+/// What must be fetched, each with about its size.
+pub(crate) type Missing = BTreeMap<Need, u64>;
+
+impl Data {
+    /// Runs an operation that doesn't change what replicas share, and lets it read nothing from the
+    /// store. Fails with the first value that it has lacked for that reason.
+    pub fn without_store<T>(&mut self, run: impl FnOnce(&mut Self) -> T) -> Result<T, Need> {
+        self.blocks.may_block = false;
+        let done = run(self);
+        self.blocks.may_block = true;
+        self.blocks.lacked.take().map_or(Ok(done), Err)
+    }
+
+    /// Runs an operation with what was fetched for it, as far as that still counts. The next fetch
+    /// for `held` must be decided within such an operation.
+    pub(crate) fn holding<T>(&mut self, held: &mut Held, run: impl FnOnce(&mut Self) -> T) -> T {
+        held.enter(self.blocks.epoch);
+        std::mem::swap(&mut self.blocks.held, held);
+        let done = run(self);
+        std::mem::swap(&mut self.blocks.held, held);
+        done
+    }
+
+    pub fn source(&self) -> Source {
+        self.blocks.source.clone()
+    }
+
+    /// An empty reservation of the node's memory for fetched values.
+    pub(crate) fn reservation(&self) -> Reservation {
+        self.blocks.cache.reservation()
+    }
+
+    /// The blocks, pages and streams that were read from the store under the replica's lock, since
+    /// the replica was opened.
+    #[cfg(test)]
+    pub(crate) fn blocking_reads(&self) -> u64 {
+        self.blocks.blocking_reads.get()
+    }
+
+    /// What the first query lacks, and some of those that follow it.
+    pub(crate) fn missing_for(&self, queries: &[Query]) -> Missing {
+        let pages = PagesInMemory(&self.blocks);
+        let mut forecast = Forecast::new(&pages);
+        for query in queries.iter().take(1 + FOLLOWING_MAX) {
+            if forecast.bytes >= FORECAST_BYTES {
+                break;
+            }
+            forecast.add_query(&self.state, query);
+        }
+        self.missing_among(forecast.needs)
+    }
+
+    fn missing_among(&self, needs: Vec<(Need, u64)>) -> Missing {
+        needs.into_iter().filter(|(need, _)| self.blocks.must_fetch(*need)).collect()
+    }
+
+    /// Notified when there is something to read ahead.
+    pub(crate) fn cursors_due(&self) -> Arc<Notify> {
+        self.cursors.wake.clone()
+    }
+
+    /// Takes the keys of evicted streams for [`Data::load_ahead`].
+    pub(crate) fn take_streams_to_load(&mut self) -> Vec<Bytes> {
+        self.cursors.take_streams_to_load()
+    }
+
+    /// Loads an evicted stream, and makes the cursors of its lagging groups due.
+    pub(crate) fn load_ahead(&mut self, key: &[u8]) -> Result<(), Broken> {
+        self.blocks.open(|blocks| self.state.load_key(blocks, key))?;
+        self.cursors.stream_loaded(&self.state, key);
+        Ok(())
+    }
+
+    /// Takes the cursors that need a new window, each with the bytes of its last read.
+    pub(crate) fn take_due_cursors(&mut self) -> BTreeMap<CursorName, u64> {
+        self.cursors.take_due()
+    }
+
+    /// Decides on the next window of a cursor that was due; `None` if it needs none any more.
+    pub(crate) fn begin_renewal(&mut self, name: CursorName, read_bytes: u64) -> Option<Renewal> {
+        self.cursors.begin_renewal(&self.state, &self.blocks, name, read_bytes)
+    }
+
+    /// What the next window of a cursor lacks.
+    pub(crate) fn missing_in(&self, renewal: &Renewal) -> Missing {
+        let forecast = renewal.forecast(&self.state, &self.blocks);
+        self.missing_among(forecast.map(|(_, needs)| needs).unwrap_or_default())
+    }
+
+    /// Replaces a cursor's window by the part of the next one that is in memory.
+    pub(crate) fn end_renewal(&mut self, renewal: Renewal) {
+        self.cursors.end_renewal(&self.state, &self.blocks, renewal);
+    }
+}

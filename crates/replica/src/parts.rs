@@ -1,0 +1,123 @@
+//! Reads the parts of a checkpoint from the store, page by page.
+
+use base::ShardId;
+use bytes::Bytes;
+use store::{Error, PartsPage, Store, Unwanted};
+
+use crate::machine::{Broken, Parts};
+
+/// Whether a part may be archived: a sealed block, or a page of an index.
+pub fn is_archivable(key: &[u8]) -> bool {
+    streams::is_block_part(key) || streams::page_of_part(key).is_some()
+}
+
+/// A checkpoint with fewer pages is not worth a thread.
+const PAGES_WITHOUT_THREAD: usize = 8;
+
+/// The reading thread is at most this many pages ahead of the loader.
+const PAGES_AHEAD: usize = 2;
+
+/// The wanted parts of a shard's checkpoint whose keys have a prefix, in order.
+pub(crate) fn stored_parts<'a>(
+    store: &'a dyn Store,
+    shard: ShardId,
+    prefix: &'a [u8],
+    unwanted: Unwanted<'a>,
+) -> impl Iterator<Item = Result<(Bytes, Bytes), Broken>> + 'a {
+    parts_of(pages(store, shard, prefix, unwanted))
+}
+
+/// Calls `load` with all wanted parts of a shard's checkpoint. Those of a large checkpoint are read
+/// on another thread while `load` runs.
+pub fn with_all_parts<T>(
+    store: &dyn Store,
+    shard: ShardId,
+    unwanted: Unwanted<'_>,
+    load: impl FnOnce(&mut Parts<'_>) -> T,
+) -> T {
+    let mut pages = pages(store, shard, b"", unwanted);
+    let first: Vec<_> = pages.by_ref().take(PAGES_WITHOUT_THREAD).collect();
+    if first.len() < PAGES_WITHOUT_THREAD {
+        return load(&mut parts_of(first.into_iter()));
+    }
+    std::thread::scope(|scope| {
+        let (sender, later) = std::sync::mpsc::sync_channel(PAGES_AHEAD);
+        // Ends early if the loader gives up.
+        scope.spawn(move || {
+            for page in pages {
+                if sender.send(page).is_err() {
+                    break;
+                }
+            }
+        });
+        load(&mut parts_of(first.into_iter().chain(later)))
+    })
+}
+
+/// Ends with the last page or with an error.
+fn pages<'a>(
+    store: &'a dyn Store,
+    shard: ShardId,
+    prefix: &'a [u8],
+    unwanted: Unwanted<'a>,
+) -> impl Iterator<Item = Result<PartsPage, Error>> + Send + 'a {
+    let first = store.parts(shard, prefix, None, unwanted);
+    std::iter::successors(Some(first), move |page| {
+        let after = page.as_ref().ok()?.next.as_deref()?;
+        Some(store.parts(shard, prefix, Some(after), unwanted))
+    })
+}
+
+fn parts_of(
+    pages: impl Iterator<Item = Result<PartsPage, Error>>,
+) -> impl Iterator<Item = Result<(Bytes, Bytes), Broken>> {
+    pages.flat_map(|page| {
+        let (parts, error) = match page {
+            Ok(page) => (page.parts, None),
+            Err(error) => (Vec::new(), Some(Err(error.into()))),
+        };
+        parts.into_iter().map(|part| Ok((part.key, part.value))).chain(error)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use store::{CheckpointNumber, Memory, PUT_PARTS_MAX, Part, Switch};
+
+    use super::*;
+
+    const SHARD: ShardId = ShardId(0);
+
+    fn key(number: u32) -> Bytes {
+        Bytes::copy_from_slice(&number.to_be_bytes())
+    }
+
+    fn store_of(count: u32) -> Memory {
+        let store = Memory::new();
+        let number = CheckpointNumber(1);
+        let parts: Vec<_> = (0..count).map(|it| Part { key: key(it), value: key(it) }).collect();
+        parts.chunks(PUT_PARTS_MAX).for_each(|parts| store.put(SHARD, number, parts).unwrap());
+        store.switch(SHARD, Switch { number, ..Switch::default() }).unwrap();
+        store
+    }
+
+    /// A page has 1,024 parts.
+    #[test]
+    fn all_parts_arrive_in_order_with_and_without_a_thread() {
+        for count in [0, 5, 7 * 1024, 8 * 1024, 20_000] {
+            let is_all = with_all_parts(&store_of(count), SHARD, &|_| None, |parts| {
+                parts.map(|part| part.unwrap().0).eq((0..count).map(key))
+            });
+            assert!(is_all, "{count} parts");
+        }
+    }
+
+    #[test]
+    fn a_loader_that_gives_up_ends_the_reading() {
+        let is_wanted = |read: &[u8]| {
+            assert!(*read < *key(19_000), "read far ahead of the loader");
+            None
+        };
+        assert!(with_all_parts(&store_of(20_000), SHARD, &is_wanted, |it| it.next().is_some()));
+    }
+}

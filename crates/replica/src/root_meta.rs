@@ -1,0 +1,61 @@
+//! A checkpoint's metadata in the store, beside its parts.
+//!
+//! ```text
+//! 1, log id, stored membership, the machine's header
+//! 2, lineage, stored membership, the machine's header
+//! ```
+
+use bytes::{BufMut, Bytes, BytesMut};
+
+use crate::lineage::Lineage;
+use crate::machine::Broken;
+use crate::runtime::types::{
+    Reader, SnapshotMeta, StoredMembership, encode_log_id, encode_stored_membership,
+};
+
+const VERSION: u8 = 1;
+const VERSION_LINEAGE: u8 = 2;
+
+pub struct RootMeta {
+    pub snapshot: SnapshotMeta,
+    pub lineage: Lineage,
+    pub header: Bytes,
+}
+
+impl RootMeta {
+    /// In the version that every program reads.
+    pub fn encode(snapshot: &SnapshotMeta, header: &[u8]) -> Bytes {
+        let mut out = BytesMut::from(&[VERSION][..]);
+        encode_log_id(snapshot.last_log_id.as_ref(), &mut out);
+        finish(out, &snapshot.last_membership, header)
+    }
+
+    /// Needs [`base::Feature::Lineages`].
+    pub(crate) fn encode_with(
+        lineage: &Lineage,
+        membership: &StoredMembership,
+        header: &[u8],
+    ) -> Bytes {
+        let mut out = BytesMut::from(&[VERSION_LINEAGE][..]);
+        lineage.encode(&mut out);
+        finish(out, membership, header)
+    }
+
+    pub fn decode(bytes: &Bytes) -> Result<Self, Broken> {
+        let mut reader = Reader::new("checkpoint", bytes);
+        let lineage = match reader.u8()? {
+            VERSION => Lineage::at(reader.log_id()?),
+            VERSION_LINEAGE => Lineage::decode(&mut reader)?,
+            _ => return Err(reader.error("unknown version").into()),
+        };
+        let last_membership = reader.stored_membership()?;
+        let snapshot = SnapshotMeta { last_log_id: lineage.last(), last_membership };
+        Ok(Self { snapshot, lineage, header: bytes.slice_ref(reader.rest()) })
+    }
+}
+
+fn finish(mut out: BytesMut, membership: &StoredMembership, header: &[u8]) -> Bytes {
+    encode_stored_membership(membership, &mut out);
+    out.put_slice(header);
+    out.freeze()
+}

@@ -1,0 +1,566 @@
+//! One replica's applied state: the machine, the last applied log entry, and the current
+//! checkpoint. openraft applies log entries through its state machine trait, the shard reads, and
+//! the checkpointer writes changes to the store. This file doesn't decide when a checkpoint is
+//! created, and doesn't talk to peers.
+//!
+//! The lock of the applied state is held for one log entry, one query or the start of a checkpoint,
+//! and never across an `await`. Code that needs both locks takes the store's lock (`writing`)
+//! first.
+
+use std::any::Any;
+use std::io;
+use std::sync::{Arc, Once};
+
+use base::{Feature, NodeId, ShardId};
+use bytes::Bytes;
+use journal::Journal;
+use openraft::EntryPayload;
+use parking_lot::{Mutex, MutexGuard};
+use shard_api::format::InUse;
+use store::{CheckpointNumber, Store};
+use streams::error::Fault;
+use streams::last_fetched_key;
+use tokio::sync::watch;
+use topology::WriteOff;
+
+use crate::fork::{Fork, ForkStatus};
+use crate::holds::Holds;
+use crate::lineage::Lineage;
+use crate::log::to_journal;
+use crate::machine::data::{Source, data_of, load_state};
+use crate::machine::{Broken, Contents, Dirty, Machine, OnBroken};
+use crate::parts::with_all_parts;
+use crate::root_meta::RootMeta;
+use crate::runtime::offload::Offload;
+use crate::runtime::types::{Applied, Entry, LogId, SnapshotMeta, StoredMembership, is_quorum};
+
+mod write_offs;
+
+pub use write_offs::{blocks_of, ranges_of};
+
+/// A received snapshot is staged under a number this far above the current one. Checkpoints
+/// continue below it meanwhile.
+const STAGING_GAP: u64 = 1 << 32;
+
+/// The components of a replica.
+pub struct Setup {
+    pub shard: ShardId,
+    pub journal: Journal,
+    pub store: Arc<dyn Store>,
+    pub offload: Offload,
+    pub machine: Box<dyn Machine>,
+    pub format: InUse,
+    /// Ends the process.
+    pub fatal: OnBroken,
+    /// Receives the replica's dirty bytes, for the node's memory accounting.
+    pub dirty: Box<dyn Fn(usize) + Send + Sync>,
+}
+
+/// One replica's applied state.
+pub struct Replica {
+    pub shard: ShardId,
+    pub journal: Journal,
+    pub store: Arc<dyn Store>,
+    /// Runs calls of the store, so that they don't block the shard's thread.
+    pub offload: Offload,
+    pub holds: Holds,
+    /// See [`Fetcher::in_turns`](crate::fetch::Fetcher::in_turns).
+    pub(super) cold_turn: tokio::sync::Mutex<()>,
+    /// Held during every change to the shard's state in the store.
+    pub writing: Mutex<Writing>,
+    /// The status of the fork in `writing`, which can be read without waiting for the disk.
+    fork_status: Mutex<Option<ForkStatus>>,
+    state: Mutex<ReplicaState>,
+    /// Changed under the lock of `state`. It has its own, so that no heartbeat waits for that one.
+    lineage: Mutex<Lineage>,
+    format: InUse,
+    fatal: OnBroken,
+    broken: Once,
+    report_dirty: Box<dyn Fn(usize) + Send + Sync>,
+    positions: watch::Sender<Positions>,
+}
+
+/// Guarded by the store's lock, because a fork reads the checkpoint and follows each switch.
+#[derive(Default)]
+pub struct Writing {
+    pub(super) fork: Option<Fork>,
+}
+
+struct ReplicaState {
+    machine: Box<dyn Machine>,
+    applied: Option<LogId>,
+    membership: StoredMembership,
+    checkpoint: Option<Checkpoint>,
+    /// Number of the checkpoint that is being written.
+    in_progress: Option<CheckpointNumber>,
+    /// Dirty bytes in the checkpoint that is being written.
+    in_progress_bytes: usize,
+    number_next: u64,
+    staging_last: u64,
+    closed: bool,
+    /// A log entry has failed halfway or is contradicted, and the node is about to end. Until then,
+    /// neither a checkpoint nor a reply may show what is applied.
+    is_torn: bool,
+    /// The next checkpoint is due at once.
+    is_requested: bool,
+    /// The next checkpoint is due at once, even if nothing is applied until then.
+    is_forced: bool,
+    /// The write-offs of the shard that the meta group has, past ones included.
+    write_offs: Vec<WriteOff>,
+    /// The applied index has gone from `start` to `end` entry by entry, without a snapshot.
+    replayed: std::ops::Range<u64>,
+}
+
+/// A replica's current checkpoint.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Checkpoint {
+    pub number: CheckpointNumber,
+    pub meta: SnapshotMeta,
+}
+
+/// Checkpoint and purge positions to report to openraft: see
+/// [`crate::state_machine::follow`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Positions {
+    /// Position of the last checkpoint.
+    pub checkpoint: Option<LogId>,
+    /// Log entries up to and including this index may be purged.
+    pub(crate) purge: Option<u64>,
+}
+
+/// A checkpoint whose contents are determined but not in the store yet.
+pub struct FrozenCheckpoint {
+    pub number: CheckpointNumber,
+    pub meta: Bytes,
+    pub applied: LogId,
+    pub contents: Contents,
+}
+
+impl Replica {
+    /// Loads the shard's last checkpoint. An incomplete store is an error: see
+    /// [`crate::repair`].
+    pub fn open(setup: Setup) -> Result<Arc<Self>, Broken> {
+        let state = ReplicaState {
+            machine: setup.machine,
+            applied: None,
+            membership: StoredMembership::default(),
+            checkpoint: None,
+            in_progress: None,
+            in_progress_bytes: 0,
+            number_next: 1,
+            staging_last: 0,
+            closed: false,
+            is_requested: false,
+            is_forced: false,
+            write_offs: Vec::new(),
+            is_torn: false,
+            replayed: 0..0,
+        };
+        let replica = Self {
+            shard: setup.shard,
+            journal: setup.journal,
+            store: setup.store,
+            offload: setup.offload,
+            holds: Holds::default(),
+            cold_turn: tokio::sync::Mutex::default(),
+            writing: Mutex::default(),
+            fork_status: Mutex::default(),
+            state: Mutex::new(state),
+            lineage: Mutex::default(),
+            format: setup.format,
+            fatal: setup.fatal,
+            broken: Once::new(),
+            report_dirty: setup.dirty,
+            positions: watch::Sender::new(Positions::default()),
+        };
+        replica.load(&mut replica.state.lock())?;
+        Ok(Arc::new(replica))
+    }
+
+    /// The shard that the replica belongs to.
+    pub fn shard(&self) -> ShardId {
+        self.shard
+    }
+
+    /// The last log entry applied.
+    pub fn applied(&self) -> Option<LogId> {
+        self.state.lock().applied
+    }
+
+    pub fn with_lineage<T>(&self, read: impl FnOnce(&Lineage) -> T) -> T {
+        read(&self.lineage.lock())
+    }
+
+    /// Ends the node for good, because the leader has another history. Nothing is answered meanwhile.
+    pub fn contradict(&self, leader: NodeId) {
+        self.state.lock().is_torn = true;
+        drop(self.break_with(&Broken::Contradicted { leader }));
+    }
+
+    /// The shard's current checkpoint.
+    pub fn checkpoint(&self) -> Option<Checkpoint> {
+        self.state.lock().checkpoint.clone()
+    }
+
+    /// Hash of the applied state, with its last log entry: equal on every replica that has applied
+    /// the same ones. Walks the state's metadata.
+    pub fn hash(&self) -> (Option<LogId>, u64) {
+        let state = self.state.lock();
+        (state.applied, state.machine.hash())
+    }
+
+    /// Data that isn't in the store yet, including a checkpoint that is being written.
+    pub fn dirty(&self) -> Dirty {
+        let state = self.state.lock();
+        let dirty = state.machine.dirty();
+        Dirty { bytes: dirty.bytes + state.in_progress_bytes, ..dirty }
+    }
+
+    /// See [`Machine::is_filling`].
+    pub(crate) fn is_filling(&self) -> bool {
+        self.state.lock().machine.is_filling()
+    }
+
+    /// See [`Machine::is_pressed`].
+    pub fn is_pressed(&self) -> bool {
+        self.state.lock().machine.is_pressed()
+    }
+
+    /// Whether a checkpoint would have something to save, and none is being written.
+    pub(crate) fn has_changes(&self) -> bool {
+        self.state.lock().may_freeze()
+    }
+
+    /// Has the checkpointer save everything that is applied now.
+    pub fn request_checkpoint(&self) {
+        self.state.lock().is_requested = true;
+    }
+
+    /// Has the checkpointer make a checkpoint, with or without changes: the store has some of its
+    /// own. Returns whether that makes one due.
+    pub fn force_checkpoint(&self) -> bool {
+        let mut state = self.state.lock();
+        let was_forced = state.is_forced;
+        state.is_forced = true;
+        !was_forced && state.may_freeze()
+    }
+
+    pub fn is_checkpoint_requested(&self) -> bool {
+        let state = self.state.lock();
+        state.is_requested || state.is_forced || state.machine.wants_checkpoint()
+    }
+
+    /// How far the copy for a split is, while one is under way.
+    pub fn fork_status(&self) -> Option<ForkStatus> {
+        *self.fork_status.lock()
+    }
+
+    /// Sets or ends the copy for a split. A closed replica has none.
+    pub(super) fn set_fork(&self, writing: &mut Writing, fork: Option<Fork>) {
+        writing.fork = fork.filter(|_| !self.state.lock().closed);
+        *self.fork_status.lock() = writing.fork.as_ref().map(Fork::status);
+    }
+
+    /// Stops writing to the store and abandons a checkpoint that is being written, so that another
+    /// replica of the shard may be opened in this process.
+    ///
+    /// # Errors
+    /// The store can't be trusted.
+    pub fn close(&self) -> Result<(), Broken> {
+        let mut writing = self.writing.lock();
+        self.set_fork(&mut writing, None);
+        let mut state = self.state.lock();
+        state.closed = true;
+        if let Some(number) = state.in_progress.take() {
+            self.store.abandon(self.shard, number)?;
+        }
+        Ok(())
+    }
+
+    /// Whether [`Replica::close`] was called. The store may have moved on without the replica then.
+    pub fn is_closed(&self) -> bool {
+        self.state.lock().closed
+    }
+
+    /// Whether a log entry has failed halfway. What was read from the machine may then be wrong.
+    pub fn is_torn(&self) -> bool {
+        self.state.lock().is_torn
+    }
+
+    /// Gives access to the machine, which is of type `M`, between two log entries.
+    ///
+    /// # Panics
+    ///
+    /// If the machine is of another type: the shard determines it.
+    pub fn with<M: Machine, T>(&self, read: impl FnOnce(&mut M) -> T) -> T {
+        let mut state = self.state.lock();
+        let machine: &mut dyn Any = &mut *state.machine;
+        read(machine.downcast_mut().expect("the shard was set up with this machine"))
+    }
+
+    /// Follows the checkpoint and purge positions.
+    pub fn positions(&self) -> watch::Receiver<Positions> {
+        self.positions.subscribe()
+    }
+
+    /// Reports an error after which this node can't be trusted; the process ends. Returns the error
+    /// for tests, which continue. A part that the archive has lost only fails its reader, who can
+    /// try again when a peer has supplied it.
+    pub fn break_with(&self, broken: &Broken) -> io::Error {
+        if matches!(broken, Broken::Store(store::Error::ArchiveDamaged { .. })) {
+            return io::Error::other(broken.to_string());
+        }
+        self.break_in_apply(broken)
+    }
+
+    /// As [`Replica::break_with`], whatever the error: a log entry that is half applied can't be
+    /// tried again.
+    pub(crate) fn break_in_apply(&self, broken: &Broken) -> io::Error {
+        // The store of a closed replica moves on without it, so a late read may miss its stream or
+        // a block. If that is damage, the shard's next replica finds it.
+        let is_missing = matches!(
+            broken,
+            Broken::Fault(Fault::StreamMissing(_)) | Broken::Store(store::Error::Damaged { .. })
+        );
+        let is_late_read = is_missing && self.is_closed();
+        if !is_late_read {
+            // Later callers wait here. Their errors could end the node before the damage is recorded.
+            self.broken.call_once(|| {
+                tracing::error!(shard = %self.shard, error = %broken, "this node can't be trusted");
+                (self.fatal)(self.shard, broken);
+            });
+        }
+        io::Error::other(broken.to_string())
+    }
+
+    /// Index of the last entry of the log.
+    pub fn last_index(&self) -> u64 {
+        self.journal.log_state(self.shard).last.map_or(0, |last| last.index)
+    }
+
+    /// Log entries up to and including this index are to be purged.
+    pub fn purge_wanted(&self) -> u64 {
+        self.positions.borrow().purge.unwrap_or(0)
+    }
+
+    pub fn set_purge(&self, purge: Option<u64>) {
+        self.positions.send_if_modified(|positions| {
+            let is_higher = purge > positions.purge;
+            positions.purge = positions.purge.max(purge);
+            is_higher
+        });
+    }
+
+    /// Whether the nodes that meet a condition are a quorum of the applied membership.
+    pub fn is_quorum(&self, meets: impl Fn(NodeId) -> bool) -> bool {
+        is_quorum(&self.state.lock().membership, meets)
+    }
+
+    /// The last applied log entry and the membership after it.
+    pub fn applied_state(&self) -> (Option<LogId>, StoredMembership) {
+        let state = self.state.lock();
+        (state.applied, state.membership.clone())
+    }
+
+    /// Applies one log entry. `answer` says whether a caller waits for the outcome.
+    pub fn apply(&self, entry: Entry, answer: bool) -> Result<Applied, Broken> {
+        let mut state = self.state.lock();
+        debug_assert!(
+            state.applied.is_none_or(|applied| applied.index < entry.log_id.index),
+            "no log entry is applied twice, or before an earlier one"
+        );
+        // A snapshot may have come from a peer that had yet to learn of a write-off.
+        state.apply_due_write_offs()?;
+        let mut proposed = None;
+        let applied = match entry.payload {
+            EntryPayload::Blank => Applied::default(),
+            EntryPayload::Membership(membership) => {
+                state.membership = StoredMembership::new(Some(entry.log_id), membership);
+                Applied::default()
+            }
+            EntryPayload::Normal(proposal) => {
+                let outcomes = state.change(|machine| machine.apply(&proposal.0, answer))?;
+                proposed = Some(proposal.0);
+                Applied(Arc::new(outcomes))
+            }
+        };
+        state.applied = Some(entry.log_id);
+        self.lineage.lock().add(entry.log_id, proposed.as_deref());
+        state.apply_due_write_offs()?;
+        let dirty = state.machine.dirty().bytes + state.in_progress_bytes;
+        drop(state);
+        (self.report_dirty)(dirty);
+        Ok(applied)
+    }
+
+    /// Determines the contents of a checkpoint, between two log entries. `None` if nothing was
+    /// applied since the last checkpoint, or one is being written.
+    pub fn freeze(&self) -> Option<FrozenCheckpoint> {
+        let mut state = self.state.lock();
+        if !state.may_freeze() {
+            return None;
+        }
+        let applied = state.applied?;
+        let number = CheckpointNumber(state.number_next);
+        state.number_next += 1;
+        state.is_requested = false;
+        state.is_forced = false;
+        state.in_progress = Some(number);
+        state.in_progress_bytes = state.machine.dirty().bytes;
+        let contents = state.machine.checkpoint();
+        let meta = if self.format.has(Feature::Lineages) {
+            RootMeta::encode_with(&self.lineage.lock(), &state.membership, &contents.header)
+        } else {
+            RootMeta::encode(&state.snapshot_meta(), &contents.header)
+        };
+        Some(FrozenCheckpoint { number, meta, applied, contents })
+    }
+
+    /// Whether the store may still switch to this checkpoint: an installed snapshot may have
+    /// replaced it.
+    pub(crate) fn is_in_progress(&self, number: CheckpointNumber) -> bool {
+        self.state.lock().in_progress == Some(number)
+    }
+
+    /// Records that the store has switched to the frozen checkpoint.
+    pub fn switched(&self, number: CheckpointNumber, meta: &Bytes) -> Result<(), Broken> {
+        let snapshot = RootMeta::decode(meta)?.snapshot;
+        let checkpoint = snapshot.last_log_id;
+        let mut state = self.state.lock();
+        state.in_progress = None;
+        state.in_progress_bytes = 0;
+        state.machine.switched();
+        state.checkpoint = Some(Checkpoint { number, meta: snapshot });
+        let dirty = state.machine.dirty().bytes;
+        drop(state);
+        (self.report_dirty)(dirty);
+        self.report_checkpoint(checkpoint);
+        let mut state = self.state.lock();
+        while state.machine.shrink() {
+            // Lets log entries and queries in between the steps.
+            MutexGuard::bump(&mut state);
+        }
+        Ok(())
+    }
+
+    /// Reports the store's checkpoint to the witness and to openraft.
+    fn report_checkpoint(&self, checkpoint: Option<LogId>) {
+        if let Some(checkpoint) = checkpoint {
+            self.journal.note_checkpoint(self.shard, to_journal(checkpoint));
+        }
+        self.positions.send_modify(|positions| positions.checkpoint = checkpoint);
+    }
+
+    /// A number to stage a snapshot under, different from that of every other transfer.
+    pub(crate) fn staging_number(&self) -> CheckpointNumber {
+        let mut state = self.state.lock();
+        state.staging_last = state.staging_last.max(state.number_next) + STAGING_GAP;
+        CheckpointNumber(state.staging_last)
+    }
+
+    /// Replaces the whole state by the parts stored under `number`. Returns false if the replica is
+    /// closed: another one may have loaded the old state. No log entry may be applied meanwhile.
+    pub fn replace(&self, number: CheckpointNumber, meta: Bytes) -> Result<bool, Broken> {
+        let mut writing = self.writing.lock();
+        self.set_fork(&mut writing, None);
+        let mut state = self.state.lock();
+        if state.closed {
+            return Ok(false);
+        }
+        state.in_progress = None;
+        if let Some(source) = data_of(&mut *state.machine).map(|data| data.source()) {
+            drop(state);
+            self.replace_data(&source, number, meta)?;
+        } else {
+            self.store.replace(self.shard, number, meta)?;
+            self.load(&mut state)?;
+        }
+        Ok(true)
+    }
+
+    /// A large shard takes seconds to switch and to load. Its old state goes on answering meanwhile,
+    /// from the old checkpoint, so that no thread waits for its lock.
+    fn replace_data(
+        &self,
+        source: &Source,
+        number: CheckpointNumber,
+        meta: Bytes,
+    ) -> Result<(), Broken> {
+        let root = RootMeta::decode(&meta)?;
+        source.pin()?;
+        self.store.replace(self.shard, number, meta)?;
+        let loaded = with_all_parts(&*self.store, self.shard, &last_fetched_key, |parts| {
+            load_state(&root.header, parts)
+        })?;
+        let mut state = self.state.lock();
+        let old = data_of(&mut *state.machine)
+            .expect("a replica keeps its machine")
+            .replace_state(loaded);
+        self.note_loaded(&mut state, number, root);
+        // Freeing a large state takes long, too.
+        drop(state);
+        drop(old);
+        Ok(())
+    }
+
+    /// Loads the state from the store's checkpoint.
+    fn load(&self, state: &mut ReplicaState) -> Result<(), Broken> {
+        let Some(root) = self.store.root(self.shard)? else { return Ok(()) };
+        let meta = RootMeta::decode(&root.meta).map_err(|error| self.damaged("root", &error))?;
+        with_all_parts(&*self.store, self.shard, state.machine.unwanted(), |parts| {
+            state.machine.load(&meta.header, parts)
+        })?;
+        self.note_loaded(state, root.number, meta);
+        Ok(())
+    }
+
+    /// Records that the machine has the state of a checkpoint.
+    fn note_loaded(&self, state: &mut ReplicaState, number: CheckpointNumber, meta: RootMeta) {
+        state.applied = meta.snapshot.last_log_id;
+        *self.lineage.lock() = meta.lineage;
+        state.membership = meta.snapshot.last_membership.clone();
+        state.in_progress = None;
+        state.in_progress_bytes = 0;
+        state.number_next = number.0 + 1;
+        state.checkpoint = Some(Checkpoint { number, meta: meta.snapshot });
+        let dirty = state.machine.dirty().bytes;
+        (self.report_dirty)(dirty);
+        self.report_checkpoint(state.applied);
+    }
+
+    fn damaged(&self, key: &str, detail: &dyn std::fmt::Display) -> Broken {
+        let key = key.to_owned();
+        let detail = detail.to_string();
+        store::Error::Damaged { shard: self.shard, key, detail }.into()
+    }
+}
+
+impl ReplicaState {
+    /// Changes the machine in a way that may fail halfway.
+    fn change<T>(
+        &mut self,
+        change: impl FnOnce(&mut dyn Machine) -> Result<T, Broken>,
+    ) -> Result<T, Broken> {
+        let was_torn = std::mem::replace(&mut self.is_torn, true);
+        let result = change(&mut *self.machine)?;
+        self.is_torn = was_torn;
+        Ok(result)
+    }
+
+    fn may_freeze(&self) -> bool {
+        let done = self.checkpoint.as_ref().and_then(|checkpoint| checkpoint.meta.last_log_id);
+        let is_wanted =
+            self.applied.is_some() && (self.is_forced || self.machine.wants_checkpoint());
+        let is_sound = !self.closed && !self.is_torn;
+        is_sound && self.in_progress.is_none() && (self.applied > done || is_wanted)
+    }
+
+    fn snapshot_meta(&self) -> SnapshotMeta {
+        SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() }
+    }
+}
+
+#[cfg(test)]
+mod on_disk;
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,243 @@
+//! Keeps a leader with another history away from this replica, and ends the node if one appears.
+//! openraft takes every log entry up to its commit index for the leader's, so it would acknowledge entries
+//! that it lacks, and install a snapshot over entries that only this replica has.
+//!
+//! The ids in each message are compared with the replica's [`Lineage`]. From format 13 on, each new
+//! leader is also asked for its own, which covers purged log entries and two leaders in one term.
+//!
+//! ```text
+//! request  empty
+//! reply    the term in which the node leads, or 0: u64, its last index u64, its lineage
+//! ```
+
+use std::cmp;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use base::{Feature, NodeId};
+use bytes::{BufMut, Bytes, BytesMut};
+use parking_lot::Mutex;
+use replica::lineage::Lineage;
+use replica::runtime::types::{DecodeError, LogId, Reader, Vote};
+use tokio::sync::OnceCell;
+use tokio::time::Instant;
+
+use crate::group::error::ServeError;
+use crate::group::shard::Group;
+use crate::peers::router::Router;
+use crate::peers::router::call::Method;
+use crate::peers::wire::Append;
+
+/// Checks the leaders of one group.
+pub struct HistoryCheck {
+    router: Arc<Router>,
+    /// The longest election timeout.
+    timeout: Duration,
+    /// The vote of the last leader that was heard, and when.
+    heard: Mutex<Option<(Vote, Instant)>>,
+    /// Set once a leader's lineage has agreed. A replica that has just started waits for that. Later
+    /// leaders are asked in the background, so that a failover takes no longer.
+    agreed: OnceCell<()>,
+    is_contradicted: AtomicBool,
+}
+
+/// What the sender of a message is to this replica. Only one without a working leader can be
+/// contradicted, so a node that returns never ends the majority that has worked without it.
+#[derive(PartialEq, Eq)]
+enum Sender {
+    /// A leader of an earlier term than the working one. openraft refuses its message, and tells it so.
+    Deposed,
+    /// A second leader in the term of the working one.
+    Rival,
+    NewLeader,
+    KnownLeader,
+}
+
+/// A node's answer about its log.
+#[derive(Debug, PartialEq, Eq)]
+pub struct History {
+    leading_term: Option<u64>,
+    last_index: u64,
+    lineage: Lineage,
+}
+
+impl HistoryCheck {
+    pub(crate) fn new(router: Arc<Router>, timeout: Duration) -> Arc<Self> {
+        let is_contradicted = AtomicBool::new(false);
+        let agreed = OnceCell::new();
+        Arc::new(Self { router, timeout, heard: Mutex::default(), agreed, is_contradicted })
+    }
+
+    /// Fails unless openraft may have the append.
+    pub(crate) async fn admit_append(
+        &self,
+        group: &Group,
+        append: &Append,
+    ) -> Result<(), ServeError> {
+        let sender = self.hear(group, append.vote)?;
+        if sender == Sender::Deposed {
+            return Ok(());
+        }
+        let leader = leader_of(append.vote);
+        let committed = append.leader_commit;
+        let entries = append.entries.iter().map(|entry| entry.log_id);
+        let ids = committed.into_iter().chain(append.prev_log_id).chain(entries);
+        self.check_ids(group, append.vote, ids, committed)?;
+        if !self.router.format.has(Feature::Lineages) {
+            return Ok(());
+        }
+        if !self.agreed.initialized() {
+            self.agreed.get_or_try_init(|| self.compare(group, leader)).await?;
+        } else if sender == Sender::NewLeader {
+            let group = group.clone();
+            shard_api::tasks::spawn(
+                async move { drop(group.history.compare(&group, leader).await) },
+            );
+        }
+        Ok(())
+    }
+
+    /// Fails unless a snapshot that ends with `last` may replace the replica's state.
+    pub(crate) async fn admit_snapshot(
+        &self,
+        group: &Group,
+        vote: Vote,
+        last: Option<LogId>,
+    ) -> Result<(), ServeError> {
+        if self.hear(group, vote)? == Sender::Deposed {
+            return Ok(());
+        }
+        self.check_ids(group, vote, last.into_iter(), last)?;
+        if self.router.format.has(Feature::Lineages) {
+            self.compare(group, leader_of(vote)).await?;
+        }
+        Ok(())
+    }
+
+    /// Notes a message with this vote. Fails for a rival, and after a contradiction.
+    fn hear(&self, group: &Group, vote: Vote) -> Result<Sender, ServeError> {
+        let mut heard = self.heard.lock();
+        let sender = self.judge(group, vote, *heard);
+        if sender == Sender::Rival || self.is_contradicted.load(Ordering::SeqCst) {
+            return Err(ServeError::OtherHistory);
+        }
+        if sender != Sender::Deposed {
+            *heard = Some((vote, Instant::now()));
+        }
+        Ok(sender)
+    }
+
+    fn judge(&self, group: &Group, vote: Vote, heard: Option<(Vote, Instant)>) -> Sender {
+        if heard.is_some_and(|(known, _)| known == vote) {
+            return Sender::KnownLeader;
+        }
+        let followed = heard.filter(|(_, at)| at.elapsed() < self.timeout);
+        let followed_term = followed.map(|(known, _)| known.leader_id.term);
+        let own_term = group.leading_term().filter(|_| group.has_lease(&group.metrics()));
+        match followed_term.max(own_term).cmp(&Some(vote.leader_id.term)) {
+            cmp::Ordering::Greater => Sender::Deposed,
+            cmp::Ordering::Equal => Sender::Rival,
+            cmp::Ordering::Less => Sender::NewLeader,
+        }
+    }
+
+    /// `ids` are in the leader's log, and committed up to `committed`. One that is not committed proves
+    /// nothing, since its leader may be deposed. After a refill, openraft may not know that.
+    fn check_ids(
+        &self,
+        group: &Group,
+        vote: Vote,
+        mut ids: impl Iterator<Item = LogId>,
+        committed: Option<LogId>,
+    ) -> Result<(), ServeError> {
+        match group.replica.with_lineage(|own| ids.find(|id| own.excludes(*id))) {
+            None => Ok(()),
+            Some(id) if committed.is_some_and(|committed| id.index <= committed.index) => {
+                Err(self.end_node(group, leader_of(vote)))
+            }
+            Some(_) if group.term() > Some(vote.leader_id.term) => Ok(()),
+            Some(_) => Err(ServeError::OtherHistory),
+        }
+    }
+
+    /// Asks the leader for its history. Fails if it differs, or if there is no answer.
+    async fn compare(&self, group: &Group, leader: NodeId) -> Result<(), ServeError> {
+        // From before the answer, which then covers all of it.
+        let own = group.replica.with_lineage(Lineage::clone);
+        if own.last().is_none() {
+            return Ok(());
+        }
+        let call =
+            self.router.call(leader, group.shard, Method::History, Bytes::new(), self.timeout);
+        let answer = call.await.map_err(ServeError::HistoryUnknown)?;
+        if History::decode(&answer.head)?.contradicts(&own) {
+            return Err(self.end_node(group, leader));
+        }
+        Ok(())
+    }
+
+    fn end_node(&self, group: &Group, leader: NodeId) -> ServeError {
+        self.is_contradicted.store(true, Ordering::SeqCst);
+        group.replica.contradict(leader);
+        ServeError::OtherHistory
+    }
+}
+
+fn leader_of(vote: Vote) -> NodeId {
+    NodeId(vote.leader_id.voted_for)
+}
+
+impl History {
+    pub fn of(group: &Group) -> Self {
+        Self {
+            last_index: group.replica.last_index(),
+            leading_term: group.leading_term(),
+            lineage: group.replica.with_lineage(Lineage::clone),
+        }
+    }
+
+    /// A leader has every log entry of its own term.
+    fn contradicts(&self, applied: &Lineage) -> bool {
+        let is_lacked =
+            |id: LogId| Some(id.leader_id.term) == self.leading_term && id.index > self.last_index;
+        applied.last().is_some_and(is_lacked) || applied.differs_from(&self.lineage)
+    }
+
+    pub fn encode(&self) -> Bytes {
+        let mut out = BytesMut::new();
+        out.put_u64_le(self.leading_term.unwrap_or(0));
+        out.put_u64_le(self.last_index);
+        self.lineage.encode(&mut out);
+        out.freeze()
+    }
+
+    pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        let mut reader = Reader::new("history", bytes);
+        let leading_term = Some(reader.u64()?).filter(|term| *term > 0);
+        let last_index = reader.u64()?;
+        let lineage = Lineage::decode(&mut reader)?;
+        reader.end()?;
+        Ok(Self { leading_term, last_index, lineage })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use replica::runtime::types::log_id;
+
+    use super::*;
+
+    #[test]
+    fn a_leader_that_lacks_applied_entries_of_its_own_term_contradicts_them() {
+        let applied = Lineage::at(Some(log_id(5, 120)));
+        let contradicts = |leading_term, last_index| {
+            let lineage = Lineage::at(Some(log_id(5, 101)));
+            let history = History { leading_term, last_index, lineage };
+            History::decode(&history.encode()).unwrap().contradicts(&applied)
+        };
+        assert!(contradicts(Some(5), 119));
+        assert!(!contradicts(Some(5), 120));
+        assert!(!contradicts(None, 119), "a former leader may have lost the end of its log");
+    }
+}

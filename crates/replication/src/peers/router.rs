@@ -1,0 +1,585 @@
+//! The router delivers every incoming message: replies to their pending calls, appends to their
+//! session, calls to the host. It checks that each frame comes from this cluster, from the node
+//! that it claims, and is for this node. What a call does is up to the host.
+
+pub mod call;
+pub mod host;
+pub mod kind;
+mod liveness;
+mod notice;
+pub mod peer;
+pub mod report;
+mod violation;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use base::{Clock, ClusterId, Feature, Format, Incarnation, NodeId, ShardId, majority_of};
+use bytes::Bytes;
+use parking_lot::{Mutex, RwLock};
+use shard_api::Notice;
+use shard_api::format::{InUse, UnsupportedFormat};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
+use topology::{Meta, Nodes};
+use transport::{
+    Envelope, Frame, Greeting, Lane, Link, LinkHandler, Message, Rejection, SendError,
+};
+
+use crate::peers::router::call::{
+    CallError, Content, IncomingCall, Method, Responder, send_with_retries,
+};
+use crate::peers::router::host::{AppendSession, Host, IncomingAppend};
+use crate::peers::router::peer::Peer;
+use crate::peers::router::report::Report;
+use crate::peers::router::violation::Violation;
+use crate::peers::wire;
+use crate::peers::wire::Appended;
+
+/// This node's identity, for greetings and frame headers.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Me {
+    pub cluster: ClusterId,
+    pub node: NodeId,
+    pub incarnation: Incarnation,
+    /// Checksum of the `[cluster]` section.
+    pub cluster_checksum: u32,
+}
+
+/// A call that waits for its reply.
+struct PendingCall {
+    peer: NodeId,
+    answer: oneshot::Sender<Result<Content, CallError>>,
+}
+
+/// Passes the replies to one session of appends to the session.
+struct Mailbox {
+    peer: NodeId,
+    shard: ShardId,
+    answers: mpsc::UnboundedSender<Appended>,
+}
+
+/// Delivers messages between this node and its peers.
+pub struct Router {
+    pub link: Arc<dyn Link>,
+    clock: Arc<dyn Clock>,
+    me: RwLock<Me>,
+    disk_free: AtomicU64,
+    /// See [`Options::disk_free_min`](crate::Options::disk_free_min).
+    pub disk_free_min: OnceLock<u64>,
+    pressed: AtomicBool,
+    leaving: AtomicBool,
+    /// The cluster's format version.
+    pub format: InUse,
+    /// See [`Options::related_checksums`](crate::Options::related_checksums).
+    pub related_checksums: OnceLock<BTreeSet<u32>>,
+    peers: Mutex<BTreeMap<NodeId, Peer>>,
+    /// The last report of each peer. Counts as changed, too, when a peer connects or disconnects.
+    pub reports: watch::Sender<BTreeMap<NodeId, Report>>,
+    /// Notified when a leadership of this node may have changed.
+    pub report_outdated: Notify,
+    /// Changes when a peer is found to be [gone](Peer::is_gone).
+    pub(crate) gone: watch::Sender<()>,
+    /// The report that each peer has received on its current connection.
+    reported: Mutex<BTreeMap<NodeId, Bytes>>,
+    /// Nodes that were replaced or are being replaced. Their frames are refused.
+    replaced: Mutex<BTreeSet<NodeId>>,
+    /// The next number for calls and sessions. Incarnations of this node share no numbers: a peer
+    /// may still reply to a call of the previous one.
+    next: AtomicU64,
+    calls: Mutex<BTreeMap<u64, PendingCall>>,
+    mailboxes: Mutex<BTreeMap<u64, Mailbox>>,
+    host: Mutex<Option<Arc<dyn Host>>>,
+}
+
+/// The first number of an incarnation: its random bits, without the lowest ones, so that the
+/// encoding stays short. A node that belongs to no cluster yet has no random bits and begins at 1.
+fn first_number(incarnation: Incarnation) -> u64 {
+    const SPARED_BITS: u32 = 16;
+    1 + (incarnation.random >> SPARED_BITS)
+}
+
+impl Router {
+    pub fn new(link: Arc<dyn Link>, clock: Arc<dyn Clock>, me: Me) -> Arc<Self> {
+        Arc::new(Self {
+            link,
+            clock,
+            me: RwLock::new(me),
+            disk_free: AtomicU64::new(u64::MAX),
+            disk_free_min: OnceLock::new(),
+            pressed: AtomicBool::new(false),
+            leaving: AtomicBool::new(false),
+            format: InUse::default(),
+            related_checksums: OnceLock::new(),
+            peers: Mutex::default(),
+            reports: watch::Sender::default(),
+            report_outdated: Notify::new(),
+            gone: watch::Sender::default(),
+            reported: Mutex::default(),
+            replaced: Mutex::default(),
+            next: AtomicU64::new(first_number(me.incarnation)),
+            calls: Mutex::default(),
+            mailboxes: Mutex::default(),
+            host: Mutex::new(None),
+        })
+    }
+
+    /// Starts communication with peers on behalf of `host`.
+    pub fn start(self: &Arc<Self>, host: Arc<dyn Host>) {
+        *self.host.lock() = Some(host);
+        self.link.start(self.clone());
+    }
+
+    /// Stops all communication and drops the host.
+    pub fn stop(&self) {
+        self.link.stop();
+        let peers: Vec<NodeId> = self.peers.lock().keys().copied().collect();
+        peers.into_iter().for_each(|peer| self.forget(peer));
+        *self.host.lock() = None;
+    }
+
+    pub fn me(&self) -> Me {
+        *self.me.read()
+    }
+
+    /// Sets the cluster that this node belongs to from now on.
+    pub fn set_identity(&self, cluster: ClusterId, incarnation: Incarnation) {
+        let mut me = self.me.write();
+        me.cluster = cluster;
+        me.incarnation = incarnation;
+    }
+
+    /// Bytes free on this node's disk.
+    pub fn disk_free(&self) -> u64 {
+        self.disk_free.load(Ordering::Relaxed)
+    }
+
+    pub fn set_disk_free(&self, bytes: u64) {
+        self.disk_free.store(bytes, Ordering::Relaxed);
+    }
+
+    /// The lowest free disk space of all known nodes, this one included.
+    pub fn disk_free_lowest(&self) -> u64 {
+        let peers = self.peers.lock();
+        peers.values().filter_map(|peer| peer.disk_free).fold(self.disk_free(), u64::min)
+    }
+
+    /// Sets whether this node tells its peers that it accepts no log entries.
+    pub fn set_pressed(&self, pressed: bool) {
+        self.pressed.store(pressed, Ordering::Relaxed);
+    }
+
+    /// Sets the replaced nodes, whose frames are refused: a lost node that comes back would vote,
+    /// and lead.
+    pub fn set_replaced(&self, replaced: BTreeSet<NodeId>) {
+        let before = std::mem::replace(&mut *self.replaced.lock(), replaced.clone());
+        replaced.difference(&before).for_each(|peer| self.forget(*peer));
+    }
+
+    /// Adopts the meta group's format, and disconnects peers whose program doesn't support it.
+    ///
+    /// # Errors
+    /// This program doesn't support the format.
+    pub fn follow_format(&self, meta: &Meta) -> Result<(), UnsupportedFormat> {
+        self.format.follow(meta)?;
+        for (id, peer) in self.peers() {
+            if peer.connected && peer.format < self.format.get() {
+                self.link.cut(id);
+            }
+        }
+        Ok(())
+    }
+
+    /// Tells peers from now on that this node is shutting down.
+    pub fn leave(&self) {
+        self.leaving.store(true, Ordering::Relaxed);
+    }
+
+    pub fn peers(&self) -> BTreeMap<NodeId, Peer> {
+        self.peers.lock().clone()
+    }
+
+    /// The state of a peer; the default for an unknown one.
+    pub fn peer(&self, peer: NodeId) -> Peer {
+        self.peers.lock().get(&peer).copied().unwrap_or_default()
+    }
+
+    pub fn is_connected(&self, peer: NodeId) -> bool {
+        self.peer(peer).connected
+    }
+
+    /// Whether a majority of these nodes is reachable: this node, and those that are connected.
+    pub fn reaches_majority(&self, of: &[NodeId]) -> bool {
+        let me = self.me().node;
+        let peers = self.peers.lock();
+        let is_connected = |node| peers.get(node).is_some_and(|peer| peer.connected);
+        of.iter().filter(|node| **node == me || is_connected(node)).count() >= majority_of(of.len())
+    }
+
+    /// Calls a peer and waits for its reply.
+    pub async fn call(
+        &self,
+        to: NodeId,
+        shard: ShardId,
+        method: Method,
+        content: impl Into<Content>,
+        deadline: Duration,
+    ) -> Result<Content, CallError> {
+        let Content { head, body } = content.into();
+        let number = self.next.fetch_add(1, Ordering::Relaxed);
+        let (answer, answered) = oneshot::channel();
+        self.calls.lock().insert(number, PendingCall { peer: to, answer });
+        let _forget = ForgetCall { router: self, number };
+        let session = method.number();
+        let message = Message { shard, kind: kind::CALL, session, number, head, body };
+        let sent = send_with_retries(&*self.link, to, method.lane(), message, deadline).await;
+        sent.map_err(CallError::NotSent)?;
+        match tokio::time::timeout(deadline, answered).await {
+            Ok(answered) => answered.unwrap_or(Err(CallError::Down)),
+            Err(_) => Err(CallError::TimedOut),
+        }
+    }
+
+    /// Sends a notice to every connected peer. It uses the lane of snapshots, so that no vote and
+    /// no log entry waits behind notices. A peer whose lane is full misses the notice.
+    pub fn broadcast(&self, notice: &Notice) {
+        self.connected_peers().into_iter().for_each(|peer| self.notify(peer, notice));
+    }
+
+    /// Sends a notice to one peer, as [`Router::broadcast`] does.
+    pub fn notify(&self, peer: NodeId, notice: &Notice) {
+        drop(self.link.send(peer, Lane::Bulk, notice::to_message(notice)));
+    }
+
+    pub fn connected_peers(&self) -> Nodes {
+        self.peers.lock().iter().filter(|(_, peer)| peer.connected).map(|(id, _)| *id).collect()
+    }
+
+    /// The connected peers and this node.
+    pub fn connected(&self) -> Nodes {
+        let mut nodes = self.connected_peers();
+        nodes.insert(self.me().node);
+        nodes
+    }
+
+    /// Has the next report go to every peer, even if it is unchanged.
+    pub fn repeat_report(&self) {
+        self.reported.lock().clear();
+    }
+
+    /// Sends this node's report to the peers that don't have it.
+    pub fn report(&self, report: &Report) {
+        let message = Message { kind: kind::REPORT, head: report.encode(), ..Message::default() };
+        for peer in self.connected_peers() {
+            let has_it = self.reported.lock().get(&peer) == Some(&message.head);
+            if !has_it && self.link.send(peer, Lane::Urgent, message.clone()).is_ok() {
+                self.reported.lock().insert(peer, message.head.clone());
+            }
+        }
+    }
+
+    /// The highest term in which a connected peer says that it leads a shard, and that peer.
+    pub fn reported_leader(&self, shard: ShardId) -> Option<(u64, NodeId)> {
+        let reports = self.reports.borrow();
+        let leaders = reports.iter().filter_map(|(peer, report)| {
+            let term = report.replicas.get(&shard).copied().flatten()?;
+            Some((term, *peer))
+        });
+        leaders.filter(|(_, peer)| self.is_connected(*peer)).max()
+    }
+
+    /// Opens a session for append requests. Returns its number and the receiver of its replies.
+    pub(crate) fn open_session(
+        &self,
+        peer: NodeId,
+        shard: ShardId,
+    ) -> Result<(u64, mpsc::UnboundedReceiver<Appended>), SendError> {
+        let session = self.next.fetch_add(1, Ordering::Relaxed);
+        let (answers, receiver) = mpsc::unbounded_channel();
+        // The mailboxes are locked first, so that a connection that closes meanwhile also closes
+        // the session.
+        let mut mailboxes = self.mailboxes.lock();
+        if !self.is_connected(peer) {
+            return Err(SendError::Down);
+        }
+        mailboxes.insert(session, Mailbox { peer, shard, answers });
+        Ok((session, receiver))
+    }
+
+    pub(crate) fn close_session(&self, session: u64) {
+        self.mailboxes.lock().remove(&session);
+    }
+
+    fn host(&self) -> Option<Arc<dyn Host>> {
+        self.host.lock().clone()
+    }
+
+    /// Marks a peer as disconnected and fails its pending calls and sessions.
+    fn forget(&self, peer: NodeId) {
+        if let Some(peer) = self.peers.lock().get_mut(&peer) {
+            peer.connected = false;
+        }
+        self.reports.send_modify(|_| ());
+        self.mailboxes.lock().retain(|_, mailbox| mailbox.peer != peer);
+        let calls: Vec<_> = self.calls.lock().extract_if(.., |_, call| call.peer == peer).collect();
+        for (_, call) in calls {
+            drop(call.answer.send(Err(CallError::Down)));
+        }
+        if let Some(host) = self.host() {
+            host.forget_appends(peer);
+        }
+    }
+
+    fn check_header(&self, envelope: &Envelope) -> Result<(), Rejection> {
+        let me = self.me();
+        if envelope.to != me.node {
+            return Err(Rejection::WrongNode { this: me.node, meant: envelope.to });
+        }
+        // A node without a cluster may only call to form or join one.
+        let unformed = me.cluster == ClusterId(0) || envelope.cluster == ClusterId(0);
+        if envelope.cluster != me.cluster && !unformed {
+            return Err(Rejection::OtherCluster {
+                peer: envelope.from,
+                theirs: envelope.cluster,
+                ours: me.cluster,
+            });
+        }
+        // A replaced node with an empty disk learns that it was replaced, and ends.
+        if !unformed && self.replaced.lock().contains(&envelope.from) {
+            return Err(Rejection::Replaced(envelope.from));
+        }
+        Ok(())
+    }
+
+    fn record_header(&self, envelope: &Envelope) {
+        let mut peers = self.peers.lock();
+        let peer = peers.entry(envelope.from).or_default();
+        peer.record(envelope, self.clock.monotonic(), self.disk_free_min.get().copied());
+    }
+
+    fn deliver(&self, envelope: &Envelope, message: Message) -> Result<(), Violation> {
+        let from = envelope.from;
+        match message.kind {
+            kind::CALL => self.deliver_call(envelope, message),
+            kind::ANSWER => {
+                let content = Content { head: message.head, body: message.body };
+                self.deliver_answer(from, message.number, Ok(content));
+                Ok(())
+            }
+            kind::REFUSAL => {
+                let why = String::from_utf8_lossy(&message.head).into_owned();
+                self.deliver_answer(from, message.number, Err(CallError::Refused(why)));
+                Ok(())
+            }
+            kind::REPORT => {
+                let report = Report::decode(&message.head).ok_or(Violation::MalformedReport)?;
+                self.reports.send_modify(|all| drop(all.insert(from, report)));
+                Ok(())
+            }
+            kind::NOTICE => self.deliver_notice(envelope, message),
+            kind::APPENDED => self.deliver_appended(from, &message),
+            kind::APPEND_LOST => {
+                self.close_session(message.session);
+                Ok(())
+            }
+            kind::APPEND | kind::APPEND_END if envelope.cluster == ClusterId(0) => {
+                Err(Violation::LeaderWithoutCluster)
+            }
+            kind::APPEND => self.deliver_append(from, message),
+            kind::APPEND_END => {
+                if let Some(host) = self.host() {
+                    host.append_ended(from, message.session);
+                }
+                Ok(())
+            }
+            unknown => Err(Violation::UnknownKind(unknown)),
+        }
+    }
+
+    fn deliver_call(&self, envelope: &Envelope, message: Message) -> Result<(), Violation> {
+        let method = Method::of(message.session).ok_or(Violation::UnknownMethod)?;
+        let cluster = self.me().cluster;
+        // The members check a new node before it belongs to their cluster.
+        let is_check = method == Method::Probe && cluster == ClusterId(0);
+        let is_ours = envelope.cluster == cluster || method == Method::Form || is_check;
+        if !is_ours && cluster != ClusterId(0) {
+            return Err(Violation::ForeignCall);
+        }
+        let Message { shard, number, head, body, .. } = message;
+        let responder = Responder {
+            link: self.link.clone(),
+            to: envelope.from,
+            shard,
+            number,
+            lane: method.lane(),
+        };
+        if !is_ours {
+            // Leaders may call a node that lost its data while it joined. If each call closed the
+            // connection, the node would never receive the reply that admits it again.
+            responder.refuse("this node belongs to no cluster yet");
+            return Ok(());
+        }
+        let Some(host) = self.host() else { return Ok(()) };
+        let content = Content { head, body };
+        host.call(IncomingCall { from: envelope.from, shard, method, content, responder });
+        Ok(())
+    }
+
+    fn deliver_notice(&self, envelope: &Envelope, message: Message) -> Result<(), Violation> {
+        match self.me().cluster {
+            cluster if cluster == envelope.cluster => {}
+            // A notice means nothing to a node without a cluster.
+            ClusterId(0) => return Ok(()),
+            _ => return Err(Violation::ForeignNotice),
+        }
+        let notice = notice::of_message(message)?;
+        if let Some(host) = self.host() {
+            host.deliver_notice(&notice);
+        }
+        Ok(())
+    }
+
+    fn deliver_answer(&self, from: NodeId, number: u64, answer: Result<Content, CallError>) {
+        let pending = {
+            let mut calls = self.calls.lock();
+            let is_expected = calls.get(&number).is_some_and(|call| call.peer == from);
+            if is_expected { calls.remove(&number) } else { None }
+        };
+        // The caller may have given up.
+        if let Some(pending) = pending {
+            drop(pending.answer.send(answer));
+        }
+    }
+
+    fn deliver_appended(&self, from: NodeId, message: &Message) -> Result<(), Violation> {
+        let appended = wire::decode_appended(&message.head)?;
+        let mailboxes = self.mailboxes.lock();
+        let theirs = |mailbox: &&Mailbox| (mailbox.peer, mailbox.shard) == (from, message.shard);
+        if let Some(mailbox) = mailboxes.get(&message.session).filter(theirs) {
+            drop(mailbox.answers.send(appended));
+        }
+        Ok(())
+    }
+
+    fn deliver_append(&self, from: NodeId, message: Message) -> Result<(), Violation> {
+        let bytes = message.bytes();
+        let append = wire::decode_append(&message.head, message.body)?;
+        let session = AppendSession { from, shard: message.shard, session: message.session };
+        let arrived = IncomingAppend { append, bytes };
+        let is_accepted = match self.host() {
+            Some(host) => host.append(session, arrived),
+            None => false,
+        };
+        if !is_accepted {
+            let lost = Message {
+                shard: message.shard,
+                kind: kind::APPEND_LOST,
+                session: message.session,
+                ..Message::default()
+            };
+            drop(self.link.send(from, Lane::Urgent, lost));
+        }
+        Ok(())
+    }
+}
+
+/// Removes a pending call when its caller stops waiting.
+struct ForgetCall<'a> {
+    router: &'a Router,
+    number: u64,
+}
+
+impl Drop for ForgetCall<'_> {
+    fn drop(&mut self) {
+        self.router.calls.lock().remove(&self.number);
+    }
+}
+
+impl LinkHandler for Router {
+    fn greeting(&self, peer: NodeId) -> Greeting {
+        let Me { cluster, node, incarnation, cluster_checksum } = self.me();
+        let format = Format::NEWEST.number();
+        Greeting { cluster, from: node, to: peer, incarnation, cluster_checksum, format }
+    }
+
+    fn check_greeting(&self, greeting: &Greeting) -> Result<(), Rejection> {
+        let me = self.me();
+        if greeting.from == me.node {
+            return Err(Rejection::SameId(me.node));
+        }
+        let Greeting { cluster, from, to, .. } = *greeting;
+        self.check_header(&Envelope { cluster, from, to, ..Envelope::default() })?;
+        let one_has_cluster = cluster != ClusterId(0) || me.cluster != ClusterId(0);
+        let related = self.related_checksums.get();
+        let is_related =
+            one_has_cluster && related.is_some_and(|it| it.contains(&greeting.cluster_checksum));
+        if greeting.cluster_checksum != me.cluster_checksum && !is_related {
+            return Err(Rejection::OtherSettings { peer: from, this: me.node });
+        }
+        let known = Format::of(greeting.format);
+        self.peers.lock().entry(from).or_default().record_greeting(known, self.clock.monotonic());
+        let used = self.format.get();
+        if known < used {
+            return Err(Rejection::OldProgram { peer: from, used, known });
+        }
+        Ok(())
+    }
+
+    fn envelope(&self, peer: NodeId) -> Envelope {
+        let me = self.me();
+        let disk_free_min = self.disk_free_min.get().copied();
+        let tells_limit = self.format.has(Feature::FullDiskYields);
+        // Earlier programs would hand leaderships back to a full node, but not to one that leaves.
+        let declines = !tells_limit && disk_free_min.is_some_and(|min| self.disk_free() < min);
+        Envelope {
+            cluster: me.cluster,
+            from: me.node,
+            to: peer,
+            clock_ms: self.clock.wall_ms(),
+            disk_free: self.disk_free(),
+            disk_free_min: disk_free_min.filter(|_| tells_limit),
+            pressed: self.pressed.load(Ordering::Relaxed),
+            leaving: self.leaving.load(Ordering::Relaxed) || declines,
+        }
+    }
+
+    fn up(&self, peer: NodeId) {
+        // A replaced node keeps reconnecting and is refused each time. It doesn't count as
+        // connected, and its clock is ignored.
+        let counts = !self.replaced.lock().contains(&peer);
+        self.peers
+            .lock()
+            .entry(peer)
+            .or_default()
+            .record_connection(counts, self.clock.monotonic());
+        self.reported.lock().remove(&peer);
+        self.reports.send_modify(|_| ());
+        if let Some(host) = self.host() {
+            host.connected(peer, true);
+        }
+    }
+
+    fn down(&self, peer: NodeId) {
+        self.forget(peer);
+        if let Some(host) = self.host() {
+            host.connected(peer, false);
+        }
+    }
+
+    fn frame(&self, frame: Frame) -> Result<(), Rejection> {
+        self.check_header(&frame.envelope)?;
+        self.record_header(&frame.envelope);
+        for message in frame.messages {
+            self.deliver(&frame.envelope, message)?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod fuzz;
+#[cfg(test)]
+mod refused_peers;
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,251 @@
+//! Answers queries from this node's replica. Whether they may be answered here is up to the caller.
+//!
+//! A query is *cold* if it needs something that only the store has. It is fetched on another
+//! thread, and the state may advance meanwhile: a later state also contains everything that was
+//! confirmed.
+
+use std::collections::BTreeSet;
+
+use replica::fetch::{Fetcher, Unanswered};
+use replica::machine::Broken;
+use replica::machine::data::Data;
+use streams::command::Stamp;
+use streams::error::Refusal;
+use streams::query::Query;
+use streams::reply::{Entry, Reply};
+
+use crate::group::shard::Group;
+use crate::requests::queued::{Caller, RequestError};
+
+/// After this many bytes of replies other tasks get a turn, so that large reads don't delay
+/// heartbeats.
+const TURN_BYTES: usize = 256 << 10;
+
+/// Once the replies to one request take this many bytes, its further queries stay unanswered, and
+/// the gateway sends them again.
+const ANSWER_BYTES: usize = 4 << 20;
+
+/// The approximate limit for one reply. A larger one doesn't fit through the link between two
+/// nodes, and would break the connection every time.
+const REPLY_BYTES_MAX: usize = 192 << 20;
+
+/// Answers queries from the state applied on one replica.
+#[derive(Clone, Copy)]
+pub struct Answerer<'a> {
+    pub group: &'a Group,
+    /// The time as of which keys expire and entries are idle.
+    pub stamp: Stamp,
+    /// How often the shard had been split by the map of the queries' sender.
+    pub splits: u16,
+}
+
+/// The size of the replies to one request.
+#[derive(Default)]
+pub(crate) struct Replied {
+    bytes: usize,
+    /// The bytes since other tasks had a turn, which may include those of earlier requests.
+    since_turn: usize,
+}
+
+impl Replied {
+    /// Begins the next request of a task.
+    pub(crate) fn restart(&mut self) {
+        self.bytes = 0;
+    }
+
+    fn is_full(&self) -> bool {
+        self.bytes >= ANSWER_BYTES
+    }
+
+    /// Limits and counts a reply, and yields to other tasks if it is their turn.
+    async fn add(&mut self, reply: &mut Reply<Entry>) {
+        let bytes = limit_size(reply);
+        self.bytes += bytes;
+        self.since_turn += bytes;
+        if self.since_turn >= TURN_BYTES {
+            self.since_turn = 0;
+            tokio::task::yield_now().await;
+        }
+    }
+}
+
+impl<'a> Answerer<'a> {
+    /// For a replica that may not lead. It uses the time of the last applied log entry, because only
+    /// the leader's clock counts.
+    pub fn unconfirmed(group: &'a Group) -> Self {
+        Self { group, stamp: Stamp { now_ms: 0 }, splits: u16::MAX }
+    }
+
+    /// Answers a query, and reads the store on this thread if it is cold.
+    pub(crate) fn blocking(self, query: &Query) -> Result<Reply<Entry>, RequestError> {
+        let answered = self.group.replica.with(|data: &mut Data| self.answer(data, query));
+        self.unless_torn(answered.map_err(|broken| self.break_with(&broken))?)
+    }
+
+    /// Answers a query; `None` if it is cold.
+    pub fn cached(self, query: &Query) -> Result<Option<Reply<Entry>>, RequestError> {
+        let attempt = |data: &mut Data| data.without_store(|data| self.answer(data, query));
+        let answered = self.group.replica.with(attempt).ok();
+        self.unless_torn(answered.transpose().map_err(|broken| self.break_with(&broken))?)
+    }
+
+    /// Answers a query, and waits for the store if it is cold.
+    pub async fn fetching(self, query: &Query) -> Result<Reply<Entry>, RequestError> {
+        let mut fetcher = Fetcher::new(&self.group.replica);
+        self.first_of(std::slice::from_ref(query), &mut fetcher).await
+    }
+
+    /// Answers the first queries, up to [`ANSWER_BYTES`] of replies, and yields to other tasks in
+    /// between. A cold query gets `None`, and so do the later ones of its caller: they must not see
+    /// an earlier state than it will.
+    pub(crate) async fn some_cached(
+        self,
+        queries: &[Query],
+        callers: &[Caller],
+    ) -> Result<Vec<Option<Reply<Entry>>>, RequestError> {
+        let mut replies = Vec::with_capacity(queries.len());
+        let mut replied = Replied::default();
+        let mut cold_callers = BTreeSet::new();
+        for (query, caller) in queries.iter().zip(callers) {
+            let mut reply = if cold_callers.contains(caller) { None } else { self.cached(query)? };
+            match &mut reply {
+                Some(reply) => replied.add(reply).await,
+                None => drop(cold_callers.insert(*caller)),
+            }
+            replies.push(reply);
+            if replied.is_full() {
+                break;
+            }
+        }
+        Ok(replies)
+    }
+
+    /// Answers the queries before the first cold one, up to [`ANSWER_BYTES`] of replies. Returns
+    /// whether it has ended at a cold one.
+    pub(crate) async fn until_cold(
+        self,
+        queries: &[Query],
+        replies: &mut Vec<Reply<Entry>>,
+        replied: &mut Replied,
+    ) -> Result<bool, RequestError> {
+        for query in queries {
+            let Some(mut reply) = self.cached(query)? else { return Ok(true) };
+            replied.add(&mut reply).await;
+            replies.push(reply);
+            if replied.is_full() {
+                break;
+            }
+        }
+        Ok(false)
+    }
+
+    /// Answers the first queries in their order, up to [`ANSWER_BYTES`] of replies. What the cold
+    /// ones need is fetched together. `replies` has those that are answered already, and gets the
+    /// others.
+    pub(crate) async fn some_fetching(
+        self,
+        queries: &[Query],
+        replies: &mut Vec<Reply<Entry>>,
+    ) -> Result<(), RequestError> {
+        let bytes = replies.iter().map(Reply::approximate_bytes).sum();
+        let mut replied = Replied { bytes, since_turn: 0 };
+        let mut fetcher = Fetcher::new(&self.group.replica).in_turns();
+        while replies.len() < queries.len() && !replied.is_full() {
+            let mut reply = self.first_of(&queries[replies.len()..], &mut fetcher).await?;
+            replied.add(&mut reply).await;
+            fetcher.end_turn();
+            replies.push(reply);
+        }
+        Ok(())
+    }
+
+    /// Answers the first query. If it is cold, the others are fetched for, too.
+    async fn first_of(
+        self,
+        queries: &[Query],
+        fetcher: &mut Fetcher<'_>,
+    ) -> Result<Reply<Entry>, RequestError> {
+        match fetcher.run(queries, |data| self.answer(data, &queries[0])).await {
+            Ok(reply) => self.unless_torn(reply),
+            Err(Unanswered::Closed) => Err(RequestError::OutcomeUnknown),
+            Err(Unanswered::Broken(Broken::Store(store::Error::ArchiveDamaged { .. }))) => {
+                Ok(Reply::Refused(Refusal::ArchiveDamaged))
+            }
+            Err(Unanswered::Broken(broken)) => Err(self.break_with(&broken)),
+        }
+    }
+
+    fn answer(self, data: &mut Data, query: &Query) -> Result<Reply<Entry>, Broken> {
+        if self.splits < data.state().splits() {
+            return Ok(Reply::Refused(Refusal::ShardSplit));
+        }
+        if !self.group.slots.own(query.keys()) {
+            return Ok(Reply::Refused(Refusal::Misplaced));
+        }
+        if let Query::WouldDeliver(read) = query {
+            data.note_seen(read, self.stamp);
+        }
+        data.answer(query, self.stamp)
+    }
+
+    /// A torn replica stays so, which is why asking after the read is enough.
+    fn unless_torn<T>(self, read: T) -> Result<T, RequestError> {
+        if self.group.replica.is_torn() { Err(RequestError::OutcomeUnknown) } else { Ok(read) }
+    }
+
+    fn break_with(self, broken: &Broken) -> RequestError {
+        drop(self.group.replica.break_with(broken));
+        RequestError::OutcomeUnknown
+    }
+}
+
+/// Leaves out the entries of an XREAD beyond [`REPLY_BYTES_MAX`], and refuses any other reply of that
+/// size. Returns the size that is left.
+fn limit_size(reply: &mut Reply<Entry>) -> usize {
+    let bytes = reply.approximate_bytes();
+    if bytes <= REPLY_BYTES_MAX {
+        return bytes;
+    }
+    if !reply.truncate(REPLY_BYTES_MAX) {
+        *reply = Reply::Refused(Refusal::AnswerTooLarge);
+    }
+    reply.approximate_bytes()
+}
+
+#[cfg(test)]
+mod tests {
+    use base::EntryId;
+    use bytes::Bytes;
+
+    use super::*;
+
+    /// The names of all keys can be too large for the link between two nodes. They would break the
+    /// connection, and again on each retry.
+    #[test]
+    fn a_reply_that_is_too_large_for_the_link_is_refused() {
+        let name = Bytes::from(vec![b'k'; 1 << 20]);
+        let keys = |count| Reply::Keys(vec![name.clone(); count]);
+        let mut fitting = keys(191);
+        limit_size(&mut fitting);
+        assert_eq!(fitting, keys(191));
+        let mut too_large = keys(192);
+        limit_size(&mut too_large);
+        assert_eq!(too_large, Reply::Refused(Refusal::AnswerTooLarge));
+    }
+
+    /// Otherwise a read of a whole long stream of short fields would always be refused.
+    #[test]
+    fn entries_that_are_too_many_for_the_link_are_left_for_the_next_read() {
+        let fields = streams::Texts::of([vec![b'v'; 1 << 20]]);
+        let entry = |seq| Entry { id: EntryId::new(1, seq), fields: Some(fields.clone()) };
+        let entries: Vec<Entry> = (0..200).map(entry).collect();
+        let mut range = Reply::Entries(entries.clone());
+        limit_size(&mut range);
+        assert_eq!(range, Reply::Refused(Refusal::AnswerTooLarge), "it would seem complete");
+        let (first, second) = entries.split_at(191);
+        let mut read =
+            Reply::Streams(vec![("a".into(), first.to_vec()), ("b".into(), second.to_vec())]);
+        limit_size(&mut read);
+        assert_eq!(read, Reply::Streams(vec![("a".into(), first.to_vec())]));
+    }
+}

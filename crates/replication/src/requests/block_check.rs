@@ -1,0 +1,107 @@
+//! Keeps commands that need a lost block out of the log. Once committed, such a command would stop
+//! every replica that lacks the block, with all keys of the shard.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use archive::Archive;
+use base::Feature;
+use replica::machine::data::{Data, Proposing};
+use shard_api::format::InUse;
+use streams::command::Command;
+use streams::id::StreamNumber;
+use streams::{Batch, Unapplied, lost_with_part};
+use tokio::time::{Instant, sleep};
+
+use crate::group::shard::Group;
+
+/// How long the shard's commands wait for a peer's copy when damage is first met. A repair takes less
+/// than a second.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// Time between two attempts to read the block meanwhile.
+const RETRY: Duration = Duration::from_millis(100);
+
+/// Checks the log entries of one shard at its leader.
+pub struct BlockCheck {
+    group: Group,
+    archive: Arc<Archive>,
+    format: InUse,
+    /// What each log entry in flight does, the oldest first.
+    in_flight: VecDeque<Unapplied>,
+    /// `None` while the shard has no known damage.
+    patient_until: Option<Instant>,
+}
+
+impl BlockCheck {
+    pub fn new(group: Group, archive: Arc<Archive>, format: InUse) -> Self {
+        Self { group, archive, format, in_flight: VecDeque::new(), patient_until: None }
+    }
+
+    /// Replaces each command that needs a lost block by [`Command::Damaged`]. Every log entry must
+    /// be checked, and later [finished](BlockCheck::finished).
+    pub(crate) async fn refuse_lost(&mut self, batch: &mut Batch) {
+        let mut commands = batch.runs.iter().flat_map(|run| &run.commands);
+        let is_needed =
+            self.format.has(Feature::WriteOffs) && commands.any(Command::may_read_blocks);
+        loop {
+            let Some(damaged) = is_needed.then(|| self.damaged_streams()).flatten() else {
+                return self.in_flight.push_back(Unapplied::default());
+            };
+            let (refused, own) = self.check(batch, damaged);
+            if refused.is_empty() || !self.may_wait() {
+                for (run, at) in refused {
+                    batch.runs[run].commands[at] = Command::Damaged;
+                }
+                return self.in_flight.push_back(own);
+            }
+            sleep(RETRY).await;
+        }
+    }
+
+    /// Notes that the oldest log entry in flight is applied, or has failed.
+    pub(crate) fn finished(&mut self) {
+        self.in_flight.pop_front();
+    }
+
+    /// The places of the commands to refuse, and what all commands do.
+    fn check(
+        &mut self,
+        batch: &Batch,
+        damaged: BTreeSet<StreamNumber>,
+    ) -> (Vec<(usize, usize)>, Unapplied) {
+        if damaged.is_empty() {
+            self.patient_until = None;
+        }
+        let mut earlier = Unapplied::default();
+        self.in_flight.iter().for_each(|entry| earlier.add(entry));
+        let own = Unapplied::default();
+        let mut proposing = Proposing { stamp: batch.stamp, earlier: &earlier, own, damaged };
+        let replica = &self.group.replica;
+        let mut refused = Vec::new();
+        for (run, commands) in batch.runs.iter().map(|run| &run.commands).enumerate() {
+            for (at, command) in commands.iter().enumerate().filter(|(_, it)| it.may_read_blocks())
+            {
+                match replica.with(|data: &mut Data| data.can_read_for(&mut proposing, command)) {
+                    Ok(true) => {}
+                    Ok(false) => refused.push((run, at)),
+                    // The node ends. Its peers may well be able to apply the command.
+                    Err(broken) => drop(replica.break_with(&broken)),
+                }
+            }
+        }
+        (refused, proposing.own)
+    }
+
+    fn may_wait(&mut self) -> bool {
+        let until = *self.patient_until.get_or_insert_with(|| Instant::now() + PATIENCE);
+        Instant::now() < until && self.group.voters().len() > 1
+    }
+
+    /// The streams that are known to have lost blocks; `None` if the archive has nothing of the shard.
+    fn damaged_streams(&self) -> Option<BTreeSet<StreamNumber>> {
+        let ranges = self.archive.damaged_keys(self.group.shard)?;
+        Some(ranges.iter().filter_map(|keys| Some(lost_with_part(keys.start())?.stream)).collect())
+    }
+}

@@ -1,0 +1,125 @@
+//! Calls from a gateway to a shard's leader. Retries after a failure are up to the gateway.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::{NodeId, ShardId};
+use bytes::Bytes;
+use futures::future::Either;
+use streams::command::Command;
+use streams::{Batch, CommandRun};
+use tokio::sync::oneshot;
+
+use super::codec::{self, Malformed};
+use super::own_replica::{self, Answered, Confirmed, ReadCall};
+use crate::limits::time_on_slowest_line;
+use crate::peers::router::Router;
+use crate::peers::router::call::{CallError, Content, Method};
+use crate::requests::queued::{
+    Asker, Follower, QueuedRun, ReadReply, ReadRequest, RequestError, RunOutcome,
+};
+use crate::requests::shard::Shard;
+
+/// How long a remote leader may take to answer a run before the run is sent again. The answer comes
+/// after the commit, which takes as long as an election at worst. A large run gets more time: it
+/// travels to the leader, and from there to a follower.
+const CALL_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// Additional time for calls whose replies contain stream entries: several MiB may be in transit
+/// over a slow line. A new leader or a lost connection ends the wait at once.
+const ENTRIES_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Sends a run of about `bytes` bytes to the leader, and returns its outcome. A leader that is `here`
+/// gets it at once.
+pub(crate) fn send_run(
+    here: Option<&Arc<Shard>>,
+    router: &Arc<Router>,
+    leader: NodeId,
+    shard: ShardId,
+    run: CommandRun,
+    bytes: usize,
+) -> impl Future<Output = RunOutcome> + use<> {
+    let Some(here) = here else {
+        return Either::Right(call_run(router.clone(), leader, shard, run, bytes));
+    };
+    let (answer, outcome) = oneshot::channel();
+    drop(here.proposer.send(QueuedRun { run, bytes, answer }));
+    Either::Left(async move { outcome.await.unwrap_or(Err(RequestError::OutcomeUnknown)) })
+}
+
+async fn call_run(
+    router: Arc<Router>,
+    leader: NodeId,
+    shard: ShardId,
+    run: CommandRun,
+    bytes: usize,
+) -> RunOutcome {
+    let mut timeout = CALL_TIMEOUT + 2 * time_on_slowest_line(bytes);
+    if run.origin.seat.is_some() || run.commands.iter().any(Command::returns_data) {
+        timeout += ENTRIES_TIMEOUT;
+    }
+    let content = Batch { runs: vec![run], ..Batch::default() }.encode();
+    let called = router.call(leader, shard, Method::Run, content, timeout).await;
+    outcome_of(called, codec::decode_outcome)
+}
+
+/// Sends queries to the leader and returns the replies. With a `replica`, the leader may leave them
+/// to that; if the replica then can't answer, the leader is asked once more.
+pub(super) async fn call_reads(
+    router: Arc<Router>,
+    leader: NodeId,
+    shard: ShardId,
+    reads: ReadCall,
+    replica: Option<(Follower, Arc<Shard>)>,
+) -> Result<Answered, RequestError> {
+    let queries = &*reads.queries;
+    let call = async |method, content: Bytes| {
+        let timeout = CALL_TIMEOUT + ENTRIES_TIMEOUT;
+        let called = router.call(leader, shard, method, content, timeout).await;
+        outcome_of(called, codec::decode_read_reply)
+    };
+    if let Some((follower, replica)) = replica {
+        match call(Method::FollowerRead, codec::encode_follower_read(&follower, queries)).await? {
+            ReadReply::Replies(replies) => return Ok(Answered::All(replies)),
+            ReadReply::Delegated { index, stamp } => {
+                let applied = own_replica::await_applied(&replica.group, index).await;
+                let confirmed = Confirmed { shard: replica, stamp, splits: queries.splits };
+                if applied.is_ok()
+                    && let Ok(answered) = confirmed.answer(&reads).await
+                {
+                    return Ok(answered);
+                }
+            }
+        }
+    }
+    call(Method::Read, codec::encode_queries(queries)).await?.replies().map(Answered::All)
+}
+
+/// Has the leader on this node confirm queries, and answers them from its replica.
+pub(super) fn ask_own_leader(
+    shard: Arc<Shard>,
+    reads: ReadCall,
+) -> impl Future<Output = Result<Answered, RequestError>> {
+    let (answer, reply) = oneshot::channel();
+    let queries = reads.queries.clone();
+    drop(shard.reader.send(ReadRequest { queries, asker: Asker::Leader, answer }));
+    async move {
+        match reply.await.unwrap_or(Err(RequestError::OutcomeUnknown))? {
+            ReadReply::Replies(replies) => Ok(Answered::All(replies)),
+            ReadReply::Delegated { stamp, .. } => {
+                Confirmed { shard, stamp, splits: reads.queries.splits }.answer(&reads).await
+            }
+        }
+    }
+}
+
+fn outcome_of<T>(
+    called: Result<Content, CallError>,
+    decode: fn(Bytes) -> Result<Result<T, RequestError>, Malformed>,
+) -> Result<T, RequestError> {
+    match called {
+        Ok(content) => decode(content.head).unwrap_or(Err(RequestError::OutcomeUnknown)),
+        Err(CallError::NotSent(_) | CallError::Refused(_)) => Err(RequestError::NotLeader(None)),
+        Err(CallError::Down | CallError::TimedOut) => Err(RequestError::OutcomeUnknown),
+    }
+}

@@ -1,0 +1,218 @@
+//! Encodes the queries and outcomes that a gateway and a leader exchange. They are never stored on
+//! disk. The encoding of a single query or reply is defined in `streams`.
+//!
+//! ```text
+//! queries   count u32, each: length u32, query; then, unless it is 0, splits u16
+//! outcome   0, count u32, each: length u32, reply
+//!           | 1 not the leader, then 0 | 1, leader u64
+//!           | 2 lost
+//!
+//! follower's read   term u64, 0 | 1 + answers up to u64, queries
+//! reply to a read   outcome | 3 delegated, index u64, stamp u64
+//! ```
+
+use base::{Fields, NodeId};
+use bytes::{BufMut, Bytes, BytesMut};
+use streams::command::Stamp;
+use streams::query::Query;
+use streams::reply::{Entry, Reply};
+
+use crate::requests::queued::{Follower, Queries, ReadReply, RequestError, RunOutcome};
+
+/// The tags of an outcome.
+const REPLIES: u8 = 0;
+const NOT_LEADER: u8 = 1;
+const LOST: u8 = 2;
+
+/// The tag of a reply that leaves the queries to the follower.
+const DELEGATED: u8 = 3;
+
+/// A message from a peer doesn't decode.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("cannot decode a gateway's message")]
+pub struct Malformed;
+
+pub fn encode_outcome(outcome: &RunOutcome) -> Bytes {
+    let mut out = BytesMut::new();
+    match outcome {
+        Ok(replies) => {
+            out.put_u8(REPLIES);
+            put_list(&mut out, replies.iter().map(Reply::<Entry>::encode));
+        }
+        Err(RequestError::NotLeader(None)) => out.put_slice(&[NOT_LEADER, 0]),
+        Err(RequestError::NotLeader(Some(leader))) => {
+            out.put_slice(&[NOT_LEADER, 1]);
+            out.put_u64_le(leader.0);
+        }
+        Err(RequestError::OutcomeUnknown) => out.put_u8(LOST),
+    }
+    out.freeze()
+}
+
+pub(crate) fn decode_outcome(bytes: Bytes) -> Result<RunOutcome, Malformed> {
+    match bytes.first().copied() {
+        Some(REPLIES) => {
+            let reply = |bytes: &Bytes| Reply::<Entry>::decode(bytes).map_err(|_| Malformed);
+            match list(&bytes.slice(1..), reply)? {
+                (replies, []) => Ok(Ok(replies)),
+                _ => Err(Malformed),
+            }
+        }
+        Some(NOT_LEADER) => match &bytes[1..] {
+            [0] => Ok(Err(RequestError::NotLeader(None))),
+            [1, leader @ ..] => {
+                let leader = leader.try_into().map_err(|_| Malformed)?;
+                Ok(Err(RequestError::NotLeader(Some(NodeId(u64::from_le_bytes(leader))))))
+            }
+            _ => Err(Malformed),
+        },
+        Some(LOST) if bytes.len() == 1 => Ok(Err(RequestError::OutcomeUnknown)),
+        _ => Err(Malformed),
+    }
+}
+
+pub(crate) fn encode_queries(queries: &Queries) -> Bytes {
+    let mut out = BytesMut::new();
+    put_queries(&mut out, queries);
+    out.freeze()
+}
+
+fn put_queries(out: &mut BytesMut, queries: &Queries) {
+    put_list(out, queries.list.iter().map(Query::encode));
+    if queries.splits > 0 {
+        out.put_u16_le(queries.splits);
+    }
+}
+
+pub fn decode_queries(bytes: Bytes) -> Result<Queries, Malformed> {
+    let (list, rest) = list(&bytes, |bytes| Query::decode(bytes).map_err(|_| Malformed))?;
+    match *rest {
+        [] => Ok(Queries { splits: 0, list }),
+        [low, high] if [low, high] != [0, 0] => {
+            Ok(Queries { splits: u16::from_le_bytes([low, high]), list })
+        }
+        _ => Err(Malformed),
+    }
+}
+
+pub(crate) fn encode_follower_read(follower: &Follower, queries: &Queries) -> Bytes {
+    let mut out = BytesMut::new();
+    out.put_u64_le(follower.term);
+    out.put_u8(u8::from(follower.answers_up_to.is_some()));
+    if let Some(index) = follower.answers_up_to {
+        out.put_u64_le(index);
+    }
+    put_queries(&mut out, queries);
+    out.freeze()
+}
+
+/// Decodes a read that `node` has sent.
+pub fn decode_follower_read(node: NodeId, bytes: &Bytes) -> Result<(Follower, Queries), Malformed> {
+    let mut fields = Fields::new(bytes, Malformed);
+    let term = fields.u64()?;
+    let answers_up_to = match fields.u8()? {
+        0 => None,
+        1 => Some(fields.u64()?),
+        _ => return Err(Malformed),
+    };
+    Ok((Follower { node, term, answers_up_to }, decode_queries(bytes.slice_ref(fields.rest()))?))
+}
+
+pub fn encode_read_reply(reply: Result<ReadReply, RequestError>) -> Bytes {
+    match reply {
+        Ok(ReadReply::Delegated { index, stamp }) => {
+            [&[DELEGATED][..], &index.to_le_bytes(), &stamp.now_ms.to_le_bytes()].concat().into()
+        }
+        Ok(ReadReply::Replies(replies)) => encode_outcome(&Ok(replies)),
+        Err(error) => encode_outcome(&Err(error)),
+    }
+}
+
+pub(crate) fn decode_read_reply(
+    bytes: Bytes,
+) -> Result<Result<ReadReply, RequestError>, Malformed> {
+    let Some(rest) = bytes.strip_prefix(&[DELEGATED]) else {
+        return Ok(decode_outcome(bytes)?.map(ReadReply::Replies));
+    };
+    let mut fields = Fields::new(rest, Malformed);
+    let index = fields.u64()?;
+    let stamp = Stamp { now_ms: fields.u64()? };
+    if !fields.rest().is_empty() {
+        return Err(Malformed);
+    }
+    Ok(Ok(ReadReply::Delegated { index, stamp }))
+}
+
+fn put_list(out: &mut BytesMut, items: impl ExactSizeIterator<Item = Bytes>) {
+    let length = |length: usize| u32::try_from(length).expect("a message is far below 4 GiB");
+    out.put_u32_le(length(items.len()));
+    for item in items {
+        out.put_u32_le(length(item.len()));
+        out.put_slice(&item);
+    }
+}
+
+/// Decodes a list, and returns the bytes behind it, too.
+fn list<T>(
+    bytes: &Bytes,
+    read: impl Fn(&Bytes) -> Result<T, Malformed>,
+) -> Result<(Vec<T>, &[u8]), Malformed> {
+    let mut fields = Fields::new(bytes, Malformed);
+    let mut items = Vec::new();
+    for _ in 0..fields.u32()? {
+        items.push(read(&bytes.slice_ref(fields.bytes()?))?);
+    }
+    Ok((items, fields.rest()))
+}
+
+#[cfg(test)]
+mod tests {
+    use base::EntryId;
+    use streams::error::Refusal;
+
+    use super::*;
+
+    #[test]
+    fn messages_round_trip_and_truncated_ones_are_refused() {
+        let entry = Entry { id: EntryId::new(7, 9), fields: Some(streams::Texts::of(["f"])) };
+        let replies = vec![Reply::Ok, Reply::Entries(vec![entry]), Reply::Refused(Refusal::Stale)];
+        for outcome in [
+            Ok(replies),
+            Ok(Vec::new()),
+            Err(RequestError::NotLeader(None)),
+            Err(RequestError::NotLeader(Some(NodeId(3)))),
+            Err(RequestError::OutcomeUnknown),
+        ] {
+            let bytes = encode_outcome(&outcome);
+            assert_eq!(decode_outcome(bytes.clone()), Ok(outcome));
+            for cut in 0..bytes.len() {
+                assert_eq!(decode_outcome(bytes.slice(..cut)), Err(Malformed), "cut at {cut}");
+            }
+        }
+        let queries = vec![Query::KeysCount, Query::Length { key: Bytes::from_static(b"k") }];
+        let after_split = Queries { splits: 3, list: queries.clone() };
+        assert_eq!(decode_queries(encode_queries(&after_split)), Ok(after_split));
+        let queries = Queries { splits: 0, list: queries };
+        let bytes = encode_queries(&queries);
+        assert_eq!(decode_queries(bytes.clone()), Ok(queries));
+        for cut in 0..bytes.len() {
+            assert_eq!(decode_queries(bytes.slice(..cut)), Err(Malformed), "cut at {cut}");
+        }
+    }
+
+    #[test]
+    fn the_read_of_a_follower_and_its_delegation_have_the_documented_bytes() {
+        let follower = Follower { node: NodeId(2), term: 7, answers_up_to: Some(9) };
+        let read = encode_follower_read(&follower, &Queries::default());
+        assert_eq!(&read[..], b"\x07\0\0\0\0\0\0\0\x01\x09\0\0\0\0\0\0\0\0\0\0\0");
+        assert_eq!(decode_follower_read(NodeId(2), &read), Ok((follower, Queries::default())));
+        let cut = |length| decode_follower_read(NodeId(2), &read.slice(..length));
+        assert!((0..read.len()).all(|length| cut(length).is_err()));
+
+        let delegated = Ok(ReadReply::Delegated { index: 5, stamp: Stamp { now_ms: 6 } });
+        let reply = encode_read_reply(delegated.clone());
+        assert_eq!(&reply[..], b"\x03\x05\0\0\0\0\0\0\0\x06\0\0\0\0\0\0\0");
+        assert_eq!(decode_read_reply(reply.clone()), Ok(delegated));
+        assert!((0..reply.len()).all(|length| decode_read_reply(reply.slice(..length)).is_err()));
+    }
+}

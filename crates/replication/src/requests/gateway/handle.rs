@@ -1,0 +1,175 @@
+//! Passes requests to a shard's gateway, and limits the bytes of commands pending in all gateways
+//! of a node.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use shard_api::{Outcome, ProposeError, SendState, Turn};
+use streams::command::Command;
+use streams::query::Query;
+use tokio::sync::{mpsc, oneshot};
+use topology::ShardMap;
+
+use crate::requests::queued::Caller;
+
+/// A request of a client, on its way to a gateway.
+pub enum Request {
+    Write { command: Command, answer: oneshot::Sender<Outcome>, send_state: SendState, turn: Turn },
+    Read { query: Query, caller: Caller, answer: oneshot::Sender<Outcome> },
+}
+
+impl Request {
+    /// A command of the node itself, and the receiver of its reply.
+    pub fn own(command: Command) -> (Self, oneshot::Receiver<Outcome>) {
+        let (answer, answered) = oneshot::channel();
+        (
+            Self::Write {
+                command,
+                answer,
+                send_state: SendState::default(),
+                turn: Turn::default(),
+            },
+            answered,
+        )
+    }
+
+    /// Answers in the place of a shard.
+    pub fn answer(self, outcome: Outcome) {
+        if let (Self::Write { turn, .. }, Err(error)) = (&self, &outcome) {
+            turn.note_failed(error);
+        }
+        let (Self::Write { answer, .. } | Self::Read { answer, .. }) = self;
+        drop(answer.send(outcome));
+    }
+}
+
+/// A message for a gateway.
+pub enum GatewayRequest {
+    Write {
+        command: Command,
+        answer: oneshot::Sender<Outcome>,
+        bytes: usize,
+        send_state: SendState,
+        turn: Turn,
+    },
+    Read {
+        query: Query,
+        caller: Caller,
+        answer: oneshot::Sender<Outcome>,
+    },
+    Split(Box<NextMap>),
+}
+
+/// The map after the next split of a gateway's shard.
+pub struct NextMap {
+    pub map: ShardMap,
+    /// The gateway of the new shard.
+    pub new: Handle,
+}
+
+/// Memory that a pending command takes in addition to its own bytes: the request and the pending
+/// reply at the client's connection, the record in the gateway, and the place in a run. Measured as
+/// the growth of a leader without followers for each of 50,000 XADD of 100 bytes over 100
+/// connections: 1,404 bytes, the command included.
+pub const PENDING_OVERHEAD_BYTES: usize = 1_300;
+
+/// With so many bytes pending, a gateway is *crowded*: some 3,600 small commands. They fill all calls that
+/// it may have in flight, and are fewer than its backlog ever refuses.
+const CROWDED_BYTES: usize = 5 << 20;
+
+/// Limits the bytes of commands pending in all gateways of a node, and counts those of one.
+pub struct Budget {
+    used: Arc<AtomicUsize>,
+    used_here: AtomicUsize,
+    bytes_max: usize,
+}
+
+impl Budget {
+    pub fn new(bytes_max: usize) -> Arc<Self> {
+        Arc::new(Self { used: Arc::default(), used_here: AtomicUsize::new(0), bytes_max })
+    }
+
+    /// The same budget, for a further gateway.
+    pub fn share(&self) -> Arc<Self> {
+        Arc::new(Self {
+            used: self.used.clone(),
+            used_here: AtomicUsize::new(0),
+            bytes_max: self.bytes_max,
+        })
+    }
+
+    pub fn take(&self, bytes: usize) -> bool {
+        self.used_here.fetch_add(bytes, Ordering::Relaxed);
+        let before = self.used.fetch_add(bytes, Ordering::Relaxed);
+        // A command larger than the whole budget is accepted while nothing else is pending.
+        if before > 0 && before.saturating_add(bytes) > self.bytes_max {
+            self.give_back(bytes);
+            return false;
+        }
+        true
+    }
+
+    pub(crate) fn give_back(&self, bytes: usize) {
+        self.used_here.fetch_sub(bytes, Ordering::Relaxed);
+        self.used.fetch_sub(bytes, Ordering::Relaxed);
+    }
+
+    /// Half of the budget is kept for clients that have nothing pending.
+    fn is_crowded(&self) -> bool {
+        self.used_here.load(Ordering::Relaxed) >= CROWDED_BYTES
+            || self.used.load(Ordering::Relaxed) >= self.bytes_max / 2
+    }
+}
+
+/// Sends requests to a gateway.
+#[derive(Clone)]
+pub struct Handle {
+    requests: mpsc::UnboundedSender<GatewayRequest>,
+    budget: Arc<Budget>,
+}
+
+impl Handle {
+    pub fn new(budget: Arc<Budget>) -> (Self, mpsc::UnboundedReceiver<GatewayRequest>) {
+        let (requests, receiver) = mpsc::unbounded_channel();
+        (Self { requests, budget }, receiver)
+    }
+
+    pub fn write(
+        &self,
+        command: Command,
+        answer: oneshot::Sender<Outcome>,
+        send_state: SendState,
+        turn: Turn,
+    ) {
+        let bytes = command.approximate_bytes();
+        if !self.budget.take(bytes + PENDING_OVERHEAD_BYTES) {
+            let over =
+                ProposeError::Overloaded("memory for pending commands is exhausted on this node");
+            turn.note_failed(&over);
+            drop(answer.send(Err(over)));
+            return;
+        }
+        turn.note_crowded(self.budget.is_crowded());
+        let request = GatewayRequest::Write { command, answer, bytes, send_state, turn };
+        if self.requests.send(request).is_err() {
+            // The node is stopping. The sender of the reply is dropped with the request.
+            self.budget.give_back(bytes + PENDING_OVERHEAD_BYTES);
+        }
+    }
+
+    pub fn send(&self, request: Request) {
+        match request {
+            Request::Write { command, answer, send_state, turn } => {
+                self.write(command, answer, send_state, turn)
+            }
+            Request::Read { query, caller, answer } => {
+                drop(self.requests.send(GatewayRequest::Read { query, caller, answer }));
+            }
+        }
+    }
+
+    /// Has the gateway switch the node's routing to the next map.
+    pub fn split(&self, next: NextMap) {
+        drop(self.requests.send(GatewayRequest::Split(Box::new(next))));
+    }
+}

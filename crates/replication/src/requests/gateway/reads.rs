@@ -1,0 +1,228 @@
+//! The reads of a gateway. Those that arrive while a call is in flight share the next one.
+//!
+//! There is only one call at a time, because the leader answers only the first queries of a call if
+//! the replies are large. A second call could answer later queries from an earlier state than the
+//! repeated ones, or its queries would have to wait for them.
+//!
+//! Reads that wait for this node's store leave their call, and hold back only the later reads of
+//! their own caller.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use base::{Feature, NodeId};
+use futures::future::Either;
+use shard_api::{Outcome, ProposeError};
+use streams::error::Refusal;
+use streams::query::Query;
+use streams::reply::Reply;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::calls::{ask_own_leader, call_reads};
+use super::handle::Request;
+use super::own_replica::{Answered, ReadCall};
+use super::{CallResult, Gateway, GatewaySetup, own_replica};
+use crate::limits::MESSAGE_BYTES;
+use crate::requests::queued::{Caller, Follower, Queries, ReadOutcome, RequestError};
+use crate::requests::shard::Shard;
+
+/// The most queries in one call: all their replies come in one message.
+const QUERIES_MAX: usize = 1024;
+
+pub(super) struct PendingRead {
+    pub(super) query: Query,
+    pub(super) caller: Caller,
+    /// `None` once answered, which includes a deadline that passed while the call was in flight.
+    pub(super) waiter: Option<oneshot::Sender<Outcome>>,
+    pub(super) deadline: Instant,
+}
+
+impl PendingRead {
+    /// Whether a client still waits for the reply.
+    pub(super) fn is_open(&self) -> bool {
+        self.waiter.as_ref().is_some_and(|waiter| !waiter.is_closed())
+    }
+
+    /// Returns once no client waits for the reply.
+    pub(super) async fn abandoned(&mut self) {
+        if let Some(waiter) = &mut self.waiter {
+            waiter.closed().await;
+        }
+    }
+
+    pub(super) fn answer(&mut self, outcome: Outcome) {
+        if let Some(waiter) = self.waiter.take() {
+            drop(waiter.send(outcome));
+        }
+    }
+}
+
+/// The unanswered reads. Each list is in the order of their deadlines.
+#[derive(Default)]
+pub(super) struct ReadQueue {
+    /// The reads of the call in flight.
+    pub(super) sent: Vec<PendingRead>,
+    pub(super) waiting: VecDeque<PendingRead>,
+    /// The callers that have cold reads, each with its later reads. The cold ones have earlier
+    /// deadlines and end by them, so these need no watching.
+    pub(super) held_back: BTreeMap<Caller, Vec<PendingRead>>,
+    /// The number of the latest call. Results of earlier calls are ignored.
+    pub(super) call: u64,
+    /// Whether the replies to the last call were above [`own_replica::LARGE_BYTES`].
+    has_large_replies: bool,
+}
+
+impl ReadQueue {
+    /// Whether reads wait although no call is in flight.
+    pub(super) fn needs_call(&self) -> bool {
+        self.sent.is_empty() && !self.waiting.is_empty()
+    }
+
+    /// The earliest deadline.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        let is_unanswered = |one: &&PendingRead| one.waiter.is_some();
+        let firsts =
+            [self.sent.iter().find(is_unanswered), self.waiting.iter().find(is_unanswered)];
+        firsts.into_iter().flatten().map(|one| one.deadline).min()
+    }
+
+    /// Puts the reads in flight back into the queue, and ignores the result of their call.
+    pub(super) fn send_again(&mut self) {
+        self.call += 1;
+        let sent = std::mem::take(&mut self.sent);
+        self.put_back(sent);
+    }
+
+    /// Puts reads back into the queue, before the later ones of their callers.
+    pub(super) fn put_back(&mut self, reads: Vec<PendingRead>) {
+        let are_earliest = match (reads.last(), self.waiting.front()) {
+            (Some(last), Some(next)) => last.deadline <= next.deadline,
+            (None, _) | (_, None) => true,
+        };
+        reads.into_iter().rev().for_each(|one| self.waiting.push_front(one));
+        if !are_earliest {
+            self.waiting.make_contiguous().sort_by_key(|one| one.deadline);
+        }
+    }
+
+    /// Answers the reads whose deadline has passed. The call in flight continues for the others.
+    pub(super) fn expire(&mut self, now: Instant) {
+        let is_late = |one: &&mut PendingRead| one.deadline <= now;
+        let sent = self.sent.iter_mut().take_while(is_late);
+        let late = sent.chain(self.waiting.iter_mut().take_while(is_late));
+        late.for_each(|one| one.answer(Err(ProposeError::Expired)));
+        // Without a leader, nothing else removes answered reads.
+        while self.waiting.pop_front_if(|one| one.waiter.is_none()).is_some() {}
+    }
+
+    /// Removes all reads, to be sent by other gateways.
+    pub(super) fn take_requests(&mut self) -> impl Iterator<Item = Request> {
+        self.send_again();
+        let reads = self.waiting.drain(..);
+        reads.filter_map(|PendingRead { query, caller, waiter, .. }| {
+            Some(Request::Read { query, caller, answer: waiter? })
+        })
+    }
+
+    /// Starts a call with as many reads as fit into a message, and returns their queries. `None` if
+    /// all clients have gone or are held back.
+    fn begin_call(&mut self) -> Option<Vec<Query>> {
+        self.waiting.retain(PendingRead::is_open);
+        let mut bytes = 0;
+        while bytes < MESSAGE_BYTES
+            && self.sent.len() < QUERIES_MAX
+            && let Some(read) = self.waiting.pop_front()
+        {
+            if let Some(held_back) = self.held_back.get_mut(&read.caller) {
+                held_back.push(read);
+                continue;
+            }
+            bytes += read.query.approximate_bytes();
+            self.sent.push(read);
+        }
+        self.call += 1;
+        (!self.sent.is_empty()).then(|| self.sent.iter().map(|one| one.query.clone()).collect())
+    }
+}
+
+impl Gateway {
+    /// Lets connections write their replies and read their sockets once before the next call leaves,
+    /// so that more reads share its round trip. Commands never wait for this.
+    pub(super) async fn gather_reads(&mut self) {
+        if self.reads.needs_call() && self.writes.is_empty() {
+            tokio::task::yield_now().await;
+            self.accept_queued(None);
+        }
+    }
+
+    /// Sends waiting reads to the leader in one call.
+    pub(super) fn send_reads(&mut self, target: NodeId) {
+        let Some(list) = self.reads.begin_call() else { return };
+        let queries = Arc::new(Queries { splits: self.splits(), list });
+        let callers = self.reads.sent.iter().map(|one| one.caller).collect();
+        let reads = ReadCall { queries, callers };
+        let results = self.result_sender.clone();
+        let call = self.reads.call;
+        let answered = if let Some(here) = self.setup.route.here() {
+            Either::Left(ask_own_leader(here.clone(), reads))
+        } else {
+            let router = self.setup.router.clone();
+            let shard = self.setup.shard;
+            let replica = self.offer_replica(&reads.queries);
+            Either::Right(call_reads(router, target, shard, reads, replica))
+        };
+        shard_api::tasks::spawn(async move {
+            let result = match answered.await {
+                Ok(Answered::All(replies)) => CallResult::Reads { call, outcome: Ok(replies) },
+                Ok(Answered::Partly(replies, confirmed)) => {
+                    CallResult::ColdReads { call, replies, confirmed }
+                }
+                Err(failed) => CallResult::Reads { call, outcome: Err(failed) },
+            };
+            drop(results.send(result));
+        });
+    }
+
+    /// This node's replica with its state for the leader, if the format lets a follower take part in
+    /// its reads.
+    fn offer_replica(&self, queries: &Queries) -> Option<(Follower, Arc<Shard>)> {
+        let GatewaySetup { router, route, origin, .. } = &self.setup;
+        if !router.format.has(Feature::ReadsByTerm) {
+            return None;
+        }
+        let replica = route.replica()?;
+        let expects_large = self.reads.has_large_replies;
+        let follower =
+            own_replica::describe(origin.node, &replica.group, &queries.list, expects_large)?;
+        Some((follower, replica.clone()))
+    }
+
+    pub(super) fn handle_reads(&mut self, call: u64, outcome: ReadOutcome) {
+        if call != self.reads.call {
+            return;
+        }
+        match outcome {
+            Ok(replies) if replies.contains(&Reply::Refused(Refusal::ShardSplit)) => {
+                self.is_map_outdated = true;
+            }
+            Ok(replies) if (1..=self.reads.sent.len()).contains(&replies.len()) => {
+                // Only a follower needs to know.
+                self.reads.has_large_replies = self.setup.route.here().is_none()
+                    && replies.iter().map(Reply::approximate_bytes).sum::<usize>()
+                        >= own_replica::LARGE_BYTES;
+                // If the replies are large, the leader answers only the first queries.
+                let answered = self.reads.sent.drain(..replies.len());
+                answered.zip(replies).for_each(|(mut one, reply)| one.answer(Ok(reply)));
+            }
+            failed => {
+                self.setup.route.refused(match failed {
+                    Err(RequestError::NotLeader(leader)) => leader,
+                    Ok(_) | Err(RequestError::OutcomeUnknown) => None,
+                });
+                self.setup.route.pause();
+            }
+        }
+        self.reads.send_again();
+    }
+}

@@ -1,0 +1,267 @@
+//! Proposes a shard's commands at its leader. Queued runs share one log entry, up to a limit in
+//! bytes; it is encoded once. [`Pace`] decides when it leaves. No run is answered before its entry
+//! is committed and applied here. Group reads that find nothing need no log entry: see
+//! [`EmptyReads`]. Standing reads join the log entry that appends something for them.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::NodeId;
+use base::planted::{Bug, is_planted};
+use futures::StreamExt;
+use futures::stream::FuturesOrdered;
+use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader};
+use openraft::impls::ProgressResponder;
+use openraft::raft::ClientWriteResult;
+use replica::machine::data::Data;
+use replica::runtime::types::{Proposal, TypeConfig};
+use shard_api::format::InUse;
+use streams::reply::{Entry, Reply};
+use streams::{Batch, Rules, SessionId};
+use tokio::sync::{mpsc, oneshot};
+
+use crate::group::shard::Group;
+use crate::peers::clock::LeaderClock;
+use crate::requests::block_check::BlockCheck;
+use crate::requests::empty_reads::EmptyReads;
+use crate::requests::pace::{Pace, Waiting};
+use crate::requests::queued::{QueuedRun, RequestError};
+use crate::requests::waits::serve::StandingReads;
+
+/// The most log entries of a shard in flight at once. With one, the disk would be idle while the
+/// next entry is built; with many, entries would be small.
+const ENTRIES_IN_FLIGHT_MAX: usize = 3;
+
+/// Bytes of commands in one log entry, which limits what a follower receives at once. The last run
+/// may exceed it.
+const ENTRY_BYTES: usize = 1 << 20;
+
+/// Longest pause before the next attempt, without a lease or while checkpoints are behind.
+const RETRY: Duration = Duration::from_millis(20);
+
+/// How often refused log entries are proposed again before their gateways look for another leader.
+const ATTEMPTS: u32 = 25;
+
+/// Proposes the commands of one shard.
+pub struct Proposer {
+    group: Group,
+    clock: Arc<LeaderClock>,
+    arriving: mpsc::UnboundedReceiver<QueuedRun>,
+    waiting: VecDeque<QueuedRun>,
+    pace: Pace,
+    /// How many runs of each session are queued or in flight.
+    unapplied: BTreeMap<SessionId, usize>,
+    empty_reads: EmptyReads,
+    standing_reads: StandingReads,
+    block_check: BlockCheck,
+    format: InUse,
+    /// The rules that the shard is known to have applied.
+    rules: Rules,
+    refusals: u32,
+}
+
+type Written = Result<ClientWriteResult<TypeConfig>, oneshot::error::RecvError>;
+
+impl Proposer {
+    pub fn new(
+        group: Group,
+        clock: Arc<LeaderClock>,
+        arriving: mpsc::UnboundedReceiver<QueuedRun>,
+        empty_reads: EmptyReads,
+        standing_reads: StandingReads,
+        block_check: BlockCheck,
+        format: InUse,
+    ) -> Self {
+        Self {
+            group,
+            clock,
+            arriving,
+            waiting: VecDeque::new(),
+            pace: Pace::default(),
+            unapplied: BTreeMap::new(),
+            empty_reads,
+            standing_reads,
+            block_check,
+            format,
+            rules: Rules::default(),
+            refusals: 0,
+        }
+    }
+
+    /// Runs until all senders of `arriving` are dropped.
+    pub async fn run(mut self) {
+        let mut in_flight = FuturesOrdered::new();
+        let mut refused: Vec<QueuedRun> = Vec::new();
+        loop {
+            // Refused runs return to the front of the queue once all log entries behind them are
+            // answered.
+            if in_flight.is_empty() && !refused.is_empty() {
+                self.put_back(std::mem::take(&mut refused)).await;
+            }
+            let pressed = self.is_pressed();
+            while !pressed
+                && refused.is_empty()
+                && in_flight.len() < ENTRIES_IN_FLIGHT_MAX
+                && self.pace.is_due(self.waiting_commands(), in_flight.len())
+            {
+                in_flight.push_back(self.propose().await);
+            }
+            tokio::select! {
+                biased;
+                Some((runs, written)) = in_flight.next(), if !in_flight.is_empty() => {
+                    refused.extend(self.finish(runs, written));
+                }
+                () = tokio::time::sleep(RETRY), if pressed => {}
+                run = self.arriving.recv() => {
+                    let Some(run) = run else { return };
+                    self.take(run);
+                    while let Ok(run) = self.arriving.try_recv() {
+                        self.take(run);
+                    }
+                }
+                found = self.empty_reads.confirmed() => {
+                    found.into_iter().for_each(|run| self.push(run));
+                }
+            }
+        }
+    }
+
+    /// The queued commands, as far as they go into the next log entry.
+    fn waiting_commands(&self) -> Waiting {
+        Waiting::of(self.waiting.iter().map(|one| (one.run.commands.len(), one.bytes)))
+    }
+
+    /// Accepts a run. Group reads that find nothing need no log entry, unless earlier runs of their
+    /// gateway are still unapplied.
+    fn take(&mut self, run: QueuedRun) {
+        let has_unapplied = self.unapplied.contains_key(&run.run.origin.session());
+        let run = if has_unapplied { Some(run) } else { self.empty_reads.accept(run) };
+        if let Some(run) = run {
+            self.push(run);
+        }
+    }
+
+    /// Queues a run behind everything that its gateway sent before.
+    fn push(&mut self, run: QueuedRun) {
+        let mut runs = self.empty_reads.remove(&run.run.origin);
+        runs.push(run);
+        let unapplied = self.unapplied.entry(runs[0].run.origin.session()).or_default();
+        if *unapplied == 0 {
+            runs[0].run.skips = self.empty_reads.skips(&runs[0].run);
+        }
+        *unapplied += runs.len();
+        self.waiting.extend(runs);
+    }
+
+    /// Removes answered runs from the counts of unapplied ones.
+    fn count_answered(&mut self, runs: &[QueuedRun]) {
+        for run in runs {
+            let session = run.run.origin.session();
+            if let Some(count) = self.unapplied.get_mut(&session) {
+                *count -= 1;
+                if *count == 0 {
+                    self.unapplied.remove(&session);
+                }
+            }
+        }
+    }
+
+    /// Whether queued runs must wait until checkpoints have caught up. Meanwhile the gateways'
+    /// budgets fill up, and clients receive an error that this node is overloaded.
+    fn is_pressed(&self) -> bool {
+        !self.waiting.is_empty() && self.group.replica.is_pressed()
+    }
+
+    /// The rules for the next log entry: those of the cluster's format, until the shard has them.
+    fn new_rules(&mut self) -> Rules {
+        let allowed = Rules::of(self.format.get());
+        if self.rules < allowed {
+            self.rules = self.group.replica.with(|data: &mut Data| data.state().rules());
+        }
+        if self.rules < allowed { allowed } else { Rules::default() }
+    }
+
+    /// Builds a log entry from queued runs and passes it to openraft.
+    async fn propose(&mut self) -> impl Future<Output = (Vec<QueuedRun>, Written)> + Send + use<> {
+        let mut runs = Vec::new();
+        let mut bytes = 0;
+        while bytes < ENTRY_BYTES {
+            let Some(waiting) = self.waiting.pop_front() else { break };
+            bytes += waiting.bytes;
+            runs.push(waiting);
+        }
+        self.pace.sent(runs.iter().map(|one| one.run.commands.len()).sum());
+        for read in self.standing_reads.behind(&runs) {
+            *self.unapplied.entry(read.run.origin.session()).or_default() += 1;
+            runs.push(read);
+        }
+        // The batch borrows the runs: they are needed again if the log entry is refused.
+        let lent = runs.iter_mut().map(|one| std::mem::take(&mut one.run)).collect();
+        let mut batch = Batch { stamp: self.clock.stamp(), rules: self.new_rules(), runs: lent };
+        batch.runs.iter_mut().for_each(|run| self.group.slots.check(&mut run.commands));
+        self.block_check.refuse_lost(&mut batch).await;
+        if is_planted(Bug::TrimBeforeCommit) {
+            self.group.replica.with(|data: &mut Data| data.trim_early(&batch));
+        }
+        let proposal = Proposal(batch.encode());
+        runs.iter_mut().zip(batch.runs).for_each(|(one, run)| one.run = run);
+        let (responder, written) = ProgressResponder::complete_only();
+        // If openraft's core has ended, the responder is dropped, and `written` returns an error.
+        drop(self.group.raft.client_write_ff(proposal, Some(responder)).await);
+        async move { (runs, written.await) }
+    }
+
+    /// Answers the runs of a log entry. Returns those that must be proposed again.
+    fn finish(&mut self, runs: Vec<QueuedRun>, written: Written) -> Vec<QueuedRun> {
+        self.block_check.finished();
+        match written {
+            Ok(Ok(response)) => {
+                self.refusals = 0;
+                self.count_answered(&runs);
+                answer(runs, Arc::unwrap_or_clone(response.data.0).runs);
+                Vec::new()
+            }
+            Ok(Err(ClientWriteError::ForwardToLeader(forward))) => {
+                if forward.reason == ForwardReason::LeaseExpired && self.refusals < ATTEMPTS {
+                    return runs;
+                }
+                self.count_answered(&runs);
+                fail(runs, RequestError::NotLeader(leader_of(&forward)));
+                Vec::new()
+            }
+            // A change of leaders discarded the log entry, or openraft's core has ended: the entry
+            // may be in the log.
+            Ok(Err(_)) | Err(_) => {
+                self.count_answered(&runs);
+                fail(runs, RequestError::OutcomeUnknown);
+                Vec::new()
+            }
+        }
+    }
+
+    async fn put_back(&mut self, refused: Vec<QueuedRun>) {
+        self.refusals += 1;
+        refused.into_iter().rev().for_each(|one| self.waiting.push_front(one));
+        // A new leader has no lease until the first replies arrive, usually within milliseconds.
+        drop(tokio::time::timeout(RETRY, self.group.lease_renewed()).await);
+    }
+}
+
+fn leader_of(forward: &ForwardToLeader<TypeConfig>) -> Option<NodeId> {
+    forward.leader_id.map(NodeId)
+}
+
+fn fail(runs: Vec<QueuedRun>, failed: RequestError) {
+    for one in runs {
+        drop(one.answer.send(Err(failed.clone())));
+    }
+}
+
+/// Sends each run the replies to its commands.
+fn answer(runs: Vec<QueuedRun>, replies: Vec<Vec<Reply<Entry>>>) {
+    let mut replies = replies.into_iter();
+    for one in runs {
+        drop(one.answer.send(replies.next().ok_or(RequestError::OutcomeUnknown)));
+    }
+}

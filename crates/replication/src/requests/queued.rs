@@ -1,0 +1,117 @@
+//! Requests that wait at a shard's leader, and their outcomes.
+
+use std::sync::Arc;
+
+use base::NodeId;
+use streams::CommandRun;
+use streams::command::Stamp;
+use streams::query::Query;
+use streams::reply::{Entry, Reply};
+use tokio::sync::oneshot;
+
+/// A run of commands from one gateway that waits to be proposed.
+pub struct QueuedRun {
+    pub run: CommandRun,
+    pub bytes: usize,
+    /// If dropped without a reply, the outcome of the run is unknown.
+    pub answer: oneshot::Sender<RunOutcome>,
+}
+
+/// Queries sent in one request.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Queries {
+    /// As [`CommandRun::splits`].
+    pub splits: u16,
+    pub list: Vec<Query>,
+}
+
+/// The task that has sent a query: a connection, or a call of the gRPC API. The queries of one
+/// caller to one shard see states in the order in which they were sent. Those of different callers
+/// may overtake each other.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Caller(Option<tokio::task::Id>);
+
+impl Caller {
+    /// The running task. All code outside of tasks is one caller.
+    pub fn current() -> Self {
+        Self(tokio::task::try_id())
+    }
+}
+
+/// Queries that wait to be answered.
+pub struct ReadRequest {
+    pub queries: Arc<Queries>,
+    pub asker: Asker,
+    pub answer: oneshot::Sender<Result<ReadReply, RequestError>>,
+}
+
+/// The gateway that has sent queries to the leader.
+#[derive(Clone, Copy, Debug)]
+pub enum Asker {
+    /// The leader's own.
+    Leader,
+    Follower(Follower),
+    /// The gateway of a node which has no replica, or uses an older format.
+    Other,
+}
+
+impl Asker {
+    pub fn follower(self) -> Option<Follower> {
+        match self {
+            Self::Follower(follower) => Some(follower),
+            Self::Leader | Self::Other => None,
+        }
+    }
+
+    /// Whether the gateway answers from its own replica if that must have this log entry.
+    pub(crate) fn answers_at(self, index: u64) -> bool {
+        match self {
+            Self::Leader => true,
+            Self::Follower(follower) => follower.answers_up_to.is_some_and(|up_to| up_to >= index),
+            Self::Other => false,
+        }
+    }
+}
+
+/// A follower's replica, at a moment after the reads of its clients had arrived.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Follower {
+    pub node: NodeId,
+    pub term: u64,
+    /// The follower offers to answer the queries itself if they need no later log entry than this.
+    pub(crate) answers_up_to: Option<u64>,
+}
+
+/// A leader's reply to queries.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ReadReply {
+    /// The replies to the first queries.
+    Replies(Vec<Reply<Entry>>),
+    /// The gateway answers them as of `stamp`, once its replica has the log entry at `index`.
+    Delegated { index: u64, stamp: Stamp },
+}
+
+impl ReadReply {
+    /// The replies to a request that made no offer.
+    pub(crate) fn replies(self) -> ReadOutcome {
+        match self {
+            Self::Replies(replies) => Ok(replies),
+            Self::Delegated { .. } => Err(RequestError::OutcomeUnknown),
+        }
+    }
+}
+
+/// Why a request has no replies.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RequestError {
+    /// This node doesn't lead the shard; the given one may. The run was certainly not proposed.
+    NotLeader(Option<NodeId>),
+    /// The run may be in the log.
+    OutcomeUnknown,
+}
+
+/// The replies to the commands of a run, or why there are none.
+pub(crate) type RunOutcome = Result<Vec<Reply<Entry>>, RequestError>;
+
+/// The replies to queries sent in one request, or why there are none.
+pub(crate) type ReadOutcome = Result<Vec<Reply<Entry>>, RequestError>;

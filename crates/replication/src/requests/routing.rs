@@ -1,0 +1,165 @@
+//! The map by which this node routes requests, and the gateway of each shard. Finding a request's
+//! gateway and queuing it there happen under one lock, so no request can overtake an earlier one
+//! while a split changes the map.
+
+use base::ShardId;
+use bytes::Bytes;
+use futures::future::join_all;
+use parking_lot::{RwLock, RwLockReadGuard};
+use shard_api::{Outcome, ProposeError};
+use streams::command::{Command, Step};
+use streams::error::Refusal;
+use streams::reply::Reply;
+use tokio::sync::{oneshot, watch};
+use topology::ShardMap;
+
+use crate::requests::gateway::handle::{Handle, Request};
+
+/// The routing of one node.
+pub struct Routing {
+    table: RwLock<Table>,
+    /// The number of shards that have a gateway.
+    count: watch::Sender<usize>,
+}
+
+/// A map with its gateways.
+pub struct Table {
+    /// Until the table is open, this is the map of `cluster.toml`, which may be outdated.
+    pub map: ShardMap,
+    /// By shard. Empty until the node has the map from the meta group.
+    pub gateways: Vec<Handle>,
+}
+
+impl Routing {
+    /// A routing that is not open yet.
+    pub fn new(guess: ShardMap) -> Self {
+        let table = RwLock::new(Table { map: guess, gateways: Vec::new() });
+        Self { table, count: watch::Sender::new(0) }
+    }
+
+    /// The table. Taking it again while it is held can deadlock.
+    pub fn table(&self) -> RwLockReadGuard<'_, Table> {
+        self.table.read()
+    }
+
+    pub fn map(&self) -> ShardMap {
+        self.table().map.clone()
+    }
+
+    pub fn shard_of(&self, key: &[u8]) -> ShardId {
+        self.table().map.shard_of(key)
+    }
+
+    /// Changes the table while no request is routed.
+    pub fn change(&self, change: impl FnOnce(&mut Table)) {
+        let mut table = self.table.write();
+        change(&mut table);
+        self.count.send_replace(table.gateways.len());
+    }
+
+    /// Follows the number of shards that have a gateway.
+    pub fn count(&self) -> watch::Receiver<usize> {
+        self.count.subscribe()
+    }
+}
+
+impl Table {
+    pub fn is_open(&self) -> bool {
+        !self.gateways.is_empty()
+    }
+
+    /// Whether a split has taken any of these keys away from a shard.
+    pub fn has_moved<'a>(&self, shard: ShardId, mut keys: impl Iterator<Item = &'a Bytes>) -> bool {
+        self.map.splits_of(shard) > 0 && keys.any(|key| self.map.shard_of(key) != shard)
+    }
+
+    /// Passes a request to a shard's gateway. The caller may have chosen the shard before a split:
+    /// the request then follows its first key, and the keys of DEL each go their own way.
+    pub fn send(&self, shard: ShardId, request: Request) {
+        if self.map.splits_of(shard) == 0 {
+            return self.send_to(shard, request);
+        }
+        let first = match &request {
+            Request::Write { command: Command::DeleteKeys { keys }, .. }
+                if self.has_moved(shard, keys.iter()) =>
+            {
+                let parts = self.removals(keys);
+                return self.send_parts(request, parts);
+            }
+            // A step without keys, such as DBSIZE, was allowed while there was one shard.
+            Request::Write { command: Command::Transaction(transaction), .. }
+                if transaction.steps.iter().any(Step::concerns_all_keys) =>
+            {
+                return request.answer(Ok(Reply::Refused(Refusal::Misplaced)));
+            }
+            Request::Write { command, .. } => command.keys().next(),
+            Request::Read { query, .. } => query.keys().next(),
+        };
+        self.send_to(first.map_or(shard, |key| self.map.shard_of(key)), request);
+    }
+
+    /// Passes on a request that was meant for `old` before `new` was split from it.
+    pub(crate) fn send_after_split(&self, old: ShardId, new: ShardId, request: Request) {
+        match &request {
+            Request::Write {
+                command: command @ (Command::Flush | Command::SetSettings(_)),
+                ..
+            } => {
+                let parts = vec![(old, command.clone()), (new, command.clone())];
+                self.send_parts(request, parts);
+            }
+            // Only the caller can merge the replies of two shards.
+            Request::Read { query, .. } if query.keys().next().is_none() => {
+                request.answer(Ok(Reply::Refused(Refusal::Misplaced)));
+            }
+            _ => self.send(old, request),
+        }
+    }
+
+    fn send_to(&self, shard: ShardId, request: Request) {
+        match self.gateways.get(usize::from(shard.0)) {
+            Some(gateway) => gateway.send(request),
+            None => request.answer(Err(ProposeError::Expired)),
+        }
+    }
+
+    /// One DEL for each shard that has some of the keys.
+    fn removals(&self, keys: &[Bytes]) -> Vec<(ShardId, Command)> {
+        let mut by_shard = std::collections::BTreeMap::<ShardId, Vec<Bytes>>::new();
+        for key in keys {
+            by_shard.entry(self.map.shard_of(key)).or_default().push(key.clone());
+        }
+        by_shard.into_iter().map(|(shard, keys)| (shard, Command::DeleteKeys { keys })).collect()
+    }
+
+    /// Sends commands in the place of one, and answers it once all are answered.
+    fn send_parts(&self, whole: Request, parts: Vec<(ShardId, Command)>) {
+        if let Request::Write { send_state, .. } = &whole {
+            let is_withdrawn = !send_state.begin_send();
+            if is_withdrawn {
+                return;
+            }
+        }
+        let send = |(shard, command)| {
+            let (request, answered) = Request::own(command);
+            self.send_to(shard, request);
+            answered
+        };
+        let answers: Vec<_> = parts.into_iter().map(send).collect();
+        shard_api::tasks::spawn(async move { whole.answer(merged(join_all(answers).await)) });
+    }
+}
+
+/// The sum of counts, or OK. If a part has failed, the others may have taken effect.
+fn merged(outcomes: Vec<Result<Outcome, oneshot::error::RecvError>>) -> Outcome {
+    let mut total = Reply::Ok;
+    for outcome in outcomes {
+        let Ok(Ok(reply)) = outcome else { return Err(ProposeError::Unknown) };
+        total = match (total, reply) {
+            (Reply::Count(sum), Reply::Count(count)) => Reply::Count(sum + count),
+            (Reply::Ok, first @ (Reply::Ok | Reply::Count(_))) => first,
+            _ => return Err(ProposeError::Unknown),
+        };
+    }
+    Ok(total)
+}

@@ -1,0 +1,92 @@
+//! The leader's timer for scheduled entries. It sleeps until the next one is due, and proposes the
+//! commands that append them. Every replica checks the time again, so a command that is repeated or
+//! comes from a former leader does no harm.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use base::NodeId;
+use futures::future::join_all;
+use replica::machine::data::Data;
+use streams::command::Command;
+use streams::reply::Reply;
+use tokio::time::{sleep, timeout};
+
+use crate::peers::clock::LeaderClock;
+use crate::requests::gateway::handle::{Handle, Request};
+use crate::requests::routing::Routing;
+use crate::requests::shard::Shard;
+
+/// How often a shard with scheduled entries checks for what no log entry announces: that this node
+/// leads, that the disks have space again, or that the clock was moved forward.
+const CHECK: Duration = Duration::from_millis(100);
+
+/// How often a shard without scheduled entries checks whether its replica has left this node.
+const REST: Duration = Duration::from_secs(1);
+
+/// The pause after commands that appended nothing, so that a failure is not repeated at full speed.
+const RETRY: Duration = Duration::from_millis(20);
+
+/// Tells whether a shard with these voters has disk space for appends.
+pub(crate) type HasSpace = Box<dyn Fn(&[NodeId]) -> bool + Send + Sync>;
+
+/// Appends the scheduled entries of one shard.
+pub struct Timer {
+    pub shard: Weak<Shard>,
+    pub clock: Arc<LeaderClock>,
+    pub has_space: HasSpace,
+    pub gateway: Handle,
+}
+
+/// What the timer does next.
+enum Next {
+    Propose(Vec<Command>),
+    /// Waits this long, unless the next due time changes.
+    Wait(Duration),
+}
+
+impl Timer {
+    /// Runs until the shard ends.
+    pub async fn run(self, routing: Arc<Routing>) {
+        // A gateway must send nothing before the node knows how often its shard has been split.
+        drop(routing.count().wait_for(|count| *count > 0).await);
+        let changed = |shard: Arc<Shard>| shard.group.replica.with(Data::next_due_changed);
+        let Some(changed) = self.shard.upgrade().map(changed) else { return };
+        while let Some(next) = self.shard.upgrade().map(|shard| self.next(&shard)) {
+            match next {
+                Next::Propose(commands) => self.propose(commands).await,
+                Next::Wait(pause) => drop(timeout(pause, changed.notified()).await),
+            }
+        }
+    }
+
+    fn next(&self, shard: &Shard) -> Next {
+        let group = &shard.group;
+        let next_ms = group.replica.with(|data: &mut Data| data.state().scheduled_next_ms());
+        let Some(next_ms) = next_ms else { return Next::Wait(REST) };
+        if !group.leads() {
+            return Next::Wait(CHECK);
+        }
+        let stamp = self.clock.stamp();
+        let commands = group.replica.with(|data: &mut Data| data.state().search_scheduled(stamp));
+        if commands.is_empty() {
+            let until_due = Duration::from_millis(next_ms.saturating_sub(stamp.now_ms));
+            return Next::Wait(until_due.min(CHECK));
+        }
+        // Appends wait for space, whoever makes them.
+        if (self.has_space)(&group.voters()) { Next::Propose(commands) } else { Next::Wait(CHECK) }
+    }
+
+    async fn propose(&self, commands: Vec<Command>) {
+        // All are sent before any is awaited, so that they share a log entry.
+        let send = |command| {
+            let (request, answered) = Request::own(command);
+            self.gateway.send(request);
+            answered
+        };
+        let outcomes = join_all(commands.into_iter().map(send)).await;
+        if !outcomes.iter().any(|outcome| matches!(outcome, Ok(Ok(Reply::Count(1..))))) {
+            sleep(RETRY).await;
+        }
+    }
+}

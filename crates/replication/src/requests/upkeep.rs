@@ -1,0 +1,109 @@
+//! What falls due without a client: expired keys, entries that consumer groups give up, and what
+//! retention and defaults remove. The shard's leader searches for it and proposes it, so nothing is
+//! removed except through the log. It may be late, and a repeated command changes nothing.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use futures::future::join_all;
+use replica::fetch::{Fetcher, Unanswered};
+use replica::machine::Broken;
+use replica::machine::data::Data;
+use shard_api::format::InUse;
+use streams::command::Command;
+use streams::reply::Reply;
+use streams::{Rules, UpkeepPosition};
+
+use crate::peers::clock::LeaderClock;
+use crate::requests::gateway::handle::{Handle, Request};
+use crate::requests::routing::Routing;
+use crate::requests::shard::Shard;
+
+/// The longest pause between searches; the same as in Redis.
+const TICK: Duration = Duration::from_millis(100);
+
+/// The pauses between the searches that visit every stream once take at most this long together.
+/// It bounds how long an entry outlives KEEP-MS.
+const ROUND: Duration = Duration::from_secs(1);
+
+/// The pause in which the shard serves its clients while streams wait to be examined for their
+/// defaults.
+const BREATH: Duration = Duration::from_millis(1);
+
+/// The result of one search.
+struct Due {
+    commands: Vec<Command>,
+    /// The time until the next search, if these commands change nothing.
+    pause: Duration,
+}
+
+/// Runs until the shard ends.
+pub async fn run(
+    shard: Weak<Shard>,
+    clock: Arc<LeaderClock>,
+    gateway: Handle,
+    routing: Arc<Routing>,
+    format: InUse,
+) {
+    // A gateway must send nothing before the node knows how often its shard has been split.
+    drop(routing.count().wait_for(|count| *count > 0).await);
+    let mut position = UpkeepPosition::default();
+    while let Some(due) = search(&shard, &clock, Rules::of(format.get()), &mut position).await {
+        // All are sent before any is awaited, so that they share a log entry.
+        let send = |command| {
+            let (request, answered) = Request::own(command);
+            gateway.send(request);
+            answered
+        };
+        let outcomes = join_all(due.commands.into_iter().map(send)).await;
+        let has_progress =
+            outcomes.iter().any(|outcome| matches!(outcome, Ok(Ok(Reply::Count(1..)))));
+        // More may be due than one search finds, so search again at once. After a failure, or if
+        // nothing was done, wait first.
+        if !has_progress {
+            tokio::time::sleep(due.pause).await;
+        }
+    }
+}
+
+/// What is due, if this node leads the shard; `None` once the shard has ended.
+async fn search(
+    shard: &Weak<Shard>,
+    clock: &LeaderClock,
+    rules: Rules,
+    position: &mut UpkeepPosition,
+) -> Option<Due> {
+    let shard = shard.upgrade()?;
+    let replica = &shard.group.replica;
+    if !shard.group.leads() {
+        replica.with(Data::end_defaults_search);
+        return Some(Due { commands: Vec::new(), pause: TICK });
+    }
+    let start = *position;
+    let mut search = |data: &mut Data| {
+        // A search that has lacked a block or a page is repeated from the same place.
+        *position = start;
+        let searches = u32::try_from(data.state().upkeep_searches()).unwrap_or(u32::MAX);
+        let commands = data.upkeep(|| clock.stamp(), rules, position);
+        Ok(Due { commands, pause: TICK.min(ROUND / searches.max(1)) })
+    };
+    let mut due = match Fetcher::new(replica).impatient().run(&[], &mut search).await {
+        Ok(due) => due,
+        Err(Unanswered::Closed) => return None,
+        // Other streams must not wait. Without a fetcher, the search passes over what it can't read.
+        Err(Unanswered::Broken(Broken::Store(store::Error::ArchiveDamaged { .. }))) => {
+            replica.with(search).ok()?
+        }
+        Err(Unanswered::Broken(broken)) => {
+            drop(replica.break_with(&broken));
+            return None;
+        }
+    };
+    // Outside of the fetcher, which would repeat it: this search moves on through its index.
+    let by_defaults = replica.with(|data: &mut Data| data.search_defaults(|| clock.stamp()));
+    due.commands.extend(by_defaults.commands);
+    if by_defaults.has_more {
+        due.pause = BREATH;
+    }
+    Some(due)
+}

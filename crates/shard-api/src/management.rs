@@ -1,0 +1,127 @@
+//! What operators, the console and the metrics ask of a node, beyond commands and queries.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use base::{Format, NodeId, ShardId, SlotId};
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use streams::Activity;
+use streams::lost::LostEntries;
+use topology::{MemberChange, Meta, UserChanges};
+
+use crate::answer::{AdminError, ProposeError};
+use crate::backup::{BackupError, ShardBackup};
+use crate::member::Member;
+use crate::reach::Unreached;
+use crate::scrub::{ScrubCursor, Scrubbed};
+use crate::shards::Shards;
+use crate::status::DiskUsage;
+use crate::unavailable::Unavailable;
+use crate::users::KnownUsers;
+
+/// A node with replicas, as its operators see it.
+pub trait Management: Shards {
+    /// Switches the cluster to the newest format that this program knows, once every member has
+    /// reported that it knows it too. From then on, no node can go back to an earlier version.
+    /// Returns the format in use.
+    ///
+    /// # Errors
+    /// One line that says why not.
+    fn finish_upgrade(&self) -> BoxFuture<'_, Result<Format, AdminError>>;
+
+    /// Checks that a new node and the members reach each other at these addresses.
+    ///
+    /// # Errors
+    /// The address that fails, and whether the node runs.
+    fn check_newcomer(&self, id: NodeId, member: Member) -> BoxFuture<'_, Result<(), Unreached>>;
+
+    /// Records a change of the nodes in the meta group. The shards follow in the background: see
+    /// [`crate::NodeStatus::placements`].
+    ///
+    /// # Errors
+    /// One line that says why not.
+    fn change_members(&self, change: MemberChange) -> BoxFuture<'_, Result<(), AdminError>>;
+
+    /// Replaces a lost node by a new one in every shard, and returns the new node's id. Returns
+    /// once the meta group has recorded the replacement; the shards follow in the background.
+    ///
+    /// # Errors
+    /// One line that says why not.
+    fn replace(&self, lost: NodeId, member: Member) -> BoxFuture<'_, Result<NodeId, AdminError>>;
+
+    /// Records in the meta group that a shard's slots from `cut` on go to a new shard, and returns
+    /// that. The shard follows in the background: see [`crate::NodeStatus::split`]. A repeated request
+    /// returns the same shard.
+    ///
+    /// # Errors
+    /// One line that says why not.
+    fn split_shard(
+        &self,
+        shard: ShardId,
+        cut: SlotId,
+    ) -> BoxFuture<'_, Result<ShardId, AdminError>>;
+
+    /// Gives up the split that is under way. It takes place all the same if its shard is being cut
+    /// at this moment.
+    ///
+    /// # Errors
+    /// One line that says why not.
+    fn cancel_split(&self) -> BoxFuture<'_, Result<(), AdminError>>;
+
+    /// Reads and verifies the next part of this node's archive.
+    ///
+    /// # Errors
+    /// The operating system refuses a file that may be whole.
+    fn scrub(&self, from: ScrubCursor) -> BoxFuture<'_, Result<Scrubbed, AdminError>>;
+
+    /// Removes from their streams the entries that this node has lost, and every other replica too.
+    /// Returns them. `is_dry_run` makes all checks, and changes nothing.
+    ///
+    /// # Errors
+    /// One line that says why not, such as the replica that has not confirmed the loss.
+    fn write_off(&self, is_dry_run: bool) -> BoxFuture<'_, Result<Vec<LostEntries>, AdminError>>;
+
+    /// Pins a shard with every write that was acknowledged before this call. `only` names the keys
+    /// to read, or is empty for all.
+    ///
+    /// # Errors
+    /// Another replica should be asked.
+    fn back_up(
+        &self,
+        shard: ShardId,
+        only: BTreeSet<Bytes>,
+    ) -> BoxFuture<'_, Result<Box<dyn ShardBackup>, BackupError>>;
+
+    /// The meta group's state with every change that was acknowledged before this call.
+    ///
+    /// # Errors
+    /// Another node should be asked.
+    fn current_meta(&self) -> BoxFuture<'_, Result<Arc<Meta>, Unavailable>>;
+
+    /// The cluster's users, as far as this node knows them.
+    fn users(&self) -> &KnownUsers;
+
+    /// Changes users, and returns once no node serves clients by the old ones. Returns false, and
+    /// changes nothing, if their revision is no longer `based_on`.
+    ///
+    /// # Errors
+    /// The change was refused, or its outcome is unknown.
+    fn change_users(
+        &self,
+        based_on: u64,
+        changes: UserChanges,
+    ) -> BoxFuture<'_, Result<bool, ProposeError>>;
+
+    /// Asks the file system, so it may block.
+    fn disk_usage(&self) -> DiskUsage;
+
+    /// What a group has done since this node's replica loaded it; `None` if that is not in memory.
+    fn activity_of(&self, key: &[u8], group: &[u8]) -> Option<Activity>;
+
+    /// Sets what this node answers to [`Management::figures_of_peers`]. `source` may block.
+    fn serve_figures(&self, source: Box<dyn Fn() -> Option<Bytes> + Send + Sync>);
+
+    /// The figures of the peers that answer within a second; none before [`base::Feature::Console`].
+    fn figures_of_peers(&self) -> BoxFuture<'_, BTreeMap<NodeId, Bytes>>;
+}

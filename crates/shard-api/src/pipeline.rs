@@ -1,0 +1,172 @@
+//! Keeps the order of the appends that a client sends without waiting for replies.
+//!
+//! A client retries a write that was refused for the moment. If later appends had succeeded meanwhile, the
+//! retry would land behind them. So a shard that has refused one write of a pipeline refuses its further
+//! appends, too, until the pipeline has ended.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use base::ShardId;
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use crate::answer::ProposeError;
+
+/// For how long a pause in the requests doesn't count as the end of a refused pipeline. No protocol marks
+/// that end, and a client may be slow to send the rest.
+const REFUSING_MIN: Duration = Duration::from_secs(1);
+
+/// How much longer a refused pipeline may go on. A connection that many threads share may never pause.
+const OVERDUE_AFTER: Duration = Duration::from_secs(2);
+
+/// The writes of one connection or call. It is shared with the gateways that have some of them.
+#[derive(Clone, Debug, Default)]
+pub struct Pipeline(Arc<Shared>);
+
+#[derive(Debug, Default)]
+struct Shared {
+    /// The writes so far. It stays below 2 while the client waits for each reply.
+    writes_count: AtomicUsize,
+    is_crowded: AtomicBool,
+    /// Whether there are `refusals`. It saves each append the lock.
+    is_refusing: AtomicBool,
+    refusals: Mutex<BTreeMap<ShardId, FirstFailure>>,
+}
+
+/// The earliest write to a shard that has failed.
+#[derive(Debug)]
+struct FirstFailure {
+    position: usize,
+    error: ProposeError,
+    at: Instant,
+}
+
+impl Pipeline {
+    /// Whether the last write has joined a long queue. A caller that waits for its replies before it sends
+    /// more is then hardly ever refused.
+    pub fn is_crowded(&self) -> bool {
+        self.0.is_crowded.load(Ordering::Relaxed)
+    }
+
+    /// The time from which [`Pipeline::note_caught_up`] ends the refusals; `None` if there are none.
+    pub fn refuses_until(&self) -> Option<Instant> {
+        if !self.0.is_refusing.load(Ordering::Acquire) {
+            return None;
+        }
+        let since = self.0.refusals.lock().values().map(|failure| failure.at).max()?;
+        // A client that waits for each reply has no pipeline.
+        let is_single = self.0.writes_count.load(Ordering::Relaxed) <= 1;
+        Some(if is_single { since } else { since + REFUSING_MIN })
+    }
+
+    /// Whether the pipeline is refused and doesn't end. The caller must end it, so that its client begins
+    /// another.
+    pub fn is_overdue(&self) -> bool {
+        self.refuses_until().is_some_and(|until| until.elapsed() >= OVERDUE_AFTER)
+    }
+
+    /// Notes that all writes are answered, and that no further request has arrived.
+    pub fn note_caught_up(&self) {
+        if let Some(until) = self.refuses_until() {
+            if Instant::now() < until {
+                return;
+            }
+            self.0.refusals.lock().clear();
+            self.0.is_refusing.store(false, Ordering::Release);
+        }
+        if self.0.writes_count.load(Ordering::Relaxed) == 1 {
+            self.0.writes_count.store(0, Ordering::Relaxed);
+        }
+    }
+
+    /// Adds a write. It `is_append` if it may add to the shard, as a transaction or script may.
+    pub fn add(&self, shard: ShardId, is_append: bool) -> Turn {
+        let position = self.0.writes_count.fetch_add(1, Ordering::Relaxed);
+        Turn(Some(Place { shared: Arc::clone(&self.0), position, shard, is_append }))
+    }
+}
+
+/// The place of a write in its [`Pipeline`]. The default is that of a write without one.
+#[derive(Debug, Default)]
+pub struct Turn(Option<Place>);
+
+#[derive(Debug)]
+struct Place {
+    shared: Arc<Shared>,
+    position: usize,
+    shard: ShardId,
+    is_append: bool,
+}
+
+impl Turn {
+    pub fn is_in_pipeline(&self) -> bool {
+        self.0.is_some()
+    }
+
+    /// The error that the write must get because an earlier one has failed.
+    pub fn refusal(&self) -> Option<ProposeError> {
+        let Place { shared, position, shard, is_append } = self.0.as_ref()?;
+        if !is_append || !shared.is_refusing.load(Ordering::Acquire) {
+            return None;
+        }
+        let refusals = shared.refusals.lock();
+        refusals.get(shard).filter(|it| it.position < *position).map(|it| it.error.clone())
+    }
+
+    /// Refuses the later appends with this error.
+    pub fn note_failed(&self, error: &ProposeError) {
+        let Some(Place { shared, position, shard, .. }) = &self.0 else { return };
+        // They certainly don't happen.
+        let error =
+            if *error == ProposeError::Unknown { ProposeError::Expired } else { error.clone() };
+        let mut refusals = shared.refusals.lock();
+        if refusals.get(shard).is_none_or(|it| it.position > *position) {
+            refusals
+                .insert(*shard, FirstFailure { position: *position, error, at: Instant::now() });
+        }
+        shared.is_refusing.store(true, Ordering::Release);
+    }
+
+    pub fn note_crowded(&self, is_crowded: bool) {
+        if let Some(place) = &self.0 {
+            place.shared.is_crowded.store(is_crowded, Ordering::Relaxed);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SHARD: ShardId = ShardId(0);
+    const BUSY: ProposeError = ProposeError::Overloaded("test");
+
+    #[tokio::test(start_paused = true)]
+    async fn a_refusal_holds_for_later_appends_to_its_shard_until_the_pipeline_has_ended() {
+        let pipeline = Pipeline::default();
+        let earlier = pipeline.add(SHARD, true);
+        pipeline.add(SHARD, true).note_failed(&BUSY);
+        assert_eq!(earlier.refusal(), None);
+        assert_eq!(pipeline.add(SHARD, false).refusal(), None);
+        assert_eq!(pipeline.add(ShardId(1), true).refusal(), None);
+        pipeline.note_caught_up();
+        tokio::time::advance(REFUSING_MIN).await;
+        assert_eq!(pipeline.add(SHARD, true).refusal(), Some(BUSY));
+        assert!(!pipeline.is_overdue());
+        tokio::time::advance(OVERDUE_AFTER).await;
+        assert!(pipeline.is_overdue());
+        pipeline.note_caught_up();
+        assert_eq!(pipeline.add(SHARD, true).refusal(), None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_client_that_waits_for_each_reply_may_retry_at_once() {
+        let pipeline = Pipeline::default();
+        pipeline.add(SHARD, true).note_failed(&BUSY);
+        pipeline.note_caught_up();
+        assert_eq!(pipeline.add(SHARD, true).refusal(), None);
+    }
+}

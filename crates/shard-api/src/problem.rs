@@ -1,0 +1,463 @@
+//! Problems that an operator should act on, each with its node, cause and next step. The functions
+//! here judge facts and gather none, so `weir status` can apply them to nodes of any version.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::{NodeId, ShardId};
+use parking_lot::Mutex;
+use streams::limits::{
+    COLLECTIONS_BYTES_MAX, ELEMENT_BYTES_MAX, STRING_BYTES_MAX, STRINGS_BYTES_MAX,
+};
+use topology::Zone;
+
+use crate::status::ShardStatus;
+
+/// Largest difference between a node's clock and the median with which it may lead. NTP keeps clocks
+/// far closer.
+pub const CLOCK_OFFSET_MAX_MS: u64 = 1000;
+
+/// A text names this many shards or nodes, and counts the rest.
+const NAMED_MAX: usize = 8;
+
+/// With fewer replicas, a shard stops when one of its nodes fails.
+const TOLERANT_REPLICAS: usize = 3;
+
+/// What a node knows to be wrong, and the copies that it is receiving.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Diagnosis {
+    pub node: NodeId,
+    /// Ordered by kind and node.
+    pub problems: Vec<Problem>,
+    pub copies: Vec<CopyStatus>,
+    pub archive: crate::status::ArchiveStatus,
+    /// The zones of the nodes that have one.
+    pub zones: BTreeMap<NodeId, Zone>,
+}
+
+/// A shard's checkpoint that this node is receiving.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CopyStatus {
+    pub shard: ShardId,
+    pub from: NodeId,
+    /// Received so far.
+    pub bytes: u64,
+    /// Over the last seconds.
+    pub bytes_per_second: u64,
+}
+
+/// Something that an operator should act on.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Problem {
+    pub kind: ProblemKind,
+    /// The node at which to act; `None` if no single node is at fault.
+    pub node: Option<NodeId>,
+    pub cause: String,
+    pub next_step: String,
+}
+
+/// The kinds of problems. Causes come before their effects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ProblemKind {
+    /// A node is down, or other nodes cannot connect to it.
+    Unreachable,
+    /// Two nodes cannot connect because one refuses the other's certificate.
+    PeerCertificate,
+    /// A node by name waits, or the record that the cluster has formed cannot be kept.
+    Enrolment,
+    /// An address of a node does not lead to it.
+    Address,
+    /// A certificate file was refused, or a certificate expires.
+    Certificate,
+    /// A password file was refused, or has changed to no effect.
+    PasswordFile,
+    DiskFull,
+    DiskShort,
+    Clock,
+    /// The clocks of a majority have jumped far ahead, and the stamps don't follow them yet.
+    ClockJump,
+    /// The clock of a shard is far ahead of the nodes' clocks.
+    ShardClock,
+    /// A replica is damaged, and is restored from another node.
+    Damage,
+    /// Files of the archive are damaged. Their entries are fetched from other nodes.
+    ArchiveDamage,
+    /// Replicas have different states at the same log entry.
+    StatesDiffer,
+    NoLeader,
+    AppendsRefused,
+    /// The strings or the collections of a shard are at their limit.
+    ShardFull,
+    NotReady,
+    JoinStuck,
+    MoveStuck,
+    SplitStuck,
+    FewReplicas,
+    /// A shard would stop with one zone, or a node lacks the zone that others have.
+    Zone,
+}
+
+impl ProblemKind {
+    pub const ALL: [Self; 23] = [
+        Self::Unreachable,
+        Self::PeerCertificate,
+        Self::Enrolment,
+        Self::Address,
+        Self::Certificate,
+        Self::PasswordFile,
+        Self::DiskFull,
+        Self::DiskShort,
+        Self::Clock,
+        Self::ClockJump,
+        Self::ShardClock,
+        Self::Damage,
+        Self::ArchiveDamage,
+        Self::StatesDiffer,
+        Self::NoLeader,
+        Self::AppendsRefused,
+        Self::ShardFull,
+        Self::NotReady,
+        Self::JoinStuck,
+        Self::MoveStuck,
+        Self::SplitStuck,
+        Self::FewReplicas,
+        Self::Zone,
+    ];
+
+    /// The name in the gRPC API and in JSON.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Unreachable => "unreachable",
+            Self::PeerCertificate => "peer_certificate",
+            Self::Enrolment => "enrolment",
+            Self::Address => "address",
+            Self::Certificate => "certificate",
+            Self::PasswordFile => "password_file",
+            Self::DiskFull => "disk_full",
+            Self::DiskShort => "disk_short",
+            Self::Clock => "clock",
+            Self::ClockJump => "clock_jump",
+            Self::ShardClock => "shard_clock",
+            Self::Damage => "damage",
+            Self::ArchiveDamage => "archive_damage",
+            Self::StatesDiffer => "states_differ",
+            Self::NoLeader => "no_leader",
+            Self::AppendsRefused => "appends_refused",
+            Self::ShardFull => "shard_full",
+            Self::NotReady => "not_ready",
+            Self::JoinStuck => "join_stuck",
+            Self::MoveStuck => "move_stuck",
+            Self::SplitStuck => "split_stuck",
+            Self::FewReplicas => "few_replicas",
+            Self::Zone => "zone",
+        }
+    }
+
+    /// A problem of this kind.
+    pub fn at(
+        self,
+        node: impl Into<Option<NodeId>>,
+        cause: impl Into<String>,
+        next_step: impl Into<String>,
+    ) -> Problem {
+        Problem { kind: self, node: node.into(), cause: cause.into(), next_step: next_step.into() }
+    }
+}
+
+/// Problems of this node that are found outside its shards, such as a refused file. Clones share
+/// them.
+#[derive(Clone, Debug, Default)]
+pub struct ProblemBoard {
+    /// Each problem, and whether this node is at fault.
+    by_key: Arc<Mutex<BTreeMap<String, (Problem, bool)>>>,
+}
+
+impl ProblemBoard {
+    /// Lists a problem until [`ProblemBoard::clear`]. It replaces the one with the same key.
+    pub fn set(&self, key: &str, kind: ProblemKind, cause: String, next_step: String) {
+        self.by_key.lock().insert(key.to_owned(), (kind.at(None, cause, next_step), true));
+    }
+
+    /// As [`ProblemBoard::set`], for a problem at which no member is at fault.
+    pub fn set_for_cluster(&self, key: &str, kind: ProblemKind, cause: String, next_step: String) {
+        self.by_key.lock().insert(key.to_owned(), (kind.at(None, cause, next_step), false));
+    }
+
+    /// Removes the problem with this key, if there is one.
+    pub fn clear(&self, key: &str) {
+        self.by_key.lock().remove(key);
+    }
+
+    /// The listed problems. This node is `node`.
+    pub fn of(&self, node: NodeId) -> Vec<Problem> {
+        let blamed = |(problem, is_own): &(Problem, bool)| Problem {
+            node: is_own.then_some(node),
+            ..problem.clone()
+        };
+        self.by_key.lock().values().map(blamed).collect()
+    }
+}
+
+/// `shard 1` or `shards 1, 2`. A long list ends with the number of those that are left out.
+pub fn named<T: Display>(noun: &str, all: impl IntoIterator<Item = T>) -> String {
+    let all: Vec<String> = all.into_iter().map(|it| it.to_string()).collect();
+    match all.len() {
+        1 => format!("{noun} {}", all[0]),
+        ..=NAMED_MAX => format!("{noun}s {}", all.join(", ")),
+        count => format!("{noun}s {} and {} more", all[..NAMED_MAX].join(", "), count - NAMED_MAX),
+    }
+}
+
+/// Whether `host:port` leads every machine to itself.
+pub fn is_loopback(address: &str) -> bool {
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+    let ip = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    ip.is_ok_and(|ip| ip.is_loopback()) || host.eq_ignore_ascii_case("localhost")
+}
+
+/// The time on which a majority of the clocks agrees, if there is one. `offsets_ms` and the result
+/// are relative to any one clock.
+pub fn agreed_clock_ms(offsets_ms: &[(NodeId, i64)]) -> Option<i64> {
+    let mut sorted: Vec<i64> = offsets_ms.iter().map(|(_, offset)| *offset).collect();
+    sorted.sort_unstable();
+    let median = *sorted.get(sorted.len().saturating_sub(1) / 2)?;
+    let near = sorted.iter().filter(|offset| offset.abs_diff(median) <= CLOCK_OFFSET_MAX_MS);
+    (near.count() * 2 > sorted.len()).then_some(median)
+}
+
+/// Blames the nodes whose clocks differ from those of a majority. Without a majority it blames
+/// none.
+pub fn of_clocks(offsets_ms: &[(NodeId, i64)]) -> Vec<Problem> {
+    let Some(agreed) = agreed_clock_ms(offsets_ms) else {
+        return Vec::from_iter(of_scattered_clocks(offsets_ms));
+    };
+    let wrong = offsets_ms.iter().filter(|(_, it)| it.abs_diff(agreed) > CLOCK_OFFSET_MAX_MS);
+    let problem = |(node, offset): &(NodeId, i64)| {
+        let span = span(offset.abs_diff(agreed));
+        let side = if *offset > agreed { "ahead of" } else { "behind" };
+        let cause =
+            format!("its clock is {span} {side} the others, so it gives up its leaderships");
+        ProblemKind::Clock.at(*node, cause, "synchronise its clock with NTP")
+    };
+    wrong.map(problem).collect()
+}
+
+/// Names the fastest and the slowest clock. `None` if there are no clocks.
+fn of_scattered_clocks(offsets_ms: &[(NodeId, i64)]) -> Option<Problem> {
+    let (slowest, least) = offsets_ms.iter().min_by_key(|(node, offset)| (*offset, *node))?;
+    let (fastest, most) = offsets_ms.iter().max_by_key(|(node, offset)| (*offset, *node))?;
+    let span = span(most.abs_diff(*least));
+    let cause = format!(
+        "the clock of node {fastest} is {span} ahead of that of node {slowest}, and no majority of \
+         the clocks agrees"
+    );
+    Some(ProblemKind::Clock.at(None, cause, "synchronise the clocks of all nodes with NTP"))
+}
+
+/// The clocks of a majority have jumped `ahead_ms`, and the stamps will follow after `wait`.
+pub fn of_clock_jump((ahead_ms, wait): (u64, Duration)) -> Problem {
+    let cause = format!(
+        "the nodes' clocks have jumped {} ahead. In {} s the shards follow them, and remove what is \
+         old by then",
+        span(ahead_ms),
+        wait.as_secs()
+    );
+    ProblemKind::ClockJump.at(None, cause, "if the clocks are wrong, correct them now")
+}
+
+/// Names the shards whose clocks are far ahead of the nodes' clocks.
+pub fn of_shard_clocks(shards: &[ShardStatus]) -> Option<Problem> {
+    let ahead = || shards.iter().filter(|it| it.clock_ahead_ms > 0);
+    let cause = format!(
+        "the time of {} is {} ahead of the nodes' clocks, and stands still: nothing is retried, \
+         expires or is removed for its age",
+        named("shard", ahead().map(|it| it.shard)),
+        span(ahead().map(|it| it.clock_ahead_ms).max()?)
+    );
+    let next_step =
+        "make sure that the nodes' clocks are right, then run `weir shards lower-clock`";
+    Some(ProblemKind::ShardClock.at(None, cause, next_step))
+}
+
+/// In seconds, or in days from one day on.
+fn span(ms: u64) -> String {
+    const DAY_S: f64 = 86_400.0;
+    match Duration::from_millis(ms).as_secs_f64() {
+        seconds if seconds < DAY_S => format!("{seconds:.1} s"),
+        seconds => format!("{:.1} days", seconds / DAY_S),
+    }
+}
+
+/// Names the data shards that have fewer replicas than their cluster could give them, or than it
+/// wants. `nodes` counts those that stay, and `shards` has the voters of each shard that is not
+/// moving. A single node has no such problem.
+pub fn of_replicas(wanted: usize, nodes: usize, shards: &[(ShardId, Vec<NodeId>)]) -> Vec<Problem> {
+    let kind = ProblemKind::FewReplicas;
+    if wanted < TOLERANT_REPLICAS && nodes >= TOLERANT_REPLICAS {
+        let mut alone: BTreeMap<NodeId, Vec<ShardId>> = BTreeMap::new();
+        for (shard, voters) in shards {
+            if let [node] = voters[..] {
+                alone.entry(node).or_default().push(*shard);
+            }
+        }
+        let problem = |(node, shards)| {
+            let cause = format!(
+                "it has the only replica of {}, although there are {nodes} nodes: that data is \
+                 lost with its disk",
+                named::<ShardId>("shard", shards)
+            );
+            kind.at(node, cause, "run `weir node replicas 3`")
+        };
+        return alone.into_iter().map(problem).collect();
+    }
+    if nodes == 1 || nodes >= wanted || shards.is_empty() {
+        return Vec::new();
+    }
+    let cause = format!(
+        "{nodes} nodes are too few for {wanted} replicas: a shard survives the loss of {} of them",
+        nodes.saturating_sub(1) / 2
+    );
+    vec![kind.at(None, cause, "add a node with `weir node add`")]
+}
+
+/// Blames a node for a missing connection between nodes. `cause` ends with the error of the
+/// connection, if that is known. Only a majority of the nodes can replace one.
+pub fn of_link(node: NodeId, cause: String, has_majority: bool) -> Problem {
+    // `weir status` gets the error from nodes of any version, and they send only its text.
+    if ["certificate", "fatal alert"].iter().any(|word| cause.contains(word)) {
+        let next_step = "give it a valid security.peer_cert, and all nodes a security.peer_ca \
+                         with the authority of each";
+        return ProblemKind::PeerCertificate.at(node, cause, next_step);
+    }
+    let if_lost = if has_majority {
+        format!("if it is lost for good, run `weir node replace {node}`")
+    } else {
+        "if a majority of the nodes is lost for good, stop the others, save their data \
+                  with `weir backup --data-dir`, and restore it into a new cluster"
+            .to_owned()
+    };
+    let next_step = format!("start it, or check the network and its log; {if_lost}");
+    ProblemKind::Unreachable.at(node, cause, next_step)
+}
+
+/// The next step for a node that is registered with a wrong address.
+pub fn new_address_step(node: NodeId) -> String {
+    format!(
+        "write the right addresses into its [[node]] in cluster.toml, by hand or with `weir config \
+         move {node}`, and restart it"
+    )
+}
+
+/// Names the shards without a leader.
+pub fn of_leaderless(shards: &[ShardId]) -> Option<Problem> {
+    (!shards.is_empty()).then(|| {
+        let cause = format!("no leader is known for {}", named("shard", shards));
+        let next_step = "bring back a majority of the replicas; an election then takes seconds";
+        ProblemKind::NoLeader.at(None, cause, next_step)
+    })
+}
+
+/// Names the shards whose strings or collections leave no room for a value of the largest size.
+pub fn of_full_shards(shards: &[ShardStatus]) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    for shard in shards {
+        let limits = [
+            ("strings", shard.strings_bytes, STRING_BYTES_MAX, STRINGS_BYTES_MAX),
+            ("collections", shard.collections_bytes, ELEMENT_BYTES_MAX, COLLECTIONS_BYTES_MAX),
+        ];
+        for (noun, bytes, value_bytes_max, bytes_max) in limits {
+            if bytes + value_bytes_max as u64 > bytes_max as u64 {
+                let cause = format!(
+                    "the {noun} of shard {} fill their {} MiB: writes that don't fit get -OOM",
+                    shard.shard,
+                    bytes_max >> 20
+                );
+                let next_step = format!("delete some, or run `weir shards split {}`", shard.shard);
+                problems.push(ProblemKind::ShardFull.at(None, cause, next_step));
+            }
+        }
+    }
+    problems
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HOUR_MS: i64 = 3_600_000;
+
+    fn blamed(offsets_ms: &[i64]) -> Vec<Option<u64>> {
+        let offsets: Vec<_> = (1..).map(NodeId).zip(offsets_ms.iter().copied()).collect();
+        of_clocks(&offsets).iter().map(|it| it.node.map(|node| node.0)).collect()
+    }
+
+    #[test]
+    fn the_clock_that_differs_from_a_majority_is_blamed_from_every_point_of_view() {
+        assert_eq!(blamed(&[0, -HOUR_MS, -HOUR_MS + 5]), [Some(1)]);
+        assert_eq!(blamed(&[HOUR_MS, 0, 5]), [Some(1)]);
+        assert_eq!(blamed(&[0, 3, -HOUR_MS, 900, HOUR_MS]), [Some(3), Some(5)]);
+        assert_eq!(blamed(&[0, 900, -900]), []);
+        assert_eq!(blamed(&[0]), []);
+        assert_eq!(blamed(&[]), []);
+    }
+
+    #[test]
+    fn without_a_majority_of_clocks_no_node_is_blamed() {
+        assert_eq!(blamed(&[0, HOUR_MS]), [None]);
+        assert_eq!(blamed(&[0, 0, HOUR_MS, HOUR_MS]), [None]);
+        assert_eq!(blamed(&[0, HOUR_MS, -HOUR_MS]), [None]);
+    }
+
+    #[test]
+    fn too_few_replicas_are_a_problem_unless_there_is_only_one_node() {
+        let on = |nodes: &[u64]| [(ShardId(0), nodes.iter().copied().map(NodeId).collect())];
+        let blamed = |wanted, nodes, voters: &[u64]| -> Vec<_> {
+            of_replicas(wanted, nodes, &on(voters)).iter().map(|it| it.node).collect()
+        };
+        assert_eq!(blamed(1, 3, &[2]), [Some(NodeId(2))]);
+        assert_eq!(blamed(3, 2, &[1, 2]), [None]);
+        assert_eq!(blamed(3, 1, &[1]), []);
+        assert_eq!(blamed(3, 5, &[1, 2, 3]), []);
+    }
+
+    #[test]
+    fn without_a_majority_the_next_step_is_a_backup_and_no_replacement() {
+        let next_step = |has_majority| of_link(NodeId(2), String::new(), has_majority).next_step;
+        assert!(next_step(true).contains("`weir node replace 2`"));
+        assert!(next_step(false).contains("`weir backup --data-dir`"));
+        assert!(!next_step(false).contains("replace"));
+    }
+
+    #[test]
+    fn a_shard_is_full_once_the_largest_value_does_not_fit() {
+        let causes = |strings_bytes, collections_bytes| -> Vec<_> {
+            let shard = ShardStatus { strings_bytes, collections_bytes, ..ShardStatus::default() };
+            of_full_shards(&[shard]).into_iter().map(|it| it.cause).collect()
+        };
+        let most = 127 << 20;
+        assert!(causes(most, most).is_empty());
+        let full = |noun| {
+            format!("the {noun} of shard 0 fill their 128 MiB: writes that don't fit get -OOM")
+        };
+        assert_eq!(causes(most + 1, most), [full("strings")]);
+        assert_eq!(causes(0, most + 1), [full("collections")]);
+    }
+
+    #[test]
+    fn a_text_stays_short_with_many_shards() {
+        assert_eq!(named("shard", [4]), "shard 4");
+        assert_eq!(named("node", [1, 2]), "nodes 1, 2");
+        assert_eq!(named("shard", 0..1024), "shards 0, 1, 2, 3, 4, 5, 6, 7 and 1016 more");
+    }
+
+    #[test]
+    fn loopback_addresses_are_known_in_every_spelling() {
+        assert!(
+            ["127.0.0.1:1", "127.8.0.1:1", "[::1]:1", "LocalHost:1"].into_iter().all(is_loopback)
+        );
+        assert!(!is_loopback("10.0.0.1:1") && !is_loopback("localhost.example:1"));
+    }
+}

@@ -1,0 +1,109 @@
+//! The replicated shards, as the client ports (RESP, gRPC) see them. Contains no openraft types.
+
+use std::collections::BTreeMap;
+use std::future::Future;
+use std::pin::Pin;
+
+use base::{Format, NodeId, ShardId};
+use streams::command::Command;
+use streams::defaults::PrefixDefaults;
+use streams::query::Query;
+use tokio::time::Instant;
+use topology::ShardMap;
+
+use crate::answer::Pending;
+use crate::bus::Bus;
+use crate::defaults::{DefaultsChange, PendingDefaults};
+use crate::pipeline::Pipeline;
+use crate::problem::Diagnosis;
+use crate::settings::Settings;
+use crate::status::NodeStatus;
+use crate::subscription::{Subscription, Wait};
+
+/// What this node knows about the cluster. Every method answers at once, without asking a peer.
+///
+/// No method has a default, so the compiler names each one that a wrapper does not pass on.
+pub trait ClusterView: Send + Sync + 'static {
+    /// The shard that owns a key's slot.
+    fn shard_of(&self, key: &[u8]) -> ShardId;
+
+    /// Every data shard, in order.
+    fn shards(&self) -> Vec<ShardId>;
+
+    /// The map by which requests are routed. Only a split changes it, by adding a shard. A request
+    /// for the old shard then follows its first key. Reads without keys, or with keys on both sides,
+    /// may be incomplete or refused, and must be repeated.
+    fn map(&self) -> ShardMap;
+
+    /// The leader of a shard, if this node knows it and is connected to it.
+    fn leader(&self, shard: ShardId) -> Option<NodeId>;
+
+    /// The settings of the whole cluster.
+    fn settings(&self) -> Settings;
+
+    /// The cluster's format.
+    fn format(&self) -> Format;
+
+    /// The status of this node and its shards. Walks the metadata of every shard to hash it: call it
+    /// for people, not for each request.
+    fn status(&self) -> NodeStatus;
+
+    /// The status with hashes of 0: cheap enough to call for each request.
+    fn outline(&self) -> NodeStatus;
+
+    /// The problems that this node sees, and the copies that it is receiving.
+    fn diagnosis(&self) -> Diagnosis;
+
+    /// The nodes that this one waits for, as in [`NodeStatus::waits_for`]. Cheap enough to call for
+    /// each reply.
+    fn missing(&self) -> Option<String>;
+}
+
+/// Sends requests to any shard of the cluster. Requests for a shard that another node leads are
+/// forwarded. As in [`ClusterView`], no method has a default.
+pub trait Shards: ClusterView {
+    /// Proposes a command. The reply comes after commit, once the command is applied here or on the
+    /// leader. Commands to one shard are applied in the order of the calls. A failover appears as
+    /// latency, up to the request deadline.
+    fn write(&self, shard: ShardId, command: Command) -> Pending;
+
+    /// As [`Shards::write`], for the next command of a pipeline.
+    fn write_next(&self, pipeline: &Pipeline, shard: ShardId, command: Command) -> Pending;
+
+    /// Runs a query behind a read barrier. The queries that one task sends to one shard see states
+    /// in the order of the calls. One that waits for the disk may be overtaken by other tasks' queries.
+    fn read(&self, shard: ShardId, query: Query) -> Pending;
+
+    /// Runs a query on this node's own replica, without a barrier: the result may be stale.
+    fn read_here(&self, shard: ShardId, query: Query) -> Pending;
+
+    /// Wakes the caller when its read is worth repeating, or with the outcome of its standing read.
+    fn notify_when(&self, shard: ShardId, wait: Wait) -> Subscription;
+
+    /// Number of followers that have synced every write that the shard acknowledged before this
+    /// call. Ready once it reaches `wanted`, or at `deadline`; `None` sets no deadline.
+    fn replicas_synced(
+        &self,
+        shard: ShardId,
+        wanted: usize,
+        deadline: Option<Instant>,
+    ) -> ReplicaCount;
+
+    /// Changes settings of the whole cluster, by the names in [`crate::settings`]. The reply
+    /// comes when every shard applies them.
+    fn configure(&self, values: BTreeMap<String, u64>) -> Pending;
+
+    /// The defaults of all prefixes, sorted by prefix, with every change that was acknowledged before
+    /// this call.
+    fn defaults(&self) -> PendingDefaults<Vec<PrefixDefaults>>;
+
+    /// Changes the defaults of one prefix, even if the result is dropped. That comes when every shard
+    /// applies them, and says whether the prefix had defaults before.
+    fn change_defaults(&self, change: DefaultsChange) -> PendingDefaults<bool>;
+
+    /// The bus on which clients publish to all nodes and listen; `None` where it isn't supported.
+    fn bus(&self) -> Option<&Bus>;
+}
+
+/// A pending number of replicas.
+pub type ReplicaCount = Pin<Box<dyn Future<Output = usize> + Send>>;

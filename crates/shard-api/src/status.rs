@@ -1,0 +1,301 @@
+//! A node's view of itself, the other nodes and its shards.
+
+use std::time::Duration;
+
+use base::{ClusterId, Format, NodeId, ShardId, SlotId, majority_of};
+use streams::Activity;
+use topology::{NodeState, ShardMap, SplitStage};
+
+/// A replica counts as caught up if it has fewer than this many committed log entries left to
+/// apply: log entries are batches, and some are always in flight.
+const BEHIND_MAX: u64 = 64;
+
+/// A node's view of the cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NodeStatus {
+    pub cluster: ClusterId,
+    pub node: NodeId,
+    /// Every local shard has a leader, this replica is caught up, and a majority of the nodes is
+    /// connected. Without a majority, what the node knows about leaders is outdated.
+    pub ready: bool,
+    /// The readiness of this node alone: as `ready`, but a shard that has no leader on any node
+    /// doesn't count against it.
+    pub is_in_service: bool,
+    /// Replaced nodes are not listed.
+    pub peers: Vec<PeerStatus>,
+    /// This node's replicas, that of the meta group included.
+    pub shards: Vec<ShardStatus>,
+    /// Where every shard is. Empty if every node has every shard, as before format 7.
+    pub placements: Vec<ShardPlacement>,
+    /// The replicas that a data shard gets if there are enough nodes.
+    pub replicas: usize,
+    /// Bytes that this node's shards hold in memory because no checkpoint has them yet.
+    pub unsaved_bytes: u64,
+    pub archive: ArchiveStatus,
+    /// What the store has yet to copy in order to make its file small.
+    pub store_to_copy_bytes: u64,
+    /// The id that a replacement node would get.
+    pub node_id_next: u64,
+    /// The format by which this node accepts or refuses requests.
+    pub format: Format,
+    /// Whether the cluster has formed. Forming needs every node; after that a majority is enough.
+    pub formed: bool,
+    /// `None` until this node has the map from the meta group.
+    pub map: Option<ShardMap>,
+    pub split: Option<SplitStatus>,
+    /// When the cluster was last backed up whole, in seconds since 1970; 0 if it has no record of that.
+    pub last_backup_s: u64,
+}
+
+/// The archive of a node. Reads, compactions, scrubs and damaged files are counted since its start.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ArchiveStatus {
+    pub files_count: u64,
+    pub bytes_on_disk: u64,
+    /// The size of the archived parts before compression.
+    pub parts_bytes: u64,
+    /// What the store has beyond its budget, while parts wait to be moved.
+    pub to_move_bytes: u64,
+    /// The free disk space that is lacking for that move.
+    pub lacking_bytes: u64,
+    /// The parts that no peer has supplied yet.
+    pub damaged_parts_count: u64,
+    pub damaged_files_count: u64,
+    pub reads_count: u64,
+    pub compacted_bytes: u64,
+    pub scrubbed_bytes: u64,
+}
+
+/// A node's volume, and what its files beside the archive take of it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DiskUsage {
+    pub free_bytes: u64,
+    pub size_bytes: u64,
+    pub journal_bytes: u64,
+    pub store_bytes: u64,
+}
+
+/// How much disk space a node has left.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum DiskSpace {
+    #[default]
+    Enough,
+    /// Less than the journal may keep beyond the minimum: nothing optional is kept or begun.
+    Short,
+    /// Less than the minimum: appends are refused.
+    Exhausted,
+}
+
+/// A split that is under way.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SplitStatus {
+    pub shard: ShardId,
+    pub new: ShardId,
+    /// The first slot of the new shard.
+    pub cut: SlotId,
+    pub stage: SplitStage,
+    /// What this node's replica has copied so far; 0 without one.
+    pub copied_bytes: u64,
+}
+
+impl NodeStatus {
+    /// Where every shard is, in any format.
+    pub fn all_shards(&self) -> Vec<ShardPlacement> {
+        let of_replica = |it: &ShardStatus| ShardPlacement {
+            shard: it.shard,
+            leader: it.leader,
+            voters: it.voters.clone(),
+            moving_to: None,
+        };
+        if self.placements.is_empty() {
+            self.shards.iter().map(of_replica).collect()
+        } else {
+            self.placements.clone()
+        }
+    }
+
+    /// Describes the nodes that this one must reach before shards can have leaders; `None` if it
+    /// reaches enough.
+    pub fn waits_for(&self) -> Option<String> {
+        let members: Vec<_> = self.peers.iter().filter(|peer| peer.counts()).collect();
+        let missing: Vec<_> = members.iter().filter(|peer| !peer.connected).collect();
+        let needed = if self.formed { majority_of(members.len()) } else { members.len() };
+        let lacks = (needed + missing.len()).saturating_sub(members.len());
+        let ids: Vec<String> = missing.iter().map(|peer| peer.node.to_string()).collect();
+        let ids = ids.join(", ");
+        match lacks {
+            0 => None,
+            _ if lacks < missing.len() => Some(format!("{lacks} of the nodes {ids}")),
+            1 => Some(format!("node {ids}")),
+            _ => Some(format!("nodes {ids}")),
+        }
+    }
+}
+
+/// Whether a majority of the nodes is connected, this one included. Nodes with a replacement don't
+/// count.
+pub fn reaches_majority(peers: &[PeerStatus]) -> bool {
+    let members = || peers.iter().filter(|peer| peer.counts());
+    members().filter(|peer| peer.connected).count() >= majority_of(members().count())
+}
+
+/// One node, as this node sees it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PeerStatus {
+    pub node: NodeId,
+    /// Addresses for clients: `resp`, `resp_cluster` and `grpc`.
+    pub resp: String,
+    pub resp_cluster: String,
+    pub grpc: String,
+    pub peer: String,
+    pub connected: bool,
+    /// Time since the last frame from the node; zero for this node.
+    pub silent: Duration,
+    /// The node is shutting down and accepts no leadership.
+    pub leaving: bool,
+    /// How far its clock is ahead of this node's, in milliseconds, if known.
+    pub clock_offset_ms: Option<i64>,
+    /// The node's replacement, if the node is lost.
+    pub replaced_by: Option<NodeId>,
+    pub state: NodeState,
+    /// The node has no vote in the meta group, and takes no voter's place.
+    pub is_learner: bool,
+}
+
+impl PeerStatus {
+    /// The node's place in the cluster, as a word for people and programs.
+    pub fn state_name(&self) -> &'static str {
+        match self.state {
+            NodeState::Active => "active",
+            NodeState::Added | NodeState::Joining { .. } => "joining",
+            NodeState::Draining => "drained",
+            NodeState::Removing { .. } => "leaving",
+            NodeState::Leaving { .. } | NodeState::Gone => "lost",
+        }
+    }
+
+    /// Whether the node counts towards a majority of the nodes.
+    fn counts(&self) -> bool {
+        self.replaced_by.is_none() && !self.is_learner
+    }
+}
+
+/// Where a shard is, whether this node has a replica of it or not.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ShardPlacement {
+    pub shard: ShardId,
+    pub leader: Option<NodeId>,
+    pub voters: Vec<NodeId>,
+    /// The voters after a move that has begun or, in a full status, is about to.
+    pub moving_to: Option<Vec<NodeId>>,
+}
+
+/// One replica of one shard, as this node sees it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ShardStatus {
+    pub shard: ShardId,
+    /// The leader, as far as this node knows, if it can do its work: this node reaches it, and a
+    /// majority is connected.
+    pub leader: Option<NodeId>,
+    /// How long the shard has had no such leader.
+    pub leaderless: Option<Duration>,
+    /// The node elected in this term, even if it is unreachable.
+    pub elected: Option<NodeId>,
+    pub term: u64,
+    /// The replica has just started, and grants no vote yet.
+    pub is_quiet: bool,
+    /// How often this replica has campaigned, since it started, because its leader was gone.
+    pub quick_elections_count: u64,
+    pub last_index: u64,
+    pub committed_index: u64,
+    pub applied_index: u64,
+    pub synced_index: u64,
+    /// Term of the log entry at `synced_index`.
+    pub synced_term: u64,
+    /// Term of the synced vote.
+    pub voted_term: u64,
+    /// The node that the synced vote is for.
+    pub voted_for: Option<NodeId>,
+    pub checkpoint_index: u64,
+    pub voters: Vec<NodeId>,
+    /// Keys that this replica holds.
+    pub keys: u64,
+    /// Keys with an expiry time.
+    pub expiring_keys: u64,
+    /// Keys that have expired since this node's start.
+    pub expired_keys: u64,
+    /// What the strings count against their limit.
+    pub strings_bytes: u64,
+    /// What the hashes, sets and sorted sets count against their limit.
+    pub collections_bytes: u64,
+    /// The scheduled entries of all streams.
+    pub scheduled_count: u64,
+    /// How long the most overdue of them has been due; 0 if none is.
+    pub scheduled_overdue_ms: u64,
+    /// How far the shard's clock is ahead of the nodes' clocks; 0 unless it is far ahead.
+    pub clock_ahead_ms: u64,
+    /// Streams that were deleted for IDLE-MS since this replica loaded its state. They count as
+    /// expired, too.
+    pub idle_deleted_count: u64,
+    /// Transactions and scripts that a limit has ended after a lasting change.
+    pub interrupted_count: u64,
+    /// Scheduled entries whose keys have expired since this replica loaded its state.
+    pub scheduled_expired_count: u64,
+    /// What the groups have done since this replica loaded its state.
+    pub activity: Activity,
+    /// Number of log entries that each follower is behind; only the working leader knows it.
+    pub lag: Vec<(NodeId, u64)>,
+    /// Hash of the state at `applied_index`: equal on every replica that has applied the same log
+    /// entries.
+    pub state_hash: u64,
+}
+
+impl ShardStatus {
+    /// Whether this replica has a leader, and has applied nearly all that is committed. A replica
+    /// that has just started remembers a leader, but knows no commit index until it hears from one.
+    pub fn is_caught_up(&self) -> bool {
+        let behind = self.committed_index.saturating_sub(self.applied_index);
+        self.leader.is_some() && self.committed_index > 0 && behind < BEHIND_MAX
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_replica_has_not_caught_up_before_a_leader_has_told_it_what_is_committed() {
+        let leader = Some(NodeId(1));
+        let of = |committed_index| ShardStatus {
+            leader,
+            committed_index,
+            applied_index: 9,
+            ..ShardStatus::default()
+        };
+        assert_eq!([0, 9, 72, 73].map(|it| of(it).is_caught_up()), [false, true, true, false]);
+    }
+
+    #[test]
+    fn a_node_says_which_others_it_waits_for() {
+        let of = |formed, connected: &[bool]| {
+            let peer = |(at, connected): (usize, &bool)| PeerStatus {
+                node: NodeId(at as u64 + 1),
+                connected: *connected,
+                ..PeerStatus::default()
+            };
+            let peers = connected.iter().enumerate().map(peer).collect();
+            NodeStatus { formed, peers, ..NodeStatus::default() }.waits_for()
+        };
+        let expected = |text: &str| Some(text.to_owned());
+        assert_eq!(of(false, &[true, false, false]), expected("nodes 2, 3"));
+        assert_eq!(of(false, &[true, true, false]), expected("node 3"));
+        assert_eq!(of(false, &[true; 3]), None);
+        assert_eq!(of(true, &[true, false, false]), expected("1 of the nodes 2, 3"));
+        assert_eq!(of(true, &[true, false]), expected("node 2"));
+        assert_eq!(of(true, &[true, true, false]), None);
+        assert_eq!(
+            of(true, &[false, true, false, false, false]),
+            expected("2 of the nodes 1, 3, 4, 5")
+        );
+    }
+}

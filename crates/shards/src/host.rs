@@ -1,0 +1,249 @@
+//! Dispatches requests from peers to the part of this node that answers them. It never blocks, and
+//! never forwards a run of commands to another node.
+
+use std::sync::Arc;
+
+use base::{NodeId, ShardId};
+use bytes::Bytes;
+use replication::group::refills::Refills;
+use replication::group::sessions::Sessions;
+use replication::group::snapshot_receive::IncomingSnapshots;
+use replication::peers::router::Router;
+use replication::peers::router::call::{IncomingCall, Method, Responder};
+use replication::peers::router::host::{AppendSession, Host, IncomingAppend};
+use replication::requests::gateway::codec::{
+    decode_follower_read, decode_queries, encode_outcome, encode_read_reply,
+};
+use replication::requests::queued::{Asker, QueuedRun, ReadRequest, RequestError};
+use replication::requests::shard::Shard;
+use replication::requests::waits::message::decode_message;
+use replication::requests::waits::serve::{ReplyTo, WaitRequest};
+use replication::requests::{barrier, newcomer, replica_acks};
+use shard_api::{Bus, Notice};
+use streams::Batch;
+use tokio::sync::oneshot;
+
+use crate::local::groups::Groups;
+use crate::membership::forming::Formation;
+use crate::repair::repairer;
+use crate::repair::write_off::WriteOffs;
+use crate::split::fork::answer_stage;
+use crate::status::figures::FiguresExchange;
+use crate::users::sync::UserSync;
+
+/// The refusal of a call for a shard without a group on this node.
+const NOT_HERE: &str = "the shard doesn't run here";
+
+/// Passes each call of a peer to the part of this node that answers it.
+pub(super) struct PeerRequests {
+    pub(super) router: Arc<Router>,
+    pub(super) bus: Arc<Bus>,
+    pub(super) groups: Arc<Groups>,
+    pub(super) formation: Arc<Formation>,
+    pub(super) users: Arc<UserSync>,
+    pub(super) sessions: Arc<Sessions>,
+    pub(super) snapshots: Arc<IncomingSnapshots>,
+    pub(super) refills: Arc<Refills>,
+    pub(super) figures: Arc<FiguresExchange>,
+    pub(super) write_offs: Arc<WriteOffs>,
+}
+
+impl Host for PeerRequests {
+    fn call(self: Arc<Self>, call: IncomingCall) {
+        match call.method {
+            Method::Run => self.run(call),
+            Method::Read | Method::FollowerRead => self.read(call),
+            Method::Term => barrier::tell_term(self.groups.get(call.shard), call.responder),
+            Method::Waits => self.wait(call),
+            Method::ReplicaAcks => self.count_acks(call),
+            Method::Form => self.formation.answer(call),
+            Method::Members => self.tell_members(call),
+            Method::Probe => self.probe(call),
+            Method::Meta => self.propose(call),
+            Method::UsersLease => self.grant_lease(call),
+            Method::UsersChanged => self.receive_users(call),
+            Method::Fork => answer_stage(&self.groups, call),
+            Method::Refill => self.refill(call),
+            Method::Parts => repairer::serve(&self.groups, call),
+            Method::Position => self.write_offs.serve(call),
+            Method::Figures => self.figures.clone().serve(call),
+            Method::Vote
+            | Method::PreVote
+            | Method::Transfer
+            | Method::Loss
+            | Method::History
+            | Method::SnapshotBegin
+            | Method::SnapshotChunk
+            | Method::SnapshotEnd => self.call_group(call),
+        }
+    }
+
+    fn append(&self, session: AppendSession, arrived: IncomingAppend) -> bool {
+        self.sessions.append(&self.router.link, session, arrived, || self.groups.get(session.shard))
+    }
+
+    fn append_ended(&self, from: NodeId, session: u64) {
+        self.sessions.end(from, session);
+    }
+
+    fn forget_appends(&self, peer: NodeId) {
+        self.sessions.forget(peer);
+    }
+
+    fn deliver_notice(&self, notice: &Notice) {
+        self.bus.deliver_notice(notice);
+    }
+
+    fn connected(&self, peer: NodeId, up: bool) {
+        if up {
+            tracing::info!(%peer, "connected to a peer");
+        } else {
+            tracing::info!(%peer, "disconnected from a peer");
+            self.snapshots.forget(peer);
+            self.refills.forget(peer);
+            shard_api::tasks::spawn(self.router.clone().check_liveness(peer));
+        }
+    }
+}
+
+impl PeerRequests {
+    fn call_group(&self, call: IncomingCall) {
+        let Some(group) = self.groups.get(call.shard) else {
+            return call.responder.refuse(NOT_HERE);
+        };
+        group.thread.clone().spawn(replication::group::serve::serve(
+            group,
+            self.snapshots.clone(),
+            call,
+        ));
+    }
+
+    /// Reports to another node what a shard's followers have synced.
+    fn count_acks(&self, call: IncomingCall) {
+        let Some(group) = self.groups.get(call.shard) else {
+            return call.responder.refuse(NOT_HERE);
+        };
+        group.thread.clone().spawn(async move {
+            call.responder.send_result(replica_acks::serve(&group, &call.content.head).await);
+        });
+    }
+
+    /// Sends a shard's checkpoint to a peer whose store is damaged.
+    fn refill(&self, call: IncomingCall) {
+        let Some(group) = self.groups.get(call.shard) else {
+            return call.responder.refuse(NOT_HERE);
+        };
+        let refills = self.refills.clone();
+        let replica = group.replica.clone();
+        group.thread.spawn(async move { refills.serve(replica, call).await });
+    }
+
+    fn tell_members(&self, call: IncomingCall) {
+        let meta = self.groups.meta().unwrap_or_default();
+        call.responder.send(Bytes::from(meta.encode()));
+    }
+
+    fn probe(&self, call: IncomingCall) {
+        let router = self.router.clone();
+        shard_api::tasks::spawn(async move {
+            call.responder.send_result(newcomer::serve(&router, &call.content.head).await);
+        });
+    }
+
+    /// Proposes a peer's command to the meta group. It may change users, which must then be spread.
+    fn propose(&self, call: IncomingCall) {
+        let users = self.users.clone();
+        shard_api::tasks::spawn(async move {
+            call.responder.send_result(users.propose_here(call.content.head).await);
+        });
+    }
+
+    fn grant_lease(&self, call: IncomingCall) {
+        let users = self.users.clone();
+        shard_api::tasks::spawn(async move {
+            call.responder.send_result(users.grant(call.from, &call.content.head).await);
+        });
+    }
+
+    fn receive_users(&self, call: IncomingCall) {
+        let received = self.users.receive(&call.content.head, true);
+        call.responder.send_result(received.map(|()| Bytes::new()));
+    }
+
+    /// Queues a run of commands from another node's gateway for the shard's proposer. Refuses it if
+    /// this node doesn't lead the shard.
+    fn run(&self, call: IncomingCall) {
+        let Some(shard) = self.leading(&call) else { return self.refuse_as_follower(call) };
+        let Ok(batch) = Batch::decode(&call.content.head) else {
+            return call.responder.refuse("a malformed run");
+        };
+        let Ok([run]) = <[_; 1]>::try_from(batch.runs) else {
+            return call.responder.refuse("a call must contain exactly one run");
+        };
+        if run.origin.node != call.from {
+            return call.responder.refuse("the run belongs to another node");
+        }
+        let bytes = run.commands.iter().map(|command| command.approximate_bytes()).sum();
+        let (answer, outcome) = oneshot::channel();
+        drop(shard.proposer.send(QueuedRun { run, bytes, answer }));
+        send_reply(call.responder, outcome, |outcome| encode_outcome(&outcome));
+    }
+
+    /// Answers queries from another node's gateway.
+    fn read(&self, call: IncomingCall) {
+        let Some(shard) = self.leading(&call) else { return self.refuse_as_follower(call) };
+        let decoded = match call.method {
+            Method::FollowerRead => decode_follower_read(call.from, &call.content.head)
+                .map(|(follower, queries)| (Asker::Follower(follower), queries)),
+            _ => decode_queries(call.content.head).map(|queries| (Asker::Other, queries)),
+        };
+        let Ok((asker, queries)) = decoded else {
+            return call.responder.refuse("malformed queries");
+        };
+        let (answer, outcome) = oneshot::channel();
+        drop(shard.reader.send(ReadRequest { queries: Arc::new(queries), asker, answer }));
+        send_reply(call.responder, outcome, encode_read_reply);
+    }
+
+    /// Handles a message about blocked reads of another node's clients.
+    fn wait(&self, call: IncomingCall) {
+        let Some(shard) = self.data_shard(call.shard) else {
+            return call.responder.refuse(NOT_HERE);
+        };
+        let Ok(message) = decode_message(&call.content.head) else {
+            return call.responder.refuse("a malformed message about waits");
+        };
+        let answer = ReplyTo::Peer(call.responder);
+        drop(shard.waits.send(WaitRequest { from: call.from, message, answer }));
+    }
+
+    /// The shard, if its group runs here. `None` for the meta group, which has no clients.
+    fn data_shard(&self, shard: ShardId) -> Option<Arc<Shard>> {
+        if shard.is_meta() {
+            return None;
+        }
+        self.groups.shards()?.shard(shard)
+    }
+
+    /// The data shard of a call, if this node leads it.
+    fn leading(&self, call: &IncomingCall) -> Option<Arc<Shard>> {
+        self.data_shard(call.shard).filter(|shard| shard.group.leads())
+    }
+
+    /// Refuses a request because this node doesn't lead the shard, and names the leader if it is
+    /// known.
+    fn refuse_as_follower(&self, call: IncomingCall) {
+        let leader = self.groups.get(call.shard).and_then(|group| group.leader());
+        call.responder.send(encode_outcome(&Err(RequestError::NotLeader(leader))));
+    }
+}
+
+fn send_reply<T: Send + 'static>(
+    responder: Responder,
+    outcome: oneshot::Receiver<Result<T, RequestError>>,
+    encode: fn(Result<T, RequestError>) -> Bytes,
+) {
+    shard_api::tasks::spawn(async move {
+        responder.send(encode(outcome.await.unwrap_or(Err(RequestError::OutcomeUnknown))));
+    });
+}

@@ -1,0 +1,106 @@
+//! Which voters may get a leadership of this node.
+
+use std::sync::Arc;
+
+use base::{NodeId, ShardId};
+use replication::group::shard::Group;
+use replication::peers::clock::LeaderClock;
+use replication::peers::router::Router;
+use topology::{Meta, NodeState};
+
+use crate::common::CommonParts;
+use crate::disk::gauge::DiskGauge;
+
+/// A follower at most this many log entries behind may receive a leadership.
+const BEHIND_MAX: u64 = 16;
+
+/// Judges the voters of a group that this node leads by their logs, connections, disks and clocks.
+#[derive(Clone)]
+pub(crate) struct Successors {
+    router: Arc<Router>,
+    gauge: Arc<DiskGauge>,
+    clock: Arc<LeaderClock>,
+}
+
+impl Successors {
+    pub(crate) fn new(parts: &CommonParts) -> Self {
+        Self {
+            router: parts.router.clone(),
+            gauge: parts.gauge.clone(),
+            clock: parts.clock.clone(),
+        }
+    }
+
+    /// Voters that are connected, not about to stop, and have almost all log entries.
+    pub(crate) fn caught_up(&self, group: &Group) -> Vec<NodeId> {
+        let metrics = group.metrics();
+        let last = metrics.last_log_index.unwrap_or(0);
+        let Some(replication) = &metrics.replication else { return Vec::new() };
+        let is_near = |follower: &NodeId| {
+            let matched = replication.get(&follower.0).copied().flatten();
+            matched.is_some_and(|matched| last.saturating_sub(matched.index) <= BEHIND_MAX)
+        };
+        let mut voters = group.voters();
+        voters.retain(|voter| self.is_available(*voter) && is_near(voter));
+        voters
+    }
+
+    /// Voters that have caught up, should lead the shard, and whose disks are no reason against it.
+    pub(crate) fn suitable(&self, group: &Group, meta: &Meta) -> Vec<NodeId> {
+        let mut voters = self.caught_up(group);
+        voters.retain(|it| should_lead(meta, *it, group.shard) && !self.is_too_full(group, *it));
+        voters
+    }
+
+    /// The connected voter with the most log entries, among those that accept more. Any other voter
+    /// could not become leader, and the attempt would only cost an election.
+    pub(super) fn most_advanced(&self, group: &Group) -> Option<NodeId> {
+        let metrics = group.metrics();
+        let replication = metrics.replication.as_ref()?;
+        let others = group.voters().into_iter().filter(|voter| self.accepts_entries(*voter));
+        others.max_by_key(|voter| {
+            let matched = replication.get(&voter.0).copied().flatten().map(|id| id.index);
+            (matched, !self.is_too_full(group, *voter))
+        })
+    }
+
+    /// Whether a node's disk is a reason for another voter to lead. If no majority has space, appends
+    /// are refused whoever leads, and the other reasons decide.
+    pub(super) fn is_too_full(&self, group: &Group, voter: NodeId) -> bool {
+        self.gauge.is_full(voter) && self.gauge.majority_has_space(&group.voters())
+    }
+
+    /// Whether a peer's clock is near enough to the others for it to lead.
+    pub(super) fn has_right_clock(&self, peer: NodeId) -> bool {
+        self.clock.nearest(&[peer]).is_some()
+    }
+
+    pub(super) fn accepts_entries(&self, peer: NodeId) -> bool {
+        self.is_available(peer) && !self.router.peer(peer).pressed
+    }
+
+    /// Whether a peer is connected and not about to stop.
+    fn is_available(&self, peer: NodeId) -> bool {
+        let peer = self.router.peer(peer);
+        peer.connected && !peer.leaving
+    }
+}
+
+/// Whether a node may keep or get a shard's leadership: it is not drained, and the shard stays
+/// there.
+pub(crate) fn should_lead(meta: &Meta, node: NodeId, shard: ShardId) -> bool {
+    meta.placements().get(&shard).is_none_or(|it| {
+        it.wanted.contains(&node) && meta.state_of(node) == Some(NodeState::Active)
+    })
+}
+
+/// One of the candidates, so that consecutive turns are spread over all of them.
+pub(crate) fn take_turn(candidates: &[NodeId], turn: usize) -> Option<NodeId> {
+    let position = turn.checked_rem(candidates.len())?;
+    Some(candidates[position])
+}
+
+/// Requests a transfer of a group's leadership. Doesn't wait for the new leader.
+pub(crate) async fn request_transfer(group: &Group, to: NodeId) {
+    drop(group.raft.trigger().transfer_leader(to.0).await);
+}

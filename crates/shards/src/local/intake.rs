@@ -1,0 +1,215 @@
+//! Accepts the requests of this node's clients, and passes them to the gateways. It refuses what the
+//! format or the disks don't allow, and never decides who leads.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::{Feature, Format, NodeId, ShardId};
+use replication::group::shard::Group;
+use replication::peers::router::Router;
+use replication::requests::answer::Answerer;
+use replication::requests::gateway::handle::Request;
+use replication::requests::queued::Caller;
+use replication::requests::routing::{Routing, Table};
+use shard_api::{Outcome, Pending, ProposeError, SendState, Turn, format};
+use streams::command::Command;
+use streams::error::Refusal;
+use streams::query::Query;
+use streams::reply::{Entry, Reply};
+use tokio::sync::oneshot;
+use tokio::time::{sleep, timeout};
+
+use crate::common::{CommonParts, pending_bytes_max};
+use crate::disk::data_dir::DataDir;
+use crate::disk::gauge::DiskGauge;
+use crate::fatal::FatalCause;
+use crate::local::early_requests::EarlyRequests;
+use crate::local::groups::Groups;
+use crate::local::shards::LocalShards;
+
+/// How often waiting requests are checked for their timeout.
+const EXPIRE_EVERY: Duration = Duration::from_millis(50);
+
+/// Passes each request to the gateway of its shard or, until the node has the map, to a queue.
+pub(crate) struct Intake {
+    groups: Arc<Groups>,
+    routing: Arc<Routing>,
+    early_requests: EarlyRequests,
+    gauge: Arc<DiskGauge>,
+    data_dir: Arc<DataDir>,
+    router: Arc<Router>,
+    /// The number of shards in `cluster.toml`.
+    configured_shards: u16,
+    request_timeout: Duration,
+}
+
+impl Intake {
+    pub(crate) fn new(parts: &CommonParts, groups: Arc<Groups>) -> Self {
+        let options = &parts.options;
+        Self {
+            groups,
+            routing: parts.routing.clone(),
+            early_requests: EarlyRequests::new(pending_bytes_max(options), options.request_timeout),
+            gauge: parts.gauge.clone(),
+            data_dir: parts.data_dir.clone(),
+            router: parts.router.clone(),
+            configured_shards: parts.first_map.len(),
+            request_timeout: options.request_timeout,
+        }
+    }
+
+    pub(crate) fn write(&self, shard: ShardId, mut command: Command, turn: Turn) -> Pending {
+        if let Err(error) = self.fit_format(&mut command, Command::feature, format::fit_scans) {
+            return Pending::ready(Err(error));
+        }
+        if command.needs_disk_space()
+            && let Some(full) = self.full_voter(shard)
+        {
+            let error = ProposeError::DiskFull(full);
+            turn.note_failed(&error);
+            return Pending::ready(Err(error));
+        }
+        let (answer, pending) = Pending::new();
+        let send_state = SendState::default();
+        self.send(shard, Request::Write { command, answer, send_state: send_state.clone(), turn });
+        pending.withdrawable(send_state)
+    }
+
+    pub(crate) fn read(&self, shard: ShardId, mut query: Query) -> Pending {
+        if let Err(error) = self.fit_format(&mut query, Query::feature, format::fit_scan) {
+            return Pending::ready(Err(error));
+        }
+        let (answer, pending) = Pending::new();
+        self.send(shard, Request::Read { query, caller: Caller::current(), answer });
+        pending
+    }
+
+    /// Answers from this node's replica if it can, and asks the leader otherwise.
+    pub(crate) fn read_here(self: &Arc<Self>, shard: ShardId, query: Query) -> Pending {
+        let Some(group) = self.groups.get(shard) else { return self.read(shard, query) };
+        match Answerer::unconfirmed(&group).cached(&query) {
+            Ok(Some(reply)) => self.reply_here(shard, query, reply),
+            Ok(None) => {
+                let (answer, pending) = Pending::new();
+                let intake = self.clone();
+                group.thread.clone().spawn(async move {
+                    drop(answer.send(intake.fetch_here(&group, query).await));
+                });
+                pending
+            }
+            Err(_) => Pending::ready(Err(ProposeError::Stopped)),
+        }
+    }
+
+    /// Answers a cold query from this node's replica.
+    async fn fetch_here(&self, group: &Group, query: Query) -> Outcome {
+        let answering = Answerer::unconfirmed(group).fetching(&query);
+        match timeout(self.request_timeout, answering).await {
+            Ok(Ok(reply)) => self.reply_here(group.shard, query, reply).await,
+            // The replica was closed meanwhile.
+            Ok(Err(_)) => self.read(group.shard, query).await,
+            Err(_) => Err(ProposeError::Expired),
+        }
+    }
+
+    fn reply_here(&self, shard: ShardId, query: Query, reply: Reply<Entry>) -> Pending {
+        match reply {
+            // The replica may have applied a split that the node's map lacks.
+            Reply::Refused(Refusal::Misplaced) => self.read(shard, query),
+            reply => Pending::ready(Ok(reply)),
+        }
+    }
+
+    /// Sends a command of the node itself to a shard, without the checks of a client's write.
+    pub(crate) fn propose(&self, shard: ShardId, command: Command) -> oneshot::Receiver<Outcome> {
+        let (request, answered) = Request::own(command);
+        self.send(shard, request);
+        answered
+    }
+
+    fn send(&self, shard: ShardId, request: Request) {
+        let table = self.routing.table();
+        match self.groups.shards() {
+            None => self.early_requests.push(shard, request),
+            Some(_) if !table.is_open() => self.early_requests.push(shard, request),
+            Some(shards) if shards.is_stopping() => request.answer(Err(ProposeError::Stopped)),
+            Some(_) => table.send(shard, request),
+        }
+    }
+
+    /// Checks the format that a request needs, after rewriting it for older programs if necessary.
+    fn fit_format<R>(
+        &self,
+        request: &mut R,
+        needed: fn(&R) -> Feature,
+        rewrite: fn(&mut R, Format),
+    ) -> Result<(), ProposeError> {
+        match self.groups.check_format(needed(request)) {
+            Err(ProposeError::NeedsFormat { used, .. }) => {
+                rewrite(request, used);
+                self.groups.check_format(needed(request))
+            }
+            checked => checked,
+        }
+    }
+
+    /// A voter whose full disk keeps a shard from accepting appends.
+    pub(crate) fn full_voter(&self, shard: ShardId) -> Option<NodeId> {
+        if !self.gauge.is_any_full() {
+            return None;
+        }
+        self.gauge.blocking_voter(&self.groups.shards()?.voters(shard))
+    }
+
+    /// Whether requests go to the gateways.
+    pub(crate) fn is_open(&self) -> bool {
+        self.routing.table().is_open()
+    }
+
+    /// Checks that this program knows the cluster's format. Routes requests by the meta group's map
+    /// from now on, if this node has that and belongs to the cluster.
+    pub(crate) fn open(&self, shards: &LocalShards) -> Result<(), FatalCause> {
+        let meta = shards.meta().unwrap_or_default();
+        self.router.follow_format(&meta)?;
+        if !self.data_dir.is_formed() || self.is_open() {
+            return Ok(());
+        }
+        let Some(map) = meta.map() else { return Ok(()) };
+        let configured = self.configured_shards;
+        if configured != map.formed_with() && configured != map.len() {
+            tracing::warn!(
+                "the cluster has {} shards; `shards = {configured}` in cluster.toml counts only \
+                 when a cluster forms, and `weir shards split` adds shards",
+                map.len()
+            );
+        }
+        let gateways = map.shards().map(|shard| shards.gateway(shard)).collect();
+        self.routing.change(|table| {
+            // Requests for all shards were divided by the wrong map.
+            if table.map != map {
+                self.early_requests.refuse_all();
+            }
+            *table = Table { map, gateways };
+            self.early_requests.open(table);
+        });
+        Ok(())
+    }
+
+    /// Refuses requests that time out while they wait for the map. Returns once the node has it.
+    pub(crate) async fn expire_waiting(self: Arc<Self>) {
+        while !self.is_open() {
+            sleep(EXPIRE_EVERY).await;
+            self.early_requests.expire();
+        }
+    }
+
+    /// Refuses the requests that wait for the map now.
+    pub(crate) fn refuse_waiting(&self) {
+        self.early_requests.refuse_all();
+    }
+
+    /// Lets no request wait for the map any more, because the node is about to stop.
+    pub(crate) fn stop_waiting(&self) {
+        self.early_requests.close();
+    }
+}

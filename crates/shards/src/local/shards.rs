@@ -1,0 +1,425 @@
+//! The shards that a node knows, whether it has replicas of them or not, and the starting and
+//! stopping of their groups. Leaderships are not transferred here.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use base::{NodeId, ShardId};
+use bytes::Bytes;
+use journal::Witness;
+use journal::guard::{DamagedPart, Identity};
+use parking_lot::{Mutex, RwLock};
+use replica::machine::Broken;
+use replica::meta::view;
+use replica::repair::archived;
+use replica::state::Replica;
+use replica::{log, repair};
+use replication::group::shard::Group;
+use replication::peers::router::Router;
+use replication::requests::gateway::handle::Handle;
+use replication::requests::shard::Shard;
+use shard_api::{NodeError, Subscriber};
+use streams::State;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout, timeout_at};
+use topology::{Meta, SHARDS_MAX, ShardMap};
+
+use crate::common::CommonParts;
+use crate::disk::data_dir::DataDir;
+use crate::environment::ShardThreads;
+use crate::fatal::FatalCause;
+use crate::local::starters::{GatewayStarter, GroupStarter};
+use crate::local::storage::Storage;
+use crate::tasks::Tasks;
+
+/// How long the remains of a panicked group may take to end.
+const REMAINS_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Time limit for the end of the groups and the checkpointer together.
+const ENDS_WITHIN: Duration = Duration::from_secs(7);
+
+/// Keeps the state of each shard on this node, and starts and stops its group.
+pub(crate) struct LocalShards {
+    me: NodeId,
+    by_id: RwLock<BTreeMap<ShardId, Arc<LocalShard>>>,
+    storage: Storage,
+    data_dir: Arc<DataDir>,
+    router: Arc<Router>,
+    /// The map while the cluster forms.
+    first_map: ShardMap,
+    threads: ShardThreads,
+    gateway_starter: GatewayStarter,
+    group_starter: GroupStarter,
+    tasks: Tasks,
+    is_stopping: AtomicBool,
+}
+
+/// A shard of this node, whether its group runs or not.
+pub(crate) struct LocalShard {
+    /// The shard, while its group runs.
+    running: watch::Sender<Option<Arc<Shard>>>,
+    /// None for the meta group.
+    gateway: Option<Handle>,
+    /// None for the meta group.
+    subscriber: Option<Subscriber>,
+    presence: Mutex<Presence>,
+    /// The archived parts that its log needs, if their loss is all that keeps its group from
+    /// starting.
+    needed_parts: Mutex<Vec<Bytes>>,
+    /// Held while a replica is copied, started or deleted.
+    pub(crate) filling: tokio::sync::Mutex<()>,
+}
+
+/// What this node has of a shard.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Presence {
+    /// Its group runs, or is being rebuilt.
+    Started,
+    /// Its data is intact, and its group is stopped.
+    Stopped,
+    /// The node has never had a log entry of it.
+    Empty,
+    /// The store lacks its data, for this reason. After a restart, a released shard looks like
+    /// this.
+    Damaged(String),
+    /// The node has deleted its replica.
+    Released,
+}
+
+impl LocalShards {
+    /// Opens the journal and the store, and starts every group whose data is intact. `restarted`
+    /// says that the groups may have run here before: they then don't vote until old leases have
+    /// expired.
+    pub(crate) async fn start(
+        parts: &CommonParts,
+        identity: Identity,
+        witness: &Witness,
+        restarted: bool,
+    ) -> Result<Self, FatalCause> {
+        let (storage, notes) = Storage::open(parts, witness)?;
+        let shards = Self {
+            me: identity.node,
+            by_id: RwLock::default(),
+            data_dir: parts.data_dir.clone(),
+            router: parts.router.clone(),
+            first_map: parts.first_map.clone(),
+            threads: parts.threads.clone(),
+            gateway_starter: GatewayStarter::new(parts, identity),
+            group_starter: GroupStarter::new(
+                parts,
+                storage.journal().clone(),
+                storage.archive().clone(),
+            ),
+            storage,
+            tasks: Tasks::default(),
+            is_stopping: AtomicBool::new(false),
+        };
+        shards.start_all(&notes, witness, restarted).await?;
+        Ok(shards)
+    }
+
+    /// Starts the meta group, and then every data shard of which the data directory has anything.
+    async fn start_all(
+        &self,
+        notes: &[DamagedPart],
+        witness: &Witness,
+        restarted: bool,
+    ) -> Result<(), FatalCause> {
+        let storage = &self.storage;
+        // Only the meta group can tell whether a node of a formed cluster gets a shard.
+        let mut required = BTreeSet::from([ShardId::META]);
+        if !self.data_dir.is_formed() {
+            required.extend(self.first_map.shards());
+        }
+        let mut data_shards = required.clone();
+        data_shards.extend(storage.journal().shards());
+        data_shards.extend(notes.iter().map(|note| note.shard));
+        data_shards.extend(witness.checkpoints.keys());
+        data_shards.extend((0..SHARDS_MAX).map(ShardId).filter(|it| storage.is_stored(*it)));
+        data_shards.remove(&ShardId::META);
+
+        for shard in [ShardId::META].into_iter().chain(data_shards) {
+            if !shard.is_meta() && !storage.has_log(shard) && storage.has_unfinished_fork(shard) {
+                storage.forget(shard).await?;
+            }
+            let damage =
+                repair::damage(&**storage.store(), storage.journal(), shard, notes, witness)?;
+            let is_empty =
+                !required.contains(&shard) && !storage.has_log(shard) && !storage.is_stored(shard);
+            let needed =
+                if damage.is_none() { archived::needed_parts(shard, notes) } else { Vec::new() };
+            let lost = archived::first_unreadable(&**storage.store(), shard, &needed)?;
+            let is_lost = lost.is_some();
+            let presence = match (damage, lost) {
+                (Some(why), _) => Presence::Damaged(why),
+                (None, Some(error)) => Presence::Damaged(error.to_string()),
+                (None, None) if is_empty => Presence::Empty,
+                (None, None) => Presence::Stopped,
+            };
+            let local = self.new_shard(shard, presence);
+            *local.needed_parts.lock() = if is_lost { needed } else { Vec::new() };
+            self.by_id.write().insert(shard, local);
+            self.start_if_intact(shard, restarted).await?;
+        }
+        // A split that was cancelled may have left parts that no checkpoint refers to.
+        if let Some(map) = self.map() {
+            let next = ShardId(map.len());
+            if !storage.has_log(next) {
+                storage.free_forgotten(next);
+            }
+        }
+        Ok(())
+    }
+
+    /// Starts a shard's group. If the shard's data is damaged, records the reason instead.
+    async fn start_if_intact(&self, shard: ShardId, restarted: bool) -> Result<(), FatalCause> {
+        if self.presence(shard) != Presence::Stopped {
+            return Ok(());
+        }
+        match self.storage.open_replica(shard, None) {
+            Ok(replica) => self.start_group(replica, restarted).await,
+            Err(broken) if repair::damaged_part(shard, &broken).is_some() => {
+                self.set_presence(shard, Presence::Damaged(broken.to_string()));
+                Ok(())
+            }
+            Err(broken) => Err(broken.into()),
+        }
+    }
+
+    /// See [`LocalShard::needed_parts`]. Empty once a refill has deleted the shard's checkpoint.
+    pub(crate) fn needed_parts(&self, shard: ShardId) -> Vec<Bytes> {
+        let local = self.local_shard(shard);
+        let mut needed = local.needed_parts.lock();
+        if !matches!(self.storage.store().root(shard), Ok(Some(_))) {
+            needed.clear();
+        }
+        needed.clone()
+    }
+
+    /// Adds to the parts without which a shard can't start.
+    pub(crate) fn need_part(&self, shard: ShardId, key: Bytes) {
+        let local = self.local_shard(shard);
+        let mut needed = local.needed_parts.lock();
+        if !needed.contains(&key) {
+            needed.insert(0, key);
+        }
+    }
+
+    /// Opens the replica of a shard whose group does not run, and starts none.
+    pub(crate) async fn load_stopped(&self, shard: ShardId) -> Result<Arc<Replica>, Broken> {
+        self.storage.load_replica(shard).await
+    }
+
+    /// Starts the group of a shard whose data is intact again.
+    pub(crate) async fn restart(&self, shard: ShardId) -> Result<(), FatalCause> {
+        let loaded = self.storage.load_replica(shard).await;
+        let replica = loaded.map_err(|broken| self.data_dir.record_damage(shard, &broken))?;
+        self.start_group(replica, true).await
+    }
+
+    /// Starts the group of a shard that a split has made, with the state of its first checkpoint.
+    pub(crate) async fn start_forked(
+        &self,
+        shard: ShardId,
+        state: State,
+    ) -> Result<(), FatalCause> {
+        let has_voted = self.storage.journal().log_state(shard).vote.is_some();
+        let opened = self.storage.open_replica(shard, Some(state));
+        let replica = opened.map_err(|broken| self.data_dir.record_damage(shard, &broken))?;
+        self.start_group(replica, has_voted).await
+    }
+
+    async fn start_group(&self, replica: Arc<Replica>, restarted: bool) -> Result<(), FatalCause> {
+        let shard = replica.shard();
+        let meta = self.meta().unwrap_or_default();
+        let followed = replica.follow_write_offs(&meta);
+        followed.map_err(|broken| self.data_dir.record_damage(shard, &broken))?;
+        let start = async {
+            self.storage.watch(replica.clone());
+            let map = self.map_with(shard);
+            let started = self.group_starter.start(replica, map, restarted, &self.tasks).await?;
+            let local = self.local_shard(shard);
+            if let Some(gateway) = &local.gateway {
+                self.group_starter.start_data_tasks(&started, gateway.clone(), &self.tasks);
+            }
+            local.running.send_replace(Some(started));
+            self.set_presence(shard, Presence::Started);
+            Ok(())
+        };
+        self.threads.of(shard).within(start).await
+    }
+
+    /// The map that this node knows, if it has this data shard.
+    fn map_with(&self, shard: ShardId) -> Option<ShardMap> {
+        let map = match self.map() {
+            Some(map) => map,
+            None if self.data_dir.is_formed() => return None,
+            None => self.first_map.clone(),
+        };
+        (shard.0 < map.len()).then_some(map)
+    }
+
+    /// Rebuilds groups in which openraft panicked, from their last checkpoints: such a panic ends
+    /// the group, not the node. The new group doesn't vote until old leases have expired.
+    pub(crate) async fn rebuild_panicked(&self) -> Result<(), FatalCause> {
+        for group in self.groups() {
+            match group.ended().await {
+                Some(openraft::errors::Fatal::Panicked) => {
+                    let shard = group.shard;
+                    tracing::error!(%shard, "openraft panicked: rebuilding the shard's group");
+                    let was_running = self.close_group(shard).await?;
+                    if was_running {
+                        self.restart(shard).await?;
+                    }
+                }
+                Some(openraft::errors::Fatal::StorageError(error)) => {
+                    return Err(FatalCause::unlocated(NodeError::Refused(error.to_string())));
+                }
+                Some(openraft::errors::Fatal::Stopped) | None => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Ends a shard's group, and syncs everything that its log has received. Returns false if none
+    /// runs.
+    pub(crate) async fn close_group(&self, shard: ShardId) -> Result<bool, FatalCause> {
+        let Some(old) = self.local_shard(shard).running.send_replace(None) else {
+            return Ok(false);
+        };
+        let group = &old.group;
+        drop(group.raft.shutdown().await);
+        let remains = group.feed.stop();
+        drop(timeout(REMAINS_TIMEOUT, remains.drained()).await);
+        log::sync(self.storage.journal()).await.map_err(FatalCause::of_journal)?;
+        group.replica.close()?;
+        Ok(true)
+    }
+
+    /// Stops all groups, with every accepted write on disk, and within a fixed time even if
+    /// something hangs. Returns what it gave up waiting for.
+    pub(crate) async fn stop(&self) -> Vec<String> {
+        self.is_stopping.store(true, Ordering::SeqCst);
+        let deadline = Instant::now() + ENDS_WITHIN;
+        let mut skipped = Vec::new();
+        let groups = async {
+            for group in self.groups() {
+                drop(group.raft.shutdown().await);
+            }
+        };
+        if timeout_at(deadline, groups).await.is_err() {
+            skipped.push("the end of its shards".to_owned());
+        }
+        skipped.extend(self.storage.stop(deadline).await);
+        self.tasks.abort_all();
+        skipped
+    }
+
+    pub(super) fn is_stopping(&self) -> bool {
+        self.is_stopping.load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn storage(&self) -> &Storage {
+        &self.storage
+    }
+
+    /// The shard with this id. One that is new to this node is added without a replica.
+    pub(crate) fn local_shard(&self, shard: ShardId) -> Arc<LocalShard> {
+        let mut by_id = self.by_id.write();
+        by_id.entry(shard).or_insert_with(|| self.new_shard(shard, Presence::Empty)).clone()
+    }
+
+    /// A shard with the tasks that serve this node's clients.
+    fn new_shard(&self, shard: ShardId, presence: Presence) -> Arc<LocalShard> {
+        let running = watch::Sender::new(None);
+        let (gateway, subscriber) = if shard.is_meta() {
+            (None, None)
+        } else {
+            let (gateway, subscriber) = self.gateway_starter.start(shard, &running, &self.tasks);
+            (Some(gateway), Some(subscriber))
+        };
+        let presence = Mutex::new(presence);
+        let filling = tokio::sync::Mutex::default();
+        let needed_parts = Mutex::default();
+        Arc::new(LocalShard { running, gateway, subscriber, presence, needed_parts, filling })
+    }
+
+    /// The gateway of a data shard, which is added if it is new.
+    pub(crate) fn gateway(&self, shard: ShardId) -> Handle {
+        self.local_shard(shard).gateway.clone().expect("a data shard has a gateway")
+    }
+
+    /// Creates subscriptions to a shard for this node's clients.
+    pub(crate) fn subscriber(&self, shard: ShardId) -> Option<Subscriber> {
+        self.by_id.read().get(&shard)?.subscriber.clone()
+    }
+
+    pub(crate) fn presence(&self, shard: ShardId) -> Presence {
+        self.local_shard(shard).presence.lock().clone()
+    }
+
+    pub(crate) fn set_presence(&self, shard: ShardId, presence: Presence) {
+        *self.local_shard(shard).presence.lock() = presence;
+    }
+
+    pub(crate) fn damaged(&self) -> Vec<ShardId> {
+        let by_id = self.by_id.read();
+        let damaged =
+            by_id.iter().filter(|(_, it)| matches!(*it.presence.lock(), Presence::Damaged(_)));
+        damaged.map(|(shard, _)| *shard).collect()
+    }
+
+    /// The shard, if its group runs.
+    pub(crate) fn shard(&self, shard: ShardId) -> Option<Arc<Shard>> {
+        self.by_id.read().get(&shard)?.running.borrow().clone()
+    }
+
+    pub(crate) fn group(&self, shard: ShardId) -> Option<Group> {
+        self.shard(shard).map(|shard| shard.group.clone())
+    }
+
+    /// All running groups, ordered by shard.
+    pub(crate) fn groups(&self) -> Vec<Group> {
+        let group = |local: &Arc<LocalShard>| Some(local.running.borrow().as_ref()?.group.clone());
+        self.by_id.read().values().filter_map(group).collect()
+    }
+
+    /// The cluster's state, as applied on this node.
+    pub(crate) fn meta(&self) -> Option<Arc<Meta>> {
+        self.group(ShardId::META).map(|group| view(&group.replica))
+    }
+
+    /// The cluster's map, as applied on this node.
+    pub(crate) fn map(&self) -> Option<ShardMap> {
+        self.meta()?.map()
+    }
+
+    /// Whether every group runs that may count on this node's vote.
+    pub(crate) fn is_whole(&self) -> bool {
+        let Some(meta) = self.meta() else { return false };
+        let runs = |shard| self.shard(shard).is_some() || !meta.keeps_vote(self.me, shard);
+        meta.map().is_some_and(|map| map.shards().all(runs))
+    }
+
+    /// A shard's leader, by this node's replica or by the reports of its peers.
+    pub(crate) fn leader(&self, shard: ShardId) -> Option<NodeId> {
+        match self.group(shard) {
+            Some(group) if group.leads() => Some(self.me),
+            group => Group::leader_or(group.as_ref(), self.router.reported_leader(shard)),
+        }
+    }
+
+    /// A shard's voters, by this node's replica or by the meta group.
+    pub(crate) fn voters(&self, shard: ShardId) -> Vec<NodeId> {
+        if let Some(group) = self.group(shard) {
+            return group.voters();
+        }
+        let meta = self.meta().unwrap_or_default();
+        match meta.placements().get(&shard) {
+            Some(placement) => placement.voters.iter().copied().collect(),
+            None => Vec::new(),
+        }
+    }
+}

@@ -1,0 +1,237 @@
+//! Moves the shards that this node leads to the nodes that the meta group wants. A new replica is a
+//! learner until it has caught up; one joint membership change then exchanges the voters. The work
+//! proceeds in small steps, and resumes after a crash or a change of leaders.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::planted::{Bug, is_planted};
+use base::{NodeId, ShardId, majority_of};
+use openraft::ChangeMembers;
+use replication::group::shard::Group;
+use replication::peers::router::Router;
+use replication::requests::barrier::confirm_by_heartbeat;
+use shard_api::{AdminError, Unavailable};
+use tokio::time::timeout;
+use topology::{MemberChange, Meta, NodeState, Nodes, Placement};
+
+use crate::common::CommonParts;
+use crate::leadership::successors::{Successors, request_transfer, should_lead, take_turn};
+use crate::local::groups::Groups;
+
+/// A learner at most this many log entries behind has caught up: the membership change itself waits
+/// for the rest.
+const BEHIND_MAX: u64 = 64;
+
+/// Timeout for one step.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Why a step of a move was not taken. The next round tries again.
+#[derive(Debug, thiserror::Error)]
+enum MoveDelay {
+    #[error("this node no longer leads")]
+    NotLeader,
+    #[error("the wanted voters have not caught up")]
+    VotersBehind,
+    #[error("nothing is committed")]
+    NothingCommitted,
+    #[error(transparent)]
+    Unavailable(#[from] Unavailable),
+    #[error(transparent)]
+    NotRecorded(#[from] AdminError),
+}
+
+/// The voters of a group, and all its nodes with the learners.
+#[derive(PartialEq)]
+struct GroupMembers {
+    voters: Nodes,
+    all: Nodes,
+}
+
+impl GroupMembers {
+    /// The members in effect, and whether they are committed and no change is half done.
+    fn of(group: &Group) -> (Self, bool) {
+        let metrics = group.metrics();
+        let config = &metrics.membership_config;
+        let is_settled = *config == metrics.committed_membership_config
+            && config.membership().get_joint_config().len() == 1;
+        let voters = config.voter_ids().map(NodeId).collect();
+        let all = config.nodes().map(|(id, ())| NodeId(*id)).collect();
+        (Self { voters, all }, is_settled)
+    }
+
+    /// `None` if the meta group has no opinion.
+    fn wanted(group: &Group, meta: &Meta) -> Option<Self> {
+        let present = meta.nodes_that(|state| !state.is_lost());
+        let mut voters = match meta.placements().get(&group.shard) {
+            Some(placement) => placement.wanted.clone(),
+            None if meta.replacements().next().is_some() => present.clone(),
+            None => return None,
+        };
+        if is_planted(Bug::RemovedVotes) {
+            voters.extend(group.voters().into_iter().filter(|it| {
+                matches!(meta.state_of(*it), Some(NodeState::Removing { .. } | NodeState::Gone))
+            }));
+        }
+        // Every node is at least a learner of the meta group.
+        let all = if group.shard.is_meta() { &present | &voters } else { voters.clone() };
+        Some(Self { voters, all })
+    }
+}
+
+/// Whether a group's committed members are the wanted ones.
+pub(super) fn is_in_place(group: &Group, meta: &Meta) -> bool {
+    let Some(wanted) = GroupMembers::wanted(group, meta) else { return true };
+    let (members, is_settled) = GroupMembers::of(group);
+    is_settled && members == wanted
+}
+
+/// Changes the members of the groups that this node leads, one step at a time.
+pub(super) struct Mover {
+    me: NodeId,
+    groups: Arc<Groups>,
+    router: Arc<Router>,
+    successors: Successors,
+}
+
+impl Mover {
+    pub(super) fn new(parts: &CommonParts, groups: Arc<Groups>) -> Self {
+        Self {
+            me: parts.me,
+            groups,
+            router: parts.router.clone(),
+            successors: Successors::new(parts),
+        }
+    }
+
+    /// Takes the next step, if this node leads the group.
+    pub(super) async fn step(&self, group: &Group, meta: &Meta) {
+        let shard = group.shard;
+        let Some(term) = group.leading_term() else { return };
+        if !should_lead(meta, self.me, shard)
+            && let Some(to) = self.successor(group, meta)
+        {
+            tracing::info!(%shard, %to, "transferring a leadership that this node is to give up");
+            return request_transfer(group, to).await;
+        }
+        let is_moving = meta.placements().get(&shard).is_some_and(Placement::is_moving);
+        if is_in_place(group, meta) && !is_moving {
+            return;
+        }
+        if let Ok(Err(why)) = timeout(TIMEOUT, self.advance(group, term)).await {
+            tracing::debug!(%shard, %why, "a move is delayed");
+        }
+    }
+
+    /// The voter that should lead in this node's place.
+    fn successor(&self, group: &Group, meta: &Meta) -> Option<NodeId> {
+        let wanted = &meta.placements().get(&group.shard)?.wanted;
+        let suitable = self.successors.suitable(group, meta);
+        if !suitable.is_empty() || wanted.contains(&self.me) {
+            return take_turn(&suitable, usize::from(group.shard.0));
+        }
+        // A leader that has to leave its group also hands over to a drained or full node.
+        self.successors.caught_up(group).into_iter().find(|voter| wanted.contains(voter))
+    }
+
+    async fn advance(&self, group: &Group, term: u64) -> Result<(), MoveDelay> {
+        // This node has led since before it read the placement. No other leader can therefore have
+        // finished a later move, and no later leader will work on an earlier one.
+        let meta = self.groups.current_meta().await?;
+        let confirmed = confirm_by_heartbeat(group).await;
+        if confirmed.is_err() || group.leading_term() != Some(term) {
+            return Err(MoveDelay::NotLeader);
+        }
+        let Some(wanted) = GroupMembers::wanted(group, &meta) else { return Ok(()) };
+        if !is_in_place(group, &meta) {
+            let change = self.next_change(group, &meta, &wanted)?;
+            // Former voters of the meta group stay as learners.
+            let keeps_learners = group.shard.is_meta();
+            group
+                .raft
+                .change_membership(change, keeps_learners)
+                .await
+                .map_err(Unavailable::raft)?;
+            return Ok(());
+        }
+        match meta.placements().get(&group.shard) {
+            Some(placement) if placement.is_moving() => {
+                self.record_moved(group, placement.revision, &wanted.voters).await
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    async fn record_moved(
+        &self,
+        group: &Group,
+        revision: u64,
+        voters: &Nodes,
+    ) -> Result<(), MoveDelay> {
+        let shard = group.shard;
+        let committed = group.replica.applied().max(*group.metrics().membership_config.log_id());
+        let committed = committed.ok_or(MoveDelay::NothingCommitted)?;
+        let since = (committed.leader_id.term, committed.index);
+        self.groups.change_members(MemberChange::Moved { shard, revision, since }).await?;
+        let nodes: Vec<String> = voters.iter().map(ToString::to_string).collect();
+        tracing::info!(%shard, nodes = nodes.join(","), "a shard has moved");
+        Ok(())
+    }
+
+    /// First adds learners, then exchanges the voters, and at last removes the former ones.
+    fn next_change(
+        &self,
+        group: &Group,
+        meta: &Meta,
+        wanted: &GroupMembers,
+    ) -> Result<ChangeMembers<u64, ()>, MoveDelay> {
+        let (now, is_settled) = GroupMembers::of(group);
+        let mut learners = &wanted.all - &now.all;
+        // A node that is still copying the shard would be sent a snapshot of it, too.
+        learners.retain(|peer| self.runs_shard(*peer, group.shard, meta));
+        if !learners.is_empty() {
+            return Ok(ChangeMembers::AddNodes(learners.iter().map(|node| (node.0, ())).collect()));
+        }
+        if now.voters == wanted.voters && is_settled {
+            return Ok(ChangeMembers::RemoveNodes(raft_ids(&(&now.all - &wanted.all))));
+        }
+        let mut voters = wanted.voters.clone();
+        // A leader never removes itself. It hands over to one of the new voters.
+        voters.insert(self.me);
+        let near = self.near_among(group, &voters);
+        let new_voters = &voters - &now.voters;
+        let is_ready = new_voters.is_subset(&near) && near.len() >= majority_of(voters.len());
+        let is_needed = voters != now.voters || !is_settled;
+        if is_ready && is_needed {
+            Ok(ChangeMembers::ReplaceAllVoters(raft_ids(&voters)))
+        } else {
+            Err(MoveDelay::VotersBehind)
+        }
+    }
+
+    /// Whether a peer runs a shard's group. Without placements, every node runs every group.
+    fn runs_shard(&self, peer: NodeId, shard: ShardId, meta: &Meta) -> bool {
+        if shard.is_meta() || meta.placements().is_empty() {
+            return true;
+        }
+        let reports = self.router.reports.borrow();
+        reports.get(&peer).is_some_and(|report| report.replicas.contains_key(&shard))
+    }
+
+    /// The members of `nodes` that are connected and have caught up with this leader, itself included.
+    fn near_among(&self, group: &Group, nodes: &Nodes) -> Nodes {
+        let metrics = group.metrics();
+        let last = metrics.last_log_index.unwrap_or(0);
+        let is_near = |peer: NodeId| {
+            let matched = metrics.replication.as_ref().and_then(|all| *all.get(&peer.0)?);
+            self.router.is_connected(peer)
+                && matched.is_some_and(|id| id.index + BEHIND_MAX >= last)
+        };
+        nodes.iter().copied().filter(|node| *node == self.me || is_near(*node)).collect()
+    }
+}
+
+fn raft_ids(nodes: &Nodes) -> BTreeSet<u64> {
+    nodes.iter().map(|node| node.0).collect()
+}

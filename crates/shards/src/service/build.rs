@@ -1,0 +1,191 @@
+//! Builds the parts of a node, each from those that it needs, and starts their tasks.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use replication::group::refills::Refills;
+use replication::group::snapshot_receive::IncomingSnapshots;
+use shard_api::NodeError;
+
+use super::{NodeParts, ShardService};
+use crate::common::CommonParts;
+use crate::defaults::DefaultsSync;
+use crate::environment::Environment;
+use crate::fatal::FatalCause;
+use crate::host::PeerRequests;
+use crate::leadership::transfers::LeaderTransfers;
+use crate::local::groups::Groups;
+use crate::local::intake::Intake;
+use crate::membership::addresses::AddressBook;
+use crate::membership::admission::Admission;
+use crate::membership::forming::Formation;
+use crate::membership::relocation::Relocation;
+use crate::membership::rounds::MemberRounds;
+use crate::options::Options;
+use crate::repair::keeper::ReplicaKeeper;
+use crate::repair::reports;
+use crate::repair::write_off::WriteOffs;
+use crate::settings::SettingsSync;
+use crate::split::runner::Splitter;
+use crate::status::diagnosis::Diagnoser;
+use crate::status::figures::FiguresExchange;
+use crate::status::reader::StatusReader;
+use crate::supervisor::{CheckedParts, Supervisor};
+use crate::tasks::Tasks;
+use crate::users::sync::UserSync;
+
+/// The parts that no request of a client or an operator goes to.
+struct BackgroundParts {
+    addresses: Arc<AddressBook>,
+    keeper: Arc<ReplicaKeeper>,
+    snapshots: Arc<IncomingSnapshots>,
+}
+
+impl ShardService {
+    /// Opens the data directory, starts a Raft group for each shard, and returns. The cluster forms
+    /// and elects leaders in the background: see [`NodeStatus::ready`](crate::NodeStatus::ready).
+    /// Must be called inside the tokio runtime that is to run the meta group: see
+    /// [`Environment::threads`].
+    ///
+    /// # Errors
+    /// The configuration, the data directory or the machine has a fault, which the error names.
+    pub fn start(
+        options: Options,
+        environment: Environment,
+    ) -> BoxFuture<'static, Result<Arc<Self>, NodeError>> {
+        // An `async fn` is compiled in the crate that awaits it, here with all of openraft.
+        Box::pin(async move {
+            let data_dir = options.data_dir.clone();
+            Self::open(options, environment).await.map_err(|cause| cause.in_directory(&data_dir))
+        })
+    }
+
+    async fn open(options: Options, environment: Environment) -> Result<Arc<Self>, FatalCause> {
+        let (common, witness) = CommonParts::open(options, environment)?;
+        let (parts, background) = NodeParts::build(Arc::new(common));
+        parts.formation.resume(&witness).await?;
+        parts.start_tasks(background);
+        Ok(Arc::new(Self { parts: Box::new(parts) }))
+    }
+}
+
+impl NodeParts {
+    fn build(common: Arc<CommonParts>) -> (Self, BackgroundParts) {
+        let parts = &common;
+        let groups = Arc::new(Groups::new(parts));
+        let intake = Arc::new(Intake::new(parts, groups.clone()));
+        let snapshots = Arc::new(IncomingSnapshots::default());
+        let keeper = Arc::new(ReplicaKeeper::new(parts, groups.clone(), snapshots.clone()));
+        let users = Arc::new(UserSync::new(parts, groups.clone()));
+        let defaults = Arc::new(DefaultsSync::new(parts, groups.clone(), intake.clone()));
+        let settings = Arc::new(SettingsSync::new(parts, groups.clone(), intake.clone()));
+        let splitter = Arc::new(Splitter::new(parts, groups.clone(), intake.clone()));
+
+        let addresses = Arc::new(AddressBook::new(parts, groups.clone()));
+        let formation =
+            Arc::new(Formation::new(parts, groups.clone(), intake.clone(), users.clone()));
+        let admission = Arc::new(Admission::new(parts, groups.clone()));
+        let members =
+            MemberRounds::new(parts, groups.clone(), addresses.clone(), admission.clone());
+
+        let status = StatusReader::new(
+            parts,
+            groups.clone(),
+            intake.clone(),
+            users.clone(),
+            formation.clone(),
+        );
+        let diagnoser = Diagnoser::new(
+            parts,
+            groups.clone(),
+            intake.clone(),
+            keeper.clone(),
+            admission.clone(),
+        );
+
+        let node = Self {
+            leader_transfers: LeaderTransfers::new(parts),
+            figures: Arc::new(FiguresExchange::new(
+                parts.router.clone(),
+                parts.environment.driver.offload(),
+            )),
+            write_offs: Arc::new(WriteOffs {
+                groups: groups.clone(),
+                router: parts.router.clone(),
+                intake: intake.clone(),
+                keeper: keeper.clone(),
+            }),
+            common,
+            groups,
+            intake,
+            users,
+            settings,
+            defaults,
+            formation,
+            admission,
+            members: Arc::new(members),
+            splitter,
+            status: Arc::new(status),
+            diagnoser: Arc::new(diagnoser),
+            tasks: Tasks::default(),
+            skipped: Mutex::default(),
+        };
+        (node, BackgroundParts { addresses, keeper, snapshots })
+    }
+
+    /// Connects to the peers, and starts the work that goes on until the node stops.
+    fn start_tasks(&self, background: BackgroundParts) {
+        let BackgroundParts { addresses, keeper, snapshots } = background;
+        let CommonParts { router, bus, .. } = &*self.common;
+        let refills = Arc::new(Refills::default());
+
+        addresses.update();
+        router.start(Arc::new(PeerRequests {
+            router: router.clone(),
+            bus: bus.clone(),
+            groups: self.groups.clone(),
+            formation: self.formation.clone(),
+            users: self.users.clone(),
+            sessions: Arc::default(),
+            snapshots: snapshots.clone(),
+            refills: refills.clone(),
+            figures: self.figures.clone(),
+            write_offs: self.write_offs.clone(),
+        }));
+
+        let checked = CheckedParts {
+            addresses,
+            settings: self.settings.clone(),
+            defaults: self.defaults.clone(),
+            status: self.status.clone(),
+            diagnoser: self.diagnoser.clone(),
+            refills,
+            snapshots,
+        };
+        self.spawn_vital(self.formation.clone().run());
+        self.spawn_vital(keeper.run());
+        self.tasks.spawn(self.members.clone().run());
+        if let Some(relocation) = Relocation::new(&self.common, self.groups.clone()) {
+            self.tasks.spawn(relocation.run());
+        }
+        self.tasks.spawn(reports::run(self.groups.clone(), router.clone(), bus.clone()));
+        self.spawn_vital(Supervisor::new(&self.common, self.groups.clone(), checked).run());
+        self.tasks.spawn(self.users.clone().run());
+        self.spawn_vital(self.splitter.clone().run());
+        self.tasks.spawn(self.splitter.clone().follow_map());
+        if !self.intake.is_open() {
+            self.tasks.spawn(self.intake.clone().expire_waiting());
+        }
+    }
+
+    /// Starts a task whose error ends the node.
+    fn spawn_vital(&self, task: impl Future<Output = Result<(), FatalCause>> + Send + 'static) {
+        let fatal = self.common.fatal.clone();
+        self.tasks.spawn(async move {
+            if let Err(cause) = task.await {
+                fatal.raise(cause);
+            }
+        });
+    }
+}

@@ -1,0 +1,136 @@
+//! Distributes cluster-wide settings to every shard. The meta group stores the chosen settings. A
+//! shard follows the settings in its own log, and its leader adds newer ones there. All replicas
+//! thus change their behaviour at the same log entry, and an acknowledged choice is as durable as
+//! the data. Settings of single nodes are not handled here.
+//!
+//! The cluster's format is one of these settings.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::{Format, ShardId};
+use replica::machine::data::Data;
+use replica::meta::{MetaMachine, view};
+use replication::peers::router::Router;
+use replication::requests::meta;
+use replication::requests::routing::Routing;
+use shard_api::settings::Settings;
+use shard_api::{AdminError, Outcome, ProposeError, format};
+use streams::command::Command;
+use streams::reply::Reply;
+use tokio::time::{Instant, sleep};
+use topology::{MetaCommand, MetaReply};
+
+use crate::common::CommonParts;
+use crate::fatal::FatalCause;
+use crate::local::groups::Groups;
+use crate::local::intake::Intake;
+
+/// Time between two checks whether this node has applied the chosen settings.
+const CHECK_EVERY: Duration = Duration::from_millis(2);
+
+/// Changes the cluster's settings and its format, and has this node and its shards follow them.
+pub(crate) struct SettingsSync {
+    groups: Arc<Groups>,
+    intake: Arc<Intake>,
+    routing: Arc<Routing>,
+    router: Arc<Router>,
+    request_timeout: Duration,
+}
+
+impl SettingsSync {
+    pub(crate) fn new(parts: &CommonParts, groups: Arc<Groups>, intake: Arc<Intake>) -> Self {
+        Self {
+            groups,
+            intake,
+            routing: parts.routing.clone(),
+            router: parts.router.clone(),
+            request_timeout: parts.options.request_timeout,
+        }
+    }
+
+    /// The chosen settings, as far as this node has applied them.
+    pub(crate) fn applied(&self) -> Option<Settings> {
+        let group = self.groups.get(ShardId::META)?;
+        Some(
+            group.replica.with::<MetaMachine, _>(|machine| Settings::of(machine.meta().settings())),
+        )
+    }
+
+    /// Changes settings of the whole cluster. Returns once every shard follows them and this node
+    /// has applied them.
+    pub(crate) async fn configure(&self, values: BTreeMap<String, u64>) -> Outcome {
+        let deadline = Instant::now() + self.request_timeout;
+        let revision = self.record(values).await?;
+        let settings = loop {
+            match self.applied() {
+                Some(settings) if settings.shards.revision >= revision => break settings,
+                _ if Instant::now() >= deadline => return Err(ProposeError::Unknown),
+                _ => sleep(CHECK_EVERY).await,
+            }
+        };
+        let shards = self.routing.table().map.shards();
+        let proposals: Vec<_> = shards
+            .map(|shard| self.intake.propose(shard, Command::SetSettings(settings.shards)))
+            .collect();
+        for proposal in proposals {
+            // If a shard misses the settings now, its leader adds them later.
+            if !matches!(proposal.await, Ok(Ok(_))) {
+                return Err(ProposeError::Unknown);
+            }
+        }
+        Ok(Reply::Ok)
+    }
+
+    /// Records settings in the meta group, and returns their revision.
+    async fn record(&self, values: BTreeMap<String, u64>) -> Result<u64, ProposeError> {
+        let group = self.groups.meta_group().map_err(|_| ProposeError::Expired)?;
+        let command = MetaCommand::Configure { values };
+        match meta::propose(&self.router, &group, &command, self.request_timeout).await {
+            Ok(MetaReply::Configured(revision)) => Ok(revision),
+            Ok(_) => Err(ProposeError::Stopped),
+            Err(why) => {
+                tracing::warn!(%why, "the meta group did not accept the settings");
+                Err(ProposeError::Unknown)
+            }
+        }
+    }
+
+    /// Switches the cluster to the newest format that this program knows, once every member knows
+    /// it. There is no way back. Returns the format in use.
+    pub(crate) async fn finish_upgrade(&self) -> Result<Format, AdminError> {
+        let meta = view(&self.groups.meta_group()?.replica);
+        if meta.map().is_none() {
+            return Err(AdminError::refused("the cluster is forming: wait until it is ready"));
+        }
+        if meta.format() >= Format::NEWEST {
+            return Ok(meta.format());
+        }
+        // The leader checks this too, unless it runs a version that doesn't.
+        meta::check_format_known(&self.router, format::members(&meta), Format::NEWEST)
+            .map_err(AdminError::refused)?;
+        self.groups.propose(format::command(Format::NEWEST)).await?;
+        tracing::info!(
+            format = Format::NEWEST.number(),
+            "the cluster uses a new format: no node can go back to an earlier version"
+        );
+        Ok(Format::NEWEST)
+    }
+
+    /// Applies the chosen format and settings. Shards that this node leads get the settings if
+    /// theirs are older: the node that chose them may have gone before every shard had them.
+    pub(crate) fn follow(&self) -> Result<(), FatalCause> {
+        let Some(meta) = self.groups.meta() else { return Ok(()) };
+        self.router.follow_format(&meta)?;
+        let chosen = Settings::of(meta.settings()).shards;
+        for group in self.groups.all().iter().filter(|it| !it.shard.is_meta() && it.leads()) {
+            let revision = group.replica.with::<Data, _>(|data| data.state().settings().revision);
+            if revision < chosen.revision {
+                // No reply is needed: the next call checks the result.
+                drop(self.intake.propose(group.shard, Command::SetSettings(chosen)));
+            }
+        }
+        Ok(())
+    }
+}

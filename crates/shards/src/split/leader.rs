@@ -1,0 +1,160 @@
+//! The steps of a split that this node takes while it leads the old shard.
+
+use std::time::Duration;
+
+use base::ShardId;
+use replica::checkpoint;
+use replication::group::shard::Group;
+use replication::peers::router::Router;
+use streams::command::Command;
+use streams::split::{SplitProgress, SplitStep};
+use tokio::time::{Instant, sleep};
+use topology::{MetaCommand, Split, SplitChange, SplitStage};
+
+use crate::local::groups::Groups;
+use crate::local::intake::Intake;
+use crate::local::shards::LocalShards;
+use crate::split::fork;
+use crate::split::fork::ForkStage;
+use crate::split::state::{BUSY, IDLE, progress, under_way};
+
+/// How long a split waits for slow voters once a majority is ready. After the split, they copy the
+/// new shard from a peer.
+const STRAGGLERS_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Takes each step of one split from what the shard and the meta group have applied.
+pub(super) struct SplitLeader<'a> {
+    shards: &'a LocalShards,
+    groups: &'a Groups,
+    intake: &'a Intake,
+    router: &'a Router,
+    /// Since when a majority has been ready for the next step.
+    waits_since: Option<Instant>,
+    /// Whether this node has started the first election of the new shard.
+    has_campaigned: bool,
+}
+
+impl<'a> SplitLeader<'a> {
+    pub(super) fn new(
+        shards: &'a LocalShards,
+        groups: &'a Groups,
+        intake: &'a Intake,
+        router: &'a Router,
+    ) -> Self {
+        Self { shards, groups, intake, router, waits_since: None, has_campaigned: false }
+    }
+
+    /// Runs until the split with this number has ended.
+    pub(super) async fn run(mut self, number: u64) {
+        while let Some(split) = under_way(self.shards, number) {
+            let group = self.shards.group(split.shard).filter(Group::leads);
+            let pause = match group {
+                Some(group) => self.step(&group, split).await,
+                None => IDLE,
+            };
+            sleep(pause).await;
+        }
+    }
+
+    /// Takes the next step if it is due. Returns how long to wait before the one after it.
+    async fn step(&mut self, group: &Group, split: Split) -> Duration {
+        let Split { shard, new, cut, stage, .. } = split;
+        match (progress(group, &split), stage) {
+            (SplitProgress::NotBegun | SplitProgress::Begun, SplitStage::Cancelling) => {
+                self.propose(group, split, SplitStep::Cancel).await;
+            }
+            (SplitProgress::NotBegun, SplitStage::Copying) => {
+                let slots = self.shards.map().and_then(|map| map.slots_of(shard));
+                let Some((first, last)) = slots.filter(|(_, last)| cut <= *last) else {
+                    return IDLE;
+                };
+                tracing::info!(%shard, %new, cut = cut.0, "splitting a shard");
+                self.propose(group, split, SplitStep::Begin { first, cut, last }).await;
+            }
+            (SplitProgress::Begun, SplitStage::Copying) => {
+                if !self.are_voters_ready(group, split, ForkStage::Ready).await {
+                    return IDLE;
+                }
+                self.propose(group, split, SplitStep::Cut).await;
+                return Duration::ZERO;
+            }
+            // A new leader has yet to apply the cut.
+            (SplitProgress::NotBegun | SplitProgress::Begun, SplitStage::Finishing) => {}
+            (SplitProgress::Cut, SplitStage::Copying | SplitStage::Cancelling) => {
+                self.record(split, SplitChange::Cut).await;
+            }
+            (SplitProgress::Cut, SplitStage::Finishing) => {
+                if self.are_voters_ready(group, split, ForkStage::Started).await {
+                    self.propose(group, split, SplitStep::End).await;
+                }
+            }
+            (SplitProgress::Ending, _) => {
+                // A checkpoint after each step keeps the store's batches small.
+                checkpoint::save_applied(&group.replica).await;
+                self.propose(group, split, SplitStep::End).await;
+            }
+            (SplitProgress::Over, _) => self.record(split, SplitChange::Ended).await,
+        }
+        BUSY
+    }
+
+    /// Whether the voters have reached a stage: all that answer, or a majority for some time.
+    async fn are_voters_ready(&mut self, group: &Group, split: Split, wanted: ForkStage) -> bool {
+        let stages = fork::stages(self.groups, self.router, group.voters(), split).await;
+        let ready = stages.iter().flatten().filter(|stage| **stage >= wanted).count();
+        if 2 * ready <= stages.len() {
+            self.waits_since = None;
+            return false;
+        }
+        if wanted == ForkStage::Started {
+            self.campaign(split.new).await;
+        }
+        let since = *self.waits_since.get_or_insert_with(Instant::now);
+        let answering = stages.iter().flatten().count();
+        ready == answering || since.elapsed() >= STRAGGLERS_TIMEOUT
+    }
+
+    /// Starts the new shard's first election, so that its clients need not wait for a timeout.
+    async fn campaign(&mut self, new: ShardId) {
+        if !self.has_campaigned
+            && let Some(group) = self.shards.group(new)
+            && group.term().unwrap_or(0) == 0
+        {
+            self.has_campaigned = true;
+            drop(group.raft.trigger().elect(false).await);
+        }
+    }
+
+    /// Proposes a step, and waits for its reply or for the split to advance. If an earlier leader has
+    /// cut the shard, the reply waits for the new map, which only the next step brings.
+    async fn propose(&mut self, group: &Group, split: Split, step: SplitStep) {
+        self.waits_since = None;
+        // The shard may have been cut since the step was chosen.
+        let before = progress(group, &split);
+        if before == SplitProgress::Cut && matches!(step, SplitStep::Cut | SplitStep::Cancel) {
+            return;
+        }
+        let command = Command::Split { number: split.number, step };
+        let advanced = async {
+            while progress(group, &split) == before {
+                sleep(BUSY).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            outcome = self.intake.propose(split.shard, command) => {
+                if !matches!(outcome, Ok(Ok(_))) {
+                    sleep(IDLE).await;
+                }
+            }
+            () = advanced => {}
+        }
+    }
+
+    async fn record(&self, split: Split, change: SplitChange) {
+        match self.groups.propose(MetaCommand::Split { number: split.number, change }).await {
+            Ok(_) => tracing::debug!(shard = %split.shard, ?change, "recorded a step of a split"),
+            Err(why) => tracing::debug!(%why, "a step of a split is not recorded yet"),
+        }
+    }
+}

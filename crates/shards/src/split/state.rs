@@ -1,0 +1,33 @@
+//! How far a split is, in the meta group and in a replica, and how often to look.
+
+use std::time::Duration;
+
+use replica::fork::ForkStatus;
+use replica::machine::data::Data;
+use replication::group::shard::Group;
+use streams::split::SplitProgress;
+use topology::Split;
+
+use crate::local::shards::LocalShards;
+
+/// Time between two checks for a split.
+pub(super) const IDLE: Duration = Duration::from_millis(100);
+
+/// Time between two checks while clients may be waiting for the next step.
+pub(super) const BUSY: Duration = Duration::from_millis(5);
+
+/// The split with this number, as long as it is under way as far as this node knows.
+pub(super) fn under_way(shards: &LocalShards, number: u64) -> Option<Split> {
+    shards.meta()?.split().filter(|split| split.number == number)
+}
+
+/// How far a replica is with a split.
+pub(super) fn progress(group: &Group, split: &Split) -> SplitProgress {
+    group.replica.with(|data: &mut Data| data.state().split_progress(split.number))
+}
+
+/// This node's copy for a split, if it is making one.
+pub(crate) fn fork_of(shards: &LocalShards, split: &Split) -> Option<ForkStatus> {
+    let fork = shards.group(split.shard)?.replica.fork_status()?;
+    (fork.number == split.number).then_some(fork)
+}

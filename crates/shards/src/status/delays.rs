@@ -1,0 +1,74 @@
+//! Notices when this node's part of a move or a split makes no progress. It only observes.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use base::{NodeId, ShardId};
+use replica::fork::ForkStatus;
+use shard_api::problem::CopyStatus;
+use tokio::time::Instant;
+use topology::Meta;
+
+/// Work that has made no progress for this long is stuck. It is as long as the timeout of a chunk.
+const STUCK_AFTER: Duration = Duration::from_secs(30);
+
+/// Since when this node's moves and its copy for a split have been where they are.
+#[derive(Default)]
+pub(super) struct Delays {
+    /// The shards that are moving to this node, with the most bytes that a copy of each has had. A
+    /// copy that starts again and again makes no progress.
+    arriving: Option<Unchanged<BTreeMap<ShardId, u64>>>,
+    fork: Option<Unchanged<ForkStatus>>,
+}
+
+/// A value, and since when it has been the same.
+struct Unchanged<T> {
+    value: T,
+    since: Instant,
+}
+
+impl<T: PartialEq> Unchanged<T> {
+    /// Notes the present value, or that there is none.
+    fn observe(known: &mut Option<Self>, value: Option<T>) {
+        if known.as_ref().map(|known| &known.value) != value.as_ref() {
+            *known = value.map(|value| Self { value, since: Instant::now() });
+        }
+    }
+
+    fn stuck_for(&self) -> Option<Duration> {
+        let time = self.since.elapsed();
+        (time >= STUCK_AFTER).then_some(time)
+    }
+}
+
+impl Delays {
+    /// Notes how far the copies of the shards are that move to node `me`.
+    pub(super) fn observe_moves(&mut self, me: NodeId, meta: &Meta, copies: &[CopyStatus]) {
+        let mut furthest = BTreeMap::new();
+        for (shard, placed) in meta.placements() {
+            if placed.wanted.contains(&me) && !placed.voters.contains(&me) {
+                let before = self.arriving.as_ref().and_then(|it| it.value.get(shard).copied());
+                let now = copies.iter().find(|copy| copy.shard == *shard).map(|copy| copy.bytes);
+                furthest.insert(*shard, before.max(now).unwrap_or(0));
+            }
+        }
+        Unchanged::observe(&mut self.arriving, (!furthest.is_empty()).then_some(furthest));
+    }
+
+    /// Notes how far this node's copy for a split is.
+    pub(super) fn observe_fork(&mut self, fork: Option<ForkStatus>) {
+        // A copy that is ready waits for those of other nodes.
+        let unfinished = fork.filter(|fork| !fork.is_ready || fork.is_awaited);
+        Unchanged::observe(&mut self.fork, unfinished);
+    }
+
+    /// For how long all moves to this node have been stuck. They are copied one at a time.
+    pub(super) fn stuck_moves(&self) -> Option<Duration> {
+        self.arriving.as_ref()?.stuck_for()
+    }
+
+    /// For how long this node's copy for a split has been stuck.
+    pub(super) fn stuck_fork(&self) -> Option<Duration> {
+        self.fork.as_ref()?.stuck_for()
+    }
+}

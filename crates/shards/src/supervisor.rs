@@ -1,0 +1,195 @@
+//! The regular round of a node: it measures the disk, follows the peers' addresses, rebuilds groups
+//! whose core panicked, checks the leaderships, and sends new settings to the shards. The work itself
+//! is done by the parts that it calls.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::NodeId;
+use replica::machine::data::Data;
+use replication::group::leadership::LeaseWarnings;
+use replication::group::refills::Refills;
+use replication::group::shard::Group;
+use replication::group::snapshot_receive::IncomingSnapshots;
+use replication::peers::clock::LeaderClock;
+use replication::peers::router::Router;
+use tokio::time::{Instant, sleep};
+
+use crate::common::CommonParts;
+use crate::defaults::DefaultsSync;
+use crate::disk::gauge::DiskGauge;
+use crate::fatal::FatalCause;
+use crate::leadership::stalls::Stalls;
+use crate::leadership::transfers::{LeaderTransfers, Leaders};
+use crate::local::groups::Groups;
+use crate::local::shards::LocalShards;
+use crate::membership::addresses::AddressBook;
+use crate::settings::SettingsSync;
+use crate::status::diagnosis::Diagnoser;
+use crate::status::reader::StatusReader;
+
+/// Time between two rounds.
+const EVERY: Duration = Duration::from_millis(500);
+
+/// How long all leaders must have been unchanged before one is moved for balance: after a failure
+/// the cluster settles first.
+const BALANCE_PAUSE: Duration = Duration::from_secs(10);
+
+/// Calls the regular checks of the other parts in a fixed order, and logs what changes.
+pub(super) struct Supervisor {
+    groups: Arc<Groups>,
+    router: Arc<Router>,
+    clock: Arc<LeaderClock>,
+    gauge: Arc<DiskGauge>,
+    checked: CheckedParts,
+    leader_transfers: LeaderTransfers,
+    stalls: Stalls,
+    lease_warnings: LeaseWarnings,
+    leaders: Leaders,
+    /// When a leader last changed, or was asked to for balance.
+    settled_since: Instant,
+    /// The nodes that this one waits for, as last logged.
+    missing: Option<String>,
+}
+
+/// The parts that the supervisor calls in each round.
+pub(super) struct CheckedParts {
+    pub(super) addresses: Arc<AddressBook>,
+    pub(super) settings: Arc<SettingsSync>,
+    pub(super) defaults: Arc<DefaultsSync>,
+    pub(super) status: Arc<StatusReader>,
+    pub(super) diagnoser: Arc<Diagnoser>,
+    pub(super) refills: Arc<Refills>,
+    pub(super) snapshots: Arc<IncomingSnapshots>,
+}
+
+impl Supervisor {
+    pub(super) fn new(parts: &CommonParts, groups: Arc<Groups>, checked: CheckedParts) -> Self {
+        Self {
+            groups,
+            router: parts.router.clone(),
+            clock: parts.clock.clone(),
+            gauge: parts.gauge.clone(),
+            checked,
+            leader_transfers: LeaderTransfers::new(parts),
+            stalls: Stalls::new(parts),
+            lease_warnings: LeaseWarnings::default(),
+            leaders: Leaders::new(),
+            settled_since: Instant::now(),
+            missing: None,
+        }
+    }
+
+    /// Runs until the node stops or must end.
+    pub(super) async fn run(mut self) -> Result<(), FatalCause> {
+        let groups = self.groups.clone();
+        loop {
+            sleep(EVERY).await;
+            self.log_missing();
+            match groups.shards() {
+                Some(shards) => self.round(shards).await?,
+                None => {
+                    self.gauge.measure();
+                }
+            }
+        }
+    }
+
+    async fn round(&mut self, shards: &LocalShards) -> Result<(), FatalCause> {
+        self.inform_peers(shards);
+        let CheckedParts { addresses, refills, snapshots, diagnoser, .. } = &self.checked;
+        let members = addresses.update();
+        refills.drop_abandoned();
+        snapshots.drop_abandoned();
+        shards.rebuild_panicked().await?;
+        diagnoser.observe(shards);
+        self.check_leaderships(shards, &members).await;
+        self.checked.settings.follow()?;
+        self.checked.defaults.follow();
+        Ok(())
+    }
+
+    /// Updates what this node's frames tell about its disk and its clock.
+    fn inform_peers(&self, shards: &LocalShards) {
+        shards.storage().measure_disk();
+        self.router.set_pressed(shards.storage().is_pressed());
+        // Each frame tells free space and clock. Nodes that share no shard exchange little else, and
+        // neither do two followers.
+        let has_jumped = self.clock.has_jumped_lately();
+        if has_jumped || shards.meta().is_some_and(|meta| meta.is_spread()) {
+            self.router.repeat_report();
+        }
+    }
+
+    async fn check_leaderships(&mut self, shards: &LocalShards, members: &[NodeId]) {
+        self.leader_transfers.give_up_if_full(shards).await;
+        self.stalls.transfer_stalled(shards).await;
+        let groups = shards.groups();
+        let expired = groups.iter().filter_map(|group| Some((group.shard, group.expired_lease()?)));
+        self.lease_warnings.log(expired);
+        self.observe_leaders();
+        self.clock.follow(members, || latest_clock_ms(&groups));
+        if !self.clock.may_lead() {
+            self.leader_transfers.give_up_one_for_clock(shards).await;
+        } else if self.settled_since.elapsed() >= BALANCE_PAUSE {
+            let has_transferred = self.leader_transfers.balance(shards, &self.leaders).await;
+            // A leader accepts no writes during a transfer, so a failed transfer costs an election.
+            // The next one waits for `BALANCE_PAUSE` again, whether this one succeeds or not.
+            if has_transferred {
+                self.settled_since = Instant::now();
+            }
+        }
+    }
+
+    fn observe_leaders(&mut self) {
+        let placements = self.checked.status.outline().all_shards();
+        let leaders: Leaders = placements.iter().map(|it| (it.shard, it.leader)).collect();
+        if leaders != self.leaders {
+            log_leaders(&self.leaders, &leaders);
+            self.leaders = leaders;
+            self.settled_since = Instant::now();
+        }
+    }
+
+    /// Logs which nodes must be reached before shards can have leaders, whenever that changes.
+    fn log_missing(&mut self) {
+        let status = self.checked.status.of_nodes();
+        let waits_for = status.waits_for();
+        if waits_for == self.missing {
+            return;
+        }
+        match &waits_for {
+            Some(missing) if status.formed => {
+                tracing::warn!("no shard has a leader until {missing} can be reached");
+            }
+            Some(missing) => tracing::info!("the cluster is formed once {missing} can be reached"),
+            None => tracing::info!("enough nodes are connected"),
+        }
+        self.missing = waits_for;
+    }
+}
+
+/// Logs the shards whose leader has changed, in one line per new leader.
+fn log_leaders(before: &Leaders, now: &Leaders) {
+    let mut led: BTreeMap<Option<NodeId>, Vec<String>> = BTreeMap::new();
+    for (shard, leader) in now {
+        if before.get(shard).copied().flatten() != *leader {
+            led.entry(*leader).or_default().push(shard.to_string());
+        }
+    }
+    for (leader, shards) in led {
+        let shards = shards.join(",");
+        match leader {
+            Some(leader) => tracing::info!(%leader, %shards, "shards have a new leader"),
+            None => tracing::info!(%shards, "shards have no leader"),
+        }
+    }
+}
+
+/// The latest clock of the data shards among `groups`.
+fn latest_clock_ms(groups: &[Group]) -> u64 {
+    let clock_ms =
+        |group: &Group| group.replica.with(|data: &mut Data| data.state().clock().now_ms);
+    groups.iter().filter(|group| !group.shard.is_meta()).map(clock_ms).max().unwrap_or(0)
+}

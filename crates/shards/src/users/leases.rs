@@ -1,0 +1,48 @@
+//! The leases on the users that this node has granted as the meta group's leader.
+
+use std::collections::BTreeMap;
+
+use base::NodeId;
+use replication::group::shard::Group;
+use shard_api::LEASE;
+use tokio::time::Instant;
+
+/// What is added to a lease for clocks that run at different speeds: a tenth.
+const DRIFT_PART: u32 = 10;
+
+#[derive(Default)]
+pub(super) struct Leases {
+    /// The term in which this node leads, and when it first noticed that. Earlier leaders have
+    /// granted their leases before then.
+    leading: Option<(u64, Instant)>,
+    granted: BTreeMap<NodeId, Instant>,
+}
+
+impl Leases {
+    /// Returns a time after which no other leader has granted a lease.
+    pub(super) fn observe(&mut self, group: &Group) -> Instant {
+        let now = Instant::now();
+        let Some(term) = group.leading_term() else {
+            self.leading = None;
+            return now;
+        };
+        match self.leading {
+            Some((known, since)) if known == term => since,
+            Some(_) | None => {
+                self.leading = Some((term, now));
+                now
+            }
+        }
+    }
+
+    pub(super) fn grant(&mut self, to: NodeId) {
+        self.granted.insert(to, Instant::now());
+    }
+
+    /// When a node's lease has surely ended.
+    pub(super) fn end(&mut self, group: &Group, of: NodeId) -> Instant {
+        let since = self.observe(group);
+        let granted = self.granted.get(&of).map_or(since, |at| since.max(*at));
+        granted + LEASE + LEASE / DRIFT_PART
+    }
+}
