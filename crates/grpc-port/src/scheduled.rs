@@ -5,7 +5,6 @@ use base::EntryId;
 use bytes::Bytes;
 use service::deadline::Deadline;
 use service::failure::CallFailure;
-use service::schedule;
 use streams::command::Command;
 use streams::reply::Reply;
 use streams::schedule::{Naming, Schedule, Scheduled, ScheduledPage, When};
@@ -28,7 +27,7 @@ impl StreamsService {
             naming: naming(name(request.name, request.name_bytes)?, request.replace)?,
             fields: convert::fields(request.fields, request.fields_text, self.entry_bytes_max)?,
         };
-        schedule::check(&schedule)?;
+        schedule.when.check()?;
         let Reply::Text(name) = self.backend.write(Command::Schedule(schedule), deadline).await?
         else {
             return Err(CallFailure::unexpected_reply("a scheduled entry"));

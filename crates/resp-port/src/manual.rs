@@ -4,7 +4,8 @@ mod notes;
 
 use std::fmt::Write;
 
-use crate::spec::{Group, ONLY_WEIR};
+use dialect::spec::{Group, ONLY_WEIR};
+
 use crate::table::{Control, Handler, Row, all};
 use notes::{Note, note};
 

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use base::ShardId;
+use dialect::protocol::error::SyntaxError;
 use resp::{Protocol, Writer};
 use service::access::Login;
 
-use crate::protocol::error::SyntaxError;
 use crate::shared::clients::Client;
 use crate::shared::port::PortState;
 

@@ -15,6 +15,7 @@ use Code::{
 use base::{NodeId, ShardId};
 use shard_api::{AdminError, NodeStatus, ProposeError, Shards};
 use streams::error::Refusal;
+use streams::schedule::DueTimeInSeconds;
 
 use super::deadline::Deadline;
 use super::limits::RETRY_AFTER;
@@ -193,6 +194,12 @@ impl CallFailure {
         let others = self.metadata.iter().map(|(name, value)| (*name, value.as_str()));
         let all = others.chain([("outcome", outcome)]);
         all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+    }
+}
+
+impl From<DueTimeInSeconds> for CallFailure {
+    fn from(slip: DueTimeInSeconds) -> Self {
+        Self::invalid("DUE_TIME_IN_SECONDS", slip.to_string())
     }
 }
 

@@ -26,5 +26,4 @@ pub mod permit;
 mod queries;
 pub mod range;
 pub mod rights;
-pub mod schedule;
 pub mod threads;

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+pub use streams::limits::{ITEMS_MAX, PENDING_LIMIT_MAX};
+
 /// How long before the caller's deadline the node sends its last reply, at least. Between this and
 /// [`REPLY_TIME_MAX`] it is a fiftieth of the call's timeout.
 pub const REPLY_TIME_MIN: Duration = Duration::from_millis(2);
@@ -25,10 +27,6 @@ pub const PAGE_ENTRIES_FIRST: u64 = 16;
 /// The most entries in a later query of a `Range`, when the entries before were small.
 pub const PAGE_ENTRIES_MAX: u64 = 4096;
 
-/// The most deliveries, settlements or ids in a message, entries in an atomic append, and items in a
-/// page of a list. A shard handles that many in about a millisecond.
-pub const ITEMS_MAX: u32 = 1000;
-
 /// How long clients of an overloaded node should wait before they retry.
 pub const RETRY_AFTER: Duration = Duration::from_millis(100);
 
@@ -39,6 +37,3 @@ pub const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Added to `entry_bytes_max` for all entries of an atomic append. They become one log entry, as the
 /// commands of a transaction do.
 pub const ATOMIC_BYTES_ROOM: usize = 16 << 20;
-
-/// The greatest MAXPENDING. No node has the memory for that many pending entries.
-pub const PENDING_LIMIT_MAX: u64 = 1_000_000_000;

@@ -9,7 +9,7 @@ const LAYERS: &[&[&str]] = &[
     &["script"],
     &["streams", "topology", "resp", "journal", "store", "tls", "fuzz"],
     &["archive", "rpc", "weir-proto", "acl", "backup", "load", "checker"],
-    &["transport", "repository", "shard-api", "node-config"],
+    &["transport", "repository", "shard-api", "node-config", "dialect"],
     &["replica", "small-shard"],
     &["replication", "service"],
     &["shards", "resp-port", "grpc-port", "web-port"],
@@ -31,6 +31,7 @@ const ENGINE: &[&str] = &["store", "archive", "replica", "replication"];
 /// Lower crates that a crate must not use either.
 const NEVER: &[(&str, &[&str])] = &[
     ("rpc", &["journal", "store", "resp"]),
+    ("dialect", &["journal", "store", "archive", "tls", "load"]),
     ("replica", &["transport"]),
     ("shard-api", ENGINE),
     ("service", ENGINE),

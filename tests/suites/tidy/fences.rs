@@ -38,6 +38,7 @@ const LIBRARIES: &[(&str, &[&str])] = &[
 ];
 
 const COMMANDS: &[&str] = &[
+    "crates/dialect/src/",
     "crates/resp-port/src/",
     "crates/weir/src/bench",
     "crates/weir/src/import/",

@@ -45,8 +45,8 @@ const ORDERS: &[(&str, &[&str])] = &[
         "resp-port",
         &[
             "limits",
-            "spec",
-            "protocol",
+            "address",
+            "no_reply",
             "dispatch",
             "shared",
             "session",
@@ -56,6 +56,7 @@ const ORDERS: &[(&str, &[&str])] = &[
             "connection",
         ],
     ),
+    ("dialect", &["spec", "protocol", "commands", "table", "calls"]),
     ("server", &["failure", "logging", "ports", "watchdog", "node", "pages"]),
     (
         "streams",

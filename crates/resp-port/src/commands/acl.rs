@@ -4,6 +4,9 @@ use std::sync::Arc;
 
 use acl::{CATEGORIES, Command, RuleError, Selector};
 use bytes::Bytes;
+use dialect::protocol::arguments::{Args, integer, is_word};
+use dialect::protocol::error::{Echo, SyntaxError};
+use dialect::spec::{Doc, Group};
 use futures::future::BoxFuture;
 use resp::Writer;
 use service::access::{Access, ChangeError};
@@ -12,11 +15,8 @@ use streams::reply::{Entry, Reply};
 use topology::UserChanges;
 
 use crate::commands::help::write_help;
-use crate::protocol::arguments::{Args, integer, is_word};
-use crate::protocol::error::{Echo, SyntaxError};
 use crate::session::HandlerContext;
 use crate::shared::port::PortState;
-use crate::spec::{Doc, Group};
 
 pub(crate) static DOC: Doc = Doc {
     summary: "Container for commands about users.",

@@ -4,14 +4,15 @@ mod filter;
 
 use std::time::Duration;
 
+use dialect::protocol::arguments::{Args, integer, is_word};
+use dialect::protocol::error::{Echo, SyntaxError};
+use dialect::spec::{Doc, Group};
+
 use crate::commands::help::write_help;
 use crate::dispatch::blocking_read::Unblock;
-use crate::protocol::arguments::{Args, integer, is_word};
-use crate::protocol::error::{Echo, SyntaxError};
 use crate::session::{HandlerContext, ReplyMode};
 use crate::shared::inbox::CloseReason;
 use crate::shared::pause::PauseMode;
-use crate::spec::{Doc, Group};
 use filter::Filter;
 
 /// Longest name of a client or its library.

@@ -8,16 +8,16 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use base::{ClusterId, NodeId, ShardId};
+use dialect::protocol::arguments::{Args, integer};
+use dialect::protocol::error::SyntaxError;
+use dialect::spec::{Doc, Group};
 use shard_api::{NodeStatus, PeerStatus, ShardStatus};
 use topology::{SLOTS_COUNT, SlotId, slot_of};
 
+use crate::address::host_and_port;
 use crate::commands::help::write_help;
 use crate::dispatch::slot_keys::SlotQuery;
-use crate::protocol::address::host_and_port;
-use crate::protocol::arguments::{Args, integer};
-use crate::protocol::error::SyntaxError;
 use crate::session::HandlerContext;
-use crate::spec::{Doc, Group};
 
 const fn doc(summary: &'static str, since: &'static str, complexity: &'static str) -> Doc {
     Doc { summary, group: Group::Cluster, since, complexity }

@@ -6,6 +6,10 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use dialect::protocol::arguments::{Args, is_word};
+use dialect::protocol::error::{Echo, SyntaxError};
+use dialect::protocol::setting_error::SettingError;
+use dialect::spec::{Doc, Group};
 use service::number::Number;
 use shard_api::settings::{self, Compatibility, Settings as Shared};
 use streams::glob::{self, Case};
@@ -14,13 +18,9 @@ use streams::limits::{
 };
 
 use crate::commands::help::write_help;
-use crate::protocol::arguments::{Args, is_word};
-use crate::protocol::error::{Echo, SyntaxError};
-use crate::protocol::setting_error::SettingError;
 use crate::session::HandlerContext;
 use crate::shared::keyspace::Classes;
 use crate::shared::port::PortState;
-use crate::spec::{Doc, Group};
 
 pub(crate) static DOC: Doc = Doc {
     summary: "Container for commands about settings.",

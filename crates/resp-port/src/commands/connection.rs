@@ -1,14 +1,14 @@
 //! PING, ECHO, SELECT, QUIT, RESET, AUTH, HELLO: commands that concern only the connection.
 
+use dialect::protocol::arguments::{Args, integer, is_word};
+use dialect::protocol::error::{Echo, SyntaxError};
+use dialect::spec::{Doc, Group};
 use resp::Protocol;
 use service::access::denials::FAILED_LOGIN;
 
 use super::client::{check_text, set_name_to};
 use crate::commands::pubsub;
-use crate::protocol::arguments::{Args, integer, is_word};
-use crate::protocol::error::{Echo, SyntaxError};
 use crate::session::{HandlerContext, ReplyMode};
-use crate::spec::{Doc, Group};
 
 pub(crate) static PING: Doc = Doc {
     summary: "Returns PONG, or the given message.",

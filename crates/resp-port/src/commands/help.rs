@@ -1,7 +1,10 @@
 //! The reply to HELP, which every container of subcommands has.
 
+use dialect::protocol::arguments::Args;
+use dialect::protocol::error::SyntaxError;
+use dialect::spec::{Doc, Group};
+
 use crate::session::HandlerContext;
-use crate::spec::{Doc, Group};
 
 pub(crate) static HELP_DOC: Doc = Doc {
     summary: "Lists the subcommands.",
@@ -19,4 +22,14 @@ pub(crate) fn write_help(context: &mut HandlerContext<'_>, container: &str, line
     lines.iter().for_each(|line| context.out.simple(line));
     context.out.simple("HELP");
     context.out.simple("    Print this help.");
+}
+
+/// HELP of a container in the dialect's table.
+pub(crate) fn of_dialect(
+    context: &mut HandlerContext<'_>,
+    args: Args<'_>,
+) -> Result<(), SyntaxError> {
+    let (container, lines) = dialect::table::help_of(&args[0]).ok_or(SyntaxError::Syntax)?;
+    write_help(context, container, lines);
+    Ok(())
 }

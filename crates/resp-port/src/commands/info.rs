@@ -4,18 +4,18 @@
 use std::fmt::Write;
 use std::time::Duration;
 
+use dialect::protocol::arguments::{Args, is_word};
+use dialect::protocol::error::SyntaxError;
+use dialect::spec::{Doc, Group};
 use service::metrics::resident_bytes;
 use shard_api::{PeerStatus, ShardStatus};
 
+use crate::address::host_and_port;
 use crate::commands::cluster;
-use crate::protocol::address::host_and_port;
-use crate::protocol::arguments::{Args, is_word};
-use crate::protocol::error::SyntaxError;
 use crate::session::HandlerContext;
 use crate::shared::options::PortMode;
 use crate::shared::port::PortState;
 use crate::shared::subscriptions::ChannelKind;
-use crate::spec::{Doc, Group};
 
 pub(crate) static DOC: Doc = Doc {
     summary: "Returns information and statistics about this node.",
@@ -352,13 +352,6 @@ fn weir(text: &mut String, port: &PortState) -> std::fmt::Result {
 }
 
 pub(crate) fn time(context: &mut HandlerContext<'_>, _: Args<'_>) -> Result<(), SyntaxError> {
-    write_time(&mut context.out, context.port.clock.wall_ms());
+    dialect::protocol::reply::write_time(&mut context.out, context.port.clock.wall_ms());
     Ok(())
-}
-
-/// The reply to TIME: seconds and microseconds.
-pub(crate) fn write_time(out: &mut resp::Writer<'_>, now_ms: u64) {
-    out.array(2);
-    out.bulk((now_ms / 1000).to_string());
-    out.bulk((now_ms % 1000 * 1000).to_string());
 }

@@ -1,11 +1,12 @@
 //! LATENCY: requests that took at least `latency-monitor-threshold`, and the execution times of
 //! each command.
 
+use dialect::protocol::arguments::{Args, is_word};
+use dialect::protocol::error::SyntaxError;
+use dialect::spec::{Doc, Group};
+
 use crate::commands::help::write_help;
-use crate::protocol::arguments::{Args, is_word};
-use crate::protocol::error::SyntaxError;
 use crate::session::HandlerContext;
-use crate::spec::{Doc, Group};
 
 pub(crate) static DOC: Doc = Doc {
     summary: "Container for commands about slow requests.",

@@ -1,7 +1,7 @@
 //! Documentation of MULTI, EXEC, DISCARD, WATCH and UNWATCH. `connection/transactions.rs` executes
 //! them.
 
-use crate::spec::{Doc, Group};
+use dialect::spec::{Doc, Group};
 
 pub(crate) static MULTI: Doc = Doc {
     summary: "Starts a transaction: later requests are queued until EXEC.",

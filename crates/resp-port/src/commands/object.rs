@@ -1,13 +1,13 @@
 //! OBJECT and MEMORY: internals of keys, as far as Weir has them.
 
 use bytes::Bytes;
+use dialect::protocol::arguments::{Args, integer, is_word};
+use dialect::protocol::error::SyntaxError;
+use dialect::spec::{Doc, Group};
 use streams::query::{KeyAttribute, Query};
 
 use crate::commands::help::write_help;
-use crate::protocol::arguments::{Args, integer, is_word};
-use crate::protocol::error::SyntaxError;
 use crate::session::HandlerContext;
-use crate::spec::{Doc, Group};
 
 pub(crate) static OBJECT: Doc = Doc {
     summary: "Container for commands about the internals of keys.",
@@ -144,8 +144,9 @@ fn query(key: &Bytes, attribute: KeyAttribute) -> Query {
 
 #[cfg(test)]
 mod tests {
+    use dialect::protocol::arguments::args;
+
     use super::*;
-    use crate::protocol::arguments::tests::args;
 
     #[test]
     fn each_subcommand_is_a_query_about_its_key() {

@@ -2,17 +2,17 @@
 //! most once and never stored.
 
 use bytes::Bytes;
+use dialect::commands::publish;
+use dialect::protocol::arguments::Args;
+use dialect::protocol::error::SyntaxError;
+use dialect::spec::{Doc, Group};
 use streams::glob::{self, Case};
 use streams::scripting::Message;
 
 use crate::commands::help::write_help;
-use crate::protocol::arguments::{Args, is_word};
-use crate::protocol::error::{Echo, SyntaxError};
 use crate::session::HandlerContext;
 use crate::shared::channels::Channels;
-use crate::shared::sentinel;
 use crate::shared::subscriptions::ChannelKind;
-use crate::spec::{Doc, Group};
 
 pub(crate) static SUBSCRIBE: Doc = Doc {
     summary: "Subscribes to channels. Messages arrive from every node.",
@@ -239,25 +239,12 @@ pub(super) fn reply_to_ping(context: &mut HandlerContext<'_>, message: &[u8]) ->
 
 /// PUBLISH and SPUBLISH.
 pub(crate) fn publish(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(), SyntaxError> {
-    let message = message_of(args, context.port.options.entry_bytes_max)?;
+    let message = publish::message_of(args, context.port.options.entry_bytes_max)?;
     let bus = context.port.shards.bus().ok_or(SyntaxError::NoBus)?;
     let reached = context.port.channels.count_reached(kind_of(&message), &message.channel);
     bus.publish(&Channels::notice(&message));
     context.out.unsigned(reached as u64);
     Ok(())
-}
-
-/// Parses PUBLISH or SPUBLISH. Scripts call this inside `apply`.
-pub(crate) fn message_of(args: Args<'_>, bytes_max: usize) -> Result<Message, SyntaxError> {
-    let is_sharded = is_word(&args[0], "SPUBLISH");
-    let message = Message { is_sharded, channel: args[1].clone(), payload: args[2].clone() };
-    if message.channel.len() + message.payload.len() > bytes_max {
-        return Err(SyntaxError::MessageTooBig);
-    }
-    if sentinel::is_for_events(kind_of(&message), &message.channel) {
-        return Err(SyntaxError::SentinelChannel(Echo::new(&message.channel)));
-    }
-    Ok(message)
 }
 
 fn kind_of(message: &Message) -> ChannelKind {

@@ -2,19 +2,19 @@
 //! [`LockScript`] the one command that does the same.
 
 use bytes::Bytes;
+use dialect::commands::string_options::expiry_of;
+use dialect::protocol::arguments::{Args, integer, is_word};
+use dialect::protocol::error::SyntaxError;
+use dialect::protocol::lock_script::{LockAction, LockScript};
+use dialect::spec::{Doc, Group};
 use streams::command::Command;
 use streams::scripting::{Edition, Effect, Script};
 use streams::string::{Condition, Expiry, Extension, SetReply, StringCommand};
 
 use super::help::write_help;
-use super::string_options::expiry_of;
-use crate::protocol::arguments::{Args, integer, is_word};
-use crate::protocol::error::SyntaxError;
-use crate::protocol::lock_script::{LockAction, LockScript};
 use crate::session::HandlerContext;
 use crate::shared::port::PortState;
 use crate::shared::scripts::{Runnable, SentBy};
-use crate::spec::{Doc, Group};
 
 pub(crate) static EVAL: Doc = Doc {
     summary: "Runs a Lua script as one atomic command.",

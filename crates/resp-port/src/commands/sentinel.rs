@@ -17,18 +17,18 @@
 use std::sync::atomic::Ordering;
 
 use base::majority_of;
+use dialect::protocol::arguments::Args;
+use dialect::protocol::error::{Echo, SyntaxError};
+use dialect::spec::{Doc, Group};
 use resp::Writer;
 use shard_api::{NodeStatus, PeerStatus};
 
 use super::cluster::node_id;
 use super::help::write_help;
-use crate::protocol::address::host_and_port;
-use crate::protocol::arguments::Args;
-use crate::protocol::error::{Echo, SyntaxError};
+use crate::address::host_and_port;
 use crate::session::HandlerContext;
 use crate::shared::options::PortMode;
 use crate::shared::sentinel::{self, is_usable, names};
-use crate::spec::{Doc, Group};
 
 const fn doc(summary: &'static str, since: &'static str) -> Doc {
     Doc { summary, group: Group::Sentinel, since, complexity: "O(N) in the number of shards" }

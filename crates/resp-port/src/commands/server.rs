@@ -3,13 +3,14 @@
 
 use std::time::Duration;
 
+use dialect::protocol::arguments::{Args, is_word};
+use dialect::protocol::error::SyntaxError;
+use dialect::spec::{Doc, Group};
+
 use super::info::{Replica, replicas};
 use crate::commands::help::write_help;
-use crate::protocol::arguments::{Args, is_word};
-use crate::protocol::error::SyntaxError;
 use crate::session::HandlerContext;
 use crate::shared::pause::PauseMode;
-use crate::spec::{Doc, Group};
 
 pub(crate) static ROLE: Doc = Doc {
     summary: "Reports this node as a master and the other connected nodes as its replicas.",

@@ -1,10 +1,11 @@
 //! SLOWLOG: the newest slow requests.
 
+use dialect::protocol::arguments::{Args, integer};
+use dialect::protocol::error::SyntaxError;
+use dialect::spec::{Doc, Group};
+
 use crate::commands::help::write_help;
-use crate::protocol::arguments::{Args, integer};
-use crate::protocol::error::SyntaxError;
 use crate::session::HandlerContext;
-use crate::spec::{Doc, Group};
 
 /// Redis's default for the number of entries.
 const COUNT_DEFAULT: usize = 10;

@@ -1,11 +1,11 @@
 //! WAIT and WAITAOF: how many followers have synced every write of this connection. Each
 //! acknowledged write is on the disks of a majority already; the commands wait for more.
 
-use super::xread::{Block, block};
-use crate::protocol::arguments::{Args, integer};
-use crate::protocol::error::SyntaxError;
-use crate::protocol::reply::ReplyForm;
-use crate::spec::{Doc, Group};
+use dialect::commands::xread::{Block, block};
+use dialect::protocol::arguments::{Args, integer};
+use dialect::protocol::error::SyntaxError;
+use dialect::protocol::reply::ReplyForm;
+use dialect::spec::{Doc, Group};
 
 pub(crate) static WAIT: Doc = Doc {
     summary: "Waits until a number of followers have synced the writes of this connection, and \
@@ -50,8 +50,9 @@ pub(crate) fn wait_aof(args: Args<'_>) -> Result<WaitRequest, SyntaxError> {
 
 #[cfg(test)]
 mod tests {
+    use dialect::protocol::arguments::args;
+
     use super::*;
-    use crate::protocol::arguments::tests::args;
 
     #[test]
     fn numbers_have_the_ranges_of_redis() {

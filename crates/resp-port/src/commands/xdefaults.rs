@@ -1,16 +1,16 @@
 //! XDEFAULTS: what holds for all streams whose keys have a prefix.
 
 use bytes::Bytes;
+use dialect::commands::xcfgset::limit;
+use dialect::protocol::arguments::{Args, is_word};
+use dialect::protocol::error::SyntaxError;
+use dialect::spec::{Doc, Group, ONLY_WEIR};
 use shard_api::defaults::DefaultsChange;
 use streams::defaults::PrefixDefaults;
 
 use crate::commands::help::write_help;
-use crate::commands::xcfgset::limit;
 use crate::dispatch::defaults::DefaultsRequest;
-use crate::protocol::arguments::{Args, is_word};
-use crate::protocol::error::SyntaxError;
 use crate::session::HandlerContext;
-use crate::spec::{Doc, Group, ONLY_WEIR};
 
 pub(crate) static DOC: Doc = Doc {
     summary: "Container for commands about the defaults of streams, by key prefix.",

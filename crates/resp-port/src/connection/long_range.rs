@@ -7,13 +7,12 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::BytesMut;
+use dialect::protocol::reply;
 use resp::{Protocol, Writer};
 use shard_api::{Outcome, Pending, Shards};
 use streams::long_range::RangeRest;
 use streams::query::Query;
 use streams::reply::Reply;
-
-use crate::protocol::reply;
 
 /// RESP has no way to end an array early, so the connection must close.
 #[derive(Debug, thiserror::Error)]

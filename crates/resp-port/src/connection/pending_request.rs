@@ -8,6 +8,8 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use dialect::protocol::reply::{self, ReplyForm};
+use dialect::spec::Spec;
 use resp::{Protocol, Writer};
 use shard_api::{Outcome, ProposeError};
 use streams::query::Query;
@@ -17,14 +19,12 @@ use super::long_range::LongRange;
 use super::publishing;
 use crate::dispatch::PendingAnswer;
 use crate::limits;
-use crate::protocol::error::{RequestKind, propose_error_text};
-use crate::protocol::reply::{self, ReplyForm};
+use crate::no_reply::{RequestKind, propose_error_text};
 use crate::session::transaction::ExecReply;
 use crate::shared::clients::Client;
 use crate::shared::debezium;
 use crate::shared::port::{AnsweredRequest, PortState, RequestResult};
 use crate::shared::statistics::lookups;
-use crate::spec::Spec;
 
 /// A request that the shards have yet to answer, and how to write its reply.
 pub(super) struct PendingRequest {

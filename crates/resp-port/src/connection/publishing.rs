@@ -3,14 +3,14 @@
 
 use std::sync::Arc;
 
+use dialect::commands::publish;
+use dialect::spec::Group;
 use shard_api::Shards;
 use streams::reply::{Entry, Reply};
 
 use super::pending_request::PendingRequest;
-use crate::commands::pubsub;
 use crate::session::transaction::{ExecReply, Remainder};
 use crate::shared::channels::Channels;
-use crate::spec::Group;
 
 /// Publishes the messages in the reply to a script or a transaction.
 pub(super) fn publish(shards: &dyn Shards, reply: &Reply<Entry>) {
@@ -59,7 +59,7 @@ fn publish_remainders(shards: &dyn Shards, exec: &ExecReply, reply: &Reply<Entry
             Remainder::Local(_, spec, args) => {
                 // Its size was checked when it was queued.
                 if spec.publishes()
-                    && let Ok(message) = pubsub::message_of(args, usize::MAX)
+                    && let Ok(message) = publish::message_of(args, usize::MAX)
                     && let Some(bus) = shards.bus()
                 {
                     bus.publish(&Channels::notice(&message));

@@ -16,7 +16,7 @@ use super::share::PendingWrites;
 use crate::dispatch::PendingAnswer;
 use crate::dispatch::blocking_read::{StreamRead, Unblock};
 use crate::limits;
-use crate::protocol::error::RequestKind;
+use crate::no_reply::RequestKind;
 use crate::shared::clients::Client;
 use crate::shared::output_memory::MemoryShare;
 use crate::shared::port::PortState;

@@ -6,6 +6,11 @@ use std::mem::MaybeUninit;
 use std::time::Duration;
 
 use bytes::Bytes;
+use dialect::commands::xread::Block;
+use dialect::protocol::arguments::is_word;
+use dialect::protocol::error::SyntaxError;
+use dialect::protocol::reply::ReplyForm;
+use dialect::spec::Spec;
 use futures::FutureExt;
 use resp::{Parsed, Writer};
 use service::access::audit;
@@ -23,15 +28,12 @@ use crate::dispatch::blocking_read::StreamRead;
 use crate::dispatch::defaults::DefaultsRequest;
 use crate::dispatch::{PendingAnswer, proposes_at_once};
 use crate::limits;
-use crate::protocol::arguments::is_word;
-use crate::protocol::error::{RequestKind, SyntaxError};
-use crate::protocol::reply::ReplyForm;
+use crate::no_reply::RequestKind;
 use crate::session::transaction::ExecReply;
 use crate::session::{HandlerContext, ReplyMode};
 use crate::shared::pause::PauseMode;
 use crate::shared::port::{AnsweredRequest, RequestResult};
 use crate::shared::{debezium, redact};
-use crate::spec::Spec;
 use crate::table::{Control, Handler, LocalHandler, Row, all, by_path, find, lookup};
 
 /// A request that was sent to the shards, and how to write its reply.
@@ -291,7 +293,7 @@ impl<S: Socket> Connection<S> {
                 (query, None) => self.read(query, Route::Leaders),
                 (query, Some(block)) => {
                     let read = StreamRead::Plain(query);
-                    let answer = PendingAnswer::block(shards, read, block.deadline());
+                    let answer = PendingAnswer::block(shards, read, deadline_of(block));
                     ShardRequest::read(answer, ReplyForm::NullArray)
                 }
             },
@@ -301,7 +303,7 @@ impl<S: Socket> Connection<S> {
                 let answer = match block {
                     None => PendingAnswer::read_group(shards, read),
                     Some(block) => {
-                        PendingAnswer::block(shards, StreamRead::InGroup(read), block.deadline())
+                        PendingAnswer::block(shards, StreamRead::InGroup(read), deadline_of(block))
                     }
                 };
                 ShardRequest::write(answer, ReplyForm::NullArray, reads_new)
@@ -309,7 +311,7 @@ impl<S: Socket> Connection<S> {
             Handler::WaitReplicas(parse) => {
                 let wanted = parse(args)?;
                 let written = &self.session.written_shards;
-                let deadline = wanted.block.deadline();
+                let deadline = deadline_of(wanted.block);
                 let answer =
                     PendingAnswer::wait_replicas(shards, written, wanted.replicas, deadline);
                 ShardRequest::read(answer, wanted.form)
@@ -479,4 +481,9 @@ fn memory_of(args: &[Bytes]) -> usize {
 /// made a browser send it.
 fn is_http(args: &[Bytes]) -> bool {
     args.first().is_some_and(|name| is_word(name, "POST") || is_word(name, "HOST:"))
+}
+
+/// The end of a block that starts now; `None` if it has none.
+fn deadline_of(block: Block) -> Option<Instant> {
+    Instant::now().checked_add(block.duration()?)
 }

@@ -6,18 +6,18 @@
 
 use base::ShardId;
 use bytes::Bytes;
+use dialect::protocol::entry_size::check_entry_size;
+use dialect::protocol::error::SyntaxError;
+use dialect::spec::Group;
 use streams::Routing;
 use streams::command::Command;
 use topology::slot_of;
 
-use crate::protocol::address::host_and_port;
-use crate::protocol::entry_size::check_entry_size;
-use crate::protocol::error::SyntaxError;
+use crate::address::host_and_port;
 use crate::session::Session;
 use crate::session::placement::{common_placement, placement_of};
 use crate::shared::options::PortMode;
 use crate::shared::port::PortState;
-use crate::spec::Group;
 use crate::table::{Handler, Row};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,20 +3,20 @@
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use dialect::commands::publish;
+use dialect::protocol::error::SyntaxError;
+use dialect::protocol::reply::ReplyForm;
+use dialect::spec::Spec;
 use resp::Writer;
 use service::access::audit;
 use streams::command::{Command, Step};
 use streams::reply::{Entry, Reply};
 
-use super::Connection;
-use super::publishing;
 use super::requests::ShardRequest;
 use super::route::{check_command, route};
 use super::socket::Socket;
-use crate::commands::pubsub;
+use super::{Connection, publishing};
 use crate::dispatch::PendingAnswer;
-use crate::protocol::error::SyntaxError;
-use crate::protocol::reply::ReplyForm;
 use crate::session::HandlerContext;
 use crate::session::placement::placement_of;
 use crate::session::transaction::{
@@ -25,7 +25,6 @@ use crate::session::transaction::{
 use crate::shared::inbox::CloseReason;
 use crate::shared::port::RequestResult;
 use crate::shared::scripts::SentBy;
-use crate::spec::Spec;
 use crate::table::{Control, Handler, Row, find};
 
 /// How a request takes part in a transaction.
@@ -127,7 +126,7 @@ impl<S: Socket> Connection<S> {
         }
         let request = match &row.handler {
             Handler::Local(_) if row.spec.publishes() => {
-                pubsub::message_of(args, self.port.options.entry_bytes_max).map(|_| local())
+                publish::message_of(args, self.port.options.entry_bytes_max).map(|_| local())
             }
             Handler::Local(_) | Handler::Configure(_) => Ok(local()),
             Handler::Read(parse) => parse(args).map(read),

@@ -3,6 +3,8 @@
 
 use acl::{Denial, User};
 use bytes::Bytes;
+use dialect::protocol::error::SyntaxError;
+use dialect::spec::Spec;
 use service::access::{CURRENT_WITHIN, audit};
 use streams::command::Command;
 use tokio::time::Instant;
@@ -10,11 +12,9 @@ use tokio::time::Instant;
 use super::Connection;
 use super::socket::Socket;
 use crate::dispatch::blocking_read::Unblock;
-use crate::protocol::error::SyntaxError;
 use crate::session::transaction::written_error;
 use crate::shared::inbox::CloseReason;
 use crate::shared::subscriptions::ChannelKind;
-use crate::spec::Spec;
 use crate::table::{by_path, permissions};
 
 impl<S: Socket> Connection<S> {

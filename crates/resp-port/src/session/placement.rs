@@ -3,9 +3,9 @@
 
 use base::ShardId;
 use bytes::Bytes;
+use dialect::protocol::error::SyntaxError;
 use topology::{SlotId, slot_of};
 
-use crate::protocol::error::SyntaxError;
 use crate::shared::options::PortMode;
 use crate::shared::port::PortState;
 

@@ -11,6 +11,10 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use bytes::{Bytes, BytesMut};
+use dialect::protocol::error::SyntaxError;
+use dialect::protocol::refusal::refusal_text;
+use dialect::protocol::reply::{self, ReplyForm};
+use dialect::spec::Spec;
 use resp::{Protocol, Writer};
 use streams::command::{Command, Step, Transaction};
 use streams::error::Refusal;
@@ -19,10 +23,6 @@ use streams::reply::{Entry, Reply};
 use super::placement::{Placement, common_placement};
 use crate::dispatch::watched::WatchedKeys;
 use crate::limits;
-use crate::protocol::error::SyntaxError;
-use crate::protocol::refusal::refusal_text;
-use crate::protocol::reply::{self, ReplyForm};
-use crate::spec::Spec;
 
 /// The watched keys and their revisions, in the form that [`Transaction`] has them.
 type Watched = Vec<(Bytes, Option<u64>)>;

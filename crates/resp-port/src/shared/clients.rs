@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use bytes::Bytes;
+use dialect::spec::Spec;
 use parking_lot::{Mutex, MutexGuard};
 use service::access::audit;
 use tokio_util::sync::CancellationToken;
@@ -14,7 +15,6 @@ use super::inbox::{Inbox, PushMessage};
 use super::redact;
 use super::subscriptions::{Counts, Subscriptions};
 use crate::dispatch::blocking_read::{StreamRead, Unblock};
-use crate::spec::Spec;
 
 /// One client, as other connections see it.
 #[derive(Debug)]

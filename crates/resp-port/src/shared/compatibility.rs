@@ -3,10 +3,9 @@
 
 use std::borrow::Cow;
 
+use dialect::protocol::error::SyntaxError;
 use shard_api::settings::Compatibility;
 use streams::reply::{Entry, GroupInfo, Reply};
-
-use crate::protocol::error::SyntaxError;
 
 /// Three plain numbers, since some clients compare them.
 pub(crate) fn redis_version(chosen: Compatibility) -> &'static str {

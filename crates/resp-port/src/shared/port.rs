@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use base::Clock;
 use bytes::Bytes;
+use dialect::protocol::error::SyntaxError;
+use dialect::spec::Spec;
 use service::access::audit;
 use service::metrics::{self, Port};
 use shard_api::Shards;
@@ -30,8 +32,6 @@ use super::slow_log::{SlowLog, SlowRequest};
 use super::statistics::Statistics;
 use super::{compatibility, redact};
 use crate::limits;
-use crate::protocol::error::SyntaxError;
-use crate::spec::Spec;
 
 /// One RESP port. Everything behind an `Arc` is shared by the ports of a node.
 #[derive(Clone)]

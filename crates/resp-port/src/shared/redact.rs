@@ -6,12 +6,12 @@ use std::fmt::Write;
 
 use acl::RuleError;
 use bytes::{Bytes, BytesMut};
+use dialect::protocol::error::SyntaxError;
+use dialect::spec::Spec;
 use resp::{Protocol, Writer};
 use service::access::audit;
 
 use crate::limits;
-use crate::protocol::error::SyntaxError;
-use crate::spec::Spec;
 
 /// Room for the framing of an argument in the slow log, and for the note that it was shortened.
 const SLOW_ARG_ROOM_BYTES: usize = 48;

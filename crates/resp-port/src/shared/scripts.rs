@@ -4,14 +4,14 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use dialect::protocol::callable;
+use dialect::protocol::error::SyntaxError;
+use dialect::protocol::lock_script::{LockScript, hash};
 use parking_lot::Mutex;
 use script::Access;
 use streams::scripting::{Edition, Effect};
 
 use crate::limits::{SCRIPTS_BYTES_MAX, SCRIPTS_MAX};
-use crate::protocol::callable;
-use crate::protocol::error::SyntaxError;
-use crate::protocol::lock_script::{LockScript, hash};
 
 /// A script that is ready to run.
 #[derive(Clone, Debug, PartialEq, Eq)]

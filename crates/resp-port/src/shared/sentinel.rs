@@ -4,6 +4,7 @@
 //! The nodes don't agree on one master. A node names itself while it can serve: it knows its own
 //! readiness best, the client has just reached it, and a change of leaders then moves no client.
 
+use dialect::commands::publish::SENTINEL_CHANNELS;
 use shard_api::{NodeStatus, PeerStatus, reaches_majority};
 use topology::NodeState;
 
@@ -21,30 +22,15 @@ const DOWN: &str = "+sdown";
 /// The pattern with which node-redis subscribes to [`DOWN`].
 const DOWN_PATTERN: &str = "[-+]sdown";
 
-/// The channels that Sentinel's clients subscribe to. node-redis has one without its `+`.
-const CHANNELS: [&str; 10] = [
-    SWITCH_MASTER,
-    DOWN,
-    "-sdown",
-    "+odown",
-    "-odown",
-    "+replica-reconf-done",
-    "+sentinel",
-    "+slave",
-    "+slave-reconf-done",
-    "switch-master",
-];
-
-/// Patterns of Sentinel's clients that match only [`CHANNELS`].
+/// Patterns of Sentinel's clients that match only [`SENTINEL_CHANNELS`].
 const PATTERNS: [&str; 2] = [DOWN_PATTERN, "[-+]odown"];
 
-/// Whether only Sentinel's events can reach this subscription. Every user may subscribe to them, and
-/// no client may publish them: it could send other clients, with their passwords, to any address.
+/// Whether only Sentinel's events can reach this subscription. Every user may subscribe to them.
 pub(crate) fn is_for_events(kind: ChannelKind, name: &[u8]) -> bool {
     let is_among = |names: &[&str]| names.iter().any(|known| known.as_bytes() == name);
     match kind {
-        ChannelKind::Channel => is_among(&CHANNELS),
-        ChannelKind::Pattern => is_among(&CHANNELS) || is_among(&PATTERNS),
+        ChannelKind::Channel => is_among(&SENTINEL_CHANNELS),
+        ChannelKind::Pattern => is_among(&SENTINEL_CHANNELS) || is_among(&PATTERNS),
         ChannelKind::Sharded => false,
     }
 }

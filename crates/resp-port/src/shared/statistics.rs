@@ -5,12 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use dialect::spec::Spec;
 use parking_lot::Mutex;
 use streams::collection::Value;
 use streams::error::Refusal;
 use streams::reply::{Entry, Reply};
-
-use crate::spec::Spec;
 
 /// Buckets of a histogram. Bucket n holds calls of up to 2^n us; the last also holds longer ones.
 const BUCKETS_COUNT: usize = 32;

@@ -1,15 +1,15 @@
 //! COMMAND and its subcommands: the table of commands as clients read it.
 
 use bytes::Bytes;
+use dialect::protocol::arguments::{Args, is_word};
+use dialect::protocol::error::SyntaxError;
+use dialect::spec::{Doc, Flags, Group, Keys};
 use resp::Writer;
 use streams::glob::{self, Case};
 
 use super::{Handler, Row, all, by_path, find};
 use crate::commands::help::write_help;
-use crate::protocol::arguments::{Args, is_word};
-use crate::protocol::error::SyntaxError;
 use crate::session::HandlerContext;
-use crate::spec::{Doc, Flags, Group, Keys};
 
 pub(crate) static DOC: Doc = Doc {
     summary: "Describes all commands.",

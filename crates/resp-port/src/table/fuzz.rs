@@ -12,6 +12,8 @@ use std::task::{Context, Poll, Waker};
 use ::fuzz::{Random, Target};
 use base::{ManualClock, NodeId};
 use bytes::BytesMut;
+use dialect::protocol::reply;
+use dialect::protocol::reply::ReplyForm;
 use resp::{Protocol, ReplyParser, RequestParser, Value, Writer};
 use shard_api::{Outcome, Shards};
 use small_shard::{NOW, SmallShard, check_encoding};
@@ -19,8 +21,6 @@ use streams::command::{self, Step};
 
 use super::*;
 use crate::dispatch::PendingAnswer;
-use crate::protocol::reply;
-use crate::protocol::reply::ReplyForm;
 use crate::session::Session;
 use crate::shared::clients::Client;
 use crate::shared::options::{Options, PortMode};

@@ -2,6 +2,11 @@
 
 use acl::{Denial, Object, Permission, Request, User};
 use bytes::Bytes;
+use dialect::commands::xgroup_policy;
+use dialect::protocol::arguments::{Args, is_word};
+use dialect::protocol::callable;
+use dialect::protocol::error::{Echo, SyntaxError};
+use dialect::spec::{Keys, Spec};
 use script::Program;
 use service::rights;
 use streams::command::Command;
@@ -11,15 +16,10 @@ use streams::scripting::Script;
 
 use super::{find, unsupported};
 use crate::commands::acl::{Change, change};
-use crate::commands::xgroup_policy;
-use crate::protocol::arguments::{Args, is_word};
-use crate::protocol::callable;
-use crate::protocol::error::{Echo, SyntaxError};
 use crate::session::HandlerContext;
 use crate::shared::port::PortState;
 use crate::shared::sentinel;
 use crate::shared::subscriptions::ChannelKind;
-use crate::spec::{Keys, Spec};
 
 /// Checks whether a user may send a request.
 pub(crate) fn check(user: &User, spec: &Spec, args: Args<'_>) -> Result<(), Denial> {

@@ -1,9 +1,12 @@
 //! Rules for every row of the table.
 
+mod calls;
+
 use std::collections::BTreeSet;
 
+use dialect::protocol::arguments::args;
+
 use super::*;
-use crate::protocol::arguments::tests::args;
 
 #[test]
 fn names_are_sorted_unique_and_upper_case() {
@@ -11,13 +14,13 @@ fn names_are_sorted_unique_and_upper_case() {
         assert!(rows.windows(2).all(|pair| pair[0].spec.name < pair[1].spec.name));
         assert!(rows.iter().all(|row| row.spec.name == row.spec.name.to_ascii_uppercase()));
     };
-    check(COMMANDS);
-    COMMANDS.iter().for_each(|row| check(row.subcommands()));
+    check(all());
+    all().iter().for_each(|row| check(row.subcommands()));
 }
 
 #[test]
 fn every_subcommand_names_its_container() {
-    for row in COMMANDS {
+    for row in all() {
         assert_eq!(row.spec.container, None, "{}", row.spec.name);
         let containers = row.subcommands().iter().map(|sub| sub.spec.container);
         assert!(containers.eq(row.subcommands().iter().map(|_| Some(row.spec.name))));
@@ -51,9 +54,9 @@ fn the_smallest_request_includes_the_keys() {
         assert!(args_min > usize::from(spec.container.is_some()), "{name}");
         let last = match spec.keys {
             At(at) | From(at) | Keys::Counted { at, .. } => at,
-            Pairs => 1,
-            Both(at) => at + 1,
-            Keys::None | Streams => 0,
+            Keys::Pairs => 1,
+            Keys::Both(at) => at + 1,
+            Keys::None | Keys::Streams => 0,
         };
         assert!(last < args_min, "{name}");
     }
@@ -73,7 +76,7 @@ fn every_summary_is_a_sentence() {
 
 #[test]
 fn every_container_has_help() {
-    for row in COMMANDS.iter().filter(|row| !row.subcommands().is_empty()) {
+    for row in all().iter().filter(|row| !row.subcommands().is_empty()) {
         assert!(lookup(row.subcommands(), b"help").is_some(), "{}", row.spec.name);
     }
 }

@@ -199,7 +199,7 @@ impl InProcessShards {
         let mut state = self.states[usize::from(shard.0)].lock().unwrap();
         let reply: Reply<EntryRef> = match request {
             Request::Write(command) => {
-                let dialect = &resp_port::RedisDialect;
+                let dialect = &dialect::RedisDialect;
                 let applied = state.apply_with(Some(dialect), &NoBlocks, stamp, command).unwrap();
                 self.bus.deliver_events(&applied.events);
                 applied.reply

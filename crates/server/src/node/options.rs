@@ -102,7 +102,7 @@ pub(super) fn world(
         entropy: Arc::clone(&world.entropy),
         link,
         stores: Arc::new(store::OnDisk(options)),
-        dialect: Some(&resp_port::RedisDialect),
+        dialect: Some(&dialect::RedisDialect),
         driver: Driver::Thread,
         threads: threads.all().to_vec(),
     }

@@ -101,6 +101,13 @@ pub const LARGE_TRANSACTION_BYTES: u64 = 1 << 20;
 /// The most pending entries and the like that a savepoint copies: up to 0.1 s of work.
 pub const SAVED_ITEMS_MAX: u64 = 250_000;
 
+/// The most deliveries, settlements or ids in a message, entries in an atomic append, and items in a
+/// page of a list. A shard handles that many in about a millisecond.
+pub const ITEMS_MAX: u32 = 1000;
+
+/// The greatest MAXPENDING. No node has the memory for that many pending entries.
+pub const PENDING_LIMIT_MAX: u64 = 1_000_000_000;
+
 /// The items that even a small script may copy once it takes elements out of a collection, since it may be
 /// moving jobs. That takes less time than its commit.
 pub const SAVED_ITEMS_FEW: u64 = 2000;

@@ -1,5 +1,7 @@
 //! Scheduled entries: each waits beside its stream, and is appended when it is due.
 
+use std::ops::Range;
+
 use base::EntryId;
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
@@ -24,6 +26,25 @@ pub enum When {
     InMs(u64),
     /// AT: at this Unix time in milliseconds.
     AtMs(u64),
+}
+
+/// Unix times in seconds since 2001. As milliseconds they lie before 1974, so the entry would be
+/// appended at once.
+const UNIX_SECONDS: Range<u64> = 1_000_000_000..100_000_000_000;
+
+/// The client must correct its request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the due time looks like seconds; it must be a Unix time in milliseconds")]
+pub struct DueTimeInSeconds;
+
+impl When {
+    /// The check that every port makes. The shard checks how far ahead the entry is due.
+    pub fn check(self) -> Result<(), DueTimeInSeconds> {
+        match self {
+            Self::AtMs(ms) if UNIX_SECONDS.contains(&ms) => Err(DueTimeInSeconds),
+            Self::InMs(_) | Self::AtMs(_) => Ok(()),
+        }
+    }
 }
 
 /// The name by which a scheduled entry is cancelled.

@@ -11,7 +11,7 @@ use std::path::Path;
 use backup::{Manifest, ShardWriter};
 use base::{Clock, Entropy, OsEntropy, RealDisk, ShardId, SlotId, SystemClock};
 use bytes::Bytes;
-use resp_port::RedisDialect;
+use dialect::RedisDialect;
 use shard_api::problem::named;
 use shards::{Finding, StoppedNodes};
 

@@ -86,7 +86,7 @@ impl Machine {
         let pace =
             move || Duration::from_micros(entropy.below(pace_us.load(Ordering::Relaxed) + 1));
         let world = Environment {
-            dialect: Some(&resp_port::RedisDialect),
+            dialect: Some(&dialect::RedisDialect),
             threads: Vec::new(),
             disk: Arc::new(self.disk.clone()),
             clock: self.clock.clone(),

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use dialect::protocol::arguments::is_word;
+use dialect::protocol::error::{Echo, SyntaxError};
 use service::access::Access;
 
-use crate::protocol::arguments::is_word;
-use crate::protocol::error::{Echo, SyntaxError};
 use crate::shared::clients::{Client, ClientKind};
 
 /// Conditions on a connection; those that are `None` always hold.

@@ -10,8 +10,8 @@ use bytes::Bytes;
 use shard_api::{NodeStatus, PeerStatus};
 
 use super::{DOWN, DOWN_PATTERN, SWITCH_MASTER, is_lettuce, is_usable, master, names};
+use crate::address::host_and_port;
 use crate::limits::SENTINEL_CHECK_EVERY;
-use crate::protocol::address::host_and_port;
 use crate::shared::clients::Client;
 use crate::shared::port::PortState;
 

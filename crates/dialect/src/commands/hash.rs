@@ -1,0 +1,184 @@
+//! Commands on hashes.
+
+use streams::collection::CollectionType::Hash;
+use streams::collection::{Change, ElementAttribute, FieldMode, Reading, Shown};
+use streams::command::Command;
+use streams::query::Query;
+
+use super::collection::{command, many, one, query, removal, sample_of, scan_of};
+use crate::protocol::arguments::{Args, integer};
+use crate::protocol::error::SyntaxError;
+use crate::spec::{Doc, Group};
+
+pub static HDEL: Doc = Doc {
+    summary: "Removes fields from a hash, and returns their number.",
+    group: Group::Hash,
+    since: "2.0.0",
+    complexity: "O(log N) for each field",
+};
+
+pub static HEXISTS: Doc = Doc {
+    summary: "Returns whether a hash has a field.",
+    group: Group::Hash,
+    since: "2.0.0",
+    complexity: "O(log N)",
+};
+
+pub static HGET: Doc = Doc {
+    summary: "Returns the value of a field.",
+    group: Group::Hash,
+    since: "2.0.0",
+    complexity: "O(log N)",
+};
+
+pub static HGETALL: Doc = Doc {
+    summary: "Returns all fields and values, in the order in which they were added.",
+    group: Group::Hash,
+    since: "2.0.0",
+    complexity: "O(N log N)",
+};
+
+pub static HINCRBY: Doc = Doc {
+    summary: "Adds a number to the integer in a field. A missing field counts as 0.",
+    group: Group::Hash,
+    since: "2.0.0",
+    complexity: "O(log N)",
+};
+
+pub static HKEYS: Doc = Doc {
+    summary: "Returns all fields of a hash.",
+    group: Group::Hash,
+    since: "2.0.0",
+    complexity: "O(N log N)",
+};
+
+pub static HLEN: Doc = Doc {
+    summary: "Returns the number of fields in a hash.",
+    group: Group::Hash,
+    since: "2.0.0",
+    complexity: "O(1)",
+};
+
+pub static HMGET: Doc = Doc {
+    summary: "Returns the values of several fields.",
+    group: Group::Hash,
+    since: "2.0.0",
+    complexity: "O(log N) for each field",
+};
+
+pub static HMSET: Doc = Doc {
+    summary: "Sets fields of a hash, and returns OK.",
+    group: Group::Hash,
+    since: "2.0.0",
+    complexity: "O(log N) for each field",
+};
+
+pub static HRANDFIELD: Doc = Doc {
+    summary: "Returns random fields. With a negative count they may repeat.",
+    group: Group::Hash,
+    since: "6.2.0",
+    complexity: "O(log N) for each field",
+};
+
+pub static HSCAN: Doc = Doc {
+    summary: "Iterates over the fields and values of a hash.",
+    group: Group::Hash,
+    since: "2.8.0",
+    complexity: "O(log N) for each field",
+};
+
+pub static HSET: Doc = Doc {
+    summary: "Sets fields of a hash, and returns the number of new ones.",
+    group: Group::Hash,
+    since: "2.0.0",
+    complexity: "O(log N) for each field",
+};
+
+pub static HSETNX: Doc = Doc {
+    summary: "Sets a field unless it exists.",
+    group: Group::Hash,
+    since: "2.0.0",
+    complexity: "O(log N)",
+};
+
+pub static HSTRLEN: Doc = Doc {
+    summary: "Returns the length of a field's value in bytes.",
+    group: Group::Hash,
+    since: "3.2.0",
+    complexity: "O(log N)",
+};
+
+pub static HVALS: Doc = Doc {
+    summary: "Returns all values of a hash.",
+    group: Group::Hash,
+    since: "2.0.0",
+    complexity: "O(N log N)",
+};
+
+pub fn set(args: Args<'_>) -> Result<Command, SyntaxError> {
+    set_fields(args, "hset", FieldMode::Counted)
+}
+
+pub(crate) fn set_confirmed(args: Args<'_>) -> Result<Command, SyntaxError> {
+    set_fields(args, "hmset", FieldMode::Confirmed)
+}
+
+pub(crate) fn set_if_missing(args: Args<'_>) -> Result<Command, SyntaxError> {
+    set_fields(args, "hsetnx", FieldMode::OnlyNew)
+}
+
+fn set_fields(args: Args<'_>, name: &str, mode: FieldMode) -> Result<Command, SyntaxError> {
+    let (pairs, []) = args[2..].as_chunks() else {
+        return Err(SyntaxError::Arity(name.to_owned()));
+    };
+    let fields = pairs.iter().map(|[field, value]| (field.clone(), value.clone())).collect();
+    Ok(command(args, Change::SetFields { fields, mode }))
+}
+
+pub fn increment(args: Args<'_>) -> Result<Command, SyntaxError> {
+    Ok(command(args, Change::IncrementField { field: args[2].clone(), by: integer(&args[3])? }))
+}
+
+pub fn remove(args: Args<'_>) -> Result<Command, SyntaxError> {
+    Ok(removal(args, Hash))
+}
+
+pub fn get(args: Args<'_>) -> Result<Query, SyntaxError> {
+    Ok(one(args, Hash, ElementAttribute::Content))
+}
+
+pub(crate) fn get_many(args: Args<'_>) -> Result<Query, SyntaxError> {
+    Ok(many(args, Hash, ElementAttribute::Content))
+}
+
+pub fn exists(args: Args<'_>) -> Result<Query, SyntaxError> {
+    Ok(one(args, Hash, ElementAttribute::Exists))
+}
+
+pub(crate) fn value_length(args: Args<'_>) -> Result<Query, SyntaxError> {
+    Ok(one(args, Hash, ElementAttribute::Length))
+}
+
+pub fn length(args: Args<'_>) -> Result<Query, SyntaxError> {
+    Ok(query(args, Hash, Reading::Length))
+}
+
+pub(crate) fn get_all(args: Args<'_>) -> Result<Query, SyntaxError> {
+    Ok(query(args, Hash, Reading::All { shown: Shown::Both }))
+}
+
+pub fn fields(args: Args<'_>) -> Result<Query, SyntaxError> {
+    Ok(query(args, Hash, Reading::All { shown: Shown::Names }))
+}
+
+pub fn values(args: Args<'_>) -> Result<Query, SyntaxError> {
+    Ok(query(args, Hash, Reading::All { shown: Shown::Contents }))
+}
+
+pub fn scan(args: Args<'_>) -> Result<Query, SyntaxError> {
+    scan_of(args, Hash)
+}
+
+pub fn sample(args: Args<'_>) -> Result<Query, SyntaxError> {
+    sample_of(args, Hash, Some("WITHVALUES"))
+}

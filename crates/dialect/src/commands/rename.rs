@@ -1,0 +1,132 @@
+//! RENAME, RENAMENX, COPY, FLUSHALL, FLUSHDB. `connection/route.rs` checks that both names of a
+//! request are in one shard.
+
+use streams::command::Command;
+
+use crate::protocol::arguments::{Args, integer, is_word};
+use crate::protocol::error::SyntaxError;
+use crate::spec::{Doc, Group};
+
+pub(crate) static RENAME: Doc = Doc {
+    summary: "Renames a key and overwrites the destination. Both names must be in one shard.",
+    group: Group::Generic,
+    since: "1.0.0",
+    complexity: "O(1)",
+};
+
+pub(crate) static RENAMENX: Doc = Doc {
+    summary: "Renames a key if the new name is free. Both names must be in one shard.",
+    group: Group::Generic,
+    since: "1.0.0",
+    complexity: "O(1)",
+};
+
+pub(crate) static COPY: Doc = Doc {
+    summary: "Copies a key of up to 64 MiB, with the groups and pending entries of a stream. Both \
+              names must be in one shard.",
+    group: Group::Generic,
+    since: "6.2.0",
+    complexity: "O(N) in the number of blocks and pending entries",
+};
+
+pub(crate) static FLUSHALL: Doc = Doc {
+    summary: "Deletes all keys. Each shard deletes its own keys atomically; the contents are \
+              freed in the background.",
+    group: Group::Server,
+    since: "1.0.0",
+    complexity: "O(N) in the number of keys",
+};
+
+pub(crate) static FLUSHDB: Doc = Doc {
+    summary: "Deletes all keys, exactly as FLUSHALL does: there is one database.",
+    group: Group::Server,
+    since: "1.0.0",
+    complexity: "O(N) in the number of keys",
+};
+
+pub(crate) fn rename(args: Args<'_>) -> Result<Command, SyntaxError> {
+    parse_rename(args, false)
+}
+
+pub(crate) fn rename_nx(args: Args<'_>) -> Result<Command, SyntaxError> {
+    parse_rename(args, true)
+}
+
+fn parse_rename(args: Args<'_>, only_new: bool) -> Result<Command, SyntaxError> {
+    Ok(Command::Rename { key: args[1].clone(), to: args[2].clone(), only_new })
+}
+
+pub(crate) fn copy(args: Args<'_>) -> Result<Command, SyntaxError> {
+    let key = args[1].clone();
+    let to = args[2].clone();
+    let mut replace = false;
+    let mut options = &args[3..];
+    loop {
+        options = match options {
+            [] => break,
+            [option, rest @ ..] if is_word(option, "REPLACE") => {
+                replace = true;
+                rest
+            }
+            [option, number, rest @ ..] if is_word(option, "DB") => {
+                if integer(number)? != 0 {
+                    return Err(SyntaxError::DbIndex);
+                }
+                rest
+            }
+            _ => return Err(SyntaxError::Syntax),
+        };
+    }
+    if key == to {
+        return Err(SyntaxError::SameKey);
+    }
+    Ok(Command::Copy { key, to, replace })
+}
+
+pub(crate) fn flush(args: Args<'_>) -> Result<Command, SyntaxError> {
+    match &args[1..] {
+        [] => Ok(Command::Flush),
+        [option] if is_word(option, "ASYNC") || is_word(option, "SYNC") => Ok(Command::Flush),
+        _ => Err(SyntaxError::Syntax),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::arguments::args;
+
+    #[test]
+    fn rename_may_require_a_free_name() {
+        let key = || "{a}1".into();
+        let to = || "{a}2".into();
+        let expected = Command::Rename { key: key(), to: to(), only_new: false };
+        assert_eq!(rename(&args("RENAME {a}1 {a}2")), Ok(expected));
+        let expected = Command::Rename { key: key(), to: to(), only_new: true };
+        assert_eq!(rename_nx(&args("RENAMENX {a}1 {a}2")), Ok(expected));
+    }
+
+    #[test]
+    fn copy_accepts_only_database_0() {
+        let copied = |replace| Ok(Command::Copy { key: "{a}1".into(), to: "a".into(), replace });
+        for (line, expected) in [
+            ("COPY {a}1 a", copied(false)),
+            ("COPY {a}1 a replace DB 0", copied(true)),
+            ("COPY {a}1 a DB 1", Err(SyntaxError::DbIndex)),
+            ("COPY {a}1 a DB x", Err(SyntaxError::NotInteger)),
+            ("COPY {a}1 a DB", Err(SyntaxError::Syntax)),
+            ("COPY a a", Err(SyntaxError::SameKey)),
+        ] {
+            assert_eq!(copy(&args(line)), expected, "{line}");
+        }
+    }
+
+    #[test]
+    fn flush_accepts_async_and_sync() {
+        for line in ["FLUSHALL", "FLUSHDB async", "FLUSHALL SYNC"] {
+            assert_eq!(flush(&args(line)), Ok(Command::Flush), "{line}");
+        }
+        assert_eq!(flush(&args("FLUSHALL NOW")), Err(SyntaxError::Syntax));
+        assert_eq!(flush(&args("FLUSHALL SYNC ASYNC")), Err(SyntaxError::Syntax));
+    }
+}

@@ -1,0 +1,122 @@
+//! SET and the other commands that replace the values of strings.
+
+use streams::command::Command;
+use streams::string::{Condition, Expiry, SetReply, StringCommand};
+
+use super::string_options::{COMPARISONS, TIMES, expiry_of, parse};
+use crate::protocol::arguments::{Args, integer};
+use crate::protocol::error::SyntaxError;
+use crate::spec::{Doc, Group};
+
+pub static SET: Doc = Doc {
+    summary: "Sets a string, with an optional condition and expiry time.",
+    group: Group::String,
+    since: "1.0.0",
+    complexity: "O(1)",
+};
+
+pub static SETNX: Doc = Doc {
+    summary: "Sets a string unless its key exists.",
+    group: Group::String,
+    since: "1.0.0",
+    complexity: "O(1)",
+};
+
+pub static SETEX: Doc = Doc {
+    summary: "Sets a string with a time to live in seconds.",
+    group: Group::String,
+    since: "2.0.0",
+    complexity: "O(1)",
+};
+
+pub static PSETEX: Doc = Doc {
+    summary: "Sets a string with a time to live in milliseconds.",
+    group: Group::String,
+    since: "2.6.0",
+    complexity: "O(1)",
+};
+
+pub static GETSET: Doc = Doc {
+    summary: "Sets a string, and returns its previous value.",
+    group: Group::String,
+    since: "1.0.0",
+    complexity: "O(1)",
+};
+
+pub static MSET: Doc = Doc {
+    summary: "Sets several strings atomically.",
+    group: Group::String,
+    since: "1.0.1",
+    complexity: "O(1) for each key",
+};
+
+pub static MSETNX: Doc = Doc {
+    summary: "Sets several strings atomically, unless any of their keys exists.",
+    group: Group::String,
+    since: "1.0.1",
+    complexity: "O(1) for each key",
+};
+
+pub static MSETEX: Doc = Doc {
+    summary: "Sets several strings atomically, with an optional condition and expiry time.",
+    group: Group::String,
+    since: "8.4.0",
+    complexity: "O(1) for each key",
+};
+
+pub fn set(args: Args<'_>) -> Result<Command, SyntaxError> {
+    let options = parse("set", &[&["NX", "XX", "GET", "KEEPTTL"], TIMES, COMPARISONS], &args[3..])?;
+    let reply = if options.returns_previous { SetReply::Previous } else { SetReply::Ok };
+    Ok(command(&args[1..3], options.condition, options.expiry, reply))
+}
+
+/// SETNX and MSETNX.
+pub(crate) fn if_missing(args: Args<'_>) -> Result<Command, SyntaxError> {
+    Ok(command(pairs("msetnx", args)?, Condition::Missing, None, SetReply::Flag))
+}
+
+pub(crate) fn for_seconds(args: Args<'_>) -> Result<Command, SyntaxError> {
+    Ok(expiring(args, expiry_of("setex", "EX", &args[2])?))
+}
+
+pub(crate) fn for_ms(args: Args<'_>) -> Result<Command, SyntaxError> {
+    Ok(expiring(args, expiry_of("psetex", "PX", &args[2])?))
+}
+
+pub fn swap(args: Args<'_>) -> Result<Command, SyntaxError> {
+    Ok(command(&args[1..], Condition::Always, None, SetReply::Previous))
+}
+
+pub fn many(args: Args<'_>) -> Result<Command, SyntaxError> {
+    Ok(command(pairs("mset", args)?, Condition::Always, None, SetReply::Ok))
+}
+
+pub(crate) fn many_expiring(args: Args<'_>) -> Result<Command, SyntaxError> {
+    let count = integer(&args[1]).ok().and_then(|count| i32::try_from(count).ok());
+    let count = count.filter(|count| *count > 0).ok_or(SyntaxError::PairsCountInvalid)?;
+    let parts = args[2..].split_at_checked(2 * count as usize);
+    let (pairs, options) = parts.ok_or(SyntaxError::PairsMissing)?;
+    let options = parse("msetex", &[&["NX", "XX", "KEEPTTL"], TIMES], options)?;
+    Ok(command(pairs, options.condition, options.expiry, SetReply::Flag))
+}
+
+/// SETEX and PSETEX, whose time stands between key and value.
+fn expiring(args: Args<'_>, expiry: Expiry) -> Command {
+    command(&[args[1].clone(), args[3].clone()], Condition::Always, Some(expiry), SetReply::Ok)
+}
+
+/// The arguments behind the command's name, if each key has its value.
+fn pairs<'a>(name: &str, args: Args<'a>) -> Result<Args<'a>, SyntaxError> {
+    if args.len() % 2 == 1 { Ok(&args[1..]) } else { Err(SyntaxError::Arity(name.to_owned())) }
+}
+
+fn command(
+    pairs: Args<'_>,
+    condition: Condition,
+    expiry: Option<Expiry>,
+    reply: SetReply,
+) -> Command {
+    let pairs = pairs.chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())).collect();
+    let expiry = expiry.unwrap_or(Expiry::Remove);
+    Command::String(StringCommand::Set { pairs, condition, expiry, reply })
+}

@@ -1,0 +1,146 @@
+//! Commands that read, extend, count in and delete strings. `set.rs` has those that replace them.
+
+use streams::command::Command;
+use streams::query::Query;
+use streams::string::{Expiry, StringAttribute, StringCommand};
+
+use super::string_options::{COMPARISONS, TIMES, condition_of, parse};
+use crate::protocol::arguments::{Args, integer, is_word};
+use crate::protocol::error::SyntaxError;
+use crate::spec::{Doc, Group};
+
+pub static APPEND: Doc = Doc {
+    summary: "Appends to a string, and returns its new length.",
+    group: Group::String,
+    since: "2.0.0",
+    complexity: "O(1)",
+};
+
+pub static DECR: Doc = Doc {
+    summary: "Subtracts 1 from an integer. A missing key counts as 0.",
+    group: Group::String,
+    since: "1.0.0",
+    complexity: "O(1)",
+};
+
+pub static DECRBY: Doc = Doc {
+    summary: "Subtracts a number from an integer. A missing key counts as 0.",
+    group: Group::String,
+    since: "1.0.0",
+    complexity: "O(1)",
+};
+
+pub static DELEX: Doc = Doc {
+    summary: "Deletes a key if its value or its digest meets a condition.",
+    group: Group::String,
+    since: "8.4.0",
+    complexity: "O(1)",
+};
+
+pub static DIGEST: Doc = Doc {
+    summary: "Returns the XXH3 hash of a string, in hexadecimal.",
+    group: Group::String,
+    since: "8.4.0",
+    complexity: "O(N) in the length",
+};
+
+pub static GET: Doc =
+    Doc { summary: "Returns a string.", group: Group::String, since: "1.0.0", complexity: "O(1)" };
+
+pub static GETDEL: Doc = Doc {
+    summary: "Returns a string and deletes it.",
+    group: Group::String,
+    since: "6.2.0",
+    complexity: "O(1)",
+};
+
+pub static GETEX: Doc = Doc {
+    summary: "Returns a string and changes its expiry time.",
+    group: Group::String,
+    since: "6.2.0",
+    complexity: "O(1)",
+};
+
+pub static INCR: Doc = Doc {
+    summary: "Adds 1 to an integer. A missing key counts as 0.",
+    group: Group::String,
+    since: "1.0.0",
+    complexity: "O(1)",
+};
+
+pub static INCRBY: Doc = Doc {
+    summary: "Adds a number to an integer. A missing key counts as 0.",
+    group: Group::String,
+    since: "1.0.0",
+    complexity: "O(1)",
+};
+
+pub static MGET: Doc = Doc {
+    summary: "Returns several strings.",
+    group: Group::String,
+    since: "1.0.0",
+    complexity: "O(1) for each key",
+};
+
+pub static STRLEN: Doc = Doc {
+    summary: "Returns the length of a string in bytes.",
+    group: Group::String,
+    since: "2.2.0",
+    complexity: "O(1)",
+};
+
+pub fn get(args: Args<'_>) -> Result<Query, SyntaxError> {
+    Ok(Query::String { key: args[1].clone(), attribute: StringAttribute::Value })
+}
+
+pub fn length(args: Args<'_>) -> Result<Query, SyntaxError> {
+    Ok(Query::String { key: args[1].clone(), attribute: StringAttribute::Length })
+}
+
+pub fn digest(args: Args<'_>) -> Result<Query, SyntaxError> {
+    Ok(Query::String { key: args[1].clone(), attribute: StringAttribute::Digest })
+}
+
+pub(crate) fn get_many(args: Args<'_>) -> Result<Query, SyntaxError> {
+    Ok(Query::Strings { keys: args[1..].to_vec() })
+}
+
+pub(crate) fn get_delete(args: Args<'_>) -> Result<Command, SyntaxError> {
+    Ok(Command::String(StringCommand::GetDelete { key: args[1].clone() }))
+}
+
+pub(crate) fn get_expire(args: Args<'_>) -> Result<Command, SyntaxError> {
+    let expiry = parse("getex", &[&["PERSIST"], TIMES], &args[2..])?.expiry.unwrap_or(Expiry::Keep);
+    Ok(Command::String(StringCommand::GetExpire { key: args[1].clone(), expiry }))
+}
+
+pub fn append(args: Args<'_>) -> Result<Command, SyntaxError> {
+    Ok(Command::String(StringCommand::Append { key: args[1].clone(), suffix: args[2].clone() }))
+}
+
+/// INCR and INCRBY.
+pub fn increment(args: Args<'_>) -> Result<Command, SyntaxError> {
+    Ok(Command::String(StringCommand::Increment { key: args[1].clone(), by: amount(args)? }))
+}
+
+/// DECR and DECRBY.
+pub(crate) fn decrement(args: Args<'_>) -> Result<Command, SyntaxError> {
+    let by = amount(args)?.checked_neg().ok_or(SyntaxError::DecrementOverflow)?;
+    Ok(Command::String(StringCommand::Increment { key: args[1].clone(), by }))
+}
+
+fn amount(args: Args<'_>) -> Result<i64, SyntaxError> {
+    args.get(2).map_or(Ok(1), |amount| integer(amount))
+}
+
+pub(crate) fn delete_if(args: Args<'_>) -> Result<Command, SyntaxError> {
+    match &args[1..] {
+        [key] => Ok(Command::DeleteKeys { keys: vec![key.clone()] }),
+        [key, option, value] => {
+            let name = COMPARISONS.iter().find(|name| is_word(option, name));
+            let condition = condition_of(name.ok_or(SyntaxError::DeleteCondition)?, value.clone())?;
+            Ok(Command::String(StringCommand::DeleteIf { key: key.clone(), condition }))
+        }
+        _ => Err(SyntaxError::Arity("delex".to_owned())),
+    }
+}

@@ -1,0 +1,37 @@
+//! XACK: acknowledges entries.
+
+use streams::command::Command;
+
+use crate::protocol::arguments::{Args, ids};
+use crate::protocol::error::SyntaxError;
+use crate::spec::{Doc, Group};
+
+pub(crate) static DOC: Doc = Doc {
+    summary: "Removes entries from the pending entries of a group.",
+    group: Group::Stream,
+    since: "5.0.0",
+    complexity: "O(1) for each id",
+};
+
+pub(crate) fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
+    let key = args[1].clone();
+    let group = args[2].clone();
+    Ok(Command::Ack { key, group, ids: ids(&args[3..])? })
+}
+
+#[cfg(test)]
+mod tests {
+    use base::EntryId;
+
+    use super::*;
+    use crate::protocol::arguments::args;
+
+    #[test]
+    fn one_malformed_id_is_an_error() {
+        let key = "s".into();
+        let group = "g".into();
+        let ids = vec![EntryId::new(5, 1), EntryId::new(9, 9)];
+        assert_eq!(parse(&args("XACK s g 5-1 9-9")), Ok(Command::Ack { key, group, ids }));
+        assert_eq!(parse(&args("XACK s g 5-1 abc")), Err(SyntaxError::InvalidId));
+    }
+}

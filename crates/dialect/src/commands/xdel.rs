@@ -1,0 +1,36 @@
+//! XDEL: deletes entries.
+
+use streams::command::Command;
+
+use crate::protocol::arguments::{Args, ids};
+use crate::protocol::error::SyntaxError;
+use crate::spec::{Doc, Group};
+
+pub static DOC: Doc = Doc {
+    summary: "Deletes entries of a stream.",
+    group: Group::Stream,
+    since: "5.0.0",
+    complexity: "O(1) for each id",
+};
+
+pub fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
+    Ok(Command::DeleteEntries { key: args[1].clone(), ids: ids(&args[2..])? })
+}
+
+#[cfg(test)]
+mod tests {
+    use base::EntryId;
+
+    use super::*;
+    use crate::protocol::arguments::args;
+
+    #[test]
+    fn one_malformed_id_is_an_error() {
+        let ids = vec![EntryId::new(5, 1), EntryId::new(6, 0)];
+        assert_eq!(
+            parse(&args("XDEL s 5-1 6")),
+            Ok(Command::DeleteEntries { key: "s".into(), ids })
+        );
+        assert_eq!(parse(&args("XDEL s 5-1 abc")), Err(SyntaxError::InvalidId));
+    }
+}

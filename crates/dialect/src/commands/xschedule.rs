@@ -1,0 +1,205 @@
+//! XSCHEDULE, XUNSCHEDULE and XSCHEDULED: entries that are appended later. Redis has none of them.
+
+use bytes::Bytes;
+use streams::Texts;
+use streams::command::Command;
+use streams::limits::ITEMS_MAX;
+use streams::query::Query;
+use streams::schedule::{Naming, Schedule, When};
+use streams::scripting::Edition;
+
+use super::xgroup_policy::{between, set_once};
+use crate::protocol::arguments::{Args, id, integer, is_word};
+use crate::protocol::error::SyntaxError;
+use crate::spec::{Doc, Group, ONLY_WEIR};
+
+pub(crate) static XSCHEDULE: Doc = Doc {
+    summary: "Appends an entry when it is due, and returns the name under which it waits. An entry \
+              that waits under this name already stays, unless REPLACE is given. After IN or AT in \
+              capitals, `name` and `replace` in lower case are fields. It has no option of XADD.",
+    group: Group::Stream,
+    since: ONLY_WEIR,
+    complexity: "O(log N) in the number of scheduled entries",
+};
+
+pub(crate) static XUNSCHEDULE: Doc = Doc {
+    summary: "Cancels a scheduled entry. Returns 1, or 0 if no entry waits under the name.",
+    group: Group::Stream,
+    since: ONLY_WEIR,
+    complexity: "O(log N) in the number of scheduled entries",
+};
+
+pub(crate) static XSCHEDULED: Doc = Doc {
+    summary: "Returns a cursor for the next call or nil, and scheduled entries in the order in which \
+              they are due: each with its name, its due time in Unix milliseconds and its fields.",
+    group: Group::Stream,
+    since: ONLY_WEIR,
+    complexity: "O(N) in the number of returned entries",
+};
+
+const COUNT_DEFAULT: u64 = 100;
+
+/// Options of XADD that would pass for the name of the first field. They count in capitals only,
+/// unlike IFLAST: `maxlen` may well be a field.
+const APPEND_OPTIONS: [&str; 5] = ["NOMKSTREAM", "MAXLEN", "MINID", "IDMP", "IDMPAUTO"];
+
+pub(crate) fn schedule(args: Args<'_>) -> Result<Command, SyntaxError> {
+    schedule_in(Edition::Second, args)
+}
+
+/// XSCHEDULE as a script of this edition calls it.
+pub(crate) fn schedule_in(edition: Edition, args: Args<'_>) -> Result<Command, SyntaxError> {
+    let when = when(&args[2], &args[3])?;
+    let (naming, fields) = naming(&args[2], &args[4..])?;
+    if edition >= Edition::Second
+        && let Some(option) = fields.first().and_then(|first| append_option(&args[2], first))
+    {
+        return Err(SyntaxError::OptionOfAppend(option));
+    }
+    if fields.is_empty() || !fields.len().is_multiple_of(2) {
+        return Err(SyntaxError::Arity("xschedule".to_owned()));
+    }
+    let entry = Schedule { key: args[1].clone(), when, naming, fields: Texts::of(fields) };
+    entry.when.check()?;
+    Ok(Command::Schedule(entry))
+}
+
+pub(crate) fn unschedule(args: Args<'_>) -> Result<Command, SyntaxError> {
+    Ok(Command::Unschedule { key: args[1].clone(), name: args[2].clone() })
+}
+
+pub(crate) fn list(args: Args<'_>) -> Result<Query, SyntaxError> {
+    let mut after = None;
+    let mut count = None;
+    for pair in args[2..].chunks(2) {
+        match pair {
+            [option, cursor] if is_word(option, "AFTER") => {
+                let position = id(cursor).map_err(|_| SyntaxError::Cursor)?;
+                set_once("AFTER", &mut after, position)?;
+            }
+            [option, value] if is_word(option, "COUNT") => {
+                set_once("COUNT", &mut count, between("COUNT", 1, ITEMS_MAX.into(), value)?)?;
+            }
+            _ => return Err(SyntaxError::Syntax),
+        }
+    }
+    Ok(Query::Scheduled { key: args[1].clone(), after, count: count.unwrap_or(COUNT_DEFAULT) })
+}
+
+fn when(option: &[u8], value: &[u8]) -> Result<When, SyntaxError> {
+    let ms = || u64::try_from(integer(value)?).map_err(|_| SyntaxError::DueTimeNegative);
+    if is_word(option, "IN") {
+        Ok(When::InMs(ms()?))
+    } else if is_word(option, "AT") {
+        Ok(When::AtMs(ms()?))
+    } else {
+        Err(SyntaxError::DueTimeMissing)
+    }
+}
+
+/// Nothing separates the options from the fields, and `name` is a common field. Taken for the
+/// option, it would vanish, and a second entry with the same value would be dropped. So a request
+/// whose `time_option` is in capitals has its other options in capitals, too.
+fn is_option(time_option: &[u8], arg: &[u8], option: &str) -> bool {
+    if time_option.iter().all(u8::is_ascii_uppercase) {
+        arg == option.as_bytes()
+    } else {
+        is_word(arg, option)
+    }
+}
+
+fn append_option(time_option: &[u8], arg: &[u8]) -> Option<&'static str> {
+    let in_capitals = APPEND_OPTIONS.into_iter().find(|option| arg == option.as_bytes());
+    in_capitals.or(is_option(time_option, arg, "IFLAST").then_some("IFLAST"))
+}
+
+/// Parses NAME and REPLACE, and returns the fields behind them.
+fn naming<'a>(time_option: &[u8], rest: &'a [Bytes]) -> Result<(Naming, &'a [Bytes]), SyntaxError> {
+    let is_option = |arg: &[u8], option: &str| is_option(time_option, arg, option);
+    match rest {
+        [option, name, replace, fields @ ..]
+            if is_option(option, "NAME") && is_option(replace, "REPLACE") =>
+        {
+            Ok((Naming::Replacing(name.clone()), fields))
+        }
+        [option, name, fields @ ..] if is_option(option, "NAME") => {
+            Ok((Naming::Given(name.clone()), fields))
+        }
+        [option, ..] if is_option(option, "REPLACE") => Err(SyntaxError::ReplaceWithoutName),
+        fields => Ok((Naming::Made, fields)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use base::EntryId;
+    use streams::schedule::DueTimeInSeconds;
+
+    use super::*;
+    use crate::protocol::arguments::args;
+
+    fn check(line: &str, when: When, naming: Naming, fields: &str) {
+        let expected = Schedule { key: "s".into(), when, naming, fields: Texts::of(args(fields)) };
+        assert_eq!(schedule(&args(line)), Ok(Command::Schedule(expected)), "{line}");
+    }
+
+    #[test]
+    fn an_entry_has_a_time_and_may_have_a_name() {
+        let soon = When::InMs(5);
+        check("XSCHEDULE s IN 5 a 1", soon, Naming::Made, "a 1");
+        check("XSCHEDULE s AT 0 a 1 b 2", When::AtMs(0), Naming::Made, "a 1 b 2");
+        check("XSCHEDULE s IN 5 NAME n a 1", soon, Naming::Given("n".into()), "a 1");
+        check("xschedule s in 5 name n replace a 1", soon, Naming::Replacing("n".into()), "a 1");
+    }
+
+    #[test]
+    fn a_field_called_name_is_not_taken_for_the_option() {
+        let soon = When::InMs(5);
+        check("XSCHEDULE s IN 5 name ann age 7", soon, Naming::Made, "name ann age 7");
+        check("XSCHEDULE s IN 5 NAME n NAME ann", soon, Naming::Given("n".into()), "NAME ann");
+        check("XSCHEDULE s IN 5 NAME n replace 1", soon, Naming::Given("n".into()), "replace 1");
+    }
+
+    #[test]
+    fn slips_are_refused_with_their_cause() {
+        use SyntaxError as E;
+        let arity = || E::Arity("xschedule".to_owned());
+        for (rest, error) in [
+            ("5000 a 1 b", E::DueTimeMissing),
+            ("IN 5s a 1", E::NotInteger),
+            ("IN -1 a 1", E::DueTimeNegative),
+            ("AT 1800000000 a 1", E::Seconds(DueTimeInSeconds)),
+            ("IN 5 a 1 b", arity()),
+            ("IN 5 NAME n", arity()),
+            ("IN 5 NAME n REPLACE a", arity()),
+            ("IN 5 REPLACE a 1", E::ReplaceWithoutName),
+            ("IN 5 REPLACE NAME n a 1", E::ReplaceWithoutName),
+            ("IN 5 IFLAST 0-0 n 2", E::OptionOfAppend("IFLAST")),
+            ("in 5 iflast 0-0 n 2", E::OptionOfAppend("IFLAST")),
+            ("IN 5 NAME n REPLACE IFLAST 0-0 n 2", E::OptionOfAppend("IFLAST")),
+            ("IN 5 MAXLEN ~ 10 n 2", E::OptionOfAppend("MAXLEN")),
+        ] {
+            assert_eq!(schedule(&args(&format!("XSCHEDULE s {rest}"))), Err(error), "{rest}");
+        }
+    }
+
+    #[test]
+    fn a_script_of_the_first_edition_still_takes_an_option_of_xadd_for_a_field() {
+        let parsed = schedule_in(Edition::First, &args("XSCHEDULE s IN 5 IFLAST 0-0"));
+        let Ok(Command::Schedule(entry)) = parsed else { panic!("{parsed:?}") };
+        assert_eq!(entry.fields, Texts::of(["IFLAST", "0-0"]));
+        check("xschedule s in 5 maxlen 7", When::InMs(5), Naming::Made, "maxlen 7");
+    }
+
+    #[test]
+    fn a_list_has_a_cursor_and_a_bounded_count() {
+        let parsed = |rest: &str| list(&args(&format!("XSCHEDULED s {rest}")));
+        let query = |after, count| Ok(Query::Scheduled { key: "s".into(), after, count });
+        assert_eq!(parsed(""), query(None, 100));
+        assert_eq!(parsed("count 7 after 5-1"), query(Some(EntryId::new(5, 1)), 7));
+        assert_eq!(parsed("AFTER x"), Err(SyntaxError::Cursor));
+        assert_eq!(parsed("COUNT"), Err(SyntaxError::Syntax));
+        let too_many = SyntaxError::NotBetween { name: "COUNT", least: 1, most: 1000 };
+        assert_eq!(parsed("COUNT 1001"), Err(too_many));
+    }
+}

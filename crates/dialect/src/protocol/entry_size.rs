@@ -1,0 +1,14 @@
+//! The limit on the size of new entries, for the requests of clients and the calls of scripts.
+
+use streams::command::Command;
+
+use super::error::SyntaxError;
+
+/// Refuses a command that brings an entry of more than `bytes_max`.
+pub fn check_entry_size(command: &Command, bytes_max: usize) -> Result<(), SyntaxError> {
+    if command.new_entries().iter().any(|fields| fields.text_bytes() > bytes_max) {
+        Err(SyntaxError::EntryTooBig { bytes_max })
+    } else {
+        Ok(())
+    }
+}

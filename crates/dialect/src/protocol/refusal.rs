@@ -1,0 +1,193 @@
+//! The error replies for what a shard refuses. Scripts can read them, so they are part of the format.
+
+use std::borrow::Cow;
+
+use streams::collection::CollectionRefusal;
+use streams::error::{Refusal, StringRefusal};
+use streams::scripting::ScriptRefusal;
+
+use super::error::{Echo, READ_ONLY};
+
+/// The error reply for a command that a shard refused.
+#[deny(clippy::wildcard_enum_match_arm)]
+#[expect(clippy::too_many_lines, reason = "a table with one arm for each refusal")]
+pub fn refusal_text(refusal: &Refusal) -> Cow<'static, str> {
+    Cow::Borrowed(match refusal {
+        Refusal::IdNotAbove => {
+            "ERR The ID specified in XADD is equal or smaller than the target stream top item"
+        }
+        Refusal::IdsExhausted => {
+            "ERR The stream has exhausted the last possible ID, unable to add more items"
+        }
+        Refusal::NoKey => "ERR no such key",
+        Refusal::GroupNeedsKey => {
+            "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may \
+             want to use the MKSTREAM option to create an empty stream automatically."
+        }
+        Refusal::GroupExists => "BUSYGROUP Consumer Group name already exists",
+        Refusal::SetIdBelowLast => {
+            "ERR The ID specified in XSETID is smaller than the target stream top item"
+        }
+        Refusal::SetIdBelowDeleted => {
+            "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id"
+        }
+        Refusal::SetIdBelowGivenDeleted => {
+            "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id"
+        }
+        Refusal::SetIdAddedBelowLength => {
+            "ERR The entries_added specified in XSETID is smaller than the target stream length"
+        }
+        Refusal::NotRestorable => "ERR the pieces of the backup do not fit together",
+        Refusal::TooBigToCopy => "ERR the stream is too large for COPY: at most 64 MiB",
+        Refusal::TransactionReadsTooMuch => {
+            "ERR the transaction reads more than 64 MiB; send some of its reads separately"
+        }
+        Refusal::ReadTooLarge => {
+            "ERR the reply would exceed the limit of one read, 64 MiB or 1,000,000 entries; request \
+             less at a time"
+        }
+        Refusal::TrimReadsTooMuch => {
+            "ERR the trim would read more than 64 MiB of blocks with pending entries; trim less at a \
+             time, or use ~"
+        }
+        Refusal::ClockAhead => {
+            "ERR the shard's clock is ahead of this time, so the key would expire at once; see \
+             weir status"
+        }
+        Refusal::PatternTooSlow => {
+            "ERR matching a name takes too many steps; use a shorter pattern"
+        }
+        Refusal::Interrupted(limit) => {
+            let limit = refusal_text(limit);
+            return format!("ERR stopped at a limit, and earlier changes stay: {limit}").into();
+        }
+        Refusal::NameTooLong => "ERR the name of a key, group or consumer has at most 1 MiB",
+        Refusal::AnswerTooLarge => "ERR the reply would exceed 192 MiB; request less at a time",
+        Refusal::ArchiveDamaged => {
+            "DAMAGED a file with these entries is damaged, and no other node has supplied them; \
+             see `weir status`"
+        }
+        Refusal::NoFrequency => {
+            "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please \
+             note that when switching between policies at runtime LRU and LFU data will take some \
+             time to adjust."
+        }
+        Refusal::LastIdDiffers(last_id) => return Cow::Owned(format!("IFLAST {last_id}")),
+        Refusal::DeadLetterIsSource => "ERR a stream can't be its own dead-letter stream",
+        Refusal::DeadLetterElsewhere => {
+            "CROSSSLOT a stream and its dead-letter stream must share a slot: give their names the \
+             same {tag}, such as orders and {orders}:dead"
+        }
+        Refusal::NoPolicy => "ERR DELAY needs a group with a policy: see XGROUP SETPOLICY",
+        Refusal::RedriveNeedsPolicy { key, group } => {
+            return Cow::Owned(redrive_text(key, group));
+        }
+        Refusal::ScheduledNameInvalid => "ERR the name of a scheduled entry has 1 to 256 bytes",
+        Refusal::ScheduledTooFarAhead => {
+            "ERR an entry may be scheduled at most 10 years ahead: IN is a delay in milliseconds, AT \
+             a Unix time in milliseconds"
+        }
+        Refusal::IdsAreNoTimes => {
+            "ERR KEEP-MS needs ids that are times in milliseconds, such as those of XADD with *"
+        }
+        Refusal::WrongType => "WRONGTYPE Operation against a key holding the wrong kind of value",
+        Refusal::String(refusal) => string_refusal_text(*refusal),
+        Refusal::Collection(refusal) => collection_refusal_text(*refusal),
+        Refusal::Script(refusal) => return script_refusal_text(refusal),
+        Refusal::Stale => "UNKNOWN the write may have happened: its reply is no longer stored",
+        Refusal::TooManyKept => "BUSY too many replies to this node are unconfirmed; retry later",
+        Refusal::Misplaced | Refusal::ShardSplit => {
+            "TRYAGAIN the shard does not own the slot of this key"
+        }
+        Refusal::NoGroupForRead { key, group } => {
+            return Cow::Owned(no_group_text(key, group) + " in XREADGROUP with GROUP option");
+        }
+        Refusal::NoGroup { key, group } => return Cow::Owned(no_group_text(key, group)),
+        Refusal::NoGroupForKey { key, group } => {
+            return Cow::Owned(no_group_for_key_text(key, group));
+        }
+    })
+}
+
+fn script_refusal_text(refusal: &ScriptRefusal) -> Cow<'static, str> {
+    Cow::Borrowed(match refusal {
+        ScriptRefusal::UndeclaredKey(key) => {
+            let key = Echo::new(key);
+            return format!("ERR the script uses the key '{key}', which is not in its KEYS").into();
+        }
+        ScriptRefusal::OverLimit(error) => {
+            return String::from_utf8_lossy(error).into_owned().into();
+        }
+        ScriptRefusal::ReadOnly => READ_ONLY,
+        ScriptRefusal::OverBudget => {
+            "ERR the scripts of this request have read or done too much; do less at a time"
+        }
+        ScriptRefusal::Undecodable => "ERR the script's program is damaged",
+        ScriptRefusal::ChannelDenied => "NOPERM No permissions to access a channel",
+    })
+}
+
+fn string_refusal_text(refusal: StringRefusal) -> &'static str {
+    match refusal {
+        StringRefusal::NotInteger => "ERR value is not an integer or out of range",
+        StringRefusal::Overflow => "ERR increment or decrement would overflow",
+        StringRefusal::TooLong => "ERR string exceeds maximum allowed size (1 MiB)",
+        StringRefusal::Full => {
+            "OOM the strings of this shard would exceed 128 MiB; delete some or let them expire"
+        }
+        StringRefusal::ConditionOnStream => {
+            "ERR Key should be of string type if conditions are specified"
+        }
+    }
+}
+
+fn collection_refusal_text(refusal: CollectionRefusal) -> &'static str {
+    match refusal {
+        CollectionRefusal::NotInteger => "ERR hash value is not an integer",
+        CollectionRefusal::Overflow => "ERR increment or decrement would overflow",
+        CollectionRefusal::NotANumber => "ERR resulting score is not a number (NaN)",
+        CollectionRefusal::TooLong => "ERR a member, or a field with its value, has at most 1 MiB",
+        CollectionRefusal::Full => {
+            "OOM the hashes, sets and sorted sets of this shard would exceed 128 MiB; remove some \
+             of their elements"
+        }
+        CollectionRefusal::ReplyTooLarge => {
+            "ERR the reply would exceed 32 MiB; ask for fewer elements, or use HSCAN, SSCAN or ZSCAN"
+        }
+    }
+}
+
+fn redrive_text(key: &[u8], group: &[u8]) -> String {
+    format!(
+        "ERR the group '{}' of '{}' has no policy, so it would not deliver its dead letters: set \
+         one with XGROUP SETPOLICY, then redrive again",
+        Echo::new(group),
+        Echo::new(key)
+    )
+}
+
+fn no_group_text(key: &[u8], group: &[u8]) -> String {
+    format!("NOGROUP No such key '{}' or consumer group '{}'", Echo::new(key), Echo::new(group))
+}
+
+fn no_group_for_key_text(key: &[u8], group: &[u8]) -> String {
+    let key = Echo::new(key);
+    let group = Echo::new(group);
+    format!("NOGROUP No such consumer group '{group}' for key name '{key}'")
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+
+    #[test]
+    fn the_names_in_a_refusal_have_no_line_ends() {
+        let no_group = Refusal::NoGroup {
+            key: Bytes::from(vec![b'\n'; 9999]),
+            group: Bytes::from(vec![0xff; 9999]),
+        };
+        assert!(!refusal_text(&no_group).contains('\n'));
+    }
+}

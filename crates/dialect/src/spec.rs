@@ -1,0 +1,212 @@
+//! What the server knows of a command before any request: name, arity, where its keys are, and what
+//! COMMAND says about it. Imports nothing else of the server.
+
+use std::cmp::Ordering;
+
+use bytes::Bytes;
+
+/// One command or subcommand.
+#[derive(Clone, Copy, Debug)]
+pub struct Spec {
+    /// Upper case, without the container's name.
+    pub name: &'static str,
+    /// The command that a subcommand belongs to.
+    pub container: Option<&'static str>,
+    /// The number of arguments, names included; a negative number is the minimum.
+    pub arity: i32,
+    pub keys: Keys,
+    pub flags: Flags,
+    pub doc: &'static Doc,
+}
+
+impl Spec {
+    /// How its name sorts against one in a request, ignoring case.
+    pub fn cmp_name(&self, name: &[u8]) -> Ordering {
+        self.name.bytes().cmp(name.iter().map(u8::to_ascii_uppercase))
+    }
+
+    /// The command as rules of users know it; `None` for most containers.
+    pub fn for_acl(&self) -> Option<&'static acl::Command> {
+        acl::Command::named(&self.path())
+    }
+
+    /// Whether a request may have this many arguments.
+    pub fn accepts(&self, args_count: usize) -> bool {
+        let wanted = self.arity.unsigned_abs() as usize;
+        if self.arity < 0 { args_count >= wanted } else { args_count == wanted }
+    }
+
+    /// `xadd` or `xgroup|create`, as Redis names commands in replies.
+    pub fn path(&self) -> String {
+        let name = self.name.to_ascii_lowercase();
+        match self.container {
+            Some(container) => format!("{}|{name}", container.to_ascii_lowercase()),
+            None => name,
+        }
+    }
+
+    /// Whether it sends messages to other clients.
+    pub fn publishes(&self) -> bool {
+        self.name.ends_with("PUBLISH")
+    }
+}
+
+/// The version since which a command exists, for those that Redis doesn't have: one of Weir. It is
+/// lower than any version in which Redis added a command.
+pub const ONLY_WEIR: &str = "0.1.0";
+
+/// Where a command's keys are among its arguments.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Keys {
+    None,
+    /// One key, at this position.
+    At(usize),
+    /// Two keys, from this position on.
+    Both(usize),
+    /// Every argument from this position on.
+    From(usize),
+    /// The first half of the arguments behind STREAMS.
+    Streams,
+    /// Every other argument, from the first on.
+    Pairs,
+    /// The number of keys is at position `at`. The keys follow, `step` arguments apart.
+    Counted {
+        at: usize,
+        step: usize,
+    },
+}
+
+impl Keys {
+    /// The keys of a request.
+    pub fn of(self, args: &[Bytes]) -> impl ExactSizeIterator<Item = &Bytes> + Clone {
+        let span = match self {
+            Self::None => None,
+            Self::At(at) => args.get(at..=at),
+            Self::Both(at) => args.get(at..at + 2),
+            Self::From(from) => args.get(from..),
+            Self::Streams => Some(keys_of_streams(args)),
+            Self::Pairs => args.get(1..),
+            Self::Counted { at, step } => counted(args, at, step),
+        };
+        span.unwrap_or_default().iter().step_by(self.step())
+    }
+
+    /// The distance from one key to the next.
+    pub fn step(self) -> usize {
+        match self {
+            Self::Pairs => 2,
+            Self::Counted { step, .. } => step,
+            _ => 1,
+        }
+    }
+}
+
+/// The arguments that the number at position `at` announces; `None` if it is wrong.
+fn counted(args: &[Bytes], at: usize, step: usize) -> Option<&[Bytes]> {
+    let count = usize::try_from(resp::signed(args.get(at)?)?).ok()?;
+    args[at + 1..].get(..count.checked_mul(step)?)
+}
+
+/// The keys of XREAD and XREADGROUP.
+fn keys_of_streams(args: &[Bytes]) -> &[Bytes] {
+    let is_word = |arg: &Bytes, word: &str| arg.eq_ignore_ascii_case(word.as_bytes());
+    let mut rest = args.get(1..).unwrap_or_default();
+    while let [option, behind @ ..] = rest {
+        if is_word(option, "STREAMS") {
+            return &behind[..behind.len() / 2];
+        }
+        // Values are skipped: a group may be called STREAMS.
+        let values = match option {
+            option if is_word(option, "GROUP") => 2,
+            option if is_word(option, "NOACK") => 0,
+            _ => 1,
+        };
+        rest = behind.get(values..).unwrap_or_default();
+    }
+    &[]
+}
+
+/// Flags of COMMAND INFO that don't follow from the command's handler.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Flags {
+    pub fast: bool,
+    /// Needs memory: refused when memory is exhausted.
+    pub deny_oom: bool,
+    pub blocking: bool,
+    /// Allowed before authentication. Such requests are never logged: they may hold a password.
+    pub no_auth: bool,
+    /// Concerns the node, or other clients.
+    pub admin: bool,
+    /// Each use is written to the audit log.
+    pub audited: bool,
+}
+
+/// The combinations of flags that commands have, by short names for the tables.
+pub mod flags {
+    use super::Flags;
+
+    pub const NONE: Flags = Flags {
+        fast: false,
+        deny_oom: false,
+        blocking: false,
+        no_auth: false,
+        admin: false,
+        audited: false,
+    };
+    pub const ADMIN: Flags = Flags { admin: true, ..NONE };
+    pub const AUDITED: Flags = Flags { audited: true, ..NONE };
+    pub const MANAGES: Flags = Flags { audited: true, ..ADMIN };
+    pub const FAST: Flags = Flags { fast: true, ..NONE };
+    pub const OOM: Flags = Flags { deny_oom: true, ..NONE };
+    pub(crate) const FAST_OOM: Flags = Flags { fast: true, ..OOM };
+    pub const BLOCKING: Flags = Flags { blocking: true, ..NONE };
+    pub const NO_AUTH: Flags = Flags { fast: true, no_auth: true, ..NONE };
+}
+
+/// What COMMAND DOCS and the manual say.
+#[derive(Debug)]
+pub struct Doc {
+    pub summary: &'static str,
+    pub group: Group,
+    /// The first version of Redis with this command.
+    pub since: &'static str,
+    pub complexity: &'static str,
+}
+
+/// The group of a command, as Redis's documentation sorts them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Group {
+    Cluster,
+    Connection,
+    Generic,
+    Hash,
+    PubSub,
+    Scripting,
+    Sentinel,
+    Server,
+    Set,
+    SortedSet,
+    Stream,
+    String,
+    Transactions,
+}
+
+impl Group {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Cluster => "cluster",
+            Self::Connection => "connection",
+            Self::Generic => "generic",
+            Self::Hash => "hash",
+            Self::PubSub => "pubsub",
+            Self::Scripting => "scripting",
+            Self::Sentinel => "sentinel",
+            Self::Server => "server",
+            Self::Set => "set",
+            Self::SortedSet => "sorted-set",
+            Self::Stream => "stream",
+            Self::String => "string",
+            Self::Transactions => "transactions",
+        }
+    }
+}
