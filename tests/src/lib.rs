@@ -39,4 +39,4 @@ pub mod speed;
 #[cfg(feature = "slow")]
 pub mod traffic;
 
-pub use extent;
+pub use test_size;

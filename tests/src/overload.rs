@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use futures::future::join;
-use load::Report;
+use resp_load::Report;
 
 pub use table::{Row, Table};
 

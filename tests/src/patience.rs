@@ -24,7 +24,7 @@ pub(crate) fn is_campaign() -> bool {
 
 /// Whether times are bounded, and a timeout or an election that a client notices is a failure.
 pub fn is_strict() -> bool {
-    extent::is_long() || is_campaign()
+    test_size::is_long() || is_campaign()
 }
 
 /// A bound on real time: `promised` in a strict run, and otherwise [`HANG_LIMIT`].

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail, ensure};
-use load::Connection;
+use resp_load::Connection;
 use tokio::sync::watch;
 use weir_client::Error::{Unavailable, Unknown};
 
@@ -19,7 +19,7 @@ use crate::{patience, wait};
 
 /// The pause between two appends of a producer. It leaves the processors to the nodes.
 fn pace() -> Duration {
-    Duration::from_millis(extent::of(50, 10))
+    Duration::from_millis(test_size::of(50, 10))
 }
 
 /// The numbers that were acknowledged, for each producer's stream.

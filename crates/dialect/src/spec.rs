@@ -167,7 +167,7 @@ pub mod flags {
 #[derive(Debug)]
 pub struct Doc {
     pub summary: &'static str,
-    pub group: Group,
+    pub group: DocGroup,
     /// The first version of Redis with this command.
     pub since: &'static str,
     pub complexity: &'static str,
@@ -175,7 +175,7 @@ pub struct Doc {
 
 /// The group of a command, as Redis's documentation sorts them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Group {
+pub enum DocGroup {
     Cluster,
     Connection,
     Generic,
@@ -191,7 +191,7 @@ pub enum Group {
     Transactions,
 }
 
-impl Group {
+impl DocGroup {
     pub fn name(self) -> &'static str {
         match self {
             Self::Cluster => "cluster",

@@ -9,8 +9,8 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
-use service::descriptors::{ConnectionKind, leaves_reserve};
-use service::linger::Linger;
+use port_common::descriptors::{ConnectionKind, leaves_reserve};
+use port_common::linger::Linger;
 use tls::{Policy, Protocol};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};

@@ -1,8 +1,8 @@
 //! `AppendAll`: several entries for one stream, all or none.
 
-use service::checks;
-use service::deadline::Deadline;
-use service::failure::CallFailure;
+use port_common::checks;
+use port_common::deadline::Deadline;
+use port_common::failure::CallFailure;
 use streams::Texts;
 use streams::command::{AddAll, AddId, Command};
 use streams::reply::Reply;

@@ -16,8 +16,8 @@ use std::sync::Arc;
 
 use base::ShardId;
 use futures::Stream;
-use service::deadline::Deadline;
-use service::failure::{CallFailure, Code, LazyStatus};
+use port_common::deadline::Deadline;
+use port_common::failure::{CallFailure, Code, LazyStatus};
 use shard_api::{Pending, Pipeline};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tonic::{Status, Streaming};

@@ -1,7 +1,7 @@
 //! The methods that check a node's archive, and write off what no replica has any more.
 
 use base::ShardId;
-use service::failure::CallFailure;
+use port_common::failure::CallFailure;
 use shard_api::{Management, ScrubCursor};
 use streams::lost::LostEntries;
 use weir_proto::v1;

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
-use service::access::caller::Caller;
-use service::access::{Access, CURRENT_WITHIN};
-use service::deadline::Deadline;
-use service::failure::CallFailure;
-use service::permit::Permit;
-use service::rights::Operation;
+use port_common::access::caller::Caller;
+use port_common::access::{Access, CURRENT_WITHIN};
+use port_common::deadline::Deadline;
+use port_common::failure::CallFailure;
+use port_common::permit::Permit;
+use port_common::rights::Operation;
 use tonic::Status;
 
 use super::accept::ConnectionInfo;

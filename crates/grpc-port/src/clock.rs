@@ -2,8 +2,8 @@
 
 use base::{EntryId, ShardId};
 use bytes::Bytes;
-use service::backend::Backend;
-use service::failure::CallFailure;
+use port_common::backend::Backend;
+use port_common::failure::CallFailure;
 use streams::clock::TimeAhead;
 use streams::command::Command;
 use streams::query::Query;

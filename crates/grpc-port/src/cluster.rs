@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use base::{Format, NodeId};
 use futures::{Stream, StreamExt, TryFutureExt};
-use service::access::{Access, audit};
-use service::backend::Backend;
-use service::failure::{CallFailure, Code};
-use service::members::{Members, ReplaceError, ReplaceStatus, check_reachable};
-use service::permit::Permit;
+use port_common::access::{Access, audit};
+use port_common::backend::Backend;
+use port_common::failure::{CallFailure, Code};
+use port_common::members::{Members, ReplaceError, ReplaceStatus, check_reachable};
+use port_common::permit::Permit;
 use shard_api::{MemberChange, PeerStatus, ShardPlacement, ShardStatus, Shards};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};

@@ -3,8 +3,8 @@
 
 use base::EntryId;
 use bytes::Bytes;
-use service::checks;
-use service::failure::CallFailure;
+use port_common::checks;
+use port_common::failure::CallFailure;
 use streams::Texts;
 use streams::command::{Add, AddId, Command, Keep, Producer, References, Trim};
 use streams::policy::Retention;

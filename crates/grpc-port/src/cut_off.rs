@@ -14,7 +14,7 @@ use futures::{FutureExt, StreamExt};
 use http_body_util::{BodyStream, StreamBody};
 use hyper::HeaderMap;
 use hyper::body::Frame;
-use service::failure::{CallFailure, Code};
+use port_common::failure::{CallFailure, Code};
 use shard_api::Shards;
 use tokio::sync::watch;
 use tonic::Status;

@@ -1,8 +1,8 @@
 //! `SetDefaults`, `DeleteDefaults` and `ListDefaults`.
 
 use bytes::Bytes;
-use service::backend::Backend;
-use service::failure::CallFailure;
+use port_common::backend::Backend;
+use port_common::failure::CallFailure;
 use shard_api::defaults::DefaultsChange;
 use streams::defaults::PrefixDefaults;
 use weir_proto::v1;

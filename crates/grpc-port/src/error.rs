@@ -1,6 +1,6 @@
 //! The failure of a call whose client accepts no message as large as an entry.
 
-use service::failure::{CallFailure, Code};
+use port_common::failure::{CallFailure, Code};
 use weir_proto::v1;
 
 /// The response with this entry has `bytes`, and the client accepts `bytes_max`. `advice` is the

@@ -15,9 +15,9 @@ use std::sync::Arc;
 
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
-use service::backend::Backend;
-use service::deadline::Deadline;
-use service::failure::CallFailure;
+use port_common::backend::Backend;
+use port_common::deadline::Deadline;
+use port_common::failure::CallFailure;
 use shard_api::Shards;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};

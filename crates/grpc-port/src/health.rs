@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use futures::Stream;
-use service::failure::{CallFailure, Code};
+use port_common::failure::{CallFailure, Code};
 use shard_api::Shards;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};

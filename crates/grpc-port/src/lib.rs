@@ -1,4 +1,4 @@
-//! The gRPC API of `proto/weir/v1`, `grpc.health.v1` and reflection, on top of `service`.
+//! The gRPC API of `proto/weir/v1`, `grpc.health.v1` and reflection, on top of `port-common`.
 //!
 //! It translates a request into a `Command` or `Query` and its reply into a message or a
 //! status. It decides nothing about streams and knows nothing of RESP.
@@ -44,7 +44,7 @@ use std::sync::Arc;
 
 use axum::middleware::{from_fn, from_fn_with_state};
 use futures::StreamExt;
-use service::deadline::Deadline;
+use port_common::deadline::Deadline;
 use shard_api::Shards;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -59,7 +59,7 @@ pub use groups::GroupsService;
 pub use lobby::NOT_ENROLLED;
 pub use lobby::serve_lobby;
 pub use options::Options;
-pub use service::members::{Members, NodeMembers, ReplaceError, ReplaceStatus, Roster};
+pub use port_common::members::{Members, NodeMembers, ReplaceError, ReplaceStatus, Roster};
 pub use streams::StreamsService;
 
 /// Why gRPC could not be served.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tonic::transport::Server;
 
-pub use service::limits::*;
+pub use port_common::limits::*;
 
 /// How many bytes a message may have in addition to the largest entry, for the tags and lengths of
 /// its fields. An entry with very many tiny fields can exceed it.

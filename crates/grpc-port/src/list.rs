@@ -1,7 +1,7 @@
 //! `ListStreams`. A page token is the key at which the page begins.
 
-use service::backend::Backend;
-use service::failure::CallFailure;
+use port_common::backend::Backend;
+use port_common::failure::CallFailure;
 use streams::reply::StreamStatus;
 use weir_proto::v1;
 

@@ -1,7 +1,7 @@
 //! The gRPC port of a node that waits for its enrolment. It refuses every call, and says why.
 
 use futures::StreamExt;
-use service::failure::{CallFailure, Code};
+use port_common::failure::{CallFailure, Code};
 use tls::Policy;
 use tokio::net::TcpListener;
 use tokio::sync::watch;

@@ -1,7 +1,7 @@
 //! Checks that a new node and the members reach each other, before the node is admitted.
 
 use base::NodeId;
-use service::failure::CallFailure;
+use port_common::failure::CallFailure;
 use shard_api::{Member, Unreached};
 use weir_proto::v1;
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use service::access::Access;
+use port_common::access::Access;
 
 /// The settings of a gRPC listener.
 #[derive(Clone)]

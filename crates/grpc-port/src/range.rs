@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 
 use base::EntryId;
 use futures::Stream;
-use service::failure::CallFailure;
-use service::range::Cursor;
+use port_common::failure::CallFailure;
+use port_common::range::Cursor;
 use tonic::Status;
 use weir_proto::{Message, v1};
 

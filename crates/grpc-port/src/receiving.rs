@@ -10,7 +10,7 @@ use axum::extract::Request;
 use axum::middleware::Next;
 use axum::response::Response;
 use futures::StreamExt;
-use service::failure::refusal_failure;
+use port_common::failure::refusal_failure;
 use streams::error::Refusal;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::Status;

@@ -1,7 +1,7 @@
 //! `TrimStream`, `DeleteEntries`, `DeleteStream` and `SetRetention`.
 
-use service::deadline::Deadline;
-use service::failure::CallFailure;
+use port_common::deadline::Deadline;
+use port_common::failure::CallFailure;
 use streams::command::Command;
 use streams::policy::Retention;
 use weir_proto::v1;

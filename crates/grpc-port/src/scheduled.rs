@@ -3,8 +3,8 @@
 
 use base::EntryId;
 use bytes::Bytes;
-use service::deadline::Deadline;
-use service::failure::CallFailure;
+use port_common::deadline::Deadline;
+use port_common::failure::CallFailure;
 use streams::command::Command;
 use streams::reply::Reply;
 use streams::schedule::{Naming, Schedule, Scheduled, ScheduledPage, When};

@@ -1,7 +1,7 @@
 //! The methods that split a shard, and the slots and the split in a status.
 
 use base::ShardId;
-use service::failure::CallFailure;
+use port_common::failure::CallFailure;
 use shard_api::{AdminError, SplitStage, SplitStatus};
 use topology::{SLOTS_COUNT, ShardMap, SlotId};
 use weir_proto::v1;

@@ -5,10 +5,12 @@ use std::sync::Arc;
 
 use base::ShardId;
 use futures::{Stream, StreamExt, TryStreamExt};
-use service::backend::Backend;
-use service::deadline::{Deadline, reply_before};
-use service::failure::{CallFailure, Code, Effect, LazyStatus, propose_failure, refusal_failure};
-use service::rights::Step;
+use port_common::backend::Backend;
+use port_common::deadline::{Deadline, reply_before};
+use port_common::failure::{
+    CallFailure, Code, Effect, LazyStatus, propose_failure, refusal_failure,
+};
+use port_common::rights::Step;
 use shard_api::{Outcome, Pending, Pipeline, Shards};
 use streams::query::Query;
 use streams::reply::{GroupInfo, Reply};

@@ -4,8 +4,8 @@
 use axum::extract::Request;
 use axum::middleware::Next;
 use axum::response::Response;
-use service::deadline::Deadline;
-use service::failure::{CallFailure, Code, Effect};
+use port_common::deadline::Deadline;
+use port_common::failure::{CallFailure, Code, Effect};
 use tokio::time::timeout_at;
 use tonic::Status;
 

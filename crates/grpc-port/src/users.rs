@@ -1,8 +1,8 @@
 //! The methods for users.
 
 use base::ShardId;
-use service::access::{Access, ChangeError};
-use service::failure::{CallFailure, Effect, LazyStatus, propose_failure};
+use port_common::access::{Access, ChangeError};
+use port_common::failure::{CallFailure, Effect, LazyStatus, propose_failure};
 use shard_api::Shards;
 use weir_proto::v1;
 

@@ -10,8 +10,8 @@ use axum::extract::Request;
 use axum::middleware::Next;
 use axum::response::Response;
 use http_body_util::BodyExt;
-use service::failure::{CallFailure, Code};
-use service::metrics::{self, Port};
+use port_common::failure::{CallFailure, Code};
+use port_common::metrics::{self, Port};
 use tokio::time::Instant;
 use tonic::Status;
 

@@ -157,7 +157,7 @@ fn median(mut values: Vec<f64>) -> f64 {
 }
 
 fn main() {
-    let mut args = extent::bench_arguments();
+    let mut args = test_size::bench_arguments();
     let parent = args.next().map_or_else(std::env::temp_dir, PathBuf::from);
     let rounds = args.next().map_or(40, |arg| arg.parse().expect("a number of rounds"));
     let time = args.next().map_or(60, |arg| arg.parse().expect("milliseconds a round"));

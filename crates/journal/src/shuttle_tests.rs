@@ -145,12 +145,14 @@ fn check(results: &[(u16, u64, bool)], fail_at: usize) {
 }
 
 fn check_random(test: fn()) {
-    Runner::new(RandomScheduler::new_from_seed(extent::seed(), SCHEDULES), Config::new()).run(test);
+    Runner::new(RandomScheduler::new_from_seed(test_size::seed(), SCHEDULES), Config::new())
+        .run(test);
 }
 
 /// Finds bugs that need up to three switches at the right moments.
 fn check_pct(test: fn()) {
-    Runner::new(PctScheduler::new_from_seed(extent::seed(), 3, SCHEDULES), Config::new()).run(test);
+    Runner::new(PctScheduler::new_from_seed(test_size::seed(), 3, SCHEDULES), Config::new())
+        .run(test);
 }
 
 #[test]

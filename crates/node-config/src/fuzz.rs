@@ -117,7 +117,7 @@ fn fuzz_config() {
     }
     let make = |random: &mut Random| make(random, &corpus);
     let corpus = corpus.clone();
-    let inputs_count = extent::of(20_000, 100_000);
+    let inputs_count = test_size::of(20_000, 100_000);
     let target = Target { name: "config", inputs_count, corpus, make: &make };
     target.run(|| {
         |input: &[u8]| {

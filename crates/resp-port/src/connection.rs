@@ -13,15 +13,15 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use futures::future::join_all;
+use port_common::linger::Linger;
 use resp::RequestParser;
-use service::linger::Linger;
 use shard_api::Pipeline;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::dispatch::blocking_read::Unblock;
 use crate::limits;
-use crate::session::Session;
+use crate::session::ClientState;
 use crate::shared::inbox::CloseReason;
 use crate::shared::output_memory::MemoryShare;
 use crate::shared::port::PortState;
@@ -88,7 +88,7 @@ struct WaitingRequest {
 struct Connection<S> {
     port: Arc<PortState>,
     stream: S,
-    session: Session,
+    session: ClientState,
     parser: RequestParser,
     input: BytesMut,
     output: BytesMut,
@@ -117,7 +117,7 @@ struct Connection<S> {
 }
 
 impl<S: Socket> Connection<S> {
-    fn new(port: Arc<PortState>, stream: S, session: Session) -> Self {
+    fn new(port: Arc<PortState>, stream: S, session: ClientState) -> Self {
         Self {
             reply_memory: MemoryShare::of(&port.reply_memory),
             replies: ReplyQueue::new(&port),

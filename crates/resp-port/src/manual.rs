@@ -4,7 +4,7 @@ mod notes;
 
 use std::fmt::Write;
 
-use dialect::spec::{Group, ONLY_WEIR};
+use dialect::spec::{DocGroup, ONLY_WEIR};
 
 use crate::table::{Control, Handler, Row, all};
 use notes::{Note, note};
@@ -23,20 +23,20 @@ Each command names its cost beyond its own work:
 ";
 
 /// The groups in the order of the page, with their titles.
-const GROUPS: [(Group, &str); 13] = [
-    (Group::Stream, "Streams"),
-    (Group::String, "Strings"),
-    (Group::Hash, "Hashes"),
-    (Group::Set, "Sets"),
-    (Group::SortedSet, "Sorted sets"),
-    (Group::Scripting, "Scripts"),
-    (Group::Generic, "Keys"),
-    (Group::Transactions, "Transactions"),
-    (Group::PubSub, "Publish and subscribe"),
-    (Group::Connection, "Connections"),
-    (Group::Server, "Server"),
-    (Group::Cluster, "Cluster"),
-    (Group::Sentinel, "Sentinel"),
+const GROUPS: [(DocGroup, &str); 13] = [
+    (DocGroup::Stream, "Streams"),
+    (DocGroup::String, "Strings"),
+    (DocGroup::Hash, "Hashes"),
+    (DocGroup::Set, "Sets"),
+    (DocGroup::SortedSet, "Sorted sets"),
+    (DocGroup::Scripting, "Scripts"),
+    (DocGroup::Generic, "Keys"),
+    (DocGroup::Transactions, "Transactions"),
+    (DocGroup::PubSub, "Publish and subscribe"),
+    (DocGroup::Connection, "Connections"),
+    (DocGroup::Server, "Server"),
+    (DocGroup::Cluster, "Cluster"),
+    (DocGroup::Sentinel, "Sentinel"),
 ];
 
 /// The whole reference.

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use base::ShardId;
 use dialect::protocol::error::SyntaxError;
+use port_common::access::Login;
 use resp::{Protocol, Writer};
-use service::access::Login;
 
 use crate::shared::clients::Client;
 use crate::shared::port::PortState;
@@ -27,7 +27,7 @@ pub(crate) enum ReplyMode {
 
 /// One client's state.
 #[derive(Debug)]
-pub(crate) struct Session {
+pub(crate) struct ClientState {
     pub(crate) protocol: Protocol,
     /// `None` until the client has authenticated.
     login: Option<Login>,
@@ -52,7 +52,7 @@ pub(crate) struct Session {
     pub(crate) client: Arc<Client>,
 }
 
-impl Session {
+impl ClientState {
     pub(crate) fn new(port: &PortState, client: Arc<Client>) -> Self {
         let mut session = Self {
             protocol: Protocol::Resp2,
@@ -134,7 +134,7 @@ impl Session {
 /// client, and the reply to write.
 pub(crate) struct HandlerContext<'a> {
     pub(crate) port: &'a PortState,
-    pub(crate) session: &'a mut Session,
+    pub(crate) session: &'a mut ClientState,
     pub(crate) out: Writer<'a>,
 }
 

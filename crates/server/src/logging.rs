@@ -4,7 +4,7 @@ use std::fs::File;
 use std::path::Path;
 
 use node_config::{Level, Log};
-use service::access::audit;
+use port_common::access::audit;
 use tracing::subscriber::set_global_default;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt;
@@ -23,7 +23,7 @@ const OWN: [&str; 12] = [
     "replication",
     "resp_port",
     "server",
-    "service",
+    "port_common",
     "shards",
     "store",
     "transport",

@@ -17,9 +17,9 @@ use std::time::Duration;
 
 use base::{Clock, Disk, Entropy, threads_of};
 use node_config::Config;
-use service::access::Access;
-use service::descriptors;
-use service::threads::{self, BLOCKING, Threads};
+use port_common::access::Access;
+use port_common::descriptors;
+use port_common::threads::{self, BLOCKING, Threads};
 use shard_api::ClusterView;
 use shard_api::problem::ProblemBoard;
 use tokio::runtime::Runtime;

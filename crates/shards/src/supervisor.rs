@@ -10,7 +10,7 @@ use base::NodeId;
 use replica::machine::data::Data;
 use replication::group::leadership::LeaseWarnings;
 use replication::group::refills::Refills;
-use replication::group::shard::Group;
+use replication::group::shard::RaftGroup;
 use replication::group::snapshot_receive::IncomingSnapshots;
 use replication::peers::clock::LeaderClock;
 use replication::peers::router::Router;
@@ -188,8 +188,8 @@ fn log_leaders(before: &Leaders, now: &Leaders) {
 }
 
 /// The latest clock of the data shards among `groups`.
-fn latest_clock_ms(groups: &[Group]) -> u64 {
+fn latest_clock_ms(groups: &[RaftGroup]) -> u64 {
     let clock_ms =
-        |group: &Group| group.replica.with(|data: &mut Data| data.state().clock().now_ms);
+        |group: &RaftGroup| group.replica.with(|data: &mut Data| data.state().clock().now_ms);
     groups.iter().filter(|group| !group.shard.is_meta()).map(clock_ms).max().unwrap_or(0)
 }

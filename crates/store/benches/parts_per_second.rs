@@ -17,10 +17,10 @@ const PARTS: u64 = 2_048;
 const CHECKPOINTS: u64 = 20;
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let bytes = extent::bench_arguments().next().map_or(Ok(4_096), |text| text.parse())?;
+    let bytes = test_size::bench_arguments().next().map_or(Ok(4_096), |text| text.parse())?;
     let dir = tempfile::tempdir_in(".")?;
     let cache_bytes =
-        extent::bench_arguments().nth(1).map_or(Ok(32), |text| text.parse::<u64>())? << 20;
+        test_size::bench_arguments().nth(1).map_or(Ok(32), |text| text.parse::<u64>())? << 20;
     let path = dir.path().join("store");
     let mut store = Some(Sled::open(&path, Options { cache_bytes })?);
     let mut spent = Spent::default();

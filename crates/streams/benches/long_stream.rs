@@ -58,7 +58,7 @@ impl Blocks for Samples {
 
 #[expect(clippy::print_stdout, reason = "it is what the program is for")]
 fn main() {
-    let long = extent::bench_arguments()
+    let long = test_size::bench_arguments()
         .next()
         .map_or(100 * SHORT, |text| text.parse().expect("a number"));
     let mut shards = [SHORT, long].map(|entries| {

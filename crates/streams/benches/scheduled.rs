@@ -52,7 +52,7 @@ impl Blocks for Store {
 
 fn main() {
     let entries =
-        extent::bench_arguments().next().map_or(ENTRIES, |text| text.parse().expect("a number"));
+        test_size::bench_arguments().next().map_or(ENTRIES, |text| text.parse().expect("a number"));
     let random = SeededEntropy::new(1);
     let random_name = || Naming::Given(format!("{:016x}", random.below(u64::MAX)).into());
     measure("made names", entries, || Naming::Made);

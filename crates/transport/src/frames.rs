@@ -4,7 +4,7 @@
 
 use base::{ClusterId, Incarnation, NodeId, ShardId};
 use bytes::Bytes;
-use rpc::peer::{Frame as WireFrame, Greeting as WireGreeting, Message as WireMessage};
+use peer_proto::peer::{Frame as WireFrame, Greeting as WireGreeting, Message as WireMessage};
 
 use crate::link::{Envelope, Frame, Greeting, Lane, Message};
 

@@ -16,8 +16,8 @@ use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::response::Response;
 use bytes::Bytes;
 use percent_encoding::percent_decode_str;
-use service::access::caller::{Caller, Rejection};
-use service::failure::{CallFailure, Code};
+use port_common::access::caller::{Caller, Rejection};
+use port_common::failure::{CallFailure, Code};
 
 use super::params::Params;
 use super::site::{Client, Site};

@@ -6,8 +6,8 @@ use std::time::Duration;
 use axum::body::Body;
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt;
-use service::failure::{CallFailure, Code};
-use service::limits::RETRY_AFTER;
+use port_common::failure::{CallFailure, Code};
+use port_common::limits::RETRY_AFTER;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 

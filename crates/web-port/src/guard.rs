@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use axum::http::{HeaderMap, header};
-use service::failure::{CallFailure, Code};
+use port_common::failure::{CallFailure, Code};
 
 /// On every response. Pages take scripts, styles and images from this node alone, and none inline.
 pub(super) const HEADERS: [(&str, &str); 4] = [

@@ -7,7 +7,7 @@ use std::io;
 use std::sync::Arc;
 
 use axum::Router;
-use service::descriptors::{ConnectionKind, leaves_reserve};
+use port_common::descriptors::{ConnectionKind, leaves_reserve};
 use tls::{Policy, Protocol};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;

@@ -6,9 +6,9 @@ use axum::Extension;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use service::access::caller::{Caller, Rejection};
-use service::metrics;
-use service::rights::Operation;
+use port_common::access::caller::{Caller, Rejection};
+use port_common::metrics;
+use port_common::rights::Operation;
 use shard_api::NodeStatus;
 use shard_api::problem::{Diagnosis, Problem, ProblemKind};
 

@@ -6,10 +6,10 @@ use std::sync::{Arc, OnceLock};
 
 use base::{Clock, NodeId};
 use node_config::Config;
-use service::access::Access;
-use service::access::denials::FAILED_LOGIN;
-use service::metrics::figures::Figures;
-use service::metrics::{Busiest, Facts, Groups, MeteredShards};
+use port_common::access::Access;
+use port_common::access::denials::FAILED_LOGIN;
+use port_common::metrics::figures::Figures;
+use port_common::metrics::{Busiest, Facts, Groups, MeteredShards};
 use shard_api::problem::Diagnosis;
 use shard_api::{Management, NodeStatus, Shards};
 use tokio::sync::{Mutex, watch};

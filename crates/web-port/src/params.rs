@@ -2,7 +2,7 @@
 
 use base::EntryId;
 use percent_encoding::percent_decode;
-use service::failure::CallFailure;
+use port_common::failure::CallFailure;
 
 /// Names and values in their order. A name may repeat.
 #[derive(Clone, Debug, Default)]

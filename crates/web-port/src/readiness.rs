@@ -7,7 +7,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use base::{Feature, NodeId, ShardId};
-use service::metrics::figures::Figures;
+use port_common::metrics::figures::Figures;
 use shard_api::NodeStatus;
 use shard_api::problem::{ProblemKind, named};
 
@@ -144,7 +144,7 @@ fn take_unconnected(
 #[cfg(test)]
 mod tests {
     use base::Format;
-    use service::metrics::figures::ProblemFigures;
+    use port_common::metrics::figures::ProblemFigures;
     use shard_api::{PeerStatus, ShardPlacement};
 
     use super::*;

@@ -45,13 +45,13 @@ impl Login {
     }
 
     /// An authenticated RESP connection.
-    pub async fn resp(&self, address: &str) -> std::io::Result<load::Connection> {
+    pub async fn resp(&self, address: &str) -> std::io::Result<resp_load::Connection> {
         let Self { user, password, authority } = self.clone();
         let tls = authority
             .map(|it| tls::Connector::new(&it, None))
             .transpose()
             .map_err(std::io::Error::other)?;
-        load::Load {
+        resp_load::Load {
             addresses: vec![address.to_owned()],
             user,
             password,

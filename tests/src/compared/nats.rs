@@ -5,8 +5,8 @@ use std::io;
 
 use anyhow::anyhow;
 use bytes::{Buf, Bytes, BytesMut};
-use load::{Link, Step};
 use resp::Value;
+use resp_load::{Link, Step};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 

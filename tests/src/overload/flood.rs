@@ -4,8 +4,8 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use load::{Load, Report, Slowest, Step, Turn};
 use resp::Value;
+use resp_load::{Load, Report, Slowest, Step, Turn};
 
 /// Pending requests per connection.
 pub(super) const PENDING_MAX: usize = 1_000;

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use load::{Load, Report, Step, Turn};
+use resp_load::{Load, Report, Step, Turn};
 
 use super::commands::{is_text, remove};
 use super::side::Protocol;

@@ -3,8 +3,8 @@
 
 use std::rc::Rc;
 
-use load::Turn;
 use resp::Value;
+use resp_load::Turn;
 
 use super::measured::{Check, single};
 use super::table::{ms, rate, ratio};

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::Context;
-use load::Load;
+use resp_load::Load;
 
 use super::appends::Appends;
 use super::table::{ms, rate, ratio};

@@ -1,6 +1,6 @@
 //! The cycle of a queue: XADD, XREADGROUP COUNT 10, XACK, one step after the other.
 
-use load::Step;
+use resp_load::Step;
 
 use super::commands::{gives_some, is_positive, is_text, remove};
 use super::measured::single;

@@ -4,8 +4,8 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use load::{Load, Turn};
 use resp::Value;
+use resp_load::{Load, Turn};
 
 use super::commands::{is_text, read};
 use super::measured::single;

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use base::{Entropy, SeededEntropy};
-use load::{Connection, Load, Report, Step, Turn};
 use resp::Value;
+use resp_load::{Connection, Load, Report, Step, Turn};
 
 pub use entries::Kind;
 

@@ -4,8 +4,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use load::{Load, Step, Turn};
 use resp::Value;
+use resp_load::{Load, Step, Turn};
 
 use super::commands::{is_positive, is_text};
 use super::table::{ms, ratio};

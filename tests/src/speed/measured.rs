@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use anyhow::bail;
 use hdrhistogram::Histogram;
-use load::{Load, Report, Step, Turn};
 use resp::Value;
+use resp_load::{Load, Report, Step, Turn};
 
 use super::side::{Side, Wait};
 use crate::client::Client;

@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
-use load::{Connection, Step, Turn};
 use resp::Value;
+use resp_load::{Connection, Step, Turn};
 
 use super::{Measured, Plan, Requests, Side, Table, prepare};
 use crate::grpc::block_on;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::Context;
-use load::Load;
 use resp::Value;
+use resp_load::Load;
 
 use crate::cluster::{Cluster, Node, resident_bytes};
 use crate::compared::etcd::Etcd;

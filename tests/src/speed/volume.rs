@@ -10,8 +10,8 @@ use base::SeededEntropy;
 use bytes::Bytes;
 use futures::channel::mpsc::{UnboundedSender, unbounded};
 use futures::{Stream, StreamExt};
-use load::{Link, Load, Report, Step, Turn};
 use resp::Value;
+use resp_load::{Link, Load, Report, Step, Turn};
 use weir_client::{Append, EntryId};
 
 use super::history::Kind;

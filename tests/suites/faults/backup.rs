@@ -10,7 +10,7 @@ use std::process::Stdio;
 
 use tests::client::Client;
 use tests::cluster::{Cluster, Deployment, Ports, edit};
-use tests::extent;
+use tests::test_size;
 
 /// One of everything that a backup has. The ids and times are fixed, for the stored backup.
 const CONTENTS: [&str; 15] = [
@@ -61,7 +61,7 @@ fn answers(deployment: &Deployment) -> [String; 11] {
 
 /// More than pipes, sockets and the windows of gRPC hold together.
 fn add_large(deployment: &Deployment) -> usize {
-    let count = extent::of(300, 5_000);
+    let count = test_size::of(300, 5_000);
     client(deployment)
         .ask_all((0..count).map(|_| format!("XADD large * f {}", "x".repeat(100_000))))
         .unwrap();

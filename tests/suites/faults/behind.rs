@@ -10,7 +10,7 @@ use tests::machine::proxy::Rule;
 use tests::patience::{self, Elections, HANG_LIMIT};
 use tests::shell::printed;
 use tests::writers::{self, Plan, Sizes, Writers};
-use tests::{extent, wait};
+use tests::{test_size, wait};
 
 /// Checkpoints are frequent, and old segments of the journal are removed soon.
 const SMALL: &str = "[checkpoint]\ndirty_bytes = \"1MiB\"\n[journal]\nsegment_bytes = \"1MiB\"\n\
@@ -130,7 +130,7 @@ fn gets_snapshot(cluster: &mut Cluster, load: &Load, follower: usize, away: Away
 
 #[test]
 fn openraft_2116_groups_survive_snapshots_that_are_installed_under_load() {
-    let rounds = extent::of(2, 20);
+    let rounds = test_size::of(2, 20);
     // Also in the long form: the leader must keep its office while it sends gigabytes.
     let options = Options { elections: Elections::Patient, ..Options::one_shard() };
     let mut cluster = Cluster::start(&options.with(SMALL)).unwrap();
@@ -167,10 +167,10 @@ fn a_slow_follower_does_not_grow_its_leaders_memory() {
     // Both other nodes connect to the first one, so that a single proxy slows all of its links. It must not be the leader.
     printed(&cluster, &["node", "drain", "1", "--wait"], "");
     // Paced, so that the slow follower can catch up at the end.
-    let load = Load::start(&cluster, &[1, 2], extent::of(1_000, 8_000), PACE);
+    let load = Load::start(&cluster, &[1, 2], test_size::of(1_000, 8_000), PACE);
     // The proxy lets 4 MB per minute through.
     proxies[0].set(Rule { pause: Duration::from_millis(30), ..Rule::default() });
-    let length = Duration::from_secs(extent::of(0, 300));
+    let length = Duration::from_secs(test_size::of(0, 300));
     let (written, peaks) = resident_peaks(&cluster, &load, length);
     let leads = leader(&cluster);
     proxies[0].set(Rule::default());
@@ -186,7 +186,7 @@ fn a_slow_follower_does_not_grow_its_leaders_memory() {
 fn resident_peaks(cluster: &Cluster, load: &Load, length: Duration) -> (u64, [u64; 3]) {
     let began = wait::now();
     let before = load.bytes();
-    let enough = extent::of(RESIDENT_MAX / 4 * 5, 2 * RESIDENT_MAX);
+    let enough = test_size::of(RESIDENT_MAX / 4 * 5, 2 * RESIDENT_MAX);
     let mut peaks = [0; 3];
     let mut client = cluster.client(1);
     let mut trimmed = 0;
@@ -195,7 +195,7 @@ fn resident_peaks(cluster: &Cluster, load: &Load, length: Duration) -> (u64, [u6
         for (peak, node) in peaks.iter_mut().zip(&cluster.nodes) {
             *peak = node.resident_bytes().unwrap().max(*peak);
         }
-        if !extent::is_long() {
+        if !test_size::is_long() {
             trimmed += append_trimmed(&mut client);
         }
         let written = load.bytes() - before + trimmed;
@@ -228,13 +228,13 @@ const RESIDENT_MAX: u64 = 250_000_000;
 
 #[test]
 fn a_follower_that_was_away_for_long_catches_up_while_writes_go_on() {
-    let missed = extent::of(6_000, 1_000_000);
-    let entry_bytes = extent::of(1_000, 100);
-    let mut cluster = Cluster::start(&Options::one_shard().with(extent::of(SMALL, ""))).unwrap();
+    let missed = test_size::of(6_000, 1_000_000);
+    let entry_bytes = test_size::of(1_000, 100);
+    let mut cluster = Cluster::start(&Options::one_shard().with(test_size::of(SMALL, ""))).unwrap();
     let absent = (leader(&cluster) + 1) % 3;
     cluster.nodes[absent].kill();
     let others: Vec<usize> = (0..3).filter(|index| *index != absent).collect();
-    let load = Load::start(&cluster, &others, entry_bytes, extent::of(PACE, Duration::ZERO));
+    let load = Load::start(&cluster, &others, entry_bytes, test_size::of(PACE, Duration::ZERO));
     load.wait_more(&cluster, missed * entry_bytes);
     let before = load.bytes();
     let upto = wait::until("a peer", HANG_LIMIT, || applied(&cluster, others[0])).unwrap();

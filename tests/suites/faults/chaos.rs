@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use tests::chaos::{Kind, Plan, run};
 use tests::cluster::Options;
-use tests::{extent, skips};
+use tests::{skips, test_size};
 
 #[expect(clippy::print_stdout, reason = "a failed test shows its faults and its verdict")]
 fn survive(kinds: &[Kind]) {
     let plan = Plan {
-        length: Duration::from_secs(extent::of(15, 60)),
+        length: Duration::from_secs(test_size::of(15, 60)),
         kills: 0,
         needs_coverage: true,
         kinds: kinds.to_vec(),
@@ -17,7 +17,7 @@ fn survive(kinds: &[Kind]) {
         seed: 7,
         options: Options::default().with_configured_elections(),
         dev: None,
-        rate: extent::of(50, 200),
+        rate: test_size::of(50, 200),
     };
     let verdict = run(&plan, |line| println!("{line}")).unwrap();
     let skip =

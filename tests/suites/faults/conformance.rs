@@ -5,7 +5,7 @@ use std::path::Path;
 use tests::cluster::{Cluster, Options};
 use tests::conformance::suites::SUITES;
 use tests::conformance::{Kind, Server, differential, golden};
-use tests::{extent, skips};
+use tests::{skips, test_size};
 
 #[test]
 fn recorded_replies_are_given_in_both_protocols_through_every_node() {
@@ -24,7 +24,7 @@ fn random_commands_get_the_replies_of_redis_and_valkey() {
         Some(_) => servers.push(Server::start(Kind::Valkey).unwrap()),
         None => skips::skip("Valkey beside Weir: WEIR_TEST_VALKEY names no program"),
     }
-    let count = extent::of(2_500, 20_000);
+    let count = test_size::of(2_500, 20_000);
     let verdict = differential::run(&cluster, &servers, 1, count, drop).unwrap();
     let shown: String = verdict.differences.iter().map(ToString::to_string).collect();
     assert_eq!(verdict.wrong(), 0, "{shown} retried: {:#?}", verdict.retries);
@@ -42,7 +42,7 @@ fn the_published_tests_of_redis_py_pass_as_listed() {
     };
     let suite = SUITES.iter().find(|suite| suite.name == "redis-py").unwrap();
     assert!(suite.is_installed(Path::new(&dir)), "it is not installed in {}", dir.display());
-    for protocol in &suite.protocols[..extent::of(1, suite.protocols.len())] {
+    for protocol in &suite.protocols[..test_size::of(1, suite.protocols.len())] {
         let cluster = Cluster::start(&Options::default()).unwrap();
         let verdict = suite.run(&cluster, Path::new(&dir), *protocol).unwrap();
         verdict.news.iter().for_each(|it| println!("RESP{protocol}: {it}"));

@@ -11,7 +11,7 @@ use tests::cluster::{Cluster, Options};
 use tests::machine::descriptors;
 use tests::patience::HANG_LIMIT;
 use tests::shell::printed;
-use tests::{extent, patience, skips, wait};
+use tests::{patience, skips, test_size, wait};
 
 /// Descriptors beside those of the connections: of the node's files and links, and of this program.
 const DESCRIPTORS_ROOM: u64 = 1_500;
@@ -45,7 +45,7 @@ fn median(client: &mut Client) -> Duration {
 
 #[test]
 fn idle_connections_cost_little_memory_and_do_not_slow_down_others() {
-    let connections = extent::of(2_000, 9_000);
+    let connections = test_size::of(2_000, 9_000);
     if let Err(why) = descriptors::allow(connections as u64 + DESCRIPTORS_ROOM) {
         return skips::skip(&format!("idle connections: {why:#}"));
     }

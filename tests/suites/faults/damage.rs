@@ -2,13 +2,19 @@
 
 use std::process::Command;
 
-use tests::extent;
+use tests::test_size;
 
 #[test]
 fn a_damaged_file_is_found_and_never_answers_wrong_bytes() {
     let output = Command::new(env!("CARGO_BIN_EXE_trials"))
-        .args(["damage", "--flips", extent::of("10", "120"), "--others", extent::of("2", "15")])
-        .args(["--starts", extent::of("2", "10"), "--helix", extent::of("1", "3")])
+        .args([
+            "damage",
+            "--flips",
+            test_size::of("10", "120"),
+            "--others",
+            test_size::of("2", "15"),
+        ])
+        .args(["--starts", test_size::of("2", "10"), "--helix", test_size::of("1", "3")])
         .env("WEIR_TEST_BINARY", tests::cluster::weir().unwrap())
         .env(tests::patience::AS_TEST, "1")
         .output()

@@ -47,7 +47,7 @@ fn a_running_cluster_changes_to_tls_without_a_refused_write() {
 
 /// Greets node 1 as node 2 with a certificate, and returns the refusal.
 fn greet_as_node_2(deployment: &Deployment, certificate: &str) -> String {
-    use rpc::peer::{Frame, Greeting, peers_client::PeersClient};
+    use peer_proto::peer::{Frame, Greeting, peers_client::PeersClient};
     let read = |name: &str| std::fs::read(deployment.path(name)).unwrap();
     let own = tls::KeyedCertificate {
         certificate: read(&format!("{certificate}.pem")),

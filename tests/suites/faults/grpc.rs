@@ -14,14 +14,14 @@ use tests::cluster::{Cluster, Deployment, Node, Options};
 use tests::grpc::{block_on, client, connect, numbered, read_numbered};
 use tests::patience::HANG_LIMIT;
 use tests::shell::clients_dir;
-use tests::{extent, patience, skips, wait};
-use weir_client::{Client, EntryId, Error};
-use weir_client::{ConsumerOptions, Policy, Position, Settled};
-use weir_proto::v1::{self, streams_client::StreamsClient};
+use tests::{patience, skips, test_size, wait};
+use weir_client::{Client, ConsumerOptions, EntryId, Error, Policy, Position, Settled};
+use weir_proto::v1;
+use weir_proto::v1::streams_client::StreamsClient;
 
 /// Pause between two appends: the load lasts as long as the fault without filling the machine.
 fn pace() -> Duration {
-    Duration::from_millis(extent::of(20, 2))
+    Duration::from_millis(test_size::of(20, 2))
 }
 
 /// Clients that append until they are stopped.
@@ -58,7 +58,7 @@ impl Load {
     /// Waits until some more appends are answered, unless an error has ended the load.
     fn go_on(&self) {
         let answered = || self.answered.load(Ordering::SeqCst);
-        let goal = answered() + extent::of(10, 200);
+        let goal = answered() + test_size::of(10, 200);
         let has_gone_on = || answered() >= goal || self.thread.is_finished();
         wait::until_true("more appends", HANG_LIMIT, has_gone_on).unwrap();
     }

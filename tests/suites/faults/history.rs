@@ -12,7 +12,7 @@ use tests::client::texts;
 use tests::cluster::{Cluster, Options, edit, run};
 use tests::patience::HANG_LIMIT;
 use tests::shell::printed;
-use tests::{extent, wait};
+use tests::{test_size, wait};
 
 use crate::released::{SECOND, Stored};
 
@@ -33,7 +33,7 @@ const MOVE_WAIT: Duration = Duration::from_secs(600);
 const LOOK_EVERY: Duration = Duration::from_millis(2);
 
 fn entries_count() -> u64 {
-    extent::of(16, 256) * MIB / ENTRY_BYTES
+    test_size::of(16, 256) * MIB / ENTRY_BYTES
 }
 
 /// Differs from all others, and compresses to a part of its size.

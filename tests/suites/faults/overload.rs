@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use tests::cluster::{Cluster, Options};
 use tests::overload::{Plan, RECOVERED_AFTER, REQUEST_TIMEOUT, run};
-use tests::{extent, patience};
+use tests::{patience, test_size};
 
 #[test]
 fn an_overloaded_cluster_keeps_its_memory_limit_and_refuses_only_with_busy() {
@@ -16,8 +16,8 @@ fn an_overloaded_cluster_keeps_its_memory_limit_and_refuses_only_with_busy() {
         // then takes up to 9.4 s, too close to the limit.
         times: 2.0,
         warm: Duration::from_secs(1),
-        measure: Duration::from_millis(extent::of(500, 2_000)),
-        recovery: extent::of(Duration::ZERO, RECOVERED_AFTER),
+        measure: Duration::from_millis(test_size::of(500, 2_000)),
+        recovery: test_size::of(Duration::ZERO, RECOVERED_AFTER),
         readers: 100,
         memory_bytes: 128 << 20,
         rounds: 0,

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::process::Command;
 
-use tests::extent;
 use tests::skips::{self, NOTHING_DONE};
+use tests::test_size;
 
 /// Runs the script, which must succeed and print `done`, or report that the machine allows no power cuts.
 fn power_cut(arguments: &[&str], done: &str) {
@@ -30,7 +30,7 @@ fn power_cut(arguments: &[&str], done: &str) {
 #[test]
 #[ignore = "needs root"]
 fn nothing_acknowledged_is_lost_in_power_cuts() {
-    if extent::is_long() {
+    if test_size::is_long() {
         power_cut(&["--cuts", "5"], "5 cuts")
     } else {
         power_cut(&["--cuts", "2", "--fs", "ext4"], "2 cuts")
@@ -40,13 +40,13 @@ fn nothing_acknowledged_is_lost_in_power_cuts() {
 #[test]
 #[ignore = "needs root"]
 fn nothing_acknowledged_is_lost_in_power_cuts_of_whole_clusters() {
-    let one = extent::of("1", "2");
-    let fs = extent::of("ext4", "ext4,xfs");
+    let one = test_size::of("1", "2");
+    let fs = test_size::of("ext4", "ext4,xfs");
     power_cut(&["--cluster", "--one", one, "--all", "1", "--fs", fs], "lost or not opened");
 }
 
 #[test]
 #[ignore = "needs root"]
 fn nothing_is_acknowledged_after_a_sync_that_failed() {
-    power_cut(&["--failing", "--last", extent::of("3", "10")], "went on, lost, or told nothing");
+    power_cut(&["--failing", "--last", test_size::of("3", "10")], "went on, lost, or told nothing");
 }

@@ -12,7 +12,7 @@ use tests::cluster::{Cluster, Deployment, Login, Options};
 use tests::conformance::{Kind, Server};
 use tests::grpc::{block_on, numbered};
 use tests::patience::HANG_LIMIT;
-use tests::{extent, skips, wait};
+use tests::{skips, test_size, wait};
 use weir_client::{Error, Policy, Position};
 
 const RULES: &str = "on off >a >b <a nopass resetpass #12 reset ~a* ~b %R~a* %W~a* %R~b %W~b %X~a \
@@ -41,7 +41,7 @@ fn random_rules_allow_and_deny_what_they_do_in_a_reference_server() {
     let entropy = SeededEntropy::new(1);
     let rules = RULES.split(' ').collect::<Vec<_>>();
     let mut allowed = 0;
-    for _ in 0..extent::of(300, 10_000) {
+    for _ in 0..test_size::of(300, 10_000) {
         let mut ask = |line: &str| clients.each_mut().map(|client| client.text(line));
         let [one, two] =
             [(); 2].map(|()| rules[entropy.below(rules.len() as u64) as usize].replace(',', " "));

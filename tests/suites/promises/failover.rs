@@ -6,7 +6,7 @@ use std::time::Duration;
 use tests::cluster::{Cluster, Options, run};
 use tests::patience::HANG_LIMIT;
 use tests::writers::{self, Plan, Writers};
-use tests::{extent, patience};
+use tests::{patience, test_size};
 
 /// The nodes' default request timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -18,7 +18,7 @@ fn write(cluster: &Cluster, nodes: &[usize]) -> Writers {
 }
 
 fn go_on(writers: &Writers) {
-    writers.wait_more(extent::of(100, 1_000), HANG_LIMIT).unwrap();
+    writers.wait_more(test_size::of(100, 1_000), HANG_LIMIT).unwrap();
 }
 
 /// Every acknowledged append must be stored once on every node. In a strict run, all must have succeeded in less than

@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 use resp::Value;
+use tests::client::Client;
 use tests::cluster::{Cluster, Options};
 use tests::grpc::{self, block_on};
 use tests::patience::HANG_LIMIT;
 use tests::shell::printed;
-use tests::{client::Client, extent, patience, wait};
+use tests::{patience, test_size, wait};
 
 const ENTRIES: usize = 300;
 /// Each of these entries makes its worker fail.
@@ -158,7 +159,7 @@ fn applied(cluster: &Cluster) -> u64 {
 
 #[test]
 fn one_log_entry_serves_many_streams() {
-    let count = extent::of(1_000, 20_000);
+    let count = test_size::of(1_000, 20_000);
     let cluster = Cluster::start(&Options::default()).unwrap();
     let mut client = cluster.client(0);
     let prepare = |number| {

@@ -5,13 +5,13 @@ use std::process::Command;
 
 /// The crates by layer, lowest first; those of one layer don't use each other.
 const LAYERS: &[&[&str]] = &[
-    &["base", "extent"],
+    &["base", "test-size"],
     &["script"],
     &["streams", "topology", "resp", "journal", "store", "tls", "fuzz"],
-    &["archive", "rpc", "weir-proto", "acl", "backup", "load", "checker"],
-    &["transport", "repository", "shard-api", "node-config", "dialect"],
+    &["archive", "peer-proto", "weir-proto", "acl", "backup-format", "resp-load", "checker"],
+    &["transport", "backup-repository", "shard-api", "node-config", "dialect"],
     &["replica", "small-shard"],
-    &["replication", "service"],
+    &["replication", "port-common"],
     &["shards", "resp-port", "grpc-port", "web-port"],
     &["server", "weir-client"],
     &["weir", "sim", "client", "examples"],
@@ -30,11 +30,11 @@ const ENGINE: &[&str] = &["store", "archive", "replica", "replication"];
 
 /// Lower crates that a crate must not use either.
 const NEVER: &[(&str, &[&str])] = &[
-    ("rpc", &["journal", "store", "resp"]),
-    ("dialect", &["journal", "store", "archive", "tls", "load"]),
+    ("peer-proto", &["journal", "store", "resp"]),
+    ("dialect", &["journal", "store", "archive", "tls", "resp-load"]),
     ("replica", &["transport"]),
     ("shard-api", ENGINE),
-    ("service", ENGINE),
+    ("port-common", ENGINE),
     ("resp-port", ENGINE),
     ("grpc-port", ENGINE),
     ("web-port", ENGINE),
@@ -43,29 +43,38 @@ const NEVER: &[(&str, &[&str])] = &[
 /// Libraries with a fence, and who is inside.
 const FENCED: &[(&str, &[&str])] = &[
     ("sled", &["store"]),
-    ("object_store", &["repository"]),
-    ("zstd", &["archive", "repository"]),
+    ("object_store", &["backup-repository"]),
+    ("zstd", &["archive", "backup-repository"]),
     ("ottavino", &["script"]),
     ("openraft", &["replica", "replication", "shards"]),
     (
         "tonic",
-        &["rpc", "weir-proto", "transport", "service", "grpc-port", "weir-client", "sim", "tests"],
+        &[
+            "peer-proto",
+            "weir-proto",
+            "transport",
+            "port-common",
+            "grpc-port",
+            "weir-client",
+            "sim",
+            "tests",
+        ],
     ),
-    ("prost", &["rpc", "weir-proto", "tests"]),
+    ("prost", &["peer-proto", "weir-proto", "tests"]),
     ("rustls", &["tls", "weir-client"]),
     (
         "tokio",
         &[
             "tls",
-            "load",
+            "resp-load",
             "transport",
-            "repository",
+            "backup-repository",
             "shard-api",
             "replica",
             "replication",
             "shards",
             "small-shard",
-            "service",
+            "port-common",
             "resp-port",
             "grpc-port",
             "web-port",

@@ -13,10 +13,10 @@ const LIBRARIES: &[(&str, &[&str])] = &[
     (
         "tonic",
         &[
-            "crates/rpc/",
+            "crates/peer-proto/",
             "crates/transport/",
             "crates/grpc-port/src",
-            "crates/service/src/grpc",
+            "crates/port-common/src/grpc",
             "crates/weir-client/",
             "crates/weir-proto/",
             "tests/crates/sim/src/connection.rs",
@@ -25,7 +25,7 @@ const LIBRARIES: &[(&str, &[&str])] = &[
     (
         "prost",
         &[
-            "crates/rpc/",
+            "crates/peer-proto/",
             "crates/replication/src/peers/router/fuzz.rs",
             "crates/grpc-port/src",
             "crates/weir-client/",

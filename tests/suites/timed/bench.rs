@@ -4,7 +4,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use load::{Load, Step, Turn};
+use resp_load::{Load, Step, Turn};
 use tests::cluster::{self, Cluster, Options};
 use tests::compared::etcd::Etcd;
 use tests::compared::nats::Nats;

@@ -6,7 +6,7 @@ use tests::cluster::{Cluster, Node, Options};
 use tests::patience::HANG_LIMIT;
 use tests::shell::printed;
 use tests::writers::{self, Plan, Writers};
-use tests::{extent, wait};
+use tests::{test_size, wait};
 
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
@@ -16,7 +16,7 @@ const STREAM_BYTES: usize = 3_000;
 #[test]
 fn a_split_pauses_no_client_for_a_second() {
     let mut cluster = Cluster::start(&Options::one_shard().with_configured_elections()).unwrap();
-    let streams = extent::of(2_000, 100_000);
+    let streams = test_size::of(2_000, 100_000);
     let append = |number: usize| {
         let letters = writers::filled(number as u64, STREAM_BYTES).into_iter();
         let value: String = letters.map(|byte| char::from(b'a' + byte % 26)).collect();

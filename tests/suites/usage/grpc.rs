@@ -157,7 +157,7 @@ fn calls_above_the_limit_of_a_connection_are_refused_and_keep_no_other_waiting()
 fn an_entry_that_is_too_large_for_a_worker_is_named_and_does_not_stop_its_group() {
     let cluster = one_node();
     // 3 MB of names and values. In a message each field takes 6 bytes more.
-    let count = extent::of(200_000, 500_000);
+    let count = test_size::of(200_000, 500_000);
     let value = "v".repeat(3_000_000 / count - 1);
     let fields = (0..count).flat_map(|_| ["n", &value]);
     let add: Vec<_> = ["XADD", "wide", "1-1"].into_iter().chain(fields).collect();

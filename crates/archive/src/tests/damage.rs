@@ -19,7 +19,7 @@ fn repair(machine: &Machine, archive: &Archive, parts: &[Part]) -> usize {
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn every_flipped_bit_is_noticed_and_costs_one_stripe_at_most() {
     let (machine, _, _) = archived(12);
-    for offset in (0..machine.files_bytes() as u64).step_by(extent::of(13, 1)) {
+    for offset in (0..machine.files_bytes() as u64).step_by(test_size::of(13, 1)) {
         let (machine, archive, parts) = archived(12);
         machine.disk.flip(&machine.files()[0], offset, (offset % 8) as u8).unwrap();
         let mut failed = 0;
@@ -214,7 +214,7 @@ fn verifying_names_a_missing_a_cut_and_a_foreign_file_with_their_parts() {
 fn verifying_calls_every_flipped_bit_damage() {
     let (machine, _, _) = archived(12);
     let file = machine.files().remove(0);
-    for offset in (0..machine.files_bytes() as u64).step_by(extent::of(29, 1)) {
+    for offset in (0..machine.files_bytes() as u64).step_by(test_size::of(29, 1)) {
         machine.disk.flip(&file, offset, (offset % 8) as u8).unwrap();
         let found = faults(&machine);
         assert!(matches!(found[..], [(FileFault::Damaged(_), 1..=9)]), "{found:?} at {offset}");

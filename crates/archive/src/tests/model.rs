@@ -207,7 +207,7 @@ fn every_checkpoint_stays_whole_through_jobs_splits_and_crashes() {
     let mut crashes = 0;
     let mut moved_bytes = 0;
     let mut compacted_bytes = 0;
-    for seed in 0..extent::of(30, 3000) {
+    for seed in 0..test_size::of(30, 3000) {
         println!("seed {seed}");
         let mut trial = Trial::new(seed);
         for step in 0..150 {

@@ -7,7 +7,7 @@ use streams::query::Query;
 
 use crate::protocol::arguments::{Args, integer, is_word};
 use crate::protocol::error::{Echo, SyntaxError};
-use crate::spec::{Doc, Group};
+use crate::spec::{Doc, DocGroup};
 
 /// Later than any clock. A relative time must stay below the largest number when this is added to
 /// it.
@@ -15,35 +15,35 @@ const CLOCK_MS_MAX: i64 = 1 << 43;
 
 pub static EXPIRE: Doc = Doc {
     summary: "Sets the time to live of a key in seconds.",
-    group: Group::Generic,
+    group: DocGroup::Generic,
     since: "1.0.0",
     complexity: "O(1)",
 };
 
 pub static PEXPIRE: Doc = Doc {
     summary: "Sets the time to live of a key in milliseconds.",
-    group: Group::Generic,
+    group: DocGroup::Generic,
     since: "2.6.0",
     complexity: "O(1)",
 };
 
 pub static EXPIREAT: Doc = Doc {
     summary: "Sets the expiry time of a key as a Unix time in seconds.",
-    group: Group::Generic,
+    group: DocGroup::Generic,
     since: "1.2.0",
     complexity: "O(1)",
 };
 
 pub static PEXPIREAT: Doc = Doc {
     summary: "Sets the expiry time of a key as a Unix time in milliseconds.",
-    group: Group::Generic,
+    group: DocGroup::Generic,
     since: "2.6.0",
     complexity: "O(1)",
 };
 
 pub static PERSIST: Doc = Doc {
     summary: "Removes the expiry time of a key.",
-    group: Group::Generic,
+    group: DocGroup::Generic,
     since: "2.2.0",
     complexity: "O(1)",
 };
@@ -51,7 +51,7 @@ pub static PERSIST: Doc = Doc {
 pub static TTL: Doc = Doc {
     summary: "Returns the time to live of a key in seconds: -1 if it does not expire, -2 if it \
               does not exist.",
-    group: Group::Generic,
+    group: DocGroup::Generic,
     since: "1.0.0",
     complexity: "O(1)",
 };
@@ -59,7 +59,7 @@ pub static TTL: Doc = Doc {
 pub static PTTL: Doc = Doc {
     summary: "Returns the time to live of a key in milliseconds: -1 if it does not expire, -2 if \
               it does not exist.",
-    group: Group::Generic,
+    group: DocGroup::Generic,
     since: "2.6.0",
     complexity: "O(1)",
 };
@@ -67,7 +67,7 @@ pub static PTTL: Doc = Doc {
 pub static EXPIRETIME: Doc = Doc {
     summary: "Returns the expiry time of a key as a Unix time in seconds: -1 if it does not \
               expire, -2 if it does not exist.",
-    group: Group::Generic,
+    group: DocGroup::Generic,
     since: "7.0.0",
     complexity: "O(1)",
 };
@@ -75,7 +75,7 @@ pub static EXPIRETIME: Doc = Doc {
 pub static PEXPIRETIME: Doc = Doc {
     summary: "Returns the expiry time of a key as a Unix time in milliseconds: -1 if it does not \
               expire, -2 if it does not exist.",
-    group: Group::Generic,
+    group: DocGroup::Generic,
     since: "7.0.0",
     complexity: "O(1)",
 };

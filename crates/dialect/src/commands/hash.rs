@@ -8,109 +8,109 @@ use streams::query::Query;
 use super::collection::{command, many, one, query, removal, sample_of, scan_of};
 use crate::protocol::arguments::{Args, integer};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, Group};
+use crate::spec::{Doc, DocGroup};
 
 pub static HDEL: Doc = Doc {
     summary: "Removes fields from a hash, and returns their number.",
-    group: Group::Hash,
+    group: DocGroup::Hash,
     since: "2.0.0",
     complexity: "O(log N) for each field",
 };
 
 pub static HEXISTS: Doc = Doc {
     summary: "Returns whether a hash has a field.",
-    group: Group::Hash,
+    group: DocGroup::Hash,
     since: "2.0.0",
     complexity: "O(log N)",
 };
 
 pub static HGET: Doc = Doc {
     summary: "Returns the value of a field.",
-    group: Group::Hash,
+    group: DocGroup::Hash,
     since: "2.0.0",
     complexity: "O(log N)",
 };
 
 pub static HGETALL: Doc = Doc {
     summary: "Returns all fields and values, in the order in which they were added.",
-    group: Group::Hash,
+    group: DocGroup::Hash,
     since: "2.0.0",
     complexity: "O(N log N)",
 };
 
 pub static HINCRBY: Doc = Doc {
     summary: "Adds a number to the integer in a field. A missing field counts as 0.",
-    group: Group::Hash,
+    group: DocGroup::Hash,
     since: "2.0.0",
     complexity: "O(log N)",
 };
 
 pub static HKEYS: Doc = Doc {
     summary: "Returns all fields of a hash.",
-    group: Group::Hash,
+    group: DocGroup::Hash,
     since: "2.0.0",
     complexity: "O(N log N)",
 };
 
 pub static HLEN: Doc = Doc {
     summary: "Returns the number of fields in a hash.",
-    group: Group::Hash,
+    group: DocGroup::Hash,
     since: "2.0.0",
     complexity: "O(1)",
 };
 
 pub static HMGET: Doc = Doc {
     summary: "Returns the values of several fields.",
-    group: Group::Hash,
+    group: DocGroup::Hash,
     since: "2.0.0",
     complexity: "O(log N) for each field",
 };
 
 pub static HMSET: Doc = Doc {
     summary: "Sets fields of a hash, and returns OK.",
-    group: Group::Hash,
+    group: DocGroup::Hash,
     since: "2.0.0",
     complexity: "O(log N) for each field",
 };
 
 pub static HRANDFIELD: Doc = Doc {
     summary: "Returns random fields. With a negative count they may repeat.",
-    group: Group::Hash,
+    group: DocGroup::Hash,
     since: "6.2.0",
     complexity: "O(log N) for each field",
 };
 
 pub static HSCAN: Doc = Doc {
     summary: "Iterates over the fields and values of a hash.",
-    group: Group::Hash,
+    group: DocGroup::Hash,
     since: "2.8.0",
     complexity: "O(log N) for each field",
 };
 
 pub static HSET: Doc = Doc {
     summary: "Sets fields of a hash, and returns the number of new ones.",
-    group: Group::Hash,
+    group: DocGroup::Hash,
     since: "2.0.0",
     complexity: "O(log N) for each field",
 };
 
 pub static HSETNX: Doc = Doc {
     summary: "Sets a field unless it exists.",
-    group: Group::Hash,
+    group: DocGroup::Hash,
     since: "2.0.0",
     complexity: "O(log N)",
 };
 
 pub static HSTRLEN: Doc = Doc {
     summary: "Returns the length of a field's value in bytes.",
-    group: Group::Hash,
+    group: DocGroup::Hash,
     since: "3.2.0",
     complexity: "O(log N)",
 };
 
 pub static HVALS: Doc = Doc {
     summary: "Returns all values of a hash.",
-    group: Group::Hash,
+    group: DocGroup::Hash,
     since: "2.0.0",
     complexity: "O(N log N)",
 };

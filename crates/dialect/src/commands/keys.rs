@@ -6,33 +6,33 @@ use streams::query::Query;
 
 use crate::protocol::arguments::Args;
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, Group};
+use crate::spec::{Doc, DocGroup};
 
 pub static DEL: Doc = Doc {
     summary: "Deletes keys. Each shard deletes its own keys atomically; several shards are not \
               atomic together.",
-    group: Group::Generic,
+    group: DocGroup::Generic,
     since: "1.0.0",
     complexity: "O(1) for each key",
 };
 
 pub static UNLINK: Doc = Doc {
     summary: "Deletes keys, exactly as DEL does: the contents are always freed in the background.",
-    group: Group::Generic,
+    group: DocGroup::Generic,
     since: "4.0.0",
     complexity: "O(1) for each key",
 };
 
 pub static EXISTS: Doc = Doc {
     summary: "Counts how many of the given keys exist. A key that is given twice counts twice.",
-    group: Group::Generic,
+    group: DocGroup::Generic,
     since: "1.0.0",
     complexity: "O(1) for each key",
 };
 
 pub static TOUCH: Doc = Doc {
     summary: "Counts how many of the given keys exist, as EXISTS does: keys have no access times.",
-    group: Group::Generic,
+    group: DocGroup::Generic,
     since: "3.2.1",
     complexity: "O(1) for each key",
 };
@@ -40,14 +40,14 @@ pub static TOUCH: Doc = Doc {
 pub static TYPE: Doc = Doc {
     summary: "Returns the type of a key: `stream`, `string`, `hash`, `set`, `zset`, or `none` if \
               it does not exist.",
-    group: Group::Generic,
+    group: DocGroup::Generic,
     since: "1.0.0",
     complexity: "O(1)",
 };
 
 pub(crate) static DBSIZE: Doc = Doc {
     summary: "Returns the number of keys in all shards.",
-    group: Group::Server,
+    group: DocGroup::Server,
     since: "1.0.0",
     complexity: "O(1) for each shard",
 };

@@ -8,67 +8,67 @@ use streams::query::Query;
 use super::collection::{command, many, one, popped_count, query, removal, sample_of, scan_of};
 use crate::protocol::arguments::Args;
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, Group};
+use crate::spec::{Doc, DocGroup};
 
 pub static SADD: Doc = Doc {
     summary: "Adds members to a set, and returns the number of new ones.",
-    group: Group::Set,
+    group: DocGroup::Set,
     since: "1.0.0",
     complexity: "O(log N) for each member",
 };
 
 pub static SCARD: Doc = Doc {
     summary: "Returns the number of members in a set.",
-    group: Group::Set,
+    group: DocGroup::Set,
     since: "1.0.0",
     complexity: "O(1)",
 };
 
 pub static SISMEMBER: Doc = Doc {
     summary: "Returns whether a set has a member.",
-    group: Group::Set,
+    group: DocGroup::Set,
     since: "1.0.0",
     complexity: "O(log N)",
 };
 
 pub static SMEMBERS: Doc = Doc {
     summary: "Returns all members of a set, in the order in which they were added.",
-    group: Group::Set,
+    group: DocGroup::Set,
     since: "1.0.0",
     complexity: "O(N log N)",
 };
 
 pub static SMISMEMBER: Doc = Doc {
     summary: "Returns for each member whether a set has it.",
-    group: Group::Set,
+    group: DocGroup::Set,
     since: "6.2.0",
     complexity: "O(log N) for each member",
 };
 
 pub static SPOP: Doc = Doc {
     summary: "Removes random members from a set, and returns them.",
-    group: Group::Set,
+    group: DocGroup::Set,
     since: "1.0.0",
     complexity: "O(log N) for each member",
 };
 
 pub static SRANDMEMBER: Doc = Doc {
     summary: "Returns random members of a set. With a negative count they may repeat.",
-    group: Group::Set,
+    group: DocGroup::Set,
     since: "1.0.0",
     complexity: "O(log N) for each member",
 };
 
 pub static SREM: Doc = Doc {
     summary: "Removes members from a set, and returns their number.",
-    group: Group::Set,
+    group: DocGroup::Set,
     since: "1.0.0",
     complexity: "O(log N) for each member",
 };
 
 pub static SSCAN: Doc = Doc {
     summary: "Iterates over the members of a set.",
-    group: Group::Set,
+    group: DocGroup::Set,
     since: "2.8.0",
     complexity: "O(log N) for each member",
 };

@@ -8,88 +8,88 @@ use streams::query::Query;
 use super::collection::{command, many, one, popped_count, query, removal, sample_of, scan_of};
 use crate::protocol::arguments::{Args, float, is_word};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, Group};
+use crate::spec::{Doc, DocGroup};
 
 pub static ZADD: Doc = Doc {
     summary: "Adds members to a sorted set, or changes their scores.",
-    group: Group::SortedSet,
+    group: DocGroup::SortedSet,
     since: "1.2.0",
     complexity: "O(log N) for each member",
 };
 
 pub static ZCARD: Doc = Doc {
     summary: "Returns the number of members in a sorted set.",
-    group: Group::SortedSet,
+    group: DocGroup::SortedSet,
     since: "1.2.0",
     complexity: "O(1)",
 };
 
 pub static ZINCRBY: Doc = Doc {
     summary: "Adds a number to a member's score. A missing member counts as 0.",
-    group: Group::SortedSet,
+    group: DocGroup::SortedSet,
     since: "1.2.0",
     complexity: "O(log N)",
 };
 
 pub static ZMSCORE: Doc = Doc {
     summary: "Returns the scores of several members.",
-    group: Group::SortedSet,
+    group: DocGroup::SortedSet,
     since: "6.2.0",
     complexity: "O(log N) for each member",
 };
 
 pub static ZPOPMAX: Doc = Doc {
     summary: "Removes the members with the highest scores, and returns them.",
-    group: Group::SortedSet,
+    group: DocGroup::SortedSet,
     since: "5.0.0",
     complexity: "O(log N) for each member",
 };
 
 pub static ZPOPMIN: Doc = Doc {
     summary: "Removes the members with the lowest scores, and returns them.",
-    group: Group::SortedSet,
+    group: DocGroup::SortedSet,
     since: "5.0.0",
     complexity: "O(log N) for each member",
 };
 
 pub static ZRANDMEMBER: Doc = Doc {
     summary: "Returns random members of a sorted set. With a negative count they may repeat.",
-    group: Group::SortedSet,
+    group: DocGroup::SortedSet,
     since: "6.2.0",
     complexity: "O(log N) for each member",
 };
 
 pub static ZRANK: Doc = Doc {
     summary: "Returns the rank of a member, from the lowest score.",
-    group: Group::SortedSet,
+    group: DocGroup::SortedSet,
     since: "2.0.0",
     complexity: "O(log N)",
 };
 
 pub static ZREM: Doc = Doc {
     summary: "Removes members from a sorted set, and returns their number.",
-    group: Group::SortedSet,
+    group: DocGroup::SortedSet,
     since: "1.2.0",
     complexity: "O(log N) for each member",
 };
 
 pub static ZREVRANK: Doc = Doc {
     summary: "Returns the rank of a member, from the highest score.",
-    group: Group::SortedSet,
+    group: DocGroup::SortedSet,
     since: "2.0.0",
     complexity: "O(log N)",
 };
 
 pub static ZSCAN: Doc = Doc {
     summary: "Iterates over the members and scores of a sorted set.",
-    group: Group::SortedSet,
+    group: DocGroup::SortedSet,
     since: "2.8.0",
     complexity: "O(log N) for each member",
 };
 
 pub static ZSCORE: Doc = Doc {
     summary: "Returns the score of a member.",
-    group: Group::SortedSet,
+    group: DocGroup::SortedSet,
     since: "1.2.0",
     complexity: "O(log N)",
 };

@@ -7,84 +7,88 @@ use streams::string::{Expiry, StringAttribute, StringCommand};
 use super::string_options::{COMPARISONS, TIMES, condition_of, parse};
 use crate::protocol::arguments::{Args, integer, is_word};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, Group};
+use crate::spec::{Doc, DocGroup};
 
 pub static APPEND: Doc = Doc {
     summary: "Appends to a string, and returns its new length.",
-    group: Group::String,
+    group: DocGroup::String,
     since: "2.0.0",
     complexity: "O(1)",
 };
 
 pub static DECR: Doc = Doc {
     summary: "Subtracts 1 from an integer. A missing key counts as 0.",
-    group: Group::String,
+    group: DocGroup::String,
     since: "1.0.0",
     complexity: "O(1)",
 };
 
 pub static DECRBY: Doc = Doc {
     summary: "Subtracts a number from an integer. A missing key counts as 0.",
-    group: Group::String,
+    group: DocGroup::String,
     since: "1.0.0",
     complexity: "O(1)",
 };
 
 pub static DELEX: Doc = Doc {
     summary: "Deletes a key if its value or its digest meets a condition.",
-    group: Group::String,
+    group: DocGroup::String,
     since: "8.4.0",
     complexity: "O(1)",
 };
 
 pub static DIGEST: Doc = Doc {
     summary: "Returns the XXH3 hash of a string, in hexadecimal.",
-    group: Group::String,
+    group: DocGroup::String,
     since: "8.4.0",
     complexity: "O(N) in the length",
 };
 
-pub static GET: Doc =
-    Doc { summary: "Returns a string.", group: Group::String, since: "1.0.0", complexity: "O(1)" };
+pub static GET: Doc = Doc {
+    summary: "Returns a string.",
+    group: DocGroup::String,
+    since: "1.0.0",
+    complexity: "O(1)",
+};
 
 pub static GETDEL: Doc = Doc {
     summary: "Returns a string and deletes it.",
-    group: Group::String,
+    group: DocGroup::String,
     since: "6.2.0",
     complexity: "O(1)",
 };
 
 pub static GETEX: Doc = Doc {
     summary: "Returns a string and changes its expiry time.",
-    group: Group::String,
+    group: DocGroup::String,
     since: "6.2.0",
     complexity: "O(1)",
 };
 
 pub static INCR: Doc = Doc {
     summary: "Adds 1 to an integer. A missing key counts as 0.",
-    group: Group::String,
+    group: DocGroup::String,
     since: "1.0.0",
     complexity: "O(1)",
 };
 
 pub static INCRBY: Doc = Doc {
     summary: "Adds a number to an integer. A missing key counts as 0.",
-    group: Group::String,
+    group: DocGroup::String,
     since: "1.0.0",
     complexity: "O(1)",
 };
 
 pub static MGET: Doc = Doc {
     summary: "Returns several strings.",
-    group: Group::String,
+    group: DocGroup::String,
     since: "1.0.0",
     complexity: "O(1) for each key",
 };
 
 pub static STRLEN: Doc = Doc {
     summary: "Returns the length of a string in bytes.",
-    group: Group::String,
+    group: DocGroup::String,
     since: "2.2.0",
     complexity: "O(1)",
 };

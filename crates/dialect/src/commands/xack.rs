@@ -4,11 +4,11 @@ use streams::command::Command;
 
 use crate::protocol::arguments::{Args, ids};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, Group};
+use crate::spec::{Doc, DocGroup};
 
 pub(crate) static DOC: Doc = Doc {
     summary: "Removes entries from the pending entries of a group.",
-    group: Group::Stream,
+    group: DocGroup::Stream,
     since: "5.0.0",
     complexity: "O(1) for each id",
 };

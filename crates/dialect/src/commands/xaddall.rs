@@ -9,13 +9,13 @@ use super::xadd::producer;
 use super::xgroup_policy::set_once;
 use crate::protocol::arguments::{Args, id, is_word};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, Group, ONLY_WEIR};
+use crate::spec::{Doc, DocGroup, ONLY_WEIR};
 
 pub(crate) static DOC: Doc = Doc {
     summary: "Appends up to 1,000 entries to a stream, all or none, and returns their consecutive \
               ids. FIELDS counts the pairs of one entry. IFLAST and IDMP apply to all entries \
               together.",
-    group: Group::Stream,
+    group: DocGroup::Stream,
     since: ONLY_WEIR,
     complexity: "O(1) for each entry",
 };

@@ -4,7 +4,7 @@ use streams::command::{AutoClaim, Command};
 
 use crate::protocol::arguments::{Args, interval_start, is_word};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, Group};
+use crate::spec::{Doc, DocGroup};
 
 /// Redis's default for COUNT.
 const COUNT_DEFAULT: u64 = 100;
@@ -16,7 +16,7 @@ const COUNT_MAX: i64 = i64::MAX / 16;
 pub(crate) static DOC: Doc = Doc {
     summary: "Transfers pending entries that have been idle for long to another consumer, \
               starting at an id.",
-    group: Group::Stream,
+    group: DocGroup::Stream,
     since: "6.2.0",
     complexity: "O(1) if COUNT is small",
 };

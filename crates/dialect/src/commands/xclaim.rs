@@ -4,11 +4,11 @@ use streams::command::{Claim, Command, Delivered};
 
 use crate::protocol::arguments::{Args, id, is_word};
 use crate::protocol::error::{Echo, SyntaxError};
-use crate::spec::{Doc, Group};
+use crate::spec::{Doc, DocGroup};
 
 pub(crate) static DOC: Doc = Doc {
     summary: "Transfers the given pending entries to another consumer of the group.",
-    group: Group::Stream,
+    group: DocGroup::Stream,
     since: "5.0.0",
     complexity: "O(log N) for each id",
 };

@@ -4,11 +4,11 @@ use streams::command::Command;
 
 use crate::protocol::arguments::{Args, ids};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, Group};
+use crate::spec::{Doc, DocGroup};
 
 pub static DOC: Doc = Doc {
     summary: "Deletes entries of a stream.",
-    group: Group::Stream,
+    group: DocGroup::Stream,
     since: "5.0.0",
     complexity: "O(1) for each id",
 };

@@ -5,12 +5,12 @@ use streams::command::Command;
 use super::xdelex::counted;
 use crate::protocol::arguments::{Args, ids, is_word};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, Group, ONLY_WEIR};
+use crate::spec::{Doc, DocGroup, ONLY_WEIR};
 
 pub(crate) static DOC: Doc = Doc {
     summary: "Starts ACKWAIT and the idle time anew for those of the entries that the consumer \
               still owns, and returns their ids. It takes no entry from another consumer.",
-    group: Group::Stream,
+    group: DocGroup::Stream,
     since: ONLY_WEIR,
     complexity: "O(1) for each id",
 };

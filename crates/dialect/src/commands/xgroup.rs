@@ -5,39 +5,39 @@ use streams::command::{Command, GroupStart};
 
 use crate::protocol::arguments::{Args, id, id_or_end, integer, is_word};
 use crate::protocol::error::{Echo, SyntaxError};
-use crate::spec::{Doc, Group};
+use crate::spec::{Doc, DocGroup};
 
 pub static DOC: Doc = Doc {
     summary: "Container for commands about groups.",
-    group: Group::Stream,
+    group: DocGroup::Stream,
     since: "5.0.0",
     complexity: "Depends on the subcommand",
 };
 
 pub static CREATE: Doc = Doc {
     summary: "Creates a group that reads from an id on, or from the end with $.",
-    group: Group::Stream,
+    group: DocGroup::Stream,
     since: "5.0.0",
     complexity: "O(1)",
 };
 
 pub static SETID: Doc = Doc {
     summary: "Sets the last delivered id of a group.",
-    group: Group::Stream,
+    group: DocGroup::Stream,
     since: "5.0.0",
     complexity: "O(1)",
 };
 
 pub static DESTROY: Doc = Doc {
     summary: "Deletes a group with its consumers and pending entries.",
-    group: Group::Stream,
+    group: DocGroup::Stream,
     since: "5.0.0",
     complexity: "O(N) in the number of pending entries",
 };
 
 pub static CREATECONSUMER: Doc = Doc {
     summary: "Creates a consumer in a group. Reading creates it as well.",
-    group: Group::Stream,
+    group: DocGroup::Stream,
     since: "6.2.0",
     complexity: "O(1)",
 };
@@ -45,7 +45,7 @@ pub static CREATECONSUMER: Doc = Doc {
 pub static DELCONSUMER: Doc = Doc {
     summary: "Deletes a consumer and its pending entries, which are never delivered again. A group \
               with a policy delivers them to other consumers.",
-    group: Group::Stream,
+    group: DocGroup::Stream,
     since: "5.0.0",
     complexity: "O(N) in the number of the consumer's pending entries",
 };

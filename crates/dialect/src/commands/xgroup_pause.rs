@@ -9,19 +9,19 @@ use streams::query::Query;
 use super::xgroup_policy::{between, milliseconds};
 use crate::protocol::arguments::{Args, is_word};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, Group, ONLY_WEIR};
+use crate::spec::{Doc, DocGroup, ONLY_WEIR};
 
 pub(crate) static PAUSE: Doc = Doc {
     summary: "Stops the deliveries of a group, for a time or until XGROUP RESUME. Its readers find \
               nothing.",
-    group: Group::Stream,
+    group: DocGroup::Stream,
     since: ONLY_WEIR,
     complexity: "O(1)",
 };
 
 pub(crate) static RESUME: Doc = Doc {
     summary: "Ends the pause of a group.",
-    group: Group::Stream,
+    group: DocGroup::Stream,
     since: ONLY_WEIR,
     complexity: "O(1)",
 };
@@ -29,7 +29,7 @@ pub(crate) static RESUME: Doc = Doc {
 pub(crate) static HOLDS: Doc = Doc {
     summary: "Returns what holds a group back: its pause, the number of entries that are blocked by \
               ORDERBY, and the keys that block most, each with its pending entry and its count.",
-    group: Group::Stream,
+    group: DocGroup::Stream,
     since: ONLY_WEIR,
     complexity: "O(N) in the number of keys that block entries",
 };

@@ -4,35 +4,35 @@ use streams::query::Query;
 
 use crate::protocol::arguments::{Args, integer, is_word};
 use crate::protocol::error::{Echo, SyntaxError};
-use crate::spec::{Doc, Group};
+use crate::spec::{Doc, DocGroup};
 
 /// Redis's default for COUNT: items of each list.
 const FULL_COUNT_DEFAULT: u64 = 10;
 
 pub static DOC: Doc = Doc {
     summary: "Container for commands that describe streams.",
-    group: Group::Stream,
+    group: DocGroup::Stream,
     since: "5.0.0",
     complexity: "Depends on the subcommand",
 };
 
 pub static STREAM: Doc = Doc {
     summary: "Describes a stream; with FULL also its entries, groups and pending entries.",
-    group: Group::Stream,
+    group: DocGroup::Stream,
     since: "5.0.0",
     complexity: "O(1); with FULL O(N) in the number of returned items",
 };
 
 pub static GROUPS: Doc = Doc {
     summary: "Lists the groups of a stream.",
-    group: Group::Stream,
+    group: DocGroup::Stream,
     since: "5.0.0",
     complexity: "O(1) for each group",
 };
 
 pub static CONSUMERS: Doc = Doc {
     summary: "Lists the consumers of a group.",
-    group: Group::Stream,
+    group: DocGroup::Stream,
     since: "5.0.0",
     complexity: "O(1) for each consumer",
 };

@@ -4,11 +4,11 @@ use streams::query::Query;
 
 use crate::protocol::arguments::Args;
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, Group};
+use crate::spec::{Doc, DocGroup};
 
 pub static DOC: Doc = Doc {
     summary: "Returns the number of entries in a stream.",
-    group: Group::Stream,
+    group: DocGroup::Stream,
     since: "5.0.0",
     complexity: "O(1)",
 };

@@ -7,13 +7,13 @@ use streams::command::{Command, Nack, NackMode};
 use super::xgroup_policy::milliseconds;
 use crate::protocol::arguments::{Args, ids, is_word};
 use crate::protocol::error::{Echo, SyntaxError};
-use crate::spec::{Doc, Group};
+use crate::spec::{Doc, DocGroup};
 
 pub(crate) static DOC: Doc = Doc {
     summary: "Releases pending entries. They belong to no consumer until a reader with CLAIM \
               gets them, before any others. A group with a policy delivers them by itself: after \
               SILENT at once, after FAIL with the policy's delay or DELAY. After FATAL it gives them up.",
-    group: Group::Stream,
+    group: DocGroup::Stream,
     since: "8.8.0",
     complexity: "O(1) for each id",
 };

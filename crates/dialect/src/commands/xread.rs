@@ -8,12 +8,12 @@ use streams::query::{After, Query};
 
 use crate::protocol::arguments::{Args, at_least_zero, id, is_word};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, Group};
+use crate::spec::{Doc, DocGroup};
 
 pub static XREAD: Doc = Doc {
     summary: "Returns the entries after an id, from one or more streams of any shards. Can block \
               until there are any.",
-    group: Group::Stream,
+    group: DocGroup::Stream,
     since: "5.0.0",
     complexity: "O(N) in the number of returned entries",
 };
@@ -22,7 +22,7 @@ pub static XREADGROUP: Doc = Doc {
     summary: "Reads as a consumer of a group: new entries, or its own pending ones. Can block \
               until there are new entries. Streams of different shards are read separately, each \
               atomically.",
-    group: Group::Stream,
+    group: DocGroup::Stream,
     since: "5.0.0",
     complexity: "O(N) in the number of returned entries",
 };

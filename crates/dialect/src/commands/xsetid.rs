@@ -4,12 +4,12 @@ use streams::command::Command;
 
 use crate::protocol::arguments::{Args, id, integer, is_word};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, Group};
+use crate::spec::{Doc, DocGroup};
 
 pub static DOC: Doc = Doc {
     summary: "Sets the last id of a stream, and optionally its counters. For tools that copy \
               streams.",
-    group: Group::Stream,
+    group: DocGroup::Stream,
     since: "5.0.0",
     complexity: "O(1)",
 };

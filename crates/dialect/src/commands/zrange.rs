@@ -9,81 +9,81 @@ use streams::query::Query;
 use super::collection::{command, query};
 use crate::protocol::arguments::{Args, float, integer, is_word};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, Group};
+use crate::spec::{Doc, DocGroup};
 
 pub(crate) static ZCOUNT: Doc = Doc {
     summary: "Returns the number of members within a range of scores.",
-    group: Group::SortedSet,
+    group: DocGroup::SortedSet,
     since: "2.0.0",
     complexity: "O(log N)",
 };
 
 pub(crate) static ZLEXCOUNT: Doc = Doc {
     summary: "Returns the number of members within a range of names.",
-    group: Group::SortedSet,
+    group: DocGroup::SortedSet,
     since: "2.8.9",
     complexity: "O(log N)",
 };
 
 pub(crate) static ZRANGE: Doc = Doc {
     summary: "Returns the members within a range of ranks, scores or names.",
-    group: Group::SortedSet,
+    group: DocGroup::SortedSet,
     since: "1.2.0",
     complexity: "O(log N + M) for M members",
 };
 
 pub(crate) static ZRANGEBYLEX: Doc = Doc {
     summary: "Returns the members within a range of names.",
-    group: Group::SortedSet,
+    group: DocGroup::SortedSet,
     since: "2.8.9",
     complexity: "O(log N + M) for M members",
 };
 
 pub(crate) static ZRANGEBYSCORE: Doc = Doc {
     summary: "Returns the members within a range of scores.",
-    group: Group::SortedSet,
+    group: DocGroup::SortedSet,
     since: "1.0.5",
     complexity: "O(log N + M) for M members",
 };
 
 pub(crate) static ZREMRANGEBYLEX: Doc = Doc {
     summary: "Removes the members within a range of names.",
-    group: Group::SortedSet,
+    group: DocGroup::SortedSet,
     since: "2.8.9",
     complexity: "O(log N) for each member",
 };
 
 pub(crate) static ZREMRANGEBYRANK: Doc = Doc {
     summary: "Removes the members within a range of ranks.",
-    group: Group::SortedSet,
+    group: DocGroup::SortedSet,
     since: "2.0.0",
     complexity: "O(log N) for each member",
 };
 
 pub(crate) static ZREMRANGEBYSCORE: Doc = Doc {
     summary: "Removes the members within a range of scores.",
-    group: Group::SortedSet,
+    group: DocGroup::SortedSet,
     since: "1.2.0",
     complexity: "O(log N) for each member",
 };
 
 pub(crate) static ZREVRANGE: Doc = Doc {
     summary: "Returns the members within a range of ranks, from the highest score.",
-    group: Group::SortedSet,
+    group: DocGroup::SortedSet,
     since: "1.2.0",
     complexity: "O(log N + M) for M members",
 };
 
 pub(crate) static ZREVRANGEBYLEX: Doc = Doc {
     summary: "Returns the members within a range of names, in descending order.",
-    group: Group::SortedSet,
+    group: DocGroup::SortedSet,
     since: "2.8.9",
     complexity: "O(log N + M) for M members",
 };
 
 pub(crate) static ZREVRANGEBYSCORE: Doc = Doc {
     summary: "Returns the members within a range of scores, from the highest.",
-    group: Group::SortedSet,
+    group: DocGroup::SortedSet,
     since: "2.2.0",
     complexity: "O(log N + M) for M members",
 };

@@ -1,9 +1,9 @@
 //! `GroupCall`: a call about one group.
 
 use bytes::Bytes;
-use service::backend::Backend;
-use service::deadline::Deadline;
-use service::failure::CallFailure;
+use port_common::backend::Backend;
+use port_common::deadline::Deadline;
+use port_common::failure::CallFailure;
 use streams::reply::GroupStatus;
 
 use crate::convert;

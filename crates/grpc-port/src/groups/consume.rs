@@ -9,7 +9,7 @@ use std::mem::take;
 use futures::future::OptionFuture;
 use futures::stream::{BoxStream, FuturesOrdered};
 use futures::{Stream, StreamExt};
-use service::failure::CallFailure;
+use port_common::failure::CallFailure;
 use tonic::Status;
 use weir_proto::v1;
 

@@ -1,9 +1,9 @@
 //! Pausing and resuming a group, and what holds it back.
 
 use bytes::Bytes;
-use service::backend::Backend;
-use service::checks;
-use service::failure::{CallFailure, Code};
+use port_common::backend::Backend;
+use port_common::checks;
+use port_common::failure::{CallFailure, Code};
 use streams::command::Command;
 use streams::controls::{BlockingKey, Holds, Pause};
 use streams::reply::GroupStatus;

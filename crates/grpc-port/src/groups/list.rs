@@ -7,9 +7,9 @@
 
 use bytes::{Buf, Bytes};
 use futures::{StreamExt, TryStreamExt, stream};
-use service::backend::Backend;
-use service::failure::CallFailure;
-use service::rights::Operation;
+use port_common::backend::Backend;
+use port_common::failure::CallFailure;
+use port_common::rights::Operation;
 use streams::limits::PAGE_NAMES_BYTES;
 use streams::query::Query;
 use streams::reply::{GroupStatus, Page, Reply};

@@ -1,7 +1,7 @@
 //! Creating, changing and deleting groups.
 
 use base::{EntryId, Feature};
-use service::failure::{CallFailure, Code};
+use port_common::failure::{CallFailure, Code};
 use streams::command::{Command, GroupStart};
 use streams::policy::Policy;
 use weir_proto::v1;

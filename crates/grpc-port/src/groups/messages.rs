@@ -2,8 +2,8 @@
 
 use base::EntryId;
 use bytes::Bytes;
-use service::checks::{StatedControls, StatedPolicy, at_most};
-use service::failure::CallFailure;
+use port_common::checks::{StatedControls, StatedPolicy, at_most};
+use port_common::failure::CallFailure;
 use streams::command::GroupStart;
 use streams::controls::Controls;
 use streams::delivery::{Action, Fetched, Settled, Token};

@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use futures::future::join_all;
-use service::backend::Answer;
-use service::checks::at_most;
-use service::failure::{CallFailure, Code, Outcome};
+use port_common::backend::Answer;
+use port_common::checks::at_most;
+use port_common::failure::{CallFailure, Code, Outcome};
 use streams::command::{Command, Nack, NackMode};
 use streams::limits::{NAME_BYTES_MAX, PAGE_NAMES_BYTES, READ_BYTES_MAX, REDRIVE_ENTRIES_MAX};
 use streams::policy::RedriveRange;

@@ -122,7 +122,7 @@ async fn one_invalid_settlement_refuses_its_whole_request() {
 async fn groups_need_the_password() {
     let password = Some(node_config::Password::new("secret"));
     let access =
-        service::access::Access::new(password, std::sync::Arc::new(base::SystemClock)).into();
+        port_common::access::Access::new(password, std::sync::Arc::new(base::SystemClock)).into();
     let server = TestServer::with(super::Options { access, ..super::options() }).await;
     let status = GroupsClient::new(server.channel().await).fetch(fetch()).await.unwrap_err();
     assert_eq!(status.code(), Code::Unauthenticated);

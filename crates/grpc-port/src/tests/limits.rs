@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use node_config::Password;
-use service::access::Access;
+use port_common::access::Access;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Request};

@@ -107,7 +107,7 @@ fn every_kind_has_its_number() {
 
 #[test]
 fn arbitrary_bytes_are_refused_without_a_panic() {
-    let rng_seed = proptest::test_runner::RngSeed::Fixed(extent::seed());
+    let rng_seed = proptest::test_runner::RngSeed::Fixed(test_size::seed());
     let config = proptest::test_runner::Config { rng_seed, ..Default::default() };
     proptest::proptest!(config, |(bytes in proptest::collection::vec(proptest::num::u8::ANY, 0..300))| {
         let _ = get_record(&bytes);

@@ -377,8 +377,8 @@ impl World {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn random_operations_with_crashes_between_any_two_steps_agree_with_a_model() {
-    let seeds = extent::of(20, 50);
-    let operations = extent::of(5_000, 20_000);
+    let seeds = test_size::of(20, 50);
+    let operations = test_size::of(5_000, 20_000);
     let mut total = Figures::default();
     for seed in 0..seeds {
         let mut world = World::new(seed);

@@ -11,7 +11,7 @@ use crate::rig::{NodeStorage, Process, SHARD, apply, entry};
 use crate::runtime::types::{Entry, Proposal};
 
 fn cuts() -> u64 {
-    extent::of(200, 5_000)
+    test_size::of(200, 5_000)
 }
 
 #[test]

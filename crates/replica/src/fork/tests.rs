@@ -271,7 +271,7 @@ fn split_and_compare(seed: u64) {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn both_halves_of_a_split_together_are_the_shard_that_was_never_split() {
-    let seeds = extent::of(60, 5000);
+    let seeds = test_size::of(60, 5000);
     for seed in 0..seeds {
         println!("seed {seed}");
         split_and_compare(seed);

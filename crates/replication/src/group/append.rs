@@ -51,7 +51,7 @@ pub(crate) struct Target {
 /// Sends the requests of `input`, and yields their replies in order.
 pub(crate) struct AppendStream<S> {
     target: Target,
-    session: Option<Session>,
+    session: Option<OpenSession>,
     input: Option<S>,
     /// `None` for heartbeats, and for the meta group, whose commits other nodes wait for.
     notice: Option<CommitNotice>,
@@ -64,7 +64,7 @@ pub(crate) struct AppendStream<S> {
     ended: bool,
 }
 
-struct Session {
+struct OpenSession {
     number: u64,
     answers: mpsc::UnboundedReceiver<Appended>,
 }
@@ -100,7 +100,7 @@ where
         let opened = self.target.router.open_session(self.target.peer, self.target.shard);
         let (number, answers) =
             opened.map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))?;
-        self.session = Some(Session { number, answers });
+        self.session = Some(OpenSession { number, answers });
         Ok(number)
     }
 

@@ -27,7 +27,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::group::error::ServeError;
 use crate::group::loss::{Account, Accounts, Election, Loss, election};
-use crate::group::shard::{Group, Times};
+use crate::group::shard::{RaftGroup, Times};
 use crate::peers::router::Router;
 use crate::peers::router::call::{Content, Method};
 
@@ -68,7 +68,7 @@ impl Elector {
     }
 
     /// Runs until the group ends.
-    pub async fn run(self, group: Group) {
+    pub async fn run(self, group: RaftGroup) {
         let mut server = group.raft.server_metrics();
         let mut gone = self.router.gone.subscribe();
         let mut ask_again = ASK_EVERY;
@@ -98,7 +98,7 @@ impl Elector {
     /// inquiry must be repeated.
     async fn step(
         &self,
-        group: &Group,
+        group: &RaftGroup,
         ask_again: Duration,
     ) -> Result<Duration, Fatal<TypeConfig>> {
         let (timeout, lease) = self.times.election;
@@ -147,7 +147,7 @@ impl Elector {
     }
 
     /// `None` unless this node follows a leader, and may vote.
-    async fn following(&self, group: &Group) -> Result<Option<Following>, Fatal<TypeConfig>> {
+    async fn following(&self, group: &RaftGroup) -> Result<Option<Following>, Fatal<TypeConfig>> {
         let me = self.router.me().node;
         if Instant::now() < group.quiet_until || !group.voters().contains(&me) {
             return Ok(None);
@@ -175,18 +175,22 @@ impl Elector {
     }
 
     /// This node's account of the leader that has this vote.
-    async fn account(&self, group: &Group, vote: Vote) -> Result<Account, Fatal<TypeConfig>> {
+    async fn account(&self, group: &RaftGroup, vote: Vote) -> Result<Account, Fatal<TypeConfig>> {
         let following = self.following(group).await?.filter(|it| it.vote == vote);
         Ok(following.map(|it| it.account).unwrap_or_default())
     }
 
     /// Answers another voter's inquiry.
-    pub(crate) async fn answer(&self, group: &Group, head: &[u8]) -> Result<Content, ServeError> {
+    pub(crate) async fn answer(
+        &self,
+        group: &RaftGroup,
+        head: &[u8],
+    ) -> Result<Content, ServeError> {
         Ok(self.account(group, decode_vote(head)?).await?.encode().into())
     }
 
     /// Asks the other followers for their accounts, and returns the election that these call for.
-    async fn inquire(&self, group: &Group, following: &Following) -> Option<Election> {
+    async fn inquire(&self, group: &RaftGroup, following: &Following) -> Option<Election> {
         let me = self.router.me().node;
         let leader = NodeId(following.vote.leader_id.voted_for);
         let mut others = group.voters();
@@ -207,7 +211,7 @@ impl Elector {
     }
 
     /// A voter that gives no account counts as having its leader.
-    async fn ask(&self, group: &Group, voter: NodeId, vote: &Vote) -> Account {
+    async fn ask(&self, group: &RaftGroup, voter: NodeId, vote: &Vote) -> Account {
         let timeout = self.times.election.0;
         let call = self.router.call(voter, group.shard, Method::Loss, encode_vote(vote), timeout);
         call.await.ok().and_then(|reply| Account::decode(&reply.head).ok()).unwrap_or_default()

@@ -24,7 +24,7 @@ use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
 use crate::group::error::ServeError;
-use crate::group::shard::Group;
+use crate::group::shard::RaftGroup;
 use crate::peers::router::Router;
 use crate::peers::router::call::Method;
 use crate::peers::wire::Append;
@@ -72,7 +72,7 @@ impl HistoryCheck {
     /// Fails unless openraft may have the append.
     pub(crate) async fn admit_append(
         &self,
-        group: &Group,
+        group: &RaftGroup,
         append: &Append,
     ) -> Result<(), ServeError> {
         let sender = self.hear(group, append.vote)?;
@@ -101,7 +101,7 @@ impl HistoryCheck {
     /// Fails unless a snapshot that ends with `last` may replace the replica's state.
     pub(crate) async fn admit_snapshot(
         &self,
-        group: &Group,
+        group: &RaftGroup,
         vote: Vote,
         last: Option<LogId>,
     ) -> Result<(), ServeError> {
@@ -116,7 +116,7 @@ impl HistoryCheck {
     }
 
     /// Notes a message with this vote. Fails for a rival, and after a contradiction.
-    fn hear(&self, group: &Group, vote: Vote) -> Result<Sender, ServeError> {
+    fn hear(&self, group: &RaftGroup, vote: Vote) -> Result<Sender, ServeError> {
         let mut heard = self.heard.lock();
         let sender = self.judge(group, vote, *heard);
         if sender == Sender::Rival || self.is_contradicted.load(Ordering::SeqCst) {
@@ -128,7 +128,7 @@ impl HistoryCheck {
         Ok(sender)
     }
 
-    fn judge(&self, group: &Group, vote: Vote, heard: Option<(Vote, Instant)>) -> Sender {
+    fn judge(&self, group: &RaftGroup, vote: Vote, heard: Option<(Vote, Instant)>) -> Sender {
         if heard.is_some_and(|(known, _)| known == vote) {
             return Sender::KnownLeader;
         }
@@ -146,7 +146,7 @@ impl HistoryCheck {
     /// nothing, since its leader may be deposed. After a refill, openraft may not know that.
     fn check_ids(
         &self,
-        group: &Group,
+        group: &RaftGroup,
         vote: Vote,
         mut ids: impl Iterator<Item = LogId>,
         committed: Option<LogId>,
@@ -162,7 +162,7 @@ impl HistoryCheck {
     }
 
     /// Asks the leader for its history. Fails if it differs, or if there is no answer.
-    async fn compare(&self, group: &Group, leader: NodeId) -> Result<(), ServeError> {
+    async fn compare(&self, group: &RaftGroup, leader: NodeId) -> Result<(), ServeError> {
         // From before the answer, which then covers all of it.
         let own = group.replica.with_lineage(Lineage::clone);
         if own.last().is_none() {
@@ -177,7 +177,7 @@ impl HistoryCheck {
         Ok(())
     }
 
-    fn end_node(&self, group: &Group, leader: NodeId) -> ServeError {
+    fn end_node(&self, group: &RaftGroup, leader: NodeId) -> ServeError {
         self.is_contradicted.store(true, Ordering::SeqCst);
         group.replica.contradict(leader);
         ServeError::OtherHistory
@@ -189,7 +189,7 @@ fn leader_of(vote: Vote) -> NodeId {
 }
 
 impl History {
-    pub fn of(group: &Group) -> Self {
+    pub fn of(group: &RaftGroup) -> Self {
         Self {
             last_index: group.replica.last_index(),
             leading_term: group.leading_term(),

@@ -9,13 +9,13 @@ use tokio::time::Instant;
 
 use crate::group::error::ServeError;
 use crate::group::history::History;
-use crate::group::shard::Group;
+use crate::group::shard::RaftGroup;
 use crate::group::snapshot_receive::IncomingSnapshots;
 use crate::peers::router::call::{Content, IncomingCall, Method};
 use crate::peers::wire;
 
 /// Answers one Raft call.
-pub async fn serve(group: Group, snapshots: Arc<IncomingSnapshots>, call: IncomingCall) {
+pub async fn serve(group: RaftGroup, snapshots: Arc<IncomingSnapshots>, call: IncomingCall) {
     let voting = matches!(call.method, Method::Vote | Method::PreVote);
     if voting && Instant::now() < group.quiet_until && !is_planted(Bug::QuietVote) {
         return;
@@ -37,7 +37,7 @@ pub async fn serve(group: Group, snapshots: Arc<IncomingSnapshots>, call: Incomi
 }
 
 async fn begin_snapshot(
-    group: &Group,
+    group: &RaftGroup,
     snapshots: &IncomingSnapshots,
     from: NodeId,
     content: &Content,
@@ -47,19 +47,19 @@ async fn begin_snapshot(
     snapshots.begin(&group.replica, from, content).await
 }
 
-async fn vote(group: &Group, head: &[u8]) -> Result<Content, ServeError> {
+async fn vote(group: &RaftGroup, head: &[u8]) -> Result<Content, ServeError> {
     let request = wire::decode_vote_request(head)?;
     let response = group.raft.vote(request).await?;
     Ok(wire::encode_vote_response(&response).into())
 }
 
-async fn pre_vote(group: &Group, head: &[u8]) -> Result<Content, ServeError> {
+async fn pre_vote(group: &RaftGroup, head: &[u8]) -> Result<Content, ServeError> {
     let request = wire::decode_vote_request(head)?;
     let response = group.raft.pre_vote(request).await?;
     Ok(wire::encode_vote_response(&response).into())
 }
 
-async fn transfer_leadership(group: &Group, head: &[u8]) -> Result<Content, ServeError> {
+async fn transfer_leadership(group: &RaftGroup, head: &[u8]) -> Result<Content, ServeError> {
     let request = wire::decode_transfer(head)?;
     let response = group.raft.handle_transfer_leader(request).await?;
     Ok(wire::encode_transferred(&response).into())

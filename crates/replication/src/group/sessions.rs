@@ -21,7 +21,7 @@ use transport::{Lane, Link, Message};
 
 use crate::group::append::WINDOW_BYTES;
 use crate::group::feed::{Feed, Serving};
-use crate::group::shard::Group;
+use crate::group::shard::RaftGroup;
 use crate::peers::router::host::{AppendSession, IncomingAppend};
 use crate::peers::router::kind;
 use crate::peers::wire::{Append, encode_appended};
@@ -71,7 +71,7 @@ impl Sessions {
         link: &Arc<dyn Link>,
         session: AppendSession,
         arrived: IncomingAppend,
-        group: impl FnOnce() -> Option<Group>,
+        group: impl FnOnce() -> Option<RaftGroup>,
     ) -> bool {
         let key = (session.from, session.session);
         let mut all = self.0.lock();
@@ -113,7 +113,7 @@ impl Sessions {
 struct HeldAppends {
     arriving: mpsc::UnboundedReceiver<IncomingAppend>,
     waiting_bytes: Arc<AtomicUsize>,
-    group: Group,
+    group: RaftGroup,
     /// Last index and size in bytes of each append that was passed to openraft and, as far as is
     /// known, is not applied.
     unapplied: VecDeque<(u64, usize)>,
@@ -124,7 +124,7 @@ impl HeldAppends {
     fn new(
         arriving: mpsc::UnboundedReceiver<IncomingAppend>,
         waiting_bytes: Arc<AtomicUsize>,
-        group: Group,
+        group: RaftGroup,
     ) -> Self {
         Self { arriving, waiting_bytes, group, unapplied: VecDeque::new(), committed: 0 }
     }
@@ -174,7 +174,7 @@ impl HeldAppends {
 async fn serve(
     sessions: Arc<Sessions>,
     link: Arc<dyn Link>,
-    group: Group,
+    group: RaftGroup,
     session: AppendSession,
     held: HeldAppends,
 ) {

@@ -58,7 +58,7 @@ impl Times {
 
 /// A shard's Raft group that runs on this node.
 #[derive(Clone)]
-pub struct Group {
+pub struct RaftGroup {
     pub shard: ShardId,
     pub raft: Raft,
     pub replica: Arc<Replica>,
@@ -76,7 +76,7 @@ pub struct Group {
     pub thread: Thread,
 }
 
-/// Parameters of [`Group::start`].
+/// Parameters of [`RaftGroup::start`].
 pub struct GroupSetup {
     pub node: NodeId,
     pub map: Option<ShardMap>,
@@ -116,7 +116,7 @@ fn config(shard: ShardId, times: Times, quiet: bool) -> Config {
     }
 }
 
-impl Group {
+impl RaftGroup {
     /// Starts openraft for the group. A quiet group may campaign once its quiet time is over.
     pub async fn start(setup: GroupSetup) -> Result<Self, StartError> {
         let GroupSetup { node, map, replica, journal, router, times, fatal, quiet } = setup;

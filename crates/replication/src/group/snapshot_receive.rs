@@ -25,7 +25,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::group::copies::{Copies, CopyMeter};
 use crate::group::error::ServeError;
-use crate::group::shard::Group;
+use crate::group::shard::RaftGroup;
 use crate::group::snapshot_send::{BUSY, KEEPS_BLOCKS};
 use crate::group::transfer::ChunkSink;
 use crate::peers::router::call::Content;
@@ -269,7 +269,7 @@ impl IncomingSnapshots {
 
     pub async fn finish(
         &self,
-        group: &Group,
+        group: &RaftGroup,
         from: NodeId,
         head: &[u8],
     ) -> Result<Content, ServeError> {
@@ -291,7 +291,7 @@ impl IncomingSnapshots {
     /// Answers a sender that has lost the reply to its request to install a snapshot.
     async fn finish_again(
         &self,
-        group: &Group,
+        group: &RaftGroup,
         meta: &SnapshotMeta,
     ) -> Result<Content, ServeError> {
         // The installation may still be under way.
@@ -306,7 +306,7 @@ impl IncomingSnapshots {
     }
 }
 
-async fn install(group: &Group, vote: Vote, snapshot: Snapshot) -> Result<Vote, ServeError> {
+async fn install(group: &RaftGroup, vote: Vote, snapshot: Snapshot) -> Result<Vote, ServeError> {
     let meta: SnapshotMeta = snapshot.meta.clone();
     let stopped = group.feed.stop();
     // Waits until earlier appends are answered. If the peer is too slow, their replies are lost.
@@ -327,7 +327,7 @@ async fn install(group: &Group, vote: Vote, snapshot: Snapshot) -> Result<Vote, 
 /// This is an empty append that the leader could have sent itself. Its reply is not needed: a
 /// conflict is the usual case, and openraft checks the vote again for the snapshot.
 async fn commit_if_in_log(
-    group: &Group,
+    group: &RaftGroup,
     vote: Vote,
     meta: &SnapshotMeta,
 ) -> Result<(), ServeError> {
@@ -351,7 +351,7 @@ mod tests {
     use crate::rig::{ME, PEER, router_without_peers};
 
     /// Starts the group of a replica whose peers are unreachable.
-    async fn group_of(process: &Process) -> Group {
+    async fn group_of(process: &Process) -> RaftGroup {
         let second = Duration::from_secs(1);
         let setup = GroupSetup {
             node: ME,
@@ -363,7 +363,7 @@ mod tests {
             fatal: Arc::new(|_, broken| panic!("{broken}")),
             quiet: false,
         };
-        Group::start(setup).await.unwrap()
+        RaftGroup::start(setup).await.unwrap()
     }
 
     #[test]

@@ -14,7 +14,7 @@ use streams::error::Refusal;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
 
-use crate::group::shard::Group;
+use crate::group::shard::RaftGroup;
 use crate::requests::queued::{Caller, RequestError};
 
 /// After this many bytes of replies other tasks get a turn, so that large reads don't delay
@@ -32,7 +32,7 @@ const REPLY_BYTES_MAX: usize = 192 << 20;
 /// Answers queries from the state applied on one replica.
 #[derive(Clone, Copy)]
 pub struct Answerer<'a> {
-    pub group: &'a Group,
+    pub group: &'a RaftGroup,
     /// The time as of which keys expire and entries are idle.
     pub stamp: Stamp,
     /// How often the shard had been split by the map of the queries' sender.
@@ -72,7 +72,7 @@ impl Replied {
 impl<'a> Answerer<'a> {
     /// For a replica that may not lead. It uses the time of the last applied log entry, because only
     /// the leader's clock counts.
-    pub fn unconfirmed(group: &'a Group) -> Self {
+    pub fn unconfirmed(group: &'a RaftGroup) -> Self {
         Self { group, stamp: Stamp { now_ms: 0 }, splits: u16::MAX }
     }
 

@@ -19,7 +19,7 @@ use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::raft::linearizable_read::LinearizerOption;
 use parking_lot::Mutex;
 
-use crate::group::shard::Group;
+use crate::group::shard::RaftGroup;
 use crate::peers::router::Router;
 use crate::peers::router::call::{Method, Responder};
 use crate::requests::queued::{Follower, RequestError};
@@ -52,7 +52,7 @@ pub struct Position {
 
 /// The barrier of one shard.
 pub struct Barrier {
-    pub group: Group,
+    pub group: RaftGroup,
     router: Arc<Router>,
     reads: Reads,
     /// The voters whose replies completed the last round.
@@ -60,7 +60,7 @@ pub struct Barrier {
 }
 
 impl Barrier {
-    pub fn new(group: Group, router: Arc<Router>, reads: Reads) -> Self {
+    pub fn new(group: RaftGroup, router: Arc<Router>, reads: Reads) -> Self {
         Self { group, router, reads, fastest: Mutex::default() }
     }
 
@@ -120,7 +120,7 @@ impl Barrier {
 
     /// Returns the voter if it replies that it knows no later term than `term`.
     async fn ask(&self, voter: NodeId, term: u64) -> Option<NodeId> {
-        let Group { shard, lease, .. } = self.group;
+        let RaftGroup { shard, lease, .. } = self.group;
         let reply = self.router.call(voter, shard, Method::Term, Bytes::new(), lease).await.ok()?;
         let its_term = u64::from_le_bytes(reply.head[..].try_into().ok()?);
         (its_term <= term).then_some(voter)
@@ -128,7 +128,7 @@ impl Barrier {
 }
 
 /// Replies to a leader's question with the term of this node's replica: a u64, little-endian.
-pub fn tell_term(group: Option<Group>, responder: Responder) {
+pub fn tell_term(group: Option<RaftGroup>, responder: Responder) {
     match group.and_then(|group| group.term()) {
         Some(term) => responder.send(Bytes::copy_from_slice(&term.to_le_bytes())),
         None => responder.refuse("the shard doesn't run here"),
@@ -137,12 +137,12 @@ pub fn tell_term(group: Option<Group>, responder: Responder) {
 
 /// As [`Barrier::pass`], with a round of heartbeats. Every format has them, and they also tell the
 /// followers what is committed.
-pub async fn confirm_by_heartbeat(group: &Group) -> Result<Position, RequestError> {
+pub async fn confirm_by_heartbeat(group: &RaftGroup) -> Result<Position, RequestError> {
     await_applied(group, ReadPolicy::ReadIndex.into()).await
 }
 
 async fn await_applied(
-    group: &Group,
+    group: &RaftGroup,
     freshness: LinearizerOption,
 ) -> Result<Position, RequestError> {
     if is_planted(Bug::LeaseWithoutLease)

@@ -14,7 +14,7 @@ use streams::id::StreamNumber;
 use streams::{Batch, Unapplied, lost_with_part};
 use tokio::time::{Instant, sleep};
 
-use crate::group::shard::Group;
+use crate::group::shard::RaftGroup;
 
 /// How long the shard's commands wait for a peer's copy when damage is first met. A repair takes less
 /// than a second.
@@ -25,7 +25,7 @@ const RETRY: Duration = Duration::from_millis(100);
 
 /// Checks the log entries of one shard at its leader.
 pub struct BlockCheck {
-    group: Group,
+    group: RaftGroup,
     archive: Arc<Archive>,
     format: InUse,
     /// What each log entry in flight does, the oldest first.
@@ -35,7 +35,7 @@ pub struct BlockCheck {
 }
 
 impl BlockCheck {
-    pub fn new(group: Group, archive: Arc<Archive>, format: InUse) -> Self {
+    pub fn new(group: RaftGroup, archive: Arc<Archive>, format: InUse) -> Self {
         Self { group, archive, format, in_flight: VecDeque::new(), patient_until: None }
     }
 

@@ -18,7 +18,7 @@ use streams::query::Query;
 use streams::reply::{Entry, Reply};
 use streams::{CommandRun, Origin};
 
-use crate::group::shard::Group;
+use crate::group::shard::RaftGroup;
 use crate::peers::clock::LeaderClock;
 use crate::requests::answer::Answerer;
 use crate::requests::barrier::Barrier;
@@ -30,7 +30,7 @@ type Round = Pin<Box<dyn Future<Output = Result<(), RequestError>> + Send>>;
 /// Runs of group reads that found nothing in the state applied here, and wait until that is
 /// confirmed.
 pub struct EmptyReads {
-    group: Group,
+    group: RaftGroup,
     clock: Arc<LeaderClock>,
     barrier: Arc<Barrier>,
     format: InUse,
@@ -47,7 +47,7 @@ pub struct EmptyReads {
 
 impl EmptyReads {
     pub fn new(
-        group: Group,
+        group: RaftGroup,
         clock: Arc<LeaderClock>,
         barrier: Arc<Barrier>,
         format: InUse,

@@ -196,7 +196,7 @@ impl Gateway {
                 }
                 change = self.setup.route.changed() => match change {
                     Change::Leader => {}
-                    Change::Group => self.restart(),
+                    Change::RaftGroup => self.restart(),
                     Change::End => return,
                 },
                 () = tokio::time::sleep_until(wake) => self.expire(),

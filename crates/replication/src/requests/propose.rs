@@ -21,7 +21,7 @@ use streams::reply::{Entry, Reply};
 use streams::{Batch, Rules, SessionId};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::group::shard::Group;
+use crate::group::shard::RaftGroup;
 use crate::peers::clock::LeaderClock;
 use crate::requests::block_check::BlockCheck;
 use crate::requests::empty_reads::EmptyReads;
@@ -45,7 +45,7 @@ const ATTEMPTS: u32 = 25;
 
 /// Proposes the commands of one shard.
 pub struct Proposer {
-    group: Group,
+    group: RaftGroup,
     clock: Arc<LeaderClock>,
     arriving: mpsc::UnboundedReceiver<QueuedRun>,
     waiting: VecDeque<QueuedRun>,
@@ -65,7 +65,7 @@ type Written = Result<ClientWriteResult<TypeConfig>, oneshot::error::RecvError>;
 
 impl Proposer {
     pub fn new(
-        group: Group,
+        group: RaftGroup,
         clock: Arc<LeaderClock>,
         arriving: mpsc::UnboundedReceiver<QueuedRun>,
         empty_reads: EmptyReads,

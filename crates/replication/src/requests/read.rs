@@ -8,7 +8,7 @@ use streams::query::Query;
 use streams::reply::{Entry, Reply};
 use tokio::sync::mpsc;
 
-use crate::group::shard::Group;
+use crate::group::shard::RaftGroup;
 use crate::peers::clock::LeaderClock;
 use crate::requests::answer::{Answerer, Replied};
 use crate::requests::barrier::{Barrier, Position};
@@ -111,7 +111,7 @@ impl Reader {
 /// Answers a request without the barrier if it only asks whether group reads are worth proposing,
 /// and this replica has something for each of them. The log then decides what is delivered, if
 /// anything. Returns all other requests: the reply that there is nothing needs the barrier.
-fn answer_hint(group: &Group, clock: &LeaderClock, one: ReadRequest) -> Option<ReadRequest> {
+fn answer_hint(group: &RaftGroup, clock: &LeaderClock, one: ReadRequest) -> Option<ReadRequest> {
     let is_hint = |query: &Query| matches!(query, Query::WouldDeliver(_));
     if !one.queries.list.iter().all(is_hint) || !group.leads() {
         return Some(one);

@@ -19,7 +19,7 @@ use replica::runtime::types::{DecodeError, Reader};
 use shard_api::Unavailable;
 use tokio::time::Instant;
 
-use crate::group::shard::Group;
+use crate::group::shard::RaftGroup;
 use crate::peers::router::Router;
 use crate::peers::router::call::{Content, Method};
 use crate::requests::barrier::confirm_by_heartbeat;
@@ -50,7 +50,7 @@ pub struct Acks {
 pub async fn wait(
     router: Arc<Router>,
     shard: ShardId,
-    group: impl Fn() -> Option<Group> + Send + Sync,
+    group: impl Fn() -> Option<RaftGroup> + Send + Sync,
     voters: usize,
     wanted: usize,
     deadline: Option<Instant>,
@@ -73,7 +73,7 @@ pub async fn wait(
 
 /// Waits until this node has applied what the shard's leader had committed when it received the
 /// request. Has no timeout.
-pub async fn catch_up(router: &Router, group: &Group) -> Result<(), Unavailable> {
+pub async fn catch_up(router: &Router, group: &RaftGroup) -> Result<(), Unavailable> {
     let committed = attempt(router, group.shard, Some(group), 0, Duration::ZERO).await?.index;
     let mut metrics = group.raft.metrics();
     loop {
@@ -88,12 +88,12 @@ pub async fn catch_up(router: &Router, group: &Group) -> Result<(), Unavailable>
 async fn attempt(
     router: &Router,
     shard: ShardId,
-    group: Option<&Group>,
+    group: Option<&RaftGroup>,
     wanted: usize,
     timeout: Duration,
 ) -> Result<Acks, Unavailable> {
     let leader =
-        Group::leader_or(group, router.reported_leader(shard)).ok_or(Unavailable::NoLeader)?;
+        RaftGroup::leader_or(group, router.reported_leader(shard)).ok_or(Unavailable::NoLeader)?;
     if let Some(group) = group.filter(|_| leader == router.me().node) {
         return count(group, wanted, timeout).await;
     }
@@ -103,7 +103,7 @@ async fn attempt(
 }
 
 /// Answers a request from another node.
-pub async fn serve(group: &Group, head: &[u8]) -> Result<Content, Unavailable> {
+pub async fn serve(group: &RaftGroup, head: &[u8]) -> Result<Content, Unavailable> {
     let (wanted, timeout) = decode_request(head).map_err(Unavailable::malformed)?;
     let acks = count(group, wanted, timeout.min(ROUND)).await?;
     Ok(encode_reply(acks).into())
@@ -111,7 +111,7 @@ pub async fn serve(group: &Group, head: &[u8]) -> Result<Content, Unavailable> {
 
 /// Counts the followers that have synced everything applied here now. Returns once there are
 /// `wanted` of them, or after `timeout`.
-async fn count(group: &Group, wanted: usize, timeout: Duration) -> Result<Acks, Unavailable> {
+async fn count(group: &RaftGroup, wanted: usize, timeout: Duration) -> Result<Acks, Unavailable> {
     let deadline = Instant::now() + timeout;
     // A node that no longer leads doesn't know which writes were acknowledged since.
     let barrier = tokio::time::timeout(ROUND, confirm_by_heartbeat(group)).await;

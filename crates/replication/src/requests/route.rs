@@ -11,7 +11,7 @@ use openraft::async_runtime::watch::{Watch, WatchReceiver};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::group::shard::Group;
+use crate::group::shard::RaftGroup;
 use crate::peers::router::Router;
 use crate::peers::router::report::Report;
 use crate::requests::shard::Shard;
@@ -34,7 +34,7 @@ pub enum Change {
     Leader,
     /// The shard's group on this node was replaced or removed. Requests sent to the old one are
     /// lost.
-    Group,
+    RaftGroup,
     /// The node is stopping.
     End,
 }
@@ -98,7 +98,7 @@ impl Route {
                 self.pause();
             }
         }
-        let known = Group::leader_or(self.here.as_ref().map(|here| &here.group), self.reported);
+        let known = RaftGroup::leader_or(self.here.as_ref().map(|here| &here.group), self.reported);
         if known.is_some() && known != self.known {
             // The refusals before an election say nothing about its winner.
             self.paused_until = None;
@@ -183,7 +183,7 @@ impl Route {
                 self.leaders = self.here.as_ref().map(|here| here.group.raft.server_metrics());
                 // A refusal may have named this node.
                 self.hint = None;
-                Change::Group
+                Change::RaftGroup
             }
         }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use dialect::protocol::arguments::{Args, integer, is_word};
 use dialect::protocol::error::{Echo, SyntaxError};
-use dialect::spec::{Doc, Group};
+use dialect::spec::{Doc, DocGroup};
 
 use crate::commands::help::write_help;
 use crate::dispatch::blocking_read::Unblock;
@@ -23,126 +23,126 @@ const PAUSE_MS_MAX: u64 = 24 * 60 * 60 * 1000;
 
 pub(crate) static DOC: Doc = Doc {
     summary: "Container for commands about connections.",
-    group: Group::Connection,
+    group: DocGroup::Connection,
     since: "2.4.0",
     complexity: "Depends on the subcommand",
 };
 
 pub(crate) static CACHING: Doc = Doc {
     summary: "Returns an error: Weir does not support client-side caching.",
-    group: Group::Connection,
+    group: DocGroup::Connection,
     since: "6.0.0",
     complexity: "O(1)",
 };
 
 pub(crate) static GETREDIR: Doc = Doc {
     summary: "Returns -1: Weir does not support client-side caching.",
-    group: Group::Connection,
+    group: DocGroup::Connection,
     since: "6.0.0",
     complexity: "O(1)",
 };
 
 pub(crate) static KILL: Doc = Doc {
     summary: "Closes connections of this node.",
-    group: Group::Connection,
+    group: DocGroup::Connection,
     since: "2.4.0",
     complexity: "O(N) in the number of connections",
 };
 
 pub(crate) static PAUSE: Doc = Doc {
     summary: "Holds back new requests to this node for a while, all of them or only writes.",
-    group: Group::Connection,
+    group: DocGroup::Connection,
     since: "3.0.0",
     complexity: "O(1)",
 };
 
 pub(crate) static REPLY: Doc = Doc {
     summary: "Turns replies to this connection on or off.",
-    group: Group::Connection,
+    group: DocGroup::Connection,
     since: "3.2.0",
     complexity: "O(1)",
 };
 
 pub(crate) static TRACKING: Doc = Doc {
     summary: "Accepts only OFF: Weir does not support client-side caching.",
-    group: Group::Connection,
+    group: DocGroup::Connection,
     since: "6.0.0",
     complexity: "O(1)",
 };
 
 pub(crate) static TRACKINGINFO: Doc = Doc {
     summary: "Reports that tracking is off: Weir does not support client-side caching.",
-    group: Group::Connection,
+    group: DocGroup::Connection,
     since: "6.2.0",
     complexity: "O(1)",
 };
 
 pub(crate) static UNBLOCK: Doc = Doc {
     summary: "Ends the blocking request of another connection.",
-    group: Group::Connection,
+    group: DocGroup::Connection,
     since: "5.0.0",
     complexity: "O(log N) in the number of connections",
 };
 
 pub(crate) static UNPAUSE: Doc = Doc {
     summary: "Ends CLIENT PAUSE.",
-    group: Group::Connection,
+    group: DocGroup::Connection,
     since: "6.2.0",
     complexity: "O(N) in the number of connections",
 };
 
 pub(crate) static GETNAME: Doc = Doc {
     summary: "Returns the name of this connection.",
-    group: Group::Connection,
+    group: DocGroup::Connection,
     since: "2.6.9",
     complexity: "O(1)",
 };
 
 pub(crate) static ID: Doc = Doc {
     summary: "Returns the id of this connection.",
-    group: Group::Connection,
+    group: DocGroup::Connection,
     since: "5.0.0",
     complexity: "O(1)",
 };
 
 pub(crate) static INFO: Doc = Doc {
     summary: "Describes this connection.",
-    group: Group::Connection,
+    group: DocGroup::Connection,
     since: "6.2.0",
     complexity: "O(1)",
 };
 
 pub(crate) static LIST: Doc = Doc {
     summary: "Describes the connections of this node.",
-    group: Group::Connection,
+    group: DocGroup::Connection,
     since: "2.4.0",
     complexity: "O(N) in the number of connections",
 };
 
 pub(crate) static NO_EVICT: Doc = Doc {
     summary: "Returns OK and does nothing: connections are never evicted.",
-    group: Group::Connection,
+    group: DocGroup::Connection,
     since: "7.0.0",
     complexity: "O(1)",
 };
 
 pub(crate) static NO_TOUCH: Doc = Doc {
     summary: "Returns OK and does nothing: keys have no access times.",
-    group: Group::Connection,
+    group: DocGroup::Connection,
     since: "7.2.0",
     complexity: "O(1)",
 };
 
 pub(crate) static SETINFO: Doc = Doc {
     summary: "Sets the name or version of the client library, for CLIENT LIST.",
-    group: Group::Connection,
+    group: DocGroup::Connection,
     since: "7.2.0",
     complexity: "O(1)",
 };
 
 pub(crate) static SETNAME: Doc = Doc {
     summary: "Sets the name of this connection.",
-    group: Group::Connection,
+    group: DocGroup::Connection,
     since: "2.6.9",
     complexity: "O(1)",
 };

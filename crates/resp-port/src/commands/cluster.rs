@@ -10,7 +10,7 @@ use std::fmt::Write;
 use base::{ClusterId, NodeId, ShardId};
 use dialect::protocol::arguments::{Args, integer};
 use dialect::protocol::error::SyntaxError;
-use dialect::spec::{Doc, Group};
+use dialect::spec::{Doc, DocGroup};
 use shard_api::{NodeStatus, PeerStatus, ShardStatus};
 use topology::{SLOTS_COUNT, SlotId, slot_of};
 
@@ -20,7 +20,7 @@ use crate::dispatch::slot_keys::SlotQuery;
 use crate::session::HandlerContext;
 
 const fn doc(summary: &'static str, since: &'static str, complexity: &'static str) -> Doc {
-    Doc { summary, group: Group::Cluster, since, complexity }
+    Doc { summary, group: DocGroup::Cluster, since, complexity }
 }
 
 pub(crate) static DOC: Doc =

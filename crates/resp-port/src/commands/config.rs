@@ -9,8 +9,8 @@ use bytes::Bytes;
 use dialect::protocol::arguments::{Args, is_word};
 use dialect::protocol::error::{Echo, SyntaxError};
 use dialect::protocol::setting_error::SettingError;
-use dialect::spec::{Doc, Group};
-use service::number::Number;
+use dialect::spec::{Doc, DocGroup};
+use port_common::number::Number;
 use shard_api::settings::{self, Compatibility, Settings as Shared};
 use streams::glob::{self, Case};
 use streams::limits::{
@@ -24,7 +24,7 @@ use crate::shared::port::PortState;
 
 pub(crate) static DOC: Doc = Doc {
     summary: "Container for commands about settings.",
-    group: Group::Server,
+    group: DocGroup::Server,
     since: "2.0.0",
     complexity: "Depends on the subcommand",
 };
@@ -32,7 +32,7 @@ pub(crate) static DOC: Doc = Doc {
 pub(crate) static GET: Doc = Doc {
     summary: "Returns the settings whose names match a pattern, under the names that Redis gives \
               them.",
-    group: Group::Server,
+    group: DocGroup::Server,
     since: "2.0.0",
     complexity: "O(N) in the number of settings",
 };
@@ -40,14 +40,14 @@ pub(crate) static GET: Doc = Doc {
 pub(crate) static SET: Doc = Doc {
     summary: "Changes settings. Those that decide how streams are stored or described apply to \
               the whole cluster and are permanent; others apply to this node until it restarts.",
-    group: Group::Server,
+    group: DocGroup::Server,
     since: "2.0.0",
     complexity: "O(N) in the number of settings",
 };
 
 pub(crate) static RESETSTAT: Doc = Doc {
     summary: "Sets the counters of INFO to zero at this node.",
-    group: Group::Server,
+    group: DocGroup::Server,
     since: "2.0.0",
     complexity: "O(N) in the number of commands",
 };
@@ -55,7 +55,7 @@ pub(crate) static RESETSTAT: Doc = Doc {
 pub(crate) static REWRITE: Doc = Doc {
     summary: "Returns an error: settings are read from the node's configuration file, which Weir \
               never writes.",
-    group: Group::Server,
+    group: DocGroup::Server,
     since: "2.8.0",
     complexity: "O(1)",
 };

@@ -2,13 +2,13 @@
 
 use dialect::protocol::arguments::Args;
 use dialect::protocol::error::SyntaxError;
-use dialect::spec::{Doc, Group};
+use dialect::spec::{Doc, DocGroup};
 
 use crate::session::HandlerContext;
 
 pub(crate) static HELP_DOC: Doc = Doc {
     summary: "Lists the subcommands.",
-    group: Group::Server,
+    group: DocGroup::Server,
     since: "5.0.0",
     complexity: "O(1)",
 };

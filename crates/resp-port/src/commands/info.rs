@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use dialect::protocol::arguments::{Args, is_word};
 use dialect::protocol::error::SyntaxError;
-use dialect::spec::{Doc, Group};
-use service::metrics::resident_bytes;
+use dialect::spec::{Doc, DocGroup};
+use port_common::metrics::resident_bytes;
 use shard_api::{PeerStatus, ShardStatus};
 
 use crate::address::host_and_port;
@@ -19,14 +19,14 @@ use crate::shared::subscriptions::ChannelKind;
 
 pub(crate) static DOC: Doc = Doc {
     summary: "Returns information and statistics about this node.",
-    group: Group::Server,
+    group: DocGroup::Server,
     since: "1.0.0",
     complexity: "O(1)",
 };
 
 pub(crate) static TIME: Doc = Doc {
     summary: "Returns this node's clock: Unix time in seconds, and microseconds of that second.",
-    group: Group::Server,
+    group: DocGroup::Server,
     since: "2.6.0",
     complexity: "O(1)",
 };

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use dialect::commands::publish;
 use dialect::protocol::arguments::Args;
 use dialect::protocol::error::SyntaxError;
-use dialect::spec::{Doc, Group};
+use dialect::spec::{Doc, DocGroup};
 use streams::glob::{self, Case};
 use streams::scripting::Message;
 
@@ -16,42 +16,42 @@ use crate::shared::subscriptions::ChannelKind;
 
 pub(crate) static SUBSCRIBE: Doc = Doc {
     summary: "Subscribes to channels. Messages arrive from every node.",
-    group: Group::PubSub,
+    group: DocGroup::PubSub,
     since: "2.0.0",
     complexity: "O(log N) in the number of subscriptions, for each channel",
 };
 
 pub(crate) static PSUBSCRIBE: Doc = Doc {
     summary: "Subscribes to all channels that match a pattern.",
-    group: Group::PubSub,
+    group: DocGroup::PubSub,
     since: "2.0.0",
     complexity: "O(log N) in the number of subscriptions, for each pattern",
 };
 
 pub(crate) static SSUBSCRIBE: Doc = Doc {
     summary: "Subscribes to channels of SPUBLISH, which are separate from those of PUBLISH.",
-    group: Group::PubSub,
+    group: DocGroup::PubSub,
     since: "7.0.0",
     complexity: "O(log N) in the number of subscriptions, for each channel",
 };
 
 pub(crate) static UNSUBSCRIBE: Doc = Doc {
     summary: "Ends subscriptions to channels: the given ones, or all.",
-    group: Group::PubSub,
+    group: DocGroup::PubSub,
     since: "2.0.0",
     complexity: "O(log N) in the number of subscriptions, for each channel",
 };
 
 pub(crate) static PUNSUBSCRIBE: Doc = Doc {
     summary: "Ends subscriptions to patterns: the given ones, or all.",
-    group: Group::PubSub,
+    group: DocGroup::PubSub,
     since: "2.0.0",
     complexity: "O(log N) in the number of subscriptions, for each pattern",
 };
 
 pub(crate) static SUNSUBSCRIBE: Doc = Doc {
     summary: "Ends subscriptions of SSUBSCRIBE: the given ones, or all.",
-    group: Group::PubSub,
+    group: DocGroup::PubSub,
     since: "7.0.0",
     complexity: "O(log N) in the number of subscriptions, for each channel",
 };
@@ -59,56 +59,56 @@ pub(crate) static SUNSUBSCRIBE: Doc = Doc {
 pub(crate) static PUBLISH: Doc = Doc {
     summary: "Sends a message to the subscribers of a channel at every connected node. Returns \
               the number of subscribers at this node.",
-    group: Group::PubSub,
+    group: DocGroup::PubSub,
     since: "2.0.0",
     complexity: "O(N) in the number of subscribers and patterns at each node",
 };
 
 pub(crate) static SPUBLISH: Doc = Doc {
     summary: "Sends a message to the subscribers of SSUBSCRIBE at every connected node.",
-    group: Group::PubSub,
+    group: DocGroup::PubSub,
     since: "7.0.0",
     complexity: "O(N) in the number of subscribers at each node",
 };
 
 pub(crate) static PUBSUB: Doc = Doc {
     summary: "Container for commands about subscriptions at this node.",
-    group: Group::PubSub,
+    group: DocGroup::PubSub,
     since: "2.8.0",
     complexity: "Depends on the subcommand",
 };
 
 pub(crate) static CHANNELS: Doc = Doc {
     summary: "Lists the channels with subscribers.",
-    group: Group::PubSub,
+    group: DocGroup::PubSub,
     since: "2.8.0",
     complexity: "O(N) in the number of channels",
 };
 
 pub(crate) static NUMPAT: Doc = Doc {
     summary: "Returns the number of patterns with subscribers.",
-    group: Group::PubSub,
+    group: DocGroup::PubSub,
     since: "2.8.0",
     complexity: "O(N) in the number of patterns",
 };
 
 pub(crate) static NUMSUB: Doc = Doc {
     summary: "Returns the number of subscribers of each channel, without those of patterns.",
-    group: Group::PubSub,
+    group: DocGroup::PubSub,
     since: "2.8.0",
     complexity: "O(N) in the number of given channels",
 };
 
 pub(crate) static SHARDCHANNELS: Doc = Doc {
     summary: "Lists the channels of SSUBSCRIBE with subscribers.",
-    group: Group::PubSub,
+    group: DocGroup::PubSub,
     since: "7.0.0",
     complexity: "O(N) in the number of channels",
 };
 
 pub(crate) static SHARDNUMSUB: Doc = Doc {
     summary: "Returns the number of SSUBSCRIBE subscribers of each channel.",
-    group: Group::PubSub,
+    group: DocGroup::PubSub,
     since: "7.0.0",
     complexity: "O(N) in the number of given channels",
 };

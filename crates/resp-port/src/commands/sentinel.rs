@@ -19,7 +19,7 @@ use std::sync::atomic::Ordering;
 use base::majority_of;
 use dialect::protocol::arguments::Args;
 use dialect::protocol::error::{Echo, SyntaxError};
-use dialect::spec::{Doc, Group};
+use dialect::spec::{Doc, DocGroup};
 use resp::Writer;
 use shard_api::{NodeStatus, PeerStatus};
 
@@ -31,7 +31,7 @@ use crate::shared::options::PortMode;
 use crate::shared::sentinel::{self, is_usable, names};
 
 const fn doc(summary: &'static str, since: &'static str) -> Doc {
-    Doc { summary, group: Group::Sentinel, since, complexity: "O(N) in the number of shards" }
+    Doc { summary, group: DocGroup::Sentinel, since, complexity: "O(N) in the number of shards" }
 }
 
 pub(crate) static DOC: Doc = doc("Container for the questions of Sentinel's clients.", "2.8.4");

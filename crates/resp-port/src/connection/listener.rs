@@ -6,9 +6,9 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use base::Clock;
-use service::descriptors::{ConnectionKind, leaves_reserve};
-use service::metrics;
-use service::threads::Threads;
+use port_common::descriptors::{ConnectionKind, leaves_reserve};
+use port_common::metrics;
+use port_common::threads::Threads;
 use shard_api::Shards;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
@@ -17,7 +17,7 @@ use tokio_util::task::TaskTracker;
 use super::{Connection, Ended};
 use crate::connection::socket::{Socket, keep_alive};
 use crate::limits;
-use crate::session::Session;
+use crate::session::ClientState;
 use crate::shared::clients::Client;
 use crate::shared::counters::Stats;
 use crate::shared::options::{Options, PortMode};
@@ -249,7 +249,7 @@ impl Handle {
         let id = port.clients.next_id();
         let client = Arc::new(Client::new(id, address, local_address, port.now_ms()));
         let registration = Registration::new(Arc::clone(&port), Arc::clone(&client));
-        let session = Session::new(&port, client);
+        let session = ClientState::new(&port, client);
         async move {
             let ended = match opened(opening, &session, &stop).await {
                 Ok(socket) => Connection::new(port, socket, session).run(stop).await,
@@ -282,7 +282,7 @@ impl Handle {
 /// password may stay silent for any time, as those in a pool do.
 async fn opened<S>(
     opening: impl Future<Output = io::Result<S>>,
-    session: &Session,
+    session: &ClientState,
     stop: &CancellationToken,
 ) -> Result<S, Ended> {
     let killed = async {

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use dialect::commands::publish;
-use dialect::spec::Group;
+use dialect::spec::DocGroup;
 use shard_api::Shards;
 use streams::reply::{Entry, Reply};
 
@@ -30,7 +30,7 @@ pub(super) fn publish_later(
     unanswered: impl Iterator<Item = PendingRequest>,
 ) {
     let may_run_scripts =
-        |it: &PendingRequest| it.spec.doc.group == Group::Scripting || it.exec.is_some();
+        |it: &PendingRequest| it.spec.doc.group == DocGroup::Scripting || it.exec.is_some();
     let answers: Vec<_> =
         unanswered.filter(may_run_scripts).map(|it| (it.outcome, it.answer, it.exec)).collect();
     // Without a runtime, the node is ending.

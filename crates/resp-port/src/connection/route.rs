@@ -8,13 +8,13 @@ use base::ShardId;
 use bytes::Bytes;
 use dialect::protocol::entry_size::check_entry_size;
 use dialect::protocol::error::SyntaxError;
-use dialect::spec::Group;
+use dialect::spec::DocGroup;
 use streams::Routing;
 use streams::command::Command;
 use topology::slot_of;
 
 use crate::address::host_and_port;
-use crate::session::Session;
+use crate::session::ClientState;
 use crate::session::placement::{common_placement, placement_of};
 use crate::shared::options::PortMode;
 use crate::shared::port::PortState;
@@ -34,12 +34,12 @@ pub(super) enum Route {
 /// there is a new leader, so that the client sees a delay and no error.
 pub(super) fn route(
     port: &PortState,
-    session: &Session,
+    session: &ClientState,
     row: &Row,
     args: &[Bytes],
 ) -> Result<Route, SyntaxError> {
     match port.options.mode {
-        PortMode::Standalone if row.spec.doc.group == Group::Cluster => {
+        PortMode::Standalone if row.spec.doc.group == DocGroup::Cluster => {
             return Err(SyntaxError::ClusterDisabled);
         }
         PortMode::Standalone => return Ok(Route::Leaders),

@@ -7,8 +7,8 @@ use dialect::commands::publish;
 use dialect::protocol::error::SyntaxError;
 use dialect::protocol::reply::ReplyForm;
 use dialect::spec::Spec;
+use port_common::access::audit;
 use resp::Writer;
-use service::access::audit;
 use streams::command::{Command, Step};
 use streams::reply::{Entry, Reply};
 

@@ -5,7 +5,7 @@ use acl::{Denial, User};
 use bytes::Bytes;
 use dialect::protocol::error::SyntaxError;
 use dialect::spec::Spec;
-use service::access::{CURRENT_WITHIN, audit};
+use port_common::access::{CURRENT_WITHIN, audit};
 use streams::command::Command;
 use tokio::time::Instant;
 

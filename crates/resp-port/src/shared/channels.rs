@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use service::number::Number;
+use port_common::number::Number;
 use shard_api::{BusListener, Notice};
 use streams::event::Event;
 use streams::glob::{self, Case};

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use bytes::Bytes;
 use dialect::spec::Spec;
 use parking_lot::{Mutex, MutexGuard};
-use service::access::audit;
+use port_common::access::audit;
 use tokio_util::sync::CancellationToken;
 
 use super::inbox::{Inbox, PushMessage};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use base::NodeId;
-use service::access::Access;
+use port_common::access::Access;
 
 /// How a port treats keys that other nodes lead. A node has one port of each mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

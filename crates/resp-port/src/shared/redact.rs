@@ -8,8 +8,8 @@ use acl::RuleError;
 use bytes::{Bytes, BytesMut};
 use dialect::protocol::error::SyntaxError;
 use dialect::spec::Spec;
+use port_common::access::audit;
 use resp::{Protocol, Writer};
-use service::access::audit;
 
 use crate::limits;
 

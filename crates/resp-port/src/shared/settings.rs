@@ -1,7 +1,7 @@
 //! What CONFIG SET changes on one node. After a restart the node's configuration file applies
 //! again.
 
-use service::number::Number;
+use port_common::number::Number;
 
 use super::options::Options;
 

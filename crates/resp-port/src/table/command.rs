@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use dialect::protocol::arguments::{Args, is_word};
 use dialect::protocol::error::SyntaxError;
-use dialect::spec::{Doc, Flags, Group, Keys};
+use dialect::spec::{Doc, DocGroup, Flags, Keys};
 use resp::Writer;
 use streams::glob::{self, Case};
 
@@ -13,49 +13,49 @@ use crate::session::HandlerContext;
 
 pub(crate) static DOC: Doc = Doc {
     summary: "Describes all commands.",
-    group: Group::Server,
+    group: DocGroup::Server,
     since: "2.8.13",
     complexity: "O(N) in the number of commands",
 };
 
 pub(crate) static COUNT: Doc = Doc {
     summary: "Returns the number of commands.",
-    group: Group::Server,
+    group: DocGroup::Server,
     since: "2.8.13",
     complexity: "O(1)",
 };
 
 pub(crate) static DOCS: Doc = Doc {
     summary: "Returns documentation about commands.",
-    group: Group::Server,
+    group: DocGroup::Server,
     since: "7.0.0",
     complexity: "O(N) in the number of commands",
 };
 
 pub(crate) static GETKEYS: Doc = Doc {
     summary: "Returns the keys of a request.",
-    group: Group::Server,
+    group: DocGroup::Server,
     since: "2.8.13",
     complexity: "O(N) in the number of arguments",
 };
 
 pub(crate) static GETKEYSANDFLAGS: Doc = Doc {
     summary: "Returns the keys of a request, and how the command uses them.",
-    group: Group::Server,
+    group: DocGroup::Server,
     since: "7.0.0",
     complexity: "O(N) in the number of arguments",
 };
 
 pub(crate) static INFO: Doc = Doc {
     summary: "Returns the arity, flags and key positions of commands.",
-    group: Group::Server,
+    group: DocGroup::Server,
     since: "2.8.13",
     complexity: "O(N) in the number of commands",
 };
 
 pub(crate) static LIST: Doc = Doc {
     summary: "Lists the names of commands.",
-    group: Group::Server,
+    group: DocGroup::Server,
     since: "7.0.0",
     complexity: "O(N) in the number of commands",
 };
@@ -223,7 +223,7 @@ fn flags(row: &Row) -> Vec<&'static str> {
         (blocking, "blocking"),
         (needs_no_shard, "loading"),
         (needs_no_shard, "stale"),
-        (row.spec.doc.group == Group::PubSub, "pubsub"),
+        (row.spec.doc.group == DocGroup::PubSub, "pubsub"),
         (no_auth, "no_auth"),
         (fast, "fast"),
         (matches!(row.spec.keys, Keys::Streams | Keys::Counted { .. }), "movablekeys"),

@@ -21,7 +21,7 @@ use streams::command::{self, Step};
 
 use super::*;
 use crate::dispatch::PendingAnswer;
-use crate::session::Session;
+use crate::session::ClientState;
 use crate::shared::clients::Client;
 use crate::shared::options::{Options, PortMode};
 use crate::shared::port::PortState;
@@ -173,7 +173,7 @@ impl<'a> Checker<'a> {
         let address = self.port.address;
         let client = Arc::new(Client::new(self.port.clients.next_id(), address, address, 0));
         self.port.clients.insert(Arc::clone(&client));
-        let mut session = Session::new(&self.port, Arc::clone(&client));
+        let mut session = ClientState::new(&self.port, Arc::clone(&client));
         session.protocol = protocol;
         let out = Writer::new(written, protocol);
         let done = run(&mut HandlerContext { port: &self.port, session: &mut session, out }, args);

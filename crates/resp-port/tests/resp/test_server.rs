@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use base::{ManualClock, NodeId};
 use node_config::Password;
+use port_common::access::Access;
 use resp_port::{Handle, Options, PortMode, Service};
-use service::access::Access;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 

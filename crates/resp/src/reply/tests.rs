@@ -93,7 +93,7 @@ fn emptied(value: &Value) -> Value {
 
 proptest! {
     #![proptest_config(ProptestConfig {
-        rng_seed: proptest::test_runner::RngSeed::Fixed(extent::seed()),
+        rng_seed: proptest::test_runner::RngSeed::Fixed(test_size::seed()),
         ..ProptestConfig::default()
     })]
 

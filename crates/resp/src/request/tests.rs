@@ -239,7 +239,7 @@ fn noise() -> impl Strategy<Value = Vec<u8>> {
 
 proptest! {
     #![proptest_config(ProptestConfig {
-        rng_seed: proptest::test_runner::RngSeed::Fixed(extent::seed()),
+        rng_seed: proptest::test_runner::RngSeed::Fixed(test_size::seed()),
         ..ProptestConfig::default()
     })]
 

@@ -144,7 +144,7 @@ fn redis_gives_the_results_of_the_cases() {
 #[ignore = "needs Redis"]
 fn redis_gives_the_same_results_for_generated_scripts() {
     let mut servers = Server::all();
-    let scripts_count = extent::of(1_000, 50_000);
+    let scripts_count = test_size::of(1_000, 50_000);
     let mut errors_count = 0;
     for seed in 0..scripts_count {
         let source = generate::script(&mut Random::new(seed));
@@ -159,7 +159,7 @@ fn redis_gives_the_same_results_for_generated_scripts() {
 #[ignore = "needs Redis"]
 fn redis_gives_the_same_results_for_generated_patterns_and_json() {
     let mut servers = Server::all();
-    let scripts_count = extent::of(5_000, 300_000);
+    let scripts_count = test_size::of(5_000, 300_000);
     let mut results_count = 0;
     for seed in 0..scripts_count {
         let source = texts::script(&mut Random::new(seed));

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use node_config::Config;
-use service::metrics::TimedDisk;
-use service::threads::Threads;
+use port_common::metrics::TimedDisk;
+use port_common::threads::Threads;
 use shard_api::Member;
 use shard_api::problem::ProblemBoard;
 use shards::{ArchiveOptions, Driver, Options, Reads, Unset};

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use acl::RuleError;
-use service::access::user_request::{Taken, UserRequest};
-use service::access::{Access, CURRENT_WITHIN, ChangeError, audit};
+use port_common::access::user_request::{Taken, UserRequest};
+use port_common::access::{Access, CURRENT_WITHIN, ChangeError, audit};
 use shard_api::ProposeError;
 
 /// How often the data directory is searched for a request.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use base::{ShardId, TimeoutScale};
-use replication::group::shard::Group;
+use replication::group::shard::RaftGroup;
 use replication::limits::time_on_slowest_line;
 use shard_api::ShardStatus;
 use tokio::time::Instant;
@@ -63,7 +63,7 @@ impl Stalls {
     }
 
     /// Notes a group's positions. Returns the reason for a transfer, if there is one.
-    fn observe(&mut self, group: &Group, storage: &Storage) -> Option<&'static str> {
+    fn observe(&mut self, group: &RaftGroup, storage: &Storage) -> Option<&'static str> {
         let status = group.status(false);
         let ShardStatus { shard, committed_index, synced_index, checkpoint_index, .. } = status;
         let has_entries_after = |index| group.leads() && status.last_index > index;
@@ -93,12 +93,12 @@ impl Stalls {
 }
 
 /// Whether the log entry that a group commits next is so large that it may be in flight for long.
-pub(super) fn has_large_entry_in_flight(storage: &Storage, group: &Group) -> bool {
+pub(super) fn has_large_entry_in_flight(storage: &Storage, group: &RaftGroup) -> bool {
     transit_time(storage, group, &group.status(false)) > STALL
 }
 
 /// Extra time for the log entry that a group commits next, according to its size.
-fn transit_time(storage: &Storage, group: &Group, status: &ShardStatus) -> Duration {
+fn transit_time(storage: &Storage, group: &RaftGroup, status: &ShardStatus) -> Duration {
     let next = status.committed_index + 1;
     if !group.leads() || status.last_index < next {
         return Duration::ZERO;

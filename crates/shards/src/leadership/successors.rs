@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use base::{NodeId, ShardId};
-use replication::group::shard::Group;
+use replication::group::shard::RaftGroup;
 use replication::peers::clock::LeaderClock;
 use replication::peers::router::Router;
 use topology::{Meta, NodeState};
@@ -32,7 +32,7 @@ impl Successors {
     }
 
     /// Voters that are connected, not about to stop, and have almost all log entries.
-    pub(crate) fn caught_up(&self, group: &Group) -> Vec<NodeId> {
+    pub(crate) fn caught_up(&self, group: &RaftGroup) -> Vec<NodeId> {
         let metrics = group.metrics();
         let last = metrics.last_log_index.unwrap_or(0);
         let Some(replication) = &metrics.replication else { return Vec::new() };
@@ -46,7 +46,7 @@ impl Successors {
     }
 
     /// Voters that have caught up, should lead the shard, and whose disks are no reason against it.
-    pub(crate) fn suitable(&self, group: &Group, meta: &Meta) -> Vec<NodeId> {
+    pub(crate) fn suitable(&self, group: &RaftGroup, meta: &Meta) -> Vec<NodeId> {
         let mut voters = self.caught_up(group);
         voters.retain(|it| should_lead(meta, *it, group.shard) && !self.is_too_full(group, *it));
         voters
@@ -54,7 +54,7 @@ impl Successors {
 
     /// The connected voter with the most log entries, among those that accept more. Any other voter
     /// could not become leader, and the attempt would only cost an election.
-    pub(super) fn most_advanced(&self, group: &Group) -> Option<NodeId> {
+    pub(super) fn most_advanced(&self, group: &RaftGroup) -> Option<NodeId> {
         let metrics = group.metrics();
         let replication = metrics.replication.as_ref()?;
         let others = group.voters().into_iter().filter(|voter| self.accepts_entries(*voter));
@@ -66,7 +66,7 @@ impl Successors {
 
     /// Whether a node's disk is a reason for another voter to lead. If no majority has space, appends
     /// are refused whoever leads, and the other reasons decide.
-    pub(super) fn is_too_full(&self, group: &Group, voter: NodeId) -> bool {
+    pub(super) fn is_too_full(&self, group: &RaftGroup, voter: NodeId) -> bool {
         self.gauge.is_full(voter) && self.gauge.majority_has_space(&group.voters())
     }
 
@@ -101,6 +101,6 @@ pub(crate) fn take_turn(candidates: &[NodeId], turn: usize) -> Option<NodeId> {
 }
 
 /// Requests a transfer of a group's leadership. Doesn't wait for the new leader.
-pub(crate) async fn request_transfer(group: &Group, to: NodeId) {
+pub(crate) async fn request_transfer(group: &RaftGroup, to: NodeId) {
     drop(group.raft.trigger().transfer_leader(to.0).await);
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::{NodeId, ShardId};
-use replication::group::shard::Group;
+use replication::group::shard::RaftGroup;
 use replication::peers::clock::LeaderClock;
 use tokio::time::{Instant, sleep, timeout};
 use topology::Meta;
@@ -115,7 +115,7 @@ impl LeaderTransfers {
         }
     }
 
-    fn successor_with_space(&self, group: &Group, meta: &Meta) -> Option<NodeId> {
+    fn successor_with_space(&self, group: &RaftGroup, meta: &Meta) -> Option<NodeId> {
         let shard = group.shard;
         let placement = meta.placements().get(&shard);
         // A voter that is leaving the group would hand the leadership back.
@@ -129,7 +129,7 @@ impl LeaderTransfers {
     }
 
     /// Requests a transfer of a group's leadership, if this node has it.
-    pub(crate) async fn step_down(&self, group: &Group) {
+    pub(crate) async fn step_down(&self, group: &RaftGroup) {
         if group.leads()
             && let Some(to) = self.successors.caught_up(group).first()
         {
@@ -149,7 +149,7 @@ impl LeaderTransfers {
         let began = Instant::now();
         loop {
             let mut led = shards.groups();
-            led.retain(Group::leads);
+            led.retain(RaftGroup::leads);
             if led.is_empty() {
                 return;
             }

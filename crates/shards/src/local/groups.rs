@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use base::{Feature, Format, ShardId};
 use replica::meta::view;
-use replication::group::shard::Group;
+use replication::group::shard::RaftGroup;
 use replication::peers::router::Router;
 use replication::requests::barrier::Reads;
 use replication::requests::routing::Routing;
@@ -59,16 +59,16 @@ impl Groups {
     }
 
     /// A shard's group, if it runs on this node.
-    pub(crate) fn get(&self, shard: ShardId) -> Option<Group> {
+    pub(crate) fn get(&self, shard: ShardId) -> Option<RaftGroup> {
         self.shards()?.group(shard)
     }
 
     /// All running groups, ordered by shard.
-    pub(crate) fn all(&self) -> Vec<Group> {
+    pub(crate) fn all(&self) -> Vec<RaftGroup> {
         self.shards().map(LocalShards::groups).unwrap_or_default()
     }
 
-    pub(crate) fn meta_group(&self) -> Result<Group, Unavailable> {
+    pub(crate) fn meta_group(&self) -> Result<RaftGroup, Unavailable> {
         let shards = self.shards().ok_or(Unavailable::NoCluster)?;
         shards.group(ShardId::META).ok_or(Unavailable::NoMetaGroup)
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::{Feature, Format, NodeId, ShardId};
-use replication::group::shard::Group;
+use replication::group::shard::RaftGroup;
 use replication::peers::router::Router;
 use replication::requests::answer::Answerer;
 use replication::requests::gateway::handle::Request;
@@ -102,7 +102,7 @@ impl Intake {
     }
 
     /// Answers a cold query from this node's replica.
-    async fn fetch_here(&self, group: &Group, query: Query) -> Outcome {
+    async fn fetch_here(&self, group: &RaftGroup, query: Query) -> Outcome {
         let answering = Answerer::unconfirmed(group).fetching(&query);
         match timeout(self.request_timeout, answering).await {
             Ok(Ok(reply)) => self.reply_here(group.shard, query, reply).await,

@@ -16,7 +16,7 @@ use replica::meta::view;
 use replica::repair::archived;
 use replica::state::Replica;
 use replica::{log, repair};
-use replication::group::shard::Group;
+use replication::group::shard::RaftGroup;
 use replication::peers::router::Router;
 use replication::requests::gateway::handle::Handle;
 use replication::requests::shard::Shard;
@@ -376,12 +376,12 @@ impl LocalShards {
         self.by_id.read().get(&shard)?.running.borrow().clone()
     }
 
-    pub(crate) fn group(&self, shard: ShardId) -> Option<Group> {
+    pub(crate) fn group(&self, shard: ShardId) -> Option<RaftGroup> {
         self.shard(shard).map(|shard| shard.group.clone())
     }
 
     /// All running groups, ordered by shard.
-    pub(crate) fn groups(&self) -> Vec<Group> {
+    pub(crate) fn groups(&self) -> Vec<RaftGroup> {
         let group = |local: &Arc<LocalShard>| Some(local.running.borrow().as_ref()?.group.clone());
         self.by_id.read().values().filter_map(group).collect()
     }
@@ -407,7 +407,7 @@ impl LocalShards {
     pub(crate) fn leader(&self, shard: ShardId) -> Option<NodeId> {
         match self.group(shard) {
             Some(group) if group.leads() => Some(self.me),
-            group => Group::leader_or(group.as_ref(), self.router.reported_leader(shard)),
+            group => RaftGroup::leader_or(group.as_ref(), self.router.reported_leader(shard)),
         }
     }
 

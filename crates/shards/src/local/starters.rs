@@ -12,7 +12,7 @@ use replica::machine::OnBroken;
 use replica::machine::data::{Data, EventReceiver};
 use replica::state::Replica;
 use replica::{read_ahead, state_machine};
-use replication::group::shard::{Group, GroupSetup, Times};
+use replication::group::shard::{GroupSetup, RaftGroup, Times};
 use replication::peers::clock::LeaderClock;
 use replication::peers::router::Router;
 use replication::requests::barrier::Barrier;
@@ -149,7 +149,7 @@ impl GroupStarter {
             fatal: self.on_broken.clone(),
             quiet: restarted,
         };
-        let group = Group::start(setup)
+        let group = RaftGroup::start(setup)
             .await
             .map_err(|error| FatalCause::unlocated(NodeError::Untrusted(error.to_string())))?;
         tasks.spawn(state_machine::follow(group.raft.clone(), group.replica.positions()));

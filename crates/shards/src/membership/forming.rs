@@ -19,7 +19,7 @@ use futures::future::join_all;
 use journal::guard::{GuardError, Identity};
 use journal::{Witness, guard};
 use openraft::errors::{InitializeError, RaftError};
-use replication::group::shard::Group;
+use replication::group::shard::RaftGroup;
 use replication::peers::router::Router;
 use replication::peers::router::call::Method;
 use replication::requests::meta;
@@ -359,7 +359,7 @@ impl Formation {
     }
 }
 
-async fn initialize_group(group: &Group, members: &[NodeId]) {
+async fn initialize_group(group: &RaftGroup, members: &[NodeId]) {
     let ids: BTreeSet<u64> = members.iter().map(|member| member.0).collect();
     if group.raft.is_initialized().await.unwrap_or(true) {
         return;

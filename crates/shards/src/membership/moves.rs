@@ -9,7 +9,7 @@ use std::time::Duration;
 use base::planted::{Bug, is_planted};
 use base::{NodeId, ShardId, majority_of};
 use openraft::ChangeMembers;
-use replication::group::shard::Group;
+use replication::group::shard::RaftGroup;
 use replication::peers::router::Router;
 use replication::requests::barrier::confirm_by_heartbeat;
 use shard_api::{AdminError, Unavailable};
@@ -51,7 +51,7 @@ struct GroupMembers {
 
 impl GroupMembers {
     /// The members in effect, and whether they are committed and no change is half done.
-    fn of(group: &Group) -> (Self, bool) {
+    fn of(group: &RaftGroup) -> (Self, bool) {
         let metrics = group.metrics();
         let config = &metrics.membership_config;
         let is_settled = *config == metrics.committed_membership_config
@@ -62,7 +62,7 @@ impl GroupMembers {
     }
 
     /// `None` if the meta group has no opinion.
-    fn wanted(group: &Group, meta: &Meta) -> Option<Self> {
+    fn wanted(group: &RaftGroup, meta: &Meta) -> Option<Self> {
         let present = meta.nodes_that(|state| !state.is_lost());
         let mut voters = match meta.placements().get(&group.shard) {
             Some(placement) => placement.wanted.clone(),
@@ -81,7 +81,7 @@ impl GroupMembers {
 }
 
 /// Whether a group's committed members are the wanted ones.
-pub(super) fn is_in_place(group: &Group, meta: &Meta) -> bool {
+pub(super) fn is_in_place(group: &RaftGroup, meta: &Meta) -> bool {
     let Some(wanted) = GroupMembers::wanted(group, meta) else { return true };
     let (members, is_settled) = GroupMembers::of(group);
     is_settled && members == wanted
@@ -106,7 +106,7 @@ impl Mover {
     }
 
     /// Takes the next step, if this node leads the group.
-    pub(super) async fn step(&self, group: &Group, meta: &Meta) {
+    pub(super) async fn step(&self, group: &RaftGroup, meta: &Meta) {
         let shard = group.shard;
         let Some(term) = group.leading_term() else { return };
         if !should_lead(meta, self.me, shard)
@@ -125,7 +125,7 @@ impl Mover {
     }
 
     /// The voter that should lead in this node's place.
-    fn successor(&self, group: &Group, meta: &Meta) -> Option<NodeId> {
+    fn successor(&self, group: &RaftGroup, meta: &Meta) -> Option<NodeId> {
         let wanted = &meta.placements().get(&group.shard)?.wanted;
         let suitable = self.successors.suitable(group, meta);
         if !suitable.is_empty() || wanted.contains(&self.me) {
@@ -135,7 +135,7 @@ impl Mover {
         self.successors.caught_up(group).into_iter().find(|voter| wanted.contains(voter))
     }
 
-    async fn advance(&self, group: &Group, term: u64) -> Result<(), MoveDelay> {
+    async fn advance(&self, group: &RaftGroup, term: u64) -> Result<(), MoveDelay> {
         // This node has led since before it read the placement. No other leader can therefore have
         // finished a later move, and no later leader will work on an earlier one.
         let meta = self.groups.current_meta().await?;
@@ -165,7 +165,7 @@ impl Mover {
 
     async fn record_moved(
         &self,
-        group: &Group,
+        group: &RaftGroup,
         revision: u64,
         voters: &Nodes,
     ) -> Result<(), MoveDelay> {
@@ -182,7 +182,7 @@ impl Mover {
     /// First adds learners, then exchanges the voters, and at last removes the former ones.
     fn next_change(
         &self,
-        group: &Group,
+        group: &RaftGroup,
         meta: &Meta,
         wanted: &GroupMembers,
     ) -> Result<ChangeMembers<u64, ()>, MoveDelay> {
@@ -220,7 +220,7 @@ impl Mover {
     }
 
     /// The members of `nodes` that are connected and have caught up with this leader, itself included.
-    fn near_among(&self, group: &Group, nodes: &Nodes) -> Nodes {
+    fn near_among(&self, group: &RaftGroup, nodes: &Nodes) -> Nodes {
         let metrics = group.metrics();
         let last = metrics.last_log_index.unwrap_or(0);
         let is_near = |peer: NodeId| {

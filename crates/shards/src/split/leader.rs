@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use base::ShardId;
 use replica::checkpoint;
-use replication::group::shard::Group;
+use replication::group::shard::RaftGroup;
 use replication::peers::router::Router;
 use streams::command::Command;
 use streams::split::{SplitProgress, SplitStep};
@@ -47,7 +47,7 @@ impl<'a> SplitLeader<'a> {
     /// Runs until the split with this number has ended.
     pub(super) async fn run(mut self, number: u64) {
         while let Some(split) = under_way(self.shards, number) {
-            let group = self.shards.group(split.shard).filter(Group::leads);
+            let group = self.shards.group(split.shard).filter(RaftGroup::leads);
             let pause = match group {
                 Some(group) => self.step(&group, split).await,
                 None => IDLE,
@@ -57,7 +57,7 @@ impl<'a> SplitLeader<'a> {
     }
 
     /// Takes the next step if it is due. Returns how long to wait before the one after it.
-    async fn step(&mut self, group: &Group, split: Split) -> Duration {
+    async fn step(&mut self, group: &RaftGroup, split: Split) -> Duration {
         let Split { shard, new, cut, stage, .. } = split;
         match (progress(group, &split), stage) {
             (SplitProgress::NotBegun | SplitProgress::Begun, SplitStage::Cancelling) => {
@@ -99,7 +99,12 @@ impl<'a> SplitLeader<'a> {
     }
 
     /// Whether the voters have reached a stage: all that answer, or a majority for some time.
-    async fn are_voters_ready(&mut self, group: &Group, split: Split, wanted: ForkStage) -> bool {
+    async fn are_voters_ready(
+        &mut self,
+        group: &RaftGroup,
+        split: Split,
+        wanted: ForkStage,
+    ) -> bool {
         let stages = fork::stages(self.groups, self.router, group.voters(), split).await;
         let ready = stages.iter().flatten().filter(|stage| **stage >= wanted).count();
         if 2 * ready <= stages.len() {
@@ -127,7 +132,7 @@ impl<'a> SplitLeader<'a> {
 
     /// Proposes a step, and waits for its reply or for the split to advance. If an earlier leader has
     /// cut the shard, the reply waits for the new map, which only the next step brings.
-    async fn propose(&mut self, group: &Group, split: Split, step: SplitStep) {
+    async fn propose(&mut self, group: &RaftGroup, split: Split, step: SplitStep) {
         self.waits_since = None;
         // The shard may have been cut since the step was chosen.
         let before = progress(group, &split);

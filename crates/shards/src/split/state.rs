@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use replica::fork::ForkStatus;
 use replica::machine::data::Data;
-use replication::group::shard::Group;
+use replication::group::shard::RaftGroup;
 use streams::split::SplitProgress;
 use topology::Split;
 
@@ -22,7 +22,7 @@ pub(super) fn under_way(shards: &LocalShards, number: u64) -> Option<Split> {
 }
 
 /// How far a replica is with a split.
-pub(super) fn progress(group: &Group, split: &Split) -> SplitProgress {
+pub(super) fn progress(group: &RaftGroup, split: &Split) -> SplitProgress {
     group.replica.with(|data: &mut Data| data.state().split_progress(split.number))
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base::{Clock, NodeId, ShardId};
 use replica::machine::data::Data;
-use replication::group::shard::Group;
+use replication::group::shard::RaftGroup;
 use replication::peers::clock::LeaderClock;
 use replication::peers::router::Router;
 use shard_api::settings::LAST_BACKUP;
@@ -99,7 +99,7 @@ impl StatusReader {
     }
 
     /// The status of a replica, with what depends on the time.
-    fn of_replica(&self, group: &Group, is_full: bool) -> ShardStatus {
+    fn of_replica(&self, group: &RaftGroup, is_full: bool) -> ShardStatus {
         let mut status = group.status(is_full);
         if !group.shard.is_meta() {
             let now_ms = self.leader_clock.median_ms();

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use base::NodeId;
-use replication::group::shard::Group;
+use replication::group::shard::RaftGroup;
 use shard_api::LEASE;
 use tokio::time::Instant;
 
@@ -20,7 +20,7 @@ pub(super) struct Leases {
 
 impl Leases {
     /// Returns a time after which no other leader has granted a lease.
-    pub(super) fn observe(&mut self, group: &Group) -> Instant {
+    pub(super) fn observe(&mut self, group: &RaftGroup) -> Instant {
         let now = Instant::now();
         let Some(term) = group.leading_term() else {
             self.leading = None;
@@ -40,7 +40,7 @@ impl Leases {
     }
 
     /// When a node's lease has surely ended.
-    pub(super) fn end(&mut self, group: &Group, of: NodeId) -> Instant {
+    pub(super) fn end(&mut self, group: &RaftGroup, of: NodeId) -> Instant {
         let since = self.observe(group);
         let granted = self.granted.get(&of).map_or(since, |at| since.max(*at));
         granted + LEASE + LEASE / DRIFT_PART

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use parking_lot::Mutex;
 use replica::meta::view;
-use replication::group::shard::Group;
+use replication::group::shard::RaftGroup;
 use replication::peers::router::Router;
 use replication::peers::router::call::{CallError, Method};
 use replication::requests::barrier::confirm_by_heartbeat;
@@ -110,7 +110,7 @@ impl UserSync {
         }
     }
 
-    async fn renew(&self, group: &Group) -> Result<(), Unavailable> {
+    async fn renew(&self, group: &RaftGroup) -> Result<(), Unavailable> {
         let asked = Instant::now();
         let leader = group.leader().ok_or(Unavailable::NoLeader)?;
         let reply = tokio::select! {
@@ -189,7 +189,7 @@ impl UserSync {
     }
 
     /// Returns once every other node has the users, or has lost its lease.
-    async fn spread(&self, group: &Group, meta: &Meta) {
+    async fn spread(&self, group: &RaftGroup, meta: &Meta) {
         self.known.learn(Arc::clone(meta.users()), true);
         let users = Bytes::from(meta.users().encode());
         let mut sends = Vec::new();

@@ -172,7 +172,7 @@ mod tests {
 
     proptest! {
         #![proptest_config(ProptestConfig {
-            rng_seed: proptest::test_runner::RngSeed::Fixed(extent::seed()),
+            rng_seed: proptest::test_runner::RngSeed::Fixed(test_size::seed()),
             ..ProptestConfig::default()
         })]
 

@@ -209,7 +209,7 @@ impl Pair {
 }
 
 fn runs() -> u64 {
-    extent::of(4, 200)
+    test_size::of(4, 200)
 }
 
 #[test]

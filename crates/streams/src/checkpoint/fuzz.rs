@@ -50,5 +50,5 @@ fn fuzz_checkpoints() {
     };
     let corpus: Vec<Vec<u8>> = files.iter().map(bytes_of).collect();
     assert!(corpus.len() > 3);
-    ::fuzz::feed_varied("checkpoints", extent::of(20_000, 100_000), &corpus, check);
+    ::fuzz::feed_varied("checkpoints", test_size::of(20_000, 100_000), &corpus, check);
 }

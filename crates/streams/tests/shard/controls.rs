@@ -91,7 +91,7 @@ fn a_read_that_only_blocks_entries_is_bounded_and_worth_repeating() {
 
 #[test]
 fn a_group_at_the_limit_of_blocked_entries_waits_until_one_leaves() {
-    if !extent::is_long() {
+    if !test_size::is_long() {
         return;
     }
     let mut shard = shard_with("orderby k");

@@ -217,7 +217,7 @@ impl RandomUse {
 fn no_stream_goes_early_none_is_forgotten_and_replicas_agree() {
     let mut deleted_count = 0;
     let mut trimmed_count = 0;
-    for seed in 0..extent::of(20, 2000) {
+    for seed in 0..test_size::of(20, 2000) {
         println!("seed {seed}");
         let mut test = RandomUse::new(seed);
         (0..300).for_each(|_| test.step());

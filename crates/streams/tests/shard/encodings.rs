@@ -35,7 +35,7 @@ fn unhex(text: &str) -> Bytes {
 fn check_golden(name: &str, lines: &[String]) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(name);
     let got = lines.join("\n") + "\n";
-    if extent::updates_files() {
+    if test_size::updates_files() {
         std::fs::write(&path, &got).unwrap();
     }
     let golden = std::fs::read_to_string(&path).unwrap();

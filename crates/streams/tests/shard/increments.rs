@@ -109,7 +109,7 @@ fn restored(from: &mut Stored, rules: Rules) -> Stored {
 #[test]
 fn an_increment_has_the_parts_of_a_full_backup_after_any_commands() {
     let mut receiver = Receiver::default();
-    for seed in 0..extent::of(40, 2000) {
+    for seed in 0..test_size::of(40, 2000) {
         let mut shard = Stored::default();
         shard.state.adopt_rules([Rules::Lenient, Rules::Paged][seed as usize % 2]);
         for steps in Script::new(seed).steps().chunks(20) {
@@ -129,7 +129,7 @@ fn an_increment_has_the_parts_of_a_full_backup_after_any_commands() {
 #[test]
 fn streams_that_look_alike_are_never_mistaken_for_each_other() {
     let mut receiver = Receiver::default();
-    for seed in 0..extent::of(8, 500) {
+    for seed in 0..test_size::of(8, 500) {
         let random = SeededEntropy::new(seed);
         let rules = [Rules::Paged, Rules::Paged, Rules::Strict][seed as usize % 3];
         let mut shard = shard(rules);

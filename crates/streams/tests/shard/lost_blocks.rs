@@ -88,7 +88,7 @@ fn the_leader_foresees_every_block_of_a_damaged_stream_that_a_command_reads() {
     let start = shard();
     let number = lost_blocks(&start, 0, 0).stream;
     let mut read_count = 0;
-    for seed in 0..extent::of(60, 5_000) {
+    for seed in 0..test_size::of(60, 5_000) {
         let random = SeededEntropy::new(seed);
         let mut shard = start.clone();
         for step in 0..40 {

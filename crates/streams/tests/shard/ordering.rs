@@ -275,7 +275,7 @@ impl Test {
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn random_use_of_a_group_with_controls_agrees_with_a_plain_model() {
     let mut blocked_max = 0;
-    for seed in 0..extent::of(25, 3_000) {
+    for seed in 0..test_size::of(25, 3_000) {
         let mut test = Test::new(seed);
         for _ in 0..400 {
             test.step();

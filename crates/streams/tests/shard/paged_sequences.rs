@@ -179,7 +179,7 @@ fn folding_changes_no_reply_no_event_and_no_hash() {
         (alone, stored)
     });
     let given = std::env::var("WEIR_TEST_SEED").ok().and_then(|text| text.parse::<u64>().ok());
-    let count = extent::of(SEQUENCES_SHORT, SEQUENCES_LONG);
+    let count = test_size::of(SEQUENCES_SHORT, SEQUENCES_LONG);
     let mut folded = 0;
     for seed in given.map_or(0..count, |seed| seed..seed + 1) {
         let (alone, stored) = &starts[usize::from(seed % 3 == 0)];

@@ -262,7 +262,7 @@ impl Test {
 
 #[test]
 fn random_use_of_a_group_with_a_policy_agrees_with_a_plain_list() {
-    let seeds = extent::of(60, 5_000);
+    let seeds = test_size::of(60, 5_000);
     for seed in 0..seeds {
         let mut test = Test::new(seed);
         (0..400).for_each(|_| test.step());

@@ -43,7 +43,7 @@ fn damaged(shard: &mut Stored, random: &SeededEntropy) -> Vec<Piece> {
 #[test]
 fn whatever_spans_are_lost_the_rest_is_restored_and_the_loss_is_counted() {
     let mut lost_count = 0;
-    for seed in 0..extent::of(12, 500) {
+    for seed in 0..test_size::of(12, 500) {
         let random = SeededEntropy::new(seed);
         let mut source = shard();
         let count = 10 + random.below(8 * PAGE_BLOCKS);

@@ -385,7 +385,7 @@ fn no_changed_byte_of_a_backup_leads_to_a_fault() {
     let whole = backup();
     let random = SeededEntropy::new(1);
     let mut accepted = 0;
-    for _ in 0..extent::of(40, 20_000) {
+    for _ in 0..test_size::of(40, 20_000) {
         let mut piece = whole.clone();
         let (_, value) = &mut piece.parts[1 + random.below(whole.parts.len() as u64 - 1) as usize];
         let mut bytes = value.to_vec();

@@ -180,7 +180,7 @@ fn scripts_get_the_expected_replies() {
         if got == expected {
             continue;
         }
-        if extent::updates_files() {
+        if test_size::updates_files() {
             std::fs::write(&path, got).unwrap();
             continue;
         }

@@ -69,7 +69,7 @@ fn shrink(mut steps: Vec<Step>) -> Vec<Step> {
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn random_sequences_agree_with_the_model() {
     let given = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
-    let count = extent::of(SEQUENCES_SHORT, SEQUENCES_LONG);
+    let count = test_size::of(SEQUENCES_SHORT, SEQUENCES_LONG);
     let seeds = given("WEIR_TEST_SEED").map_or(0..count, |seed| seed..seed + 1);
     let mut done = 0;
     for seed in seeds {

@@ -148,7 +148,7 @@ fn entries_of(reply: Reply<Entry>) -> Vec<Entry> {
 
 #[test]
 fn every_delivery_keeps_the_policy_and_every_entry_is_accounted_for() {
-    let seeds = extent::of(60, 5_000);
+    let seeds = test_size::of(60, 5_000);
     let mut given_up = 0;
     let mut lost = 0;
     for seed in 0..seeds {

@@ -158,7 +158,7 @@ impl Comparison<'_> {
 fn under_any_limit_a_request_is_whole_or_changes_nothing() {
     let given = std::env::var("WEIR_TEST_SEED").ok().and_then(|text| text.parse::<u64>().ok());
     let mut seen = BTreeSet::new();
-    for seed in given.map_or(0..extent::of(150, 20_000), |seed| seed..seed + 1) {
+    for seed in given.map_or(0..test_size::of(150, 20_000), |seed| seed..seed + 1) {
         println!("WEIR_TEST_SEED={seed}");
         let budgets = if seed % 2 == 0 { TINY } else { ALL_LARGE };
         let mut tight = with(budgets, &Stored::default());

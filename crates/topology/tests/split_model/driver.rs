@@ -261,7 +261,7 @@ fn with(defect: Defect) -> Splits {
 
 #[test]
 fn the_shard_and_the_meta_group_agree_on_every_split() {
-    let splits_max = extent::of(4, 6);
+    let splits_max = test_size::of(4, 6);
     assert_correct("driver", Splits { splits_max, defect: None });
 }
 

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 
 use base::NodeId;
 use futures::Stream;
-use rpc::peer::Frame as WireFrame;
+use peer_proto::peer::Frame as WireFrame;
 use tokio::sync::watch;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 

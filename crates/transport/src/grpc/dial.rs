@@ -9,7 +9,7 @@ use std::time::Duration;
 use base::NodeId;
 use futures::TryFutureExt;
 use hyper_util::rt::TokioIo;
-use rpc::peer::peers_client::PeersClient;
+use peer_proto::peer::peers_client::PeersClient;
 use tls::{Connector, Credentials, Policy};
 use tonic::transport::{Endpoint, Uri};
 

@@ -5,10 +5,10 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::Response;
 use base::{EntryId, Feature, Format};
 use bytes::Bytes;
+use port_common::append::{self, Entries, RequestName};
+use port_common::failure::{CallFailure, Outcome};
+use port_common::rights::Operation;
 use serde_json::json;
-use service::append::{self, Entries, RequestName};
-use service::failure::{CallFailure, Outcome};
-use service::rights::Operation;
 
 use super::response;
 use crate::guard;

@@ -4,12 +4,12 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use base::EntryId;
 use bytes::Bytes;
-use service::backend::Backend;
-use service::entry_json;
-use service::failure::CallFailure;
-use service::limits::ITEMS_MAX;
-use service::range::Cursor;
-use service::rights::Operation;
+use port_common::backend::Backend;
+use port_common::entry_json;
+use port_common::failure::CallFailure;
+use port_common::limits::ITEMS_MAX;
+use port_common::range::Cursor;
+use port_common::rights::Operation;
 
 use super::response;
 use crate::params::{self, Params};

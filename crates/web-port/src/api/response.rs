@@ -2,8 +2,8 @@
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use port_common::failure::{CallFailure, Code};
 use serde_json::{Value, json};
-use service::failure::{CallFailure, Code};
 
 use crate::site::status_of;
 

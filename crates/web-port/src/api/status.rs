@@ -3,8 +3,8 @@
 use axum::http::StatusCode;
 use axum::response::Response;
 use base::NodeId;
+use port_common::metrics::figures::ProblemFigures;
 use serde_json::{Value, json};
-use service::metrics::figures::ProblemFigures;
 use shard_api::{PeerStatus, ShardPlacement};
 
 use super::response;

@@ -11,7 +11,7 @@ mod outcome;
 mod question;
 mod stream;
 
-use service::failure::CallFailure;
+use port_common::failure::CallFailure;
 
 use super::view::routes::Action;
 use super::visit::Visit;

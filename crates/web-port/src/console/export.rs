@@ -7,11 +7,11 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use base::EntryId;
 use futures::stream;
-use service::backend::Backend;
-use service::entry_json;
-use service::failure::CallFailure;
-use service::range::Cursor;
-use service::rights::Operation;
+use port_common::backend::Backend;
+use port_common::entry_json;
+use port_common::failure::CallFailure;
+use port_common::range::Cursor;
+use port_common::rights::Operation;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::scan::Filter;

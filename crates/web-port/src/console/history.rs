@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use base::NodeId;
 use parking_lot::Mutex;
-use service::metrics::LATENCY_BOUNDS;
-use service::metrics::figures::{Figures, ShardFigures};
+use port_common::metrics::LATENCY_BOUNDS;
+use port_common::metrics::figures::{Figures, ShardFigures};
 
 use super::view::chart::WINDOW;
 use crate::site::Site;

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use maud::html;
-use service::access::caller::{CONSOLE, Caller};
+use port_common::access::caller::{CONSOLE, Caller};
 
 use super::sessions::{Credentials, Sessions};
 use super::view::layout::Page;

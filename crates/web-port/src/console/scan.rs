@@ -2,9 +2,9 @@
 
 use base::EntryId;
 use memchr::memmem::Finder;
-use service::backend::Backend;
-use service::failure::CallFailure;
-use service::range::{Cursor, entry_bytes};
+use port_common::backend::Backend;
+use port_common::failure::CallFailure;
+use port_common::range::{Cursor, entry_bytes};
 use streams::{ReadStory, Texts};
 
 use super::view::{fields, names};

@@ -18,9 +18,9 @@ const TOKEN_DIGITS: usize = 48;
 pub(super) type Credentials = (Vec<u8>, Vec<u8>);
 
 #[derive(Default)]
-pub(super) struct Sessions(Mutex<BTreeMap<String, Session>>);
+pub(super) struct Sessions(Mutex<BTreeMap<String, ConsoleSession>>);
 
-struct Session {
+struct ConsoleSession {
     credentials: Credentials,
     began: Duration,
     used: Duration,
@@ -36,7 +36,7 @@ impl Sessions {
             sessions.remove(&oldest.unwrap_or_default());
         }
         let token = base::random_hex(TOKEN_DIGITS);
-        sessions.insert(token.clone(), Session { credentials, began: now, used: now });
+        sessions.insert(token.clone(), ConsoleSession { credentials, began: now, used: now });
         token
     }
 

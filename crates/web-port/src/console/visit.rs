@@ -3,7 +3,7 @@
 use base::{EntryId, Feature};
 use bytes::Bytes;
 use maud::Markup;
-use service::failure::{CallFailure, Code};
+use port_common::failure::{CallFailure, Code};
 
 use super::history::History;
 use super::scan::Filter;

@@ -3,8 +3,8 @@
 use std::io;
 use std::rc::Rc;
 
-use load::{Load, Report, Step, Turn};
 use resp::Value;
+use resp_load::{Load, Report, Step, Turn};
 
 use super::grpc;
 use crate::cli::Login;

@@ -5,7 +5,7 @@ use std::io;
 use bytes::Bytes;
 use resp::Value;
 
-use load::Connection;
+use resp_load::Connection;
 
 /// An entry read from a stream.
 #[derive(Clone, Debug, PartialEq, Eq)]

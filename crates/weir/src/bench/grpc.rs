@@ -3,8 +3,8 @@
 use std::io;
 
 use futures::{Stream, StreamExt};
-use load::{Link, Step};
 use resp::Value;
+use resp_load::{Link, Step};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use weir_client::{Append, Client, EntryId, Error};
 

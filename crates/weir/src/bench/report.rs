@@ -1,6 +1,6 @@
 //! The result of a benchmark: rate, latencies and errors, as text with a histogram or as JSON.
 
-use load::Report;
+use resp_load::Report;
 use serde_json::json;
 
 use crate::out;

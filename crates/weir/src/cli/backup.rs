@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use backup_repository::Location;
 use bytes::Bytes;
 use clap::{ArgGroup, Args, Subcommand, value_parser};
-use repository::Location;
 
 use super::connection::Cluster;
 use super::values;

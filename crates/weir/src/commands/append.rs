@@ -21,8 +21,8 @@ use crate::cli;
 use crate::command_error::CommandError;
 use crate::out;
 use crate::runtime::block_on;
+use port_common::entry_json::Fields;
 use record::Place;
-use service::entry_json::Fields;
 
 pub(crate) fn run(args: &cli::Append) -> Result<(), CommandError> {
     let fields = fields_in_arguments(args)?;

@@ -3,7 +3,7 @@
 use std::io::{self, BufWriter, IsTerminal, Write};
 use std::path::Path;
 
-use backup::{Manifest, ShardWriter};
+use backup_format::{Manifest, ShardWriter};
 use clap::Subcommand;
 use futures::TryStreamExt;
 use weir_client::{Client, Error};
@@ -72,7 +72,7 @@ struct Copier<'a> {
 
 impl Copier<'_> {
     async fn into_pipe(mut self) -> Result<(), CommandError> {
-        backup::write_manifest(io::stdout(), &self.manifest)
+        backup_format::write_manifest(io::stdout(), &self.manifest)
             .map_err(|error| self.cannot_write(&error))?;
         for shard in 0..self.manifest.shards {
             self.copy(shard, || Ok(io::stdout())).await?;

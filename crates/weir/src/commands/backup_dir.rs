@@ -6,9 +6,9 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use backup::Manifest;
+use backup_format::Manifest;
+use backup_repository::Repository;
 use base::{Disk, RealDisk};
-use repository::Repository;
 
 use super::backup_files::{MANIFEST_FILE, repository_without_url};
 use crate::command_error::CommandError;
@@ -77,7 +77,7 @@ impl BackupDir {
     }
 
     pub(super) fn write_manifest(&self, manifest: &Manifest) -> Result<(), CommandError> {
-        let written = self.create().and_then(|file| backup::write_manifest(file, manifest));
+        let written = self.create().and_then(|file| backup_format::write_manifest(file, manifest));
         written.map_err(|error| cannot_write(&self.path, &error))?;
         self.keep(&self.path.join(MANIFEST_FILE))
     }

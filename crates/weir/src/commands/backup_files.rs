@@ -8,10 +8,10 @@ use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
-use backup::{Manifest, Piece, Reader};
+use backup_format::{Manifest, Piece, Reader};
+use backup_repository::{Item, Repository};
 use bytes::Bytes;
 use bytesize::ByteSize;
-use repository::{Item, Repository};
 
 use super::backup_meter::Meter;
 use crate::command_error::CommandError;
@@ -91,14 +91,14 @@ impl Source {
     }
 }
 
-fn failed(path: &Path, error: &backup::Error) -> CommandError {
+fn failed(path: &Path, error: &backup_format::Error) -> CommandError {
     let text = format!(
         "{}: {error}",
         if is_pipe(path) { Path::new("standard input") } else { path }.display()
     );
     match error {
-        backup::Error::Io(_) => CommandError::machine(text),
-        backup::Error::Foreign => CommandError::request(text),
+        backup_format::Error::Io(_) => CommandError::machine(text),
+        backup_format::Error::Foreign => CommandError::request(text),
         _ => CommandError::data(text),
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use backup::{Manifest, Piece};
+use backup_format::{Manifest, Piece};
 use base::{Clock, Entropy, OsEntropy, SystemClock};
 use bytes::Bytes;
 use weir_client::backup as message;

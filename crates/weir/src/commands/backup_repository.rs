@@ -3,12 +3,14 @@
 
 use std::sync::Arc;
 
-use backup::{Manifest, Piece};
+use backup_format::{Manifest, Piece};
+use backup_repository::{
+    Fingerprint, Item, Location, Repository, Reuse, ShardWriter, Source, Writer,
+};
 use base::{ShardId, SystemClock};
 use bytesize::ByteSize;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
-use repository::{Fingerprint, Item, Location, Repository, Reuse, ShardWriter, Source, Writer};
 use shards::StoppedNodes;
 use weir_client::backup::backup_item::Content;
 use weir_client::backup::{BackupIncrementRequest, BackupItem, KNOWN_SPANS_MAX};
@@ -226,7 +228,7 @@ impl Sink<'_> {
         shard.add(items).await.map_err(|error| self.failed(error))
     }
 
-    fn failed(&mut self, error: repository::Error) -> CommandError {
+    fn failed(&mut self, error: backup_repository::Error) -> CommandError {
         self.is_unreachable = error.is_unreachable();
         self.opened.failed(error)
     }

@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use backup::{Manifest, ShardWriter};
+use backup_format::{Manifest, ShardWriter};
 use base::{Clock, Entropy, OsEntropy, RealDisk, ShardId, SlotId, SystemClock};
 use bytes::Bytes;
 use dialect::RedisDialect;
@@ -117,7 +117,7 @@ struct Copier<'a> {
 
 impl Copier<'_> {
     fn write_to_pipe(&mut self) -> Result<(), CommandError> {
-        backup::write_manifest(io::stdout(), &self.manifest)
+        backup_format::write_manifest(io::stdout(), &self.manifest)
             .map_err(|error| cannot_write(Path::new("the output"), &error))?;
         (0..self.nodes.shards_count()).try_for_each(|shard| self.copy(shard, io::stdout()))
     }

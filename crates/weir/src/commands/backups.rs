@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use backup::Manifest;
-use base::OsEntropy;
-use bytesize::ByteSize;
-use repository::{
+use backup_format::Manifest;
+use backup_repository::{
     Backup, Damage, Error, Listing, Location, Loss, Repository, Retention, Source, Swept,
 };
+use base::OsEntropy;
+use bytesize::ByteSize;
 use serde_json::json;
 
 use super::backup_files::{MANIFEST_FILE, began};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use load::Load;
+use resp_load::Load;
 
 use crate::bench::{Appends, report};
 use crate::cli::{Bench, Protocol};

@@ -11,7 +11,7 @@ use crate::cli;
 use crate::command_error::CommandError;
 use crate::out;
 use crate::runtime::block_on;
-use service::entry_json;
+use port_common::entry_json;
 
 pub(crate) fn run(args: &cli::Read) -> Result<(), CommandError> {
     let range = Range {

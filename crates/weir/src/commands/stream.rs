@@ -14,7 +14,7 @@ use crate::cli::stream::Command;
 use crate::cli::values::ms;
 use crate::command_error::CommandError;
 use crate::out::word;
-use service::entry_json::Text;
+use port_common::entry_json::Text;
 
 pub(crate) fn run(command: &Command) -> Result<(), CommandError> {
     match command {

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use port_common::access::UserRequest;
 use serde_json::{Value, json};
-use service::access::UserRequest;
 use weir_client::User;
 
 use super::listing::{self, Row};

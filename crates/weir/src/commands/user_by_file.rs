@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use base::{Clock, RealDisk, SystemClock};
 use journal::guard::{DataLock, GuardError, JOURNAL_DIR};
-use service::access::{UserReply, UserRequest};
+use port_common::access::{UserReply, UserRequest};
 
 use crate::command_error::CommandError;
 

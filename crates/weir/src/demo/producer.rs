@@ -13,7 +13,7 @@ use super::history::{Event, History};
 use super::progress::{COMMITS, FILES, Shared};
 use crate::bench::commands;
 use crate::command_error::CommandError;
-use load::Connection;
+use resp_load::Connection;
 
 /// The minimum duration of the appends, so that there is something to watch.
 const DURATION_MIN: Duration = Duration::from_secs(20);

@@ -9,7 +9,7 @@ use super::progress::{COMMITS, Counts, FILES, Shared};
 use crate::bench::commands;
 use crate::command_error::CommandError;
 use crate::out;
-use load::Connection;
+use resp_load::Connection;
 
 /// The most directories in the table. The others are added up in one row.
 const ROWS_MAX: usize = 15;

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use super::progress::{COMMITS, FILES, GROUP, Shared, WORKERS};
 use crate::bench::commands::{self, Delivered};
 use crate::command_error::CommandError;
-use load::Connection;
+use resp_load::Connection;
 
 /// The most entries in one read.
 const READ_COUNT: usize = 100;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use backup::COLLECTIONS_BYTES_MAX;
+use backup_format::COLLECTIONS_BYTES_MAX;
 use bytes::Bytes;
 
 use super::cursor::PAGE_ITEMS_MAX;

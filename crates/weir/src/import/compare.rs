@@ -9,7 +9,7 @@ use bytes::Bytes;
 use super::cursor::Cursor;
 use super::error::{Cause, Difference, ImportError};
 use super::progress::{Observer, Step};
-use super::reply::{self, Group, Stream};
+use super::reply::{self, GroupPosition, Stream};
 use super::server::Server;
 
 /// Totals of the streams that were compared and are equal.
@@ -66,8 +66,9 @@ pub(super) async fn compare_stream(
         let added = copy.entries_added.unwrap_or(i64::MAX);
         let entries_read = original.entries_read.map(|read| read.min(added));
         let copied = copies[name];
-        let copied = Group { entries_read: copied.entries_read.map(|it| it.min(added)), ..copied };
-        comparison.group(name, Group { entries_read, ..*original }, copied).await?;
+        let copied =
+            GroupPosition { entries_read: copied.entries_read.map(|it| it.min(added)), ..copied };
+        comparison.group(name, GroupPosition { entries_read, ..*original }, copied).await?;
     }
     summary.streams += 1;
     Ok(())
@@ -120,8 +121,8 @@ impl Comparison<'_> {
     async fn group(
         &mut self,
         name: &[u8],
-        original: Group,
-        copy: Group,
+        original: GroupPosition,
+        copy: GroupPosition,
     ) -> Result<(), ImportError> {
         let group = format!("group {}", name.escape_ascii());
         let what = format!("last-delivered-id of {group}");

@@ -6,7 +6,7 @@ use base::EntryId;
 use super::cursor::{Cursor, PAGE_BYTES, PAGE_ITEMS_MAX};
 use super::error::ImportError;
 use super::progress::{Numbered, Observer, REPORTED_ENTRIES, Step};
-use super::reply::{Group, Item, Pending, Stream};
+use super::reply::{GroupPosition, Item, Pending, Stream};
 use super::rules;
 use super::server::{Request, Server, request, word};
 
@@ -151,7 +151,7 @@ impl Copier<'_> {
     async fn set_position(
         &mut self,
         name: &[u8],
-        group: Group,
+        group: GroupPosition,
         exists: bool,
     ) -> Result<(), ImportError> {
         let verb: &[u8] = if exists { b"SETID" } else { b"CREATE" };

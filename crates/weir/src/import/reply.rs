@@ -165,19 +165,19 @@ pub(super) fn stream(value: &Value) -> Result<Stream, Malformed> {
 
 /// The position of a group.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Group {
+pub(super) struct GroupPosition {
     pub(super) last_delivered_id: EntryId,
     /// `None` if the server does not know it.
     pub(super) entries_read: Option<i64>,
 }
 
 /// The groups of a stream by name.
-pub(super) type Groups = BTreeMap<Bytes, Group>;
+pub(super) type Groups = BTreeMap<Bytes, GroupPosition>;
 
 pub(super) fn groups(value: &Value) -> Result<Groups, Malformed> {
     let mut groups = Groups::new();
     for row in items(value)? {
-        let group = Group {
+        let group = GroupPosition {
             last_delivered_id: id(required(row, "last-delivered-id")?)?,
             entries_read: field(row, "entries-read").map(integer).transpose()?,
         };

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use base::EntryId;
 use bytes::Bytes;
-use load::Connection;
 use resp::Value;
+use resp_load::Connection;
 use tls::Connector;
 
 use super::cursor::PAGE_ITEMS_MAX;

@@ -4,8 +4,8 @@
 use std::rc::Rc;
 
 use base::{Entropy, SeededEntropy};
-use load::{Step, Turn};
 use resp::Value;
+use resp_load::{Step, Turn};
 
 /// The bytes of values in a batch, which is sent in one write.
 const BATCH_BYTES: usize = 256 << 10;

@@ -15,9 +15,9 @@ use tests::bucket::proxy::{Fate, Proxy};
 use tests::bucket::{Bucket, URL, point_at};
 use tests::client::{Client, texts};
 use tests::cluster::{Cluster, Deployment, Options, weir_command};
-use tests::extent;
 use tests::patience::HANG_LIMIT;
 use tests::program::Program;
+use tests::test_size;
 
 use super::client;
 use crate::released::SECOND;
@@ -81,7 +81,7 @@ fn a_second_backup_reads_and_sends_what_is_new() {
     const ROOM: u64 = 1_200_000;
     let Some(bucket) = Bucket::start().unwrap() else { return };
     let deployment = Deployment::start(1, "--shards 2").unwrap();
-    let history = extent::of(12_000_000, 1_000_000_000);
+    let history = test_size::of(12_000_000, 1_000_000_000);
     let back_up =
         |options| measure(&deployment, &bucket, &format!("backup {URL} {options}")).unwrap();
     append(&deployment, 1, history).unwrap();
@@ -260,13 +260,13 @@ fn change(client: &mut Client, random: &SeededEntropy) {
 
 #[test]
 fn each_backup_of_two_clusters_in_one_repository_restores_the_state_of_its_time() {
-    let seed = extent::seed();
+    let seed = test_size::seed();
     let random = SeededEntropy::new(seed);
     let clusters =
         [1, 2].map(|shards| Deployment::start(1, &format!("--shards {shards}")).unwrap());
     let url = directory(&clusters[0]);
     let mut saved = Vec::new();
-    for round in 0..extent::of(8, 200) {
+    for round in 0..test_size::of(8, 200) {
         let cluster = &clusters[round % 2];
         let mut client = client(cluster);
         client.ask("CONFIG SET stream-node-max-entries 1");

@@ -6,7 +6,7 @@ use std::process::Output;
 use base::{Entropy, SeededEntropy};
 use tests::client::Client;
 use tests::cluster::Deployment;
-use tests::extent;
+use tests::test_size;
 
 use super::buckets::{directory, name_in};
 use super::client;
@@ -95,14 +95,14 @@ fn run(deployment: &Deployment, line: &str) -> (i32, String) {
 
 #[test]
 fn a_restore_harms_nothing_names_each_difference_and_does_what_its_dry_run_says() {
-    let seed = extent::seed();
+    let seed = test_size::seed();
     let random = SeededEntropy::new(seed);
     let source = Deployment::start(1, "--shards 2").unwrap();
     let target = Deployment::start(1, "--shards 3").unwrap();
     let url = directory(&source);
     let mut from = client(&source);
     let mut into = client(&target);
-    for round in 0..extent::of(20, 1000) {
+    for round in 0..test_size::of(20, 1000) {
         fill(&mut from, &random, 4 * TIGHT);
         fill(&mut into, &random, TIGHT);
         let saved = contents(&mut from);

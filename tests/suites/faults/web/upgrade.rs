@@ -3,7 +3,7 @@
 use anyhow::ensure;
 use tests::cluster::{Cluster, edit, weir};
 use tests::patience::HANG_LIMIT;
-use tests::{extent, wait};
+use tests::{test_size, wait};
 
 use super::{ENABLED, curl};
 use crate::released::{SECOND, Stored};
@@ -29,7 +29,7 @@ fn the_console_opens_during_an_upgrade_and_is_complete_after_it() {
     let stored = Stored::unpack(SECOND);
     let mut cluster = stored.cluster();
     edit(&cluster.nodes[0].file, |text| format!("{text}{ENABLED}")).unwrap();
-    let released = extent::is_long().then(|| SECOND.program());
+    let released = test_size::is_long().then(|| SECOND.program());
     if let Some(program) = &released {
         cluster.nodes[1..].iter_mut().for_each(|node| node.set_program(program.clone()));
     }

@@ -163,7 +163,7 @@ fn command(by: &dyn Entropy, now_ms: u64) -> Command {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn evictions_checkpoints_and_reloads_change_neither_replies_nor_hash() {
-    let rounds = extent::of(20, 400);
+    let rounds = test_size::of(20, 400);
     for seed in 0..rounds {
         let by = SeededEntropy::new(seed);
         let mut plain = data(&Memory::new(), usize::MAX);

@@ -5,9 +5,9 @@
 use ::fuzz::feed_varied;
 use base::ManualClock;
 use bytes::Bytes;
+use peer_proto::peer::Frame as WireFrame;
 use prost::Message as _;
 use replica::runtime::types::{LeaderId, Vote, encode_vote, log_id};
-use rpc::peer::Frame as WireFrame;
 use transport::frames;
 
 use super::*;

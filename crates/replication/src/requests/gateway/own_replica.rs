@@ -9,7 +9,7 @@ use streams::command::Stamp;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
 
-use crate::group::shard::Group;
+use crate::group::shard::RaftGroup;
 use crate::requests::answer::Answerer;
 use crate::requests::queued::{Caller, Follower, Queries, RequestError};
 use crate::requests::shard::Shard;
@@ -28,7 +28,7 @@ const APPLY_TIMEOUT: Duration = Duration::from_millis(20);
 /// replies are probably above [`LARGE_BYTES`].
 pub(super) fn describe(
     node: NodeId,
-    group: &Group,
+    group: &RaftGroup,
     queries: &[Query],
     expects_large: bool,
 ) -> Option<Follower> {
@@ -45,7 +45,7 @@ pub(super) fn describe(
 
 /// Waits until a follower has applied the log entry at `index`. Fails if that takes too long, or if
 /// its replica is being replaced or deleted.
-pub(super) async fn await_applied(group: &Group, index: u64) -> Result<(), RequestError> {
+pub(super) async fn await_applied(group: &RaftGroup, index: u64) -> Result<(), RequestError> {
     let is_applied = || group.replica.applied().is_some_and(|applied| applied.index >= index);
     if !is_applied() {
         let wait = group.raft.wait(None);

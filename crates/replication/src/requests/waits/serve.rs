@@ -20,7 +20,7 @@ use streams::reply::Reply;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-use crate::group::shard::Group;
+use crate::group::shard::RaftGroup;
 use crate::peers::clock::LeaderClock;
 use crate::peers::router::Router;
 use crate::peers::router::call::Responder;
@@ -73,7 +73,7 @@ pub struct WaitRequest {
 }
 
 /// The state of a node that has waits here.
-struct Session {
+struct WaitingNode {
     epoch: u64,
     poll: Option<(ReplyTo, Instant)>,
     woken: Woken,
@@ -101,11 +101,11 @@ struct ProposedRead {
 
 /// The waits on a shard, and the nodes that they belong to.
 struct Waits {
-    group: Group,
+    group: RaftGroup,
     clock: Arc<LeaderClock>,
     router: Arc<Router>,
     registry: Registry,
-    sessions: BTreeMap<NodeId, Session>,
+    sessions: BTreeMap<NodeId, WaitingNode>,
     /// The reads that have not been proposed. Each belongs to the current session of its node.
     standing: BTreeMap<WaitId, (Ticket, CommandRun)>,
     wants_events: Arc<AtomicBool>,
@@ -167,7 +167,7 @@ pub struct WaitServer {
 }
 
 impl WaitServer {
-    pub fn new(group: Group, clock: Arc<LeaderClock>, router: Arc<Router>) -> Self {
+    pub fn new(group: RaftGroup, clock: Arc<LeaderClock>, router: Arc<Router>) -> Self {
         let (outcome_sender, outcomes) = mpsc::unbounded_channel();
         let waits = Waits {
             group,
@@ -249,7 +249,7 @@ impl Waits {
     fn update(&mut self, from: NodeId, update: Update) -> WaitReply {
         if update.first {
             self.forget(from);
-            let session = Session {
+            let session = WaitingNode {
                 epoch: update.epoch,
                 poll: None,
                 woken: Woken::default(),
@@ -300,7 +300,7 @@ impl Waits {
     }
 
     /// The session of a node, if it has this epoch. Also renews the session.
-    fn session(&mut self, node: NodeId, epoch: u64) -> Option<&mut Session> {
+    fn session(&mut self, node: NodeId, epoch: u64) -> Option<&mut WaitingNode> {
         let connection = self.connection_of(node);
         let session = self.sessions.get_mut(&node).filter(|session| session.epoch == epoch)?;
         session.connection = connection;
@@ -454,7 +454,7 @@ impl Waits {
         let registry = &mut self.registry;
         let now_ms = self.clock.stamp().now_ms;
         self.group.replica.with::<Data, _>(|data| registry.time_passed(data.state(), now_ms));
-        let is_gone = |session: &Session| session.last_message.elapsed() > SESSION_KEPT;
+        let is_gone = |session: &WaitingNode| session.last_message.elapsed() > SESSION_KEPT;
         let gone: Vec<NodeId> =
             self.sessions.iter().filter(|(_, one)| is_gone(one)).map(|(node, _)| *node).collect();
         gone.into_iter().for_each(|node| self.forget(node));

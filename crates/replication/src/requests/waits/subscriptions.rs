@@ -153,7 +153,7 @@ impl Subscriptions {
                 }
                 change = self.setup.route.changed() => match change {
                     Change::Leader => {}
-                    Change::Group => self.restart(),
+                    Change::RaftGroup => self.restart(),
                     Change::End => return,
                 },
                 Ok(()) = shards.changed() => {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use dialect::protocol::arguments::is_word;
 use dialect::protocol::error::{Echo, SyntaxError};
-use service::access::Access;
+use port_common::access::Access;
 
 use crate::shared::clients::{Client, ClientKind};
 

@@ -134,7 +134,7 @@ fn check(edition: Edition, name: &str) {
         writeln!(now, "> {request}\n{} #{hash}", shown(&value)).unwrap();
     }
     assert!(unsampled.is_empty(), "add requests to {}: {unsampled:?}", file.display());
-    if extent::updates_files() {
+    if test_size::updates_files() {
         return std::fs::write(&file, now).unwrap();
     }
     let advice =

@@ -76,7 +76,7 @@ fn count(runs: impl Iterator<Item = Found>) -> [usize; 4] {
 }
 
 fn trials() -> u64 {
-    extent::of(40, 1_000)
+    test_size::of(40, 1_000)
 }
 
 #[test]

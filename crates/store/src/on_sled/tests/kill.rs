@@ -13,7 +13,7 @@ const KEYS: u64 = 40;
 const SHRINK_STEPS: usize = 6;
 
 fn rounds() -> u64 {
-    extent::of(4, 100)
+    test_size::of(4, 100)
 }
 
 /// The value that checkpoint `number` writes to the key, if any.

@@ -89,7 +89,7 @@ fn assert_small(store: &Sled, live_bytes: u64) {
 fn copies_change_nothing_that_checkpoints_pins_or_restarts_show() {
     let mut swaps = 0;
     let mut follows = 0;
-    for seed in 2_000..2_000 + extent::of(3, 200) {
+    for seed in 2_000..2_000 + test_size::of(3, 200) {
         let mut pair = Pair::new(seed);
         for _ in 0..300 {
             pair.step();
@@ -161,7 +161,7 @@ fn the_copy_follows_checkpoints_on_both_sides_of_its_position() {
 
 #[test]
 fn a_store_that_is_being_emptied_leaves_orphans_and_is_copied_once_at_the_end() {
-    for parts in [160, extent::of(640, 16_000)] {
+    for parts in [160, test_size::of(640, 16_000)] {
         let place = Place::new();
         let mut store = place.open();
         add(&store, 0..parts);
@@ -360,7 +360,7 @@ fn the_file_is_bounded_by_what_lives_however_long_the_churn() {
     let store = place.open();
     add(&store, 0..KEPT);
     let mut first = 0;
-    for round in 0..extent::of(30, 3_000) {
+    for round in 0..test_size::of(30, 3_000) {
         // Now and then a backlog builds up, and drains.
         let added = if round % 10 == 3 { 200 } else { 8 };
         add(&store, first + KEPT..first + KEPT + added);

@@ -218,7 +218,7 @@ impl Test {
 
 #[test]
 fn random_sequences_agree_with_a_plain_list() {
-    for seed in 0..extent::of(8, 5000) {
+    for seed in 0..test_size::of(8, 5000) {
         println!("seed {seed}");
         let mut test = Test::new(seed);
         (0..STEPS).for_each(|step| test.step(step < STEPS / 2));

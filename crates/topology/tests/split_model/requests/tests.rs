@@ -14,7 +14,7 @@ fn one_split(commands: usize, expiries_max: u8) -> Setup {
 
 /// The bounds for two splits, which have many more states than one.
 fn two_splits(owners: [usize; KEYS], splits: &'static [Split]) -> Setup {
-    let commands = extent::of(vec![&[A | B][..], &[B]], vec![ANY; 2]);
+    let commands = test_size::of(vec![&[A | B][..], &[B]], vec![ANY; 2]);
     Setup { owners, splits, commands, expiries_max: 1, defect: None }
 }
 
@@ -31,7 +31,7 @@ fn with(defect: Defect) -> Setup {
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn commands_are_applied_once_and_in_order_across_a_split() {
     assert_correct("one split, two commands", one_split(2, 2));
-    let commands = extent::of(vec![&[A | B][..], &[A], &[B]], vec![ANY; 3]);
+    let commands = test_size::of(vec![&[A | B][..], &[A], &[B]], vec![ANY; 3]);
     assert_correct("one split, three commands", Setup { commands, ..one_split(3, 1) });
 }
 

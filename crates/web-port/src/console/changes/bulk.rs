@@ -4,10 +4,10 @@
 use base::EntryId;
 use bytes::Bytes;
 use maud::html;
-use service::backend::Backend;
-use service::failure::CallFailure;
-use service::range::Cursor;
-use service::rights::Operation;
+use port_common::backend::Backend;
+use port_common::failure::CallFailure;
+use port_common::range::Cursor;
+use port_common::rights::Operation;
 use streams::command::Command;
 use streams::limits::REDRIVE_ENTRIES_MAX;
 use streams::{ReadStory, Texts};

@@ -1,9 +1,9 @@
 //! `Change`: an action that is one command. If it has a question, it waits for the answer.
 
-use service::backend::Backend;
-use service::failure::CallFailure;
-use service::permit::Permit;
-use service::rights::{Operation, Step};
+use port_common::backend::Backend;
+use port_common::failure::CallFailure;
+use port_common::permit::Permit;
+use port_common::rights::{Operation, Step};
 use streams::command::Command;
 
 use super::outcome::{self, Tally};

@@ -1,8 +1,8 @@
 //! The changes of the defaults by key prefix.
 
-use service::failure::CallFailure;
-use service::permit::Permit;
-use service::rights::{Operation, Step};
+use port_common::failure::CallFailure;
+use port_common::permit::Permit;
+use port_common::rights::{Operation, Step};
 use shard_api::defaults::DefaultsChange;
 use streams::defaults::PrefixDefaults;
 use streams::policy::Retention;

@@ -1,11 +1,11 @@
 //! The changes of single entries and dead letters.
 
 use bytes::Bytes;
-use service::append::{self, Entries, RequestName};
-use service::backend::Backend;
-use service::failure::{CallFailure, Code, Outcome};
-use service::limits::ITEMS_MAX;
-use service::rights::Operation;
+use port_common::append::{self, Entries, RequestName};
+use port_common::backend::Backend;
+use port_common::failure::{CallFailure, Code, Outcome};
+use port_common::limits::ITEMS_MAX;
+use port_common::rights::Operation;
 use streams::Texts;
 use streams::command::Command;
 use streams::limits::REDRIVE_ENTRIES_MAX;

@@ -2,8 +2,8 @@
 
 use base::EntryId;
 use bytes::Bytes;
-use service::checks;
-use service::failure::CallFailure;
+use port_common::checks;
+use port_common::failure::CallFailure;
 
 use crate::console::view::{names, units};
 use crate::console::visit::Visit;

@@ -2,10 +2,10 @@
 
 use base::EntryId;
 use bytes::Bytes;
-use service::checks::{self, StatedControls, StatedPolicy};
-use service::failure::{CallFailure, Code};
-use service::limits::ITEMS_MAX;
-use service::rights::Operation;
+use port_common::checks::{self, StatedControls, StatedPolicy};
+use port_common::failure::{CallFailure, Code};
+use port_common::limits::ITEMS_MAX;
+use port_common::rights::Operation;
 use streams::command::{Command, GroupStart, Nack, NackMode};
 use streams::controls::Pause;
 use streams::policy::Policy;

@@ -1,10 +1,10 @@
 //! The changes of a node.
 
 use base::NodeId;
-use service::failure::CallFailure;
-use service::members::NodeMembers;
-use service::permit::Permit;
-use service::rights::Operation;
+use port_common::failure::CallFailure;
+use port_common::members::NodeMembers;
+use port_common::permit::Permit;
+use port_common::rights::Operation;
 use shard_api::MemberChange;
 
 use super::change::Next;

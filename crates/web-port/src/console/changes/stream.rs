@@ -2,8 +2,8 @@
 
 use base::EntryId;
 use bytes::Bytes;
-use service::failure::{CallFailure, Code};
-use service::rights::Operation;
+use port_common::failure::{CallFailure, Code};
+use port_common::rights::Operation;
 use streams::Texts;
 use streams::command::{Add, Command, GroupStart, Keep, References, Trim};
 use streams::policy::Retention;

@@ -2,9 +2,9 @@
 
 use base::{NodeId, ShardId};
 use maud::{Markup, html};
-use service::metrics::figures::{Figures, ShardFigures};
-use service::metrics::last_backup_s;
-use service::rights::Operation;
+use port_common::metrics::figures::{Figures, ShardFigures};
+use port_common::metrics::last_backup_s;
+use port_common::rights::Operation;
 use shard_api::{NodeState, NodeStatus, PeerStatus, ShardPlacement, SplitStage, Zone};
 
 use crate::console::history::Nodes;

@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use base::EntryId;
 use bytes::Bytes;
 use maud::{Markup, html};
-use service::backend::Backend;
-use service::failure::CallFailure;
-use service::metrics::figures::GroupFigures;
-use service::range::Cursor;
-use service::rights::Operation;
+use port_common::backend::Backend;
+use port_common::failure::CallFailure;
+use port_common::metrics::figures::GroupFigures;
+use port_common::range::Cursor;
+use port_common::rights::Operation;
 use streams::{ReadStory, Texts};
 
 use super::entry::may_redrive;

@@ -1,8 +1,8 @@
 //! The defaults by key prefix.
 
 use maud::{Markup, html};
-use service::failure::CallFailure;
-use service::rights::Operation;
+use port_common::failure::CallFailure;
+use port_common::rights::Operation;
 use streams::defaults::PrefixDefaults;
 use streams::policy::Retention;
 

@@ -4,9 +4,9 @@ use acl::Object;
 use base::EntryId;
 use bytes::Bytes;
 use maud::{Markup, html};
-use service::failure::CallFailure;
-use service::range::Cursor;
-use service::rights::{self, Operation};
+use port_common::failure::CallFailure;
+use port_common::range::Cursor;
+use port_common::rights::{self, Operation};
 use streams::reply::GroupStatus;
 use streams::{ReadStory, Texts};
 

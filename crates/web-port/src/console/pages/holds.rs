@@ -4,9 +4,9 @@
 use base::EntryId;
 use bytes::Bytes;
 use maud::{Markup, html};
-use service::failure::CallFailure;
-use service::metrics::reached_pending_max;
-use service::rights::Operation;
+use port_common::failure::CallFailure;
+use port_common::metrics::reached_pending_max;
+use port_common::rights::Operation;
 use streams::Texts;
 use streams::controls::{BlockingKey, Holds, Pause};
 use streams::limits::{HOLDS_VALUE_BYTES_MAX, ORDER_BLOCKED_MAX};

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use base::Feature;
 use maud::{Markup, html};
-use service::metrics::figures::{GroupFigures, ProblemFigures};
-use service::rights::Operation;
+use port_common::metrics::figures::{GroupFigures, ProblemFigures};
+use port_common::rights::Operation;
 use shard_api::NodeStatus;
 use shard_api::problem::Diagnosis;
 

@@ -3,8 +3,8 @@
 use base::Feature;
 use bytes::Bytes;
 use maud::{Markup, html};
-use service::failure::CallFailure;
-use service::rights::Operation;
+use port_common::failure::CallFailure;
+use port_common::rights::Operation;
 use streams::schedule::{Scheduled, ScheduledPage};
 
 use crate::console::view::layout::Page;

@@ -3,9 +3,9 @@
 use base::{EntryId, Feature};
 use bytes::Bytes;
 use maud::{Markup, html};
-use service::failure::CallFailure;
-use service::range::Cursor;
-use service::rights::Operation;
+use port_common::failure::CallFailure;
+use port_common::range::Cursor;
+use port_common::rights::Operation;
 use streams::Texts;
 use streams::policy::Retention;
 use streams::reply::{GroupStatus, StreamStatus};

@@ -3,8 +3,8 @@
 use base::{EntryId, Feature};
 use futures::{StreamExt, stream};
 use maud::{Markup, html};
-use service::failure::CallFailure;
-use service::rights::Operation;
+use port_common::failure::CallFailure;
+use port_common::rights::Operation;
 use streams::reply::StreamStatus;
 
 use super::stream::oldest_id;

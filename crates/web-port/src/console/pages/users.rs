@@ -1,8 +1,8 @@
 //! The users and their rights.
 
 use maud::{Markup, html};
-use service::failure::CallFailure;
-use service::rights::Operation;
+use port_common::failure::CallFailure;
+use port_common::rights::Operation;
 
 use crate::console::view::layout::Page;
 use crate::console::view::routes::View;

@@ -1,8 +1,8 @@
 //! The parts that pages are made of.
 
 use maud::{Markup, html};
-use service::failure::{CallFailure, Outcome};
-use service::metrics::figures::ProblemFigures;
+use port_common::failure::{CallFailure, Outcome};
+use port_common::metrics::figures::ProblemFigures;
 
 use super::link::Link;
 use super::names;

@@ -4,7 +4,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use base::EntryId;
 use bytesize::ByteSize;
-use service::failure::CallFailure;
+use port_common::failure::CallFailure;
 use streams::schedule::When;
 
 use crate::params::{self, invalid};

@@ -8,7 +8,7 @@ use crate::cli;
 use crate::command_error::CommandError;
 use crate::commands::cluster;
 use crate::out;
-use service::entry_json::Fields;
+use port_common::entry_json::Fields;
 
 /// Appends the entry of the arguments, or else those of stdin, and prints their ids.
 pub(super) async fn run(

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use service::entry_json::WithoutPosition;
+use port_common::entry_json::WithoutPosition;
 
 /// The first invalid line of the input.
 #[derive(Debug, thiserror::Error)]

@@ -15,7 +15,7 @@ use super::json::Json;
 use super::record::{Place, Record, Records};
 use crate::cli;
 use crate::command_error::CommandError;
-use service::entry_json::Fields;
+use port_common::entry_json::Fields;
 
 /// The most entries that are read ahead of the appends.
 const AHEAD: usize = 1024;

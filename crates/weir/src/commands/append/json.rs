@@ -12,7 +12,7 @@ use weir_client::EntryId;
 use super::error::ENTRY_BYTES_MAX;
 use super::error::{Flaw, InputError, InvalidObject, Misplaced};
 use super::record::{Place, Record, Records};
-use service::entry_json::{self, Parsed, WithoutPosition};
+use port_common::entry_json::{self, Parsed, WithoutPosition};
 
 /// JSON input in one of the three forms.
 pub(super) struct Json<R> {

@@ -12,7 +12,7 @@ use crate::cli;
 use crate::command_error::CommandError;
 use crate::commands::cluster;
 use crate::out::{self, word};
-use service::entry_json::Fields;
+use port_common::entry_json::Fields;
 
 /// Schedules the entry of the arguments, or else those of stdin.
 pub(super) async fn run(

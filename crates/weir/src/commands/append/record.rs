@@ -5,7 +5,7 @@ use std::fmt;
 use weir_client::EntryId;
 
 use super::error::InputError;
-use service::entry_json::Fields;
+use port_common::entry_json::Fields;
 
 /// The place of an entry in the input, for error messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use crate::cli::group as cli;
 use crate::cli::values::ms;
 use crate::commands::listing::{self, Row, duration};
 use crate::out::{self, word};
-use service::entry_json::Text;
+use port_common::entry_json::Text;
 
 pub(super) async fn pause(group: ConsumerGroup, args: &cli::Pause) -> Result<(), Error> {
     let pause = args.duration.map_or(Pause::UntilResumed, Pause::For);

@@ -8,7 +8,7 @@ use super::holds::{pause_left_ms, pause_text};
 use crate::cli::values::ms;
 use crate::commands::listing::{Row, duration, or_dash};
 use crate::out::word;
-use service::entry_json::Text;
+use port_common::entry_json::Text;
 
 /// The delivery count of a rejected entry that no dead-letter stream took.
 const REJECTED: u64 = i64::MAX.unsigned_abs();

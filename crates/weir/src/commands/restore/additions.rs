@@ -1,7 +1,7 @@
 //! Compares the users, settings and defaults of a backup with those of a cluster. Pure. None that the
 //! cluster has is ever replaced.
 
-use backup::Manifest;
+use backup_format::Manifest;
 use bytes::Bytes;
 use weir_client::backup::{ClusterData, Part, Setting};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use repository::Backup;
+use backup_repository::Backup;
 
 use super::target::Past;
 use crate::out::word;
@@ -119,8 +119,8 @@ fn check_against(newest: &Backup, earlier: &[&Backup]) -> Result<Option<String>,
 
 #[cfg(test)]
 mod tests {
-    use backup::Manifest;
-    use repository::Totals;
+    use backup_format::Manifest;
+    use backup_repository::Totals;
     use weir_client::backup::RestoreRecord;
 
     use super::super::target::number_of;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use backup::Outline;
+use backup_format::Outline;
 use base::EntryId;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use backup::{Manifest, Piece};
+use backup_format::{Manifest, Piece};
+use backup_repository::{Backup, Reader, Spans};
 use bytes::Bytes;
-use repository::{Backup, Reader, Spans};
 
 use super::choice::{Wish, choose, may_have};
 use super::target::{Past, Target};
@@ -88,7 +88,7 @@ impl Origin {
             }
         };
         out::note(format!("reading the backup {}", backup.name));
-        if backup.source == repository::Source::Partial {
+        if backup.source == backup_repository::Source::Partial {
             out::note("it is from stopped nodes, and may lack data");
         }
         if target.is_some_and(|it| !it.is_related_to(&backup.manifest)) && !args.stream.is_empty() {

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use backup::Outline;
+use backup_format::Outline;
 use bytes::Bytes;
 use shard_api::defaults::DefaultsChange;
 use weir_client::{Defaults, Retention};

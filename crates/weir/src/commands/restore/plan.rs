@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use backup::{Manifest, Outline, Salvage};
+use backup_format::{Manifest, Outline, Salvage};
 use base::{Clock, SystemClock};
 use bytes::Bytes;
 use futures::future::try_join_all;

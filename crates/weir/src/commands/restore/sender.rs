@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use backup::{Outline, Piece};
+use backup_format::{Outline, Piece};
 use base::{Entropy, OsEntropy};
 use bytes::Bytes;
 use weir_client::backup::{self as message, RestoreRequest};
@@ -76,7 +76,7 @@ impl<'a> Sender<'a> {
                 None => Some(piece),
             };
             let Some(mut piece) = mended else { continue };
-            for group in backup::remove_own_dead_letter(&mut piece) {
+            for group in backup_format::remove_own_dead_letter(&mut piece) {
                 tally.note(format!(
                     "the group {} sent its dead letters to its own stream {}: it now has no \
                      MAXDELIVER and no DEADLETTER",
@@ -93,7 +93,7 @@ impl<'a> Sender<'a> {
             }
             // The key before may have been lost, and then had no last piece.
             is_deferred &= piece.number > 0;
-            is_deferred |= backup::names_dead_letter(&piece);
+            is_deferred |= backup_format::names_dead_letter(&piece);
             if piece.is_last && is_deferred {
                 is_deferred = false;
                 piece.is_last = false;

@@ -65,7 +65,7 @@ impl<'a> Target<'a> {
     }
 
     /// Whether a backup is of this cluster, or of the one from which it was restored.
-    pub(super) fn is_related_to(&self, manifest: &backup::Manifest) -> bool {
+    pub(super) fn is_related_to(&self, manifest: &backup_format::Manifest) -> bool {
         self.id.as_bytes() == manifest.cluster || self.past.is_from(&manifest.cluster)
     }
 

@@ -14,7 +14,7 @@ use crate::commands::listing::{self, Row, duration, or_dash};
 use crate::commands::{cluster, confirm};
 use crate::out::word;
 use crate::runtime::block_on;
-use service::entry_json::Text;
+use port_common::entry_json::Text;
 
 /// The most streams that are counted for a question: one page of their list.
 const COUNTED_MAX: usize = 1000;

@@ -12,7 +12,7 @@ use crate::command_error::CommandError;
 use crate::commands::{cluster, listing};
 use crate::out::{self, word};
 use crate::runtime::block_on;
-use service::entry_json::{Text, WrittenFields};
+use port_common::entry_json::{Text, WrittenFields};
 
 /// A line of JSON. A `Value` would not keep the order of the fields.
 #[derive(Serialize)]

@@ -81,7 +81,7 @@ fn a_killed_leader_is_replaced_at_once_by_one_election() {
     for nodes in [3, 5] {
         scenario_with(among(nodes), async |cluster| {
             cluster.use_format(Format::NEWEST).await;
-            for _ in 0..extent::of(2, 10) {
+            for _ in 0..test_size::of(2, 10) {
                 let leader = cluster.leader(SHARD);
                 assert_eq!(cluster.fail_over(AT_ONCE, Cluster::kill).await, 1);
                 cluster.start(leader).await.unwrap();
@@ -274,7 +274,7 @@ fn needless_elections_are_only_those_that_no_follower_can_avoid() {
     if ran_in_child() {
         return;
     }
-    let times = extent::of(2, 20);
+    let times = test_size::of(2, 20);
     println!("needless elections in {times} disturbances, before and with quick elections");
     for (disturbance, expected) in [
         (Disturbance::FlappingLink, 0),

@@ -31,7 +31,7 @@ fn once_a_change_is_answered_no_node_serves_clients_by_older_users() {
             let mut behind = 0;
             let is_enough = |answered: u32, behind: u32| answered > 15 && behind > 10;
             for _ in 0..60 {
-                if is_enough(answered, behind) && !extent::is_long() {
+                if is_enough(answered, behind) && !test_size::is_long() {
                     break;
                 }
                 let any = || cluster.one_of(&cluster.all()).unwrap();

@@ -51,7 +51,7 @@ fn gap_ms_max(mut gaps_ms: Vec<u64>) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use backup::Manifest;
+    use backup_format::Manifest;
 
     use super::*;
     use crate::manifest::{Source, Totals};

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use backup::Manifest;
+use backup_format::Manifest;
 use base::Clock;
 use base::sum::crc32c;
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! Generates `src/generated` of `rpc` and `weir-proto`, and the reference in docs/grpc-reference.md, from
+//! Generates `src/generated` of `peer-proto` and `weir-proto`, and the reference in docs/grpc-reference.md, from
 //! `proto/` and without protoc.
 //!
 //! It writes the messages and services of every package, and the descriptors of the public package

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use backup::Manifest;
+use backup_format::Manifest;
 use base::{Entropy, ManualClock, SeededEntropy};
 use bytes::Bytes;
 use futures::future::join_all;
@@ -145,7 +145,7 @@ async fn sometime<T>(random: &SeededEntropy, work: impl Future<Output = T>) -> O
 #[cfg_attr(debug_assertions, ignore = "slow")]
 async fn no_interleaving_or_interruption_of_backups_and_prunes_harms_a_backup() {
     let mut completed_count = 0;
-    for seed in 0..extent::of(400, 20_000) {
+    for seed in 0..test_size::of(400, 20_000) {
         let random = &SeededEntropy::new(seed);
         let mut repository = in_memory();
         let is_impatient = seed % 2 == 1;

@@ -7,12 +7,12 @@
 //! shard      the chunks of its outline: list, the chunks with the places of its spans: list
 //! ```
 //! A list is its count as u32 and its items. `records` describes texts and the names of chunks, the
-//! crate `backup` the section. The chunks of version 2 may be compressed. It is that of a cluster with format 13
-//! or a later one, which no earlier program can restore.
+//! crate `backup-format` the section. A cluster with format 13 or a later one gets version 2, whose chunks
+//! may be compressed. No earlier program can restore it.
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use backup::Manifest;
+use backup_format::Manifest;
 use base::{Feature, Fields, Format};
 use bytes::{BufMut, Bytes};
 
@@ -129,7 +129,8 @@ impl Backup {
         let Totals { keys, bytes, uploaded_bytes } = self.totals;
         [self.number, keys, bytes, uploaded_bytes].into_iter().for_each(|it| out.put_u64_le(it));
         let mut section = Vec::new();
-        backup::write_manifest(&mut section, &self.manifest).expect("a vector takes all bytes");
+        backup_format::write_manifest(&mut section, &self.manifest)
+            .expect("a vector takes all bytes");
         put_text(&mut out, &section);
         for list in self.shards.iter().flat_map(|shard| [&shard.outline, &shard.places]) {
             out.put_u32_le(count(list.len()));
@@ -158,9 +159,9 @@ impl Backup {
         };
         let number = from.u64()?;
         let totals = Totals { keys: from.u64()?, bytes: from.u64()?, uploaded_bytes: from.u64()? };
-        let manifest = match backup::Reader::open(from.bytes()?) {
+        let manifest = match backup_format::Reader::open(from.bytes()?) {
             Ok(reader) => reader.manifest().clone(),
-            Err(backup::Error::Newer(version)) => return Err(Damage::Newer(version)),
+            Err(backup_format::Error::Newer(version)) => return Err(Damage::Newer(version)),
             Err(_) => return Err(Damage::Malformed),
         };
         let shard = |from: &mut Fields<'_, ()>| {

@@ -17,7 +17,7 @@ fn generated_code_is_up_to_date() {
         let path = generate::committed(name, owner);
         let is_current = fs::read(&path).is_ok_and(|old| old == new);
         if !is_current {
-            assert!(extent::updates_files(), "{name} does not match proto/: run `scripts/fix`");
+            assert!(test_size::updates_files(), "{name} does not match proto/: run `scripts/fix`");
             fs::write(path, new).expect("a writable file");
         }
     }
@@ -31,7 +31,7 @@ fn the_reference_of_the_api_is_up_to_date() {
     let (head, written) = page.split_once(MARK).expect("the page has its mark");
     let reference = generate::reference().expect("the protos compile");
     if written != reference {
-        assert!(extent::updates_files(), "{PAGE} does not match proto/: run `scripts/fix`");
+        assert!(test_size::updates_files(), "{PAGE} does not match proto/: run `scripts/fix`");
         fs::write(PAGE, format!("{head}{MARK}{reference}")).expect("a writable page");
     }
 }
