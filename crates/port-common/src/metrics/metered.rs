@@ -33,9 +33,10 @@ impl MeteredShards {
     }
 
     fn note_write(&self, command: &Command) {
+        if let Some((key, count)) = command.appends() {
+            self.busiest.note(key, count);
+        }
         match command {
-            Command::Add(add) | Command::AddIfLast { add, .. } => self.busiest.note(&add.key, 1),
-            Command::AddAll(add) => self.busiest.note(&add.key, add.entries.len() as u64),
             Command::ReadGroup(read) => self.note_read(read),
             Command::Fetch(fetch) => self.groups.note(&fetch.key),
             _ => {}

@@ -135,19 +135,14 @@ impl StandingReads {
 /// Adds the entries that a command appends, if it succeeds, to the counts by key. Readers of entries
 /// that are not counted are woken when those are applied.
 fn count_appends<'a>(command: &'a Command, counts: &mut BTreeMap<&'a Bytes, u64>) {
-    match command {
-        Command::Add(add) | Command::AddIfLast { add, .. } => {
-            *counts.entry(&add.key).or_default() += 1;
+    if let Some((key, count)) = command.appends() {
+        *counts.entry(key).or_default() += count;
+    }
+    let Command::Transaction(transaction) = command else { return };
+    for step in &transaction.steps {
+        if let Step::Command(command) = step {
+            count_appends(command, counts);
         }
-        Command::AddAll(add) => *counts.entry(&add.key).or_default() += add.entries.len() as u64,
-        Command::Transaction(transaction) => {
-            for step in &transaction.steps {
-                if let Step::Command(command) = step {
-                    count_appends(command, counts);
-                }
-            }
-        }
-        _ => {}
     }
 }
 

@@ -146,6 +146,16 @@ impl<'a> Properties<'a> {
 }
 
 impl Command {
+    /// The stream to which a plain append adds entries if it succeeds, and their number. `None` for any
+    /// other command, even a transaction or a script that appends.
+    pub fn appends(&self) -> Option<(&Bytes, u64)> {
+        match self {
+            Self::Add(add) | Self::AddIfLast { add, .. } => Some((&add.key, 1)),
+            Self::AddAll(add) => Some((&add.key, add.entries.len() as u64)),
+            _ => None,
+        }
+    }
+
     /// Every key that the command names, in its order.
     pub fn keys(&self) -> impl Iterator<Item = &Bytes> {
         self.properties().keys.iter()
