@@ -54,7 +54,10 @@ short() { env -u WEIR_TEST_LONG scripts/test; }
 timed() {
     WEIR_TEST_BINARY=$built/weir "${lint[@]}" cargo test "${selection[@]}" --profile $profile --test timed -- --test-threads 1
 }
-documentation() { "${lint[@]}" cargo test "${selection[@]}" --profile $profile --doc -q; }
+documentation() {
+    "${lint[@]}" cargo test "${selection[@]}" --profile $profile --doc -q || return
+    [ $form != long ] || RUSTDOCFLAGS=-Dwarnings cargo doc --locked -q --workspace --no-deps --document-private-items
+}
 # It has no bound on real time, so the tests beside it get more of the processor.
 simulation() {
     # One defect each of the log, of votes, of reads, of groups and of snapshots.

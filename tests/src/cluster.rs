@@ -346,7 +346,7 @@ impl Cluster {
         Ok(all)
     }
 
-    /// Waits for [`Cluster::state_hashes`].
+    /// Waits for `Cluster::state_hashes`.
     ///
     /// # Errors
     /// A node doesn't answer, or a replica is still behind after `limit`.

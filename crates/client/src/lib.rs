@@ -4,6 +4,7 @@
 //! Nothing here has the attribute `#[deprecated]`, whose warning would break the build of a program
 //! that denies warnings. The crate exports no newer types, which could clash with other names
 //! behind `use client::*`.
+#![deny(missing_docs)]
 
 pub use weir_client::{
     Append, Builder, Client, Description, Detail, Entry, EntryId, EntryIdError, Error, Group,

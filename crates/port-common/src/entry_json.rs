@@ -34,7 +34,7 @@ pub fn line(id: impl Display, fields: &[(Bytes, Bytes)]) -> String {
         .expect("strings and lists of strings are valid JSON")
 }
 
-/// As [`line`], for an entry of a reply.
+/// As [`line()`], for an entry of a reply.
 pub fn line_of(entry: &Entry) -> String {
     let mut texts = entry.fields.iter().flat_map(Texts::slices);
     let fields: Fields = std::iter::from_fn(|| texts.next().zip(texts.next())).collect();

@@ -2,7 +2,7 @@
 //!
 //! For gRPC, the HTTP API and the console that is the cluster without any protocol: a [`backend`] takes
 //! their requests, with permissions, audit lines and failures. RESP has Redis's own errors. It shares the
-//! [`rights`], the [`limits`] and the check of a [`schedule`], and like the others the users in [`access`],
+//! [`rights`] and the [`limits`], and like the others the users in [`access`],
 //! the [`metrics`] and the [`threads`].
 
 pub mod access;

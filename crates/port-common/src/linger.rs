@@ -15,7 +15,7 @@ const LINGER: Duration = Duration::from_millis(500);
 const SCRATCH_BYTES: usize = 4096;
 
 /// Closes the write side of a connection, then reads and discards input until the client closes its
-/// side or [`LINGER`] is over.
+/// side or `LINGER` is over.
 ///
 /// Closing a socket with unread input sends a reset instead, on which the client discards replies
 /// that it has not read yet (RFC 9112, 9.6).

@@ -210,7 +210,7 @@ impl<K: Ord + Copy, V: Clone> Cache<K, V> {
         self.state.lock().dirty_bytes
     }
 
-    /// Whether dirty data exceeds half of the budget, or [`DIRTY_BYTES_MAX`]. It then grows faster
+    /// Whether dirty data exceeds half of the budget, or `DIRTY_BYTES_MAX`. It then grows faster
     /// than checkpoints are written, so writes must stop until checkpoints have caught up.
     pub fn is_pressed(&self) -> bool {
         self.dirty_bytes() > self.pressing_bytes()

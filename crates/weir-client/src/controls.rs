@@ -50,6 +50,7 @@ pub struct BlockingKey {
     pub value: Bytes,
     /// The entry that must be acknowledged or given up first.
     pub pending_id: EntryId,
+    /// The number of entries that wait behind the key's pending one.
     pub blocked_count: u64,
 }
 

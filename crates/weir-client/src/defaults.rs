@@ -15,6 +15,7 @@ use crate::{Client, Error, Retention, pages};
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Defaults {
+    /// The beginning of the keys to which the defaults apply.
     pub prefix: Bytes,
     /// A stream's own retention replaces it.
     pub retention: Retention,

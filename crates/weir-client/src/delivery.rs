@@ -13,6 +13,7 @@ use crate::{Detail, Entry, Error, limits};
 /// One delivery of an entry. Dropping it unsettled is [`Verdict::Retry`].
 #[derive(Debug)]
 pub struct Delivery {
+    /// The entry that is delivered.
     pub entry: Entry,
     /// The delivery count: 1 for the first delivery.
     pub deliveries: u64,

@@ -14,6 +14,7 @@ pub struct Append {
     pub stream: Bytes,
     /// Names and values, at least one pair. Names may repeat; the order is kept.
     pub fields: Vec<(Bytes, Bytes)>,
+    /// How the new entry gets its id.
     pub id: IdChoice,
     /// Fail with [`crate::Error::NotFound`] instead of creating a missing stream.
     pub must_exist: bool,
@@ -114,6 +115,7 @@ impl From<Trim> for v1::Trim {
 /// An entry of a stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Entry {
+    /// Unique within the stream, and greater than that of every earlier entry.
     pub id: EntryId,
     /// Names and values in the order in which they were appended. Names may repeat.
     pub fields: Vec<(Bytes, Bytes)>,
@@ -154,6 +156,7 @@ pub struct Description {
     pub last_id: EntryId,
     /// The greatest id ever deleted; 0-0 if there was none.
     pub max_deleted_id: EntryId,
+    /// The stream's consumer groups.
     pub groups: Vec<Group>,
     /// The shard that owns the stream.
     pub shard: u32,
@@ -165,10 +168,13 @@ pub struct Description {
 /// A consumer group of a stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Group {
+    /// Unique among the groups of the stream.
     pub name: Bytes,
+    /// The number of consumers that the group knows, also idle ones.
     pub consumers_count: u64,
     /// The number of entries delivered and not yet acknowledged.
     pub pending_count: u64,
+    /// The group's next new entry is the first after this id.
     pub last_delivered_id: EntryId,
     /// The number of entries ever added up to the last delivered one, if known.
     pub entries_read: Option<u64>,

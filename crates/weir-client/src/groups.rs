@@ -40,13 +40,17 @@ pub(crate) use about;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct GroupStatus {
+    /// Unique among the groups of the stream.
     pub name: Bytes,
+    /// `None` if the group delivers nothing again by itself, as in Redis.
     pub policy: Option<Policy>,
+    /// The number of consumers that the group knows, also idle ones.
     pub consumers_count: u64,
     /// The number of entries delivered and not yet acknowledged.
     pub pending_count: u64,
     /// The number of entries not yet delivered.
     pub lag: u64,
+    /// The group's next new entry is the first after this id.
     pub last_delivered_id: EntryId,
     /// The length of the dead-letter stream, which other groups may share.
     pub dead_letters_count: u64,
@@ -63,17 +67,20 @@ pub struct GroupStatus {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PendingEntry {
+    /// The id of the entry in its stream.
     pub id: EntryId,
     /// Empty if the entry was given back.
     pub consumer: Bytes,
     /// The time since the last delivery; `None` if the entry was given back.
     pub idle: Option<Duration>,
+    /// How often the entry has been delivered.
     pub deliveries: u64,
 }
 
 /// The result of a redrive, or of one of its steps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Redriven {
+    /// The number of dead letters that were given back to their group.
     pub redriven: u64,
     /// Dead letters that stay, because their entries no longer exist.
     pub kept: u64,

@@ -9,12 +9,16 @@ use weir_proto::v1;
 /// sequence number. The text form is `ms-seq`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct EntryId {
+    /// Unix time in milliseconds, unless a client has chosen the id.
     pub ms: u64,
+    /// Orders the entries with the same `ms`.
     pub seq: u64,
 }
 
 impl EntryId {
+    /// `0-0`, which is below the id of every entry.
     pub const MIN: EntryId = EntryId { ms: 0, seq: 0 };
+    /// The greatest id, for a range without an end.
     pub const MAX: EntryId = EntryId { ms: u64::MAX, seq: u64::MAX };
 
     /// Creates an id.

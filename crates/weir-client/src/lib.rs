@@ -2,6 +2,7 @@
 //! failure, [`Error`].
 //!
 #![doc = include_str!("../README.md")]
+#![deny(missing_docs)]
 
 mod archive;
 mod atomic;

@@ -45,7 +45,9 @@ enum Naming {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ScheduledEntry {
+    /// The name by which the entry is cancelled.
     pub name: Bytes,
+    /// When the entry will be appended.
     pub due: SystemTime,
     /// Names and values, in their order.
     pub fields: Vec<(Bytes, Bytes)>,

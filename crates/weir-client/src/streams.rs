@@ -27,13 +27,17 @@ pub struct Retention {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StreamStatus {
+    /// The stream's key.
     pub stream: Bytes,
     /// The number of entries.
     pub length: u64,
     /// The stored size of the entries on each replica.
     pub bytes: u64,
+    /// The greatest id ever added or set.
     pub last_id: EntryId,
+    /// The number of consumer groups.
     pub groups_count: u64,
+    /// The limits beyond which old entries are removed.
     pub retention: Retention,
 }
 

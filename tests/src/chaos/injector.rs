@@ -42,7 +42,7 @@ const SLOW_WRITES_PER_SECOND: u32 = 20;
 const UNTRUSTED: i32 = 2;
 /// Exit code of a node after an error of the machine, such as a failed sync.
 const REFUSED: i32 = 3;
-/// Message of a node that ends with [`REFUSED`] because of a panic.
+/// Message of a node that ends with `REFUSED` because of a panic.
 pub const PANICKED: &str = "a part of this node panicked";
 
 /// The cluster and the means of its faults. They are dropped in this order, the nodes first.

@@ -45,7 +45,7 @@ pub struct Verdict {
 }
 
 impl Verdict {
-    /// Number of errors. Retries above [`RETRIES_MAX`] count as well, since this comparison injects no faults.
+    /// Number of errors. Retries above `RETRIES_MAX` count as well, since this comparison injects no faults.
     pub fn wrong(&self) -> usize {
         self.differences.len() + self.retries.len().saturating_sub(RETRIES_MAX)
     }

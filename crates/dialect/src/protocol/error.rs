@@ -1,5 +1,5 @@
 //! Error replies: the exact words of Redis where Redis has the error, Weir's own otherwise. An
-//! error echoes at most [`ECHO_BYTES_MAX`] bytes of each argument.
+//! error echoes at most `ECHO_BYTES_MAX` bytes of each argument.
 
 use std::fmt;
 
@@ -12,7 +12,7 @@ const ECHO_BYTES_MAX: usize = 128;
 
 pub(super) const READ_ONLY: &str = "ERR Write commands are not allowed from read-only scripts.";
 
-/// Client input made safe for an error reply: cut to [`ECHO_BYTES_MAX`], valid text, no line ends.
+/// Client input made safe for an error reply: cut to `ECHO_BYTES_MAX`, valid text, no line ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Echo(String);
 

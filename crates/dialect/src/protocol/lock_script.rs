@@ -2,7 +2,7 @@
 //! becomes one command on strings, so it also works before the cluster's format has scripts.
 //!
 //! A script is known by its fingerprint: the SHA-1 hash of its text without comments and white space,
-//! with every string in double quotes and lower case. [`KNOWN`] gets no new rows: any other script
+//! with every string in double quotes and lower case. `KNOWN` gets no new rows: any other script
 //! is compiled.
 
 use sha1_smol::Sha1;

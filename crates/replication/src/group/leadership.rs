@@ -124,7 +124,7 @@ fn is_alone(metrics: &Metrics) -> bool {
     metrics.membership_config.voter_ids().all(|voter| voter == metrics.id)
 }
 
-/// Logs expired leases, at most once in [`WARN_EVERY`].
+/// Logs expired leases, at most once in `WARN_EVERY`.
 #[derive(Default)]
 pub struct LeaseWarnings(Option<Instant>);
 

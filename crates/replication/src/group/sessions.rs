@@ -65,7 +65,7 @@ impl OpenSession {
 impl Sessions {
     /// Accepts an append. The first one opens its session. Returns false if the shard's group
     /// doesn't run here, has ended or receives no appends now, or if the sender exceeds
-    /// [`WAITING_BYTES_MAX`].
+    /// `WAITING_BYTES_MAX`.
     pub fn append(
         self: &Arc<Self>,
         link: &Arc<dyn Link>,

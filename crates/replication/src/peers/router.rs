@@ -66,13 +66,13 @@ pub struct Router {
     clock: Arc<dyn Clock>,
     me: RwLock<Me>,
     disk_free: AtomicU64,
-    /// See [`Options::disk_free_min`](crate::Options::disk_free_min).
+    /// See `Options::disk_free_min` in the crate `shards`.
     pub disk_free_min: OnceLock<u64>,
     pressed: AtomicBool,
     leaving: AtomicBool,
     /// The cluster's format version.
     pub format: InUse,
-    /// See [`Options::related_checksums`](crate::Options::related_checksums).
+    /// See `Options::related_checksums` in the crate `shards`.
     pub related_checksums: OnceLock<BTreeSet<u32>>,
     peers: Mutex<BTreeMap<NodeId, Peer>>,
     /// The last report of each peer. Counts as changed, too, when a peer connects or disconnects.

@@ -135,7 +135,7 @@ pub fn tell_term(group: Option<RaftGroup>, responder: Responder) {
     }
 }
 
-/// As [`Barrier::pass`], with a round of heartbeats. Every format has them, and they also tell the
+/// As `Barrier::pass`, with a round of heartbeats. Every format has them, and they also tell the
 /// followers what is committed.
 pub async fn confirm_by_heartbeat(group: &RaftGroup) -> Result<Position, RequestError> {
     await_applied(group, ReadPolicy::ReadIndex.into()).await

@@ -1,5 +1,5 @@
 //! Proposes a shard's commands at its leader. Queued runs share one log entry, up to a limit in
-//! bytes; it is encoded once. [`Pace`] decides when it leaves. No run is answered before its entry
+//! bytes; it is encoded once. `Pace` decides when it leaves. No run is answered before its entry
 //! is committed and applied here. Group reads that find nothing need no log entry: see
 //! [`EmptyReads`]. Standing reads join the log entry that appends something for them.
 

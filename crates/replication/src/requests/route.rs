@@ -161,7 +161,7 @@ impl Route {
         self.hint = leader.filter(|leader| Some(*leader) != self.target);
     }
 
-    /// Sends no requests for [`RETRY`].
+    /// Sends no requests for `RETRY`.
     pub fn pause(&mut self) {
         self.paused_until = Some(Instant::now() + RETRY);
     }

@@ -44,7 +44,7 @@ struct BackgroundParts {
 
 impl ShardService {
     /// Opens the data directory, starts a Raft group for each shard, and returns. The cluster forms
-    /// and elects leaders in the background: see [`NodeStatus::ready`](crate::NodeStatus::ready).
+    /// and elects leaders in the background: see [`NodeStatus::ready`](shard_api::NodeStatus::ready).
     /// Must be called inside the tokio runtime that is to run the meta group: see
     /// [`Environment::threads`].
     ///

@@ -13,7 +13,7 @@
 //! | 6 | [`chunk`] | a piece of a part's value |
 //!
 //! The tree `catalogue` lists the shards ([`catalogue`]). The file `format` beside sled's files
-//! states the format of everything ([`format`]).
+//! states the format of everything ([`mod@format`]).
 //!
 //! A reader at a version sees the newest entry of each key at or below that version, unless the
 //! entry's version was abandoned, the entry is a removal, or a later drop covers it. So a switch
@@ -22,7 +22,7 @@
 //! Records of kinds 1 to 5 are small and adjacent. They are all read when a store is opened, and
 //! the sum reveals whether any is missing. A missing chunk is revealed by its entry.
 //!
-//! Kind bytes are never reused for anything else. Every value is framed ([`frame`]).
+//! Kind bytes are never reused for anything else. Every value is framed ([`mod@frame`]).
 
 pub(crate) mod catalogue;
 pub(crate) mod change;

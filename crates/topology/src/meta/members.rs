@@ -1,5 +1,5 @@
 //! Changes of the nodes, and the record of which nodes have a shard's replicas. Which moves are
-//! good is decided outside the state machine, by [`plan`](crate::plan).
+//! good is decided outside the state machine, by [`plan`](mod@crate::plan).
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
 //! The zones of the nodes, and what the loss of one would cost. Where replicas go is decided by
-//! [`plan`](crate::plan).
+//! [`plan`](mod@crate::plan).
 
 use std::collections::BTreeMap;
 
