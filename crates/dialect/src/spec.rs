@@ -143,7 +143,7 @@ pub struct Flags {
 
 /// The combinations of flags that commands have, by short names for the tables.
 pub mod flags {
-    use super::Flags;
+    use crate::spec::Flags;
 
     pub const NONE: Flags = Flags {
         fast: false,

@@ -24,7 +24,7 @@ pub(crate) const MARK: &str =
 pub(crate) const FILES: [(&str, &str); 3] = [
     ("weir.v1.rs", "weir-proto"),
     ("weir.v1.descriptors", "weir-proto"),
-    ("weir.peer.v1.rs", "rpc"),
+    ("weir.peer.v1.rs", "peer-proto"),
 ];
 
 /// Returns the path of a generated file in the crate `owner`.
