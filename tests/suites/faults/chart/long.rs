@@ -232,7 +232,7 @@ fn the_last_volume_is_checked_and_backed_up_by_the_offline_job() {
         wait_for_job(&mut release, name);
     }
     wait_for_backup(&mut release, "rescue");
-    release.roll_out(settings);
+    release.roll_out("stopped=false");
 }
 
 fn add_claim_for_backups(release: &Release) {
