@@ -70,7 +70,7 @@ pub fn hash_at(index: u64) -> u64 {
 pub fn apply(replica: &Arc<Replica>, entries: Vec<Entry>) -> std::io::Result<()> {
     let mut machine = StateMachine(replica.clone());
     let entries = futures::stream::iter(entries.into_iter().map(|entry| Ok((entry, None))));
-    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
     runtime.block_on(machine.apply(entries))
 }
 
