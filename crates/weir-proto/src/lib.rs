@@ -2,6 +2,7 @@
 //! protocol between nodes.
 //!
 #![doc = include_str!("../README.md")]
+#![deny(missing_docs)]
 #![expect(
     clippy::allow_attributes,
     clippy::too_many_lines,

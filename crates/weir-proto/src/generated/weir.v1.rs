@@ -3,29 +3,37 @@
 /// sequence number. The text form is `ms-seq`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EntryId {
+    /// The first half: a time in milliseconds since 1970, unless a client chose the id.
     #[prost(uint64, tag = "1")]
     pub ms: u64,
+    /// The second half, which orders the entries of one millisecond.
     #[prost(uint64, tag = "2")]
     pub seq: u64,
 }
 /// A name and a value, both arbitrary bytes. Names may repeat within an entry; the order is kept.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Field {
+    /// The name of the field.
     #[prost(bytes = "bytes", tag = "1")]
     pub name: ::prost::bytes::Bytes,
+    /// Its value.
     #[prost(bytes = "bytes", tag = "2")]
     pub value: ::prost::bytes::Bytes,
 }
 /// An entry of a stream.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Entry {
+    /// The id of the entry.
     #[prost(message, optional, tag = "1")]
     pub id: ::core::option::Option<EntryId>,
+    /// The names and values of the entry, in their order.
     #[prost(message, repeated, tag = "2")]
     pub fields: ::prost::alloc::vec::Vec<Field>,
 }
+/// The request of `Status`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StatusRequest {}
+/// The response of `Status`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StatusResponse {
     /// 32 hexadecimal digits.
@@ -41,6 +49,7 @@ pub struct StatusResponse {
     /// All nodes of the cluster, this one included. Replaced nodes are left out.
     #[prost(message, repeated, tag = "4")]
     pub nodes: ::prost::alloc::vec::Vec<Node>,
+    /// The shards of which this node has a replica.
     #[prost(message, repeated, tag = "5")]
     pub shards: ::prost::alloc::vec::Vec<Shard>,
     /// The id of the next node to join.
@@ -63,6 +72,7 @@ pub struct StatusResponse {
     /// every node has every shard.
     #[prost(message, repeated, tag = "11")]
     pub placements: ::prost::alloc::vec::Vec<Placement>,
+    /// Whether each node is joining, active or leaving.
     #[prost(message, repeated, tag = "12")]
     pub node_states: ::prost::alloc::vec::Vec<NodeState>,
     /// The replicas that each shard gets if there are enough nodes.
@@ -76,8 +86,10 @@ pub struct StatusResponse {
     #[prost(message, optional, tag = "15")]
     pub split: ::core::option::Option<Split>,
 }
+/// The request of `Diagnose`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DiagnoseRequest {}
+/// What one node sees wrong, and what it is copying.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Diagnosis {
     /// The answering node.
@@ -86,26 +98,33 @@ pub struct Diagnosis {
     /// Empty if all is well. Causes come before their effects.
     #[prost(message, repeated, tag = "2")]
     pub problems: ::prost::alloc::vec::Vec<Problem>,
+    /// The shards that this node is receiving.
     #[prost(message, repeated, tag = "3")]
     pub copies: ::prost::alloc::vec::Vec<ShardCopy>,
+    /// The figures of this node's archive.
     #[prost(message, optional, tag = "4")]
     pub archive: ::core::option::Option<ArchiveStatus>,
     /// The nodes that have a zone.
     #[prost(message, repeated, tag = "5")]
     pub zones: ::prost::alloc::vec::Vec<NodeZone>,
 }
+/// The zone of one node.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeZone {
+    /// The id of the node.
     #[prost(uint64, tag = "1")]
     pub node_id: u64,
+    /// The name of its zone.
     #[prost(string, tag = "2")]
     pub zone: ::prost::alloc::string::String,
 }
 /// The files in which the answering node keeps its older entries.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ArchiveStatus {
+    /// The number of files.
     #[prost(uint64, tag = "1")]
     pub files: u64,
+    /// Their size together.
     #[prost(uint64, tag = "2")]
     pub bytes_on_disk: u64,
     /// The size of those entries before compression.
@@ -127,16 +146,20 @@ pub struct Problem {
     /// Texts for people.
     #[prost(string, tag = "3")]
     pub cause: ::prost::alloc::string::String,
+    /// What an operator should do, as text.
     #[prost(string, tag = "4")]
     pub next_step: ::prost::alloc::string::String,
 }
 /// A shard that the answering node is receiving, for a move or a repair.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ShardCopy {
+    /// The number of the shard.
     #[prost(uint32, tag = "1")]
     pub shard: u32,
+    /// Whether this is the meta group, which has no shard number.
     #[prost(bool, tag = "2")]
     pub meta: bool,
+    /// The node that sends the copy.
     #[prost(uint64, tag = "3")]
     pub from_node_id: u64,
     /// Received so far.
@@ -149,18 +172,23 @@ pub struct ShardCopy {
 /// The slots that a shard owns, both ends included.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ShardSlots {
+    /// The number of the shard.
     #[prost(uint32, tag = "1")]
     pub shard: u32,
+    /// The lowest slot of the shard.
     #[prost(uint32, tag = "2")]
     pub first_slot: u32,
+    /// The highest slot of the shard.
     #[prost(uint32, tag = "3")]
     pub last_slot: u32,
 }
 /// A split that is under way.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Split {
+    /// The shard that is being split.
     #[prost(uint32, tag = "1")]
     pub shard: u32,
+    /// The shard that gets the upper slots.
     #[prost(uint32, tag = "2")]
     pub new_shard: u32,
     /// The first slot of the new shard.
@@ -176,20 +204,26 @@ pub struct Split {
 /// The nodes that have a shard.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Placement {
+    /// The number of the shard.
     #[prost(uint32, tag = "1")]
     pub shard: u32,
+    /// Whether this is the meta group, which has no shard number.
     #[prost(bool, tag = "2")]
     pub meta: bool,
+    /// The node that leads the shard, if one is known.
     #[prost(uint64, optional, tag = "3")]
     pub leader: ::core::option::Option<u64>,
+    /// The ids of the nodes whose replicas vote.
     #[prost(uint64, repeated, tag = "4")]
     pub voters: ::prost::alloc::vec::Vec<u64>,
     /// The voters after a move that has begun or is about to. Empty if the shard stays where it is.
     #[prost(uint64, repeated, tag = "5")]
     pub moving_to: ::prost::alloc::vec::Vec<u64>,
 }
+/// The stage of one node in the cluster.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeState {
+    /// The id of the node.
     #[prost(uint64, tag = "1")]
     pub node_id: u64,
     /// `joining`, `active`, `drained`, `leaving` or `lost`.
@@ -199,14 +233,19 @@ pub struct NodeState {
 /// A node and the addresses at which it is reached, `host:port`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Node {
+    /// The node's id.
     #[prost(uint64, tag = "1")]
     pub id: u64,
+    /// Its address for Redis clients.
     #[prost(string, tag = "2")]
     pub resp: ::prost::alloc::string::String,
+    /// Its address for clients of Redis Cluster.
     #[prost(string, tag = "3")]
     pub resp_cluster: ::prost::alloc::string::String,
+    /// Its address for this API.
     #[prost(string, tag = "4")]
     pub grpc: ::prost::alloc::string::String,
+    /// Its address for other nodes.
     #[prost(string, tag = "5")]
     pub peer: ::prost::alloc::string::String,
     /// Whether the answering node is connected to this node. Always true for the answering node
@@ -220,6 +259,7 @@ pub struct Node {
 /// The answering node's replica of one shard. Indices are positions in the shard's Raft log.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Shard {
+    /// The number of the shard.
     #[prost(uint32, tag = "1")]
     pub id: u32,
     /// Whether this is the meta group, which keeps nodes and the shard map instead of streams.
@@ -229,12 +269,16 @@ pub struct Shard {
     /// a majority.
     #[prost(uint64, optional, tag = "3")]
     pub leader: ::core::option::Option<u64>,
+    /// The current Raft term.
     #[prost(uint64, tag = "4")]
     pub term: u64,
+    /// The index of this replica's last log entry.
     #[prost(uint64, tag = "5")]
     pub last_index: u64,
+    /// The index up to which the log is known to be committed.
     #[prost(uint64, tag = "6")]
     pub committed_index: u64,
+    /// The index up to which this replica has applied the log.
     #[prost(uint64, tag = "7")]
     pub applied_index: u64,
     /// The last entry synced to this node's disk.
@@ -243,6 +287,7 @@ pub struct Shard {
     /// The entry at which a restart begins to replay the log.
     #[prost(uint64, tag = "9")]
     pub checkpoint_index: u64,
+    /// The ids of the nodes whose replicas vote.
     #[prost(uint64, repeated, tag = "10")]
     pub voters: ::prost::alloc::vec::Vec<u64>,
     /// Set by the leader only.
@@ -262,11 +307,14 @@ pub struct Shard {
 /// How many log entries a follower is behind its leader.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Lag {
+    /// The id of the node.
     #[prost(uint64, tag = "1")]
     pub node_id: u64,
+    /// How many log entries its replica is behind the leader's.
     #[prost(uint64, tag = "2")]
     pub entries: u64,
 }
+/// The request of `ReplaceNode`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReplaceNodeRequest {
     /// The lost node.
@@ -277,12 +325,14 @@ pub struct ReplaceNodeRequest {
     #[prost(message, optional, tag = "2")]
     pub new_node: ::core::option::Option<Node>,
 }
+/// The request of `CheckNode`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CheckNodeRequest {
     /// As for AddNode. Under another id than the `node_id_next` of Status, nothing is checked.
     #[prost(message, optional, tag = "1")]
     pub node: ::core::option::Option<Node>,
 }
+/// The response of `CheckNode`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CheckNodeResponse {
     /// Why the node is not reached yet, with the address. Unset if it is reached.
@@ -292,6 +342,7 @@ pub struct CheckNodeResponse {
     #[prost(bool, tag = "2")]
     pub is_silent: bool,
 }
+/// The request of `AddNode`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AddNodeRequest {
     /// Its id must be the `node_id_next` of Status. `connected` and `clock_offset_ms` are ignored.
@@ -301,29 +352,37 @@ pub struct AddNodeRequest {
     #[prost(uint64, optional, tag = "2")]
     pub replaces_node_id: ::core::option::Option<u64>,
 }
+/// The request of `RemoveNode`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoveNodeRequest {
+    /// The id of the node.
     #[prost(uint64, tag = "1")]
     pub node_id: u64,
 }
+/// The request of `DrainNode`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DrainNodeRequest {
+    /// The id of the node.
     #[prost(uint64, tag = "1")]
     pub node_id: u64,
     /// Ends the drain: the node gets its share again.
     #[prost(bool, tag = "2")]
     pub undo: bool,
 }
+/// The request of `SetReplicas`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetReplicasRequest {
     /// Odd, from 1 to 9.
     #[prost(uint32, tag = "1")]
     pub replicas: u32,
 }
+/// The response to a change of the nodes.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeChange {}
+/// The request of `SplitShard`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SplitShardRequest {
+    /// The number of the shard.
     #[prost(uint32, tag = "1")]
     pub shard: u32,
     /// The new shard gets the slots from this one to the shard's last. It must be one of the shard's
@@ -331,84 +390,107 @@ pub struct SplitShardRequest {
     #[prost(uint32, tag = "2")]
     pub slot: u32,
 }
+/// The response of `SplitShard`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SplitShardResponse {
+    /// The shard that gets the upper slots.
     #[prost(uint32, tag = "1")]
     pub new_shard: u32,
 }
+/// The request of `CancelSplit`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CancelSplitRequest {}
+/// The response of `CancelSplit`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CancelSplitResponse {}
+/// The request of `Scrub`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ScrubRequest {
     /// Unset at the beginning.
     #[prost(message, optional, tag = "1")]
     pub from: ::core::option::Option<ScrubCursor>,
 }
+/// Where a scrub of the archive goes on.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ScrubCursor {
+    /// The number of the shard.
     #[prost(uint32, tag = "1")]
     pub shard: u32,
+    /// The last key that was checked in that shard.
     #[prost(bytes = "bytes", tag = "2")]
     pub after: ::prost::bytes::Bytes,
 }
+/// The response of `Scrub`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ScrubResponse {
     /// Unset at the end.
     #[prost(message, optional, tag = "1")]
     pub next: ::core::option::Option<ScrubCursor>,
-    /// The bytes on disk that this call has read, and those of the whole archive.
+    /// The bytes on disk that this call has read.
     #[prost(uint64, tag = "2")]
     pub bytes: u64,
+    /// How many bytes a whole scrub checks.
     #[prost(uint64, tag = "3")]
     pub all_bytes: u64,
     /// The paths on the node of the files in which this call has found damage.
     #[prost(string, repeated, tag = "4")]
     pub damaged_files: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+/// The request of `WriteOff`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WriteOffRequest {
     /// Makes all checks and lists the entries, but changes nothing.
     #[prost(bool, tag = "1")]
     pub dry_run: bool,
 }
+/// The response of `WriteOff`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WriteOffResponse {
+    /// The entries that were removed, or that a dry run would remove.
     #[prost(message, repeated, tag = "1")]
     pub lost: ::prost::alloc::vec::Vec<LostEntries>,
 }
 /// Consecutive entries of a stream.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LostEntries {
+    /// The name of the stream.
     #[prost(bytes = "bytes", tag = "1")]
     pub stream: ::prost::bytes::Bytes,
+    /// The lowest id of the range.
     #[prost(message, optional, tag = "2")]
     pub first_id: ::core::option::Option<EntryId>,
+    /// The highest id of the range.
     #[prost(message, optional, tag = "3")]
     pub last_id: ::core::option::Option<EntryId>,
+    /// The number of entries in the range.
     #[prost(uint64, tag = "4")]
     pub count: u64,
 }
+/// The request of `LowerClock`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LowerClockRequest {
+    /// The number of the shard.
     #[prost(uint32, tag = "1")]
     pub shard: u32,
 }
+/// The response of `LowerClock`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LowerClockResponse {
     /// 0 if the clock was not far ahead.
     #[prost(uint64, tag = "1")]
     pub lowered_ms: u64,
 }
+/// The request of `ListKeysAhead`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListKeysAheadRequest {
+    /// The number of the shard.
     #[prost(uint32, tag = "1")]
     pub shard: u32,
     /// 0 at the beginning.
     #[prost(uint64, tag = "2")]
     pub position: u64,
 }
+/// The response of `ListKeysAhead`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListKeysAheadResponse {
     /// How far the shard's clock is ahead of the nodes' clocks. 0 unless it is far ahead.
@@ -417,22 +499,27 @@ pub struct ListKeysAheadResponse {
     /// The Unix time of the shard's clock while it was ahead. 0 if it never was, or that time has come.
     #[prost(uint64, tag = "2")]
     pub wrong_ms: u64,
+    /// The keys of this page.
     #[prost(message, repeated, tag = "3")]
     pub keys: ::prost::alloc::vec::Vec<KeyAhead>,
     /// 0 at the end.
     #[prost(uint64, tag = "4")]
     pub next: u64,
 }
+/// A key with a time that came from a clock that ran ahead.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KeyAhead {
+    /// The name of the key.
     #[prost(bytes = "bytes", tag = "1")]
     pub key: ::prost::bytes::Bytes,
     /// `id`, `expiry`, `pause` or `schedule`.
     #[prost(string, tag = "2")]
     pub time: ::prost::alloc::string::String,
 }
+/// The request of `FinishUpgrade`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FinishUpgradeRequest {}
+/// The response of `FinishUpgrade`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FinishUpgradeResponse {
     /// The format that the cluster uses from now on.
@@ -445,14 +532,17 @@ pub struct ReplaceNodeProgress {
     /// The number of shards in which the old node is replaced. The meta group counts as one.
     #[prost(uint32, tag = "1")]
     pub shards_done: u32,
+    /// The number of shards, the meta group included.
     #[prost(uint32, tag = "2")]
     pub shards_total: u32,
     /// The current step, as a text for people.
     #[prost(string, tag = "3")]
     pub message: ::prost::alloc::string::String,
 }
+/// The request of `SetUser`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetUserRequest {
+    /// The name of the user.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     /// Rules of Redis's ACL, applied in order: `on`, `>password`, `%R~orders*`, `+@read`. They may
@@ -460,17 +550,23 @@ pub struct SetUserRequest {
     #[prost(string, repeated, tag = "2")]
     pub rules: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+/// The response of `SetUser`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetUserResponse {}
+/// The request of `ListUsers`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListUsersRequest {}
+/// The response of `ListUsers`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListUsersResponse {
+    /// All users.
     #[prost(message, repeated, tag = "1")]
     pub users: ::prost::alloc::vec::Vec<User>,
 }
+/// A user with its rules.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct User {
+    /// The name of the user.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     /// The rules that would create this user. Passwords appear as hashes. Bytes that are not UTF-8
@@ -478,25 +574,33 @@ pub struct User {
     #[prost(string, repeated, tag = "2")]
     pub rules: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+/// The request of `DeleteUser`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteUserRequest {
+    /// The name of the user.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
 }
+/// The response of `DeleteUser`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteUserResponse {
     /// False if there was no such user.
     #[prost(bool, tag = "1")]
     pub deleted: bool,
 }
+/// The request of `ReportBackup`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReportBackupRequest {}
+/// The response of `ReportBackup`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReportBackupResponse {}
+/// The request of `BackupCluster`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupClusterRequest {}
+/// What a backup has beside its keys.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ClusterData {
+    /// The settings of the whole cluster.
     #[prost(message, repeated, tag = "1")]
     pub settings: ::prost::alloc::vec::Vec<Setting>,
     /// The name and the stored rules of each user.
@@ -506,36 +610,46 @@ pub struct ClusterData {
     #[prost(message, repeated, tag = "3")]
     pub defaults: ::prost::alloc::vec::Vec<Part>,
 }
+/// A setting of the whole cluster.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Setting {
+    /// Its name, as in `CONFIG SET`.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
+    /// Its value.
     #[prost(uint64, tag = "2")]
     pub value: u64,
 }
 /// Stored data that a client only passes on.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Part {
+    /// The name under which the value is stored.
     #[prost(bytes = "bytes", tag = "1")]
     pub name: ::prost::bytes::Bytes,
+    /// The stored bytes.
     #[prost(bytes = "bytes", tag = "2")]
     pub value: ::prost::bytes::Bytes,
 }
 /// Consecutive parts of one key.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Piece {
+    /// The key to which the piece belongs.
     #[prost(bytes = "bytes", tag = "1")]
     pub key: ::prost::bytes::Bytes,
     /// Its place among the key's pieces, from 0.
     #[prost(uint64, tag = "2")]
     pub number: u64,
+    /// Whether this is the last piece of the key.
     #[prost(bool, tag = "3")]
     pub last: bool,
+    /// The stored values.
     #[prost(message, repeated, tag = "4")]
     pub parts: ::prost::alloc::vec::Vec<Part>,
 }
+/// The request of `Backup`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupRequest {
+    /// The number of the shard.
     #[prost(uint32, tag = "1")]
     pub shard: u32,
     /// The keys to return; empty for all.
@@ -550,16 +664,20 @@ pub struct BackupRequest {
     #[prost(uint32, tag = "3")]
     pub shards_count: u32,
 }
+/// A response of `Backup`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BackupResponse {
+    /// The next pieces of the shard.
     #[prost(message, repeated, tag = "1")]
     pub pieces: ::prost::alloc::vec::Vec<Piece>,
     /// Set in the final message. Without it the shard is incomplete.
     #[prost(bool, tag = "2")]
     pub complete: bool,
 }
+/// The request of `BackupIncrement`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupIncrementRequest {
+    /// The number of the shard.
     #[prost(uint32, tag = "1")]
     pub shard: u32,
     /// The keys to return; empty for all.
@@ -575,8 +693,10 @@ pub struct BackupIncrementRequest {
     #[prost(bytes = "bytes", tag = "4")]
     pub known: ::prost::bytes::Bytes,
 }
+/// A response of `BackupIncrement`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BackupIncrementResponse {
+    /// The next items of the shard.
     #[prost(message, repeated, tag = "1")]
     pub items: ::prost::alloc::vec::Vec<BackupItem>,
     /// Set in the final message. Without it the shard is incomplete.
@@ -586,17 +706,22 @@ pub struct BackupIncrementResponse {
 /// Each key is followed by its parts, single or in spans. In this order, they make its pieces.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BackupItem {
+    /// What the item is.
     #[prost(oneof = "backup_item::Content", tags = "1, 2, 3")]
     pub content: ::core::option::Option<backup_item::Content>,
 }
 /// Nested message and enum types in `BackupItem`.
 pub mod backup_item {
+    /// What the item is.
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Content {
+        /// The key to which the following items belong.
         #[prost(bytes, tag = "1")]
         Key(::prost::bytes::Bytes),
+        /// A stored value of that key.
         #[prost(message, tag = "2")]
         Part(super::Part),
+        /// Consecutive blocks of that key.
         #[prost(message, tag = "3")]
         Span(super::BackupSpan),
     }
@@ -611,6 +736,7 @@ pub struct BackupSpan {
     #[prost(message, repeated, tag = "2")]
     pub parts: ::prost::alloc::vec::Vec<Part>,
 }
+/// The request of `Restore`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RestoreRequest {
     /// A random number, the same in all requests of one restore.
@@ -620,32 +746,38 @@ pub struct RestoreRequest {
     /// expiry.
     #[prost(message, repeated, tag = "2")]
     pub pieces: ::prost::alloc::vec::Vec<Piece>,
+    /// Users, settings and defaults to add.
     #[prost(message, optional, tag = "3")]
     pub cluster: ::core::option::Option<ClusterData>,
     /// Refuses the request if the cluster has any key.
     #[prost(bool, tag = "4")]
     pub only_if_empty: bool,
 }
+/// The response of `Restore`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RestoreResponse {
     /// The keys of the pieces that were left out because the key exists.
     #[prost(bytes = "bytes", repeated, tag = "1")]
     pub existing: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
+/// The request of `RecordRestore`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RecordRestoreRequest {
     /// Unset to change nothing.
     #[prost(message, optional, tag = "1")]
     pub record: ::core::option::Option<RestoreRecord>,
 }
+/// The response of `RecordRestore`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RecordRestoreResponse {
     /// Unset if none was ever set.
     #[prost(message, optional, tag = "1")]
     pub record: ::core::option::Option<RestoreRecord>,
 }
+/// What the cluster remembers of its last restore.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RestoreRecord {
+    /// The id of the backup.
     #[prost(fixed64, tag = "1")]
     pub backup_id: u64,
     /// A hash of the id of the backup's cluster.
@@ -669,6 +801,7 @@ pub mod cluster_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
+    /// Administers the cluster: its status, nodes, shards, users and backups.
     #[derive(Debug, Clone)]
     pub struct ClusterClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -1543,6 +1676,7 @@ pub mod cluster_server {
             tonic::Status,
         >;
     }
+    /// Administers the cluster: its status, nodes, shards, users and backups.
     #[derive(Debug)]
     pub struct ClusterServer<T> {
         inner: Arc<T>,
@@ -2741,6 +2875,7 @@ pub struct Policy {
     /// `orders`.
     #[prost(string, tag = "4")]
     pub dead_letter_stream: ::prost::alloc::string::String,
+    /// `dead_letter_stream` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "5")]
     pub dead_letter_stream_bytes: ::prost::bytes::Bytes,
     /// Retention keeps the entries that the group has yet to deliver or that are pending.
@@ -2758,6 +2893,7 @@ pub struct Controls {
     /// at a time is pending, in the order of the stream. Entries without the field are unordered.
     #[prost(string, tag = "1")]
     pub order_by: ::prost::alloc::string::String,
+    /// `order_by` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub order_by_bytes: ::prost::bytes::Bytes,
     /// With this many pending entries, only those that are due again are delivered. 0 is no limit.
@@ -2770,6 +2906,7 @@ pub struct Controls {
 /// What holds a group back at the moment.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Holds {
+    /// Whether the group is paused.
     #[prost(bool, tag = "1")]
     pub paused: bool,
     /// What is left of the pause. Unset if it lasts until `ResumeGroup`.
@@ -2788,22 +2925,26 @@ pub struct BlockingKey {
     /// The value, or the beginning of a long one.
     #[prost(string, tag = "1")]
     pub value: ::prost::alloc::string::String,
+    /// `value` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub value_bytes: ::prost::bytes::Bytes,
     /// The entry that must be acknowledged or given up first.
     #[prost(message, optional, tag = "3")]
     pub pending_id: ::core::option::Option<EntryId>,
+    /// How many entries of the key wait.
     #[prost(uint64, tag = "4")]
     pub blocked_count: u64,
 }
 /// A position in a stream.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Position {
+    /// Where the group reads next.
     #[prost(oneof = "position::Position", tags = "1, 2, 3, 4")]
     pub position: ::core::option::Option<position::Position>,
 }
 /// Nested message and enum types in `Position`.
 pub mod position {
+    /// Where the group reads next.
     #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Position {
         /// Before the first entry.
@@ -2820,15 +2961,19 @@ pub mod position {
         TimeMs(u64),
     }
 }
+/// A consumer group with its policy and its figures.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Group {
+    /// The name of the group.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
+    /// `name` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub name_bytes: ::prost::bytes::Bytes,
     /// Unset if the group has none.
     #[prost(message, optional, tag = "3")]
     pub policy: ::core::option::Option<Policy>,
+    /// The number of consumers.
     #[prost(uint64, tag = "4")]
     pub consumers_count: u64,
     /// The number of entries delivered and not yet acknowledged.
@@ -2837,6 +2982,7 @@ pub struct Group {
     /// The number of entries not yet delivered.
     #[prost(uint64, tag = "6")]
     pub lag: u64,
+    /// The id of the last entry that the group has delivered as a new one.
     #[prost(message, optional, tag = "7")]
     pub last_delivered_id: ::core::option::Option<EntryId>,
     /// The length of the dead-letter stream, which other groups may share.
@@ -2852,20 +2998,26 @@ pub struct Group {
     /// Only in the list of all streams' groups.
     #[prost(string, tag = "11")]
     pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "12")]
     pub stream_bytes: ::prost::bytes::Bytes,
     /// Unset if the group is not paused and has no blocked entries.
     #[prost(message, optional, tag = "13")]
     pub holds: ::core::option::Option<Holds>,
 }
+/// The request of `CreateGroup`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateGroupRequest {
+    /// The name of the stream.
     #[prost(string, tag = "1")]
     pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub stream_bytes: ::prost::bytes::Bytes,
+    /// The name of the group.
     #[prost(string, tag = "3")]
     pub group: ::prost::alloc::string::String,
+    /// `group` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "4")]
     pub group_bytes: ::prost::bytes::Bytes,
     /// If unset, a policy with the default of each field.
@@ -2875,20 +3027,26 @@ pub struct CreateGroupRequest {
     #[prost(message, optional, tag = "6")]
     pub position: ::core::option::Option<Position>,
 }
+/// The response of `CreateGroup`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateGroupResponse {
     /// False if the group existed.
     #[prost(bool, tag = "1")]
     pub created: bool,
 }
+/// The request of `UpdateGroup`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UpdateGroupRequest {
+    /// The name of the stream.
     #[prost(string, tag = "1")]
     pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub stream_bytes: ::prost::bytes::Bytes,
+    /// The name of the group.
     #[prost(string, tag = "3")]
     pub group: ::prost::alloc::string::String,
+    /// `group` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "4")]
     pub group_bytes: ::prost::bytes::Bytes,
     /// Required.
@@ -2900,6 +3058,7 @@ pub mod update_group_request {
     /// Required.
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Change {
+        /// The new policy.
         #[prost(message, tag = "5")]
         Policy(super::Policy),
         /// The group then behaves as in Redis: it delivers nothing again by itself, and has no controls.
@@ -2907,23 +3066,32 @@ pub mod update_group_request {
         RemovePolicy(bool),
     }
 }
+/// The response of `UpdateGroup`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UpdateGroupResponse {}
+/// The request of `GetGroup`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetGroupRequest {
+    /// The name of the stream.
     #[prost(string, tag = "1")]
     pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub stream_bytes: ::prost::bytes::Bytes,
+    /// The name of the group.
     #[prost(string, tag = "3")]
     pub group: ::prost::alloc::string::String,
+    /// `group` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "4")]
     pub group_bytes: ::prost::bytes::Bytes,
 }
+/// The request of `ListGroups`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListGroupsRequest {
+    /// The name of the stream.
     #[prost(string, tag = "1")]
     pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub stream_bytes: ::prost::bytes::Bytes,
     /// The most items to return, up to 1000; 0 is 1000.
@@ -2936,83 +3104,115 @@ pub struct ListGroupsRequest {
     #[prost(bool, tag = "5")]
     pub all_streams: bool,
 }
+/// The response of `ListGroups`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListGroupsResponse {
+    /// The groups of this page.
     #[prost(message, repeated, tag = "1")]
     pub groups: ::prost::alloc::vec::Vec<Group>,
     /// Empty on the last page.
     #[prost(bytes = "bytes", tag = "2")]
     pub next_page_token: ::prost::bytes::Bytes,
 }
+/// The request of `DeleteGroup`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteGroupRequest {
+    /// The name of the stream.
     #[prost(string, tag = "1")]
     pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub stream_bytes: ::prost::bytes::Bytes,
+    /// The name of the group.
     #[prost(string, tag = "3")]
     pub group: ::prost::alloc::string::String,
+    /// `group` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "4")]
     pub group_bytes: ::prost::bytes::Bytes,
 }
+/// The response of `DeleteGroup`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteGroupResponse {
+    /// Whether there was such a group.
     #[prost(bool, tag = "1")]
     pub existed: bool,
 }
+/// The request of `SeekGroup`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SeekGroupRequest {
+    /// The name of the stream.
     #[prost(string, tag = "1")]
     pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub stream_bytes: ::prost::bytes::Bytes,
+    /// The name of the group.
     #[prost(string, tag = "3")]
     pub group: ::prost::alloc::string::String,
+    /// `group` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "4")]
     pub group_bytes: ::prost::bytes::Bytes,
     /// Required.
     #[prost(message, optional, tag = "5")]
     pub position: ::core::option::Option<Position>,
 }
+/// The response of `SeekGroup`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SeekGroupResponse {}
+/// The request of `PauseGroup`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PauseGroupRequest {
+    /// The name of the stream.
     #[prost(string, tag = "1")]
     pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub stream_bytes: ::prost::bytes::Bytes,
+    /// The name of the group.
     #[prost(string, tag = "3")]
     pub group: ::prost::alloc::string::String,
+    /// `group` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "4")]
     pub group_bytes: ::prost::bytes::Bytes,
     /// From 1 ms to 30 days. If unset, the pause lasts until `ResumeGroup`.
     #[prost(uint64, optional, tag = "5")]
     pub duration_ms: ::core::option::Option<u64>,
 }
+/// The response of `PauseGroup`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PauseGroupResponse {}
+/// The request of `ResumeGroup`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ResumeGroupRequest {
+    /// The name of the stream.
     #[prost(string, tag = "1")]
     pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub stream_bytes: ::prost::bytes::Bytes,
+    /// The name of the group.
     #[prost(string, tag = "3")]
     pub group: ::prost::alloc::string::String,
+    /// `group` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "4")]
     pub group_bytes: ::prost::bytes::Bytes,
 }
+/// The response of `ResumeGroup`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ResumeGroupResponse {}
+/// The request of `GetHolds`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetHoldsRequest {
+    /// The name of the stream.
     #[prost(string, tag = "1")]
     pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub stream_bytes: ::prost::bytes::Bytes,
+    /// The name of the group.
     #[prost(string, tag = "3")]
     pub group: ::prost::alloc::string::String,
+    /// `group` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "4")]
     pub group_bytes: ::prost::bytes::Bytes,
     /// The most blocking keys to return, up to 1000; 0 is 10.
@@ -3022,6 +3222,7 @@ pub struct GetHoldsRequest {
 /// One delivery of an entry.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Delivery {
+    /// The entry that is delivered.
     #[prost(message, optional, tag = "1")]
     pub entry: ::core::option::Option<Entry>,
     /// Settles this delivery. It is valid until the entry is settled or delivered again, and is never
@@ -3032,14 +3233,19 @@ pub struct Delivery {
     #[prost(uint64, tag = "3")]
     pub deliveries: u64,
 }
+/// The request of `Fetch`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FetchRequest {
+    /// The name of the stream.
     #[prost(string, tag = "1")]
     pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub stream_bytes: ::prost::bytes::Bytes,
+    /// The name of the group.
     #[prost(string, tag = "3")]
     pub group: ::prost::alloc::string::String,
+    /// `group` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "4")]
     pub group_bytes: ::prost::bytes::Bytes,
     /// The name in lists and dead letters; `grpc` if empty. Workers may share one.
@@ -3062,6 +3268,7 @@ pub struct FetchRequest {
     #[prost(uint64, tag = "9")]
     pub message_bytes_max: u64,
 }
+/// The response of `Fetch`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FetchResponse {
     /// Empty if the wait ended without an entry.
@@ -3071,10 +3278,13 @@ pub struct FetchResponse {
     #[prost(uint64, tag = "2")]
     pub ack_wait_ms: u64,
 }
+/// What to do with one delivery.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Settlement {
+    /// The token of the delivery.
     #[prost(string, tag = "1")]
     pub token: ::prost::alloc::string::String,
+    /// What happens to its entry.
     #[prost(enumeration = "Action", tag = "2")]
     pub action: i32,
     /// Only with RETRY. At most 30 days.
@@ -3084,20 +3294,26 @@ pub struct Settlement {
     #[prost(string, tag = "4")]
     pub reason: ::prost::alloc::string::String,
 }
+/// The request of `Settle`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SettleRequest {
+    /// The name of the stream.
     #[prost(string, tag = "1")]
     pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub stream_bytes: ::prost::bytes::Bytes,
+    /// The name of the group.
     #[prost(string, tag = "3")]
     pub group: ::prost::alloc::string::String,
+    /// `group` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "4")]
     pub group_bytes: ::prost::bytes::Bytes,
     /// At most 1000.
     #[prost(message, repeated, tag = "5")]
     pub settlements: ::prost::alloc::vec::Vec<Settlement>,
 }
+/// The response of `Settle`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SettleResponse {
     /// One for each settlement, in order.
@@ -3107,12 +3323,16 @@ pub struct SettleResponse {
 /// The names and `message_bytes_max` count in the first request of a call only.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ConsumeRequest {
+    /// The name of the stream.
     #[prost(string, tag = "1")]
     pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub stream_bytes: ::prost::bytes::Bytes,
+    /// The name of the group.
     #[prost(string, tag = "3")]
     pub group: ::prost::alloc::string::String,
+    /// `group` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "4")]
     pub group_bytes: ::prost::bytes::Bytes,
     /// As in `FetchRequest`.
@@ -3136,8 +3356,10 @@ pub struct ConsumeRequest {
     #[prost(bool, tag = "10")]
     pub stop: bool,
 }
+/// A response of `Consume`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ConsumeResponse {
+    /// The entries that are delivered.
     #[prost(message, repeated, tag = "1")]
     pub deliveries: ::prost::alloc::vec::Vec<Delivery>,
     /// As in `FetchResponse`.
@@ -3154,14 +3376,19 @@ pub struct ConsumeResponse {
     #[prost(bool, tag = "5")]
     pub stopped: bool,
 }
+/// The request of `ListPending`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListPendingRequest {
+    /// The name of the stream.
     #[prost(string, tag = "1")]
     pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub stream_bytes: ::prost::bytes::Bytes,
+    /// The name of the group.
     #[prost(string, tag = "3")]
     pub group: ::prost::alloc::string::String,
+    /// `group` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "4")]
     pub group_bytes: ::prost::bytes::Bytes,
     /// Only the entries of this consumer.
@@ -3177,21 +3404,26 @@ pub struct ListPendingRequest {
     #[prost(bytes = "bytes", tag = "8")]
     pub page_token: ::prost::bytes::Bytes,
 }
+/// The response of `ListPending`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListPendingResponse {
+    /// The pending entries of this page, by id.
     #[prost(message, repeated, tag = "1")]
     pub entries: ::prost::alloc::vec::Vec<PendingEntry>,
     /// Empty on the last page.
     #[prost(bytes = "bytes", tag = "2")]
     pub next_page_token: ::prost::bytes::Bytes,
 }
+/// An entry that was delivered and is not acknowledged.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PendingEntry {
+    /// The id of the entry.
     #[prost(message, optional, tag = "1")]
     pub id: ::core::option::Option<EntryId>,
     /// Empty if the entry was given back.
     #[prost(string, tag = "2")]
     pub consumer: ::prost::alloc::string::String,
+    /// `consumer` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "3")]
     pub consumer_bytes: ::prost::bytes::Bytes,
     /// The time since the last delivery. Unset if the entry was given back.
@@ -3201,33 +3433,45 @@ pub struct PendingEntry {
     #[prost(uint64, tag = "5")]
     pub deliveries: u64,
 }
+/// The request of `Requeue`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RequeueRequest {
+    /// The name of the stream.
     #[prost(string, tag = "1")]
     pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub stream_bytes: ::prost::bytes::Bytes,
+    /// The name of the group.
     #[prost(string, tag = "3")]
     pub group: ::prost::alloc::string::String,
+    /// `group` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "4")]
     pub group_bytes: ::prost::bytes::Bytes,
     /// At most 1000. Ids that are not pending are skipped.
     #[prost(message, repeated, tag = "5")]
     pub ids: ::prost::alloc::vec::Vec<EntryId>,
 }
+/// The response of `Requeue`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RequeueResponse {
+    /// How many entries were requeued.
     #[prost(uint64, tag = "1")]
     pub requeued: u64,
 }
+/// The request of `Redrive`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RedriveRequest {
+    /// The name of the stream.
     #[prost(string, tag = "1")]
     pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub stream_bytes: ::prost::bytes::Bytes,
+    /// The name of the group.
     #[prost(string, tag = "3")]
     pub group: ::prost::alloc::string::String,
+    /// `group` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "4")]
     pub group_bytes: ::prost::bytes::Bytes,
     /// Ids in the dead-letter stream, at most 250. Either these or `all`.
@@ -3243,8 +3487,10 @@ pub struct RedriveRequest {
     #[prost(bytes = "bytes", tag = "8")]
     pub page_token: ::prost::bytes::Bytes,
 }
+/// The response of `Redrive`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RedriveResponse {
+    /// How many dead letters were given back.
     #[prost(uint64, tag = "1")]
     pub redriven: u64,
     /// Dead letters that stay, because their entries were trimmed.
@@ -3299,9 +3545,11 @@ impl Action {
         }
     }
 }
+/// Whether a settlement took effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum SettleResult {
+    /// Never sent.
     Unspecified = 0,
     /// The settlement is on disk on a majority of the replicas.
     Settled = 1,
@@ -4739,6 +4987,7 @@ pub struct AppendRequest {
     /// Servers with format 1 ignore these fields.
     #[prost(string, tag = "8")]
     pub producer: ::prost::alloc::string::String,
+    /// Names this request among those of its producer, so that a repeat appends nothing.
     #[prost(string, tag = "9")]
     pub request_id: ::prost::alloc::string::String,
     /// If unset, the server chooses the id from the leader's clock and the stream's last id.
@@ -4762,8 +5011,10 @@ pub mod append_request {
 /// A `Field` whose name and value are text.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TextField {
+    /// The name of the field.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
+    /// Its value.
     #[prost(string, tag = "2")]
     pub value: ::prost::alloc::string::String,
 }
@@ -4793,11 +5044,14 @@ pub mod trim {
         From(super::EntryId),
     }
 }
+/// The response of `Append`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AppendResponse {
+    /// The id of the entry.
     #[prost(message, optional, tag = "1")]
     pub id: ::core::option::Option<EntryId>,
 }
+/// The request of `AppendMany`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AppendManyRequest {
     /// Appends to any streams, at most 65536. The message must be smaller than the server's limit for
@@ -4805,23 +5059,29 @@ pub struct AppendManyRequest {
     #[prost(message, repeated, tag = "1")]
     pub appends: ::prost::alloc::vec::Vec<AppendRequest>,
 }
+/// A response of `AppendMany`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AppendManyResponse {
+    /// One result for each append, in their order.
     #[prost(message, repeated, tag = "1")]
     pub results: ::prost::alloc::vec::Vec<AppendResult>,
 }
 /// The result of one append.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AppendResult {
+    /// Whether the entry was appended.
     #[prost(oneof = "append_result::Result", tags = "1, 2")]
     pub result: ::core::option::Option<append_result::Result>,
 }
 /// Nested message and enum types in `AppendResult`.
 pub mod append_result {
+    /// Whether the entry was appended.
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Result {
+        /// It was.
         #[prost(message, tag = "1")]
         Appended(super::AppendResponse),
+        /// It was not, or that is unknown.
         #[prost(message, tag = "2")]
         Failure(super::Failure),
     }
@@ -4839,6 +5099,7 @@ pub struct Failure {
     /// In capitals, e.g. `ID_NOT_ABOVE`.
     #[prost(string, tag = "3")]
     pub reason: ::prost::alloc::string::String,
+    /// The metadata of the error, with `outcome`.
     #[prost(map = "string, string", tag = "4")]
     pub metadata: ::std::collections::HashMap<
         ::prost::alloc::string::String,
@@ -4851,14 +5112,17 @@ pub struct NewEntry {
     /// At least one field, as bytes or as text.
     #[prost(message, repeated, tag = "1")]
     pub fields: ::prost::alloc::vec::Vec<Field>,
+    /// The fields as text, in place of `fields`.
     #[prost(message, repeated, tag = "2")]
     pub fields_text: ::prost::alloc::vec::Vec<TextField>,
 }
+/// The request of `AppendAll`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AppendAllRequest {
     /// The key of the stream, as text or as bytes. A missing stream is created.
     #[prost(string, tag = "1")]
     pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub stream_bytes: ::prost::bytes::Bytes,
     /// From 1 to 1000. The message may be 1 MiB larger than the server's limit for one entry.
@@ -4871,31 +5135,37 @@ pub struct AppendAllRequest {
     /// another number of entries it counts as another request.
     #[prost(string, tag = "5")]
     pub producer: ::prost::alloc::string::String,
+    /// Names this request among those of its producer, so that a repeat appends nothing.
     #[prost(string, tag = "6")]
     pub request_id: ::prost::alloc::string::String,
 }
+/// The response of `AppendAll`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AppendAllResponse {
     /// One for each entry, in order.
     #[prost(message, repeated, tag = "1")]
     pub ids: ::prost::alloc::vec::Vec<EntryId>,
 }
+/// The request of `Schedule`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ScheduleRequest {
     /// The key of the stream, as text or as bytes.
     #[prost(string, tag = "1")]
     pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub stream_bytes: ::prost::bytes::Bytes,
     /// At least one field, as bytes or as text.
     #[prost(message, repeated, tag = "3")]
     pub fields: ::prost::alloc::vec::Vec<Field>,
+    /// The fields as text, in place of `fields`.
     #[prost(message, repeated, tag = "4")]
     pub fields_text: ::prost::alloc::vec::Vec<TextField>,
     /// The name by which the entry is cancelled, as text or as up to 256 bytes. If empty, the server
     /// makes one. An entry that is scheduled under this name stays, and the new one is dropped.
     #[prost(string, tag = "7")]
     pub name: ::prost::alloc::string::String,
+    /// `name` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "8")]
     pub name_bytes: ::prost::bytes::Bytes,
     /// The new entry takes the place of one that is scheduled under its name. Needs a name.
@@ -4918,38 +5188,46 @@ pub mod schedule_request {
         TimeMs(u64),
     }
 }
+/// The response of `Schedule`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ScheduleResponse {
     /// The entry's name: as text if it is UTF-8, otherwise as bytes.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
+    /// `name` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub name_bytes: ::prost::bytes::Bytes,
 }
+/// The request of `Unschedule`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UnscheduleRequest {
     /// The key of the stream, as text or as bytes.
     #[prost(string, tag = "1")]
     pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub stream_bytes: ::prost::bytes::Bytes,
     /// The entry's name, as text or as bytes.
     #[prost(string, tag = "3")]
     pub name: ::prost::alloc::string::String,
+    /// `name` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "4")]
     pub name_bytes: ::prost::bytes::Bytes,
 }
+/// The response of `Unschedule`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UnscheduleResponse {
     /// False if no entry is scheduled under the name. It may have been appended.
     #[prost(bool, tag = "1")]
     pub existed: bool,
 }
+/// The request of `ListScheduled`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListScheduledRequest {
     /// The key of the stream, as text or as bytes.
     #[prost(string, tag = "1")]
     pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub stream_bytes: ::prost::bytes::Bytes,
     /// The most items to return, up to 1000; 0 is 1000. A page of large entries has fewer.
@@ -4959,8 +5237,10 @@ pub struct ListScheduledRequest {
     #[prost(bytes = "bytes", tag = "4")]
     pub page_token: ::prost::bytes::Bytes,
 }
+/// The response of `ListScheduled`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListScheduledResponse {
+    /// The scheduled entries of this page, by their times.
     #[prost(message, repeated, tag = "1")]
     pub entries: ::prost::alloc::vec::Vec<ScheduledEntry>,
     /// Empty on the last page.
@@ -4976,19 +5256,23 @@ pub struct ScheduledEntry {
     /// As text if it is UTF-8, otherwise as bytes.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
+    /// `name` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub name_bytes: ::prost::bytes::Bytes,
     /// When it is due, as Unix time in milliseconds.
     #[prost(uint64, tag = "3")]
     pub due_ms: u64,
+    /// The names and values of the entry, in their order.
     #[prost(message, repeated, tag = "4")]
     pub fields: ::prost::alloc::vec::Vec<Field>,
 }
+/// The request of `Range`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RangeRequest {
     /// The key of the stream, as bytes or as text: see `AppendRequest`.
     #[prost(bytes = "bytes", tag = "1")]
     pub stream: ::prost::bytes::Bytes,
+    /// The name of the stream as text, in place of `stream`.
     #[prost(string, tag = "8")]
     pub stream_text: ::prost::alloc::string::String,
     /// The smallest id to read, inclusive. If unset, the read starts at the first entry.
@@ -5017,14 +5301,17 @@ pub struct RangeRequest {
 /// A page of entries. A missing stream has no pages.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RangeResponse {
+    /// The next entries of the range.
     #[prost(message, repeated, tag = "1")]
     pub entries: ::prost::alloc::vec::Vec<Entry>,
 }
+/// The request of `Tail`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TailRequest {
     /// The key of the stream, as text or as bytes.
     #[prost(string, tag = "1")]
     pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub stream_bytes: ::prost::bytes::Bytes,
     /// Read the entries after this id, which may be 0-0. If unset, those that are appended from now on.
@@ -5034,8 +5321,10 @@ pub struct TailRequest {
     #[prost(uint64, tag = "4")]
     pub message_bytes_max: u64,
 }
+/// A response of `Tail`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TailResponse {
+    /// The next entries of the stream.
     #[prost(message, repeated, tag = "1")]
     pub entries: ::prost::alloc::vec::Vec<Entry>,
     /// The call has returned every entry up to this id. To continue at another node, ask for those
@@ -5043,14 +5332,17 @@ pub struct TailResponse {
     #[prost(message, optional, tag = "2")]
     pub after: ::core::option::Option<EntryId>,
 }
+/// The request of `Describe`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DescribeRequest {
     /// The key of the stream, as bytes or as text: see `AppendRequest`.
     #[prost(bytes = "bytes", tag = "1")]
     pub stream: ::prost::bytes::Bytes,
+    /// The name of the stream as text, in place of `stream`.
     #[prost(string, tag = "2")]
     pub stream_text: ::prost::alloc::string::String,
 }
+/// The response of `Describe`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DescribeResponse {
     /// The number of entries in the stream.
@@ -5068,6 +5360,7 @@ pub struct DescribeResponse {
     /// The greatest id ever deleted; 0-0 if there was none.
     #[prost(message, optional, tag = "5")]
     pub max_deleted_id: ::core::option::Option<EntryId>,
+    /// The stream's consumer groups.
     #[prost(message, repeated, tag = "6")]
     pub groups: ::prost::alloc::vec::Vec<GroupDescription>,
     /// The shard that owns the stream.
@@ -5091,11 +5384,13 @@ pub struct Retention {
     #[prost(uint64, optional, tag = "3")]
     pub entries: ::core::option::Option<u64>,
 }
+/// The request of `ListStreams`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListStreamsRequest {
     /// Only keys that begin with this, as text or as bytes.
     #[prost(string, tag = "1")]
     pub prefix: ::prost::alloc::string::String,
+    /// `prefix` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub prefix_bytes: ::prost::bytes::Bytes,
     /// The most items to return, up to 1000; 0 is 1000.
@@ -5105,19 +5400,23 @@ pub struct ListStreamsRequest {
     #[prost(bytes = "bytes", tag = "4")]
     pub page_token: ::prost::bytes::Bytes,
 }
+/// The response of `ListStreams`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListStreamsResponse {
+    /// The streams of this page.
     #[prost(message, repeated, tag = "1")]
     pub streams: ::prost::alloc::vec::Vec<StreamStatus>,
     /// Empty on the last page.
     #[prost(bytes = "bytes", tag = "2")]
     pub next_page_token: ::prost::bytes::Bytes,
 }
+/// A stream with its figures.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StreamStatus {
     /// The key: as text if it is UTF-8, otherwise as bytes.
     #[prost(string, tag = "1")]
     pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub stream_bytes: ::prost::bytes::Bytes,
     /// The number of entries.
@@ -5126,67 +5425,83 @@ pub struct StreamStatus {
     /// The stored size of the entries on each replica.
     #[prost(uint64, tag = "4")]
     pub bytes: u64,
+    /// The id that the next entry must be above.
     #[prost(message, optional, tag = "5")]
     pub last_id: ::core::option::Option<EntryId>,
+    /// The number of its consumer groups.
     #[prost(uint64, tag = "6")]
     pub groups_count: u64,
+    /// What the stream keeps.
     #[prost(message, optional, tag = "7")]
     pub retention: ::core::option::Option<Retention>,
 }
+/// The request of `SetRetention`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetRetentionRequest {
     /// The key of the stream, as text or as bytes.
     #[prost(string, tag = "1")]
     pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub stream_bytes: ::prost::bytes::Bytes,
     /// An unset limit stays as it is, and 0 removes one.
     #[prost(message, optional, tag = "3")]
     pub retention: ::core::option::Option<Retention>,
 }
+/// The response of `SetRetention`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetRetentionResponse {}
+/// The request of `TrimStream`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TrimStreamRequest {
     /// The key of the stream, as text or as bytes.
     #[prost(string, tag = "1")]
     pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub stream_bytes: ::prost::bytes::Bytes,
     /// Required.
     #[prost(message, optional, tag = "3")]
     pub trim: ::core::option::Option<Trim>,
 }
+/// The response of `TrimStream`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TrimStreamResponse {
     /// The number of entries removed.
     #[prost(uint64, tag = "1")]
     pub removed: u64,
 }
+/// The request of `DeleteEntries`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DeleteEntriesRequest {
     /// The key of the stream, as text or as bytes.
     #[prost(string, tag = "1")]
     pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub stream_bytes: ::prost::bytes::Bytes,
+    /// The ids of the entries to delete.
     #[prost(message, repeated, tag = "3")]
     pub ids: ::prost::alloc::vec::Vec<EntryId>,
 }
+/// The response of `DeleteEntries`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteEntriesResponse {
     /// The number of entries removed.
     #[prost(uint64, tag = "1")]
     pub removed: u64,
 }
+/// The request of `DeleteStream`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteStreamRequest {
     /// The key of the stream, as text or as bytes.
     #[prost(string, tag = "1")]
     pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub stream_bytes: ::prost::bytes::Bytes,
 }
+/// The response of `DeleteStream`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteStreamResponse {
     /// Whether the stream existed.
@@ -5200,6 +5515,7 @@ pub struct Defaults {
     /// As text or as bytes; not empty, and no pattern. A response has it as text if it is UTF-8.
     #[prost(string, tag = "1")]
     pub prefix: ::prost::alloc::string::String,
+    /// `prefix` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub prefix_bytes: ::prost::bytes::Bytes,
     /// A limit that is unset or 0 does not apply. A stream's own retention replaces this one.
@@ -5210,44 +5526,56 @@ pub struct Defaults {
     #[prost(uint64, optional, tag = "4")]
     pub idle_ms: ::core::option::Option<u64>,
 }
+/// The request of `SetDefaults`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetDefaultsRequest {
     /// Required.
     #[prost(message, optional, tag = "1")]
     pub defaults: ::core::option::Option<Defaults>,
 }
+/// The response of `SetDefaults`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetDefaultsResponse {}
+/// The request of `DeleteDefaults`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteDefaultsRequest {
     /// As text or as bytes.
     #[prost(string, tag = "1")]
     pub prefix: ::prost::alloc::string::String,
+    /// `prefix` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub prefix_bytes: ::prost::bytes::Bytes,
 }
+/// The response of `DeleteDefaults`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteDefaultsResponse {
     /// Whether the prefix had defaults.
     #[prost(bool, tag = "1")]
     pub existed: bool,
 }
+/// The request of `ListDefaults`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListDefaultsRequest {}
+/// The response of `ListDefaults`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListDefaultsResponse {
+    /// The defaults of every prefix.
     #[prost(message, repeated, tag = "1")]
     pub defaults: ::prost::alloc::vec::Vec<Defaults>,
 }
+/// A consumer group with its figures.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GroupDescription {
+    /// The name of the group.
     #[prost(bytes = "bytes", tag = "1")]
     pub name: ::prost::bytes::Bytes,
+    /// The number of consumers.
     #[prost(uint64, tag = "2")]
     pub consumers_count: u64,
     /// The number of entries delivered and not yet acknowledged.
     #[prost(uint64, tag = "3")]
     pub pending_count: u64,
+    /// The id of the last entry that the group has delivered as a new one.
     #[prost(message, optional, tag = "4")]
     pub last_delivered_id: ::core::option::Option<EntryId>,
     /// The number of entries ever added up to the last delivered one. Unset if unknown.
