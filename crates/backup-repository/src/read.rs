@@ -116,7 +116,7 @@ impl Reader {
             Step::Key(key) => {
                 let was_wanted = self.is_key_wanted;
                 self.is_key_wanted = self.only.is_empty() || self.only.contains(key);
-                // It still ends the wanted key before it, which a later gap then cannot affect.
+                // An unwanted key marks the end of the wanted one, so a later gap is no loss for that.
                 if was_wanted && !self.is_key_wanted {
                     self.steps.push_back(Step::EndOfKey);
                 }

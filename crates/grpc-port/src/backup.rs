@@ -204,7 +204,7 @@ impl Backups {
 pub(super) async fn report(backend: &Backend) -> Result<v1::ReportBackupResponse, CallFailure> {
     check_permission(backend, &[])?;
     let now_s = metrics::observe_good_backup();
-    super::restore::remember(backend, [(LAST_BACKUP.to_owned(), now_s)].into()).await?;
+    super::restore::record_in_meta_group(backend, [(LAST_BACKUP.to_owned(), now_s)].into()).await?;
     Ok(v1::ReportBackupResponse {})
 }
 

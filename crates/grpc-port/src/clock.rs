@@ -1,4 +1,4 @@
-//! The methods for a shard whose clock has run ahead.
+//! `LowerClock` and `ListKeysAhead`: the way back after a shard's clock has run ahead.
 
 use base::{EntryId, ShardId};
 use bytes::Bytes;

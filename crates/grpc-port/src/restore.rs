@@ -85,8 +85,11 @@ pub(super) async fn record(
 ) -> Result<v1::RecordRestoreResponse, CallFailure> {
     if let Some(v1::RestoreRecord { backup_id, cluster, adds_users, finished }) = new {
         backend.permit.check(Operation::Restore, [Object::AllKeys(Permission::WRITE)])?;
-        remember(backend, RestoreRecord { backup_id, cluster, adds_users, finished }.values())
-            .await?;
+        record_in_meta_group(
+            backend,
+            RestoreRecord { backup_id, cluster, adds_users, finished }.values(),
+        )
+        .await?;
     }
     let message = |RestoreRecord { backup_id, cluster, adds_users, finished }| v1::RestoreRecord {
         backup_id,
@@ -98,7 +101,7 @@ pub(super) async fn record(
 }
 
 /// Has the meta group keep facts about backups and restores, if the cluster's format allows it.
-pub(super) async fn remember(
+pub(super) async fn record_in_meta_group(
     backend: &Backend,
     values: BTreeMap<String, u64>,
 ) -> Result<(), CallFailure> {

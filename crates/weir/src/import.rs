@@ -36,7 +36,7 @@ pub(crate) async fn copy_streams(
     observer: Observer<'_>,
 ) -> Result<Summary, ImportError> {
     let keys = source.readable_keys("stream", "*").await?;
-    survey::name_defaults(target, &keys, observer).await?;
+    survey::report_limiting_defaults(target, &keys, observer).await?;
     let entries = survey::check_streams(source, target, &keys, observer).await?;
     observer(Step::Planned { entries });
     for stream in numbered(&keys) {

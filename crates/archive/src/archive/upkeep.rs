@@ -55,7 +55,7 @@ impl Archive {
     }
 
     fn step_jobs(&self, writing: &mut Writing, shard: ShardId) -> Result<bool, Error> {
-        // Those with a rate come first: they take little of the time, and moving may take all.
+        // Jobs with a rate come first: they take little of the time, and moving may take all.
         if self.compact_some(writing, shard)? || self.scrub_some(writing, shard)? {
             return Ok(true);
         }

@@ -50,7 +50,7 @@ pub(crate) struct Limits {
 
 /// Remove the defaults of a prefix.
 ///
-/// Those of a shorter prefix then apply to its streams. The command asks first if they are tighter.
+/// The defaults of a shorter prefix then apply to its streams. The command asks first if they are tighter.
 #[derive(Args, Debug)]
 pub(crate) struct Remove {
     #[command(flatten)]

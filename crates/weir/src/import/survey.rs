@@ -75,7 +75,7 @@ async fn check_login(server: &mut Server) -> Result<(), ImportError> {
 }
 
 /// Reports each prefix whose defaults at the target limit some of these streams.
-pub(super) async fn name_defaults(
+pub(super) async fn report_limiting_defaults(
     target: &mut Server,
     keys: &[Bytes],
     observer: Observer<'_>,

@@ -31,10 +31,15 @@ fn command(deployment: &Deployment, address: &str, line: &str) -> Command {
 /// All that a command prints, which must end with this exit code.
 #[track_caller]
 pub(super) fn printed(command: &mut Command, code: i32) -> String {
-    let Output { status, stdout, stderr } = command.output().unwrap();
-    let text = String::from_utf8([stdout, stderr].concat()).unwrap();
-    assert_eq!(status.code(), Some(code), "{command:?}: {text}");
+    let (exit_code, text) = outcome(command);
+    assert_eq!(exit_code, code, "{command:?}: {text}");
     text
+}
+
+/// A command's exit code, and all that it prints.
+pub(super) fn outcome(command: &mut Command) -> (i32, String) {
+    let Output { status, stdout, stderr } = command.output().unwrap();
+    (status.code().unwrap(), String::from_utf8([stdout, stderr].concat()).unwrap())
 }
 
 pub(super) fn directory(deployment: &Deployment) -> String {
@@ -93,9 +98,10 @@ fn a_second_backup_reads_and_sends_what_is_new() {
     assert!(listed["uploaded_bytes"].as_u64().unwrap() < history * 2 / 3, "{listed}");
     append(&deployment, 1, APPENDED).unwrap();
     let second = back_up("--keep-last 1");
-    for bytes in [second.from_node + second.to_node, second.to_bucket + second.from_bucket] {
-        assert!((APPENDED / 4..APPENDED + ROOM + history / 2000).contains(&bytes), "{second:?}");
-    }
+    let bytes_max = APPENDED + ROOM + history / 2000;
+    assert!((APPENDED..bytes_max).contains(&(second.from_node + second.to_node)), "{second:?}");
+    let compressed = second.to_bucket + second.from_bucket;
+    assert!((APPENDED / 4..bytes_max).contains(&compressed), "{second:?}");
     // A restored cluster has another id and other shards, and the same blocks.
     let other = Deployment::start(1, "--shards 3").unwrap();
     measure(&other, &bucket, &format!("restore {URL}")).unwrap();

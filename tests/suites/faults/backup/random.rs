@@ -1,14 +1,13 @@
 //! Random backups, restored with random options into random clusters.
 
 use std::collections::BTreeMap;
-use std::process::Output;
 
 use base::{Entropy, SeededEntropy};
 use tests::client::Client;
 use tests::cluster::Deployment;
 use tests::test_size;
 
-use super::buckets::{directory, name_in};
+use super::buckets::{directory, name_in, outcome};
 use super::client;
 
 const KEYS: [&str; 4] = ["a:1", "a:2", "b:1", "plain"];
@@ -89,8 +88,7 @@ fn fill(client: &mut Client, random: &SeededEntropy, length_max: u64) {
 
 /// The exit code, and all that is printed.
 fn run(deployment: &Deployment, line: &str) -> (i32, String) {
-    let Output { status, stdout, stderr } = deployment.command(line).unwrap().output().unwrap();
-    (status.code().unwrap(), String::from_utf8([stdout, stderr].concat()).unwrap())
+    outcome(&mut deployment.command(line).unwrap())
 }
 
 #[test]

@@ -9,7 +9,7 @@ use crate::out::word;
 
 /// What the user asks for, and of which cluster.
 #[derive(Clone, Copy)]
-pub(super) struct Wish<'a> {
+pub(super) struct Criteria<'a> {
     /// Empty for all keys.
     pub(super) keys: &'a [String],
     pub(super) resumes: bool,
@@ -20,7 +20,7 @@ pub(super) struct Wish<'a> {
 
 /// Why no backup is chosen. Each text is followed by the advice to name one.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Doubt {
+pub(super) enum NoChoice {
     #[error("there are only backups of single keys, which --stream would choose")]
     OnlySingleKeys,
     #[error("the backup whose restore was interrupted is no longer there")]
@@ -44,20 +44,26 @@ pub(super) struct Choice<'a> {
 }
 
 /// `all` has the oldest first.
-pub(super) fn choose<'a>(all: &'a [Backup], wish: Wish<'_>) -> Result<Choice<'a>, Doubt> {
-    if let Some(id) = wish.past.unfinished().filter(|_| wish.resumes && wish.keys.is_empty()) {
-        let backup = all.iter().find(|it| it.manifest.id == id).ok_or(Doubt::UnfinishedIsGone)?;
+pub(super) fn choose<'a>(
+    all: &'a [Backup],
+    criteria: Criteria<'_>,
+) -> Result<Choice<'a>, NoChoice> {
+    if let Some(id) =
+        criteria.past.unfinished().filter(|_| criteria.resumes && criteria.keys.is_empty())
+    {
+        let backup =
+            all.iter().find(|it| it.manifest.id == id).ok_or(NoChoice::UnfinishedIsGone)?;
         return Ok(Choice { backup, notes: Vec::new() });
     }
-    let fitting: Vec<&Backup> = all.iter().filter(|it| may_have(it, wish.keys)).collect();
+    let fitting: Vec<&Backup> = all.iter().filter(|it| may_have(it, criteria.keys)).collect();
     // A new cluster may have been backed up before its restore, or in the middle of it.
-    let is_meant = |backup: &&Backup| backup.totals.keys > 0 && !is_half(backup, wish);
+    let is_meant = |backup: &&Backup| backup.totals.keys > 0 && !is_half(backup, criteria);
     let newest_by_cluster: BTreeMap<&[u8], &Backup> =
         fitting.iter().copied().filter(is_meant).map(|it| (&it.manifest.cluster[..], it)).collect();
-    let cluster = meant_cluster(&newest_by_cluster, wish)?;
+    let cluster = meant_cluster(&newest_by_cluster, criteria)?;
     let mut series = fitting;
     series.retain(|it| cluster.is_none_or(|cluster| it.manifest.cluster == cluster));
-    let (&backup, earlier) = series.split_last().ok_or(Doubt::OnlySingleKeys)?;
+    let (&backup, earlier) = series.split_last().ok_or(NoChoice::OnlySingleKeys)?;
     let mut notes = Vec::from_iter(check_against(backup, earlier)?);
     for (cluster, other) in newest_by_cluster {
         if cluster != backup.manifest.cluster {
@@ -78,39 +84,43 @@ pub(super) fn may_have(backup: &Backup, wanted: &[String]) -> bool {
     keys.is_empty() || (!wanted.is_empty() && wanted.iter().all(has))
 }
 
-fn is_half(backup: &Backup, wish: Wish<'_>) -> bool {
-    let was_from_other = wish.past.unfinished().is_some() && !wish.past.is_from(wish.cluster);
-    was_from_other && backup.manifest.cluster == wish.cluster
+fn is_half(backup: &Backup, criteria: Criteria<'_>) -> bool {
+    let was_from_other =
+        criteria.past.unfinished().is_some() && !criteria.past.is_from(criteria.cluster);
+    was_from_other && backup.manifest.cluster == criteria.cluster
 }
 
 /// The cluster itself, or else the one from which it was restored. `None` means any.
 fn meant_cluster<'a>(
     newest: &BTreeMap<&'a [u8], &Backup>,
-    wish: Wish<'_>,
-) -> Result<Option<&'a [u8]>, Doubt> {
+    criteria: Criteria<'_>,
+) -> Result<Option<&'a [u8]>, NoChoice> {
     let clusters = || newest.keys().copied();
-    let own = clusters().find(|cluster| *cluster == wish.cluster);
-    let related = own.or_else(|| clusters().find(|cluster| wish.past.is_from(cluster)));
-    let is_living = wish.resumes || !wish.keys.is_empty();
-    let may_be_half = wish.resumes && wish.past == Past::Unknown;
+    let own = clusters().find(|cluster| *cluster == criteria.cluster);
+    let related = own.or_else(|| clusters().find(|cluster| criteria.past.is_from(cluster)));
+    let is_living = criteria.resumes || !criteria.keys.is_empty();
+    let may_be_half = criteria.resumes && criteria.past == Past::Unknown;
     if newest.len() > 1 && is_living && (related.is_none() || may_be_half) {
-        return Err(Doubt::SeveralClusters(newest.values().map(|it| it.name.clone()).collect()));
+        return Err(NoChoice::SeveralClusters(newest.values().map(|it| it.name.clone()).collect()));
     }
     Ok(related)
 }
 
 /// Fails if an earlier backup is likely to be the better one. Returns a note if it may be.
-fn check_against(newest: &Backup, earlier: &[&Backup]) -> Result<Option<String>, Doubt> {
+fn check_against(newest: &Backup, earlier: &[&Backup]) -> Result<Option<String>, NoChoice> {
     let own = || earlier.iter().filter(|it| it.manifest.cluster == newest.manifest.cluster);
     if let Some(other) = own().rfind(|it| newest.may_lack_data_of(it)) {
-        return Err(Doubt::MayLackData { newest: newest.name.clone(), other: other.name.clone() });
+        return Err(NoChoice::MayLackData {
+            newest: newest.name.clone(),
+            other: other.name.clone(),
+        });
     }
     let has_keys = |backup: &&&Backup| backup.totals.keys > 0;
     let before = own().rfind(has_keys);
     if newest.totals.keys == 0 {
-        let of_own = before.map(|it| Doubt::Empty(it.name.clone()));
+        let of_own = before.map(|it| NoChoice::Empty(it.name.clone()));
         let of_other =
-            || earlier.iter().rfind(has_keys).map(|it| Doubt::EmptyBesideOther(it.name.clone()));
+            || earlier.iter().rfind(has_keys).map(|it| NoChoice::EmptyBesideOther(it.name.clone()));
         return of_own.or_else(of_other).map_or(Ok(None), Err);
     }
     let larger = before.filter(|it| it.totals.bytes / 2 > newest.totals.bytes);
@@ -127,7 +137,7 @@ mod tests {
     use super::*;
 
     /// Each word is a backup: the letter of its cluster, and its id.
-    fn resumed(words: &str, past: Past) -> Result<String, Doubt> {
+    fn resumed(words: &str, past: Past) -> Result<String, NoChoice> {
         let backup = |word: &str| {
             let id = word[1..].parse().unwrap();
             let mut backup = Backup::default();
@@ -138,8 +148,8 @@ mod tests {
             backup
         };
         let all = Vec::from_iter(words.split(' ').map(backup));
-        let wish = Wish { keys: &[], resumes: true, cluster: b"n", past };
-        choose(&all, wish).map(|choice| choice.backup.name.clone())
+        let criteria = Criteria { keys: &[], resumes: true, cluster: b"n", past };
+        choose(&all, criteria).map(|choice| choice.backup.name.clone())
     }
 
     #[test]
@@ -152,9 +162,9 @@ mod tests {
         };
         let finished = Past::Restored(RestoreRecord { finished: true, ..record });
         assert_eq!(resumed("o1 o2 n3", Past::Restored(record)), Ok("o1".into()));
-        assert_eq!(resumed("o2 n3", Past::Restored(record)), Err(Doubt::UnfinishedIsGone));
+        assert_eq!(resumed("o2 n3", Past::Restored(record)), Err(NoChoice::UnfinishedIsGone));
         assert_eq!(resumed("o1 n3 x4", finished), Ok("n3".into()));
         assert_eq!(resumed("o1 o2 x4", finished), Ok("o2".into()));
-        assert!(matches!(resumed("o1 n3", Past::Unknown), Err(Doubt::SeveralClusters(_))));
+        assert!(matches!(resumed("o1 n3", Past::Unknown), Err(NoChoice::SeveralClusters(_))));
     }
 }

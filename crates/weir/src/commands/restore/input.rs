@@ -6,7 +6,7 @@ use backup_format::{Manifest, Piece};
 use backup_repository::{Backup, Reader, Spans};
 use bytes::Bytes;
 
-use super::choice::{Wish, choose, may_have};
+use super::choice::{Criteria, choose, may_have};
 use super::target::{Past, Target};
 use crate::cli::backup::Restore;
 use crate::command_error::CommandError;
@@ -74,13 +74,13 @@ impl Origin {
             Self::Files(source) => return Ok(Input::of_files(source, args)),
             Self::Named(opened, backup) => (opened, *backup),
             Self::Listed(opened, all) => {
-                let wish = Wish {
+                let criteria = Criteria {
                     keys: &args.stream,
                     resumes: args.resume,
                     cluster: target.map_or(&[], |it| it.id.as_bytes()),
                     past: target.map_or(Past::NeverRestored, |it| it.past),
                 };
-                let choice = choose(&all, wish).map_err(|doubt| {
+                let choice = choose(&all, criteria).map_err(|doubt| {
                     CommandError::request(format!("{doubt}: name the one to restore after the URL"))
                 })?;
                 choice.notes.iter().for_each(out::note);

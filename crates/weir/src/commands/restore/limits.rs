@@ -21,7 +21,7 @@ pub(super) struct Limits {
 
 /// How a restored key comes to differ from the backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum Loss {
     /// The defaults of this prefix remove entries that those of the backup keep.
     Trimmed(Bytes),
     /// The defaults of this prefix are tighter than those of the backup, and remove nothing yet.
@@ -33,9 +33,9 @@ pub(super) enum Fate {
 
 impl Limits {
     /// `None` if the key stays as it is.
-    pub(super) fn fate(&self, key: &[u8], outline: &Outline) -> Option<Fate> {
+    pub(super) fn loss(&self, key: &[u8], outline: &Outline) -> Option<Loss> {
         if outline.expires_ms.is_some_and(|last_ms| last_ms < self.now_ms) {
-            return Some(Fate::Expired);
+            return Some(Loss::Expired);
         }
         if outline.value.is_some() {
             return None;
@@ -54,11 +54,11 @@ impl Limits {
             || is_lower(entries, saved.retention.entries) && entries < Some(outline.length)
             || is_lower(bytes, saved.retention.bytes) && bytes < Some(outline.bytes_max());
         if is_trimmed {
-            Some(Fate::Trimmed(restored.prefix))
+            Some(Loss::Trimmed(restored.prefix))
         } else if is_aged {
-            Some(Fate::Aged)
+            Some(Loss::Aged)
         } else {
-            is_tighter(&restored, Some(&saved)).then_some(Fate::Limited(restored.prefix))
+            is_tighter(&restored, Some(&saved)).then_some(Loss::Limited(restored.prefix))
         }
     }
 

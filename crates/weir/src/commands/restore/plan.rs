@@ -11,7 +11,7 @@ use weir_client::backup::{ClusterData, RestoreRecord};
 use super::additions::Additions;
 use super::existing::{CALLS_MAX, Comparison};
 use super::input::Input;
-use super::limits::{self, Fate, Limits};
+use super::limits::{self, Limits, Loss};
 use super::target::{Past, Target, number_of};
 use crate::cli::backup::Restore;
 use crate::command_error::CommandError;
@@ -121,7 +121,7 @@ impl<'a> Plan<'a> {
             }
             if piece.is_last {
                 if salvage.lost_count() > 0 {
-                    name_gaps(&piece.key, &salvage, &tally);
+                    report_gaps(&piece.key, &salvage, &tally);
                     self.salvages.insert(piece.key.clone(), std::mem::take(&mut salvage));
                 }
                 keys.push((self.args.name_for(&piece.key), std::mem::take(&mut outline)));
@@ -142,26 +142,21 @@ impl<'a> Plan<'a> {
         tally: &Tally,
         comparison: Option<&mut Comparison<'_>>,
     ) -> Result<(), CommandError> {
-        let Restore { resume, dry_run, rename, .. } = self.args;
+        let Restore { resume, rename, .. } = self.args;
         // A copy under another name has no limits.
-        let fate = |(key, outline): &(Bytes, Outline)| {
-            self.limits.fate(key, outline).filter(|_| rename.is_none())
+        let loss = |(key, outline): &(Bytes, Outline)| {
+            self.limits.loss(key, outline).filter(|_| rename.is_none())
         };
-        let fates: Vec<Option<Fate>> = keys.iter().map(fate).collect();
-        let is_found = async |((key, _), fate): (&(Bytes, Outline), &Option<Fate>)| {
-            let matters = if *resume { *dry_run || fate.is_some() } else { !self.is_whole };
-            match self.target {
-                Some(target) if matters => target.has(key).await,
-                _ => Ok(false),
-            }
-        };
-        let found = try_join_all(keys.iter().zip(&fates).map(is_found)).await?;
+        let losses: Vec<Option<Loss>> = keys.iter().map(loss).collect();
+        let in_the_way =
+            keys.iter().zip(&losses).map(|((key, _), loss)| self.is_found(key, loss.is_some()));
+        let found = try_join_all(in_the_way).await?;
         let mut existing = Vec::new();
-        for (((key, outline), fate), is_found) in keys.into_iter().zip(fates).zip(found) {
-            match fate {
+        for (((key, outline), loss), is_found) in keys.into_iter().zip(losses).zip(found) {
+            match loss {
                 _ if is_found && !resume => return Err(exists(&key)),
                 _ if is_found => existing.push((key, outline)),
-                Some(fate) => self.meet(&key, fate)?.into_iter().for_each(|it| tally.note(it)),
+                Some(loss) => self.warning(&key, loss)?.into_iter().for_each(|it| tally.note(it)),
                 None => {}
             }
         }
@@ -171,27 +166,40 @@ impl<'a> Plan<'a> {
         Ok(())
     }
 
-    /// The line that names a key's fate, if one is due.
-    fn meet(&mut self, key: &[u8], fate: Fate) -> Result<Option<String>, CommandError> {
+    /// Whether the cluster has a key. It is asked only if the answer changes what is done or printed.
+    async fn is_found(&self, key: &Bytes, loses_data: bool) -> Result<bool, CommandError> {
+        let Some(target) = self.target else { return Ok(false) };
+        let matters = if self.args.resume {
+            // The key would be left out, which a dry run reports, and which prevents the loss.
+            self.args.dry_run || loses_data
+        } else {
+            // A whole backup goes only into an empty cluster.
+            !self.is_whole
+        };
+        if matters { target.has(key).await } else { Ok(false) }
+    }
+
+    /// The line that warns of what a key loses, if one is due. Fails if the loss must be accepted first.
+    fn warning(&mut self, key: &[u8], loss: Loss) -> Result<Option<String>, CommandError> {
         let key = word(key);
         let by = |prefix: &[u8]| format!("this cluster's defaults of the prefix {}", word(prefix));
-        Ok(match fate {
-            Fate::Trimmed(prefix) if self.args.accept_defaults => {
+        Ok(match loss {
+            Loss::Trimmed(prefix) if self.args.accept_defaults => {
                 Some(format!("{key} may lose entries to {}", by(&prefix)))
             }
-            Fate::Trimmed(prefix) => {
+            Loss::Trimmed(prefix) => {
                 return Err(CommandError::request(format!(
                     "{} may remove entries from {key} that the backup's keep. Change them, exempt the \
                      key with: XDEFAULTS SET {key}, or accept the loss with --accept-defaults",
                     by(&prefix)
                 )));
             }
-            Fate::Limited(prefix) => {
+            Loss::Limited(prefix) => {
                 let line = format!("{} apply to {key}, and may remove entries later", by(&prefix));
                 self.named_prefixes.insert(prefix).then_some(line)
             }
-            Fate::Aged => self.outdated(format!("{key} may lose entries to its retention by age")),
-            Fate::Expired => self.outdated(format!("{key} has expired since the backup")),
+            Loss::Aged => self.outdated(format!("{key} may lose entries to its retention by age")),
+            Loss::Expired => self.outdated(format!("{key} has expired since the backup")),
         })
     }
 
@@ -255,7 +263,7 @@ fn is_first(manifest: &Manifest, target: &Target<'_>, is_empty: bool) -> bool {
     }
 }
 
-fn name_gaps(key: &[u8], salvage: &Salvage, tally: &Tally) {
+fn report_gaps(key: &[u8], salvage: &Salvage, tally: &Tally) {
     salvage.gaps().for_each(|gap| tally.note(format!("lost: {gap}")));
     let named_count: u64 = salvage.gaps().map(|gap| gap.count).sum();
     if let unnamed @ 1.. = salvage.lost_count().saturating_sub(named_count) {

@@ -23,6 +23,32 @@ pub(super) fn parts(parts: Vec<(Bytes, Bytes)>) -> Vec<message::Part> {
     parts.into_iter().map(|(name, value)| message::Part { name, value }).collect()
 }
 
+/// A stream that sends dead letters gets its last piece at the end of its shard. Otherwise a dead letter
+/// could create its stream before that is restored.
+#[derive(Default)]
+struct LastPieces {
+    deferred: Vec<Piece>,
+    /// Whether the current key sends dead letters.
+    has_dead_letter: bool,
+}
+
+impl LastPieces {
+    fn defer_if_needed(&mut self, piece: &mut Piece) {
+        // The key before may have been lost, and then had no last piece.
+        self.has_dead_letter &= piece.number > 0;
+        self.has_dead_letter |= backup_format::names_dead_letter(piece);
+        if piece.is_last && std::mem::take(&mut self.has_dead_letter) {
+            piece.is_last = false;
+            self.deferred.push(Piece {
+                key: Bytes::copy_from_slice(&piece.key),
+                number: piece.number + 1,
+                is_last: true,
+                parts: Vec::new(),
+            });
+        }
+    }
+}
+
 pub(super) struct Sender<'a> {
     args: &'a Restore,
     target: &'a Target<'a>,
@@ -55,59 +81,49 @@ impl<'a> Sender<'a> {
     ) -> Result<Tally, CommandError> {
         let mut tally = input.tally("restored");
         let mut unchecked = Outline::default();
-        // A stream that sends dead letters gets its last piece at the end of its shard. Otherwise a
-        // dead letter could create its stream before that is restored.
-        let mut deferred = Vec::new();
-        let mut is_deferred = false;
+        let mut last_pieces = LastPieces::default();
         let mut current_shard = None;
         loop {
             let next = input.next_piece().await?;
             let shard = next.as_ref().map(|(shard, _)| *shard);
             if shard != current_shard {
                 current_shard = shard;
-                for last in deferred.drain(..) {
+                for last in last_pieces.deferred.drain(..) {
                     self.push(last).await?;
                 }
             }
             let Some((_, piece)) = next else { break };
             tally.add(&piece);
-            let mended = match plan.salvages.get_mut(&piece.key) {
-                Some(salvage) => salvage.mend(piece),
-                None => Some(piece),
-            };
-            let Some(mut piece) = mended else { continue };
-            for group in backup_format::remove_own_dead_letter(&mut piece) {
-                tally.note(format!(
-                    "the group {} sent its dead letters to its own stream {}: it now has no \
-                     MAXDELIVER and no DEADLETTER",
-                    out::word(&group),
-                    out::word(&piece.key)
-                ));
-            }
-            piece.key = self.args.name_for(&piece.key);
+            let Some(mut piece) = self.adapt(piece, plan, &tally) else { continue };
             if input.is_read_once() {
                 unchecked.add(&piece);
                 let key =
                     piece.is_last.then(|| (piece.key.clone(), std::mem::take(&mut unchecked)));
                 plan.check_keys(Vec::from_iter(key), &tally, None).await?;
             }
-            // The key before may have been lost, and then had no last piece.
-            is_deferred &= piece.number > 0;
-            is_deferred |= backup_format::names_dead_letter(&piece);
-            if piece.is_last && is_deferred {
-                is_deferred = false;
-                piece.is_last = false;
-                deferred.push(Piece {
-                    key: Bytes::copy_from_slice(&piece.key),
-                    number: piece.number + 1,
-                    is_last: true,
-                    parts: Vec::new(),
-                });
-            }
+            last_pieces.defer_if_needed(&mut piece);
             self.push(piece).await?;
         }
         self.flush().await?;
         Ok(tally)
+    }
+
+    /// A piece as the cluster gets it; `None` if `--partial` leaves nothing of it.
+    fn adapt(&self, piece: Piece, plan: &mut Plan<'_>, tally: &Tally) -> Option<Piece> {
+        let mut piece = match plan.salvages.get_mut(&piece.key) {
+            Some(salvage) => salvage.mend(piece)?,
+            None => piece,
+        };
+        for group in backup_format::remove_own_dead_letter(&mut piece) {
+            tally.note(format!(
+                "the group {} sent its dead letters to its own stream {}: it now has no MAXDELIVER and no \
+                 DEADLETTER",
+                out::word(&group),
+                out::word(&piece.key)
+            ));
+        }
+        piece.key = self.args.name_for(&piece.key);
+        Some(piece)
     }
 
     async fn push(&mut self, piece: Piece) -> Result<(), CommandError> {
